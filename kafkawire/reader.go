@@ -3,6 +3,7 @@ package kafkawire
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 )
 
 // maxTags limits the tagged fields of one struct. The protocol has at most a handful.
@@ -132,6 +133,9 @@ func (r *reader) nullableString(flexible bool) []byte {
 		n = r.compactLen()
 	} else {
 		n = int(r.int16())
+	}
+	if n > math.MaxInt16 { // as in Kafka: answers in older versions could not repeat it
+		r.fail("string is longer than 32767 bytes")
 	}
 	if n == -1 && r.err == nil {
 		return nil

@@ -175,6 +175,7 @@ func TestParseRequestRefuses(t *testing.T) {
 		{"compact array highest", 3, 9, []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 1, 1, 1, 0}, ErrMalformed},
 		{"string -2", 3, 1, []byte{0, 0, 0, 1, 0xff, 0xfe}, ErrMalformed},
 		{"string -1", 3, 1, []byte{0, 0, 0, 1, 0xff, 0xff}, ErrMalformed},
+		{"string of 32768 bytes", 3, 9, append([]byte{2, 0x81, 0x80, 2}, make([]byte, 32768+5)...), ErrMalformed},
 		{"tag bomb", 3, 9, []byte{1, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}, ErrMalformed},
 		{"flexible body in an older version", 3, 8, []byte{1, 1, 1, 1, 0}, ErrMalformed},
 	} {

@@ -6,7 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // KafkaError is a failure with the code that clients get.
@@ -43,7 +44,7 @@ func (e *KafkaError) Wire() (int16, *string) {
 	if e == nil {
 		return 0, nil
 	}
-	return e.Code, kmsg.StringPtr(e.Message)
+	return e.Code, kafkawire.Message(e.Message)
 }
 
 // ReadError is the inverse of Wire.

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 )
 
@@ -46,7 +47,7 @@ func describeEpochs(r *client.Request, name string) kmsg.ConsumerGroupDescribeRe
 	}
 	g, known := c.DescribeEpochs(name)
 	if !known {
-		refused.ErrorCode, refused.ErrorMessage = kerr.GroupIDNotFound.Code, kmsg.StringPtr("Group "+name+" is not a consumer group.")
+		refused.ErrorCode, refused.ErrorMessage = kerr.GroupIDNotFound.Code, kafkawire.Message("Group "+name+" is not a consumer group.")
 		return refused
 	}
 	var topics []string

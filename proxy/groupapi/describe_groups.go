@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
@@ -60,7 +61,7 @@ func describeDead(r *client.Request, g *kmsg.DescribeGroupsResponseGroup) {
 	g.State = stateDead
 	if r.Version >= 6 { // KIP-1043
 		g.AuthorizedOperations = client.NoOperations
-		g.ErrorCode, g.ErrorMessage = kerr.GroupIDNotFound.Code, kmsg.StringPtr("Group "+g.Group+" not found.")
+		g.ErrorCode, g.ErrorMessage = kerr.GroupIDNotFound.Code, kafkawire.Message("Group "+g.Group+" not found.")
 	}
 }
 
