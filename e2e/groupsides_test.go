@@ -116,7 +116,8 @@ func newLockstepSide(t *testing.T) *lockstepSide {
 	s.Propose(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: scriptTopic, Partitions: 1, Groups: 1}), func(fsm.Result, error) {})
 	s.quiet()
 	s.catalog.Catalog.FeatureLevel = 2
-	c, err := coordinator.New(1, nil, coordinator.Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, MaxSize: math.MaxInt}, s)
+	settings := coordinator.Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, MaxSize: math.MaxInt, MaxBytes: 8 << 20}
+	c, err := coordinator.New(1, nil, func() coordinator.Settings { return settings }, s)
 	if err != nil {
 		t.Fatal(err)
 	}

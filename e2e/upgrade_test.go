@@ -4,7 +4,9 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // upgradeFrom is the oldest build whose clusters are upgraded node by node. It
@@ -128,4 +131,33 @@ func olderBinary(t *testing.T, commit string) *program {
 	p := &program{path: bin}
 	p.once.Do(func() {}) // it is built
 	return p
+}
+
+// TestCommitThatStoppedOlderBuilds: an OffsetCommit with the longest retention stops all nodes of
+// upgradeFrom, and again at every start. This build goes on from their data directories.
+func TestCommitThatStoppedOlderBuilds(t *testing.T) {
+	c := newClusterWith(t, clusterOpts{program: olderBinary(t, upgradeFrom), begin: 1})
+	const topic, group = "kept", "for-ever"
+	n := c.node(1)
+	if err := createTopic(t.Context(), n.kafkaAddr(), topic, 1, 1); err != nil {
+		t.Fatal(err)
+	}
+	commit := &kmsg.OffsetCommitRequest{Version: 2, Group: group, Generation: -1, RetentionTimeMillis: math.MaxInt64,
+		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 42}}}}}
+	waitFor(t, "the older build to stop", time.Minute, func(ctx context.Context) error {
+		if resp, err := rawRoundTrip(ctx, n.kafkaAddr(), commit); n.running() {
+			return errors.Join(fmt.Errorf("it runs, and answers %+v", resp), err)
+		}
+		return nil
+	})
+	n.bin = lockstepBinary(t)
+	n.startProxy(t)
+	c.waitHealthy()
+	waitFor(t, "the committed offset", time.Minute, func(ctx context.Context) error {
+		resp, err := rawCall[*kmsg.OffsetFetchResponse](ctx, n.kafkaAddr(), &kmsg.OffsetFetchRequest{Version: 2, Group: group})
+		if err == nil && (len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].Offset != 42) {
+			err = fmt.Errorf("%+v", resp)
+		}
+		return err
+	})
 }

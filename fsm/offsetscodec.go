@@ -79,7 +79,7 @@ func decodeCommit(body []byte) (any, error) {
 		c.Epoch = r.int63("epoch")
 		c.ProposalNumber = r.int63("turn")
 		c.Member = r.flag("member")
-		c.RetentionMs = r.int63("retention") - 1
+		c.RetentionMs = int64(r.number("retention", math.MaxInt64+1) - 1)
 		c.Offsets = make([]OffsetToCommit, r.count("partitions", minCommittedSize))
 		for j := range c.Offsets {
 			o := &c.Offsets[j]

@@ -28,8 +28,8 @@ func newClusterParts(n *app, groups uint32) (p clusterParts) {
 	brokers := adopt.NewBrokerTopics(self, apply.NewSurveyor(n.applier, n.broker), n.node, p.view)
 	p.requests = cluster.New(cluster.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
-		GroupBroker: n.broker, GroupSettings: func() coordinator.Settings { return groupSettings(n.topics) }, OffsetsRetention: cfg.Groups.OffsetsRetention,
-		AccessApplied: n.access.Applied(), Logger: n.log}, n.node, n.applier, p.view, brokers)
+		GroupBroker: n.broker, GroupSettings: func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
+		OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), Logger: n.log}, n.node, n.applier, p.view, brokers)
 	p.controller = controller.New(controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
 		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
 		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log}, n.node, n.applier, p.view, p.requests)

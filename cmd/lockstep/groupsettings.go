@@ -12,7 +12,7 @@ import (
 
 // groupSettings returns the broker's limits for consumer groups. A missing setting has
 // Kafka's default.
-func groupSettings(d *topicdefaults.Defaults) coordinator.Settings {
+func groupSettings(d *topicdefaults.Defaults, maxEntryBytes int) coordinator.Settings {
 	own := d.State().Own
 	number := func(name string, fallback int64) int64 {
 		if n, err := strconv.ParseInt(own[name], 10, 64); err == nil && n >= 0 {
@@ -33,5 +33,7 @@ func groupSettings(d *topicdefaults.Defaults) coordinator.Settings {
 		ConsumerInterval:  ms(broker.GroupConsumerInterval, 1_000),
 		ConsumerMaxSize:   int(number(broker.GroupConsumerMaxSize, math.MaxInt32)),
 		ConsumerSession:   ms(broker.GroupConsumerSession, 45_000),
+
+		MaxBytes: maxEntryBytes,
 	}
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -135,7 +136,9 @@ func (c *Requests) commit(ctx context.Context, batch []*pendingCommit) {
 		defer cancel()
 		var r fsm.Result
 		r, err = c.node.Submit(ctx, fsm.CatalogGroup, fsm.CommitCommand(commits))
-		codes = r.Codes
+		if codes = r.Codes; err == nil && r.Verdict == fsm.Rejected {
+			err = errors.New(r.Message)
+		}
 	}
 	if err != nil {
 		c.log.Debug("offsets were not committed", "commits", len(commits), "error", err)

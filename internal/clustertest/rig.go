@@ -145,7 +145,9 @@ func (r *Rig) Join(id int32, n *node.Node) *Member {
 	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups, MaxBatchBytes: 1 << 20,
 		Lease:  time.Minute, // so that a loaded machine does not count as suspended
 		Broker: m.Broker.Get, BrokerChanged: func() <-chan struct{} { _, c := m.Broker.Changed(); return c },
-		GroupSettings:    func() coordinator.Settings { return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100} },
+		GroupSettings: func() coordinator.Settings {
+			return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100, MaxBytes: 8 << 20}
+		},
 		UnreachableAfter: 100 * time.Millisecond, RebalanceDelay: time.Hour, Logger: logger(id)}
 	if r.Edit != nil {
 		r.Edit(&cfg)

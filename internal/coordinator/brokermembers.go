@@ -28,9 +28,9 @@ func (g *group) isBrokerMember(id string) bool {
 // without members.
 func (c *Coordinator) initialDelay(g *group) time.Duration {
 	if g.hadBrokerMembers {
-		return max(c.settings.InitialDelay, brokerMembersJoinIn)
+		return max(c.settings().InitialDelay, brokerMembersJoinIn)
 	}
-	return c.settings.InitialDelay
+	return c.settings().InitialDelay
 }
 
 // commitForBrokerMember commits offsets of a member that a broker managed. Two such members
@@ -60,7 +60,7 @@ func (c *Coordinator) commitSome(g *group, commit fsm.OffsetCommit, accept func(
 		done(codeNone, codes)
 		return
 	}
-	commit.Epoch, commit.Member, commit.Offsets = int64(c.term), true, offsets
+	commit.Offsets = offsets
 	c.proposeFor(g, fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(r fsm.Result) {
 		for i, code := range r.Codes {
 			codes[indexes[i]] = code

@@ -19,6 +19,12 @@ type Committer struct {
 // Commit commits offsets if the committer is allowed to. It calls done with one code for
 // all partitions, or with one for each.
 func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(code int16, codes []int16)) {
+	commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
+	cmd := fsm.CommitCommand([]fsm.OffsetCommit{commit})
+	if !c.fits(cmd) {
+		done(kerr.InvalidCommitOffsetSize.Code, nil)
+		return
+	}
 	c.withGroup(commit.Group, func(g *group) {
 		if by.Generation >= 0 && g.isBrokerMember(by.MemberID) {
 			c.commitForBrokerMember(g, commit, done)
@@ -37,13 +43,12 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 			done(code, nil)
 			return
 		}
-		commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
-		c.log.Propose(fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(r fsm.Result, err error) {
+		c.log.Propose(cmd, func(r fsm.Result, err error) {
 			if err != nil {
 				done(kerr.NotCoordinator.Code, nil)
 				return
 			}
-			done(codeNone, r.Codes)
+			done(r.Code, r.Codes)
 		})
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }

@@ -27,6 +27,8 @@ type Settings struct {
 	ConsumerHeartbeat time.Duration // group.consumer.heartbeat.interval.ms
 	ConsumerInterval  time.Duration // group.consumer.assignment.interval.ms
 	ConsumerMaxSize   int           // group.consumer.max.size
+
+	MaxBytes int // raft.max_entry_bytes; see limits.go
 }
 
 // Log is the catalog's log, as the leader of one term sees it. Propose and Confirm do not
@@ -48,7 +50,7 @@ type Log interface {
 // Coordinator manages the members of all consumer groups in one term.
 type Coordinator struct {
 	term     uint64
-	settings Settings
+	settings func() Settings
 	log      Log
 	ended    chan struct{}
 
@@ -66,8 +68,9 @@ type Committed struct {
 }
 
 // New returns a Coordinator with the committed members of each consumer group. All members'
-// timers start at full length.
-func New(term uint64, committed map[string]Committed, settings Settings, log Log) (*Coordinator, error) {
+// timers start at full length. It asks for the settings at each use, because the broker may
+// tell them only after the leadership has begun.
+func New(term uint64, committed map[string]Committed, settings func() Settings, log Log) (*Coordinator, error) {
 	c := &Coordinator{term: term, settings: settings, log: log, ended: make(chan struct{}), groups: make(map[string]*group), topics: new(Topics)}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,7 +18,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	u := &fsm.UpdateMembers{Epochs: e.Epochs}
 	var before fsm.EpochMember
 	if m != nil {
-		m.session.set(c.settings.ConsumerSession)
+		m.session.set(c.settings().ConsumerSession)
 		before = m.EpochMember
 	}
 	next := before
@@ -30,6 +30,10 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	}
 	next.Away = false
 	h.describe(&next)
+	if !c.membersFit(g, &before, &next) {
+		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes).", c.settings().MaxBytes))
+		return
+	}
 	changed := m == nil || !slices.Equal(next.Topics, before.Topics) || next.Pattern != before.Pattern || !slices.Equal(next.Matches, before.Matches)
 	c.updateTargets(e, &next, u, changed)
 	e.reconcile(&next, u.Epochs.Target, c.topics.subscribed(&next), changed, owned)
@@ -55,6 +59,9 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
 func (c *Coordinator) updateTargets(e *epochGroup, next *fsm.EpochMember, u *fsm.UpdateMembers, changed bool) {
+	if !changed && e.topics == c.topics.Version && u.Epochs.Group <= u.Epochs.Target {
+		return // the usual heartbeat, whose cost must not grow with the number of members
+	}
 	topics, all := c.topics, e.membersAfter(next, u.Removed)
 	if changed || e.topics != topics.Version {
 		if hash := topics.hash(topics.subscribedByAny(all)); changed || hash != e.Topics {
@@ -64,7 +71,7 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *fsm.EpochMember, u *fsm
 	}
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
-	if u.Epochs.Group <= u.Epochs.Target || time.Since(e.assigned) < c.settings.ConsumerInterval {
+	if u.Epochs.Group <= u.Epochs.Target || time.Since(e.assigned) < c.settings().ConsumerInterval {
 		return
 	}
 	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
@@ -169,7 +176,7 @@ func (t *Topics) assign(members []*fsm.EpochMember) {
 func (h *EpochHeartbeat) answerWith(c *Coordinator, m *fsm.EpochMember, assignment bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
-	resp.HeartbeatIntervalMillis = int32(c.settings.ConsumerHeartbeat.Milliseconds())
+	resp.HeartbeatIntervalMillis = int32(c.settings().ConsumerHeartbeat.Milliseconds())
 	if assignment {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, tp := range m.Assigned {

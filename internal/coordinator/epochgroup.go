@@ -98,7 +98,7 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 			session: c.newAlarm(g.name, func(g *group) { c.removeEpochMembers(g, []string{id}, func() {}, func() {}) }),
 			revoke:  c.newAlarm(g.name, func(g *group) { c.removeEpochMembers(g, []string{id}, func() {}, func() {}) }),
 		}
-		m.session.set(c.settings.ConsumerSession)
+		m.session.set(c.settings().ConsumerSession)
 	}
 	e.release(m)
 	waited := len(m.Revoking) > 0

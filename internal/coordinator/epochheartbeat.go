@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/kafkawire"
 )
 
 // Members of the consumer protocol use ConsumerGroupHeartbeat to join and leave, to report
@@ -40,7 +41,7 @@ type EpochHeartbeat struct {
 
 func (h *EpochHeartbeat) refuse(r *refusal) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.ErrorCode, resp.ErrorMessage = r.code, kmsg.StringPtr(r.message)
+	resp.ErrorCode, resp.ErrorMessage = r.code, kafkawire.Message(r.message)
 	h.Answer(resp)
 }
 
@@ -61,8 +62,8 @@ func (h *EpochHeartbeat) invalid() *refusal {
 	switch {
 	case h.MemberID == "" && (h.Version >= 1 || h.MemberEpoch > epochJoins || h.MemberEpoch == epochLeaves):
 		return refused(invalid, "MemberId can't be empty.")
-	case h.Group == "":
-		return refused(invalid, "GroupId can't be empty.")
+	case !validGroup(h.Group):
+		return refused(invalid, "GroupId can't be empty, or longer than %d bytes.", fsm.MaxGroupID)
 	case empty(h.InstanceID):
 		return refused(invalid, "InstanceId can't be empty.")
 	case empty(h.RackID):
@@ -120,8 +121,8 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	switch {
 	case r != nil:
 		return r
-	case m == nil && g.epochs.size() >= c.settings.ConsumerMaxSize:
-		return refused(kerr.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.settings.ConsumerMaxSize)
+	case m == nil && g.epochs.size() >= c.settings().ConsumerMaxSize:
+		return refused(kerr.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.settings().ConsumerMaxSize)
 	case h.MemberEpoch < epochJoins:
 		c.leaveEpochs(g, m, h)
 		return nil

@@ -31,14 +31,31 @@ func (j *joinRequest) refuse(code int16, memberID string) {
 	j.answer(r)
 }
 
+// idPrefix returns how the id of a new member begins.
+func (j *joinRequest) idPrefix() string {
+	if j.InstanceID != nil {
+		return *j.InstanceID
+	}
+	return j.client.ID
+}
+
+// offered returns a copy of the request's protocols.
+func (j *joinRequest) offered() []fsm.OfferedProtocol {
+	all := make([]fsm.OfferedProtocol, len(j.Protocols))
+	for i, p := range j.Protocols {
+		all[i] = fsm.OfferedProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
+	}
+	return all
+}
+
 // Join answers a JoinGroup. That may take as long as the member's rebalance timeout.
 func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, answer func(*kmsg.JoinGroupResponse)) {
 	j := &joinRequest{req, client, answer}
 	session := ms(req.SessionTimeoutMillis)
 	switch {
-	case req.Group == "":
+	case !validGroup(req.Group):
 		j.refuse(kerr.InvalidGroupID.Code, req.MemberID)
-	case session < c.settings.MinSession || session > c.settings.MaxSession:
+	case session < c.settings().MinSession || session > c.settings().MaxSession:
 		j.refuse(kerr.InvalidSessionTimeout.Code, req.MemberID)
 	default:
 		c.withGroup(req.Group, func(g *group) { c.join(g, j) }, func() { j.refuse(kerr.NotCoordinator.Code, req.MemberID) })
@@ -69,6 +86,11 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 	case !c.hasRoom(g, j.MemberID):
 		g.dropID(j.MemberID)
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
+	case !c.rosterFits(g, j):
+		j.refuse(kerr.GroupMaxSizeReached.Code, j.MemberID)
+		if g.pendingIDs[j.MemberID] != nil {
+			c.dropPendingID(g, j.MemberID)
+		}
 	case !g.supports(j.ProtocolType, j.Protocols):
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 	case j.MemberID == "":
@@ -86,9 +108,9 @@ func (c *Coordinator) hasRoom(g *group, id string) bool {
 	case empty:
 		return true
 	case joining:
-		return m != nil && m.join != nil || g.joined() < c.settings.MaxSize
+		return m != nil && m.join != nil || g.joined() < c.settings().MaxSize
 	}
-	return m != nil || len(g.order) < c.settings.MaxSize
+	return m != nil || len(g.order) < c.settings().MaxSize
 }
 
 func (g *group) joined() (n int) {
@@ -102,8 +124,8 @@ func (g *group) joined() (n int) {
 
 // joinNew handles a member without an id.
 func (c *Coordinator) joinNew(g *group, j *joinRequest) {
+	id := newMemberID(j.idPrefix())
 	if j.InstanceID != nil {
-		id := *j.InstanceID + "-" + newUUID()
 		if old := g.members[g.static[*j.InstanceID]]; old != nil {
 			c.replace(g, old, id, j)
 			return
@@ -111,7 +133,6 @@ func (c *Coordinator) joinNew(g *group, j *joinRequest) {
 		c.addMember(g, id, j)
 		return
 	}
-	id := j.client.ID + "-" + newUUID()
 	if j.Version < 4 {
 		c.addMember(g, id, j)
 		return
@@ -192,13 +213,10 @@ func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
 func (g *group) update(m *member, j *joinRequest) {
 	g.count(m, -1)
 	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.RebalanceTimeoutMillis
-	if j.Version == 0 {
+	if j.Version == 0 || m.RebalanceMs < 0 { // -1 is the protocol's default
 		m.RebalanceMs = j.SessionTimeoutMillis
 	}
-	m.Protocols = make([]fsm.OfferedProtocol, 0, len(j.Protocols))
-	for _, p := range j.Protocols {
-		m.Protocols = append(m.Protocols, fsm.OfferedProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
-	}
+	m.Protocols = j.offered()
 	g.count(m, 1)
 	m.answerJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
 	m.join = j.answer

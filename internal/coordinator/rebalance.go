@@ -55,7 +55,7 @@ func (c *Coordinator) joinTimeout(g *group) {
 	}
 	if g.wasEmpty && g.grew && g.joinTimeLeft > 0 {
 		g.grew = false
-		next := min(c.settings.InitialDelay, g.joinTimeLeft)
+		next := min(c.settings().InitialDelay, g.joinTimeLeft)
 		g.joinTimeLeft -= next
 		g.joinTimer.set(next)
 		return

@@ -91,7 +91,15 @@ func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
 	for _, m := range g.order {
 		next.Assignments = append(next.Assignments, given[m.ID])
 	}
-	c.propose(g, next.Command(), func() {
+	cmd := next.Command()
+	if !c.fits(cmd) { // as in Kafka
+		leader := g.members[g.leader]
+		leader.answerSync(kerr.UnknownServerError.Code)
+		leader.session.set(ms(leader.SessionMs))
+		c.startJoining(g)
+		return
+	}
+	c.propose(g, cmd, func() {
 		g.state = stable
 		for _, m := range g.order {
 			m.assignment = given[m.ID]

@@ -17,12 +17,13 @@ import (
 )
 
 var testSettings = Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 3,
-	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3}
+	ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second, ConsumerMaxSize: 3, MaxBytes: 256 << 10}
 
 // world is a catalog with a coordinator. Its time is synctest's.
 type world struct {
-	t       *testing.T
-	current atomic.Pointer[Coordinator]
+	t        *testing.T
+	current  atomic.Pointer[Coordinator]
+	settings atomic.Pointer[Settings]
 
 	mu      sync.Mutex // guards the following fields
 	catalog *fsm.Group
@@ -36,6 +37,7 @@ type world struct {
 func inWorld(t *testing.T, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, catalog: fsm.NewGroup(fsm.CatalogGroup)}
+		w.settings.Store(&testSettings)
 		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "orders", Partitions: 3, Groups: 1}))
 		w.catalog.Catalog.FeatureLevel, w.catalog.Catalog.TopicSeed = fsm.ConsumerProtocolLevel, 1
 		w.takeOver()
@@ -62,7 +64,7 @@ func (w *world) takeOver() {
 			committed[name] = Committed{g.Generation, g.Members}
 		}
 	}
-	c, err := New(w.term, committed, testSettings, &testLog{w, w.term})
+	c, err := New(w.term, committed, func() Settings { return *w.settings.Load() }, &testLog{w, w.term})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -70,6 +72,9 @@ func (w *world) takeOver() {
 }
 
 func (w *world) apply(cmd fsm.Command) fsm.Result {
+	if cmd.Size() > testSettings.MaxBytes {
+		w.t.Errorf("a command of kind %d has %d bytes", cmd.Kind, cmd.Size())
+	}
 	r, err := w.catalog.ApplyInTerm(w.term, w.catalog.Index+1, fsm.EncodeEntry(0, []fsm.Command{cmd}))
 	if err != nil {
 		w.t.Error(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/watch"
@@ -115,6 +116,12 @@ func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.partitions 
 func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 	if g.Leading.Get() == nil {
 		go done(fsm.Result{}, ErrNotLeader)
+		return
+	}
+	if err := checkCommand(cmd); err != nil {
+		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
+		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
+			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
 		return
 	}
 	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)

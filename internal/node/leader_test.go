@@ -282,3 +282,21 @@ func TestRaftOverridesAnnouncedLeader(t *testing.T) {
 		}
 	}
 }
+
+// A command that would stop the nodes never reaches the log, whichever node it comes from.
+func TestHarmfulCommandsAreRefused(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.start(1, 2, 3)
+	c.waitReady()
+	unreadable := fsm.BeginGeneration{Number: 1, Roster: fsm.Roster{Members: []fsm.GroupMember{{RebalanceMs: -1}}}}
+	for id, n := range c.nodes {
+		if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, unreadable.Command()); err != nil || r.Verdict != fsm.Rejected {
+			t.Fatalf("from node %d: %+v, %v", id, r, err)
+		}
+	}
+	huge := fsm.CommitCommand([]fsm.OffsetCommit{{Group: string(make([]byte, maxCommandBytes))}})
+	if r, err := c.leader(fsm.CatalogGroup).Submit(c.ctx(), fsm.CatalogGroup, huge); err != nil || r.Verdict != fsm.Rejected {
+		t.Fatalf("a huge command: %+v, %v", r, err)
+	}
+}

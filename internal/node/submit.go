@@ -12,8 +12,21 @@ import (
 	"lockstep/transport"
 )
 
-// codeInvalidRequest is Kafka's INVALID_REQUEST.
-const codeInvalidRequest = 42
+// maxCommandBytes is above every raft.max_entry_bytes, and well below what the transport and the
+// log stores take.
+const maxCommandBytes = 32 << 20
+
+// checkCommand returns an error if a command would stop the nodes. Once it was in the log, it
+// would stop them again at every start.
+func checkCommand(cmd fsm.Command) error {
+	if cmd.Size() > maxCommandBytes {
+		return fmt.Errorf("it has %d bytes, more than %d", cmd.Size(), maxCommandBytes)
+	}
+	if cmd.Kind == fsm.KindAppend { // the proxy has checked the batch
+		return nil
+	}
+	return fsm.CheckReadable(cmd)
+}
 
 // verdict is the part of an fsm.Result that is sent between nodes.
 type verdict struct {
@@ -116,11 +129,6 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	_, cmds, err := fsm.DecodeEntry(payload[4:])
 	if err != nil || len(cmds) != 1 || cmds[0].Kind == fsm.KindAppend {
 		return nil, errors.New("a submit carries one control command")
-	}
-	if err := fsm.CheckReadable(cmds[0]); err != nil {
-		// committed, it would stop every node of this build
-		return json.Marshal(verdict{Verdict: fsm.Rejected, Code: codeInvalidRequest,
-			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the order: %v", n.cfg.NodeID, g.ID, err)})
 	}
 	r, err := g.proposeAndWait(ctx, cmds[0])
 	switch {

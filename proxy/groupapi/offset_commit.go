@@ -1,6 +1,7 @@
 package groupapi
 
 import (
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -82,7 +83,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 // retention is how long the client wants its offsets to be kept, -1 for the default.
 func retention(r *client.Request, req *kmsg.OffsetCommitRequest) int64 {
 	if r.Version <= 4 && req.RetentionTimeMillis >= 0 {
-		return req.RetentionTimeMillis
+		return min(req.RetentionTimeMillis, math.MaxInt64-1) // older builds cannot read the largest
 	}
 	return -1
 }

@@ -42,9 +42,10 @@ func (f *fixture) coordinateThere() *fakeCatalog {
 		}
 	}
 	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.ConsumerProtocolLevel, 1<<56 // as of the cluster's topics
+	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100,
+		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20}
 	var err error
-	c.Coordinator, err = coordinator.New(1, nil, coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100,
-		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour}, c)
+	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -1,0 +1,83 @@
+package coordinator
+
+import (
+	"math"
+
+	"lockstep/fsm"
+)
+
+// The members of a consumer group are committed in one entry, and so are their assignments. A
+// request that would make such an entry larger than Settings.MaxBytes is refused before it
+// changes anything. So it harms neither the other members nor other consumer groups.
+
+// validGroup says whether members may use a name for their consumer group.
+func validGroup(name string) bool { return name != "" && len(name) <= fsm.MaxGroupID }
+
+// newMemberID returns an id in Kafka's form that fits into a string of the protocol.
+func newMemberID(prefix string) string {
+	suffix := "-" + newUUID()
+	return prefix[:min(len(prefix), math.MaxInt16-len(suffix))] + suffix
+}
+
+// fits says whether a command may be proposed.
+func (c *Coordinator) fits(cmd fsm.Command) bool { return cmd.Size() <= c.settings().MaxBytes }
+
+// Upper bounds of what the encodings add to the strings.
+const (
+	memberOverhead = 128
+	stringOverhead = 8
+)
+
+// rosterFits says whether the next generation fits into an entry if a member joins.
+func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
+	joins := fsm.GroupMember{ID: j.MemberID, ClientID: j.client.ID, ClientHost: j.client.Host, Protocols: j.offered()}
+	if j.InstanceID != nil {
+		joins.Instance = *j.InstanceID
+	}
+	if joins.ID == "" {
+		joins.ID = newMemberID(j.idPrefix())
+	}
+	size := len(g.name) + len(j.ProtocolType) + memberBytes(&joins)
+	for _, m := range g.order {
+		if m.ID != j.MemberID && (m.Instance == "" || m.Instance != joins.Instance) {
+			size += memberBytes(&m.GroupMember)
+		} else { // these may stay as they are
+			size += len(m.ClientID) + len(m.ClientHost) + len(m.Instance)
+		}
+	}
+	return size <= c.settings().MaxBytes
+}
+
+// memberBytes counts the id and the protocols' names twice: the roster repeats one of each.
+func memberBytes(m *fsm.GroupMember) int {
+	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.ClientID) + len(m.ClientHost)
+	for _, p := range m.Protocols {
+		size += 2*stringOverhead + 2*len(p.Name) + len(p.Metadata)
+	}
+	return size
+}
+
+// membersFit is rosterFits for the consumer protocol: new targets may write every member. next
+// takes the place of before. Partitions are not counted, because no member decides on them.
+func (c *Coordinator) membersFit(g *group, before, next *fsm.EpochMember) bool {
+	size := epochMemberBytes(next)
+	if before.ID != "" && size <= epochMemberBytes(before) {
+		return true
+	}
+	for id, m := range g.epochs.members {
+		if id != before.ID {
+			size += epochMemberBytes(&m.EpochMember)
+		}
+	}
+	return len(g.name)+size <= c.settings().MaxBytes
+}
+
+func epochMemberBytes(m *fsm.EpochMember) int {
+	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
+	for _, names := range [][]string{m.Topics, m.Matches} {
+		for _, name := range names {
+			size += stringOverhead + len(name)
+		}
+	}
+	return size
+}
