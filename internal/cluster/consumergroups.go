@@ -188,7 +188,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 }
 
 // readConsumers calls f with a catalog that has every commit acknowledged before the call, and
-// every one proposed by this node. f must neither keep nor change it.
+// every one in the committer's queue. f must neither keep nor change it.
 func (c *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
 	if err := c.awaitCommits(ctx); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/internal/node"
 	"lockstep/internal/view"
+	"lockstep/internal/watch"
 )
 
 // From fsm.CoordinatorLevel on the catalog's leader manages the members of all consumer groups. Its
@@ -62,7 +63,7 @@ func (c *Requests) endCoordinator() {
 
 // coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
 func (c *Requests) coordinateIn(ctx context.Context, g *node.Group, leading *node.Leadership) error {
-	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !isDone(now.Ended()) {
+	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
 		return nil
 	}
 	c.endCoordinator()
@@ -93,15 +94,6 @@ func (c *Requests) coordinateIn(ctx context.Context, g *node.Group, leading *nod
 	c.coordinator.term = leading.Term
 	c.coordinator.now.Store(next)
 	return nil
-}
-
-func isDone(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
 }
 
 // groupsLog is the catalog's log as a coordinator uses it.

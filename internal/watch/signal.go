@@ -8,3 +8,13 @@ func Signal(ch chan<- struct{}) {
 	default:
 	}
 }
+
+// Closed reports whether a channel on which nothing is sent has been closed.
+func Closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -70,7 +71,7 @@ func setErrors(v reflect.Value, p *proxy.KafkaError) {
 		case name == "ErrorCode":
 			f.SetInt(int64(p.Code))
 		case name == "ErrorMessage" && p.Message != "":
-			f.Set(reflect.ValueOf(&p.Message))
+			f.Set(reflect.ValueOf(kafkawire.Message(p.Message)))
 		case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct:
 			for j := range f.Len() {
 				setErrors(f.Index(j), p)

@@ -44,9 +44,10 @@ type conn struct {
 	inFlight atomic.Int32         // slots that the writer has not released
 
 	// Owned by the reader.
-	session     session
-	sentAway    map[proxy.TopicPartition]int64 // fetch offset at which the client was sent to a follower
-	knowsTopics bool                           // from Metadata
+	session      session
+	sentAway     map[proxy.TopicPartition]int64 // fetch offset at which the client was sent to a follower
+	knowsTopics  bool                           // from Metadata
+	offsetWrites []<-chan struct{}              // doneCh of requests that change committed offsets; see awaitOffsetWrites
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
