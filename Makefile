@@ -52,7 +52,7 @@ MATRIX   ?=
 LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
-CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestWipedBroker|TestAdoption|TestExtremeValues|TestFetchBehindACommit|TestMetrics|TestStatusPage|TestSCRAMOverTLS)$$
+CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestWipedBroker|TestAdoption|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestMetrics|TestStatusPage|TestSCRAMOverTLS)$$
 
 # lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
 # nodes; RUN is a command that runs once for each node, with NODE, BROKER, ALL,
