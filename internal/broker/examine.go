@@ -28,8 +28,8 @@ const (
 	// examineTimeout bounds one examination. A broker that has just started may need
 	// seconds to create a topic.
 	examineTimeout = 20 * time.Second
-	// maxLost examinations in a row may end with a lost connection. Then the producer's
-	// batches are taken for the cause.
+	// maxLost examinations in a row may end with a lost connection or UNKNOWN_SERVER_ERROR.
+	// Then the producer's batches are taken for the cause.
 	maxLost = 3
 )
 
@@ -39,7 +39,7 @@ type Examiner struct {
 	partition int32
 	last      *Profile
 	next      int32 // sequence of the next batch
-	lost      int   // examinations in a row that lost the connection
+	lost      int   // examinations in a row that failed without a reason
 }
 
 // NewExaminer returns an Examiner that writes to one partition of ScratchTopic.
@@ -198,6 +198,11 @@ func (x *examination) testProducer() (reason string, err error) {
 			want := test.offsets[i]
 			if want == mustRefuse && r.Code != 0 || want != mustRefuse && r.Code == 0 && r.BaseOffset == end+want {
 				continue
+			}
+			if r.Code == kerr.UnknownServerError.Code { // Kafka's answer to any exception
+				if x.e.lost++; x.e.lost < maxLost {
+					return "", fmt.Errorf("%s: it %s", test.what, r.describe())
+				}
 			}
 			return fmt.Sprintf("%s: it %s", test.what, r.describe()), nil
 		}

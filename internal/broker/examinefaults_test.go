@@ -1,0 +1,38 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// wantLikeKafka examines until there is a profile, as Health does.
+func wantLikeKafka(t *testing.T, e *Examiner) {
+	t.Helper()
+	p, err := e.Examine(testContext(t))
+	if err != nil {
+		p = mustExamine(t, e)
+	}
+	if p.AppendMode != Pipelined || p.Reason != "" || p.RefusedCodecs != nil {
+		t.Errorf("%+v", p)
+	}
+}
+
+// failProduce answers the next Produce with an error code.
+func failProduce(c *kfake.Cluster, code int16) {
+	c.ControlKey(int16(kmsg.Produce), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
+		resp := kreq.ResponseKind().(*kmsg.ProduceResponse)
+		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: ScratchTopic,
+			Partitions: []kmsg.ProduceResponseTopicPartition{{Partition: ScratchOfNode, ErrorCode: code, BaseOffset: -1}}}}
+		return resp, nil, true
+	})
+}
+
+// Kafka answers UNKNOWN_SERVER_ERROR for any exception. One says nothing about sequences.
+func TestExamineMeetsAnException(t *testing.T) {
+	c, addr := newBroker(t)
+	failProduce(c, kerr.UnknownServerError.Code)
+	wantLikeKafka(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode))
+}
