@@ -97,13 +97,18 @@ func (x *examination) run() (*Profile, error) {
 	if refused != "" {
 		return pipelined(refused), nil // Kafka's behaviour is the default
 	}
-	wasSerial, err := x.readLast()
+	// Read once: a late batch of an earlier examination must not part offsets from sequences.
+	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+	if err != nil {
+		return nil, err
+	}
+	wasSerial, err := x.readLast(end)
 	if err != nil {
 		return nil, err
 	}
 	reason := "its logs have batches that it assigns to no producer"
 	if !wasSerial {
-		if reason, err = x.testProducer(); err != nil {
+		if reason, err = x.testProducer(end); err != nil {
 			return nil, err
 		}
 	}
@@ -135,10 +140,9 @@ func (x *examination) openTopic() (refused string, err error) {
 
 // readLast reads the last batch of the scratch topic. It sets the next sequence, and
 // reports whether that batch was appended serially.
-func (x *examination) readLast() (wasSerial bool, err error) {
-	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
-	if err != nil || end == 0 {
-		return false, err
+func (x *examination) readLast(end int64) (wasSerial bool, err error) {
+	if end == 0 {
+		return false, nil
 	}
 	raw, err := x.reader.lastAsStored(x.ctx, ScratchTopic, x.e.partition, end)
 	if errors.Is(err, ErrNoBatch) {
@@ -173,11 +177,7 @@ var producerTests = []producerTest{
 }
 
 // testProducer runs producerTests. reason describes the first that failed.
-func (x *examination) testProducer() (reason string, err error) {
-	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
-	if err != nil {
-		return "", err
-	}
+func (x *examination) testProducer(end int64) (reason string, err error) {
 	next := x.e.next
 	for _, test := range producerTests {
 		if test.once && end > 0 {

@@ -36,3 +36,22 @@ func TestExamineMeetsAnException(t *testing.T) {
 	failProduce(c, kerr.UnknownServerError.Code)
 	wantLikeKafka(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode))
 }
+
+// A batch of an interrupted examination may be appended while the next one reads the log.
+func TestExamineMeetsALateAppend(t *testing.T) {
+	c, addr := newBroker(t)
+	cfg := Config{BootstrapServer: addr}
+	killed := NewExaminer(cfg, ScratchOfNode)
+	mustExamine(t, killed)
+	late := &examination{e: killed, ctx: testContext(t), appender: newAppender(t, cfg)}
+	c.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		c.DropControl()
+		c.SleepControl(func() {
+			if !late.continues() {
+				t.Error("the late batch was not appended")
+			}
+		})
+		return nil, nil, false
+	})
+	wantLikeKafka(t, NewExaminer(cfg, ScratchOfNode))
+}
