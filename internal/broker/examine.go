@@ -142,6 +142,7 @@ func (x *examination) openTopic() (refused string, err error) {
 // reports whether that batch was appended serially.
 func (x *examination) readLast(end int64) (wasSerial bool, err error) {
 	if end == 0 {
+		x.e.next = 0 // a broker may refuse any other in an empty log (KAFKA-15591)
 		return false, nil
 	}
 	raw, err := x.reader.lastAsStored(x.ctx, ScratchTopic, x.e.partition, end)

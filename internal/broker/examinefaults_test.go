@@ -55,3 +55,14 @@ func TestExamineMeetsALateAppend(t *testing.T) {
 	})
 	wantLikeKafka(t, NewExaminer(cfg, ScratchOfNode))
 }
+
+// A broker that lost its data may insist that a producer begins an empty log with sequence 0.
+func TestExamineWipedBroker(t *testing.T) {
+	_, addr := newBroker(t)
+	r := newRelay(t, addr)
+	e := NewExaminer(Config{BootstrapServer: r.addr()}, ScratchOfNode)
+	mustExamine(t, e)
+	_, wiped := newBroker(t, kfake.MaxVersions(nil))
+	r.redirect(wiped)
+	wantLikeKafka(t, e)
+}
