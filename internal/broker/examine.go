@@ -130,7 +130,7 @@ func (x *examination) openTopic() (refused string, err error) {
 	if errors.Is(err, ErrNoTopic) {
 		_, err = x.admin.CreateTopic(x.ctx, ScratchTopic, scratchPartitions, map[string]string{"retention.ms": "-1", "cleanup.policy": "delete"})
 	} else if err == nil {
-		_, err = x.admin.awaitLed(x.ctx, ScratchTopic, scratchPartitions)
+		_, err = x.admin.awaitLed(x.ctx, ScratchTopic, x.e.partition+1)
 	}
 	if code, final := RefusesTopic(err); final {
 		return fmt.Sprintf("it could not be examined, because it refuses to create topic %s: %v", ScratchTopic, code), nil

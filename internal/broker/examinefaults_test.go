@@ -66,3 +66,11 @@ func TestExamineWipedBroker(t *testing.T) {
 	r.redirect(wiped)
 	wantLikeKafka(t, e)
 }
+
+// If a client of the broker asks for a deleted scratch topic, Kafka creates it with one partition.
+func TestExamineWithOnePartition(t *testing.T) {
+	_, addr := newBroker(t, kfake.SeedTopics(1, ScratchTopic))
+	if p := mustExamine(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode)); p.AppendMode != Pipelined {
+		t.Errorf("%+v", p)
+	}
+}
