@@ -38,7 +38,8 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	var info TopicInfo
 	if stays {
 		info, err = a.Topic(ctx, name)
-	} else {
+	}
+	if !stays || errors.Is(err, ErrNoTopic) { // Kafka may refuse to delete a topic that it lacks
 		info, err = a.CreateTopic(ctx, name, 1, map[string]string{"retention.ms": testRetention})
 	}
 	if conclusive(err) {

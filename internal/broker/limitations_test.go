@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/weakbroker"
 )
 
@@ -45,4 +48,21 @@ func byWhat(a, b Limitation) int {
 		return -1
 	}
 	return 1
+}
+
+// With delete.topic.enable=false Kafka refuses every deletion, also of a topic that it lacks.
+func TestLimitationsWithDeletionDisabled(t *testing.T) {
+	c, addr := newBroker(t)
+	c.ControlKey(int16(kmsg.DeleteTopics), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := kreq.ResponseKind().(*kmsg.DeleteTopicsResponse)
+		resp.Topics = []kmsg.DeleteTopicsResponseTopic{{Topic: kmsg.StringPtr(ScratchTopic + "-test"), ErrorCode: kerr.TopicDeletionDisabled.Code}}
+		return resp, nil, true
+	})
+	for range 2 {
+		got, err := newAdmin(t, addr).Limitations(testContext(t), "test")
+		if err != nil || !slices.Equal(got, []Limitation{noDeletion}) {
+			t.Fatal(got, err)
+		}
+	}
 }
