@@ -290,7 +290,10 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 func (p *pipe) drain(at *attachment) {
 	for ; p.sent > 0; p.sent-- {
 		select {
-		case <-at.results:
+		case r := <-at.results:
+			if r.Err != nil {
+				p.noLateAppends = false
+			}
 		case <-at.sess.Done():
 			p.sent, p.noLateAppends = 0, false
 			return
