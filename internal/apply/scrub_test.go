@@ -116,7 +116,7 @@ func TestScrubFinds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w, weak := newScrubbed(t, 2, nil)
-			w.openWith(map[string]string{"retention.ms": "-1"})
+			w.openWith(map[string]string{"retention.ms": "-1", "retention.bytes": "-1"})
 			w.open(2, 2, "b", 0)
 			for range 5 { // at offsets 0, 3, 6, 9 and 12
 				w.commit(1, w.appendCmd(tpA, 3, 10))
@@ -360,4 +360,25 @@ func TestQuarantineIsDurable(t *testing.T) {
 	w.settled()
 	w.restart()
 	w.settled()
+}
+
+// The brokers' log.retention.bytes also shortens a topic that has no limit in time.
+func TestScrubAllowsDefaultRetention(t *testing.T) {
+	w, _ := newScrubbed(t, 1, func(c *Config) { c.TopicDefaults = true })
+	defaults := map[string]string{"cleanup.policy": "delete", "retention.bytes": "1000000"}
+	w.applier.SetTopicDefaults(defaults, defaults)
+	w.openWith(map[string]string{"retention.ms": "-1"})
+	w.send(tpA, 9)
+	w.settled()
+	if err := w.broker.cluster.DeleteRecords("a", 0, 5); err != nil {
+		t.Fatal(err)
+	}
+	now := time.Now()
+	w.await("a proof or a finding", func() bool {
+		_, at := w.applier.scrubber.Proved(repairLane{w.applier.lane(tpA)})
+		return at.After(now) || w.applier.Scrub().Findings > 0
+	})
+	if s := w.applier.Scrub(); s.Findings > 0 {
+		t.Error(s.LastFinding)
+	}
 }

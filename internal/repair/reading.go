@@ -157,14 +157,13 @@ func firstRevision(o *fsm.Open) uint64 {
 
 // checkLogStart returns a finding if the broker deleted records that the topic's settings keep.
 // It checks only topics that keep everything and whose settings never changed: earlier settings
-// may have allowed the deletion.
+// may have allowed the deletion. So may the brokers' defaults, now or earlier, unless the topic
+// sets both limits itself.
 func checkLogStart(want *fsm.Partition, start int64, o *fsm.Open) *finding {
 	if o == nil || start <= want.LogStart || o.Revision > firstRevision(o) {
 		return nil
 	}
-	forever := func(key string) bool { v, set := o.Config[key]; return set && v == "-1" }
-	_, sized := o.Config["retention.bytes"]
-	if !forever("retention.ms") || sized && !forever("retention.bytes") {
+	if o.Config["retention.ms"] != "-1" || o.Config["retention.bytes"] != "-1" {
 		return nil
 	}
 	return newFinding(CauseDivergent, want.LogStart, "the broker's log starts at offset %d: it deleted what its topic keeps for ever", start)
