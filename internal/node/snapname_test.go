@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -38,5 +39,36 @@ func TestTwoSnapshotsOfOneIndex(t *testing.T) {
 	}
 	if got, err := s.List(); err != nil || len(got) == 0 || got[0].Index != 7 {
 		t.Errorf("kept %v: %v", got, err)
+	}
+}
+
+// A snapshot does not wait for a wall clock that was put back since the last one.
+func TestSnapshotAfterTheClockWasPutBack(t *testing.T) {
+	g := &guard{limit: time.Minute, fatal: func(err error) { t.Errorf("taken for a broken disk: %v", err) }}
+	s, err := openSnapshots(t.TempDir(), "me", g, hclog.NewNullLogger(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	take := func(t *testing.T, index uint64) {
+		sink, err := s.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 0, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		snap := pendingSnapshot{snapshot{snapshotHeader: snapshotHeader{index, index, "me"}}}
+		if err := snap.Persist(sink); err != nil {
+			t.Fatal(err)
+		}
+	}
+	take(t, 7)
+	synctest.Test(t, func(t *testing.T) { // its clock begins in the year 2000
+		begin := time.Now()
+		take(t, 8)
+		take(t, 9)
+		if took := time.Since(begin); took > time.Second {
+			t.Errorf("two snapshots took %s", took)
+		}
+	})
+	if last, limit := s.last().index, s.trimLimit(); last != 9 || limit != 8 {
+		t.Errorf("the newest snapshot is at %d and the log may be trimmed to %d, want 9 and 8", last, limit)
 	}
 }
