@@ -20,7 +20,7 @@ import (
 // A broker that does not answer only delays a node whose data_dir was copied or moved. After a
 // power cut two of three nodes must be able to start, whatever their brokers do.
 
-// witnessTimeout bounds one question to the broker.
+// witnessTimeout bounds the first question to the broker.
 const witnessTimeout = 2 * time.Second
 
 const waitsForWitness = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
@@ -54,10 +54,14 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 // askWitness asks the broker. If data_dir was copied or moved, it repeats that until the broker
 // answers.
 func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
+	timeout := witnessTimeout
 	try := func() error {
-		ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		ahead, err = n.cfg.Witness.Ahead(ctx, states)
+		if ctx.Err() != nil {
+			timeout *= 2 // the question takes longer with every topic
+		}
 		return err
 	}
 	if try() == nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/watch"
@@ -154,4 +155,32 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 	if c.nodes[1].Group(1).Raft() == nil {
 		t.Error("the place was not noted")
 	}
+}
+
+// slowWitness is a broker with so many topics that it cannot answer within witnessTimeout.
+type slowWitness struct{}
+
+func (slowWitness) WaitUp(context.Context) error { return nil }
+
+func (slowWitness) Ahead(ctx context.Context, _ []*fsm.Group) (string, error) {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) <= witnessTimeout {
+		<-ctx.Done()
+	}
+	return "", ctx.Err()
+}
+
+// A node with a copied data_dir starts even if its broker needs long for the answer.
+func TestCopiedDataDirBesideASlowBroker(t *testing.T) {
+	t.Parallel()
+	var broker Witness
+	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Witness = broker })
+	c.start(1)
+	c.waitReady()
+	c.stop(1)
+	kept := t.TempDir()
+	copyData(t, kept, c.dataDir(1))
+	copyData(t, c.dataDir(1), kept)
+	broker = slowWitness{}
+	c.start(1)
+	c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 })
 }
