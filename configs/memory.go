@@ -63,7 +63,7 @@ func (c *Config) fitLimits() {
 		one := *c
 		one.Raft.MaxAppendEntries = max(1, c.Raft.MaxAppendEntries)
 		room := min(l.MemoryBudget/2, l.MemoryBudget-Size(one.ReplicationBytes()))
-		l.MaxInflightBytes = max(smallestInflightBytes, min(room, usualInflightBytes))
+		l.MaxInflightBytes = max(smallestInflightBytes, min(max(room, l.MaxInflightBytesPerConnection), usualInflightBytes))
 	}
 	if l.MaxInflightBytesPerConnection == 0 {
 		l.MaxInflightBytesPerConnection = min(l.MaxInflightBytes, usualConnectionBytes)

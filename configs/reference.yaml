@@ -269,7 +269,7 @@ limits:
   # How many bytes of requests all connections together may have in memory. Memory
   # is taken as bytes arrive. If none is left, requests wait; an eighth is
   # reserved for requests of up to 1MiB. 0 means 256MiB, or what fits into half of
-  # memory_budget.
+  # memory_budget; more than half if max_inflight_bytes_per_connection needs it.
   max_inflight_bytes: 0
 
   # How many client connections are accepted. All members of consumer groups

@@ -239,6 +239,7 @@ func TestRequestLimitsFitTheBudget(t *testing.T) {
 		{[]string{"limits.max_inflight_bytes=16MiB"}, 16 * MiB, 16 * MiB, 16 * MiB},
 		{[]string{"limits.max_inflight_bytes_per_connection=8MiB"}, 100 * MiB, 8 * MiB, 256 * MiB},
 		{[]string{"limits.max_frame_bytes=8MiB", "limits.max_inflight_bytes_per_connection=32MiB", "limits.max_inflight_bytes=256MiB"}, 8 * MiB, 32 * MiB, 256 * MiB},
+		{[]string{"limits.memory_budget=384MiB", "limits.max_inflight_bytes_per_connection=256MiB"}, 100 * MiB, 256 * MiB, 256 * MiB},
 		{[]string{"raft.max_append_entries=9"}, 100 * MiB, 32 * MiB, 160 * MiB},
 	} {
 		l := mustLoad(t, minimal, tt.sets, nil).Limits
