@@ -41,6 +41,7 @@ type FakeApplier struct {
 	Held          bool              // committed batches do not become visible
 	Waiters       []func(error)
 	LeaderApplied map[uint32]uint64 // by group, from NoteLeaderApplied
+	Bound         []apply.BoundTopic
 
 	Damage    []apply.Damage
 	Proofs    []apply.PartitionProof
@@ -113,7 +114,11 @@ func (a *FakeApplier) NoteLeaderApplied(group uint32, applied uint64) {
 	a.LeaderApplied[group] = applied
 }
 
-func (a *FakeApplier) BoundTopics(int) []apply.BoundTopic { return nil }
+func (a *FakeApplier) BoundTopics(int) []apply.BoundTopic {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	return slices.Clone(a.Bound)
+}
 
 func (a *FakeApplier) Status(group uint32) apply.GroupStatus {
 	a.Mu.Lock()
