@@ -32,7 +32,7 @@ type BoundTopic struct {
 	UUID string `json:"uuid"`
 }
 
-// BoundTopics returns the oldest topics that the broker has, at most limit, by id.
+// BoundTopics returns the newest topics that the broker has, at most limit, the newest first.
 func (a *Applier) BoundTopics(limit int) (out []BoundTopic) {
 	if a.topics == nil {
 		return nil // before Open
@@ -40,10 +40,10 @@ func (a *Applier) BoundTopics(limit int) (out []BoundTopic) {
 	a.topics.mu.Lock()
 	defer a.topics.mu.Unlock()
 	for id, b := range a.topics.bound {
-		if b.Gone || b.UUID == [16]byte{} || len(out) == limit && id > out[limit-1].ID {
+		if b.Gone || b.UUID == [16]byte{} || len(out) == limit && id < out[limit-1].ID {
 			continue
 		}
-		at, _ := slices.BinarySearchFunc(out, id, func(t BoundTopic, id uint64) int { return cmp.Compare(t.ID, id) })
+		at, _ := slices.BinarySearchFunc(out, id, func(t BoundTopic, id uint64) int { return cmp.Compare(id, t.ID) })
 		out = slices.Insert(out, at, BoundTopic{id, b.Name, hex.EncodeToString(b.UUID[:])})
 		out = out[:min(limit, len(out))]
 	}

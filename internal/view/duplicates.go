@@ -97,18 +97,24 @@ func sharedBrokers(announced map[int32]*Announcement) (problems []string) {
 	for i, a := range ids {
 		for _, b := range ids[i+1:] {
 			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
-				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one copy less than it seems: give each node a broker of its own (broker.bootstrap_server)", a, b, t))
+				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one copy less than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
 			}
 		}
 	}
 	return problems
 }
 
-func commonTopic(a, b []apply.BoundTopic) string {
+// commonTopic names a topic with the same id on both sides, unless another has different ones:
+// brokers that were copied from one disk share the ids of their older topics.
+func commonTopic(a, b []apply.BoundTopic) (name string) {
 	for _, t := range a {
-		if slices.Contains(b, t) {
-			return t.Name
+		switch i := slices.IndexFunc(b, func(o apply.BoundTopic) bool { return o.ID == t.ID }); {
+		case i < 0:
+		case b[i] != t:
+			return ""
+		default:
+			name = t.Name
 		}
 	}
-	return ""
+	return name
 }

@@ -56,6 +56,9 @@ func TestNodesWithOneBroker(t *testing.T) {
 	if got := sharedBrokers(map[int32]*Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
 		t.Errorf("three brokers: %q", got)
 	}
+	if got := sharedBrokers(map[int32]*Announcement{1: with(other, a), 2: with(other, b)}); len(got) != 0 {
+		t.Errorf("two brokers that were copied from one disk: %q", got)
+	}
 	got := sharedBrokers(map[int32]*Announcement{1: with(a), 2: with(b, other), 3: with(other)})
 	if len(got) != 1 || !strings.Contains(got[0], "nodes 2 and 3 have the same broker (topic other") {
 		t.Errorf("two of three share one: %q", got)
