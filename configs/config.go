@@ -27,6 +27,8 @@ type Config struct {
 	Reads               string      `yaml:"reads"`
 	Admin               Admin       `yaml:"admin"`
 	Log                 Log         `yaml:"log"`
+
+	writtenDataDir string // the file's relative data_dir, if anchorDataDir has replaced it
 }
 
 // Node identifies the node in the cluster.

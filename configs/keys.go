@@ -38,6 +38,9 @@ var knownKeys = sync.OnceValue(func() *keyTable {
 func (t *keyTable) walk(typ reflect.Type, prefix string, index []int) {
 	for i := range typ.NumField() {
 		f := typ.Field(i)
+		if !f.IsExported() {
+			continue
+		}
 		path := joinPath(prefix, f.Tag.Get("yaml"))
 		at := append(append([]int(nil), index...), i)
 		if f.Anonymous {

@@ -46,8 +46,12 @@ func Load(path string, sets []string, environ []string) (Config, error) {
 			return Config{}, fmt.Errorf("read %s: %w", path, err)
 		}
 	}
+	inFile := c.DataDir
 	if err := errors.Join(c.applyEnviron(environ), c.applySets(sets)); err != nil {
 		return Config{}, err
+	}
+	if path != "" && c.DataDir == inFile {
+		c.anchorDataDir(path)
 	}
 	c = c.Resolve()
 	if err := errors.Join(c.Validate(), checkTilde(c.DataDir)); err != nil {

@@ -25,6 +25,13 @@ func (c Config) Notices(environ []string) []Notice {
 			Next: "set data_dir to " + path,
 		})
 	}
+	if c.writtenDataDir != "" {
+		all = append(all, Notice{
+			Key: "data_dir", What: fmt.Sprintf("%s is relative, and beside the configuration file it means %s", c.writtenDataDir, c.DataDir),
+			Why:  "if the file is moved, the node finds none of its state and is a stranger to its cluster",
+			Next: "set data_dir to " + c.DataDir,
+		})
+	}
 	keys := knownKeys()
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
@@ -39,6 +46,20 @@ func (c Config) Notices(environ []string) []Notice {
 		}
 	}
 	return all
+}
+
+// anchorDataDir puts a relative data_dir beside the file that names it, so that it does not depend
+// on where the node is started. A node that has its state below the working directory keeps it.
+func (c *Config) anchorDataDir(file string) {
+	if c.DataDir == "" || filepath.IsAbs(c.DataDir) || strings.HasPrefix(c.DataDir, "~") {
+		return
+	}
+	if _, err := os.Stat(filepath.Join(c.DataDir, "identity.json")); err == nil {
+		return
+	}
+	if beside, err := filepath.Abs(filepath.Join(filepath.Dir(file), c.DataDir)); err == nil {
+		c.writtenDataDir, c.DataDir = c.DataDir, beside
+	}
 }
 
 // checkTilde refuses a data_dir that begins with ~, which only shells replace by the home

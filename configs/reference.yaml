@@ -27,9 +27,9 @@ cluster:
   id: demo
 
 # Where this node keeps its Raft logs, snapshots and identity. Required. Write an
-# absolute path: a relative one depends on the directory in which the node is
-# started, and ~ is refused. If a node loses this directory, the cluster refuses
-# it until it is readmitted.
+# absolute path. A relative one lies beside this file, unless the node has its
+# state below the working directory; ~ is refused. If a node loses this
+# directory, the cluster refuses it until it is readmitted.
 data_dir: /var/lib/lockstep
 
 # Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -109,5 +110,22 @@ func TestDataDirBelowTheWorkingDirectory(t *testing.T) {
 	}
 	if got := mustLoad(t, minimal, home, nil).Notices(nil); len(got) != 1 || !strings.Contains(got[0].Next, filepath.Join(here, "~/lockstep")) {
 		t.Errorf("got %+v, want a notice that names the directory", got)
+	}
+}
+
+// A relative data_dir in a file means the same wherever the node is started.
+func TestDataDirBesideTheFile(t *testing.T) {
+	file := write(t, regexp.MustCompile(`data_dir:.*`).ReplaceAllString(minimal, "data_dir: data"))
+	want := filepath.Join(filepath.Dir(file), "data")
+	t.Chdir(t.TempDir())
+	c, err := Load(file, nil, nil)
+	if got := c.Notices(nil); err != nil || c.DataDir != want || len(got) != 1 || !strings.Contains(got[0].What, want) {
+		t.Errorf("data_dir is %q, want %q; notices %+v, %v", c.DataDir, want, got, err)
+	}
+	if err := errors.Join(os.Mkdir("data", 0o750), os.WriteFile("data/identity.json", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := Load(file, nil, nil); err != nil || c.DataDir != "data" {
+		t.Errorf("with state below the working directory: %q, %v", c.DataDir, err)
 	}
 }
