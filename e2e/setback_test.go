@@ -85,6 +85,42 @@ func TestOlderDataDir(t *testing.T) {
 	c.verify()
 }
 
+// TestDataDirFromBeforeATopic: the older copy knows all records of the topics that it knows. A
+// copy of the newest data_dir is taken.
+func TestDataDirFromBeforeATopic(t *testing.T) {
+	c := newClusterWith(t, clusterOpts{embedded: true})
+	n := c.node(1)
+	old, newest := filepath.Join(n.dir, "older"), filepath.Join(n.dir, "newest")
+	startFrom := func(dir string) {
+		if err := os.RemoveAll(n.dataDir()); err != nil {
+			t.Fatal(err)
+		}
+		copyDir(t, n.dataDir(), dir)
+		n.startProxy(t)
+	}
+	n.stopProxy(t)
+	copyDir(t, old, n.dataDir())
+	n.startProxy(t)
+	c.waitHealthy()
+	h := newHistory("newer")
+	c.createTopic(n, h.topic, 1)
+	produceAll(t, h, c.bootstrap(), "p", 1, 10)
+	c.waitBrokersHold(c.nodes, h.topic, h.ends())
+	n.stopProxy(t)
+	copyDir(t, newest, n.dataDir())
+
+	startFrom(old)
+	waitFor(t, "the node that was set back to say so", time.Minute, func(ctx context.Context) error {
+		if out, err := c.node(2).cli(ctx, "status"); !strings.Contains(out, "lockstep wrote newer-0") {
+			return errors.Join(err, fmt.Errorf("status says: %s", lastBytes(out, 600)))
+		}
+		return nil
+	})
+	n.stopProxy(t)
+	startFrom(newest)
+	c.waitHealthy()
+}
+
 // copyDir makes a copy of a directory.
 func copyDir(t *testing.T, to, from string) {
 	t.Helper()

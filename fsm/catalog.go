@@ -365,3 +365,6 @@ func (c *Catalog) assignCoordinators(a *AssignCoordinators) bool {
 	}
 	return changed
 }
+
+// NewestTopic returns the highest id that a topic ever had, 0 if there was none.
+func (c *Catalog) NewestTopic() uint64 { return c.nextTopic - 1 }

@@ -133,8 +133,12 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 type witness struct{ *localBroker }
 
 // Ahead implements node.Witness.
-func (w witness) Ahead(ctx context.Context, groups []*fsm.Group) (string, error) {
-	return apply.Ahead(ctx, w.localBroker, groups)
+func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
+	ahead, err := apply.Ahead(ctx, w.localBroker, groups)
+	if ahead != "" || err != nil || !copied {
+		return ahead, err
+	}
+	return apply.Newer(ctx, w.localBroker, groups)
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -16,7 +17,7 @@ import (
 
 // EndsBroker is the local broker, as Ahead needs it. Any goroutine may call its methods.
 type EndsBroker interface {
-	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
+	Listed
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 }
 
@@ -71,19 +72,93 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 		if p == nil || end <= p.NextOffset {
 			continue
 		}
-		raw, err := b.LastBatch(ctx, o.Name, n, end)
-		if errors.Is(err, broker.ErrNoBatch) {
-			continue // the writer is unknown
-		}
+		last, err := lastBatchIfAny(ctx, b, o.Name, n, end)
 		if err != nil {
 			return nil, err
 		}
-		last, _, err := kafkawire.ParseBatch(raw)
 		// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
-		if err != nil || stamp.Foreign(p.TP.Topic, last) != "" || last.ProducerEpoch() < p.Epoch {
+		if last == nil || stamp.Foreign(p.TP.Topic, last) != "" || last.ProducerEpoch() < p.Epoch {
+			continue
+		}
+		// A foreign or repeated batch moves the offsets, but not the applier's sequence.
+		if last.ProducerEpoch() == p.Epoch && (last.BaseSequence()-p.Sequence)&math.MaxInt32 > math.MaxInt32/2 {
 			continue
 		}
 		ahead = append(ahead, fmt.Sprintf("%s-%d ends at offset %d on the broker, and at %d in the raft log", o.Name, n, end, p.NextOffset))
 	}
 	return ahead, nil
+}
+
+// lastBatchIfAny returns the batch that ends a log, nil if it is gone or unreadable.
+func lastBatchIfAny(ctx context.Context, b EndsBroker, topic string, partition int32, end int64) (kafkawire.Batch, error) {
+	raw, err := b.LastBatch(ctx, topic, partition, end)
+	if errors.Is(err, broker.ErrNoBatch) || errors.Is(err, broker.ErrNoTopic) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if last, _, err := kafkawire.ParseBatch(raw); err == nil {
+		return last, nil
+	}
+	return nil, nil
+}
+
+// Newer returns a partition that an applier wrote to, and that was created after all that the
+// state machines know; empty if there is none. A topic of an earlier cluster may look the same
+// until it is adopted. So ask only about a data directory that is known to be a copy.
+func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
+	known := topicsKnownTo(groups)
+	all, err := AllTopics(ctx, b)
+	if err != nil {
+		return "", err
+	}
+	for _, t := range all {
+		for n, p := range t.Partitions {
+			if p.End == p.Start || n < known.adopted[t.Name] {
+				continue
+			}
+			last, err := lastBatchIfAny(ctx, b, t.Name, int32(n), p.End)
+			if err != nil {
+				return "", err
+			}
+			if last == nil || last.ProducerID() < fsm.ApplierProducerBase {
+				continue
+			}
+			id := uint64(last.ProducerID() - fsm.ApplierProducerBase)
+			if total, ok := known.partitions[id]; id > known.newest || ok && n >= total {
+				return fmt.Sprintf("lockstep wrote %s-%d on the broker, and the raft log does not know it (if an earlier cluster wrote it, adopt or delete the topic before data_dir is moved)", t.Name, n), nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// knownTopics is what the catalog or any group knows: each may lag behind the others.
+type knownTopics struct {
+	newest     uint64         // id, deleted topics included
+	partitions map[uint64]int // how many, by id
+	adopted    map[string]int // the same by name; their batches may be anyone's
+}
+
+func topicsKnownTo(groups []*fsm.Group) knownTopics {
+	k := knownTopics{partitions: make(map[uint64]int), adopted: make(map[string]int)}
+	add := func(id uint64, name string, partitions int, adopted bool) {
+		k.newest, k.partitions[id] = max(k.newest, id), max(k.partitions[id], partitions)
+		if adopted {
+			k.adopted[name] = k.partitions[id]
+		}
+	}
+	for _, g := range groups {
+		for id, o := range g.Topics {
+			add(id, o.Name, int(o.Total), o.Adopted != nil)
+		}
+		if g.Catalog != nil {
+			k.newest = max(k.newest, g.Catalog.NewestTopic())
+			for id, t := range g.Catalog.Topics {
+				add(id, t.Name, len(t.Groups), t.Adopted != nil)
+			}
+		}
+	}
+	return k
 }

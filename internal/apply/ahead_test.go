@@ -70,3 +70,42 @@ func TestBrokerAheadOfTheLog(t *testing.T) {
 	}
 	w.broker.start()
 }
+
+// A foreign write makes the broker's log longer, but says nothing against the Raft log.
+func TestAheadAfterAForeignWrite(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.open(1, 1, "a", 0)
+	w.send(tpA, 3)
+	w.settled()
+	w.local.rawAppend(t, "a", 0, makeBatch(1, 5, 1))
+	w.send(tpA, 1)
+	w.wantQuarantine(tpA, "at offset")
+	if got, err := Ahead(t.Context(), w.local, w.states(t)); got != "" || err != nil {
+		t.Errorf("the newest log is taken for an old one: %q, %v", got, err)
+	}
+}
+
+// Logs are old, too, if they do not know a topic or a partition that has records.
+func TestNewerTopicsAndPartitions(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	none := w.states(t)
+	w.open(1, 1, "a", 0, 1, 2)
+	w.send(tpC, 3)
+	w.settled()
+	knows := func(o fsm.Open) []*fsm.Group { return []*fsm.Group{{Topics: map[uint64]*fsm.Open{o.Topic: &o}}} }
+	for what, c := range map[string]struct {
+		states []*fsm.Group
+		old    bool
+	}{
+		"the newest log":              {w.states(t), false},
+		"before the topic":            {none, true},
+		"before the partition":        {knows(fsm.Open{Topic: 1, Name: "a", Total: 2}), true},
+		"before it was created again": {knows(fsm.Open{Name: "a", Total: 3}), true},
+		"adopted from a cluster":      {knows(fsm.Open{Name: "a", Total: 3, Adopted: new(fsm.Adopted)}), false},
+		"after its deletion":          {knows(fsm.Open{Topic: 2, Name: "b", Total: 1}), false},
+	} {
+		if got, err := Newer(t.Context(), w.local, c.states); err != nil || strings.Contains(got, "a-2") != c.old {
+			t.Errorf("%s: %q, %v", what, got, err)
+		}
+	}
+}

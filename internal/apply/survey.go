@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,15 +68,13 @@ func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
 		if p.End == p.Start {
 			continue
 		}
-		raw, err := s.b.LastBatch(ctx, t.Name, int32(n), p.End)
-		if errors.Is(err, broker.ErrNoBatch) || errors.Is(err, broker.ErrNoTopic) {
-			continue
-		}
+		last, err := lastBatchIfAny(ctx, s.b, t.Name, int32(n), p.End)
 		if err != nil {
 			return false, err
 		}
-		last, _, err := kafkawire.ParseBatch(raw)
-		return err == nil && last.ProducerID() >= fsm.ApplierProducerBase, nil
+		if last != nil {
+			return last.ProducerID() >= fsm.ApplierProducerBase, nil
+		}
 	}
 	return false, nil
 }

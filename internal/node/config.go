@@ -52,7 +52,8 @@ type Witness interface {
 	WaitUp(ctx context.Context) error
 	// Ahead names committed records that the broker has and the groups' state machines lack,
 	// empty if there are none.
-	Ahead(ctx context.Context, groups []*fsm.Group) (string, error)
+	// copied says that data_dir was copied or moved since the last start.
+	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
 }
 
 // Timing of a node. All are required unless a default is named.

@@ -54,11 +54,11 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 // askWitness asks the broker. If data_dir was copied or moved, it repeats that until the broker
 // answers.
 func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
-	timeout := witnessTimeout
+	timeout, copied := witnessTimeout, n.dataDirMoved()
 	try := func() error {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		ahead, err = n.cfg.Witness.Ahead(ctx, states)
+		ahead, err = n.cfg.Witness.Ahead(ctx, states, copied)
 		if ctx.Err() != nil {
 			timeout *= 2 // the question takes longer with every topic
 		}
@@ -67,7 +67,7 @@ func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead strin
 	if try() == nil {
 		return ahead, nil
 	}
-	if !n.dataDirMoved() {
+	if !copied {
 		n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
 		return "", nil
 	}

@@ -47,7 +47,7 @@ func (w *witnessed) WaitUp(ctx context.Context) error {
 	}
 }
 
-func (w *witnessed) Ahead(_ context.Context, groups []*fsm.Group) (string, error) {
+func (w *witnessed) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	if !w.up.Get() {
 		return "", errors.New("the broker is down")
 	}
@@ -162,7 +162,7 @@ type slowWitness struct{}
 
 func (slowWitness) WaitUp(context.Context) error { return nil }
 
-func (slowWitness) Ahead(ctx context.Context, _ []*fsm.Group) (string, error) {
+func (slowWitness) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
 	if end, ok := ctx.Deadline(); ok && time.Until(end) <= witnessTimeout {
 		<-ctx.Done()
 	}

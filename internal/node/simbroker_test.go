@@ -159,7 +159,7 @@ func (b *simBroker) copyUpTo(ctx context.Context, state *fsm.Group) error {
 func (b *simBroker) WaitUp(context.Context) error { return nil }
 
 // Ahead implements Witness.
-func (b *simBroker) Ahead(_ context.Context, groups []*fsm.Group) (string, error) {
+func (b *simBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	known := int64(0)
 	if p := groups[1].Partitions[loadTP]; p != nil {
 		known = p.NextOffset
