@@ -65,10 +65,14 @@ func groupFeature(ctx context.Context, r *compatRun) error {
 	return g.run(ctx)
 }
 
+func (cl *compatClient) knowsConsumerProtocol() bool {
+	return slices.Contains([]string{"Java client", "franz-go", "confluent-kafka"}, cl.name)
+}
+
 // consumerProtocolFeature is groupFeature with group.protocol=consumer, or what the client
 // calls it.
 func consumerProtocolFeature(ctx context.Context, r *compatRun) error {
-	if !slices.Contains([]string{"Java client", "franz-go", "confluent-kafka"}, r.cl.name) {
+	if !r.cl.knowsConsumerProtocol() {
 		return fmt.Errorf("%w: it knows the classic protocol only", errClientCannot)
 	}
 	topic, err := r.withTopic(ctx, "epochs", compatGroupPartitions)

@@ -34,6 +34,8 @@ func (r *recorder) play(name string, req kmsg.Request) *exchange {
 				return &first
 			}).after = remember(own)
 		}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		place.group = own
 	case *kmsg.LeaveGroupRequest, *kmsg.SyncGroupRequest:
 		place.group = own
 		r.joined(own, false)
@@ -80,7 +82,7 @@ func (p requestPlace) text(field, s string) string {
 	switch {
 	case strings.Contains(s, noID):
 		return p.member
-	case s == recordedGroup:
+	case s == recordedGroup, s == recordedEpochGroup:
 		return p.group
 	case s == madeTopic:
 		return p.topic

@@ -133,6 +133,9 @@ func requestsName(cl *compatClient) string {
 	return strings.ToLower(strings.ReplaceAll(cl.name, " ", "-")) + "-" + version
 }
 
+// recordedEpochGroup is recordedGroup for the consumer protocol.
+const recordedEpochGroup = "recorded-epochs"
+
 // recordClient has one client read in a group, and then do everything else. direct
 // is the broker itself.
 func recordClient(ctx context.Context, t *testing.T, cl *compatClient, tap *requestTap, direct string) error {
@@ -156,6 +159,11 @@ func recordClient(ctx context.Context, t *testing.T, cl *compatClient, tap *requ
 		}
 	}
 	err = errors.Join(err, member.stop(ctx)) // it commits at the end, if not before
+	if err == nil && cl.knowsConsumerProtocol() {
+		if member, err = cl.start("group", "bootstrap="+at, "topic=read", "group="+recordedEpochGroup, "protocol=consumer"); err == nil {
+			err = errors.Join(says("assigned"), member.stop(ctx))
+		}
+	}
 	s := &session{cl: cl}
 	for _, feature := range recordedFeatures {
 		name, args, _ := strings.Cut(feature, " ")

@@ -25,15 +25,15 @@ var librdkafkaTests = &cStranger{}
 var librdkafkaSuite = &strangerSuite{
 	name: "librdkafka", setUp: librdkafkaTests.setUp, command: librdkafkaTests.command,
 	passed: regexp.MustCompile(`Test \S+ PASSED =`), skipped: regexp.MustCompile(`\bSKIPPED\b`),
-	jobs: 3, limit: 4 * time.Minute,
+	jobs: 3, limit: 15 * time.Minute,
 	prepare: func(h strangerHost) error {
 		conf := "metadata.broker.list=" + h.bootstrap() + "\ntest.topic.random=true\n"
 		return errors.Join(os.WriteFile(h.file("test.conf"), []byte(conf), 0o644),
 			h.script("kafka-topics.sh", "org.apache.kafka.tools.TopicCommand"), h.script("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"))
 	},
-	// Its cases count on a broker that makes topics when they are asked for, and
-	// that has an authorizer.
-	broker: []string{"auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS",
+	// Its cases count on a broker that makes topics when they are asked for, that has an
+	// authorizer, and that waits for a new group's members as Kafka does by default.
+	broker: []string{"auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS", "group.initial.rebalance.delay.ms=3000",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
 	node: []string{"topics.num_partitions=4"},
 }
