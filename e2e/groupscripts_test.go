@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,9 +24,9 @@ const scriptTopic = "orders"
 
 // TestGroupScripts sends random scripts of group requests to a Kafka broker and to
 // our coordinator: the answers must be equal. GROUP_SCRIPTS says how many,
-// GROUP_SEED where they begin.
+// GROUP_SEED where they begin, GROUP_JOBS how many run at a time.
 func TestGroupScripts(t *testing.T) {
-	runGroupScripts(t, newLockstepSide(t), numberFrom(t, "GROUP_SCRIPTS", 500))
+	runGroupScripts(t, func() groupSide { return newLockstepSide(t) }, numberFrom(t, "GROUP_SCRIPTS", 500))
 }
 
 // TestGroupScriptsAtANode is TestGroupScripts with a node.
@@ -36,40 +38,50 @@ func TestGroupScriptsAtANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.waitLed(scriptTopic, 1)
-	runGroupScripts(t, newKafkaSide(t, c.node(1).kafkaAddr()), numberFrom(t, "GROUP_SCRIPTS", 50))
+	runGroupScripts(t, func() groupSide { return newKafkaSide(t, c.node(1).kafkaAddr()) }, numberFrom(t, "GROUP_SCRIPTS", 50))
 }
 
-func runGroupScripts(t *testing.T, ours groupSide, count int) {
+func runGroupScripts(t *testing.T, ours func() groupSide, count int) {
 	b := newGroupBroker(t)
-	kafka := newKafkaSide(t, b.addr())
-	steps, cut, wrong := 0, 0, 0
 	first := numberFrom(t, "GROUP_SEED", 1)
-	for seed := first; seed < first+count && wrong < 5; seed++ {
-		s := newGroupScript(t.Context(), seed, [2]groupSide{kafka, ours})
-		err := s.run(25)
-		kafka.hangUp()
-		ours.hangUp()
-		if err != nil {
-			// Either side may have taken two requests in another order.
-			first := err
-			s = newGroupScript(t.Context(), seed, [2]groupSide{kafka, ours})
-			s.slow()
-			if err = s.run(25); err == nil {
-				t.Logf("script %d: equal when sent slowly; before: %v", seed, first)
+	var next, ran, steps, cut, wrong atomic.Int64
+	var jobs sync.WaitGroup
+	for range numberFrom(t, "GROUP_JOBS", 4) { // a script mostly waits
+		sides := [2]groupSide{newKafkaSide(t, b.addr()), ours()}
+		jobs.Go(func() {
+			for n := int(next.Add(1)); n <= count && wrong.Load() < 5; n = int(next.Add(1)) {
+				s, err := runGroupScript(t, first+n-1, sides)
+				if err != nil {
+					t.Errorf("script %d: %v\n%s", first+n-1, err, strings.Join(s.log, "\n"))
+					wrong.Add(1)
+				}
+				ran.Add(1)
+				steps.Add(int64(len(s.log)))
+				if s.undecided {
+					cut.Add(1)
+				}
 			}
-			kafka.hangUp()
-			ours.hangUp()
-		}
-		if err != nil {
-			t.Errorf("script %d: %v\n%s", seed, err, strings.Join(s.log, "\n"))
-			wrong++
-		}
-		steps += len(s.log)
-		if s.undecided {
-			cut++
-		}
+		})
 	}
-	t.Logf("%d scripts, %d steps; %d ended early, because the broker is free to choose there", count, steps, cut)
+	jobs.Wait()
+	t.Logf("%d scripts, %d steps; %d ended early, because the broker is free to choose there", ran.Load(), steps.Load(), cut.Load())
+}
+
+// runGroupScript runs a script again, slowly, if the answers differ: either side may have taken
+// two requests in another order.
+func runGroupScript(t *testing.T, seed int, sides [2]groupSide) (*groupScript, error) {
+	s := newGroupScript(t.Context(), seed, sides)
+	first := s.run(25)
+	if first == nil {
+		return s, nil
+	}
+	s = newGroupScript(t.Context(), seed, sides)
+	s.slow()
+	err := s.run(25)
+	if err == nil {
+		t.Logf("script %d: equal when sent slowly; before: %v", seed, first)
+	}
+	return s, err
 }
 
 // newGroupBroker starts a broker that coordinates consumer groups.
@@ -180,6 +192,8 @@ func (s *groupScript) slow() {
 }
 
 func (s *groupScript) run(steps int) error {
+	defer s.sides[0].hangUp()
+	defer s.sides[1].hangUp()
 	for range steps {
 		m := s.members[s.rng.IntN(len(s.members))]
 		what, make, by := s.step(m)
@@ -212,6 +226,7 @@ func (s *groupScript) meet() error {
 	defer cancel()
 	begin := time.Now()
 	return waitUntil(ctx, 2*time.Millisecond, func(ctx context.Context) error {
+		<-time.After(min(2*time.Since(begin)+10*time.Millisecond, 200*time.Millisecond)) // each look costs both sides CPU time
 		var looks [2]string
 		for i, side := range s.sides {
 			r, err := receive(ctx, side.ask(describe))
