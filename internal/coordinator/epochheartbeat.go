@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/kafkawire"
 )
 
 // Members of the consumer protocol use ConsumerGroupHeartbeat to join and leave, to report
@@ -41,7 +40,7 @@ type EpochHeartbeat struct {
 
 func (h *EpochHeartbeat) refuse(r *refusal) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.ErrorCode, resp.ErrorMessage = r.code, kafkawire.Message(r.message)
+	resp.ErrorCode, resp.ErrorMessage = r.code, kmsg.StringPtr(r.message)
 	h.Answer(resp)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/coordinator"
+	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 )
 
@@ -21,7 +22,12 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 		return client.AnswerCode(req, code), nil
 	}
 	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: sender(r),
-		Answer: func(resp *kmsg.ConsumerGroupHeartbeatResponse) { r.Reply(resp) }}
+		Answer: func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+			if resp.ErrorMessage != nil {
+				resp.ErrorMessage = kafkawire.Message(*resp.ErrorMessage)
+			}
+			r.Reply(resp)
+		}}
 	if !c.Match(h) {
 		return nil, nil
 	}
