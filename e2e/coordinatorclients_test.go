@@ -24,7 +24,7 @@ type lossClient struct {
 	name    string
 	cl      *compatClient
 	options func(member int) []string
-	// rejoins says that it gives its partitions up whenever the coordinator changes, with
+	// rejoins says that it gives its partitions up if the coordinator's port is closed, with
 	// Kafka too.
 	rejoins bool
 }

@@ -32,7 +32,7 @@ func lossSize(name string, def int) int {
 
 // lossWays are the ways in which a node that coordinates is lost.
 var lossWays = []lossWay{
-	{name: "killed", take: coordinatorHost.kill, back: coordinatorHost.restart},
+	{name: "killed", take: coordinatorHost.kill, back: coordinatorHost.restart, abrupt: true},
 	{name: "stopped as planned", take: coordinatorHost.stop, back: coordinatorHost.restart},
 	{name: "suspended for 10 s", take: coordinatorHost.suspend, back: coordinatorHost.resume, lasts: 10 * time.Second},
 }
@@ -41,6 +41,7 @@ type lossWay struct {
 	name       string
 	take, back func(h coordinatorHost, id int)
 	lasts      time.Duration // zero: until everybody has gone on without it
+	abrupt     bool          // the port closes before members hear of the next coordinator
 }
 
 // TestCoordinatorLoss: no member of a consumer group notices that the node which
@@ -220,7 +221,7 @@ func (l *coordinatorLoss) check(t *testing.T) {
 	t.Helper()
 	for _, g := range l.groups {
 		for _, way := range lossWays {
-			if n := g.byWay[way.name].repeated; n > 0 && !g.cl.rejoins {
+			if n := g.byWay[way.name].repeated; n > 0 && (!g.cl.rejoins || !way.abrupt) {
 				t.Errorf("%s: %d records were processed again when the coordinator was %s", g.cl.name, n, way.name)
 			}
 		}

@@ -278,6 +278,9 @@ func (n *app) open() error {
 // drain hands over leadership and waits for clients' requests.
 func (n *app) drain(ctx context.Context) {
 	n.parts.controller.HandOver(ctx)
+	if len(n.node.Peers()) > 1 {
+		n.proxy.RedirectMembers(ctx)
+	}
 	if err := n.proxy.Shutdown(ctx); err != nil {
 		n.log.Warn("some clients were cut off", "error", err)
 	}

@@ -12,6 +12,7 @@ package groupapi
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,7 +29,8 @@ type API struct {
 	// cluster of mixed builds.
 	JoinWait time.Duration
 
-	takeovers takeovers
+	takeovers     takeovers
+	lastHeartbeat atomic.Pointer[time.Time] // nil before the first
 }
 
 // New returns the API of a node.
@@ -44,7 +46,7 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 		kmsg.DeleteGroups:           either(deleteGroups, mixedDeleteGroups),
 		kmsg.DescribeGroups:         either(describeGroups, mixedDescribeGroups),
 		kmsg.FindCoordinator:        client.Handle(findCoordinators),
-		kmsg.Heartbeat:              either(heartbeat, a.mixedHeartbeat),
+		kmsg.Heartbeat:              either(a.heartbeat, a.mixedHeartbeat),
 		kmsg.JoinGroup:              either(joinGroup, a.mixedJoinGroup),
 		kmsg.LeaveGroup:             either(leaveGroup, mixedLeaveGroup),
 		kmsg.ListGroups:             client.Handle(listGroups),

@@ -1,16 +1,34 @@
 package groupapi
 
 import (
+	"context"
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/watch"
 	"lockstep/proxy/client"
 )
 
 // Heartbeat 0 to 4.
-func heartbeat(r *client.Request, req *kmsg.HeartbeatRequest) (kmsg.Response, error) {
+func (a *API) heartbeat(r *client.Request, req *kmsg.HeartbeatRequest) (kmsg.Response, error) {
+	now := time.Now()
+	a.lastHeartbeat.Store(&now)
 	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
 	if code == 0 {
 		code = c.Heartbeat(req)
 	}
 	return client.AnswerCode(req, code), nil
+}
+
+// redirectTime is the clients' usual heartbeat interval, and time for a second attempt.
+const redirectTime = 4 * time.Second
+
+// RedirectMembers waits until members have had the time for one more heartbeat, if there are any.
+// Its answer sends them to the next coordinator. If sarama finds the port closed instead, it gives
+// up its partitions.
+func (a *API) RedirectMembers(ctx context.Context) {
+	if last := a.lastHeartbeat.Load(); last != nil && time.Since(*last) < 2*redirectTime {
+		watch.Pause(ctx, redirectTime)
+	}
 }

@@ -263,3 +263,7 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 	s.log.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)
 	return nil
 }
+
+// RedirectMembers gives members of consumer groups the time to hear that another node coordinates.
+// Call it between handing leadership over and Shutdown.
+func (s *Server) RedirectMembers(ctx context.Context) { s.groups.RedirectMembers(ctx) }
