@@ -91,7 +91,7 @@ func (b *localBroker) watch(ctx context.Context) {
 		if b.health.State().Up {
 			first := pause == 0
 			if first {
-				b.noAuthorizer.Store(false) // the broker may have restarted with another configuration
+				b.noAuthorizer.Store(false) // an answer from before the restart may have come late
 				b.prepareGroups(ctx)
 			}
 			err := b.readFeatures(ctx)
@@ -124,6 +124,7 @@ func (b *localBroker) watch(ctx context.Context) {
 
 // examine finds out how to append to the broker. Health calls it before it reports up.
 func (b *localBroker) examine(ctx context.Context) error {
+	b.noAuthorizer.Store(false) // the broker may have restarted with another configuration
 	p, err := b.examiner.Examine(ctx)
 	if err != nil {
 		return err

@@ -179,19 +179,22 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 	if b.MayAuthorize() {
 		t.Error("clients are refused while the broker is down, although it had no authorizer")
 	}
-	asked, release := make(chan struct{}, 10), make(chan struct{})
+	var known atomic.Bool
 	startKfake(t, addr, func(k *kfake.Cluster) {
 		says(k, func() (int16, string, bool) {
-			asked <- struct{}{}
-			<-release
+			if !known.Load() {
+				return kerr.UnknownServerError.Code, "", true
+			}
 			return 0, "an.Authorizer", true
 		})
 	})
-	<-asked
+	if err := b.WaitUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
 		t.Errorf("before the first answer: may authorize %v, assume authorizer %v", b.MayAuthorize(), b.AssumeAuthorizer())
 	}
-	close(release)
+	known.Store(true)
 	b.await("the authorizer", b.hadAuthorizer.Load)
 	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
 		t.Error("the broker counts as one without authorizer")
