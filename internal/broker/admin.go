@@ -28,23 +28,24 @@ type TopicInfo struct {
 	Ready bool
 }
 
-// Admin administers the local broker over its own connection, one request at a
-// time. Safe for use by many goroutines.
+// Admin administers the local broker. Safe for use by many goroutines.
 type Admin struct {
-	cfg    Config
-	caller *caller
+	cfg     Config
+	caller  *caller
+	changes topicChanges
 }
 
 // NewAdmin returns an Admin. The first call connects.
 func NewAdmin(cfg Config) *Admin {
 	a := &Admin{cfg: cfg.withDefaults()}
-	a.caller = newCaller(&a.cfg)
+	a.caller, a.changes.caller = newCaller(&a.cfg), newCaller(&a.cfg)
 	return a
 }
 
-// Close aborts the request in progress and closes the connection. Idempotent.
+// Close aborts the requests in progress and closes the connections. Idempotent.
 func (a *Admin) Close() error {
 	a.caller.close()
+	a.changes.close()
 	return nil
 }
 
@@ -201,8 +202,6 @@ func (a *Admin) acceptedSettings(ctx context.Context, name string, partitions in
 }
 
 func (a *Admin) createTopic(ctx context.Context, name string, partitions int32, config map[string]string, validateOnly bool) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis, req.ValidateOnly = int32(adminTimeout/time.Millisecond), validateOnly
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
 	for k, v := range config {
@@ -210,17 +209,10 @@ func (a *Admin) createTopic(ctx context.Context, name string, partitions int32, 
 		c.Name, c.Value = k, kmsg.StringPtr(v)
 		t.Configs = append(t.Configs, c)
 	}
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, once{a.caller})
-	if err != nil {
-		return err
+	if validateOnly {
+		return a.changes.do(ctx, changeValidate, t)
 	}
-	for _, t := range resp.Topics {
-		if t.Topic == name {
-			return codeError(t.ErrorCode, t.ErrorMessage)
-		}
-	}
-	return fmt.Errorf("%w: CreateTopics without the topic", ErrMalformed)
+	return a.changes.do(ctx, changeCreate, t)
 }
 
 // ExtendTopic raises the number of partitions to total. It returns when the broker can
@@ -261,7 +253,7 @@ func (a *Admin) createPartitions(ctx context.Context, name string, total int32) 
 // DeleteTopic deletes a topic and returns when the broker no longer lists it. A topic
 // that does not exist is success.
 func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
-	err := a.deleteTopic(ctx, name)
+	err := a.changes.do(ctx, changeDelete, kmsg.CreateTopicsRequestTopic{Topic: name})
 	if err == nil {
 		err = a.awaitGone(ctx, name)
 	}
@@ -269,21 +261,6 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 		return fmt.Errorf("delete topic %s: %w", name, err)
 	}
 	return nil
-}
-
-func (a *Admin) deleteTopic(ctx context.Context, name string) error {
-	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.TimeoutMillis, req.TopicNames = int32(adminTimeout/time.Millisecond), []string{name}
-	resp, err := req.RequestWith(ctx, once{a.caller})
-	if err != nil {
-		return err
-	}
-	for _, t := range resp.Topics {
-		if t.Topic != nil && *t.Topic == name {
-			return codeError(t.ErrorCode, t.ErrorMessage)
-		}
-	}
-	return fmt.Errorf("%w: DeleteTopics without the topic", ErrMalformed)
 }
 
 // Empty reports whether every partition of the topic starts and ends at offset 0.

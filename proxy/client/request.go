@@ -148,7 +148,7 @@ func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *pro
 
 // Each runs fn for 0 to n-1, several at a time, and returns when all have returned.
 func (r *Request) Each(n int, fn func(int)) {
-	const together = 8
+	const together = 32 // as many topics as the controller works on at once
 	var wg sync.WaitGroup
 	free := make(chan struct{}, together)
 	for i := range n {
