@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
@@ -33,7 +34,7 @@ func brokerProfile(ctx context.Context, cfg configs.Admin, bc broker.Config, own
 	}
 	out := *p
 	out.Limitations, err = own.Limitations(ctx, "doctor")
-	if fresh {
+	if fresh && !slices.Contains(out.Limitations, broker.NoDeletion) {
 		err = errors.Join(err, own.DeleteTopic(ctx, broker.ScratchTopic))
 	}
 	return &out, err

@@ -147,7 +147,9 @@ func (x *examination) readLast(end int64) (wasSerial bool, err error) {
 	}
 	raw, err := x.reader.lastAsStored(x.ctx, ScratchTopic, x.e.partition, end)
 	if errors.Is(err, ErrNoBatch) {
-		return false, nil // the records are deleted, or there is a gap: any sequence will do
+		// Kafka remembers the sequence of deleted records. Each batch took one sequence and one offset.
+		x.e.next = int32(end)
+		return false, nil
 	}
 	if err != nil {
 		return false, err
@@ -165,10 +167,13 @@ type producerTest struct {
 	what      string
 	sequences []int32 // relative to the next one
 	offsets   []int64 // expected, relative to the log end offset; mustRefuse: the broker must refuse
-	once      bool    // run it only in an empty topic, because Kafka logs an error for it
+	once      bool    // run it only until the tests have passed once, because Kafka logs an error for it
 }
 
-const mustRefuse = -1
+const (
+	mustRefuse    = -1
+	testedBatches = 5 // how many producerTests leave in the log
+)
 
 var producerTests = []producerTest{
 	{what: "the next batch of a producer", sequences: []int32{0}, offsets: []int64{0}},
@@ -181,7 +186,7 @@ var producerTests = []producerTest{
 func (x *examination) testProducer(end int64) (reason string, err error) {
 	next := x.e.next
 	for _, test := range producerTests {
-		if test.once && end > 0 {
+		if test.once && end >= testedBatches {
 			continue
 		}
 		sequences := make([]int32, len(test.sequences))
@@ -208,7 +213,7 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 			return fmt.Sprintf("%s: it %s", test.what, r.describe()), nil
 		}
 	}
-	x.e.next, x.e.lost = next+5, 0
+	x.e.next, x.e.lost = next+testedBatches, 0
 	return "", nil
 }
 
@@ -246,25 +251,41 @@ func (x *examination) testSerial() error {
 func (x *examination) testCodecs() (refused []string, err error) {
 	var set kafkawire.Codecs
 	for _, codec := range kafkawire.Compressing() {
-		_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+		taken, err := x.takes(kafkawire.Compression{Set: true, Codec: codec, Level: kafkawire.DefaultLevel})
 		if err != nil {
 			return nil, err
 		}
-		results, err := x.appendAs(kafkawire.Compression{Set: true, Codec: codec, Level: kafkawire.DefaultLevel}, x.e.next)
-		if code := new(CodeError); errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code {
+		if taken {
+			x.e.next++
+		} else {
 			set = set.With(codec)
-			continue
 		}
-		if err != nil {
-			return nil, err
-		}
-		if r := results[0]; r.Code != 0 || r.BaseOffset != end {
-			set = set.With(codec)
-			continue
-		}
-		x.e.next++
 	}
 	return set.Names(), nil
+}
+
+// takes reports whether the broker appends a compressed batch. Some close the connection instead.
+func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
+	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+	if err != nil {
+		return false, err
+	}
+	for range maxLost {
+		results, err := x.appendAs(compression, x.e.next)
+		if err == nil {
+			return results[0].Code == 0 && results[0].BaseOffset == end, nil
+		}
+		if code := new(CodeError); errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code {
+			return false, nil
+		}
+		if !errors.Is(err, ErrConnLost) {
+			return false, err
+		}
+		if _, now, down := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition); down != nil || now != end {
+			return false, err // the codec was not the cause
+		}
+	}
+	return false, nil
 }
 
 // describe says what the broker answered.

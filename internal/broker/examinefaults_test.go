@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"io"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -71,6 +73,72 @@ func TestExamineWipedBroker(t *testing.T) {
 func TestExamineWithOnePartition(t *testing.T) {
 	_, addr := newBroker(t, kfake.SeedTopics(1, ScratchTopic))
 	if p := mustExamine(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode)); p.AppendMode != Pipelined {
+		t.Errorf("%+v", p)
+	}
+}
+
+// If the scratch topic's records are deleted, the broker still knows the producer's sequence.
+func TestExaminePurgedTopic(t *testing.T) {
+	_, addr := newBroker(t)
+	cfg := Config{BootstrapServer: addr}
+	mustExamine(t, NewExaminer(cfg, ScratchOfNode))
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: ScratchTopic,
+		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: ScratchOfNode, Offset: -1}}}}
+	if resp, err := req.RequestWith(testContext(t), newAdmin(t, addr).caller); err != nil || resp.Topics[0].Partitions[0].LowWatermark < 1 {
+		t.Fatalf("purge: %+v, %v", resp, err)
+	}
+	wantLikeKafka(t, NewExaminer(cfg, ScratchOfNode))
+}
+
+// hangUpOn closes the connection at each batch for which drop is true.
+func hangUpOn(c *kfake.Cluster, drop func(*kmsg.RecordBatch) bool) {
+	c.ControlKey(int16(kmsg.Produce), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		var b kmsg.RecordBatch
+		if b.ReadFrom(kreq.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) != nil || drop(&b) {
+			return nil, io.EOF, true
+		}
+		return nil, nil, false
+	})
+}
+
+// The test of a gap is repeated until it has an outcome.
+func TestExamineInterruptedAtTheGap(t *testing.T) {
+	c, addr := newBroker(t)
+	last := int32(0)
+	hangUpOn(c, func(b *kmsg.RecordBatch) bool {
+		if b.ProducerID == scratchProducer && b.FirstSequence > last+1 {
+			return true
+		}
+		last = b.FirstSequence
+		return false
+	})
+	e := NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode)
+	for range maxLost - 1 {
+		if p, err := e.Examine(testContext(t)); err == nil {
+			t.Fatalf("a profile without the test of a gap: %+v", p)
+		}
+	}
+	if p := mustExamine(t, e); p.AppendMode != Serial {
+		t.Errorf("%+v", p)
+	}
+}
+
+// A broker that closes the connection at a codec loses that codec, not its place in the cluster.
+func TestExamineHangsUpOnACodec(t *testing.T) {
+	const gzip, zstd = 1, 4
+	c, addr := newBroker(t)
+	gzipped := 0
+	hangUpOn(c, func(b *kmsg.RecordBatch) bool {
+		if b.Attributes&7 == gzip {
+			gzipped++
+			return gzipped == 1
+		}
+		return b.Attributes&7 == zstd
+	})
+	p := mustExamine(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode))
+	if p.AppendMode != Pipelined || !slices.Equal(p.RefusedCodecs, []string{"zstd"}) {
 		t.Errorf("%+v", p)
 	}
 }

@@ -20,7 +20,8 @@ var (
 		Effect: "if a topic is deleted and created again on the broker itself, lockstep does not notice"}
 	noTopicConfig = Limitation{What: "the broker does not keep topic configurations",
 		Effect: "retention, compaction and segment sizes on this broker are its own defaults"}
-	noDeletion = Limitation{What: "deleted topics stay on the broker",
+	// NoDeletion is the limitation of a broker that keeps deleted topics.
+	NoDeletion = Limitation{What: "deleted topics stay on the broker",
 		Effect: "if a topic is deleted and created again, this node cannot serve it until an operator deletes the old one on the broker"}
 )
 
@@ -43,7 +44,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 		info, err = a.CreateTopic(ctx, name, 1, map[string]string{"retention.ms": testRetention})
 	}
 	if conclusive(err) {
-		return []Limitation{{What: noTopicCreation + ": " + err.Error(), Effect: "this node replicates nothing to it"}}, nil
+		return []Limitation{{What: noTopicCreation + ": " + err.Error(), Effect: "topics that it refuses in the same way are not replicated to it"}}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -63,7 +64,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 		stays, err = a.keepsDeleted(ctx, name)
 	}
 	if stays {
-		found = append(found, noDeletion)
+		found = append(found, NoDeletion)
 	}
 	return found, err
 }

@@ -20,8 +20,8 @@ func TestLimitations(t *testing.T) {
 		{"as Kafka", nil, nil},
 		{"no topic ids", []weakbroker.Weakness{weakbroker.NoTopicIDs}, []Limitation{noTopicIDs}},
 		{"no settings", []weakbroker.Weakness{weakbroker.NoSettings}, []Limitation{noTopicConfig}},
-		{"no deletion", []weakbroker.Weakness{weakbroker.NoDelete}, []Limitation{noDeletion}},
-		{"everything", weakbroker.All, []Limitation{noTopicIDs, noTopicConfig, noDeletion}},
+		{"no deletion", []weakbroker.Weakness{weakbroker.NoDelete}, []Limitation{NoDeletion}},
+		{"everything", weakbroker.All, []Limitation{noTopicIDs, noTopicConfig, NoDeletion}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -61,7 +61,7 @@ func TestLimitationsWithDeletionDisabled(t *testing.T) {
 	})
 	for range 2 {
 		got, err := newAdmin(t, addr).Limitations(testContext(t), "test")
-		if err != nil || !slices.Equal(got, []Limitation{noDeletion}) {
+		if err != nil || !slices.Equal(got, []Limitation{NoDeletion}) {
 			t.Fatal(got, err)
 		}
 	}
