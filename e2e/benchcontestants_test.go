@@ -58,29 +58,11 @@ func contestants(t *testing.T) []*contestant {
 	if strings.Contains(only, "d") {
 		all = append(all, native(t, "d", "the same with flush.messages=1", map[string]string{"flush.messages": "1"}))
 	}
-	all = append(all, runningAlready(t)...)
 	for _, k := range all {
 		if k.config == nil {
 			k.config = map[string]string{}
 		}
 		k.config["file.delete.delay.ms"] = "1000"
-	}
-	return all
-}
-
-// runningAlready are clusters that somebody else has started, from BENCH_BESIDE: a letter, the
-// number of copies and the addresses of each, as in "x:1:127.0.0.1:9092 y:3:host1:9092,host2:9092".
-func runningAlready(t *testing.T) (all []*contestant) {
-	for _, entry := range strings.Fields(os.Getenv("BENCH_BESIDE")) {
-		f := strings.SplitN(entry, ":", 3)
-		if len(f) < 3 {
-			t.Fatalf("BENCH_BESIDE has %q, want letter:copies:addresses", entry)
-		}
-		copies, err := strconv.ParseInt(f[1], 10, 16)
-		if err != nil {
-			t.Fatalf("BENCH_BESIDE has %q: copies: %v", entry, err)
-		}
-		all = append(all, &contestant{name: f[0], what: f[2], seeds: strings.Split(f[2], ","), copies: int16(copies)})
 	}
 	return all
 }
@@ -158,7 +140,7 @@ func startBrokers(t *testing.T, brokers ...*broker) {
 
 // topic makes a topic that every partition of has a leader.
 func (k *contestant) topic(ctx context.Context, name string, partitions int) error {
-	cl, err := kgo.NewClient(clientOpts(k.seeds)...)
+	cl, err := kgo.NewClient(append(clientOpts(k.seeds), brokerVersions())...)
 	if err != nil {
 		return err
 	}
