@@ -31,7 +31,8 @@ FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
 
 # chaos: a seed gives the faults; SHRINK is how long a schedule that failed is
 # made smaller. LOAD is times the usual 360 batches a second; FAULTS is a regular
-# expression on their names, EVERY the time from one to the next. mutants: how often each mistake's schedule is run.
+# expression on their names, EVERY the time from one to the next, POLL a consumer's
+# pause between fetches. mutants: how often each mistake's schedule is run.
 SEED     ?=
 DURATION ?= 60s
 BROKER   ?= embedded
@@ -39,6 +40,7 @@ SHRINK   ?= 0s
 LOAD     ?=
 FAULTS   ?=
 EVERY    ?=
+POLL     ?=
 RUNS     ?= 20
 # simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
 # that it must find.
@@ -49,7 +51,7 @@ MUTANT   ?=
 ROUNDS   ?=
 ROWS     ?=
 MATRIX   ?=
-LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
+LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
 CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestWipedBroker|TestAdoption|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestMetrics|TestStatusPage|TestSCRAMOverTLS)$$
@@ -108,7 +110,7 @@ coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=1
 
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
 	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
-	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' \
+	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e
 
 lab: ## three real brokers with nodes, to try things: make lab RUN='kcat -b $NODE -L'

@@ -30,7 +30,7 @@ const healWithin = 3 * time.Minute
 // CHAOS_SEED (random), CHAOS_DURATION (60s), CHAOS_BROKER (embedded; weak: the
 // same without what weaker brokers lack; kafka; or the command of any other, see
 // otherCommand);
-// CHAOS_LOAD (1), CHAOS_FAULTS (all) and CHAOS_EVERY (at random), as chaosConfig has them;
+// CHAOS_LOAD (1), CHAOS_FAULTS (all), CHAOS_EVERY (at random) and CHAOS_POLL (0s), as chaosConfig has them;
 // CHAOS_SCHEDULE replays a file in place of these. CHAOS_SHRINK (0s) is how
 // long a schedule that failed is made smaller. A seed repeats the faults, not
 // how the processes happen to run meanwhile.
@@ -97,7 +97,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	// Twenty a second are far below what is sent.
 	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: boolInt(len(cfg.Steps) > 3)})
 	x.log = check.NewLog(file, checker)
-	x.start(max(cfg.Load, 1))
+	x.start(max(cfg.Load, 1), cfg.Poll)
 	x.began = time.Now()
 	for i, s := range cfg.Steps {
 		x.pending = append(x.pending, action{s.At, func() { x.begin(i, s) }})
@@ -144,12 +144,13 @@ func chaosSettings(n *node) []string {
 }
 
 // start begins all producers and consumers. They send 360 batches a second, or times as many
-// to as many partitions.
-func (x *chaos) start(times int) {
-	tick := 60 * time.Millisecond / time.Duration(times)
+// small ones to as many partitions.
+func (x *chaos) start(times int, poll time.Duration) {
+	const tick = 60 * time.Millisecond // for each partition
 	many := int32(times)
 	a, b, p := loadTopic{"chaos-a", 4 * many}, loadTopic{"chaos-b", 3 * many}, loadTopic{"chaos-plain", 3 * many}
 	x.l = newLoad(x.t, x.c, x.log, a, b, p)
+	x.l.onlySmall, x.l.pollPause = times > 1, poll
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.SnappyCompression(), kgo.ZstdCompression(), kgo.Lz4Compression()} {
 		topic := a
 		if i%2 == 1 {
@@ -220,6 +221,7 @@ func (x *chaos) finish(checker *check.Checker) {
 	if err := waitUntil(hold, 200*time.Millisecond, func(ctx context.Context) error { return x.l.brokersHold(ctx, x.c.nodes) }); err != nil {
 		x.l.fatal("brokers do not come up to date: %v", err)
 	}
+	x.l.awaitGroup(ctx)
 	reading, cancelReading := context.WithTimeout(ctx, 30*time.Second+x.lasts/4)
 	defer cancelReading()
 	x.l.finishReading(reading)

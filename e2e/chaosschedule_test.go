@@ -22,6 +22,7 @@ type chaosConfig struct {
 	Load     int           `json:"load"`   // times the usual 360 batches a second
 	Faults   string        `json:"faults"` // a regular expression; the others are left out
 	Every    time.Duration `json:"every"`  // from one fault to the next; 0: at random
+	Poll     time.Duration `json:"poll"`   // a consumer's pause between fetches
 	Steps    []step        `json:"steps"`
 }
 
@@ -49,6 +50,9 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 	}
 	if cfg.Every, err = time.ParseDuration(envOr("CHAOS_EVERY", "0s")); err != nil {
 		t.Fatalf("CHAOS_EVERY: %v", err)
+	}
+	if cfg.Poll, err = time.ParseDuration(envOr("CHAOS_POLL", "0s")); err != nil {
+		t.Fatalf("CHAOS_POLL: %v", err)
 	}
 	cfg.Load, cfg.Faults = envInt(t, "CHAOS_LOAD", 1), os.Getenv("CHAOS_FAULTS")
 	if _, err := regexp.Compile(cfg.Faults); err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -28,6 +29,9 @@ type load struct {
 	log    *check.Log
 	topics []loadTopic
 
+	onlySmall bool          // no large records
+	pollPause time.Duration // of consumers, while producers run
+
 	producing, reading sync.WaitGroup
 	stopProducers      chan struct{}
 	readers            context.Context
@@ -36,13 +40,14 @@ type load struct {
 	readerClients      []*kgo.Client
 	stopOnce           sync.Once
 
-	mu      sync.Mutex // guards what follows
-	ends    map[string]map[int32]int64
-	acked   map[string]map[int32]int              // acknowledgements by topic and partition
-	seen    map[string]map[string]map[int32]int64 // by assigned consumer: the offset after the last record
-	changed chan struct{}                         // closed and replaced at every acknowledgement and read
-	found   []string                              // what the harness itself found wrong
-	leaders map[int]groupLeader                   // by group, as last heard
+	mu         sync.Mutex // guards what follows
+	ends       map[string]map[int32]int64
+	acked      map[string]map[int32]int              // acknowledgements by topic and partition
+	seen       map[string]map[string]map[int32]int64 // by assigned consumer: the offset after the last record
+	changed    chan struct{}                         // closed and replaced at every acknowledgement and read
+	found      []string                              // what the harness itself found wrong
+	leaders    map[int]groupLeader                   // by group, as last heard
+	groupReads groupReads
 }
 
 type groupLeader struct {
@@ -54,6 +59,7 @@ func newLoad(t *testing.T, c *cluster, log *check.Log, topics ...loadTopic) *loa
 	t.Helper()
 	l := &load{t: t, c: c, log: log, topics: topics, stopProducers: make(chan struct{}), ends: map[string]map[int32]int64{},
 		acked: map[string]map[int32]int{}, seen: map[string]map[string]map[int32]int64{}, changed: make(chan struct{}), leaders: map[int]groupLeader{}}
+	l.groupReads.next = map[topicPartition]int64{}
 	l.readers, l.stopReaders = context.WithCancel(context.Background())
 	for i, topic := range topics {
 		c.createTopic(c.nodes[i%len(c.nodes)], topic.name, topic.partitions)

@@ -47,7 +47,7 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 				e := check.Event{Kind: check.Send, Topic: topic.name, Partition: p, Producer: name, Seq: seq, Idem: true}
 				seq++
 				l.log.Add(e)
-				r := &kgo.Record{Partition: p, Value: []byte(check.Payload(name, e.Seq, topic.name, p, payloadSize()))}
+				r := &kgo.Record{Partition: p, Value: []byte(check.Payload(name, e.Seq, topic.name, p, l.payloadSize()))}
 				cl.Produce(context.Background(), r, func(r *kgo.Record, err error) {
 					e.Kind = check.Info
 					if err == nil {
@@ -61,11 +61,11 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 }
 
 // payloadSize is mostly small, sometimes not.
-func payloadSize() int {
+func (l *load) payloadSize() int {
 	switch n := rand.IntN(100); {
-	case n == 0:
+	case n == 0 && !l.onlySmall:
 		return 20_000 + rand.IntN(80_000)
-	case n < 10:
+	case n < 10 && !l.onlySmall:
 		return 1000 + rand.IntN(4000)
 	default:
 		return 60 + rand.IntN(200)

@@ -77,14 +77,19 @@ func (l *load) read(cl *kgo.Client, name string, group bool) {
 			e.By = name
 			l.log.Add(e)
 		})
-		if group {
-			cl.AllowRebalance()
-			continue
-		}
 		l.mu.Lock()
-		fetches.EachRecord(func(r *kgo.Record) { l.seen[name][r.Topic][r.Partition] = r.Offset + 1 })
+		if group {
+			fetches.EachRecord(l.noteGroupRead)
+		} else {
+			fetches.EachRecord(func(r *kgo.Record) { l.seen[name][r.Topic][r.Partition] = r.Offset + 1 })
+		}
 		l.wakeLocked()
 		l.mu.Unlock()
+		cl.AllowRebalance()
+		select {
+		case <-time.After(l.pollPause):
+		case <-l.stopProducers:
+		}
 	}
 }
 
