@@ -27,8 +27,8 @@ const (
 // TestCoordinatorKills kills the node that coordinates a consumer group of five
 // over 24 partitions, proxy and broker, again and again (E2E_ROUNDS times). No
 // committed offset may ever go back or be gone, the group must go on within its session
-// timeout and 5 s, and no record may be skipped. Members may join again: franz-go asks any
-// node for the coordinator, the dead one too, and gives its session up when that refuses.
+// timeout and 5 s, and no record may be skipped. Members that join again are reported: franz-go
+// gives its session up if it asks the dead node for the coordinator twice in a row.
 func TestCoordinatorKills(t *testing.T) {
 	rounds := envInt(t, "E2E_ROUNDS", 3)
 	c := sharedCluster(t)

@@ -1,7 +1,10 @@
 package groupapi
 
 import (
+	"context"
 	"maps"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,11 +34,11 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	case coordinatorOfTransaction:
 		denied = refusedTransactions(r, keys)
 	}
+	if req.CoordinatorType == coordinatorOfGroup {
+		awaitCoordinators(r, keys, denied)
+	}
 	v := r.Cluster.View()
-	nodes := v.LiveNodes(r.Listener)
-	// A client that is sent to a dead node gives up after a few attempts, and joins again.
-	// One that is told that there is no coordinator yet asks again.
-	maps.DeleteFunc(nodes, func(id int32, _ proxy.Endpoint) bool { return r.Cluster.Gone(id) })
+	nodes := reachableNodes(r, v)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	for _, key := range keys {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
@@ -57,6 +60,39 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		return resp, r.CloseAfterReply(silent)
 	}
 	return resp, nil
+}
+
+// electionWait is longer than an election takes, and shorter than clients' timeouts.
+const electionWait = 1500 * time.Millisecond
+
+// awaitCoordinators waits until an election is over. If franz-go tries the dead node and then
+// hears that there is no coordinator, it gives its partitions up.
+func awaitCoordinators(r *client.Request, groups []string, denied map[string]*proxy.KafkaError) {
+	ctx, cancel := context.WithTimeout(r.Context, electionWait)
+	defer cancel()
+	for {
+		v, changed := r.Cluster.Changed()
+		nodes := reachableNodes(r, v)
+		if !slices.ContainsFunc(groups, func(group string) bool {
+			_, p := findCoordinator(v, nodes, coordinatorOfGroup, group)
+			return p != nil && denied[group] == nil
+		}) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reachableNodes leaves out nodes that have just died. A client that is sent to one gives up
+// after a few attempts, and joins again.
+func reachableNodes(r *client.Request, v *proxy.View) map[int32]proxy.Endpoint {
+	nodes := v.LiveNodes(r.Listener)
+	maps.DeleteFunc(nodes, func(id int32, _ proxy.Endpoint) bool { return r.Cluster.Gone(id) })
+	return nodes
 }
 
 func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8, key string) (int32, *proxy.KafkaError) {
