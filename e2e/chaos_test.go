@@ -221,7 +221,9 @@ func (x *chaos) finish(checker *check.Checker) {
 	if err := waitUntil(hold, 200*time.Millisecond, func(ctx context.Context) error { return x.l.brokersHold(ctx, x.c.nodes) }); err != nil {
 		x.l.fatal("brokers do not come up to date: %v", err)
 	}
-	x.l.awaitGroup(ctx)
+	members, cancelMembers := context.WithTimeout(ctx, 2*time.Minute+x.lasts/4)
+	defer cancelMembers()
+	x.l.awaitGroup(members)
 	reading, cancelReading := context.WithTimeout(ctx, 30*time.Second+x.lasts/4)
 	defer cancelReading()
 	x.l.finishReading(reading)

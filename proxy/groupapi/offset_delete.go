@@ -18,6 +18,9 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 	}
 	v := r.Cluster.View()
 	resp := deletableOffsets(r, v, req)
+	if resp.ErrorCode != 0 {
+		return resp, nil
+	}
 	topics := make([]coordinator.TopicOffsets, len(resp.Topics))
 	for i, t := range resp.Topics {
 		topics[i].Topic = t.Topic
@@ -50,6 +53,9 @@ func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRe
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	client.Outline(resp, req)
 	for _, t := range resp.Topics {
+		if code := denied[t.Topic]; code == kerr.CoordinatorNotAvailable.Code { // clients retry only the whole
+			return &kmsg.OffsetDeleteResponse{ErrorCode: code}
+		}
 		topic := v.Topics[t.Topic]
 		for i := range t.Partitions {
 			p := &t.Partitions[i]

@@ -45,7 +45,7 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
 		default:
-			g.Topics = shownOffsets(r, asked[i].Topics, committed[g.Group])
+			g.Topics, g.ErrorCode = shownOffsets(r, asked[i].Topics, committed[g.Group])
 		}
 	}
 	if r.Version >= 8 {
@@ -84,8 +84,9 @@ type partition struct {
 }
 
 // shownOffsets shows what is committed for the topics that are asked for, or for all
-// that the client may see if asked is nil.
-func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset) []kmsg.OffsetFetchResponseGroupTopic {
+// that the client may see if asked is nil. If the broker does not say which those are, it
+// returns an error for the whole group, because clients take a partition's error as final.
+func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
 	all := asked == nil
 	at := make(map[partition]*proxy.CommittedOffset, len(committed))
 	for i := range committed {
@@ -107,6 +108,9 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 	denied := r.DeniedTopics(r.Context, client.OpDescribe, names, kerr.NotCoordinator.Code)
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
 	for _, t := range asked {
+		if denied[t.Topic] == kerr.NotCoordinator.Code {
+			return nil, kerr.NotCoordinator.Code
+		}
 		if all && denied[t.Topic] != 0 {
 			continue
 		}
@@ -121,7 +125,7 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 		}
 		topics = append(topics, shown)
 	}
-	return topics
+	return topics, 0
 }
 
 // oneGroup is the answer up to version 7. Version 1 has no error of the whole, so every

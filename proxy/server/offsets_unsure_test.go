@@ -1,0 +1,38 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// If the broker does not say which topics a client may see, the whole request fails. Clients
+// take the error of one partition as final: franz-go never reads that partition again.
+func TestOffsetsWhileRightsAreUnknown(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.BrokerJudges = func() bool { return false } })
+	f.createTopic("orders", 1, nil)
+	f.coordinateThere()
+	rows := groupRequests("g")
+	if got := do[*kmsg.OffsetCommitResponse](f.dial(), 8, rows[kmsg.OffsetCommit].req); got.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatalf("commit: %+v", got)
+	}
+	f.broker.Close()
+	c := f.dial()
+	all := &kmsg.OffsetFetchRequest{Group: "g", Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}}
+	for version := int16(2); version <= 9; version++ {
+		for _, req := range []kmsg.Request{rows[kmsg.OffsetFetch].req, all} {
+			got := do[*kmsg.OffsetFetchResponse](c, version, req)
+			if version >= 8 {
+				got.ErrorCode = got.Groups[0].ErrorCode
+			}
+			if got.ErrorCode != kerr.NotCoordinator.Code {
+				t.Errorf("OffsetFetch %d: %+v", version, got)
+			}
+		}
+	}
+	del := &kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "orders", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}}
+	if got := do[*kmsg.OffsetDeleteResponse](c, 0, del); got.ErrorCode != kerr.CoordinatorNotAvailable.Code {
+		t.Errorf("OffsetDelete: %+v", got)
+	}
+}
