@@ -43,8 +43,15 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 		}
 		// A client that may describe the cluster sees all consumer groups, any other those
 		// that it may describe (KafkaApis.handleListGroupsRequest).
-		if rights&client.OpDescribe != 0 || r.GroupDenied(client.DescribeGroup, g.Group) == 0 {
+		var denied int16
+		if rights&client.OpDescribe == 0 {
+			denied = r.GroupDenied(client.DescribeGroup, g.Group)
+		}
+		switch denied {
+		case 0:
 			resp.Groups = append(resp.Groups, g)
+		case kerr.CoordinatorNotAvailable.Code: // a list without it would say that it does not exist
+			return &kmsg.ListGroupsResponse{ErrorCode: denied}, nil
 		}
 	}
 	slices.SortFunc(resp.Groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,5 +35,20 @@ func TestOffsetsWhileRightsAreUnknown(t *testing.T) {
 	del := &kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "orders", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}}
 	if got := do[*kmsg.OffsetDeleteResponse](c, 0, del); got.ErrorCode != kerr.CoordinatorNotAvailable.Code {
 		t.Errorf("OffsetDelete: %+v", got)
+	}
+}
+
+func TestListGroupsWhileRightsAreUnknown(t *testing.T) {
+	f := newFixture(t, nil)
+	f.createTopic("orders", 1, nil)
+	f.coordinateThere()
+	do[*kmsg.OffsetCommitResponse](f.dial(), 8, groupRequests("g")[kmsg.OffsetCommit].req)
+	f.ofCluster(0)
+	f.broker.ControlKey(int16(kmsg.DescribeGroups), func(kmsg.Request) (kmsg.Response, error, bool) {
+		f.broker.KeepControl()
+		return nil, io.EOF, true
+	})
+	if got := do[*kmsg.ListGroupsResponse](f.dial(), 4, kmsg.NewPtrListGroupsRequest()); got.ErrorCode != kerr.CoordinatorNotAvailable.Code {
+		t.Errorf("%+v", got)
 	}
 }
