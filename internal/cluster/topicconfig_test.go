@@ -62,3 +62,29 @@ func TestTopicConfigFromEveryNode(t *testing.T) {
 		t.Errorf("no such topic: %v", err)
 	}
 }
+
+// A client may alter a new topic at a follower, whose broker must have the topic by then.
+func TestTopicHereAtAFollower(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Running(t, nil)
+	for i := range 12 {
+		name := strconv.Itoa(i)
+		if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}); err != nil {
+			t.Fatal(err)
+		}
+		m := r.Members[int32(1+i/4)]
+		var topic *proxy.Topic
+		r.Sees(m, "the topic", func(s *view.Published) bool {
+			topic = s.View.Topics[name]
+			return topic != nil && len(topic.Partitions) > 0
+		})
+		m.Cluster.TopicHere(r.Ctx(), topic)
+		opened := false
+		for _, g := range m.Node.Groups() {
+			g.Read(func(s *fsm.Group) { opened = opened || s.Partitions[fsm.TP{Topic: topic.ID}] != nil })
+		}
+		if !opened {
+			t.Errorf("node %d asked its applier about topic %s before its log had it", m.ID, name)
+		}
+	}
+}

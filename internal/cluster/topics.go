@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -152,11 +153,28 @@ func (c *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, 
 // TopicHere implements proxy.Cluster. The broker gets all partitions of a topic at once, so the
 // first one stands for the topic.
 func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
+	c.awaitOpened(ctx, fsm.TP{Topic: topic.ID})
 	here := make(chan struct{})
 	c.applier.WhenVisible(fsm.TP{Topic: topic.ID}, 0, func(error) { close(here) })
 	select {
 	case <-here:
 	case <-ctx.Done():
 	case <-c.ctx.Done():
+	}
+}
+
+// awaitOpened waits until this node has applied the opening of a partition, if it votes in its
+// group. A follower may hear of the topic in the catalog first.
+func (c *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
+	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	for g != nil && slices.Contains(g.Voters(), c.cfg.Self) {
+		applied, opened := g.Log().Applied().Get(), false
+		g.Read(func(s *fsm.Group) { opened = s.Partitions[tp] != nil })
+		if opened {
+			return
+		}
+		if _, err := g.Log().Applied().Wait(ctx, applied+1); err != nil {
+			return
+		}
 	}
 }
