@@ -129,7 +129,9 @@ func TestRaftTwoGroupsOnOnePort(t *testing.T) {
 	for _, m := range append(zero, one...) {
 		select {
 		case extra := <-m.fsm.applied:
-			t.Errorf("node %d group %d also applied %q", m.node.cfg.Self.NodeID, m.group, extra)
+			if extra != fmt.Sprint("to group ", m.group) { // commit proposes again after a leader change
+				t.Errorf("node %d group %d also applied %q", m.node.cfg.Self.NodeID, m.group, extra)
+			}
 		default:
 		}
 	}
