@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -27,8 +29,8 @@ const (
 // TestCoordinatorKills kills the node that coordinates a consumer group of five
 // over 24 partitions, proxy and broker, again and again (E2E_ROUNDS times). No
 // committed offset may ever go back or be gone, the group must go on within its session
-// timeout and 5 s, and no record may be skipped. Members that join again are reported: franz-go
-// gives its session up if it asks the dead node for the coordinator twice in a row.
+// timeout and 5 s, and no record may be skipped. The generation must not change, unless a
+// member gave its session up because it asked the dead node for the coordinator twice in a row.
 func TestCoordinatorKills(t *testing.T) {
 	rounds := envInt(t, "E2E_ROUNDS", 3)
 	c := sharedCluster(t)
@@ -54,10 +56,11 @@ func TestCoordinatorKills(t *testing.T) {
 		}
 		c.restartNode(victim)
 		c.waitHealthy()
-		if now := g.generations(); now != began {
-			t.Logf("kill %d: a member has joined again", round+1)
-			began = now
+		now, gaveUp := g.generations(), g.gaveUp.Swap(false)
+		if now != began && !gaveUp {
+			t.Errorf("kill %d: the members were %s and are %s", round+1, began, now)
 		}
+		began = now
 	}
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
@@ -84,6 +87,7 @@ type consumers struct {
 	clients      []*kgo.Client
 	cancel       context.CancelFunc
 	wg           sync.WaitGroup
+	gaveUp       atomic.Bool // a member has ended its session because a port was closed
 
 	mu        sync.Mutex
 	processed map[int32]map[int64]time.Time // first time, by offset
@@ -104,7 +108,7 @@ func startGroup(t *testing.T, c *cluster, topic, group string, partitions int32)
 			kgo.ClientID(fmt.Sprint("member-", n)), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
 			kgo.SessionTimeout(groupSession), kgo.HeartbeatInterval(500*time.Millisecond), kgo.RebalanceTimeout(10*time.Second),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(500*time.Millisecond),
-			kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll())...)
+			kgo.WithHooks(g), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll())...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,6 +118,14 @@ func startGroup(t *testing.T, c *cluster, topic, group string, partitions int32)
 	g.wg.Go(func() { g.observe(ctx) })
 	t.Cleanup(func() { g.stop() })
 	return g
+}
+
+// OnGroupManageError is franz-go's hook for the end of a member's session.
+func (g *consumers) OnGroupManageError(err error) {
+	g.t.Logf("a member's session has ended: %v", err)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		g.gaveUp.Store(true)
+	}
 }
 
 // generations names the members, and the generation that each is in.

@@ -4,8 +4,11 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -14,11 +17,38 @@ type groupReads struct {
 	next     map[topicPartition]int64 // the offset behind the newest record
 	records  int
 	repeated int
+	// uncommitted counts the records whose commit failed or is under way.
+	uncommitted int
+}
+
+// commitPause keeps commits a small part of the load.
+const commitPause = 250 * time.Millisecond
+
+// commit commits what a member has read, before it allows a rebalance.
+func (l *load) commit(cl *kgo.Client, records []*kgo.Record) {
+	ctx, cancel := context.WithTimeout(l.readers, 30*time.Second)
+	defer cancel()
+	var refused *kerr.Error
+	err := waitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error {
+		err := cl.CommitRecords(ctx, records...)
+		if e, ok := errors.AsType[*kerr.Error](err); ok && !e.Retriable {
+			refused = e
+			return nil
+		}
+		return err
+	})
+	if err != nil || refused != nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.groupReads.uncommitted -= len(records)
 }
 
 // noteGroupRead counts a record that a member has read. l.mu is held.
 func (l *load) noteGroupRead(r *kgo.Record) {
 	g, tp := &l.groupReads, topicPartition{r.Topic, r.Partition}
+	g.uncommitted++
 	if r.Offset < g.next[tp] {
 		g.repeated++
 		return
@@ -30,8 +60,8 @@ func (l *load) noteGroupRead(r *kgo.Record) {
 	g.records++
 }
 
-// awaitGroup returns when the consumer group has read every acknowledged record. Repeated records
-// are only counted: a member that loses its session cannot commit what it has read.
+// awaitGroup returns when the consumer group has read every acknowledged record. Only records
+// whose commit failed may be read again.
 func (l *load) awaitGroup(ctx context.Context) {
 	var read groupReads
 	err := l.waitUntil(ctx, func() bool {
@@ -47,6 +77,9 @@ func (l *load) awaitGroup(ctx context.Context) {
 	})
 	if err != nil {
 		l.fatal("the consumer group does not reach the end: %v", err)
+	}
+	if read.repeated > read.uncommitted {
+		l.fatal("the consumer group read %d records again, but failed to commit only %d", read.repeated, read.uncommitted)
 	}
 	l.t.Logf("the consumer group read %d records, %d of them again", read.records, read.repeated)
 }

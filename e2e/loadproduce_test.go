@@ -91,21 +91,24 @@ func (l *load) outcome(e check.Event) {
 func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) {
 	for p := range topic.partitions {
 		l.producing.Go(func() {
-			ticker, leader := time.NewTicker(tick), 0
+			ticker, leader := time.NewTicker(tick), &keptConn{}
 			defer ticker.Stop()
+			defer leader.close()
 			for seq := int(p); ; {
 				select {
 				case <-l.stopProducers:
 					return
 				case <-ticker.C:
 				}
-				if leader == 0 {
-					if leader = l.lookUp(topic, p); leader == 0 {
+				if leader.conn == nil {
+					id := l.lookUp(topic, p)
+					if id == 0 {
 						continue
 					}
+					leader.addr = l.c.node(id).kafkaAddr()
 				}
 				if kind := l.sendPlain(name, seq, topic.name, p, leader, timeout); kind != check.OK {
-					leader = 0
+					leader.close()
 				}
 				seq += int(topic.partitions)
 			}
@@ -114,13 +117,13 @@ func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) 
 }
 
 // sendPlain sends one record to a node and writes its rows.
-func (l *load) sendPlain(name string, seq int, topic string, p int32, leader int, timeout time.Duration) check.Kind {
+func (l *load) sendPlain(name string, seq int, topic string, p int32, leader *keptConn, timeout time.Duration) check.Kind {
 	e := check.Event{Kind: check.Send, Topic: topic, Partition: p, Producer: name, Seq: seq}
 	l.log.Add(e)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout+500*time.Millisecond)
 	defer cancel()
 	value := check.Payload(name, seq, topic, p, 80)
-	base, code, err := rawProduceWithin(ctx, l.c.node(leader).kafkaAddr(), topic, p, batch{producerID: -1, epoch: -1, sequence: -1, values: []string{value}}, timeout)
+	base, code, err := rawProduceWithin(ctx, leader, topic, p, batch{producerID: -1, epoch: -1, sequence: -1, values: []string{value}}, timeout)
 	switch {
 	case err == nil && code == 0:
 		e.Kind, e.Offset = check.OK, base
@@ -144,7 +147,7 @@ func definite(code int16) bool {
 }
 
 // rawProduceWithin is rawProduce with a timeout that the server is told.
-func rawProduceWithin(ctx context.Context, addr, topic string, partition int32, b batch, timeout time.Duration) (base int64, code int16, err error) {
+func rawProduceWithin(ctx context.Context, to *keptConn, topic string, partition int32, b batch, timeout time.Duration) (base int64, code int16, err error) {
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(9)
 	req.Acks, req.TimeoutMillis = -1, int32(timeout.Milliseconds())
@@ -153,10 +156,11 @@ func rawProduceWithin(ctx context.Context, addr, topic string, partition int32, 
 	tp := kmsg.NewProduceRequestTopic()
 	tp.Topic, tp.Partitions = topic, append(tp.Partitions, p)
 	req.Topics = append(req.Topics, tp)
-	resp, err := rawCall[*kmsg.ProduceResponse](ctx, addr, req)
+	answer, err := to.roundTrip(ctx, req)
 	if err != nil {
 		return 0, 0, err
 	}
+	resp := answer.(*kmsg.ProduceResponse)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, 0, errors.New("produce answer does not name the one partition asked for")
 	}

@@ -45,7 +45,7 @@ func (l *load) group(name, group string, via *node) {
 	}
 	cl, err := kgo.NewClient(append(clientOpts([]string{via.kafkaAddr()}), kgo.ClientID(name), kgo.ConsumerGroup(group), kgo.ConsumeTopics(names...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.BlockRebalanceOnPoll(), kgo.SessionTimeout(10*time.Second),
-		kgo.MetadataMaxAge(2*time.Second), kgo.FetchMaxWait(500*time.Millisecond), kgo.AutoCommitInterval(time.Second),
+		kgo.MetadataMaxAge(2*time.Second), kgo.FetchMaxWait(500*time.Millisecond), kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) {
 			for topic, ps := range got {
 				for _, p := range ps {
@@ -85,9 +85,14 @@ func (l *load) read(cl *kgo.Client, name string, group bool) {
 		}
 		l.wakeLocked()
 		l.mu.Unlock()
+		pause := l.pollPause
+		if group {
+			l.commit(cl, fetches.Records())
+			pause = max(pause, commitPause)
+		}
 		cl.AllowRebalance()
 		select {
-		case <-time.After(l.pollPause):
+		case <-time.After(pause):
 		case <-l.stopProducers:
 		}
 	}

@@ -388,7 +388,10 @@ func (m *mutantRun) kill(nodes ...*node) {
 func (m *mutantRun) send(to *node, timeout time.Duration) (acked int) {
 	for p := range m.topic.partitions {
 		m.seq++
-		if m.l.sendPlain("directed", m.seq, m.topic.name, p, to.id, timeout) == check.OK {
+		conn := &keptConn{addr: to.kafkaAddr()}
+		outcome := m.l.sendPlain("directed", m.seq, m.topic.name, p, conn, timeout)
+		conn.close()
+		if outcome == check.OK {
 			acked++
 		}
 	}

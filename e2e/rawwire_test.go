@@ -29,19 +29,38 @@ func rawCall[R kmsg.Response](ctx context.Context, addr string, req kmsg.Request
 }
 
 func rawRoundTrip(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
+	c := keptConn{addr: addr}
+	defer c.close()
+	return c.roundTrip(ctx, req)
+}
+
+// keptConn connects at its first request. After an error its owner closes it.
+type keptConn struct {
+	addr string
+	conn net.Conn
+}
+
+func (c *keptConn) close() {
+	if c.conn != nil {
+		c.conn.Close()
+		c.conn = nil
+	}
+}
+
+func (c *keptConn) roundTrip(ctx context.Context, req kmsg.Request) (_ kmsg.Response, err error) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		deadline = time.Now().Add(10 * time.Second)
 	}
-	conn, err := (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", addr)
-	if err != nil {
+	if c.conn == nil {
+		if c.conn, err = (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", c.addr); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.conn.SetDeadline(deadline); err != nil {
 		return nil, err
 	}
-	defer conn.Close()
-	if err := conn.SetDeadline(deadline); err != nil {
-		return nil, err
-	}
-	return roundTripOn(conn, req)
+	return roundTripOn(c.conn, req)
 }
 
 // roundTripOn asks on a connection on which nothing else is under way.
