@@ -251,7 +251,7 @@ linters:
           allow: [lockstep/internal/weakbroker, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
-        # groupsides_test.go asks the coordinator, which no binary has yet.
+        # groupsides_test.go also asks the coordinator without a node around it.
         e2e:
           list-mode: lax
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/groupsides_test.go"]

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
@@ -117,7 +118,7 @@ func newLockstepSide(t *testing.T) *lockstepSide {
 	s.quiet()
 	s.catalog.Catalog.FeatureLevel = 2
 	settings := coordinator.Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, MaxSize: math.MaxInt, MaxBytes: 8 << 20}
-	c, err := coordinator.New(1, nil, func() coordinator.Settings { return settings }, s)
+	c, err := coordinator.New(1, nil, func() coordinator.Settings { return settings }, s, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}

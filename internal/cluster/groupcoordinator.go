@@ -87,7 +87,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *node.Group, leading *nod
 			}
 		}
 	})
-	next, err := coordinator.New(leading.Term, committed, c.cfg.GroupSettings, &groupsLog{c, g, leading.Term})
+	next, err := coordinator.New(leading.Term, committed, c.cfg.GroupSettings, &groupsLog{c, g, leading.Term}, c.log)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
 )
 
@@ -52,6 +54,7 @@ type Coordinator struct {
 	term     uint64
 	settings func() Settings
 	log      Log
+	logger   hclog.Logger
 	ended    chan struct{}
 
 	mu     sync.Mutex // guards the following fields and every group
@@ -70,8 +73,8 @@ type Committed struct {
 // New returns a Coordinator with the committed members of each consumer group. All members'
 // timers start at full length. It asks for the settings at each use, because the broker may
 // tell them only after the leadership has begun.
-func New(term uint64, committed map[string]Committed, settings func() Settings, log Log) (*Coordinator, error) {
-	c := &Coordinator{term: term, settings: settings, log: log, ended: make(chan struct{}), groups: make(map[string]*group), topics: new(Topics)}
+func New(term uint64, committed map[string]Committed, settings func() Settings, log Log, logger hclog.Logger) (*Coordinator, error) {
+	c := &Coordinator{term: term, settings: settings, log: log, logger: logger, ended: make(chan struct{}), groups: make(map[string]*group), topics: new(Topics)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, has := range committed {
@@ -161,6 +164,11 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 		}
 		c.dropUnused(g)
 	})
+}
+
+// logRemoval tells the operator why a member loses its partitions without having left.
+func (c *Coordinator) logRemoval(g *group, member, reason string) {
+	c.logger.Info("removed a member of a consumer group", "consumer-group", hclog.Quote(g.name), "member", hclog.Quote(member), "reason", reason)
 }
 
 // DropDeleted drops consumer groups without members that the catalog no longer has.

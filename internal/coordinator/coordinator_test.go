@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -266,6 +267,18 @@ func TestAnswersAreNotModified(t *testing.T) {
 		w.settle(a)
 		if was, is := *told.Protocol, *a.told.Protocol; was != "range" || is != "roundrobin" {
 			t.Errorf("the first answer says %q, the second %q", was, is)
+		}
+	})
+}
+
+func TestExpiredMemberIsLogged(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.consumer("")
+		w.settle(a)
+		pass(time.Minute)
+		w.coordinator().Close()
+		if got := w.logged.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, a.id) || !strings.Contains(got, sessionExpired) {
+			t.Errorf("the log: %q", got)
 		}
 	})
 }

@@ -95,8 +95,8 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 	m := e.members[id]
 	if m == nil {
 		m = &epochMember{
-			session: c.newAlarm(g.name, func(g *group) { c.removeEpochMembers(g, []string{id}, func() {}, func() {}) }),
-			revoke:  c.newAlarm(g.name, func(g *group) { c.removeEpochMembers(g, []string{id}, func() {}, func() {}) }),
+			session: c.removalAlarm(g, id, sessionExpired),
+			revoke:  c.removalAlarm(g, id, "it did not give up partitions within the rebalance timeout"),
 		}
 		m.session.set(c.settings().ConsumerSession)
 	}
@@ -116,6 +116,14 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 	case !waited:
 		m.revoke.set(ms(m.RebalanceMs))
 	}
+}
+
+// removalAlarm returns an alarm that removes a member.
+func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
+	return c.newAlarm(g.name, func(g *group) {
+		c.logRemoval(g, id, reason)
+		c.removeEpochMembers(g, []string{id}, func() {}, func() {})
+	})
 }
 
 // release removes the member's ownership of its partitions.

@@ -69,6 +69,7 @@ func (c *Coordinator) endJoinPhase(g *group) {
 	g.joinTimer.stop()
 	for i := len(g.order) - 1; i >= 0; i-- {
 		if m := g.order[i]; m.join == nil && m.Instance == "" {
+			c.logRemoval(g, m.ID, "it did not join again within the rebalance timeout")
 			g.remove(m)
 		}
 	}
@@ -126,6 +127,7 @@ func (c *Coordinator) dropUnsynced(g *group) {
 	dropped := false
 	for i := len(g.order) - 1; i >= 0; i-- {
 		if m := g.order[i]; m.unsynced {
+			c.logRemoval(g, m.ID, "it did not fetch its assignment within the rebalance timeout")
 			g.remove(m)
 			dropped = true
 		}
@@ -143,6 +145,7 @@ func (c *Coordinator) sessionTimeout(g *group, id string) {
 	if m == nil || !m.isNew && (m.join != nil || m.sync != nil) {
 		return
 	}
+	c.logRemoval(g, id, sessionExpired)
 	g.remove(m)
 	if g.state != joining {
 		c.startJoining(g)
@@ -150,6 +153,8 @@ func (c *Coordinator) sessionTimeout(g *group, id string) {
 		c.endJoinPhase(g)
 	}
 }
+
+const sessionExpired = "no heartbeat within the session timeout"
 
 // newMemberTimeout is how long a member without an id may wait for the other members. If it
 // still exists, it asks again.

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,6 +25,7 @@ type world struct {
 	t        *testing.T
 	current  atomic.Pointer[Coordinator]
 	settings atomic.Pointer[Settings]
+	logged   strings.Builder // guarded by the coordinator's lock
 
 	mu      sync.Mutex // guards the following fields
 	catalog *fsm.Group
@@ -64,7 +66,7 @@ func (w *world) takeOver() {
 			committed[name] = Committed{g.Generation, g.Members}
 		}
 	}
-	c, err := New(w.term, committed, func() Settings { return *w.settings.Load() }, &testLog{w, w.term})
+	c, err := New(w.term, committed, func() Settings { return *w.settings.Load() }, &testLog{w, w.term}, hclog.New(&hclog.LoggerOptions{Output: &w.logged}))
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -45,7 +45,7 @@ func (f *fixture) coordinateThere() *fakeCatalog {
 	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100,
 		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20}
 	var err error
-	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c)
+	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c, hclog.NewNullLogger())
 	if err != nil {
 		f.t.Fatal(err)
 	}
