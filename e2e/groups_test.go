@@ -48,6 +48,7 @@ func TestCoordinatorKills(t *testing.T) {
 		victim := g.coordinator(ctx)
 		died := time.Now()
 		c.killNode(victim)
+		c.checkUnlisted(topic, victim)
 		pause := g.waitProcessed(ctx, fmt.Sprintf("after kill %d, of node %d", round+1, victim), died, time.Minute)
 		pauses = append(pauses, pause)
 		t.Logf("kill %d: node %d coordinated; every partition was read and committed after %s", round+1, victim, ms(pause))
@@ -75,6 +76,27 @@ func TestCoordinatorKills(t *testing.T) {
 	sent, acked := w.h.counts()
 	t.Logf("%d kills: pauses median %s, all %s; %d records sent, %d acknowledged, %d processed twice or more; offsets were read %d times, none went back",
 		rounds, ms(median(slices.Clone(pauses))), list(pauses), sent, acked, g.repeats, reads)
+}
+
+// checkUnlisted checks that the first Metadata with new leaders does not list the dead node.
+// Clients do not ask again, and would keep waiting for it.
+func (c *cluster) checkUnlisted(topic string, dead int) {
+	c.t.Helper()
+	waitFor(c.t, "new leaders", time.Minute, func(ctx context.Context) error {
+		md, err := metadata(ctx, c.node(dead%len(c.nodes)+1).kafkaAddr(), topic)
+		if err != nil {
+			return err
+		}
+		for _, p := range md.Topics[0].Partitions {
+			if p.Leader < 0 || int(p.Leader) == dead {
+				return fmt.Errorf("the leader of partition %d is %d", p.Partition, p.Leader)
+			}
+		}
+		if len(md.Brokers) == len(c.nodes) {
+			c.t.Errorf("Metadata names new leaders and still lists node %d", dead)
+		}
+		return nil
+	})
 }
 
 // consumers is a consumer group that notes what it processed, what it committed,

@@ -32,3 +32,22 @@ func TestPresence(t *testing.T) {
 		})
 	}
 }
+
+func TestSilentLeaderIsReplaced(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		silent             time.Duration
+		led, hasHeir, want bool
+	}{
+		{"silent, and another leads", 2 * announceEvery, true, true, true},
+		{"just handed over", 0, true, true, false},
+		{"silent, and still the leader", 2 * announceEvery, true, false, false},
+		{"a silent follower", 2 * announceEvery, false, true, false},
+	} {
+		old := &Announcement{Node: 1, receivedAt: time.Now().Add(-c.silent), Groups: []GroupReport{{Leading: c.led, Term: 1}}}
+		next := &Announcement{Node: 2, Groups: []GroupReport{{Leading: c.hasHeir, Term: 2}}}
+		if got := replaced(old, map[int32]*Announcement{1: old, 2: next}); got != c.want {
+			t.Errorf("%s: replaced is %t", c.name, got)
+		}
+	}
+}

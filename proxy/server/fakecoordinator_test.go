@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
