@@ -141,6 +141,7 @@ func (l *coordinatorLoss) lose(ctx context.Context, way lossWay, round int) {
 	}
 	l.host.settled(ctx)
 	l.goOn(ctx, lossRecords, fmt.Sprintf("after node %d had come back", id))
+	l.awaitCommits(ctx)
 	var said []string
 	for i, g := range l.groups {
 		now := g.count()
@@ -177,6 +178,29 @@ func (l *coordinatorLoss) resumed(ctx context.Context, since time.Time) time.Dur
 		}
 	}
 	return time.Since(since)
+}
+
+// awaitCommits returns when every group has committed what it has read by now. A client may read
+// on and commit nothing, without an error.
+func (l *coordinatorLoss) awaitCommits(ctx context.Context) {
+	l.t.Helper()
+	for _, g := range l.groups {
+		waitFor(l.t, "the commits of "+g.cl.name, time.Minute, func(context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+			defer cancel()
+			id, err := coordinatorAt(ctx, l.k.seeds[0], g.name)
+			if err != nil {
+				return err
+			}
+			got, err := committedOffsets(ctx, l.k.seeds[id-1], g.name, lossTopic, int32(lossPartitions))
+			for p, read := range g.newest {
+				if err == nil && got[p] <= read {
+					err = fmt.Errorf("partition %d is read up to %d, and committed up to %d", p, read, got[p])
+				}
+			}
+			return err
+		})
+	}
 }
 
 func (l *coordinatorLoss) coordinator(ctx context.Context) (id int) {

@@ -66,7 +66,7 @@ func (p *FetchResponsePartition) SetPreferredReadReplica(node int32) {
 }
 
 // WalkFetchResponse calls visit for each partition in the body of a Fetch response
-// (versions 4 to 12), in order and without copying. Before that it calls ShowAppendTime for
+// (versions 4 to 12), in order and without copying. Before that it calls ShowBatches for
 // the partition's records. visit may change fixed-width fields through the partition, which
 // is valid only during the call. An error of visit ends the walk and is returned.
 //
@@ -82,6 +82,12 @@ func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePart
 		return resp, fmt.Errorf("walk fetch response: %w", err)
 	}
 	return resp, nil
+}
+
+// ShowBatches changes stored batches, in place, to what consumers see.
+func ShowBatches(records []byte) {
+	ShowAppendTime(records)
+	clearEpochs(records)
 }
 
 type fetchResponseWalk struct {
@@ -134,7 +140,7 @@ func (w *fetchResponseWalk) partition(topic []byte) {
 		p.preferred = w.span(4)
 	}
 	p.Records = w.nullableBytes(w.flexible)
-	ShowAppendTime(p.Records)
+	ShowBatches(p.Records)
 	p.Tagged = w.tags(w.flexible) > 0 || p.Tagged
 	w.part = p
 }

@@ -7,27 +7,27 @@ import "encoding/binary"
 // bytes. The response must have one partition, and no errors, session or aborted
 // transactions. After head only records may follow, and the leader must not have set the
 // first batch's timestamps. Then PatchFetchHead removes the preferred read replica in place
-// and returns true. Otherwise it changes nothing, and the caller needs the whole response
-// for WalkFetchResponse.
+// and returns what patches the rest. Otherwise it changes nothing and returns nil, and the
+// caller needs the whole response for WalkFetchResponse.
 //
 // From version 12 on, three sections of tagged fields follow the records. The lengths show
 // that each has one byte, and so is empty.
-func PatchFetchHead(version int16, size int, head []byte) bool {
+func PatchFetchHead(version int16, size int, head []byte) *BatchEpochs {
 	if version < fetchMin || version > fetchMax || size < len(head) {
-		return false
+		return nil
 	}
 	w := fetchResponseWalk{reader: reader{buf: head}, version: version, flexible: version >= 12}
 	w.int32() // throttle time
 	if version >= 7 && (w.int16() != 0 || w.int32() != 0) {
-		return false
+		return nil
 	}
 	const one = 1
 	if w.array(w.flexible, one) != 1 {
-		return false
+		return nil
 	}
 	w.string(w.flexible)
 	if w.array(w.flexible, one) != 1 {
-		return false
+		return nil
 	}
 	fixed := respLogStartOffset
 	if version >= 5 {
@@ -35,7 +35,7 @@ func PatchFetchHead(version int16, size int, head []byte) bool {
 	}
 	p := FetchResponsePartition{head: w.span(fixed)}
 	if w.err != nil || p.ErrorCode() != 0 || w.arrayLen(w.flexible, one) > 0 {
-		return false
+		return nil
 	}
 	if version >= 11 {
 		p.preferred = w.span(4)
@@ -46,11 +46,12 @@ func PatchFetchHead(version int16, size int, head []byte) bool {
 	} else {
 		records = int(w.int32())
 	}
-	if w.err != nil || records < 0 || w.pos+records+tags != size || stampedByLeader(head[w.pos:]) {
-		return false
+	if w.err != nil || records < 0 || w.pos+records+tags != size || len(head)-w.pos <= offMagic || stampedByLeader(head[w.pos:]) {
+		return nil
 	}
 	if p.preferred != nil {
 		binary.BigEndian.PutUint32(p.preferred, ^uint32(0))
 	}
-	return true
+	epochs := clearEpochs(head[w.pos:min(len(head), w.pos+records)])
+	return &epochs
 }

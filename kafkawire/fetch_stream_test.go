@@ -2,6 +2,7 @@ package kafkawire
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func TestPatchFetchHead(t *testing.T) {
 		for _, topic := range []string{"t", strings.Repeat("n", 249)} {
 			resp := plainFetchResponse(version, topic, records)
 			body := resp.AppendTo(nil)
-			if !PatchFetchHead(version, len(body), body[:400]) {
+			if PatchFetchHead(version, len(body), body[:400]) == nil {
 				t.Fatalf("v%d: a plain answer is refused", version)
 			}
 			resp.Topics[0].Partitions[0].PreferredReadReplica = -1
@@ -58,17 +59,17 @@ func TestPatchFetchHead(t *testing.T) {
 			}
 			body := resp.AppendTo(nil)
 			before := bytes.Clone(body)
-			if PatchFetchHead(version, len(body), body[:min(len(body), 400)]) || !bytes.Equal(body, before) {
+			if PatchFetchHead(version, len(body), body[:min(len(body), 400)]) != nil || !bytes.Equal(body, before) {
 				t.Errorf("v%d: %s: taken, or changed", version, name)
 			}
 		}
 		body := plainFetchResponse(version, "t", records).AppendTo(nil)
 		for n := range 40 { // the head is incomplete
-			if PatchFetchHead(version, len(body), bytes.Clone(body[:n])) {
+			if PatchFetchHead(version, len(body), bytes.Clone(body[:n])) != nil {
 				t.Errorf("v%d: taken by its first %d bytes", version, n)
 			}
 		}
-		if PatchFetchHead(version, len(body)+1, body[:400]) || PatchFetchHead(version, len(body)-1, body[:400]) {
+		if PatchFetchHead(version, len(body)+1, body[:400]) != nil || PatchFetchHead(version, len(body)-1, body[:400]) != nil {
 			t.Errorf("v%d: taken with another length", version)
 		}
 	}
@@ -79,17 +80,20 @@ func TestPatchFetchHead(t *testing.T) {
 func FuzzFetchHead(f *testing.F) {
 	for v := int16(fetchMin); v <= fetchMax; v++ {
 		f.Add(v, 100, plainFetchResponse(v, "topic", make([]byte, 300)).AppendTo(nil))
+		f.Add(v, 100, plainFetchResponse(v, "topic", batchesOfEpoch(7)).AppendTo(nil))
 		f.Add(v, 100, plainFetchResponse(v, "", nil).AppendTo(nil))
 	}
 	f.Fuzz(func(t *testing.T, version int16, cut int, body []byte) {
 		cut = min(max(cut, 0), len(body))
 		walked, before := bytes.Clone(body), bytes.Clone(body)
-		if !PatchFetchHead(version, len(body), body[:cut]) {
+		epochs := PatchFetchHead(version, len(body), body[:cut])
+		if epochs == nil {
 			if !bytes.Equal(body, before) {
 				t.Fatal("refused, and changed")
 			}
 			return
 		}
+		epochs.Clear(body[cut:])
 		parts := 0
 		info, err := WalkFetchResponse(version, walked, func(p *FetchResponsePartition) error {
 			parts++
@@ -109,4 +113,28 @@ func FuzzFetchHead(f *testing.F) {
 			t.Errorf("%d partitions, %+v", parts, info)
 		}
 	})
+}
+
+func batchesOfEpoch(epoch int32) (records []byte) {
+	for _, size := range []int{3, 300, 0, 9} {
+		b := kmsg.RecordBatch{FirstOffset: -1, Length: int32(49 + size), PartitionLeaderEpoch: epoch, Magic: 2, Records: bytes.Repeat([]byte{0xff}, size)}
+		records = b.AppendTo(records)
+	}
+	return records
+}
+
+func TestEpochsAreClearedInPiecesOfAnySize(t *testing.T) {
+	want := batchesOfEpoch(0)
+	for size := 1; size < len(want); size++ {
+		got := batchesOfEpoch(-1)
+		epochs := clearEpochs(got[:offMagic+1])
+		for piece := range slices.Chunk(got[offMagic+1:], size) {
+			if !epochs.Skip(int64(len(piece))) {
+				epochs.Clear(piece)
+			}
+		}
+		if !bytes.Equal(got, want) {
+			t.Fatalf("in pieces of %d bytes: %x", size, got)
+		}
+	}
 }

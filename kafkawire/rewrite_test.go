@@ -186,7 +186,7 @@ func TestWalkShowsAppendTime(t *testing.T) {
 		body := plainFetchResponse(version, "t", append(stampedBatch(t), plainBatch(2)...)).AppendTo(nil)
 		_, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) error {
 			first, rest, err := ParseBatch(p.Records)
-			if err != nil || !first.TimestampTypeAppend() || !first.ChecksumOK() || !bytes.Equal(rest, plainBatch(2)) {
+			if err != nil || !first.TimestampTypeAppend() || !first.ChecksumOK() || !bytes.Equal(rest[offMagic:], plainBatch(2)[offMagic:]) {
 				t.Errorf("v%d: attributes %#x, %v", version, first.Attributes(), err)
 			}
 			return nil

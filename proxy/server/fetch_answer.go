@@ -23,11 +23,15 @@ func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bo
 		return false
 	}
 	_, body, err := kafkawire.ParseResponseHeader(r.Key, r.Version, head)
-	if err != nil || !kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body) {
+	if err != nil {
+		return false
+	}
+	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body)
+	if epochs == nil {
 		return false
 	}
 	theirs := upstream.CorrelationOf(head)
-	if kafkawire.SetCorrelationID(head, r.CorrelationID) != nil || !r.slot.finishStream(head, size, rest) {
+	if kafkawire.SetCorrelationID(head, r.CorrelationID) != nil || !r.slot.finishStream(head, size, rest, epochs) {
 		_ = kafkawire.SetCorrelationID(head, theirs) // the rest is read, and matched by it
 		return false
 	}
@@ -141,7 +145,7 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
-			kafkawire.ShowAppendTime(p.RecordBatches)
+			kafkawire.ShowBatches(p.RecordBatches)
 			p.PreferredReadReplica = -1
 			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
 		}

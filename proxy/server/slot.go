@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )
@@ -14,11 +15,12 @@ type slot struct {
 	finished atomic.Bool
 
 	// Set by finish, read by the writer after doneCh.
-	resp     []byte           // the frame without its length; nil: nothing to write
-	rest     *upstream.Stream // what follows resp, nil if nothing does
-	size     int              // of the frame, with rest
-	held     *memory.Hold     // of the broker's answer
-	closeErr error            // close the connection in place of an answer
+	resp     []byte                 // the frame without its length; nil: nothing to write
+	rest     *upstream.Stream       // what follows resp, nil if nothing does
+	epochs   *kafkawire.BatchEpochs // patches rest
+	size     int                    // of the frame, with rest
+	held     *memory.Hold           // of the broker's answer
+	closeErr error                  // close the connection in place of an answer
 
 	request *memory.Hold // of the request; released by the writer
 
@@ -46,11 +48,11 @@ func (s *slot) finishAs(code int16, resp []byte, held *memory.Hold, closeErr err
 
 // finishStream is finish for an answer of which only the start has come. It reports
 // false, and has done nothing, if the slot was finished before. The writer must wait for it.
-func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream) bool {
+func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, epochs *kafkawire.BatchEpochs) bool {
 	if !s.finished.CompareAndSwap(false, true) {
 		return false
 	}
-	s.resp, s.size, s.rest = head, size, rest
+	s.resp, s.size, s.rest, s.epochs = head, size, rest, epochs
 	close(s.doneCh)
 	return true
 }

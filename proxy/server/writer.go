@@ -95,7 +95,7 @@ func (c *conn) passOn(w *bufio.Writer, s *slot) error {
 	if err != nil {
 		return clientWrite(err)
 	}
-	if err := passTo(c.nc, s.rest, c.srv.cfg.Limits.WriteTimeout); err != nil {
+	if err := passTo(c.nc, s.rest, s.epochs, c.srv.cfg.Limits.WriteTimeout); err != nil {
 		return fmt.Errorf("%w: %w", errStreamCut, err)
 	}
 	s.rest.End(nil)
@@ -109,14 +109,14 @@ const streamPiece = 64 << 10
 
 // passTo writes the rest of an answer to the client, piece by piece, each with a deadline
 // of its own.
-func passTo(nc net.Conn, s *upstream.Stream, timeout time.Duration) error {
+func passTo(nc net.Conn, s *upstream.Stream, epochs *kafkawire.BatchEpochs, timeout time.Duration) error {
 	for s.Size > 0 {
 		now := time.Now()
 		// While the client takes earlier bytes, nothing is read from the broker.
 		if err := errors.Join(nc.SetWriteDeadline(now.Add(timeout)), s.Src.SetReadDeadline(now.Add(timeout+s.Timeout))); err != nil {
 			return err
 		}
-		n, err := io.CopyN(nc, s.Src, min(s.Size, streamPiece))
+		n, err := passPiece(nc, s.Src, min(s.Size, streamPiece), epochs)
 		s.Size -= n
 		switch {
 		case err == nil:
@@ -127,6 +127,21 @@ func passTo(nc net.Conn, s *upstream.Stream, timeout time.Duration) error {
 		}
 	}
 	return nil
+}
+
+// passPiece passes on up to size bytes. Only a piece with the start of a batch leaves the kernel.
+func passPiece(to, from net.Conn, size int64, epochs *kafkawire.BatchEpochs) (int64, error) {
+	if epochs.Skip(size) {
+		return io.CopyN(to, from, size)
+	}
+	piece := memory.TakeBuffer(streamPiece)
+	defer memory.PutBuffer(piece)
+	n, err := io.ReadAtLeast(from, piece[:size], 1)
+	if err == nil {
+		epochs.Clear(piece[:n])
+		_, err = to.Write(piece[:n])
+	}
+	return int64(n), err
 }
 
 // progressWriter gives up when the client takes nothing within the timeout. If others wait

@@ -9,7 +9,7 @@ import (
 )
 
 // Large answers to a Fetch of one partition are passed on while they come. The fixed part in front of
-// the records is patched; the rest goes from one socket to the other, by splice(2) where the kernel can
+// the records and the batches' headers are patched; the rest goes by splice(2) where the kernel can
 // (net.TCPConn.ReadFrom), so little of it is in memory. Only the connection's writer may write to the
 // client. So an answer is passed on only if the writer waits for it. Otherwise it is read first: the
 // writer may wait for an earlier slot that in turn needs this connection.

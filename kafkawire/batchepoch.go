@@ -1,0 +1,55 @@
+package kafkawire
+
+import "math"
+
+// BatchEpochs sets the leader epoch of every batch in a partition's records to 0, piece by
+// piece. The checksum does not cover that field.
+//
+// Each broker writes its own epoch there, and raises it at every restart. Clients order
+// positions by epoch first. After a failover to a broker with a lower epoch, librdkafka and
+// franz-go would take newer records for older ones, and commit no more offsets. The value is 0
+// and not −1, because running consumers have seen 0 from older builds.
+type BatchEpochs struct {
+	at     int    // position in the current batch's header
+	length uint32 // of that batch, as far as it was read
+	ahead  int64  // bytes before the next batch
+}
+
+// clearEpochs patches the first piece of records. It leaves older formats than batches alone:
+// they have their checksum in that place.
+func clearEpochs(first []byte) (e BatchEpochs) {
+	if len(first) <= offMagic || first[offMagic] != 2 {
+		e.ahead = math.MaxInt64
+	}
+	e.Clear(first)
+	return e
+}
+
+// Clear patches the next piece in place.
+func (e *BatchEpochs) Clear(piece []byte) {
+	for {
+		n := min(e.ahead, int64(len(piece)))
+		e.ahead -= n
+		if piece = piece[n:]; len(piece) == 0 {
+			return
+		}
+		if e.at < offLeaderEpoch {
+			e.length = e.length<<8 | uint32(piece[0]) // the base offset is shifted out
+		} else {
+			piece[0] = 0
+		}
+		piece = piece[1:]
+		if e.at++; e.at == offMagic {
+			e.at, e.ahead = 0, max(int64(e.length)-(offMagic-offLeaderEpoch), 0)
+		}
+	}
+}
+
+// Skip steps over the next n bytes if they need no change, and reports whether it did.
+func (e *BatchEpochs) Skip(n int64) bool {
+	if n > e.ahead {
+		return false
+	}
+	e.ahead -= n
+	return true
+}
