@@ -115,7 +115,7 @@ linters:
             - {pkg: lockstep/proxy, desc: "transport serves peers, not clients"}
         node:
           list-mode: lax
-          files: ["${base-path}/internal/node/**"]
+          files: ["${base-path}/internal/raftnode/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "node runs Raft groups and knows no clients"}
             - {pkg: github.com/IBM/sarama, desc: "node runs Raft groups and knows no broker"}
@@ -213,16 +213,16 @@ linters:
             - {pkg: lockstep/, desc: "watch is a leaf that every room may use"}
         verify:
           list-mode: lax
-          files: ["${base-path}/internal/verify/**"]
+          files: ["${base-path}/internal/ops/verify/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "verify asks the nodes' admin ports"}
-            - {pkg: lockstep/internal/node, desc: "verify asks the nodes' admin ports"}
+            - {pkg: lockstep/internal/raftnode, desc: "verify asks the nodes' admin ports"}
             - {pkg: github.com/hashicorp/raft, desc: "verify asks the nodes' admin ports"}
             - {pkg: github.com/IBM/sarama, desc: "verify asks the nodes' admin ports"}
         doctor:
           list-mode: lax
-          files: ["${base-path}/internal/doctor/**"]
-          allow: [lockstep/internal/doctor, lockstep/internal/broker, lockstep/internal/view, lockstep/internal/topicdefaults, lockstep/internal/testaddr]
+          files: ["${base-path}/internal/ops/doctor/**"]
+          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/view, lockstep/internal/topicdefaults, lockstep/internal/testaddr]
           deny:
             - {pkg: lockstep/, desc: "doctor shares types with other rooms; cmd/lockstep gives it what to look at"}
         drill:
@@ -233,7 +233,7 @@ linters:
             - {pkg: lockstep/, desc: "drill is a client like any other: it takes no room's word"}
         admin:
           list-mode: lax
-          files: ["${base-path}/internal/admin/**"]
+          files: ["${base-path}/internal/ops/admin/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "admin reports on the node through interfaces of its own"}
             - {pkg: github.com/IBM/sarama, desc: "admin reports on the node through interfaces of its own"}

@@ -93,7 +93,7 @@ endif
 
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
-	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/node
+	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
 
 core: ## the tests against real Kafka brokers that cover most
 	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...

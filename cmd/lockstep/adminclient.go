@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // Environment variables in place of flags. The first holds the token itself, the others

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/configs"
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // tlsNode is an admin port with TLS, which lets in whoever shows its own

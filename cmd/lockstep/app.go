@@ -12,10 +12,10 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/access"
-	"lockstep/internal/admin"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/tlsfiles"
 	"lockstep/internal/topicdefaults"
 	"lockstep/internal/view"
@@ -28,7 +28,7 @@ type app struct {
 	cfg     configs.Config
 	log     hclog.Logger
 	broker  *localBroker
-	node    *node.Node
+	node    *raftnode.Node
 	applier *apply.Applier
 	access  *access.Enforcer
 	topics  *topicdefaults.Defaults
@@ -54,7 +54,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		return nil, err
 	}
 	nodeCfg.Witness = witness{n.broker}
-	n.node = node.New(nodeCfg)
+	n.node = raftnode.New(nodeCfg)
 	if err := n.node.Init(); err != nil {
 		return nil, err
 	}
@@ -129,10 +129,10 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 		&admin.Cluster{Monitor: n.parts.view, Controller: n.parts.controller, Adopter: n.parts.adopter}, n.node, n.broker), nil
 }
 
-// witness implements node.Witness with the local broker.
+// witness implements raftnode.Witness with the local broker.
 type witness struct{ *localBroker }
 
-// Ahead implements node.Witness.
+// Ahead implements raftnode.Witness.
 func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
 	ahead, err := apply.Ahead(ctx, w.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
@@ -154,7 +154,7 @@ func (n *app) recovery() view.RecoveryReport {
 	return view.Report(n.applier, l)
 }
 
-func nodeConfig(cfg configs.Config, log hclog.Logger) (node.Config, error) {
+func nodeConfig(cfg configs.Config, log hclog.Logger) (raftnode.Config, error) {
 	peers := make(map[int32]string, len(cfg.Raft.Peers))
 	for _, p := range cfg.Raft.Peers {
 		peers[p.ID] = p.Address
@@ -168,22 +168,22 @@ func nodeConfig(cfg configs.Config, log hclog.Logger) (node.Config, error) {
 		var err error
 		secure, err = loadTLS("raft.tls", tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, ClientAuth: tlsfiles.ClientAuthRequired}, log)
 		if err != nil {
-			return node.Config{}, err
+			return raftnode.Config{}, err
 		}
 	}
-	return node.Config{
+	return raftnode.Config{
 		ClusterID: cfg.Cluster.ID, NodeID: cfg.Node.ID, DataDir: cfg.DataDir, Version: version,
 		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join,
 		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
 		MaxAppendEntries: cfg.Raft.MaxAppendEntries, EntryBytes: int(cfg.Raft.BatchBytes),
 		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.SegmentBytes),
-		Timing: node.Timing{
+		Timing: raftnode.Timing{
 			HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
 			LeaseTimeout: cfg.Raft.LeaderLeaseTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
 			StoreTimeout: cfg.Raft.StoreTimeout,
 		},
 		// Zero would mean the default, so "retain nothing" is one byte.
-		Retention: node.Retention{SnapshotBytes: int64(cfg.Raft.SnapshotBytes),
+		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.SnapshotBytes),
 			LogRetainBytes: max(1, int64(cfg.Raft.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.LogLimitBytes)},
 		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: adminAddress(cfg), Raft: peers[cfg.Node.ID]},
 		Logger: log,

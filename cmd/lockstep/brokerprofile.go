@@ -9,7 +9,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/doctor"
 	"lockstep/internal/view"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // bundled are the paths that are asked of every node. None contains records or secrets.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 	"lockstep/proxy"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // completionTimeout is how long a key press may wait for a node's answer.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // completions is what the shell's script gets for a command line.

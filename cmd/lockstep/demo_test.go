@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/ops/verify"
 	"lockstep/internal/testaddr"
-	"lockstep/internal/verify"
 	"lockstep/internal/view"
 )
 

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/internal/admin"
 	"lockstep/internal/child"
 	"lockstep/internal/embedded"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
 	"lockstep/internal/view"
 )

@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/admin"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/doctor"
 )
 
 // errFindings ends doctor with exit code 1. The output has the findings.

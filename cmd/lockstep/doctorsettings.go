@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/doctor"
 	"lockstep/internal/topicdefaults"
 )
 

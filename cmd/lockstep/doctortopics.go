@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/doctor"
 )
 
 // topicLister finds topics that the brokers held before Lockstep. It asks the node, or

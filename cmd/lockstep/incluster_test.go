@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
-	"lockstep/internal/admin"
 	"lockstep/internal/embedded"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/verify"
 	"lockstep/internal/testaddr"
-	"lockstep/internal/verify"
 	"lockstep/internal/weakbroker"
 	"lockstep/proxy"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/tlsfiles"
 	"lockstep/proxy/server"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/view"
 )
 

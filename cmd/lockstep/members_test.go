@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 // What an operator should know of an order that was taken is said by the command,

@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 
 	"lockstep/configs"
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/doctor"
 )
 
 // minMemoryLimit is the lowest limit for the garbage collector. Very many partitions need

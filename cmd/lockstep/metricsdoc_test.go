@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"lockstep/internal/admin"
 	"lockstep/internal/cluster"
-	"lockstep/internal/node"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy/server"
 )
 
@@ -32,7 +32,7 @@ func registered(t *testing.T) map[string]bool {
 		t.Fatal(err)
 	}
 	log := hclog.NewNullLogger()
-	n := node.New(node.Config{DataDir: t.TempDir(), ClusterID: "c", NodeID: 1, Groups: 1, Peers: map[int32]string{1: "127.0.0.1:1"}, Logger: log})
+	n := raftnode.New(raftnode.Config{DataDir: t.TempDir(), ClusterID: "c", NodeID: 1, Groups: 1, Peers: map[int32]string{1: "127.0.0.1:1"}, Logger: log})
 	if err := n.Init(); err != nil {
 		t.Fatal(err)
 	}

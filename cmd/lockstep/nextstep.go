@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"lockstep/internal/drill"
-	"lockstep/internal/verify"
+	"lockstep/internal/ops/verify"
 )
 
 // nextSteps say what to do about errors of the system or a library. Lockstep's own errors

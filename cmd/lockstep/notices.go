@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/doctor"
+	"lockstep/internal/ops/doctor"
 )
 
 // logNotices logs settings that are probably mistakes.

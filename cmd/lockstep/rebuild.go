@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 )
 
 func rebuildCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // errNotAccepted is returned without --accept-data-loss.
@@ -66,7 +66,7 @@ func recoverNode(cfg configs.Config, output string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	r, err := node.Recover(nodeCfg)
+	r, err := raftnode.Recover(nodeCfg)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/view"
 )
 

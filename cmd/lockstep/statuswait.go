@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
 	"lockstep/internal/view"
 )

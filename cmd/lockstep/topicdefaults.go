@@ -9,7 +9,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/topicdefaults"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -17,7 +17,7 @@ import (
 )
 
 // newTopicDefaults returns the part that compares the brokers' defaults for topics.
-func newTopicDefaults(self int32, b *localBroker, n *node.Node, log hclog.Logger) *topicdefaults.Defaults {
+func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Logger) *topicdefaults.Defaults {
 	d := topicdefaults.New(topicdefaults.Config{
 		Self:          self,
 		Ask:           b.TopicDefaults,

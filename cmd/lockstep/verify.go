@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/admin"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/verify"
 	"lockstep/internal/progress"
-	"lockstep/internal/verify"
 )
 
 // errNotIdentical ends verify with exit code 1. The output has the differences.

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -56,7 +56,7 @@ type Requests interface {
 type Adopter struct {
 	cfg      Config
 	log      hclog.Logger
-	node     *node.Node
+	node     *raftnode.Node
 	view     View
 	requests Requests
 	brokers  *BrokerTopics // nil: nothing can be adopted
@@ -68,7 +68,7 @@ type Adopter struct {
 
 // New returns an Adopter that does nothing by itself until Open. It registers its peer
 // calls, so the node must not be open yet.
-func New(cfg Config, n *node.Node, v View, requests Requests, brokers *BrokerTopics) *Adopter {
+func New(cfg Config, n *raftnode.Node, v View, requests Requests, brokers *BrokerTopics) *Adopter {
 	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, brokers: brokers}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodLeave, c.handleLeave)

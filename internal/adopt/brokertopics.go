@@ -14,7 +14,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -34,13 +34,13 @@ type ForeignTopics interface {
 type BrokerTopics struct {
 	self    int32
 	foreign ForeignTopics
-	node    *node.Node
+	node    *raftnode.Node
 	view    View
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this
 // one. So the node must not be open yet.
-func NewBrokerTopics(self int32, foreign ForeignTopics, n *node.Node, v View) *BrokerTopics {
+func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View) *BrokerTopics {
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, answerJSON(c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, answerJSON(c.localObstacle))

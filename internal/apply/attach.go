@@ -6,9 +6,11 @@ import (
 	"fmt"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/failpoint"
 	"lockstep/internal/mutant"
 	"lockstep/internal/repair"
 	"lockstep/internal/stamp"
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
@@ -22,6 +24,30 @@ type attachment struct {
 	agreed  bool            // the broker's log end agrees with the committed log
 	moment  repair.Moment   // of the read
 	success bool            // an append succeeded
+}
+
+// attach connects to the broker and reads the end of its log. The broker has the topic.
+func (p *pipe) attach(ctx context.Context, revoked <-chan struct{}) (*attachment, error) {
+	l := p.l
+	l.noteTopicExists()
+	sess, err := l.f.a.cfg.Broker.Session(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the broker: %w", err)
+	}
+	if !sess.Fences() && !p.noLateAppends {
+		if !watch.Pause(ctx, lateAppends) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	p.noLateAppends = true
+	failpoint.Hit(failpoint.AttachBefore)
+	at, err := l.readBroker(ctx)
+	if err != nil {
+		return nil, err
+	}
+	failpoint.Hit(failpoint.AttachAfter)
+	at.sess, at.revoked = sess, revoked
+	return at, nil
 }
 
 // readBroker reads the broker's log end and last batch.

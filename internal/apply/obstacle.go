@@ -3,11 +3,11 @@ package apply
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/broker"
+	"lockstep/kafkawire"
 )
 
 // Obstacle is why a broker would permanently refuse a topic.
@@ -39,7 +39,7 @@ func (s *Surveyor) Judge(ctx context.Context, name string, partitions int32, con
 	}
 	collides := false
 	for _, info := range infos {
-		if info.Name == name || unifyName(info.Name) != unifyName(name) {
+		if info.Name == name || kafkawire.FoldTopicName(info.Name) != kafkawire.FoldTopicName(name) {
 			continue
 		}
 		collides = true
@@ -53,6 +53,3 @@ func (s *Surveyor) Judge(ctx context.Context, name string, partitions int32, con
 	}
 	return out, nil
 }
-
-// unifyName maps names that are the same to Kafka to one name (Topic.unifyCollisionChars).
-func unifyName(name string) string { return strings.ReplaceAll(name, ".", "_") }

@@ -9,7 +9,6 @@ import (
 	"lockstep/internal/failpoint"
 	"lockstep/internal/mutant"
 	"lockstep/internal/repair"
-	"lockstep/internal/watch"
 )
 
 // maxInFlight is how many batches of one partition may be unanswered. The broker recognises a
@@ -72,30 +71,6 @@ func (p *pipe) serve(ctx context.Context) error {
 	}
 	defer p.drain(at)
 	return p.flow(ctx, at)
-}
-
-// attach connects to the broker and reads the end of its log. The broker has the topic.
-func (p *pipe) attach(ctx context.Context, revoked <-chan struct{}) (*attachment, error) {
-	l := p.l
-	l.noteTopicExists()
-	sess, err := l.f.a.cfg.Broker.Session(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("connect to the broker: %w", err)
-	}
-	if !sess.Fences() && !p.noLateAppends {
-		if !watch.Pause(ctx, lateAppends) {
-			return nil, context.Cause(ctx)
-		}
-	}
-	p.noLateAppends = true
-	failpoint.Hit(failpoint.AttachBefore)
-	at, err := l.readBroker(ctx)
-	if err != nil {
-		return nil, err
-	}
-	failpoint.Hit(failpoint.AttachAfter)
-	at.sess, at.revoked = sess, revoked
-	return at, nil
 }
 
 // step does everything that needs no waiting. marks is one more channel to wait for.

@@ -3,11 +3,12 @@ package broker
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // maxChangeRecords bounds the metadata records that one request causes. Kafka refuses a
@@ -102,7 +103,7 @@ func (c *topicChanges) next() (taken []*topicChange) {
 		if change.waiting.Err() != nil {
 			continue
 		}
-		name := strings.ReplaceAll(change.topic.Topic, ".", "_") // the same to Kafka
+		name := kafkawire.FoldTopicName(change.topic.Topic)
 		more := 1 + int(change.topic.NumPartitions) + len(change.topic.Configs)
 		if len(taken) == 0 || change.kind == taken[0].kind && !named[name] && records+more <= maxChangeRecords {
 			taken, records = append(taken, change), records+more

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
 
@@ -39,14 +39,14 @@ func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartit
 
 // confirmLeader asks a majority whether this node leads a group. After a suspension Raft may
 // count answers from before it, so leadership must also count as confirmed.
-func (c *Requests) confirmLeader(ctx context.Context, g *node.Group) error {
+func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()
 	if err := g.VerifyLeader(ctx); err != nil {
 		return err
 	}
 	if !c.view.LeadershipConfirmed() {
-		return node.ErrNotLeader
+		return raftnode.ErrNotLeader
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
 
@@ -29,9 +29,9 @@ func (c *Requests) HoldProducerIDs() { c.producerIDs.lock <- struct{}{} }
 func (c *Requests) NotedGroups() int { return len(c.commits.noted) }
 
 // AnswerWhenVisible answers a batch that was committed at an offset.
-func (c *Requests) AnswerWhenVisible(g *node.Group, tp fsm.TP, base int64, done func(proxy.AppendResult)) {
+func (c *Requests) AnswerWhenVisible(g *raftnode.Group, tp fsm.TP, base int64, done func(proxy.AppendResult)) {
 	c.answerWhenVisible(g, tp, &fsm.Result{BaseOffset: base}, &pendingAppend{done: done, timer: time.NewTimer(time.Hour)})
 }
 
 // WatchStranded releases stranded batches of a group until the Requests are closed.
-func (c *Requests) WatchStranded(g *node.Group) { c.wg.Go(func() { c.watchStranded(c.ctx, g) }) }
+func (c *Requests) WatchStranded(g *raftnode.Group) { c.wg.Go(func() { c.watchStranded(c.ctx, g) }) }

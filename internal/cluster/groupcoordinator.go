@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
 )
@@ -62,7 +62,7 @@ func (c *Requests) endCoordinator() {
 }
 
 // coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
-func (c *Requests) coordinateIn(ctx context.Context, g *node.Group, leading *node.Leadership) error {
+func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
 	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *node.Group, leading *nod
 // groupsLog is the catalog's log as a coordinator uses it.
 type groupsLog struct {
 	c    *Requests
-	g    *node.Group
+	g    *raftnode.Group
 	term uint64
 }
 
@@ -130,7 +130,7 @@ func (l *groupsLog) Confirm(done func(error)) {
 	go func() {
 		err := l.c.leaderChecks[l.g.ID].wait(l.c.ctx, l.c.ctx.Done())
 		if r := l.g.Raft(); err == nil && (r == nil || r.CurrentTerm() != l.term) {
-			err = node.ErrNotLeader // another node has coordinated in the meantime
+			err = raftnode.ErrNotLeader // another node has coordinated in the meantime
 		}
 		done(err)
 	}()

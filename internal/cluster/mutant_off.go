@@ -4,8 +4,8 @@ package cluster
 
 import (
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // ackUncommitted is the mistake of a test build.
-func (c *Requests) ackUncommitted(*node.Group, fsm.TP, []byte, *pendingAppend) {}
+func (c *Requests) ackUncommitted(*raftnode.Group, fsm.TP, []byte, *pendingAppend) {}

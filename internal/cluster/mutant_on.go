@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -18,7 +18,7 @@ var promised = struct {
 }{next: make(map[fsm.TP]int64)}
 
 // ackUncommitted answers with the offset that the batch will probably get.
-func (c *Requests) ackUncommitted(g *node.Group, tp fsm.TP, batch []byte, a *pendingAppend) {
+func (c *Requests) ackUncommitted(g *raftnode.Group, tp fsm.TP, batch []byte, a *pendingAppend) {
 	b, _, err := kafkawire.ParseBatch(batch)
 	if err != nil || g.Leading.Get() == nil {
 		return

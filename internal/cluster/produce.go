@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/failpoint"
 	"lockstep/internal/mutant"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -85,7 +85,7 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch []byte, dea
 	}
 	withdraw := g.ProposeBatch(tp, batch, outcomeTimeout(batch, deadline), func(r fsm.Result, err error) {
 		switch {
-		case errors.Is(err, node.ErrNotLeader), errors.Is(err, node.ErrStopped):
+		case errors.Is(err, raftnode.ErrNotLeader), errors.Is(err, raftnode.ErrStopped):
 			a.fail(kerr.NotLeaderForPartition.Code, "")
 		case err != nil && mutant.On(mutant.TimeoutIsFailure):
 			a.fail(kerr.InvalidRecord.Code, "")
@@ -123,7 +123,7 @@ func outcomeTimeout(batch []byte, deadline time.Time) time.Duration {
 }
 
 // answerWhenVisible answers when this node's broker has the committed batch.
-func (c *Requests) answerWhenVisible(g *node.Group, tp fsm.TP, r *fsm.Result, a *pendingAppend) {
+func (c *Requests) answerWhenVisible(g *raftnode.Group, tp fsm.TP, r *fsm.Result, a *pendingAppend) {
 	c.brokerWaiters.add(g.ID, a)
 	base := r.BaseOffset
 	c.applier.WhenBatchVisible(tp, r.EndOffset(), r.At, func(err error) {
@@ -158,7 +158,7 @@ func refusalCode(code int16) int16 {
 // releaseStranded answers clients whose batches are committed, but which this node cannot
 // acknowledge: it no longer leads, and its broker is down. The next leader recognises their
 // batches by producer id and sequence.
-func (c *Requests) releaseStranded(g *node.Group) {
+func (c *Requests) releaseStranded(g *raftnode.Group) {
 	if c.cfg.Broker().Up {
 		return // it will have the batches in a moment
 	}
@@ -169,7 +169,7 @@ func (c *Requests) releaseStranded(g *node.Group) {
 
 // watchStranded calls releaseStranded when this node no longer leads a group, and at every change of
 // its broker from then on.
-func (c *Requests) watchStranded(ctx context.Context, g *node.Group) {
+func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		brokerChanged := c.cfg.BrokerChanged()

@@ -12,7 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
@@ -59,7 +59,7 @@ type Applier interface {
 type View interface {
 	// Published returns the view that clients see, and a channel that is closed at the next one.
 	Published() (*view.Published, <-chan struct{})
-	GroupOf(topic uint64, partition int32) *node.Group
+	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	AwaitFeatureLevel(ctx context.Context, level int) bool
 	HeldSlots(slots []fsm.CoordinatorSlot) []int64
@@ -79,7 +79,7 @@ type TopicChecker interface {
 type Requests struct {
 	cfg     Config
 	log     hclog.Logger
-	node    *node.Node
+	node    *raftnode.Node
 	applier Applier
 	view    View
 	topics  TopicChecker // nil: topics are created unchecked
@@ -109,7 +109,7 @@ var errClosing = errors.New("the node is stopping")
 
 // New returns Requests that answer nothing until Open. It registers its peer calls, so
 // the node must not be open yet.
-func New(cfg Config, n *node.Node, a Applier, v View, topics TopicChecker) *Requests {
+func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
 	c := &Requests{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
 		brokerWaiters: brokerWaiters{waiting: make(map[uint32]map[*pendingAppend]struct{})},

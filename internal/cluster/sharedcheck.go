@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -103,7 +103,7 @@ func (c *Requests) followCatalog(ctx context.Context) error {
 }
 
 // readIndex asks the catalog's leader.
-func (c *Requests) readIndex(ctx context.Context, g *node.Group, leader int32, leading *node.Leadership) (uint64, error) {
+func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int32, leading *raftnode.Leadership) (uint64, error) {
 	switch {
 	case leading != nil:
 		return c.confirmedIndex(ctx, g)
@@ -125,9 +125,9 @@ func (c *Requests) readIndex(ctx context.Context, g *node.Group, leader int32, l
 
 // confirmedIndex returns this node's applied index in the catalog, if a majority confirms
 // afterwards that the node still leads. Every earlier acknowledgement is within that index.
-func (c *Requests) confirmedIndex(ctx context.Context, g *node.Group) (uint64, error) {
+func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
 	if g.Leading.Get() == nil {
-		return 0, node.ErrNotLeader
+		return 0, raftnode.ErrNotLeader
 	}
 	var index uint64
 	g.Read(func(s *fsm.Group) { index = s.Index })

@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -23,12 +23,12 @@ func TestStrandedBatchIsSentOn(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		leads, up   bool
-		then        func(m *clustertest.Member, g *node.Group)
+		then        func(m *clustertest.Member, g *raftnode.Group)
 		waitsBefore bool
 	}{
-		{"neither is there when it is committed", false, false, func(*clustertest.Member, *node.Group) {}, false},
-		{"the broker goes last", false, true, func(m *clustertest.Member, _ *node.Group) { m.Broker.Set(down) }, true},
-		{"leadership goes last", true, false, func(_ *clustertest.Member, g *node.Group) { g.Leading.Set(nil) }, true},
+		{"neither is there when it is committed", false, false, func(*clustertest.Member, *raftnode.Group) {}, false},
+		{"the broker goes last", false, true, func(m *clustertest.Member, _ *raftnode.Group) { m.Broker.Set(down) }, true},
+		{"leadership goes last", true, false, func(_ *clustertest.Member, g *raftnode.Group) { g.Leading.Set(nil) }, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -40,7 +40,7 @@ func TestStrandedBatchIsSentOn(t *testing.T) {
 			}
 			g := m.Node.Group(group)
 			if c.leads {
-				g.Leading.Set(new(node.Leadership))
+				g.Leading.Set(new(raftnode.Leadership))
 			}
 			got := make(chan proxy.AppendResult, 2)
 			m.Cluster.AnswerWhenVisible(g, fsm.TP{Topic: 1}, 7, func(r proxy.AppendResult) { got <- r })

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 )
 
@@ -28,7 +28,7 @@ func (a *FakeApplier) Calls() (asked int, rebuilt []bool) {
 // FakeApplier is an applier whose broker has everything at once, unless a test says otherwise.
 type FakeApplier struct {
 	changes watch.Index
-	node    *node.Node
+	node    *raftnode.Node
 
 	Mu            sync.Mutex
 	n             uint64
@@ -58,7 +58,7 @@ type FakeApplier struct {
 }
 
 // NewApplier returns a FakeApplier of a node.
-func NewApplier(n *node.Node) *FakeApplier {
+func NewApplier(n *raftnode.Node) *FakeApplier {
 	return &FakeApplier{node: n, Unready: make(map[fsm.TP]bool), Trouble: make(map[uint32][]apply.PartitionStatus), LeaderApplied: make(map[uint32]uint64)}
 }
 

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/cluster"
 	"lockstep/internal/controller"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
 )
@@ -60,7 +60,7 @@ type Parts struct {
 }
 
 // New connects the parts of a node that is not open yet.
-func New(cfg Config, n *node.Node, a *FakeApplier) *Parts {
+func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
 	p := new(Parts)
 	p.Monitor = view.New(view.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
 		BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,

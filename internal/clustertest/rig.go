@@ -19,7 +19,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/testaddr"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
@@ -62,7 +62,7 @@ const (
 // Member is one node of the rig.
 type Member struct {
 	ID      int32
-	Node    *node.Node
+	Node    *raftnode.Node
 	Cluster *Parts
 	Applier *FakeApplier
 	Broker  *watch.Value[view.BrokerReport]
@@ -121,12 +121,12 @@ func logger(id int32) hclog.Logger {
 }
 
 // NewNode returns a node that is not open.
-func (r *Rig) NewNode(id int32) *node.Node {
+func (r *Rig) NewNode(id int32) *raftnode.Node {
 	r.T.Helper()
-	n := node.New(node.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
-		Listen: r.Peers[id], Peers: maps.Clone(r.Peers), Groups: Groups, LogStore: node.StoreWAL,
+	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
+		Listen: r.Peers[id], Peers: maps.Clone(r.Peers), Groups: Groups, LogStore: raftnode.StoreWAL,
 		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
-		Timing: node.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
+		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,
 			StoreTimeout: 20 * time.Second, JoinGrace: 500 * time.Millisecond},
 		Self:   fsm.CatalogNode{Rack: RackOf(id), Raft: r.Peers[id], Listeners: map[string]string{"PLAINTEXT": cmp.Or(r.Clients[id], fmt.Sprintf("localhost:%d", 9091+id))}},
@@ -138,7 +138,7 @@ func (r *Rig) NewNode(id int32) *node.Node {
 }
 
 // Join connects the parts of a node that is not open. The caller opens both.
-func (r *Rig) Join(id int32, n *node.Node) *Member {
+func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 	m := &Member{ID: id, Node: n, Broker: new(watch.Value[view.BrokerReport]),
 		Applier: NewApplier(n)}
 	m.Broker.Set(view.BrokerReport{Up: true, Since: time.Now()})
@@ -191,7 +191,7 @@ func (r *Rig) Ctx() context.Context {
 }
 
 // Submit proposes a single step, as a catalog's leader that then crashes.
-func (r *Rig) Submit(n *node.Node, group uint32, kind fsm.Kind, body any) fsm.Result {
+func (r *Rig) Submit(n *raftnode.Node, group uint32, kind fsm.Kind, body any) fsm.Result {
 	r.T.Helper()
 	res, err := n.Submit(r.Ctx(), group, fsm.Control(kind, body))
 	if err != nil || res.Verdict == fsm.Rejected {

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -63,7 +63,7 @@ func (c *balancer) balanceLoop(ctx context.Context) {
 	}
 }
 
-func (c *balancer) handOver(ctx context.Context, g *node.Group, to int32, why string) error {
+func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	return g.Transfer(ctx, to, why)
@@ -83,7 +83,7 @@ func (c *balancer) noteHealthy(since map[int32]time.Time) {
 
 // transferTarget returns the node that should lead the group instead of this one, and why; 0 if
 // there is none.
-func (c *balancer) transferTarget(g *node.Group, l *node.Leadership, healthySince map[int32]time.Time) (int32, string) {
+func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	announced := c.view.Announcements()
 	if c.leaving() {
 		if to := c.bestFollower(g, announced); to != 0 {
@@ -134,7 +134,7 @@ func (c *balancer) leaving() bool {
 
 // preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
 // can.
-func (c *balancer) preferredLeader(g *node.Group) int32 {
+func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
 	ids := c.onlyPlaced(g.ID, view.Remaining(c.node, g.Voters()))
 	if len(ids) == 0 {
 		return 0
@@ -146,7 +146,7 @@ func (c *balancer) preferredLeader(g *node.Group) int32 {
 // one, 0 if there is none. Leadership only goes to a node with strictly fewer unsound copies,
 // and back to the preferred leader only when that has none. So a group is not handed around
 // among nodes that each lack another partition.
-func (c *balancer) sounderFollower(g *node.Group, mine *view.GroupReport, announced map[int32]*view.Announcement, healthySince map[int32]time.Time) (int32, string) {
+func (c *balancer) sounderFollower(g *raftnode.Group, mine *view.GroupReport, announced map[int32]*view.Announcement, healthySince map[int32]time.Time) (int32, string) {
 	to := c.bestFollower(g, announced)
 	if to == 0 || !view.CaughtUp(g, announced[to]) || announced[to].Groups[g.ID].Unsound >= mine.Unsound {
 		return 0, ""
@@ -163,7 +163,7 @@ func (c *balancer) sounderFollower(g *node.Group, mine *view.GroupReport, announ
 
 // bestFollower returns the healthy follower with the fewest unsound copies; among equals, the
 // one whose broker has the most entries.
-func (c *balancer) bestFollower(g *node.Group, announced map[int32]*view.Announcement) int32 {
+func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*view.Announcement) int32 {
 	var best int32
 	var its *view.GroupReport
 	for _, id := range c.onlyPlaced(g.ID, slices.DeleteFunc(view.Remaining(c.node, g.Voters()), func(id int32) bool { return id == c.self })) {
@@ -215,7 +215,7 @@ func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
 
 // mustGiveUp says whether this node leads or holds a group that the catalog places on other
 // nodes.
-func (c *balancer) mustGiveUp(g *node.Group) bool {
+func (c *balancer) mustGiveUp(g *raftnode.Group) bool {
 	p := view.Placements(c.node)[g.ID]
 	return p != nil && !p.Includes(c.self)
 }

@@ -8,7 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -78,8 +78,8 @@ type announcements map[int32]*view.Announcement
 func (a announcements) Announcements() map[int32]*view.Announcement { return a }
 func (a announcements) Announce()                                   {}
 func (a announcements) AnnounceStop()                               {}
-func (a announcements) GroupOf(uint64, int32) *node.Group           { return nil }
-func (a announcements) Away(*node.Group) bool                       { return false }
+func (a announcements) GroupOf(uint64, int32) *raftnode.Group       { return nil }
+func (a announcements) Away(*raftnode.Group) bool                   { return false }
 
 // A leader hands over to the node that the announcements show as the better one, and to no other.
 func TestTransferTarget(t *testing.T) {
@@ -117,7 +117,7 @@ func TestTransferTarget(t *testing.T) {
 	}
 	lags := func(_ *view.Announcement, rep *view.GroupReport) { rep.BrokerIndex = 0 }
 	long := time.Now().Add(-time.Hour)
-	l := &node.Leadership{Term: 1, Since: long}
+	l := &raftnode.Leadership{Term: 1, Since: long}
 	well := map[int32]time.Time{1: long, 2: long, 3: long}
 	down := view.BrokerReport{Up: false, Since: long}
 	up := view.BrokerReport{Up: true, Since: long}
@@ -187,12 +187,12 @@ func TestTransferTarget(t *testing.T) {
 		{"home is not well", long, nil, 0},
 		{"in office since just now", time.Now(), well, 0},
 	} {
-		if to, _ := c.TransferTarget(g, &node.Leadership{Term: 1, Since: tc.since}, tc.well); to != tc.want {
+		if to, _ := c.TransferTarget(g, &raftnode.Leadership{Term: 1, Since: tc.since}, tc.well); to != tc.want {
 			t.Errorf("%s: to node %d, want %d", tc.name, to, tc.want)
 		}
 	}
 	say(2, func(a *view.Announcement, _ *view.GroupReport) { quarantines(a, &a.Groups[1]) })
-	if to, _ := c.TransferTarget(g, &node.Leadership{Term: 1, Since: long}, well); to != 0 {
+	if to, _ := c.TransferTarget(g, &raftnode.Leadership{Term: 1, Since: long}, well); to != 0 {
 		t.Errorf("home lacks a partition, and is given the group")
 	}
 }

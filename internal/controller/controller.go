@@ -14,7 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -44,8 +44,8 @@ type View interface {
 	Announcements() map[int32]*view.Announcement
 	Announce()
 	AnnounceStop()
-	GroupOf(topic uint64, partition int32) *node.Group
-	Away(g *node.Group) bool
+	GroupOf(topic uint64, partition int32) *raftnode.Group
+	Away(g *raftnode.Group) bool
 }
 
 // Proposer commits commands, and waits until this node's catalog is up to date.
@@ -72,7 +72,7 @@ type Applier interface {
 type links struct {
 	self     int32
 	log      hclog.Logger
-	node     *node.Node
+	node     *raftnode.Node
 	view     View
 	requests Proposer
 	applier  Applier
@@ -96,7 +96,7 @@ type Controller struct {
 
 // New returns a Controller that changes nothing until Open. It registers its peer
 // calls, so the node must not be open yet.
-func New(cfg Config, n *node.Node, a Applier, v View, requests Proposer) *Controller {
+func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Controller {
 	cfg.ReplicationFactor = cmp.Or(cfg.ReplicationFactor, defaultFactor)
 	l := links{self: cfg.Self, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
 	c := &Controller{links: l, cfg: cfg,

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/apply"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -49,7 +49,7 @@ func (c *Controller) ReconciledSince(index uint64) bool { return c.reconciledSin
 // BalanceBy gives the balancer other announcements than the node's own.
 func (c *Controller) BalanceBy(v View) { c.balancer.view = v }
 
-func (c *Controller) TransferTarget(g *node.Group, l *node.Leadership, healthySince map[int32]time.Time) (int32, string) {
+func (c *Controller) TransferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	return c.transferTarget(g, l, healthySince)
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // The catalog says which nodes belong to the cluster; each group's configuration says which of
@@ -33,7 +33,7 @@ type memberReconciler struct {
 }
 
 // memberLoop reconciles the configuration of one group while this node leads it.
-func (c *memberReconciler) memberLoop(ctx context.Context, g *node.Group) {
+func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 	t := time.NewTicker(memberEvery)
 	defer t.Stop()
 	said := ""
@@ -63,7 +63,7 @@ func (c *memberReconciler) memberLoop(ctx context.Context, g *node.Group) {
 func (c *memberReconciler) ReconciledIndex(group uint32) uint64 { return c.reconciled.get(group) }
 
 // reconcileMembers makes changes until none is left, or returns why one must wait.
-func (c *memberReconciler) reconcileMembers(ctx context.Context, g *node.Group) error {
+func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Group) error {
 	for current := false; g.Leading.Get() != nil; {
 		// The catalog is read before the configuration, which then has every change that was
 		// made for an older catalog.
@@ -111,9 +111,9 @@ func noCheck() error { return nil }
 // nextChange returns the next change of the group's configuration, nil if there is none. Nodes
 // that left the cluster are removed before others are added. Nodes that only lost their place
 // in this group are removed last.
-func (c *memberReconciler) nextChange(g *node.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
+func (c *memberReconciler) nextChange(g *raftnode.Group, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) *memberChange {
 	servers := g.Servers()
-	in := make(map[string]node.Server)
+	in := make(map[string]raftnode.Server)
 	var last *memberChange // made when all placed nodes are voters
 	for _, s := range servers {
 		in[s.ID] = s
@@ -158,8 +158,8 @@ func (c *memberReconciler) nextChange(g *node.Group, nodes map[int32]*fsm.Catalo
 // freeAddress returns the change that must come first if another server still has the node's
 // address in the group's configuration, nil if none has. Raft takes no address twice. The other
 // node has moved, and the configuration still has its old address.
-func (c *memberReconciler) freeAddress(g *node.Group, servers []node.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
-	i := slices.IndexFunc(servers, func(s node.Server) bool { return s.Address == n.Raft && s.ID != n.RaftServer() })
+func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Server, n *fsm.CatalogNode, nodes map[int32]*fsm.CatalogNode) *memberChange {
+	i := slices.IndexFunc(servers, func(s raftnode.Server) bool { return s.Address == n.Raft && s.ID != n.RaftServer() })
 	if i < 0 {
 		return nil
 	}

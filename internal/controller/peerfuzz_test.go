@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -35,7 +35,7 @@ func FuzzPeerCalls(f *testing.F) {
 		{Group: 1, Role: "follower", Troubled: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Unsound: 1},
 		{Group: 2, Role: view.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
 	seed(3, view.Announcement{Node: 2, Process: "a", Number: 1, Broker: view.BrokerReport{Up: true}, Groups: groups})
-	n := node.New(node.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
+	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {
 		f.Fatal(err)

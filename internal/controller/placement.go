@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -72,7 +72,7 @@ func (c *Controller) Placement() PlacementReport {
 	return out
 }
 
-func (c *Controller) placementOf(g *node.Group, p *fsm.Placement, announced map[int32]*view.Announcement) GroupPlacement {
+func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*view.Announcement) GroupPlacement {
 	r := GroupPlacement{Group: g.ID}
 	_, said := view.AnnouncedLeader(g.ID, announced)
 	if said != nil {

@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -324,7 +324,7 @@ func TestStatusTellsOfOtherNodes(t *testing.T) {
 		return (n.State == view.NodeSuspect || n.State == view.NodeDown) && n.Silent > 1500*time.Millisecond && len(n.Rebuilds) == 0
 	})
 	r.Reports(asked, "a leader's reason", func(s view.Status) bool {
-		return slices.ContainsFunc(s.LeaderChanges, func(l node.LeaderChange) bool { return l.From == other.ID && l.To != 0 && l.Why != "" })
+		return slices.ContainsFunc(s.LeaderChanges, func(l raftnode.LeaderChange) bool { return l.From == other.ID && l.To != 0 && l.Why != "" })
 	})
 	r.Start(other.ID)
 	r.Reports(asked, "node 3 up again", func(s view.Status) bool { return s.Nodes[2].State == view.NodeUp })

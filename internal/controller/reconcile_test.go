@@ -12,7 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/clustertest"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -22,7 +22,7 @@ func TestReconcileAfterACrash(t *testing.T) {
 	t.Parallel()
 	r := clustertest.NewRig(t, nil)
 	// The nodes run without controllers, so that the test can make single steps.
-	nodes := make(map[int32]*node.Node)
+	nodes := make(map[int32]*raftnode.Node)
 	for id := range r.Peers {
 		nodes[id] = r.NewNode(id)
 		r.Join(id, nodes[id])

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -166,7 +166,7 @@ func (c *refusalResolver) resolveRefusal(ctx context.Context, r apply.Refusal, q
 
 // proposeTruncation proposes to this node's own Raft only. Pledges expire, and a forwarded
 // proposal could arrive too late.
-func (c *refusalResolver) proposeTruncation(ctx context.Context, g *node.Group, r *apply.Refusal) error {
+func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Group, r *apply.Refusal) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	c.refusals.noteTruncation(r.Batch())
@@ -176,7 +176,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *node.Group, 
 		if err == nil && res.Verdict == fsm.Rejected {
 			err = &proxy.KafkaError{Code: res.Code, Message: res.Message}
 		}
-		if !errors.Is(err, node.ErrUnknownOutcome) {
+		if !errors.Is(err, raftnode.ErrUnknownOutcome) {
 			c.refusals.truncationResolved(r.Batch())
 		}
 		done <- err
@@ -185,7 +185,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *node.Group, 
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errors.Join(node.ErrUnknownOutcome, context.Cause(ctx))
+		return errors.Join(raftnode.ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 

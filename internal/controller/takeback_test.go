@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -67,7 +67,7 @@ func TestRemovalIsTakenBack(t *testing.T) {
 	r.Submit(one.Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	in := func(s node.Server) bool { return s.Node == 3 }
+	in := func(s raftnode.Server) bool { return s.Node == 3 }
 	for ctx := r.Ctx(); slices.ContainsFunc(r.Members[2].Node.Group(1).Servers(), in); {
 		select {
 		case <-tick.C:

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 )
 
@@ -64,7 +64,7 @@ func (s *reconciledIndexes) set(group uint32, index uint64) {
 
 // checkRemove refuses a removal that would leave the group without a reachable majority. The
 // leader does not remove itself: it first hands over (transferTarget).
-func (c *memberReconciler) checkRemove(g *node.Group, servers []node.Server, gone node.Server) error {
+func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
 	if gone.Node == c.self {
 		return fmt.Errorf("node %d leads the group: it hands over first", c.self)
 	}
@@ -94,7 +94,7 @@ func (c *memberReconciler) checkRemove(g *node.Group, servers []node.Server, gon
 // checkCatalogLast keeps a leaving node in the catalog's group until all other groups have
 // removed it. Without the catalog the node would not learn that it has to hand over its
 // leaderships.
-func (c *memberReconciler) checkCatalogLast(g *node.Group, id int32, announced map[int32]*view.Announcement) error {
+func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*view.Announcement) error {
 	if _, nodes := view.CatalogNodes(c.node); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (c *memberReconciler) checkCatalogLast(g *node.Group, id int32, announced m
 // checkVote refuses to make a node a voter before its broker has everything committed, because
 // records survive on a majority of copies. No partition may still be on its way. An
 // announcement of the node's previous incarnation does not count.
-func (c *memberReconciler) checkVote(g *node.Group, n *fsm.CatalogNode) error {
+func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := c.view.Announcements()
 	a := announced[id]

@@ -31,7 +31,7 @@ const (
 	StartOverOnEmptyBroker Mutant = "start-over-on-empty-broker"
 )
 
-// Bugs that the simulator must find (internal/node).
+// Bugs that the simulator must find (internal/raftnode).
 const (
 	// HeartbeatRaisesTerm processes heartbeats outside Raft's main loop.
 	HeartbeatRaisesTerm Mutant = "heartbeat-raises-term"

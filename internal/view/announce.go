@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/transport"
 )
 
@@ -58,7 +58,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 	return a
 }
 
-func (c *Monitor) ownGroupReport(g *node.Group) GroupReport {
+func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep := GroupReport{Group: g.ID, Role: "none", AppliedIndex: g.Log().Applied().Get()}
 	r := g.Raft()
 	if r == nil {

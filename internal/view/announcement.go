@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // BrokerReport is a node's report on its broker.
@@ -193,7 +193,7 @@ func UnhealthyReason(a *Announcement) string {
 }
 
 // CaughtUp says whether a follower's broker has everything that is applied here, or nearly.
-func CaughtUp(g *node.Group, a *Announcement) bool {
+func CaughtUp(g *raftnode.Group, a *Announcement) bool {
 	if a == nil {
 		return false
 	}
@@ -201,6 +201,6 @@ func CaughtUp(g *node.Group, a *Announcement) bool {
 	return rep.Role == "follower" && rep.BrokerIndex+FarBehind >= g.Log().Applied().Get()
 }
 
-func IsFollower(g *node.Group, a *Announcement) bool {
+func IsFollower(g *raftnode.Group, a *Announcement) bool {
 	return a != nil && int(g.ID) < len(a.Groups) && a.Groups[g.ID].Role == "follower"
 }

@@ -5,27 +5,27 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // These functions read the catalog as this node has it. Any goroutine may call them.
 
 // FeatureLevel is the feature level that every member knows. Commands of a newer one must not be
 // proposed.
-func FeatureLevel(n *node.Node) (level int) {
+func FeatureLevel(n *raftnode.Node) (level int) {
 	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
 	return level
 }
 
 // CatalogNodes returns the nodes, and the index at which they were read.
-func CatalogNodes(n *node.Node) (index uint64, nodes map[int32]*fsm.CatalogNode) {
+func CatalogNodes(n *raftnode.Node) (index uint64, nodes map[int32]*fsm.CatalogNode) {
 	n.Catalog().Read(func(g *fsm.Group) { index, nodes = g.Index, maps.Clone(g.Catalog.Nodes) })
 	return index, nodes
 }
 
 // ListedNodes returns the nodes that a status lists: nodes except the gone ones, and founders that
 // have not registered yet.
-func ListedNodes(n *node.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
+func ListedNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
 	ids := n.Peers()
 	for id := range nodes {
 		ids = append(ids, id)
@@ -37,20 +37,20 @@ func ListedNodes(n *node.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
 }
 
 // Remaining drops the nodes from ids that are leaving or gone. The order stays.
-func Remaining(n *node.Node, ids []int32) []int32 {
+func Remaining(n *raftnode.Node, ids []int32) []int32 {
 	_, nodes := CatalogNodes(n)
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return nodes[id] != nil && !nodes[id].BelongsInGroups() })
 }
 
 // Placements returns the placements by group; a group without one is on every node. The caller must
 // not change them.
-func Placements(n *node.Node) (places map[uint32]*fsm.Placement) {
+func Placements(n *raftnode.Node) (places map[uint32]*fsm.Placement) {
 	n.Catalog().Read(func(g *fsm.Group) { places = g.Catalog.Placements })
 	return places
 }
 
 // TopicNamed returns the topic with that name, nil if there is none.
-func TopicNamed(n *node.Node, name string) (t *fsm.CatalogTopic) {
+func TopicNamed(n *raftnode.Node, name string) (t *fsm.CatalogTopic) {
 	n.Catalog().Read(func(g *fsm.Group) {
 		if t = g.Catalog.TopicByName(name); t != nil && t.State == fsm.TopicDeleting {
 			t = nil
@@ -60,7 +60,7 @@ func TopicNamed(n *node.Node, name string) (t *fsm.CatalogTopic) {
 }
 
 // CoordinatorSlots returns the slots of consumer groups with their coordinators.
-func CoordinatorSlots(n *node.Node) (slots []fsm.CoordinatorSlot) {
+func CoordinatorSlots(n *raftnode.Node) (slots []fsm.CoordinatorSlot) {
 	n.Catalog().Read(func(g *fsm.Group) { slots = g.Catalog.Coordinators })
 	return slots
 }

@@ -43,7 +43,7 @@ func troubled(r *GroupReport, tp fsm.TP) bool {
 	return slices.Contains(r.NotReady, tp)
 }
 
-// Call calls a peer; see node.Node.Call.
+// Call calls a peer; see raftnode.Node.Call.
 func (c *Monitor) Call(ctx context.Context, id int32, method uint8, payload []byte) ([]byte, error) {
 	return c.node.Call(ctx, id, method, payload)
 }

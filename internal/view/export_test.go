@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/transport"
 )
 
@@ -24,9 +24,9 @@ func (c *Monitor) FirstAnnouncement() *Announcement {
 	return c.ownAnnouncement()
 }
 
-func (c *Monitor) OwnGroupReport(g *node.Group) GroupReport { return c.ownGroupReport(g) }
+func (c *Monitor) OwnGroupReport(g *raftnode.Group) GroupReport { return c.ownGroupReport(g) }
 
-func (c *Monitor) HeldGroupLeader(g *node.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+func (c *Monitor) HeldGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	return c.heldGroupLeader(g, announced)
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
@@ -41,7 +41,7 @@ func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 // CommonFeatureLevel returns the newest feature level that every member's build knows, and why
 // it is not the newest of all. A node that is away may come back with an older build. An
 // awaited node is no member yet.
-func CommonFeatureLevel(n *node.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
+func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
 	level = fsm.FeatureLevel
 	for _, id := range ListedNodes(n, nodes) {
 		a, known := announced[id], nodes[id]

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
 
@@ -75,7 +75,7 @@ func (c *Monitor) appliedIndexes() []uint64 {
 // ReadReplicas implements proxy.Cluster.
 func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
 	out := make([]int32, len(partitions))
-	groups := make([]*node.Group, len(partitions))
+	groups := make([]*raftnode.Group, len(partitions))
 	for i, p := range partitions {
 		groups[i] = c.GroupOf(p.Topic, p.Partition)
 	}

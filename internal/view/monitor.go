@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -68,7 +68,7 @@ type Changes interface {
 type Monitor struct {
 	cfg     Config
 	log     hclog.Logger
-	node    *node.Node
+	node    *raftnode.Node
 	applier Applier
 	changes Changes // set by Open
 
@@ -110,7 +110,7 @@ type publisher struct {
 
 // New returns a Monitor that does nothing until Open. It registers its peer calls, so
 // the node must not be open yet.
-func New(cfg Config, n *node.Node, a Applier) *Monitor {
+func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
 		announcer: announcer{host: hostname(), process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox)},
 		publisher: publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
@@ -159,7 +159,7 @@ func (c *Monitor) AnnounceStop() {
 }
 
 // watchGroup announces changes of leadership and of the set of partitions.
-func (c *Monitor) watchGroup(ctx context.Context, g *node.Group) {
+func (c *Monitor) watchGroup(ctx context.Context, g *raftnode.Group) {
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		_, leaderChanged := g.Leader.Changed()
@@ -183,7 +183,7 @@ func (c *Monitor) watchGroup(ctx context.Context, g *node.Group) {
 }
 
 // announceWhenReady announces each partition when the broker has what a new leader must have.
-func (c *Monitor) announceWhenReady(l *node.Leadership) {
+func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	for tp, end := range l.Required {
 		if !c.applier.Ready(tp, end) {
 			c.applier.WhenVisible(tp, end, func(error) { c.Announce() })

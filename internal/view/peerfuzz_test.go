@@ -9,7 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -28,7 +28,7 @@ func FuzzAnnouncements(f *testing.F) {
 		{Group: 2, Role: view.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
 	seed(view.Announcement{Node: 2, Process: "a", Number: 1, Broker: view.BrokerReport{Up: true}, Groups: groups, Recovery: &view.RecoveryReport{}})
 	seed(view.Announcement{Node: 3, Groups: groups})
-	n := node.New(node.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
+	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {
 		f.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // If the catalog has a placement for a group, only the nodes in it hold the group. On the other
@@ -15,7 +15,7 @@ import (
 const RoleAway = "away"
 
 // Away says whether this node does not hold the group. Any goroutine.
-func (c *Monitor) Away(g *node.Group) bool {
+func (c *Monitor) Away(g *raftnode.Group) bool {
 	if Placements(c.node)[g.ID] == nil {
 		return false
 	}
@@ -25,7 +25,7 @@ func (c *Monitor) Away(g *node.Group) bool {
 
 // awayFrom is Away for a group with a placement. The leader's announcement counts. Without a
 // leader the node's own Raft must do, although it may have missed its removal.
-func (c *Monitor) awayFrom(g *node.Group, announced map[int32]*Announcement) bool {
+func (c *Monitor) awayFrom(g *raftnode.Group, announced map[int32]*Announcement) bool {
 	if g.Leading.Get() != nil {
 		return false
 	}
@@ -33,7 +33,7 @@ func (c *Monitor) awayFrom(g *node.Group, announced map[int32]*Announcement) boo
 		_, in := said.Servers[c.cfg.Self]
 		return !in
 	}
-	return !slices.ContainsFunc(g.Servers(), func(s node.Server) bool { return s.Node == c.cfg.Self })
+	return !slices.ContainsFunc(g.Servers(), func(s raftnode.Server) bool { return s.Node == c.cfg.Self })
 }
 
 // AnnouncedLeader returns the node that announces itself as leader with the highest term, -1 if
@@ -53,7 +53,7 @@ func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader in
 
 // awayGroupLeader is heldGroupLeader for a group that this node does not hold. It also tells
 // the node's group the leader, because proposals are forwarded there.
-func (c *Monitor) awayGroupLeader(g *node.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+func (c *Monitor) awayGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, said := AnnouncedLeader(g.ID, announced)
 	g.NoteAnnouncedLeader(max(leader, 0))
 	return leader, said

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 // readiness remembers which partitions a leading node could not serve. A partition that was
@@ -20,7 +20,7 @@ type readiness struct {
 // groupReadiness is the result of one check: of one leadership, one version of the group's
 // partitions and one count of the applier's changes.
 type groupReadiness struct {
-	leadership     *node.Leadership
+	leadership     *raftnode.Leadership
 	shape, changes uint64
 	notReady       []fsm.TP
 	truncatedEnds  map[fsm.TP]int64 // overrides leadership.Required after a truncation
@@ -36,7 +36,7 @@ func (r *groupReadiness) required(tp fsm.TP) int64 {
 }
 
 // noteTruncations stores the log end offsets that are now below the required ones.
-func (r *groupReadiness) noteTruncations(g *node.Group, tps []fsm.TP) {
+func (r *groupReadiness) noteTruncations(g *raftnode.Group, tps []fsm.TP) {
 	g.Read(func(s *fsm.Group) {
 		for _, tp := range tps {
 			if p := s.Partitions[tp]; p != nil && p.NextOffset < r.required(tp) {
@@ -52,7 +52,7 @@ func (r *groupReadiness) noteTruncations(g *node.Group, tps []fsm.TP) {
 
 // ownNotReady lists the partitions of a group that this node leads and cannot serve yet. The
 // caller must not change the list. Any goroutine.
-func (c *Monitor) ownNotReady(g *node.Group, l *node.Leadership) []fsm.TP {
+func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.TP {
 	now := &groupReadiness{leadership: l, shape: g.PartitionsChanged().Get(), changes: c.applier.Changes().Get()} // read before the partitions: a later change is then found by the next call
 	r := &c.readiness
 	r.mu.Lock()

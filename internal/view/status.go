@@ -10,7 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 )
 
 func itoa(n int32) string { return strconv.Itoa(int(n)) }
@@ -32,7 +32,7 @@ type Status struct {
 	Rebuilds []RebuildStatus `json:"rebuilds,omitempty"`
 	// LeaderChanges are the last ones that the asked node saw since it started, the newest
 	// first.
-	LeaderChanges []node.LeaderChange `json:"leader_changes,omitempty"`
+	LeaderChanges []raftnode.LeaderChange `json:"leader_changes,omitempty"`
 }
 
 // NodeStatus is one member.

@@ -13,7 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/mutant"
-	"lockstep/internal/node"
+	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
 
@@ -171,7 +171,7 @@ func controllerNode(nodes []proxy.Node, leader int32) int32 {
 // leadsAny says whether a node leads a group. A joining node leads one if it was leaving, and
 // its removal was taken back.
 func (c *Monitor) leadsAny(id int32, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) bool {
-	return slices.ContainsFunc(c.node.Groups(), func(g *node.Group) bool {
+	return slices.ContainsFunc(c.node.Groups(), func(g *raftnode.Group) bool {
 		leader, _ := c.groupLeader(g, places[g.ID], announced)
 		return leader == id
 	})
@@ -214,7 +214,7 @@ func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[stri
 
 // notReadyIn lists the partitions of a group that its leader cannot serve: as the leader
 // announced them or, if this node leads the group, as they are now.
-func (c *Monitor) notReadyIn(g *node.Group, leader int32, said *GroupReport) []fsm.TP {
+func (c *Monitor) notReadyIn(g *raftnode.Group, leader int32, said *GroupReport) []fsm.TP {
 	switch {
 	case said == nil:
 		return nil
@@ -311,7 +311,7 @@ func (f *topicInputs) setReplicas(group uint32, replicas []int32) {
 // groupLeader returns the leader of a group as clients are told it, with its report. It also
 // tells the node's group which leader the announcements name, because a node that does not hold
 // the group learns it nowhere else.
-func (c *Monitor) groupLeader(g *node.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
+func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
 	if p != nil && c.awayFrom(g, announced) {
 		return c.awayGroupLeader(g, announced)
 	}
@@ -322,7 +322,7 @@ func (c *Monitor) groupLeader(g *node.Group, p *fsm.Placement, announced map[int
 // heldGroupLeader returns the leader of a group that this node holds, with its report. Of all
 // nodes that announce themselves as the leader, the one with the highest term counts, and this
 // node's own Raft must agree.
-func (c *Monitor) heldGroupLeader(g *node.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+func (c *Monitor) heldGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, said := AnnouncedLeader(g.ID, announced)
 	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
 		own := g.Leading.Get() != nil
@@ -362,7 +362,7 @@ func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
 
 // GroupOf returns the group of a partition, nil if the published view does not have the
 // partition.
-func (c *Monitor) GroupOf(topic uint64, partition int32) *node.Group {
+func (c *Monitor) GroupOf(topic uint64, partition int32) *raftnode.Group {
 	groups := c.published.Get().topics.routes[topic]
 	if partition < 0 || int(partition) >= len(groups) {
 		return nil

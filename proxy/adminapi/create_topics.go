@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/topicsettings"
@@ -132,7 +133,7 @@ var repeatedTopic = proxy.Errorf(kerr.InvalidRequest, "the request names this to
 // topicNames knows which names a new topic cannot have.
 type topicNames struct {
 	exact  map[string]*proxy.Topic
-	folded map[string]string // from what foldTopicName returns, to the name
+	folded map[string]string // from what kafkawire.FoldTopicName returns, to the name
 }
 
 func newTopicNames(v *proxy.View) *topicNames {
@@ -143,11 +144,7 @@ func newTopicNames(v *proxy.View) *topicNames {
 	return n
 }
 
-func (n *topicNames) add(name string) { n.folded[foldTopicName(name)] = name }
-
-// foldTopicName maps names that would share the name of a metric to one
-// (Topic.unifyCollisionChars).
-func foldTopicName(name string) string { return strings.ReplaceAll(name, ".", "_") }
+func (n *topicNames) add(name string) { n.folded[kafkawire.FoldTopicName(name)] = name }
 
 func (n *topicNames) check(name string) *proxy.KafkaError {
 	if p := TopicNameProblem(name); p != "" {
@@ -159,7 +156,7 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 	if n.exact[name] != nil {
 		return proxy.Errorf(kerr.TopicAlreadyExists, "topic %q already exists", name)
 	}
-	if other, ok := n.folded[foldTopicName(name)]; ok {
+	if other, ok := n.folded[kafkawire.FoldTopicName(name)]; ok {
 		return proxy.Errorf(kerr.InvalidTopicException, "topic %q collides with %q: '.' and '_' are the same in metric names", name, other)
 	}
 	return nil

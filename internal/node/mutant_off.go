@@ -1,8 +1,0 @@
-//go:build !mutants
-
-package node
-
-import "github.com/hashicorp/raft"
-
-// writeLater does nothing in this build. In mutant builds it delays writes.
-func writeLater(s raft.LogStore) raft.LogStore { return s }

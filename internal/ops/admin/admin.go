@@ -1,0 +1,250 @@
+// Package admin is a node's own HTTP port: liveness, readiness, status, metrics, operators'
+// orders, and the digests by which the brokers' logs are compared. It also has the client.
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"lockstep/internal/adopt"
+	"lockstep/internal/broker"
+	"lockstep/internal/controller"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/topicdefaults"
+	"lockstep/internal/view"
+)
+
+// Config of a Server.
+type Config struct {
+	Listen string
+
+	// Token, if not empty, is required for requests that change something
+	// (Authorization: Bearer). It is never logged.
+	Token string
+
+	// TLS is nil for plain HTTP. With Certificates the port asks clients for a certificate
+	// and verifies it. A verified certificate authorizes changes, like the token.
+	TLS          *tls.Config
+	Certificates bool
+
+	// Insecure allows changes without token and certificate although Listen is not loopback.
+	Insecure bool
+
+	// Log returns the newest lines of the process's log.
+	Log func() []byte
+
+	// Compacted reports whether the local broker may have removed records of a topic that
+	// other brokers still have. If it is nil, no topic is compacted.
+	Compacted func(topic uint64) bool
+
+	// Differences returns the settings that differ between the nodes' brokers. It may be nil.
+	Differences func() []topicdefaults.Difference
+
+	// Metrics are the collectors of other packages.
+	Metrics []prometheus.Collector
+
+	Self    int32
+	Version string
+	Logger  hclog.Logger
+}
+
+// Broker reads the local broker's log.
+type Broker interface {
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+}
+
+// Cluster is the node's parts that report on the cluster and take the orders of operators.
+type Cluster struct {
+	*view.Monitor
+	*controller.Controller
+	*adopt.Adopter
+}
+
+// Server is the admin port of one node.
+type Server struct {
+	cfg     Config
+	cluster *Cluster
+	node    *raftnode.Node
+	broker  Broker
+	http    *http.Server
+	ln      net.Listener
+	done    chan struct{} // closed when Serve has returned; nil before Open
+
+	reaching chan struct{} // capacity 1: held while the other nodes are asked
+	logging  chan struct{} // held while a client reads the log
+}
+
+// New returns a server. It serves nothing before Open.
+func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
+	s := &Server{cfg: cfg, cluster: c, node: n, broker: b, reaching: make(chan struct{}, 1), logging: make(chan struct{}, logReaders)}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", s.livez)
+	mux.HandleFunc("GET /readyz", s.readyz)
+	mux.HandleFunc("GET /status", s.status)
+	mux.HandleFunc("GET /{$}", s.page)
+	mux.HandleFunc("GET /digest", s.digest)
+	mux.HandleFunc("GET /partitions", s.partitions)
+	mux.HandleFunc("POST /rebuild", s.rebuild)
+	mux.HandleFunc("GET /foreign", s.foreign)
+	mux.HandleFunc("GET /reach", s.reach)
+	mux.HandleFunc("GET /differences", s.differences)
+	mux.HandleFunc("POST /adopt", s.adopt)
+	mux.HandleFunc("POST /leave", s.leave)
+	s.handleMembers(mux)
+	mux.HandleFunc("GET /goroutines", s.goroutines)
+	mux.HandleFunc("GET /log", s.log)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
+	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	if cfg.TLS != nil {
+		s.http.ErrorLog = log.New(&complaints{log: cfg.Logger}, "", 0)
+	}
+	return s
+}
+
+// Open binds the port and starts to serve.
+func (s *Server) Open() error {
+	ln, err := net.Listen("tcp", s.cfg.Listen)
+	if err != nil {
+		return fmt.Errorf("listen for admin requests on %s: %w", s.cfg.Listen, err)
+	}
+	if s.cfg.TLS != nil {
+		ln = tls.NewListener(ln, s.cfg.TLS)
+	}
+	s.ln, s.done = ln, make(chan struct{})
+	s.http.Handler = s.guard(s.http.Handler)
+	go func() {
+		defer close(s.done)
+		if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+			s.cfg.Logger.Error("admin port failed", "error", err)
+		}
+	}()
+	return nil
+}
+
+// Addr returns the bound address, nil before Open.
+func (s *Server) Addr() net.Addr {
+	if s.ln == nil {
+		return nil
+	}
+	return s.ln.Addr()
+}
+
+// Close stops serving and returns when the goroutine has ended.
+func (s *Server) Close() error {
+	err := s.http.Close()
+	if s.done != nil {
+		<-s.done
+	}
+	return err
+}
+
+// livez succeeds while the process and its disk work.
+func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
+	checks{{"process", nil}, {"disk", s.node.Err()}}.write(w)
+}
+
+// readyz reports whether clients can use this node.
+func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
+	st := s.cluster.Status()
+	cs := checks{{"member", nil}, {"broker", nil}, {"groups", nil}}
+	if p := s.node.Problem(); p != "" || !s.node.Member() {
+		cs[0].err = errors.New(cmp.Or(p, "not a member yet"))
+	}
+	for _, n := range st.Nodes {
+		if n.ID == s.cfg.Self && n.Broker.State != "up" {
+			cs[1].err = fmt.Errorf("broker is %s: %s", n.Broker.State, n.Broker.Error)
+		}
+	}
+	for _, g := range st.Groups {
+		if g.Leader == 0 {
+			cs[2].err = fmt.Errorf("group %d has no leader", g.Group)
+		}
+	}
+	cs.write(w)
+}
+
+type checks []struct {
+	name string
+	err  error
+}
+
+func (cs checks) write(w http.ResponseWriter) {
+	var b strings.Builder
+	code := http.StatusOK
+	for _, c := range cs {
+		if c.err == nil {
+			fmt.Fprintf(&b, "[+]%s ok\n", c.name)
+			continue
+		}
+		code = http.StatusServiceUnavailable
+		fmt.Fprintf(&b, "[-]%s failed: %v\n", c.name, c.err)
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(code)
+	_, _ = w.Write([]byte(b.String())) // fails if the client is gone
+}
+
+func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, s.cluster.Status())
+}
+
+// reach reports whether the other nodes can connect to this one. They open connections
+// for it, so requests are served one after the other.
+func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
+	select {
+	case s.reaching <- struct{}{}:
+		defer func() { <-s.reaching }()
+		writeJSON(w, http.StatusOK, s.cluster.Reach(r.Context()))
+	case <-r.Context().Done():
+	}
+}
+
+// leave writes the committed offsets of consumer groups to every broker. The header is
+// sent at once, so that the client does not take the node for dead.
+func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusOK)
+	if f, ok := w.(http.Flusher); ok {
+		f.Flush()
+	}
+	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context())) // fails if the client is gone
+}
+
+// rebuild orders the rebuild of a topic on this node's broker.
+func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
+	topic := r.URL.Query().Get("topic")
+	if topic == "" {
+		writeError(w, http.StatusBadRequest, errors.New("rebuild needs ?topic="))
+		return
+	}
+	if err := s.cluster.Rebuild(topic, r.URL.Query().Get("force") == "true"); err != nil {
+		writeError(w, http.StatusConflict, err)
+		return
+	}
+	writeJSON(w, http.StatusOK, map[string]string{"ordered": topic})
+}
+
+func writeJSON(w http.ResponseWriter, code int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_ = json.NewEncoder(w).Encode(v) // fails if the client is gone
+}
+
+func writeError(w http.ResponseWriter, code int, err error) {
+	writeJSON(w, code, map[string]string{"error": err.Error()})
+}

@@ -1,0 +1,301 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/failpoint"
+)
+
+// Errors of a proposal.
+var (
+	// ErrNotLeader is returned when the command was certainly not appended to the log, because
+	// this node does not lead the group.
+	ErrNotLeader = errors.New("not the leader of the group")
+	// ErrUnknownOutcome is returned when the command may have been committed, or may be later.
+	// It is not a failure.
+	ErrUnknownOutcome = errors.New("outcome unknown")
+	// ErrStopped is returned when the node is closing and the command was certainly not
+	// appended.
+	ErrStopped = errors.New("node is stopping")
+)
+
+// defaultOutcomeTimeout is how long a proposal waits for its outcome after leadership was lost.
+const defaultOutcomeTimeout = 5 * time.Second
+
+// proposal is a command that waits to be committed.
+type proposal struct {
+	cmd            fsm.Command
+	queuedAt       time.Time // when it was queued
+	outcomeTimeout time.Duration
+	done           func(fsm.Result, error) // nil after the answer
+	tp             fsm.TP                  // of records, which keep their order; else zero
+
+	// guarded by the batcher's mu
+	queued bool // and not withdrawn
+	large  bool // in the queue of large batches
+}
+
+// sentEntry is an entry that was given to Raft.
+type sentEntry struct {
+	bytes int
+	large bool // it has a single command of more than entryBytes
+}
+
+// batcher puts proposals into entries. If no entry is in flight, it sends the first proposal at
+// once. Otherwise it collects proposals until the entry in flight is answered, or until they
+// fill an entry.
+type batcher struct {
+	apply       func(data []byte) (f raft.ApplyFuture, term uint64)
+	outcomes    *outcomeTracker
+	entryBytes  int
+	maxInFlight int
+	wake        chan struct{}  // capacity 1
+	finished    chan sentEntry // entries that were answered; capacity maxInFlight
+
+	// recordsHeld reports whether records must wait because the log is over its limit. The
+	// channels are closed when that may have changed.
+	recordsHeld func() (held bool, roomChanged, leadingChanged <-chan struct{})
+
+	// observeWait is called with the time that each batch of records was queued.
+	observeWait func(time.Duration)
+
+	mu     sync.Mutex // guards what follows
+	queue  proposals
+	closed bool
+
+	// owned by run
+	inFlight      int
+	bytesInFlight int       // of the entries in flight
+	largeInFlight bool      // one of them is large
+	clockAt       time.Time // the time that the last entry brought the replicated clock to
+	wg            sync.WaitGroup
+}
+
+func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFuture, uint64)) *batcher {
+	return &batcher{apply: apply, outcomes: new(outcomeTracker), entryBytes: entryBytes, maxInFlight: maxInFlight,
+		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
+		observeWait: func(time.Duration) {},
+		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
+}
+
+// propose queues a command without blocking. It calls done exactly once, in another goroutine.
+// withdraw drops the command if it is still queued, and calls done with ErrNotLeader itself. So
+// a leader that accepts no records keeps none of clients that gave up.
+func (b *batcher) propose(tp fsm.TP, cmd fsm.Command, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
+	p := &proposal{tp: tp, cmd: cmd, queuedAt: time.Now(), outcomeTimeout: outcomeTimeout, done: done}
+	b.mu.Lock()
+	if b.closed {
+		b.mu.Unlock()
+		go done(fsm.Result{}, ErrStopped)
+		return func() {}
+	}
+	b.queue.add(p)
+	b.mu.Unlock()
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+	return func() { b.withdraw(p) }
+}
+
+func (b *batcher) withdraw(p *proposal) {
+	b.mu.Lock()
+	if !p.queued {
+		b.mu.Unlock()
+		return
+	}
+	b.queue.withdraw(p)
+	b.mu.Unlock()
+	p.done(fsm.Result{}, ErrNotLeader)
+}
+
+// run sends entries until the context ends. Then it answers the queued proposals and waits
+// until every entry in flight is answered.
+func (b *batcher) run(ctx context.Context) {
+	for {
+		held, roomChanged, leadingChanged := b.recordsHeld()
+		for b.hasRoom() {
+			batch := b.next(held)
+			if batch == nil {
+				break
+			}
+			b.send(ctx, batch)
+		}
+		select {
+		case <-b.wake:
+		case e := <-b.finished:
+			b.inFlight--
+			b.bytesInFlight -= e.bytes
+			b.largeInFlight = b.largeInFlight && !e.large
+		case <-roomChanged:
+		case <-leadingChanged:
+		case <-ctx.Done():
+			b.mu.Lock()
+			b.closed = true
+			left := b.queue.drain()
+			b.mu.Unlock()
+			for _, p := range left {
+				p.done(fsm.Result{}, ErrStopped)
+			}
+			b.wg.Wait()
+			return
+		}
+	}
+}
+
+// hasRoom reports whether another entry may be in flight. If entries are large, two keep Raft
+// busy, and more would only delay the next small command.
+func (b *batcher) hasRoom() bool {
+	return b.inFlight < min(2, b.maxInFlight) || b.inFlight < b.maxInFlight && b.bytesInFlight < b.maxInFlight*b.entryBytes
+}
+
+// next takes the proposals of the next entry from the queue, nil if none is due. While records
+// are held, it takes only control commands: one of them may make room.
+func (b *batcher) next(held bool) []*proposal {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if held {
+		return b.queue.nextControl(b.entryBytes)
+	}
+	if b.inFlight > 0 && b.queue.bytes() < b.entryBytes {
+		return nil
+	}
+	return b.queue.next(b.entryBytes, b.largeInFlight)
+}
+
+// advanceClock returns the next step of the replicated clock, at most fsm.MaxElapsedMs.
+func (b *batcher) advanceClock(now time.Time) time.Duration {
+	const longest = fsm.MaxElapsedMs * time.Millisecond
+	passed := now.Sub(b.clockAt)
+	switch {
+	case b.clockAt.IsZero():
+		b.clockAt = now
+		return 0
+	case passed > longest:
+		b.clockAt = now
+		return longest
+	}
+	step := passed.Truncate(time.Millisecond)
+	b.clockAt = b.clockAt.Add(step) // the next entry includes the remainder
+	return step
+}
+
+func (b *batcher) send(ctx context.Context, batch []*proposal) {
+	now := time.Now()
+	elapsed := b.advanceClock(now)
+	cmds := make([]fsm.Command, len(batch))
+	for i, p := range batch {
+		cmds[i] = p.cmd
+		if p.cmd.Kind == fsm.KindAppend {
+			b.observeWait(now.Sub(p.queuedAt))
+		}
+	}
+	failpoint.Hit(failpoint.ProposeBefore)
+	b.outcomes.beginProposal()
+	entry := fsm.EncodeEntry(uint32(elapsed.Milliseconds()), cmds)
+	future, term := b.apply(entry)
+	failpoint.Hit(failpoint.ProposeAfter)
+	sent := sentEntry{bytes: len(entry), large: len(batch) == 1 && batch[0].cmd.Size() > b.entryBytes}
+	b.inFlight++
+	b.bytesInFlight += sent.bytes
+	b.largeInFlight = b.largeInFlight || sent.large
+	b.wg.Go(func() {
+		defer b.outcomes.endProposal()
+		results, err := await(ctx, future)
+		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
+		if !undecided {
+			answer(batch, entryOutcome{results, err})
+		}
+		select {
+		case b.finished <- sent:
+		case <-ctx.Done():
+		}
+		if undecided {
+			b.resolve(ctx, future.Index(), term, batch)
+		}
+	})
+}
+
+// answer answers the proposals that have no answer yet.
+func answer(batch []*proposal, o entryOutcome) {
+	for i, p := range batch {
+		switch {
+		case p.done == nil:
+		case o.err != nil:
+			p.done(fsm.Result{}, o.err)
+		default:
+			p.done(o.results[i], nil)
+		}
+	}
+}
+
+// resolve answers an entry whose leader lost leadership after it was in the log. It waits until
+// the outcome is known. It answers each proposal no later than its outcomeTimeout or the end of
+// the node.
+func (b *batcher) resolve(ctx context.Context, index, term uint64, batch []*proposal) {
+	outcome, giveUp := b.outcomes.outcomeOf(index, term)
+	defer giveUp()
+	for since := time.Now(); ; {
+		next := time.Duration(-1)
+		for _, p := range batch {
+			switch left := p.outcomeTimeout - time.Since(since); {
+			case p.done == nil:
+			case left <= 0:
+				done := p.done
+				p.done = nil
+				done(fsm.Result{}, ErrUnknownOutcome)
+			case next < 0 || left < next:
+				next = left
+			}
+		}
+		if next < 0 {
+			return
+		}
+		select {
+		case o := <-outcome:
+			answer(batch, o)
+			return
+		case <-ctx.Done():
+			answer(batch, entryOutcome{err: ErrUnknownOutcome})
+			return
+		case <-time.After(next):
+		}
+	}
+}
+
+// await waits for an entry's results. It also ends with the node: at a shutdown Raft does not
+// answer entries that wait for its FSM goroutine.
+func await(ctx context.Context, future raft.ApplyFuture) ([]fsm.Result, error) {
+	answered := make(chan error, 1)
+	go func() { answered <- future.Error() }()
+	select {
+	case err := <-answered:
+		if err != nil {
+			return nil, proposalError(err)
+		}
+		results, ok := future.Response().([]fsm.Result)
+		if !ok {
+			return nil, ErrUnknownOutcome // the state machine stopped before this entry
+		}
+		return results, nil
+	case <-ctx.Done():
+		return nil, ErrUnknownOutcome
+	}
+}
+
+// proposalError returns ErrNotLeader if Raft certainly did not append the entry, else
+// ErrUnknownOutcome.
+func proposalError(err error) error {
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return ErrNotLeader
+	}
+	return errors.Join(ErrUnknownOutcome, err)
+}

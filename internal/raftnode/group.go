@@ -1,0 +1,235 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// raftQueueTimeout bounds how long an entry may wait until Raft takes it.
+const raftQueueTimeout = 5 * time.Second
+
+// Group is one Raft group on this node.
+type Group struct {
+	ID      uint32
+	n       *Node
+	log     hclog.Logger
+	machine *machine
+	limiter *raftLogLimiter
+	disk    diskUse
+	batcher *batcher
+
+	// Leading is nil unless this node leads the group and has applied every earlier
+	// entry.
+	Leading watch.Value[*Leadership]
+	// Leader is the node that leads the group as far as this node knows, 0 if none.
+	Leader  watch.Value[int32]
+	sources leaderSources
+
+	running atomic.Pointer[instance] // nil before start
+	wg      sync.WaitGroup
+	down    chan struct{} // closed by stop when Raft is down
+
+	mu           sync.Mutex // guards what follows, and changes of Leading
+	mayNotLead   bool       // this node failed
+	lastTransfer transferNote
+}
+
+// instance is what runs between start and stop. It does not change.
+type instance struct {
+	raft   *raft.Raft
+	trans  *transport.GroupTransport
+	stores *stores
+}
+
+func newGroup(n *Node, id uint32) *Group {
+	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
+		machine: newMachine(id, n.fail, n.life.ctx.Done())}
+	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes), g.share(n.cfg.Retention.LogLimitBytes))
+	g.machine.log, g.machine.limit = g.log, g.limiter.limit
+	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
+	g.batcher.outcomes = &g.machine.outcomes
+	g.batcher.recordsHeld = g.recordsHeld
+	g.batcher.observeWait = func(d time.Duration) { n.queued.Observe(d.Seconds()) }
+	return g
+}
+
+// share is this group's part of a limit for all groups.
+func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups), 1) }
+
+// applyEntry gives an entry to Raft and returns its term, 0 if it is not certain. Only
+// Raft's main loop changes the term, and it takes an entry and writes it in one step. So
+// if the term is the same before and after, it is the entry's.
+func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
+	r := g.Raft()
+	term := r.CurrentTerm()
+	future := r.Apply(data, raftQueueTimeout)
+	if r.CurrentTerm() != term {
+		term = 0
+	}
+	return future, term
+}
+
+// recordsHeld reports whether records must wait because the log is over its limit. Only
+// a leader holds them: any other node rejects them at once, so that clients go to the
+// leader.
+func (g *Group) recordsHeld() (held bool, roomChanged, leadingChanged <-chan struct{}) {
+	full, roomChanged := g.limiter.full.Changed()
+	leads, leadingChanged := g.Leading.Changed()
+	return full && leads != nil, roomChanged, leadingChanged
+}
+
+// Raft returns the running instance, nil before the node is a member.
+func (g *Group) Raft() *raft.Raft {
+	if i := g.running.Load(); i != nil {
+		return i.raft
+	}
+	return nil
+}
+
+// Log returns the group's log for the applier. It may be read once Applied has grown.
+func (g *Group) Log() *machine { return g.machine }
+
+// Read calls f with the group's state machine, which f must neither keep nor change. Any
+// goroutine.
+func (g *Group) Read(f func(*fsm.Group)) { g.machine.read(f) }
+
+// CatalogChanged grows when the catalog changes (group 0).
+func (g *Group) CatalogChanged() *watch.Index { return &g.machine.catalog }
+
+// PartitionsChanged grows when partitions are opened or closed.
+func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.partitions }
+
+// Propose queues a command; see batcher.propose. Only a leader's proposals succeed.
+func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
+	if g.Leading.Get() == nil {
+		go done(fsm.Result{}, ErrNotLeader)
+		return
+	}
+	if err := checkCommand(cmd); err != nil {
+		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
+		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
+			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
+		return
+	}
+	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)
+}
+
+// ProposeBatch queues records of a partition; batches of one partition keep their order.
+// If leadership is lost, done is called within outcomeTimeout. withdraw drops the batch
+// if it is still queued; see batcher.propose.
+func (g *Group) ProposeBatch(tp fsm.TP, batch []byte, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
+	if g.Leading.Get() == nil {
+		go done(fsm.Result{}, ErrNotLeader)
+		return func() {}
+	}
+	return g.batcher.propose(tp, fsm.AppendCommand(tp, batch), outcomeTimeout, done)
+}
+
+func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
+	c := raft.DefaultConfig()
+	cfg := g.n.cfg
+	c.LocalID = g.n.serverID()
+	c.HeartbeatTimeout, c.ElectionTimeout = cfg.HeartbeatTimeout, cfg.ElectionTimeout
+	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.LeaseTimeout, cfg.CommitTimeout
+	c.MaxAppendEntries = cfg.MaxAppendEntries
+	c.ShutdownOnRemove = false
+	c.NotifyCh = notify
+	c.Logger = g.log
+	c.NoLegacyTelemetry = true
+	// raftLogLimiter decides when to take a snapshot, and guardedLog what to delete.
+	c.SnapshotThreshold = math.MaxUint64
+	c.SnapshotInterval = 24 * time.Hour
+	c.TrailingLogs = 1
+	return c
+}
+
+// start starts Raft on the opened stores. It closes them if it fails, also if a failed write
+// of the term ends this goroutine (see guardedStable): the node ends then.
+func (g *Group) start(ctx context.Context, s *stores) (err error) {
+	started := false
+	defer func() {
+		if !started {
+			err = errors.Join(err, s.close())
+		}
+	}()
+	trans, err := g.n.transport.RaftTransport(g.ID, g.log)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if !started {
+			err = errors.Join(err, trans.Close())
+		}
+	}()
+	g.limiter.attach(g.machine, s)
+	notify := make(chan bool, 16)
+	var hooked raft.Transport = trans
+	if hook := g.n.hooks.trans; hook != nil {
+		hooked = hook(g.ID, trans)
+	}
+	ready := make(chan struct{})
+	var r *raft.Raft
+	trans.SkipKnownSnapshots(func(index, term uint64) bool {
+		<-ready // a peer may call before NewRaft returns
+		return r == nil || hasEntry(r, s.logs, index, term)
+	})
+	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard}, s.stable, s.snaps, hooked)
+	close(ready)
+	if err != nil {
+		return fmt.Errorf("start raft group %d: %w", g.ID, err)
+	}
+	started = true
+	trans.AnswerHeartbeats(func(leader raft.ServerID, term uint64) bool { return follows(r, leader, term) })
+	g.running.Store(&instance{r, trans, s})
+	changes := make(chan raft.Observation, 64)
+	r.RegisterObserver(raft.NewObserver(changes, false, func(o *raft.Observation) bool {
+		_, ok := o.Data.(raft.LeaderObservation)
+		return ok
+	}))
+	g.wg.Go(func() { g.batcher.run(ctx) })
+	g.wg.Go(func() { g.watchLeading(ctx, notify) })
+	g.wg.Go(func() { g.watchLeader(ctx, r, changes) })
+	g.wg.Go(func() { g.limiter.run(ctx, r) })
+	return nil
+}
+
+// follows reports whether Raft follows a leader in a term. It reads the term last: the
+// term only grows, and it grows before Raft votes for another leader.
+func follows(r *raft.Raft, leader raft.ServerID, term uint64) bool {
+	_, id := r.LeaderWithID()
+	return r.State() == raft.Follower && id == leader && r.CurrentTerm() == term
+}
+
+// hasEntry reports whether the log or the state machine has everything up to an entry.
+func hasEntry(r *raft.Raft, logs raft.LogStore, index, term uint64) bool {
+	var l raft.Log
+	return r.AppliedIndex() >= index || logs.GetLog(index, &l) == nil && l.Term == term
+}
+
+// stop stops Raft and closes the stores. The node's context has ended, and no group
+// starts any more. Called once.
+func (g *Group) stop() error {
+	i := g.running.Load()
+	if i == nil {
+		return nil
+	}
+	down := i.raft.Shutdown()
+	err := i.trans.Close() // before the wait: it ends the calls that Raft waits for
+	err = errors.Join(err, down.Error())
+	close(g.down)
+	g.wg.Wait()
+	return errors.Join(err, i.stores.close())
+}

@@ -1,0 +1,84 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+)
+
+func (g *Group) openStores() (*stores, error) { return g.openStoresWith(g.n.diskFailed) }
+
+// openStoresWith opens the stores without the snapshots. fatal is called when the disk
+// fails.
+func (g *Group) openStoresWith(fatal func(error)) (*stores, error) {
+	cfg, hooks := g.n.cfg, g.n.hooks
+	c := storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
+		timeout: cfg.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
+		files: hooks.files, wrapMeta: hooks.meta}
+	if hooks.log != nil {
+		c.wrap = func(s raft.LogStore) raft.LogStore { return hooks.log(g.ID, s) }
+	}
+	if hooks.stable != nil {
+		c.wrapStable = func(s raft.StableStore) raft.StableStore { return hooks.stable(g.ID, s) }
+	}
+	return openStores(c)
+}
+
+// open opens and checks the stores of a member.
+func (g *Group) open() (*stores, error) {
+	s, err := g.openStores()
+	if err != nil {
+		return nil, err
+	}
+	if err := g.openSnapshots(s); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s, nil
+}
+
+// openSnapshots opens the snapshots and checks that nothing is missing on disk.
+func (g *Group) openSnapshots(s *stores) error {
+	incarnation := g.n.identity.Load().Incarnation
+	var wrap func(raft.SnapshotStore) raft.SnapshotStore
+	if hook := g.n.hooks.snaps; hook != nil {
+		wrap = func(s raft.SnapshotStore) raft.SnapshotStore { return hook(g.ID, s) }
+	}
+	if err := s.openSnapshots(incarnation, g.log, wrap); err != nil {
+		return err
+	}
+	return s.check(incarnation)
+}
+
+// prepare makes the stores of a node that is no member yet. On a founder they hold the
+// cluster's first configuration; otherwise they are empty, and the leader fills them. It
+// may be repeated until the identity says that the node is a member.
+func (g *Group) prepare(founders *raft.Configuration) error {
+	s, err := g.openStores()
+	if err != nil {
+		return err
+	}
+	err = s.stable.Set([]byte(incarnationKey), []byte(g.n.identity.Load().Incarnation))
+	if err == nil && founders != nil {
+		_, inmem := raft.NewInmemTransport(raft.ServerAddress(g.n.ownAddress()))
+		err = raft.BootstrapCluster(g.raftConfig(nil), s.logs, s.stable, raft.NewDiscardSnapshotStore(), inmem, *founders)
+	}
+	if err != nil {
+		err = fmt.Errorf("prepare group %d: %w", g.ID, err)
+	}
+	// The identity is written next. It must not outlive a power cut that the stores'
+	// directories do not.
+	dir := groupDir(g.n.cfg.DataDir, g.ID)
+	return errors.Join(err, s.close(), syncDir(dir), syncDir(filepath.Dir(dir)), syncDir(g.n.cfg.DataDir))
+}
+
+// wipe removes what an interrupted attempt to enter the cluster left. The node never
+// voted on it.
+func (g *Group) wipe() error {
+	if err := os.RemoveAll(groupDir(g.n.cfg.DataDir, g.ID)); err != nil {
+		return fmt.Errorf("start group %d over: %w", g.ID, err)
+	}
+	return nil
+}

@@ -1,0 +1,84 @@
+package raftnode
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// LeaderChange is one change of a group's leader, as this node saw it.
+type LeaderChange struct {
+	At    time.Time     `json:"at"` // when this node learned of the new leader
+	Group uint32        `json:"group"`
+	From  int32         `json:"from"` // 0 if this node knew of no earlier leader
+	To    int32         `json:"to"`
+	Term  uint64        `json:"term"`
+	Why   string        `json:"why"`
+	Gap   time.Duration `json:"gap_ns"` // time without a leader, as far as this node knows
+}
+
+// maxLeaderChanges is how many changes a node remembers. Its log has all.
+const maxLeaderChanges = 32
+
+// leaderChanges holds the last changes of leaders in all groups, and the deaths of peers'
+// processes. The zero value is empty. Any goroutine may call its methods.
+type leaderChanges struct {
+	mu   sync.Mutex
+	last []LeaderChange      // oldest first, at most maxLeaderChanges
+	died map[int32]time.Time // when a peer's process was last found dead
+
+	count map[uint32]int           // of all changes, by group
+	gap   map[uint32]time.Duration // time without a leader before them, by group
+}
+
+func (c *leaderChanges) add(l LeaderChange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.count == nil {
+		c.count, c.gap = make(map[uint32]int), make(map[uint32]time.Duration)
+	}
+	c.count[l.Group]++
+	c.gap[l.Group] += l.Gap
+	if len(c.last) == maxLeaderChanges {
+		c.last = slices.Delete(c.last, 0, 1)
+	}
+	c.last = append(c.last, l)
+}
+
+// totals returns how often a group's leader changed after this node started, and how long the
+// group was without a leader.
+func (c *leaderChanges) totals(group uint32) (count int, gap time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.count[group], c.gap[group]
+}
+
+func (c *leaderChanges) noteDeath(peer int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.died == nil {
+		c.died = make(map[int32]time.Time)
+	}
+	c.died[peer] = time.Now()
+}
+
+// diedAt returns when a peer's process was last found dead, zero if never.
+func (c *leaderChanges) diedAt(peer int32) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.died[peer]
+}
+
+// LeaderChanges returns the last changes of leaders after this node started, of all groups, the
+// newest first. Any goroutine.
+func (n *Node) LeaderChanges() []LeaderChange {
+	n.changes.mu.Lock()
+	defer n.changes.mu.Unlock()
+	out := slices.Clone(n.changes.last)
+	slices.Reverse(out)
+	return out
+}
+
+// DiedAt returns when a peer's process was last found dead, zero if never: its connections
+// ended and its port refused new ones. It may run again. Any goroutine.
+func (n *Node) DiedAt(peer int32) time.Time { return n.changes.diedAt(peer) }

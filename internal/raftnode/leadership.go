@@ -1,0 +1,187 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/mutant"
+)
+
+// Leadership is what a new leader knows when it has applied every earlier entry.
+type Leadership struct {
+	Term  uint64
+	Since time.Time
+	// Required is the log end offset of each partition when the term began. Clients
+	// hear of this leader once its broker has the log up to there. A partition that is
+	// missing was opened later. It is never changed.
+	Required map[fsm.TP]int64
+}
+
+// stopLeading ends this node's leadership of the group for good. Raft itself may not
+// notice a failed disk, because its main loop may hang in a write.
+func (g *Group) stopLeading() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.mayNotLead = true
+	g.setLeading(nil)
+}
+
+// watchLeading follows Raft's notifications of this node's leadership. Raft blocks until
+// they are received, so another goroutine waits for the barrier.
+func (g *Group) watchLeading(ctx context.Context, notify <-chan bool) {
+	var endTerm context.CancelFunc = func() {}
+	stop := func() {
+		g.mu.Lock() // startLeading checks its context under this lock
+		defer g.mu.Unlock()
+		endTerm()
+		g.setLeading(nil)
+	}
+	for {
+		select {
+		case leads := <-notify:
+			stop()
+			if leads {
+				term, cancel := context.WithCancel(ctx)
+				endTerm = cancel
+				g.wg.Go(func() { g.startLeading(term) })
+			}
+		case <-ctx.Done():
+			stop()
+			for { // Raft notifies until it is down
+				select {
+				case <-notify:
+				case <-g.down:
+					return
+				}
+			}
+		}
+	}
+}
+
+// setLeading is called with g.mu held.
+func (g *Group) setLeading(l *Leadership) {
+	if old := g.Leading.Get(); l == nil && (old == nil || mutant.On(mutant.ServeWhenDeposed)) {
+		return
+	}
+	g.Leading.Set(l)
+}
+
+// startLeading sets Leading when this node has applied every entry of earlier terms. An
+// entry of the new term, the barrier, proves that (Raft section 8).
+func (g *Group) startLeading(ctx context.Context) {
+	r := g.Raft()
+	since, term := time.Now(), r.CurrentTerm()
+	if err := awaitBarrier(ctx, r); err != nil {
+		g.log.Debug("lost leadership before the barrier", "error", err)
+		return
+	}
+	l := &Leadership{Term: term, Since: since, Required: make(map[fsm.TP]int64)}
+	g.machine.read(func(s *fsm.Group) {
+		for tp, p := range s.Partitions {
+			l.Required[tp] = p.NextOffset
+		}
+	})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	// Another term may have begun, and Raft's notification of it may be on its way.
+	if ctx.Err() == nil && !g.mayNotLead && r.State() == raft.Leader && r.CurrentTerm() == term {
+		g.setLeading(l)
+	}
+}
+
+// awaitBarrier returns nil when an entry of Raft's own has been applied. It proposes a new
+// one as long as this node leads: Raft accepts no barrier during a leadership transfer, and
+// the transfer may fail.
+func awaitBarrier(ctx context.Context, r *raft.Raft) error {
+	for {
+		applied := make(chan error, 1)
+		go func() { applied <- r.Barrier(0).Error() }()
+		select {
+		case err := <-applied:
+			if err == nil || r.State() != raft.Leader {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		select {
+		case <-time.After(barrierPause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// barrierPause is the pause before another barrier is proposed.
+const barrierPause = 20 * time.Millisecond
+
+// VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
+// 6.4, without the log entry).
+func (g *Group) VerifyLeader(ctx context.Context) error {
+	r := g.Raft()
+	if r == nil || g.Leading.Get() == nil {
+		return ErrNotLeader
+	}
+	answered := make(chan error, 1)
+	go func() { answered <- r.VerifyLeader().Error() }()
+	select {
+	case err := <-answered:
+		if err != nil {
+			return ErrNotLeader
+		}
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Confirm returns nil when a majority has confirmed this node's leadership after the
+// call, or when Leading is nil. It commits an entry of Raft's own. A heartbeat's answer
+// would not do: it may have waited in a socket while this process was suspended.
+func (g *Group) Confirm(ctx context.Context) error {
+	r := g.Raft()
+	if r == nil {
+		return nil
+	}
+	if r.State() == raft.Leader {
+		err := awaitBarrier(ctx, r)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("confirm the leadership of group %d: %w", g.ID, err)
+		}
+	}
+	return g.awaitNotLeading(ctx)
+}
+
+// awaitNotLeading waits until Leading no longer has the leadership that Raft lost.
+func (g *Group) awaitNotLeading(ctx context.Context) error {
+	g.mu.Lock() // startLeading reads Raft's state and sets Leading under this lock
+	l := g.Leading.Get()
+	g.mu.Unlock()
+	if l == nil {
+		return nil
+	}
+	return g.awaitStepDown(ctx, l)
+}
+
+// awaitStepDown waits until Leading no longer has a given leadership. Raft reports the
+// loss shortly after a transfer.
+func (g *Group) awaitStepDown(ctx context.Context, old *Leadership) error {
+	for {
+		l, changed := g.Leading.Changed()
+		if l == nil || l != old {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("lose the leadership of group %d: %w", g.ID, context.Cause(ctx))
+		}
+	}
+}

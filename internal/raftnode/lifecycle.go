@@ -1,0 +1,139 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// stopTimeout bounds Close on a node whose disk hangs.
+const stopTimeout = 3 * time.Second
+
+// lifecycle runs the node's goroutines and knows why the node must stop.
+type lifecycle struct {
+	ctx    context.Context // ends when Close begins
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	// starting is held while groups start and while closed is set. So Close finds
+	// every group that runs.
+	starting sync.Mutex
+	mu       sync.Mutex // guards closed
+	closed   bool       // written under starting, too
+
+	ended    chan struct{} // closed when Close is done
+	closeErr error         // set before ended is closed
+
+	failOnce sync.Once
+	failed   chan struct{} // closed when the node must stop
+	failErr  error         // set before failed is closed
+}
+
+func newLifecycle() *lifecycle {
+	l := &lifecycle{ended: make(chan struct{}), failed: make(chan struct{})}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	return l
+}
+
+// beginClose reports whether this call is the first.
+func (l *lifecycle) beginClose() bool {
+	l.starting.Lock()
+	defer l.starting.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first := !l.closed
+	l.closed = true
+	return first
+}
+
+// spawn runs f in a goroutine that Close waits for. After Close began it does
+// nothing.
+func (n *Node) spawn(f func()) {
+	n.life.mu.Lock()
+	defer n.life.mu.Unlock()
+	if !n.life.closed {
+		n.life.wg.Go(f)
+	}
+}
+
+// Close stops the node and returns when its goroutines have ended. It does not
+// transfer leadership: do that before. If the node failed, Close returns within
+// stopTimeout, because a write to disk may hang. All callers wait.
+func (n *Node) Close() error {
+	l := n.life
+	if !l.beginClose() {
+		<-l.ended
+		return l.closeErr
+	}
+	l.cancel()
+	stopped := make(chan error, 1)
+	go func() { stopped <- n.stopAll() }()
+	l.closeErr = l.awaitStop(stopped)
+	close(l.ended)
+	return l.closeErr
+}
+
+func (n *Node) stopAll() error {
+	var errs []error
+	for _, g := range n.groups {
+		errs = append(errs, g.stop())
+	}
+	if n.transport != nil {
+		errs = append(errs, n.transport.Close())
+	}
+	n.life.wg.Wait()
+	return errors.Join(errs...)
+}
+
+func (l *lifecycle) awaitStop(stopped <-chan error) error {
+	select {
+	case err := <-stopped:
+		return err
+	case <-l.failed:
+	}
+	select {
+	case err := <-stopped:
+		return err
+	case <-time.After(stopTimeout):
+		return fmt.Errorf("not everything was stopped within %s: a write to disk hangs", stopTimeout)
+	}
+}
+
+// Failed is closed when the node must stop at once. Err returns the reason.
+func (n *Node) Failed() <-chan struct{} { return n.life.failed }
+
+// Err returns why the node must stop, nil if it need not.
+func (n *Node) Err() error {
+	select {
+	case <-n.life.failed:
+		return n.life.failErr
+	default:
+		return nil
+	}
+}
+
+// fail has the node stopped by its owner, and ends its leaderships at once.
+func (n *Node) fail(err error) {
+	n.life.failOnce.Do(func() {
+		n.log.Error("this node must stop", "error", err)
+		n.life.failErr = err
+		close(n.life.failed)
+		for _, g := range n.groups {
+			g.stopLeading()
+		}
+	})
+}
+
+// diskFailed is called when a write to data_dir fails or hangs. It closes the Raft
+// streams, because Raft would go on sending heartbeats and the others would not
+// elect.
+func (n *Node) diskFailed(err error) {
+	n.DisableRaft()
+	n.fail(fmt.Errorf("the disk under data_dir failed: %w", err))
+}
+
+// DisableRaft closes this node's Raft streams until the process ends. The other
+// nodes then elect new leaders.
+func (n *Node) DisableRaft() { n.transport.DisableRaft() }

@@ -1,0 +1,305 @@
+package raftnode
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/failpoint"
+)
+
+// errDamaged is wrapped by all errors about a log that is not what was written.
+var errDamaged = errors.New("the raft log is damaged")
+
+// guardedLog is a group's log on disk, behind the guard.
+//
+// It adds a checksum to every entry, because neither store detects a flipped bit: raft-wal
+// checks only the newest batch, and bbolt has no checksums for data. The checksum is in
+// Extensions, the field that raft.Log has for middleware. Readers of guardedLog do not see it.
+//
+// It keeps the entries that the node still needs, whatever Raft deletes.
+type guardedLog struct {
+	raft.LogStore
+	guard    *guard
+	log      hclog.Logger
+	marks    logMarks
+	rules    trimRules
+	sizes    logSizes
+	closed   atomic.Bool // set before the store is closed
+	onResize func()      // called after the log grew or shrank; may be nil
+
+	// replacedUpTo is the index of an installed leader's snapshot while the log before it is
+	// not deleted yet, else 0. Raft deletes it next.
+	replacedUpTo atomic.Uint64
+}
+
+// trimRules limit how much of a log may be deleted.
+type trimRules struct {
+	covered func() uint64 // index of the newest snapshot
+	limit   func() uint64 // highest index that may be deleted: the broker must have the entries on disk
+	retain  int64         // bytes to keep for followers that lag
+}
+
+// logMarks are facts about the log in the stable store. With them a start detects a log that is
+// gone or lost its end.
+type logMarks struct {
+	stable raft.StableStore
+
+	mu      sync.Mutex // guards what follows; Raft appends and deletes at the same time
+	began   bool       // the log has entries
+	written bool       // after it was opened
+	gaps    atomic.Pointer[[]gap]
+}
+
+// noteWrite clears the saved last index before the first write.
+func (m *logMarks) noteWrite() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.written || m.stable == nil {
+		return nil
+	}
+	if err := m.stable.SetUint64([]byte(logEndKey), 0); err != nil {
+		return err
+	}
+	m.written = true
+	return nil
+}
+
+func (m *logMarks) noteBegan() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.began || m.stable == nil {
+		return nil
+	}
+	if err := m.stable.Set([]byte(logBeganKey), []byte{1}); err != nil {
+		return err
+	}
+	m.began = true
+	return nil
+}
+
+// noteReplaced notes that the log is deleted on purpose, because a snapshot replaces it up to
+// index. The log ended at last.
+//
+// The order matters. The mark of the snapshot comes first, then the gap. Otherwise a start from
+// an older snapshot could count the deleted entries as present.
+func (m *logMarks) noteReplaced(index, last uint64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.began = false
+	if m.stable == nil {
+		return nil
+	}
+	if err := m.stable.SetUint64([]byte(logCutKey), index); err != nil {
+		return err
+	}
+	return errors.Join(m.addGap(gap{last, index}), m.stable.Set([]byte(logBeganKey), []byte{}))
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+const sealLen = 4
+
+func sealOf(l *raft.Log, extensions []byte) uint32 {
+	var head [17]byte
+	binary.BigEndian.PutUint64(head[:], l.Index)
+	binary.BigEndian.PutUint64(head[8:], l.Term)
+	head[16] = byte(l.Type)
+	sum := crc32.Checksum(head[:], castagnoli)
+	sum = crc32.Update(sum, castagnoli, l.Data)
+	return crc32.Update(sum, castagnoli, extensions)
+}
+
+// sealed returns copies of the entries with checksums. Raft still uses the originals.
+func sealed(ls []*raft.Log) []*raft.Log {
+	copies, out := make([]raft.Log, len(ls)), make([]*raft.Log, len(ls))
+	for i, l := range ls {
+		ext := make([]byte, 0, len(l.Extensions)+sealLen)
+		ext = append(ext, l.Extensions...)
+		copies[i] = *l
+		copies[i].Extensions = binary.BigEndian.AppendUint32(ext, sealOf(l, l.Extensions))
+		out[i] = &copies[i]
+	}
+	return out
+}
+
+func unseal(index uint64, l *raft.Log) error {
+	n := len(l.Extensions) - sealLen
+	if n < 0 || l.Index != index || sealOf(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) {
+		return fmt.Errorf("entry %d is not what was written: %w", index, errDamaged)
+	}
+	if l.Extensions = l.Extensions[:n]; n == 0 {
+		l.Extensions = nil
+	}
+	return nil
+}
+
+// StoreLog implements raft.LogStore.
+func (s *guardedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+// StoreLogs implements raft.LogStore.
+func (s *guardedLog) StoreLogs(ls []*raft.Log) error {
+	err := s.guard.write("write the raft log", func() error {
+		if err := s.marks.noteWrite(); err != nil {
+			return err
+		}
+		failpoint.Hit(failpoint.StoreBefore)
+		if err := s.LogStore.StoreLogs(sealed(ls)); err != nil {
+			return err
+		}
+		failpoint.Hit(failpoint.StoreAfter)
+		return s.marks.noteBegan()
+	})
+	if err != nil {
+		return err
+	}
+	for _, l := range ls {
+		s.sizes.add(l.Index, len(l.Data))
+	}
+	s.notifyResize()
+	return nil
+}
+
+func (s *guardedLog) notifyResize() {
+	if s.onResize != nil {
+		s.onResize()
+	}
+}
+
+// GetLog implements raft.LogStore. If an entry is damaged, the node stops, because it must not
+// vote on such a log.
+func (s *guardedLog) GetLog(index uint64, l *raft.Log) error {
+	err := s.read(index, l)
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) || s.closed.Load() {
+		return err
+	}
+	err = fmt.Errorf("read the raft log: %w; %s", err, adviceLost)
+	s.guard.latch(err)
+	return err
+}
+
+// read reads an entry and checks it. bbolt panics at a damaged page.
+func (s *guardedLog) read(index uint64, l *raft.Log) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("entry %d: %v: %w", index, p, errDamaged)
+		}
+	}()
+	if err := s.LogStore.GetLog(index, l); err != nil {
+		return err
+	}
+	return unseal(index, l)
+}
+
+// DeleteRange implements raft.LogStore. Raft deletes the end of a log if a leader has other
+// entries there, the beginning if a snapshot replaces it, and all of it after it installed a
+// leader's snapshot. Only the beginning may be kept.
+func (s *guardedLog) DeleteRange(from, to uint64) error {
+	first, err := s.FirstIndex()
+	if err != nil {
+		return err
+	}
+	last, err := s.LastIndex()
+	if err != nil {
+		return err
+	}
+	if from > s.covered() { // entries above every snapshot: a leader has others
+		return s.deleteRange(from, to, func() { s.sizes.deleteFrom(from) })
+	}
+	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {
+		return s.replaceBySnapshot(index, from, to)
+	}
+	if allowed := s.deletableUpTo(); to > allowed {
+		s.log.Debug("raft log is kept", "asked-to", to, "cut-to", allowed, "first", first)
+		to = allowed
+	}
+	if to < from || to < first {
+		return nil
+	}
+	failpoint.Hit(failpoint.LogTrimBefore)
+	err = s.deleteRange(from, to, func() { s.sizes.deleteUpTo(to) })
+	failpoint.Hit(failpoint.LogTrimAfter)
+	return err
+}
+
+func (s *guardedLog) covered() uint64 {
+	if s.rules.covered == nil {
+		return 0
+	}
+	return s.rules.covered()
+}
+
+// deletableUpTo returns the highest index that may be deleted.
+func (s *guardedLog) deletableUpTo() uint64 {
+	if s.rules.limit == nil {
+		return 0
+	}
+	return min(s.rules.limit(), s.sizes.indexKeeping(s.rules.retain))
+}
+
+func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
+	err := s.guard.write("cut the raft log", func() error {
+		if err := s.marks.noteWrite(); err != nil {
+			return err
+		}
+		return s.LogStore.DeleteRange(from, to)
+	})
+	if err != nil {
+		return err
+	}
+	account()
+	s.notifyResize()
+	return nil
+}
+
+// replaceBySnapshot deletes the whole log, because a leader's snapshot replaces it. If the
+// broker lacks some of these records, the applier copies them from a peer.
+func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
+	err := s.guard.write("empty the raft log", func() error {
+		failpoint.Hit(failpoint.InstallBefore)
+		if err := errors.Join(s.marks.noteWrite(), s.marks.noteReplaced(index, to)); err != nil {
+			return err
+		}
+		failpoint.Hit(failpoint.InstallMarked)
+		err := s.LogStore.DeleteRange(from, to)
+		failpoint.Hit(failpoint.InstallAfter)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.replacedUpTo.Store(0)
+	s.sizes.deleteUpTo(to)
+	s.log.Warn("raft log replaced by the leader's snapshot", "from", from, "to", to, "snapshot-index", index)
+	s.notifyResize()
+	return nil
+}
+
+// IsMonotonic implements raft.MonotonicLogStore. Raft then deletes the whole log after it
+// installed a snapshot. raft-wal requires that. With boltdb, Raft would otherwise keep entries
+// before a gap, and the next start would take the gap for damage.
+func (s *guardedLog) IsMonotonic() bool { return true }
+
+// raftLog is the log for Raft. If an entry cannot be read, it ends the calling goroutine. If it
+// returned the error, Raft would panic, and the process would end before the node reports the
+// cause and closes its connections.
+type raftLog struct {
+	*cachedLog
+	guard *guard
+}
+
+// GetLog implements raft.LogStore.
+func (s raftLog) GetLog(index uint64, l *raft.Log) error {
+	err := s.cachedLog.GetLog(index, l)
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.failed() {
+		runtime.Goexit()
+	}
+	return err
+}

@@ -1,0 +1,216 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/transport"
+)
+
+// peerList holds the nodes that this one knows, itself included. It begins with
+// raft.peers and the identity; then it follows the catalog.
+//
+// The address in raft.peers holds until the catalog has a new address for the node.
+// A node may announce an address that only others can dial.
+type peerList struct {
+	mu        sync.Mutex                   // guards what follows
+	addresses map[int32]string             // of Raft, by node id
+	watched   map[int32]context.CancelFunc // ends the watch of a peer
+	unlisted  []int32                      // members that raft.peers lacks; owned by followCatalog
+}
+
+// restore adds the addresses that the identity has, and returns all.
+func (p *peerList) restore(id *identity) map[int32]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for peer, addr := range id.Peers {
+		if listed, ok := p.addresses[peer]; !ok || id.Outdated[peer] == listed {
+			p.addresses[peer] = addr
+		}
+	}
+	return maps.Clone(p.addresses)
+}
+
+// Peers returns the ids of all known nodes, this one included, in ascending order.
+// Any goroutine.
+func (n *Node) Peers() []int32 {
+	n.peers.mu.Lock()
+	defer n.peers.mu.Unlock()
+	return slices.Sorted(maps.Keys(n.peers.addresses))
+}
+
+// Address returns a node's Raft address, empty if it is not known.
+func (n *Node) Address(id int32) string {
+	n.peers.mu.Lock()
+	defer n.peers.mu.Unlock()
+	return n.peers.addresses[id]
+}
+
+func (n *Node) ownAddress() string { return n.Address(n.cfg.NodeID) }
+
+// serverID is this node's id in the groups' configurations.
+func (n *Node) serverID() raft.ServerID {
+	if id := n.identity.Load().Server; id != "" {
+		return raft.ServerID(id)
+	}
+	return transport.ServerID(n.cfg.NodeID)
+}
+
+// watchPeers begins to watch new peers and stops watching removed ones.
+func (n *Node) watchPeers() {
+	p := &n.peers
+	p.mu.Lock()
+	var stops []context.CancelFunc
+	for id, stop := range p.watched {
+		if _, ok := p.addresses[id]; !ok {
+			stops = append(stops, stop)
+			delete(p.watched, id)
+		}
+	}
+	var starts []func()
+	for id := range p.addresses {
+		if _, ok := p.watched[id]; ok || id == n.cfg.NodeID {
+			continue
+		}
+		ctx, cancel := context.WithCancel(n.life.ctx)
+		p.watched[id] = cancel
+		starts = append(starts, func() { n.watchPeer(ctx, id) })
+	}
+	p.mu.Unlock()
+	for _, stop := range stops {
+		stop()
+	}
+	for _, start := range starts {
+		n.spawn(start)
+	}
+}
+
+// followCatalog keeps the catalog's nodes in the identity, which is read before the
+// catalog is.
+func (n *Node) followCatalog(ctx context.Context) {
+	for {
+		_, changed := n.Catalog().CatalogChanged().Changed()
+		if err := n.saveCatalogNodes(); err != nil {
+			n.fail(err)
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// saveCatalogNodes takes the peers from the catalog and saves them in the identity.
+func (n *Node) saveCatalogNodes() error {
+	version, nodes := n.catalogNodes()
+	old := n.identity.Load()
+	if version < old.Catalog {
+		return nil // after a restart the catalog is as old as the newest snapshot
+	}
+	next, moved := n.mergeCatalogNodes(old, nodes)
+	next.Catalog = version
+	for id, addr := range moved {
+		n.transport.SetPeer(id, addr)
+	}
+	n.dropRemovedPeers(old, nodes)
+	n.warnOfUnlistedMembers(nodes)
+	n.checkServerID(nodes[n.cfg.NodeID])
+	n.watchPeers()
+	if (old.Catalog > 0 || version == 0) && old.sameNodes(next) {
+		return nil
+	}
+	return n.saveIdentity(next)
+}
+
+// mergeCatalogNodes returns the identity with the catalog's nodes, and the new
+// addresses of peers that moved. Nodes that the catalog lacks stay: it may be an old
+// catalog.
+func (n *Node) mergeCatalogNodes(old *identity, nodes map[int32]*fsm.CatalogNode) (next *identity, moved map[int32]string) {
+	next = old.clone()
+	moved = make(map[int32]string)
+	n.peers.mu.Lock()
+	defer n.peers.mu.Unlock()
+	for id, c := range nodes {
+		next.addRemoved(id, c.PreviousIncarnation)
+		switch {
+		case c.State == fsm.NodeGone:
+			if id != n.cfg.NodeID {
+				delete(n.peers.addresses, id) // the transport keeps it, to tell it why it is refused
+			}
+			next.forget(id)
+			continue
+		case c.Raft == "":
+			continue
+		}
+		next.Peers[id] = c.Raft
+		if id == n.cfg.NodeID {
+			continue
+		}
+		known, announced := n.peers.addresses[id], old.Peers[id]
+		if known == "" || announced != "" && announced != c.Raft {
+			if listed := n.cfg.Peers[id]; listed != "" && listed != c.Raft {
+				next.Outdated[id] = listed
+			}
+			if known != c.Raft {
+				moved[id] = c.Raft
+			}
+			n.peers.addresses[id] = c.Raft
+		}
+		if c.Incarnation == "" {
+			delete(next.Known, id)
+		} else {
+			next.Known[id] = c.Incarnation
+		}
+	}
+	return next, moved
+}
+
+// warnOfUnlistedMembers warns once about each set of members that raft.peers lacks. A
+// node founds a cluster with a majority of raft.peers. If it lists only itself and
+// lost its data_dir, it founds one alone.
+func (n *Node) warnOfUnlistedMembers(nodes map[int32]*fsm.CatalogNode) {
+	var unlisted []int32
+	for id, c := range nodes {
+		if _, listed := n.cfg.Peers[id]; !listed && c.State == fsm.NodeMember {
+			unlisted = append(unlisted, id)
+		}
+	}
+	slices.Sort(unlisted)
+	if n.cfg.Join || slices.Equal(unlisted, n.peers.unlisted) {
+		return
+	}
+	if n.peers.unlisted = unlisted; len(unlisted) > 0 {
+		n.log.Warn("raft.peers leaves members out", "members", fmt.Sprint(unlisted),
+			"why", "should this node lose its data_dir, it could found a cluster of its own",
+			"next", "list them, or set raft.join: true, before the next start")
+	}
+}
+
+// checkServerID reports a problem if the catalog has this incarnation under another
+// Raft server id. Such a node takes part in no election.
+func (n *Node) checkServerID(c *fsm.CatalogNode) {
+	why := ""
+	if c != nil && c.Incarnation == n.Incarnation() && c.RaftServer() != string(n.serverID()) {
+		why = fmt.Sprintf("this node calls itself %[1]s in the groups, and the catalog calls it %[2]s: it cannot lead, whatever it votes; stop it, empty its data_dir, then lockstep members replace %[3]d",
+			n.serverID(), c.RaftServer(), c.ID)
+	}
+	n.setServerIDProblem(why)
+}
+
+// dropRemovedPeers closes the connections of incarnations that were removed. They were
+// admitted before the removal.
+func (n *Node) dropRemovedPeers(old *identity, nodes map[int32]*fsm.CatalogNode) {
+	for id, c := range nodes {
+		if id != n.cfg.NodeID && c.PreviousIncarnation != "" && old.Known[id] == c.PreviousIncarnation {
+			n.transport.DropPeer(id)
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package raftnode
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+)
+
+// problems are the reasons why this node does not vote or cannot lead.
+type problems struct {
+	mu       sync.Mutex       // guards what follows
+	noVote   string           // why this node is no member, or does not vote
+	serverID string           // why this member cannot lead
+	removal  map[int32]string // by peer that claims that this node was removed
+}
+
+// Problem returns why this node does not vote or cannot lead, empty if there is no
+// reason.
+func (n *Node) Problem() string {
+	p := &n.problems
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if why := cmp.Or(p.noVote, p.serverID); why != "" || len(p.removal) == 0 {
+		return why
+	}
+	return p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))]
+}
+
+func (n *Node) setJoinProblem(why string) { n.setVoteProblem("not a member yet", why) }
+
+// setMemberProblem is for a node that is a member and yet does not vote.
+func (n *Node) setMemberProblem(why string) { n.setVoteProblem("this member does not vote", why) }
+
+// setVoteProblem logs message if the reason is new. An empty reason means that the
+// node votes.
+func (n *Node) setVoteProblem(message, why string) {
+	n.problems.mu.Lock()
+	changed := n.problems.noVote != why
+	n.problems.noVote = why
+	n.problems.mu.Unlock()
+	if changed && why != "" {
+		n.log.Warn(message, "reason", why)
+	}
+}
+
+// setServerIDProblem says why this member cannot lead, empty if it can.
+func (n *Node) setServerIDProblem(why string) {
+	n.problems.mu.Lock()
+	changed := n.problems.serverID != why
+	n.problems.serverID = why
+	n.problems.mu.Unlock()
+	if changed && why != "" {
+		n.log.Warn("this member cannot lead", "reason", why)
+	}
+}
+
+// setRemovalClaim notes that a peer claims that this node was removed. An empty
+// claim takes that back.
+func (n *Node) setRemovalClaim(peer int32, claim string) {
+	n.problems.mu.Lock()
+	old := n.problems.removal[peer]
+	if claim == "" {
+		delete(n.problems.removal, peer)
+	} else {
+		n.problems.removal[peer] = claim
+	}
+	n.problems.mu.Unlock()
+	if claim != "" && old == "" {
+		n.log.Warn("a peer says that this node was removed", "reason", claim)
+	}
+}

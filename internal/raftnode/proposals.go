@@ -1,0 +1,171 @@
+package raftnode
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// largeProposal is the size from which a batch of records is in the queue of large ones. One
+// request can bring a megabyte for each of many partitions.
+const largeProposal = 64 << 10
+
+// proposals are the queued commands. Small and large ones have their own queues, so that small
+// commands do not wait for many large batches. If neither queue is empty, each gets half of the
+// bytes. All batches of a partition are in the same queue, which keeps their order.
+type proposals struct {
+	small, large proposalQueue
+	partitions   map[fsm.TP]queuedBatches
+	smallLead    int // bytes that small got more than large while neither was empty
+}
+
+// queuedBatches counts the queued batches of a partition.
+type queuedBatches struct {
+	count int
+	large bool
+}
+
+// proposalQueue is in order of arrival. Withdrawn proposals stay until they are half of it.
+type proposalQueue struct {
+	items     []*proposal
+	withdrawn int
+	bytes     int
+}
+
+func (q *proposals) bytes() int { return q.small.bytes + q.large.bytes }
+
+func (q *proposals) add(p *proposal) {
+	p.queued = true
+	if p.cmd.Kind == fsm.KindAppend {
+		if q.partitions == nil {
+			q.partitions = make(map[fsm.TP]queuedBatches)
+		}
+		same := q.partitions[p.tp]
+		if same.count == 0 {
+			same.large = p.cmd.Size() >= largeProposal
+		}
+		same.count++
+		q.partitions[p.tp] = same
+		p.large = same.large
+	}
+	q.queueOf(p).add(p)
+}
+
+func (q *proposals) queueOf(p *proposal) *proposalQueue {
+	if p.large {
+		return &q.large
+	}
+	return &q.small
+}
+
+func (q *proposalQueue) add(p *proposal) {
+	q.items = append(q.items, p)
+	q.bytes += p.cmd.Size()
+}
+
+// withdraw drops a queued proposal and releases its memory.
+func (q *proposals) withdraw(p *proposal) {
+	from := q.queueOf(p)
+	from.bytes -= p.cmd.Size()
+	q.noteRemoved(p)
+	p.cmd = fsm.Command{}
+	if from.withdrawn++; 2*from.withdrawn > len(from.items) {
+		from.compact()
+	}
+}
+
+func (q *proposalQueue) compact() {
+	if q.withdrawn > 0 {
+		q.items = slices.DeleteFunc(q.items, func(p *proposal) bool { return !p.queued })
+		q.withdrawn = 0
+	}
+}
+
+// noteRemoved marks a proposal as no longer queued.
+func (q *proposals) noteRemoved(p *proposal) {
+	p.queued = false
+	if p.cmd.Kind != fsm.KindAppend {
+		return
+	}
+	if same := q.partitions[p.tp]; same.count > 1 {
+		same.count--
+		q.partitions[p.tp] = same
+	} else {
+		delete(q.partitions, p.tp)
+	}
+}
+
+// next takes proposals of up to entryBytes together, or one that is larger; nil if there is
+// none. While such a large one is in flight, the next one waits: what is small waits behind
+// all that is in flight, and the disk is busy with one of each group.
+func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
+	q.small.compact()
+	q.large.compact()
+	from, sign := &q.small, 1
+	switch {
+	case len(q.large.items) == 0:
+		q.smallLead = 0
+	case largeInFlight && q.large.items[0].cmd.Size() > entryBytes:
+	case len(q.small.items) == 0:
+		q.smallLead = 0
+		from = &q.large
+	case q.smallLead > 0:
+		from, sign = &q.large, -1
+	}
+	if len(from.items) == 0 {
+		return nil
+	}
+	n, size := 0, 0
+	for n < len(from.items) {
+		s := from.items[n].cmd.Size()
+		if n > 0 && size+s > entryBytes {
+			break
+		}
+		size += s
+		n++
+	}
+	batch := from.items[:n:n]
+	from.items = from.items[n:]
+	if len(from.items) == 0 {
+		from.items = nil
+	}
+	from.bytes -= size
+	q.smallLead += sign * size
+	return q.dequeued(batch)
+}
+
+// nextControl takes commands for an entry, but neither records nor commands of consumer groups.
+// Those must keep their order: if a generation passed a member's commit, the next owner of the
+// partition would read an older offset.
+func (q *proposals) nextControl(entryBytes int) []*proposal {
+	q.small.compact()
+	var batch []*proposal
+	size := 0
+	q.small.items = slices.DeleteFunc(q.small.items, func(p *proposal) bool {
+		s := p.cmd.Size()
+		if p.cmd.Kind == fsm.KindAppend || p.cmd.Kind.OfConsumerGroup() || len(batch) > 0 && size+s > entryBytes {
+			return false
+		}
+		size += s
+		batch = append(batch, p)
+		return true
+	})
+	q.small.bytes -= size
+	return q.dequeued(batch)
+}
+
+// drain takes all proposals.
+func (q *proposals) drain() []*proposal {
+	q.small.compact()
+	q.large.compact()
+	rest := slices.Concat(q.small.items, q.large.items)
+	q.small, q.large = proposalQueue{}, proposalQueue{}
+	return q.dequeued(rest)
+}
+
+func (q *proposals) dequeued(batch []*proposal) []*proposal {
+	for _, p := range batch {
+		q.noteRemoved(p)
+	}
+	return batch
+}

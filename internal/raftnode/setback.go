@@ -1,0 +1,154 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/mutant"
+)
+
+// A data_dir that was replaced by an older copy looks intact. Its node would vote against
+// records that it acknowledged after the copy was made. But the broker beside it still has
+// these records. So the node asks the broker before it votes.
+//
+// A broker that does not answer only delays a node whose data_dir was copied or moved. After a
+// power cut two of three nodes must be able to start, whatever their brokers do.
+
+// witnessTimeout bounds the first question to the broker.
+const witnessTimeout = 2 * time.Second
+
+const waitsForWitness = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
+
+// errSetBack is returned for a data_dir that is older than what the broker holds.
+var errSetBack = errors.New("data_dir is older than what this node's broker holds")
+
+const adviceSetBack = "stop the node, put the newest data_dir back, or empty it and readmit the node (lockstep members replace)"
+
+// checkSetBack returns errSetBack if the broker has committed records that this node's logs
+// lack.
+func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
+	if n.cfg.Witness == nil || mutant.On(mutant.OldLogVotes) {
+		return nil
+	}
+	states, err := lastStates(opened)
+	if err != nil {
+		return err
+	}
+	ahead, err := n.askWitness(ctx, states)
+	switch {
+	case ahead != "":
+		return fmt.Errorf("%w: %s; %s", errSetBack, ahead, adviceSetBack)
+	case err != nil:
+		return fmt.Errorf("compare a copied or moved data_dir with the broker: %w", err)
+	}
+	n.setMemberProblem("")
+	return nil
+}
+
+// askWitness asks the broker. If data_dir was copied or moved, it repeats that until the broker
+// answers.
+func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
+	timeout, copied := witnessTimeout, n.dataDirMoved()
+	try := func() error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		ahead, err = n.cfg.Witness.Ahead(ctx, states, copied)
+		if ctx.Err() != nil {
+			timeout *= 2 // the question takes longer with every topic
+		}
+		return err
+	}
+	if try() == nil {
+		return ahead, nil
+	}
+	if !copied {
+		n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
+		return "", nil
+	}
+	n.setMemberProblem(waitsForWitness)
+	for {
+		if err := n.cfg.Witness.WaitUp(ctx); err != nil {
+			return "", err
+		}
+		if try() == nil {
+			return ahead, nil
+		}
+		n.log.Debug("the broker cannot confirm yet that the raft log is the newest", "error", err)
+		select {
+		case <-time.After(joinPause):
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		}
+	}
+}
+
+// dataDirMoved reports whether data_dir is another directory than at the last start.
+func (n *Node) dataDirMoved() bool {
+	last, now := n.identity.Load().Place, placeOf(n.cfg.DataDir)
+	return last != "" && now != "" && last != now
+}
+
+// savePlace saves which directory data_dir is. Call it after checkSetBack.
+func (n *Node) savePlace() error {
+	next := n.identity.Load().clone()
+	place := placeOf(n.cfg.DataDir)
+	if next.Place == place || place == "" {
+		return nil
+	}
+	next.Place = place
+	return n.saveIdentity(next)
+}
+
+// lastStates returns the groups' state machines at the end of their logs.
+func lastStates(opened []*stores) ([]*fsm.Group, error) {
+	states, errs := make([]*fsm.Group, len(opened)), make([]error, len(opened))
+	var wg sync.WaitGroup
+	for i, s := range opened {
+		wg.Go(func() { states[i], errs[i] = s.lastState(uint32(i)) })
+	}
+	wg.Wait()
+	return states, errors.Join(errs...)
+}
+
+// lastState applies every entry after the newest snapshot, also entries that may not be
+// committed. The broker cannot have more than that.
+func (s *stores) lastState(group uint32) (*fsm.Group, error) {
+	state, from := fsm.NewGroup(group), uint64(0)
+	if last := s.snaps.last(); last.id != "" {
+		_, r, err := s.snaps.Open(last.id)
+		if err != nil {
+			return nil, fmt.Errorf("open the newest snapshot: %w", err)
+		}
+		snap, err := readSnapshot(r)
+		if err = errors.Join(err, r.Close()); err != nil {
+			return nil, err
+		}
+		if state, err = fsm.DecodeGroup(snap.state); err != nil {
+			return nil, fmt.Errorf("read the newest snapshot: %w", err)
+		}
+		from = last.index
+	}
+	end, err := s.disk.LastIndex()
+	if err != nil {
+		return nil, fmt.Errorf("read the last index: %w", err)
+	}
+	for i := from + 1; i <= end; i++ {
+		var l raft.Log
+		if err := s.disk.GetLog(i, &l); err != nil {
+			return nil, fmt.Errorf("read the raft log: %w", err)
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		if _, err := state.ApplyInTerm(l.Term, i, l.Data); err != nil {
+			return nil, err
+		}
+	}
+	return state, nil
+}

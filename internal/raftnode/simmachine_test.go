@@ -1,0 +1,236 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/types"
+
+	"lockstep/fsm"
+	"lockstep/transport"
+)
+
+// simOrder ends a machine's process.
+type simOrder struct {
+	kind string        // simStop, simKill, simPower or simSetBack
+	down time.Duration // until the next start
+	done chan struct{} // closed after the next start; may be nil
+}
+
+const (
+	simStop    = "stop"
+	simKill    = "kill"
+	simPower   = "power"
+	simSetBack = "set-back" // stops, and starts with an older copy of data_dir
+)
+
+// simMachine is a machine with a disk, a node and a broker.
+type simMachine struct {
+	w      *simWorld
+	id     int32
+	disk   *simDisk
+	broker *simBroker
+	orders chan simOrder
+
+	copyEnd int64       // the broker's end when data_dir was copied, 0 without a copy; owned by run
+	aside   atomic.Bool // data_dir is an older copy
+
+	mu   sync.Mutex // guards what follows
+	node *Node      // nil while it is down
+}
+
+func (m *simMachine) running() *Node {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.node
+}
+
+func (m *simMachine) dataDir() string { return filepath.Join(m.w.dir, fmt.Sprintf("node-%d", m.id)) }
+func (m *simMachine) copyDir() string { return filepath.Join(m.w.dir, fmt.Sprintf("copy-%d", m.id)) }
+func (m *simMachine) asideDir() string {
+	return filepath.Join(m.w.dir, fmt.Sprintf("aside-%d", m.id))
+}
+
+func (m *simMachine) config() Config {
+	p := m.w.plan
+	peers := make(map[int32]string)
+	for id := int32(1); int(id) <= p.Nodes; id++ {
+		peers[id] = simAddress(id)
+	}
+	if p.OneName {
+		peers[m.id] = "localhost:7400"
+	}
+	return Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simAddress(m.id), Peers: peers,
+		Groups: 2, LogStore: p.Store, MaxAppendEntries: 16, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
+		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
+			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 20 * time.Second, JoinGrace: 2 * time.Second},
+		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},
+		Self:      fsm.CatalogNode{Listeners: map[string]string{"PLAINTEXT": "localhost:9092"}, Raft: peers[m.id]},
+		Witness:   m.broker, Logger: simLogger(m.id)}
+}
+
+func simLogger(id int32) hclog.Logger {
+	if os.Getenv("LOCKSTEP_TEST_LOG") == "" {
+		return hclog.NewNullLogger()
+	}
+	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("n%d", id), Level: hclog.Debug})
+}
+
+func (m *simMachine) newNode() *Node {
+	n := New(m.config())
+	n.hooks = testHooks{
+		trans: func(group uint32, inner raft.Transport) raft.Transport {
+			return &simRaft{inner.(*transport.GroupTransport), m.w, m.id, group}
+		},
+		stable:  func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },
+		snaps:   func(_ uint32, s raft.SnapshotStore) raft.SnapshotStore { return simSnaps{s, m.disk} },
+		files:   simFiles{fs.New(), m.disk},
+		meta:    func(s types.MetaStore) types.MetaStore { return simMeta{s, m.disk} },
+		network: simPort{m.w.net, m.id},
+	}
+	if m.w.plan.Store == StoreBoltDB {
+		n.hooks.log = func(_ uint32, s raft.LogStore) raft.LogStore { return simLog{s, m.disk} }
+	}
+	return n
+}
+
+// run starts the machine's node again and again until the round ends.
+func (m *simMachine) run(ctx context.Context) {
+	var order simOrder
+	for ctx.Err() == nil {
+		m.disk.restart()
+		order = m.live(ctx, order.done)
+		if ctx.Err() != nil {
+			return
+		}
+		if err := m.between(order); err != nil {
+			m.w.faultf("machine %d: %v", m.id, err)
+			return
+		}
+		if order.down > 0 {
+			_ = simPause(ctx, int(order.down.Milliseconds()))
+		}
+	}
+}
+
+// live runs the node's process once, and returns how it ended.
+func (m *simMachine) live(ctx context.Context, started chan struct{}) (order simOrder) {
+	n := m.newNode()
+	err := n.Init()
+	if err == nil {
+		err = n.Open()
+	}
+	if started != nil {
+		close(started)
+	}
+	if err != nil {
+		if !m.disk.failing() {
+			m.w.faultf("node %d does not start: %v", m.id, err)
+		}
+		m.end(n, simKill)
+		return simOrder{kind: simKill, down: 500 * time.Millisecond}
+	}
+	following, stop := context.WithCancel(ctx)
+	var follower sync.WaitGroup
+	follower.Go(func() { m.broker.follow(following, n.Group(1).Log()) })
+	m.mu.Lock()
+	m.node = n
+	m.mu.Unlock()
+	select {
+	case order = <-m.orders:
+	case <-m.disk.ended():
+		order = simOrder{kind: simKill, down: 300 * time.Millisecond}
+		if m.disk.rnd.IntN(2) == 0 { // after the process ended, only this goroutine uses rnd
+			order.kind = simPower
+		}
+	case <-n.Failed():
+		if !m.disk.failing() {
+			m.w.faultf("node %d ends by itself: %v", m.id, n.Err())
+		}
+		order = simOrder{kind: simKill, down: 500 * time.Millisecond}
+	case <-ctx.Done():
+		order = simOrder{kind: simStop}
+	}
+	m.mu.Lock()
+	m.node = nil
+	m.mu.Unlock()
+	if order.kind != simStop && order.kind != simSetBack {
+		m.disk.die()
+	}
+	stop()
+	follower.Wait()
+	m.end(n, order.kind)
+	return order
+}
+
+// end ends a node's process. After a kill the node writes nothing more.
+func (m *simMachine) end(n *Node, kind string) {
+	if kind == simKill || kind == simPower {
+		for _, g := range n.groups {
+			if i := g.running.Load(); i != nil {
+				i.stores.guard.latch(errGone)
+			}
+		}
+	}
+	if err := n.Close(); err != nil && kind == simStop {
+		m.w.faultf("node %d does not stop: %v", m.id, err)
+	}
+}
+
+// simUnwritten is more than a broker lags behind its node here.
+const simUnwritten = 50
+
+// between changes a machine's data while it is down.
+func (m *simMachine) between(o simOrder) error {
+	if o.kind == simPower { // of the data_dir that was in use
+		m.broker.powerCut()
+		if err := m.disk.powerCut(); err != nil {
+			return err
+		}
+	}
+	if m.aside.Swap(false) { // the operator follows the node's advice
+		m.disk.replaced()
+		if err := replaceDir(m.dataDir(), m.asideDir()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case o.kind == simStop && m.copyEnd == 0:
+		// The log may be ahead of this machine's broker. It has hardly more than what all
+		// clients were told.
+		m.copyEnd = max(m.broker.end(), int64(len(m.w.ackedNow())))
+		return replaceDir(m.copyDir(), m.dataDir())
+	case o.kind == simSetBack && m.copyEnd > 0 && m.broker.end() > m.copyEnd+simUnwritten:
+		m.aside.Store(true)
+		m.disk.replaced()
+		return errors.Join(replaceDir(m.asideDir(), m.dataDir()), replaceDir(m.dataDir(), m.copyDir()))
+	}
+	return nil
+}
+
+// replaceDir replaces a directory with a copy of another.
+func replaceDir(to, from string) error {
+	return errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(from)))
+}
+
+// order ends the machine's process, unless it is not running.
+func (m *simMachine) order(ctx context.Context, o simOrder) {
+	ctx, cancel := context.WithTimeout(ctx, simPatience)
+	defer cancel()
+	select {
+	case m.orders <- o:
+	case <-ctx.Done():
+		if o.done != nil {
+			close(o.done)
+		}
+	}
+}

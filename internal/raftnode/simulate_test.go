@@ -1,0 +1,180 @@
+package raftnode
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The simulator runs whole clusters in one process and in simulated time. Raft, the stores and
+// the state machines are real. Network, disks and brokers are simulated, and a seed decides
+// their faults; see newSimPlan.
+//
+// The order of goroutines is not part of the seed, so a failed seed may need several runs to
+// fail again.
+
+// TestSimulate runs rounds. SIM_SEED is the seed of the first round; each further round adds
+// one. SIM_ROUNDS is the number of rounds, or SIM_TIME the time for them.
+func TestSimulate(t *testing.T) {
+	seed, rounds, limit := uint64(1), 4, time.Duration(0)
+	var err error
+	if s := os.Getenv("SIM_SEED"); s != "" {
+		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
+			t.Fatalf("SIM_SEED: %v", err)
+		}
+	} else if os.Getenv("SIM_ROUNDS")+os.Getenv("SIM_TIME") != "" {
+		seed = rand.Uint64N(1_000_000_000)
+	}
+	if s := os.Getenv("SIM_ROUNDS"); s != "" {
+		if rounds, err = strconv.Atoi(s); err != nil {
+			t.Fatalf("SIM_ROUNDS: %v", err)
+		}
+	}
+	if s := os.Getenv("SIM_TIME"); s != "" {
+		if limit, err = time.ParseDuration(s); err != nil {
+			t.Fatalf("SIM_TIME: %v", err)
+		}
+		rounds = 1 << 30
+	}
+	simulateRounds(t, seed, rounds, limit)
+}
+
+// simulateRounds runs rounds in parallel until one fails.
+func simulateRounds(t *testing.T, seed uint64, rounds int, limit time.Duration) {
+	begin := time.Now()
+	type failure struct {
+		plan   *simPlan
+		faults []string
+	}
+	failed := make(chan failure, runtime.GOMAXPROCS(0))
+	next := make(chan uint64)
+	stop := make(chan struct{})
+	var wg sync.WaitGroup
+	var once sync.Once
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for s := range next {
+				plan := newSimPlan(s)
+				var faults []string
+				t.Run(fmt.Sprintf("seed-%d", s), func(t *testing.T) { faults = simulate(t, plan) })
+				if len(faults) > 0 {
+					failed <- failure{plan, faults}
+					once.Do(func() { close(stop) })
+					return
+				}
+			}
+		})
+	}
+	ran := 0
+feed:
+	for ; ran < rounds && (limit == 0 || time.Since(begin) < limit); ran++ {
+		select {
+		case next <- seed + uint64(ran):
+		case <-stop:
+			break feed
+		}
+	}
+	close(next)
+	wg.Wait()
+	close(failed)
+	t.Logf("%d rounds, from seed %d on, in %s", ran, seed, time.Since(begin).Round(time.Second))
+	for f := range failed {
+		t.Errorf("SIM_SEED=%d SIM_ROUNDS=1:\n  %s", f.plan.Seed, strings.Join(f.faults[:min(len(f.faults), 10)], "\n  "))
+		t.Log(shortest(t, f.plan))
+		break
+	}
+}
+
+// shortest returns the smallest part of a plan that it finds to fail within a minute.
+func shortest(t *testing.T, plan *simPlan) string {
+	end := time.Now().Add(time.Minute)
+	best := *plan
+	for size := (len(best.Events) + 1) / 2; size >= 1; size /= 2 {
+		for from := 0; from < len(best.Events) && time.Now().Before(end); {
+			less := best
+			less.Events = slices.Delete(slices.Clone(best.Events), from, min(from+size, len(best.Events)))
+			fails := false
+			for range 4 {
+				fails = fails || len(simulate(t, &less)) > 0
+			}
+			if fails {
+				best = less
+			} else {
+				from += size
+			}
+		}
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "the shortest schedule found: %d nodes, store %s, one name %v, clients pause for %d ms", best.Nodes, best.Store, best.OneName, best.Pause)
+	for _, e := range best.Events {
+		fmt.Fprintf(&b, "\n  %s", e)
+	}
+	return b.String()
+}
+
+// simDir returns a directory for the machines' disks, in memory if possible.
+func simDir(t *testing.T) string {
+	parent := "/dev/shm"
+	if _, err := os.Stat(parent); err != nil {
+		parent = ""
+	}
+	dir, err := os.MkdirTemp(parent, "lockstep-sim-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// simulate runs one round and returns the faults that it found.
+func simulate(t *testing.T, plan *simPlan) (faults []string) {
+	dir := simDir(t)
+	defer func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		w := newSimWorld(plan, dir)
+		ctx, cancel := context.WithCancel(context.Background())
+		var machines, clients sync.WaitGroup
+		for _, m := range w.machines {
+			machines.Go(func() { m.run(ctx) })
+		}
+		if w.begin(ctx) == nil {
+			load, stop := context.WithCancel(ctx)
+			for c := range uint64(4) {
+				clients.Go(func() { w.produce(load, c+1) })
+			}
+			w.play(ctx)
+			stop()
+			clients.Wait()
+			w.checkWorking(ctx)
+		}
+		cancel()
+		machines.Wait()
+		faults = w.faulty()
+	})
+	return faults
+}
+
+// Two nodes with the same address become candidates at the same moment, many times. Raft must
+// treat them as two candidates.
+func TestCandidatesWithSameAddress(t *testing.T) {
+	t.Parallel()
+	plan := &simPlan{Seed: 1, Nodes: 3, Store: StoreWAL, OneName: true, Pause: 5}
+	for at := time.Second; at < simRoundTime; at += 200 * time.Millisecond {
+		plan.Events = append(plan.Events, simEvent{At: at, Kind: simStandsTwo, Node: 1, Peer: 2})
+	}
+	if faults := simulate(t, plan); len(faults) > 0 {
+		t.Error(strings.Join(faults, "\n"))
+	}
+}

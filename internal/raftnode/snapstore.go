@@ -1,0 +1,246 @@
+package raftnode
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+const (
+	snapshotsKept = 2
+	snapshotsDir  = "snapshots" // in the group's directory; the name is that of raft.FileSnapshotStore
+)
+
+// storedSnapshot is a usable snapshot on disk.
+type storedSnapshot struct {
+	snapshotHeader
+	term uint64
+	id   string
+	size int64
+	at   time.Time
+}
+
+// snapshotStore holds a group's snapshots on disk, behind the guard. It knows how much of the
+// log they need.
+type snapshotStore struct {
+	raft.SnapshotStore
+	dir         string
+	incarnation string
+	guard       *guard
+	log         hclog.Logger
+	onInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
+
+	creating chan struct{} // full while a snapshot is being created
+
+	mu     sync.Mutex       // guards what follows
+	stored []storedSnapshot // newest first
+	newest uint64           // index of the newest, even if it is damaged
+}
+
+// openSnapshots opens the snapshots on disk. It moves damaged ones away, so that Raft does not
+// delete a good one in their place.
+func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) (*snapshotStore, error) {
+	if err := clearUnfinished(filepath.Join(dir, snapshotsDir)); err != nil {
+		return nil, fmt.Errorf("clear unfinished snapshots: %w", err)
+	}
+	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, log)
+	if err != nil {
+		return nil, fmt.Errorf("open the snapshots in %s: %w", dir, err)
+	}
+	s := &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotsDir), incarnation: incarnation, guard: g, log: log,
+		onInstalled: func(uint64) {}, creating: make(chan struct{}, 1)}
+	if wrap != nil {
+		s.SnapshotStore = wrap(inner)
+	}
+	metas, err := s.List()
+	if err != nil {
+		return nil, fmt.Errorf("list the snapshots in %s: %w", dir, err)
+	}
+	for _, m := range metas {
+		s.newest = max(s.newest, m.Index)
+		k, err := s.inspect(m)
+		switch {
+		case errors.Is(err, errSnapshotVersion):
+			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
+		case isDiskError(err):
+			return nil, fmt.Errorf("open the snapshot %s in %s: %w; %s", m.ID, dir, err, adviceDisk)
+		case err != nil:
+			aside := filepath.Join(dir, "damaged-"+m.ID)
+			log.Warn("a damaged snapshot is set aside", "id", m.ID, "index", m.Index, "moved-to", aside, "error", err)
+			if err := os.Rename(filepath.Join(s.dir, m.ID), aside); err != nil {
+				return nil, fmt.Errorf("set a damaged snapshot aside: %w", err)
+			}
+		default:
+			s.stored = append(s.stored, k)
+		}
+	}
+	return s, nil
+}
+
+// isDiskError reports whether reading failed, as opposed to reading damaged data.
+func isDiskError(err error) bool {
+	var path *fs.PathError
+	return errors.As(err, &path) && !errors.Is(err, fs.ErrNotExist)
+}
+
+// clearUnfinished removes incomplete snapshots after a crash.
+func clearUnfinished(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), ".tmp") {
+			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// inspect reads and checks a whole snapshot.
+func (s *snapshotStore) inspect(m *raft.SnapshotMeta) (storedSnapshot, error) {
+	_, r, err := s.Open(m.ID)
+	if err != nil {
+		return storedSnapshot{}, err
+	}
+	snap, err := readSnapshot(r)
+	if err == nil {
+		err = snap.check()
+	}
+	if err = errors.Join(err, r.Close()); err != nil {
+		return storedSnapshot{}, err
+	}
+	at := time.Now()
+	if info, err := os.Stat(filepath.Join(s.dir, m.ID)); err == nil {
+		at = info.ModTime()
+	}
+	return storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID, size: m.Size, at: at}, nil
+}
+
+// last returns the newest usable snapshot, the zero value if there is none.
+func (s *snapshotStore) last() storedSnapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.stored) == 0 {
+		return storedSnapshot{}
+	}
+	return s.stored[0]
+}
+
+// covered returns the index of the newest snapshot, usable or not.
+func (s *snapshotStore) covered() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.newest
+}
+
+// trimLimit returns the highest index that no snapshot needs the log for. It is 0 until there
+// are two snapshots: if one is damaged, the other one and the log must suffice.
+func (s *snapshotStore) trimLimit() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.stored) < snapshotsKept {
+		return 0
+	}
+	low := s.stored[0].logNeededAfter(s.incarnation)
+	for _, k := range s.stored[1:] {
+		low = min(low, k.logNeededAfter(s.incarnation))
+	}
+	return low
+}
+
+// Create implements raft.SnapshotStore.
+func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+	s.creating <- struct{}{}
+	// The file store names a snapshot by term, index and millisecond. This node and a leader
+	// may create one of the same index at the same time. So two creations are at least 2 ms
+	// apart, whatever the wall clock does.
+	defer func() {
+		<-time.After(2 * time.Millisecond)
+		<-s.creating
+	}()
+	var inner raft.SnapshotSink
+	err := s.guard.write("write a snapshot", func() error {
+		var err error
+		inner, err = s.SnapshotStore.Create(v, index, term, conf, confIndex, trans)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &snapshotSink{SnapshotSink: inner, store: s, index: index, term: term}, nil
+}
+
+// snapshotSink is a snapshot that is being written.
+type snapshotSink struct {
+	raft.SnapshotSink
+	store  *snapshotStore
+	index  uint64
+	term   uint64
+	own    bool // taken by this node, not sent by a leader
+	size   int64
+	header []byte // at least the header, as far as it was written
+	done   bool
+}
+
+const maxSnapshotHeader = snapshotFixed + maxIncarnation
+
+// Write implements io.Writer.
+func (k *snapshotSink) Write(p []byte) (n int, err error) {
+	if room := maxSnapshotHeader - len(k.header); room > 0 {
+		k.header = append(k.header, p[:min(room, len(p))]...)
+	}
+	err = k.store.guard.write("write a snapshot", func() error {
+		var err error
+		n, err = k.SnapshotSink.Write(p)
+		return err
+	})
+	k.size += int64(n)
+	return n, err
+}
+
+// Close makes the snapshot durable.
+func (k *snapshotSink) Close() error {
+	if k.done {
+		return nil
+	}
+	k.done = true
+	if err := k.store.guard.write("write a snapshot", k.SnapshotSink.Close); err != nil {
+		return err
+	}
+	k.store.add(k)
+	if !k.own {
+		k.store.onInstalled(k.index)
+	}
+	return nil
+}
+
+// add lists a snapshot that is on disk, in place of the oldest.
+func (s *snapshotStore) add(k *snapshotSink) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.newest = max(s.newest, k.index)
+	h, _, err := parseSnapshotHeader(k.header)
+	if err != nil {
+		return // a leader sent it: Raft reports the damage when it restores it
+	}
+	h.index = k.index
+	s.stored = append([]storedSnapshot{{snapshotHeader: h, term: k.term, id: k.ID(), size: k.size, at: time.Now()}}, s.stored...)
+	slices.SortStableFunc(s.stored, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
+	s.stored = s.stored[:min(len(s.stored), snapshotsKept)]
+}

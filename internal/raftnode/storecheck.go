@@ -1,0 +1,117 @@
+package raftnode
+
+import (
+	"fmt"
+	"runtime/debug"
+
+	"github.com/hashicorp/raft"
+)
+
+// check compares what is on disk with what a member must have. A node whose stores were lost or
+// damaged must not vote as if it were new.
+func (s *stores) check(incarnation string) error {
+	v, err := s.stable.Get([]byte(incarnationKey))
+	if err != nil || string(v) != incarnation {
+		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and readmit the node", s.dir)
+	}
+	last, err := s.disk.LastIndex()
+	if err != nil {
+		return fmt.Errorf("read the last index in %s: %w", s.dir, err)
+	}
+	if last == 0 && s.hasMark(logBeganKey) {
+		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and readmit the node", s.dir)
+	}
+	if err := s.checkLog(last); err != nil {
+		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, adviceLost)
+	}
+	return nil
+}
+
+// checkLog reads the whole log. Each entry must be intact, and the log must continue the newest
+// usable snapshot.
+func (s *stores) checkLog(last uint64) (err error) {
+	end, replacedUpTo := s.readMark(logEndKey), s.readMark(logCutKey)
+	if last < end {
+		return fmt.Errorf("it ends at entry %d, and ended at %d when this node stopped: %w", last, end, errDamaged)
+	}
+	first, err := s.disk.FirstIndex()
+	if err != nil {
+		return fmt.Errorf("read the first index: %w", err)
+	}
+	if err := s.disk.scan(first, last); err != nil {
+		return err
+	}
+	if s.snaps == nil {
+		return nil
+	}
+	switch snap := s.snaps.last(); {
+	case snap.index < replacedUpTo:
+		return fmt.Errorf("it was removed up to the snapshot at %d, which is gone: %w", replacedUpTo, errDamaged)
+	case last == 0 && snap.index > replacedUpTo && snap.incarnation != s.snaps.incarnation:
+		return s.disk.recordGap(replacedUpTo, snap.index) // the process ended before it recorded the gap
+	case last == 0:
+		return nil
+	case first > snap.index+1:
+		return fmt.Errorf("it begins at entry %d, and the newest snapshot that can be read ends at %d: %w", first, snap.index, errDamaged)
+	case last < snap.index && snap.incarnation == s.snaps.incarnation:
+		return fmt.Errorf("it ends at entry %d, and a snapshot was taken at %d: %w", last, snap.index, errDamaged)
+	case last < snap.index || first <= snap.index && s.termDiffers(snap):
+		// A leader's snapshot was installed, and the process ended before the log was deleted.
+		s.disk.replacedUpTo.Store(snap.index)
+		return s.disk.replaceBySnapshot(snap.index, first, last)
+	}
+	return nil
+}
+
+// termDiffers reports whether the log has another entry at a snapshot's index than the
+// snapshot.
+func (s *stores) termDiffers(snap storedSnapshot) bool {
+	var l raft.Log
+	return s.disk.read(snap.index, &l) == nil && l.Term != snap.term
+}
+
+// scan reads the entries from first to last.
+func (s *guardedLog) scan(first, last uint64) error {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	for i := max(first, 1); i <= last; i++ {
+		var l raft.Log
+		if err := s.read(i, &l); err != nil {
+			return fmt.Errorf("entry %d of %d to %d: %w: %w", i, first, last, err, errDamaged)
+		}
+		s.sizes.add(i, len(l.Data))
+	}
+	return nil
+}
+
+// readMark returns a number from the stable store.
+func (s *stores) readMark(key string) uint64 {
+	v, err := s.stable.GetUint64([]byte(key))
+	if err != nil {
+		return 0 // it was never set
+	}
+	return v
+}
+
+// hasMark reports whether the stable store has a key.
+func (s *stores) hasMark(key string) bool {
+	v, err := s.stable.Get([]byte(key))
+	return err == nil && len(v) > 0
+}
+
+// saveEnd saves the last index of the log, unless a write failed.
+func (s *stores) saveEnd() error {
+	s.disk.marks.mu.Lock()
+	defer s.disk.marks.mu.Unlock()
+	if s.guard.failed() || !s.disk.marks.written {
+		return nil
+	}
+	last, err := s.disk.LastIndex()
+	if err == nil {
+		err = s.disk.marks.stable.SetUint64([]byte(logEndKey), last)
+	}
+	if err != nil {
+		return fmt.Errorf("save the end of the raft log: %w", err)
+	}
+	s.disk.marks.written = false
+	return nil
+}

@@ -1,0 +1,106 @@
+package raftnode
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/types"
+	"go.etcd.io/bbolt"
+	bbolterrors "go.etcd.io/bbolt/errors"
+)
+
+// raft-wal 0.4.0 begins a new segment in two steps. The write that fills a segment seals it.
+// Later a goroutine saves that, with the name of the next segment. This file handles failures
+// and crashes between the two steps.
+
+// rotation holds the error that prevented the next segment. raft-wal only logs it, and returns
+// ErrSealed to the writer.
+type rotation struct{ failed atomic.Pointer[error] }
+
+func (r *rotation) remember(err error) error {
+	if err != nil {
+		r.failed.Store(&err)
+	}
+	return err
+}
+
+// cause adds the reason to an ErrSealed.
+func (r *rotation) cause(err error) error {
+	if failed := r.failed.Load(); failed != nil && errors.Is(err, wal.ErrSealed) {
+		return fmt.Errorf("begin the next segment: %w", *failed)
+	}
+	return err
+}
+
+// walMeta is raft-wal's list of segments.
+type walMeta struct {
+	*metadb.BoltMetaDB
+	rotation *rotation
+}
+
+// CommitState implements types.MetaStore.
+func (m walMeta) CommitState(s types.PersistentState) error {
+	return m.rotation.remember(m.BoltMetaDB.CommitState(s))
+}
+
+// StoreLogs implements raft.LogStore.
+func (w walLog) StoreLogs(ls []*raft.Log) error { return w.rotation.cause(w.WAL.StoreLogs(ls)) }
+
+// checkMetaUnlocked returns an error if another process has the list of segments open. raft-wal
+// would wait for it without a limit.
+func checkMetaUnlocked(dir string) error {
+	path := filepath.Join(dir, metadb.FileName)
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	db, err := bbolt.Open(path, 0o644, &bbolt.Options{Timeout: time.Second})
+	if errors.Is(err, bbolterrors.ErrTimeout) {
+		return fmt.Errorf("another process has %s open: end it, then start the node again", path)
+	}
+	if err != nil {
+		return fmt.Errorf("open %s: %w", path, err)
+	}
+	return db.Close()
+}
+
+// finishRotation does the second step if the process was killed before it. Otherwise raft-wal
+// opens the sealed segment for writing, and every write fails.
+func finishRotation(meta types.MetaStore, filer walFiler, segmentBytes int) error {
+	s, err := meta.Load(filer.dir)
+	if err != nil || len(s.Segments) == 0 {
+		return err
+	}
+	tail := &s.Segments[len(s.Segments)-1]
+	if !tail.SealTime.IsZero() {
+		return nil
+	}
+	w, err := filer.RecoverTail(*tail)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	last := w.LastIndex()
+	sealed, _, err := w.Sealed()
+	if err = errors.Join(err, w.Close()); err != nil || !sealed {
+		return err
+	}
+	if last == 0 { // the sealing write was the first, and it was not completed
+		return filer.Delete(tail.BaseIndex, tail.ID)
+	}
+	// raft-wal reads a segment without the position of its index by its frames, so the index
+	// need not be complete.
+	tail.SealTime, tail.MaxIndex = time.Now(), last
+	s.Segments = append(s.Segments, types.SegmentInfo{ID: s.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,
+		SizeLimit: uint32(segmentBytes), Codec: wal.CodecBinaryV1, CreateTime: time.Now()})
+	s.NextSegmentID++
+	return meta.CommitState(s)
+}
