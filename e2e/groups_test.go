@@ -42,6 +42,8 @@ func TestCoordinatorKills(t *testing.T) {
 	g := startGroup(t, c, topic, group, groupPartitions)
 	g.waitProcessed(ctx, "at first", time.Now(), time.Minute)
 
+	waitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
+
 	var pauses []time.Duration
 	began := g.generations()
 	for round := range rounds {
@@ -57,6 +59,7 @@ func TestCoordinatorKills(t *testing.T) {
 		}
 		c.restartNode(victim)
 		c.waitHealthy()
+		waitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
 		now, gaveUp := g.generations(), g.gaveUp.Swap(false)
 		if now != began && !gaveUp {
 			t.Errorf("kill %d: the members were %s and are %s", round+1, began, now)
@@ -148,6 +151,16 @@ func (g *consumers) OnGroupManageError(err error) {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		g.gaveUp.Store(true)
 	}
+}
+
+// balanced returns an error unless each member has committed its share of the partitions.
+func (g *consumers) balanced() error {
+	for i, cl := range g.clients {
+		if n := len(cl.CommittedOffsets()[g.topic]); n < int(g.partitions)/len(g.clients) {
+			return fmt.Errorf("member %d has %d partitions", i, n)
+		}
+	}
+	return nil
 }
 
 // generations names the members, and the generation that each is in.

@@ -60,8 +60,8 @@ func (l *load) noteGroupRead(r *kgo.Record) {
 	g.records++
 }
 
-// awaitGroup returns when the consumer group has read every acknowledged record. Only records
-// whose commit failed may be read again.
+// awaitGroup returns when the consumer group has read every acknowledged record. It may read
+// no more records again than it failed to commit.
 func (l *load) awaitGroup(ctx context.Context) {
 	var read groupReads
 	err := l.waitUntil(ctx, func() bool {

@@ -6,9 +6,9 @@ import "math"
 // piece. The checksum does not cover that field.
 //
 // Each broker writes its own epoch there, and raises it at every restart. Clients order
-// positions by epoch first. After a failover to a broker with a lower epoch, librdkafka and
-// franz-go would take newer records for older ones, and commit no more offsets. The value is 0
-// and not −1, because running consumers have seen 0 from older builds.
+// positions by epoch first. After a failover to a broker with a lower epoch, librdkafka would
+// take newer records for older ones and commit no more offsets; so would franz-go with
+// AutoCommitMarks. The value is not −1, because running consumers have seen 0 from older builds.
 type BatchEpochs struct {
 	at     int    // position in the current batch's header
 	length uint32 // of that batch, as far as it was read

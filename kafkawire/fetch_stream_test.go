@@ -97,6 +97,12 @@ func FuzzFetchHead(f *testing.F) {
 		parts := 0
 		info, err := WalkFetchResponse(version, walked, func(p *FetchResponsePartition) error {
 			parts++
+			// The head does not tell whether later batches have the leader's time.
+			end := len(body)
+			if version >= 12 {
+				end -= 3
+			}
+			ShowAppendTime(body[end-len(p.Records) : end])
 			if p.ErrorCode() != 0 || p.Records == nil {
 				t.Errorf("code %d, %d bytes of records", p.ErrorCode(), len(p.Records))
 			}

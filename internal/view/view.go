@@ -147,7 +147,10 @@ func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.
 			continue // clients cannot use them yet, or no longer
 		}
 		a := announced[n.ID]
-		alive := a != nil && !a.Stopping && !c.Gone(n.ID) && !replaced(a, announced) || n.ID == c.cfg.Self
+		if a != nil && n.ID != c.cfg.Self && (c.Gone(n.ID) || replaced(a, announced)) {
+			a = nil
+		}
+		alive := a != nil && !a.Stopping || n.ID == c.cfg.Self
 		out = append(out, proxy.Node{ID: n.ID, Rack: n.Rack, Alive: alive, Listeners: endpoints(n.Listeners)})
 		if a != nil && a.Broker.Up {
 			up = append(up, n.ID)
