@@ -119,10 +119,15 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 			next.do()
 		}
 	}
+	t.Logf("%.0f batches a second were acknowledged", x.batchRate())
 	x.heal()
 	defer dumpAfter(5*time.Minute + cfg.Duration)()
 	x.finish(checker)
 	return checker.Finish(), x.c.dir
+}
+
+func (x *chaos) batchRate() float64 {
+	return float64(x.l.batches.Load()) / time.Since(x.began).Seconds()
 }
 
 // dumpAfter prints what every goroutine of the test does, unless the function
@@ -203,6 +208,7 @@ func (x *chaos) heal() {
 	}
 	if err != nil {
 		x.l.fatal("not healthy after the last fault: %v", err)
+		return
 	}
 	x.t.Logf("healthy and producing %s after the last fault", ms(time.Since(begin)))
 }

@@ -67,7 +67,7 @@ func (x *chaos) begin(number int, s step) {
 		}
 	}
 	x.log.Add(e)
-	x.t.Logf("%6.1f s: %s on %s (%s)", time.Since(x.began).Seconds(), s.Kind, nodeNames(r.nodes), s.Target)
+	x.t.Logf("%6.1f s: %s on %s (%s); %.0f batches a second so far", time.Since(x.began).Seconds(), s.Kind, nodeNames(r.nodes), s.Target, x.batchRate())
 	for _, n := range r.nodes {
 		undo, landed := k.begin(x, n)
 		r.undo, r.landed = append(r.undo, undo), append(r.landed, landed)

@@ -31,6 +31,7 @@ type load struct {
 
 	onlySmall bool          // no large records
 	pollPause time.Duration // of consumers, while producers run
+	batches   batchCount
 
 	producing, reading sync.WaitGroup
 	stopProducers      chan struct{}

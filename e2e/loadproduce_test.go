@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,7 +23,7 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 		kgo.ClientID(name), kgo.DefaultProduceTopic(topic.name), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1), kgo.ProducerBatchCompression(codec),
 		kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second), kgo.RetryTimeout(time.Minute),
-		kgo.MaxBufferedRecords(2000), kgo.MetadataMaxAge(2*time.Second),
+		kgo.WithHooks(&l.batches), kgo.MaxBufferedRecords(2000), kgo.MetadataMaxAge(2*time.Second),
 		kgo.ProducerOnDataLossDetected(func(topic string, p int32) {
 			l.fatal("producer %s was told that its sequence on %s/%d does not follow what is there", name, topic, p)
 		}),
@@ -58,6 +59,14 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 			}
 		}
 	})
+}
+
+// batchCount counts acknowledged batches. If answers are slow, records share a batch.
+type batchCount struct{ atomic.Int64 }
+
+// OnProduceBatchWritten is franz-go's hook.
+func (c *batchCount) OnProduceBatchWritten(kgo.BrokerMetadata, string, int32, kgo.ProduceBatchMetrics) {
+	c.Add(1)
 }
 
 // payloadSize is mostly small, sometimes not.
@@ -127,6 +136,7 @@ func (l *load) sendPlain(name string, seq int, topic string, p int32, leader *ke
 	switch {
 	case err == nil && code == 0:
 		e.Kind, e.Offset = check.OK, base
+		l.batches.Add(1)
 	case err == nil && definite(code):
 		e.Kind = check.Fail
 	default:
