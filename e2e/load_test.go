@@ -33,13 +33,7 @@ type load struct {
 	pollPause time.Duration // of consumers, while producers run
 	batches   batchCount
 
-	producing, reading sync.WaitGroup
-	stopProducers      chan struct{}
-	readers            context.Context
-	stopReaders        context.CancelFunc
-	clients            []*kgo.Client // of producers
-	readerClients      []*kgo.Client
-	stopOnce           sync.Once
+	loadClients
 
 	mu         sync.Mutex // guards what follows
 	ends       map[string]map[int32]int64
@@ -51,6 +45,17 @@ type load struct {
 	groupReads groupReads
 }
 
+// loadClients is what a load has started and must stop.
+type loadClients struct {
+	producing, reading sync.WaitGroup
+	stopProducers      chan struct{}
+	readers            context.Context
+	stopReaders        context.CancelFunc
+	clients            []*kgo.Client // of producers
+	readerClients      []*kgo.Client
+	stopOnce           sync.Once
+}
+
 type groupLeader struct {
 	node int
 	term uint64
@@ -58,7 +63,7 @@ type groupLeader struct {
 
 func newLoad(t *testing.T, c *cluster, log *check.Log, topics ...loadTopic) *load {
 	t.Helper()
-	l := &load{t: t, c: c, log: log, topics: topics, stopProducers: make(chan struct{}), ends: map[string]map[int32]int64{},
+	l := &load{t: t, c: c, log: log, topics: topics, loadClients: loadClients{stopProducers: make(chan struct{})}, ends: map[string]map[int32]int64{},
 		acked: map[string]map[int32]int{}, seen: map[string]map[string]map[int32]int64{}, changed: make(chan struct{}), leaders: map[int]groupLeader{}}
 	l.groupReads.next = map[topicPartition]int64{}
 	l.readers, l.stopReaders = context.WithCancel(context.Background())

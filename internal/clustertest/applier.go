@@ -49,6 +49,11 @@ type FakeApplier struct {
 	OnRebuild func(topic uint64) error
 	Rebuilt   []bool // calls of Rebuild; true: by force
 
+	FakeRefusals
+}
+
+// FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
+type FakeRefusals struct {
 	Refused  []apply.Refusal
 	BatchIs  string
 	NoPledge bool // it gives no pledges

@@ -30,15 +30,9 @@ type Config struct {
 	Clock         func() time.Time
 	UnknownLevels int
 
-	AutoRebuild       bool
-	ReplicationFactor int
-	ReapAfter         time.Duration
-	UnreachableAfter  time.Duration
-	RebalanceDelay    time.Duration
-
-	Foreign    adopt.ForeignTopics
-	AutoAdopt  bool
-	AdoptEvery time.Duration
+	Automation
+	UnreachableAfter time.Duration
+	RebalanceDelay   time.Duration
 
 	MaxBatchBytes int
 	GroupBroker   interface {
@@ -49,6 +43,17 @@ type Config struct {
 	OffsetsRetention time.Duration
 	IdleAfter        time.Duration
 	AccessApplied    *watch.Index
+}
+
+// Automation is what a cluster changes without an operator.
+type Automation struct {
+	AutoRebuild       bool
+	ReplicationFactor int
+	ReapAfter         time.Duration
+
+	Foreign    adopt.ForeignTopics
+	AutoAdopt  bool
+	AdoptEvery time.Duration
 }
 
 // Parts are the parts of a node, connected.
