@@ -120,7 +120,7 @@ func (b *batcher) withdraw(p *proposal) {
 func (b *batcher) run(ctx context.Context) {
 	for {
 		held, roomChanged, leadingChanged := b.recordsHeld()
-		for b.hasRoom() {
+		for ctx.Err() == nil && b.hasRoom() { // the end of the context also makes room
 			batch := b.next(held)
 			if batch == nil {
 				break
