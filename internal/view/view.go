@@ -23,14 +23,15 @@ type Published struct {
 	topics  *publishedTopics
 	Leaders []int32   // by group: the leader that clients can trust, -1 if none
 	expires time.Time // when the first announcement that it was built from expires
+	heard   int       // valid announcements; those who wait for a view also read them
 
 	unconfirmedOnce sync.Once // guards unconfirmed
 	unconfirmed     *proxy.View
 }
 
-// same says whether clients would see no difference.
+// same says whether nobody needs to hear of the new view.
 func (s *Published) same(old *Published) bool {
-	if old == nil || s.topics != old.topics || !slices.Equal(s.Leaders, old.Leaders) {
+	if old == nil || s.heard != old.heard || s.topics != old.topics || !slices.Equal(s.Leaders, old.Leaders) {
 		return false
 	}
 	a, b := *s.View, *old.View
@@ -87,7 +88,7 @@ func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
 // the goroutine of publishLoop.
 func (c *Monitor) buildView() *Published {
 	announced, expires := c.roster.unexpired()
-	s := &Published{expires: expires}
+	s := &Published{expires: expires, heard: len(announced)}
 	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self}
 	s.View = v
 	from := topicInputs{}
