@@ -47,7 +47,7 @@ func TestStaticMembers(t *testing.T) {
 		t.Errorf("back at node %d as %q, generation %d, with %q; was at node %d as %q, generation %d, with %q",
 			at.id, again.id, again.generation, again.assignment, first.id, old.id, old.generation, old.assignment)
 	}
-	fenced(t, c, first, old, topic)
+	fenced(t, c, old, topic)
 	if code := again.commit(t, topic, 20); code != 0 {
 		t.Fatalf("a commit of the member that came back: %v", kerr.ErrorForCode(code))
 	}
@@ -59,30 +59,40 @@ func TestStaticMembers(t *testing.T) {
 	if err := offsetIs(ctx, second.kafkaAddr(), group, topic, 20); err != nil {
 		t.Error(err)
 	}
-	fenced(t, c, second, again, topic)
+	fenced(t, c, again, topic)
 	if code := moved.commit(t, topic, 30); code != 0 {
 		t.Fatalf("a commit at the next coordinator: %v", kerr.ErrorForCode(code))
 	}
 	c.restartNode(first.id)
 	c.waitHealthy()
-	fenced(t, c, second, again, topic)
+	fenced(t, c, again, topic)
 	c.groupToolAgrees(ctx, t, group, "30", "--offsets")
 	c.groupToolAgrees(ctx, t, group, name, "--members", "--verbose")
 }
 
-// fenced asks a node as a member of before, which must not be let through.
-func fenced(t *testing.T, c *cluster, at *node, before *groupMember, topic string) {
+// fenced asks the coordinator as a member of before, which must not be let through. A node that
+// has come back may take over at any time.
+func fenced(t *testing.T, c *cluster, before *groupMember, topic string) {
 	t.Helper()
-	m := *before
-	m.rawConn = dialRaw(t, at.kafkaAddr())
-	defer m.close()
-	want := []int16{kerr.FencedInstanceID.Code, kerr.UnknownMemberID.Code}
-	if code := m.heartbeat(t); !slices.Contains(want, code) {
-		t.Errorf("node %d answers a heartbeat of the member of before %v", at.id, kerr.ErrorForCode(code))
-	}
-	if code := m.commit(t, topic, 5); !slices.Contains(want, code) {
-		t.Errorf("node %d answers a commit of the member of before %v", at.id, kerr.ErrorForCode(code))
-	}
+	waitFor(t, "the coordinator's answer", 30*time.Second, func(ctx context.Context) error {
+		id, err := findCoordinator(ctx, c, before.group)
+		if err != nil {
+			return err
+		}
+		m := *before
+		m.rawConn = dialRaw(t, c.node(id).kafkaAddr())
+		defer m.close()
+		for what, code := range map[string]int16{"heartbeat": m.heartbeat(t), "commit": m.commit(t, topic, 5)} {
+			switch code {
+			case kerr.FencedInstanceID.Code, kerr.UnknownMemberID.Code:
+			case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
+				err = kerr.ErrorForCode(code)
+			default:
+				t.Errorf("node %d answers a %s of the member of before %v", id, what, kerr.ErrorForCode(code))
+			}
+		}
+		return err
+	})
 }
 
 // groupToolAgrees runs Kafka's kafka-consumer-groups through each of the
