@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
@@ -49,4 +52,30 @@ func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 		return raftnode.ErrNotLeader
 	}
 	return nil
+}
+
+// EndOffset implements proxy.Cluster.
+func (c *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {
+	g := c.view.GroupOf(topic.ID, partition)
+	if g == nil {
+		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
+	}
+	if !c.view.LeadershipConfirmed() {
+		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
+	}
+	if verify {
+		if err := g.VerifyLeader(ctx); err != nil {
+			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
+		}
+	}
+	end := int64(-1)
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
+			end = p.NextOffset
+		}
+	})
+	if end < 0 {
+		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
+	}
+	return end, nil
 }

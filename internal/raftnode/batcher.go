@@ -3,10 +3,12 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/failpoint"
@@ -82,6 +84,32 @@ func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFutur
 		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
 		observeWait: func(time.Duration) {},
 		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
+}
+
+// Propose queues a command; see batcher.propose. Only a leader's proposals succeed.
+func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
+	if g.Leading.Get() == nil {
+		go done(fsm.Result{}, ErrNotLeader)
+		return
+	}
+	if err := checkCommand(cmd); err != nil {
+		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
+		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
+			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
+		return
+	}
+	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)
+}
+
+// ProposeBatch queues records of a partition; batches of one partition keep their order.
+// If leadership is lost, done is called within outcomeTimeout. withdraw drops the batch
+// if it is still queued; see batcher.propose.
+func (g *Group) ProposeBatch(tp fsm.TP, batch []byte, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
+	if g.Leading.Get() == nil {
+		go done(fsm.Result{}, ErrNotLeader)
+		return func() {}
+	}
+	return g.batcher.propose(tp, fsm.AppendCommand(tp, batch), outcomeTimeout, done)
 }
 
 // propose queues a command without blocking. It calls done exactly once, in another goroutine.
@@ -220,6 +248,22 @@ func (b *batcher) send(ctx context.Context, batch []*proposal) {
 			b.resolve(ctx, future.Index(), term, batch)
 		}
 	})
+}
+
+// raftQueueTimeout bounds how long an entry may wait until Raft takes it.
+const raftQueueTimeout = 5 * time.Second
+
+// applyEntry gives an entry to Raft and returns its term, 0 if it is not certain. Only
+// Raft's main loop changes the term, and it takes an entry and writes it in one step. So
+// if the term is the same before and after, it is the entry's.
+func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
+	r := g.Raft()
+	term := r.CurrentTerm()
+	future := r.Apply(data, raftQueueTimeout)
+	if r.CurrentTerm() != term {
+		term = 0
+	}
+	return future, term
 }
 
 // answer answers the proposals that have no answer yet.

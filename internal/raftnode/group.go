@@ -11,15 +11,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
-
-// raftQueueTimeout bounds how long an entry may wait until Raft takes it.
-const raftQueueTimeout = 5 * time.Second
 
 // Group is one Raft group on this node.
 type Group struct {
@@ -69,19 +65,6 @@ func newGroup(n *Node, id uint32) *Group {
 // share is this group's part of a limit for all groups.
 func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups), 1) }
 
-// applyEntry gives an entry to Raft and returns its term, 0 if it is not certain. Only
-// Raft's main loop changes the term, and it takes an entry and writes it in one step. So
-// if the term is the same before and after, it is the entry's.
-func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
-	r := g.Raft()
-	term := r.CurrentTerm()
-	future := r.Apply(data, raftQueueTimeout)
-	if r.CurrentTerm() != term {
-		term = 0
-	}
-	return future, term
-}
-
 // recordsHeld reports whether records must wait because the log is over its limit. Only
 // a leader holds them: any other node rejects them at once, so that clients go to the
 // leader.
@@ -111,32 +94,6 @@ func (g *Group) CatalogChanged() *watch.Index { return &g.machine.catalog }
 
 // PartitionsChanged grows when partitions are opened or closed.
 func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.partitions }
-
-// Propose queues a command; see batcher.propose. Only a leader's proposals succeed.
-func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
-	if g.Leading.Get() == nil {
-		go done(fsm.Result{}, ErrNotLeader)
-		return
-	}
-	if err := checkCommand(cmd); err != nil {
-		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
-		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
-			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
-		return
-	}
-	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)
-}
-
-// ProposeBatch queues records of a partition; batches of one partition keep their order.
-// If leadership is lost, done is called within outcomeTimeout. withdraw drops the batch
-// if it is still queued; see batcher.propose.
-func (g *Group) ProposeBatch(tp fsm.TP, batch []byte, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
-	if g.Leading.Get() == nil {
-		go done(fsm.Result{}, ErrNotLeader)
-		return func() {}
-	}
-	return g.batcher.propose(tp, fsm.AppendCommand(tp, batch), outcomeTimeout, done)
-}
 
 func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
