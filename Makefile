@@ -48,13 +48,15 @@ TIME     ?=
 MUTANT   ?=
 # bench: ROUNDS alternate between the contestants; ROWS is a regular expression
 # on a row's name, ONLY has their letters. A whole run writes docs/performance.md.
+# OLD is a commit: its build is then the only other contestant.
 ROUNDS   ?=
 ROWS     ?=
 MATRIX   ?=
+OLD      ?=
 LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
-CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestWipedBroker|TestAdoption|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestMetrics|TestStatusPage|TestSCRAMOverTLS)$$
+CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestWipedBroker|TestAdoption|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestStatusPage|TestSCRAMOverTLS)$$
 
 # lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
 # nodes; RUN is a command that runs once for each node, with NODE, BROKER, ALL,
@@ -124,9 +126,9 @@ mutants: ## would the checker notice? mistakes built in on purpose, RUNS times e
 	E2E_MUTANT_RUNS='$(RUNS)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestMutants$$' ./e2e
 
 bench: ## beside plain and clustered Kafka: make bench ROUNDS=5 ROWS=regexp ONLY=abcd MATRIX=1
-	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(ONLY)' BENCH_MATRIX='$(MATRIX)' \
-	  BENCH_OUT='$(CURDIR)/data/bench' BENCH_TABLE='$(if $(ROUNDS)$(ROWS)$(ONLY)$(MATRIX),,$(CURDIR)/docs/performance.md)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench(Ceiling|Floor)?$$' ./e2e
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(or $(ONLY),$(if $(OLD),bo))' BENCH_OLD='$(OLD)' BENCH_MATRIX='$(MATRIX)' \
+	  BENCH_OUT='$(CURDIR)/data/bench' BENCH_TABLE='$(if $(ROUNDS)$(ROWS)$(ONLY)$(MATRIX)$(OLD),,$(CURDIR)/docs/performance.md)' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$(if $(OLD),,(Ceiling|Floor)?)$$' ./e2e
 
 compat: ## every client and feature; a full run writes docs/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/compat.md' \

@@ -37,7 +37,6 @@ var benchJVM = []string{"-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=4", "-XX:
 // contestants starts those that are asked for (BENCH_ONLY, letters). They stay
 // up side by side, so that all have warm JVMs; idle they cost little. o is
 // Lockstep of a commit before, BENCH_OLD: what a change did is seen side by side.
-// It has no column in the tables, it is in the log and in the JSON.
 func contestants(t *testing.T) []*contestant {
 	only := envOr("BENCH_ONLY", "abcd")
 	var all []*contestant

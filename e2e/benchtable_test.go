@@ -41,6 +41,7 @@ func (r *benchReport) tables() string {
 		w.WriteString("\n")
 	}
 	fmt.Fprintf(&w, "| median row | | | | | %s | %s | %s |\n", figure(medianOf(ratios["a"]), "%.2f"), figure(medianOf(ratios["c"]), "%.2f"), figure(medianOf(ratios["d"]), "%.2f"))
+	r.besideOld(&w)
 	r.costs(&w)
 	r.reads(&w)
 	for name, by := range r.Latency {
@@ -58,6 +59,32 @@ func (r *benchReport) tables() string {
 		r.whereItWaits(&w, by)
 	}
 	return w.String()
+}
+
+// besideOld compares this build with an older one. The ranges show the noise.
+func (r *benchReport) besideOld(w *strings.Builder) {
+	if r.Contestants["o"] == "" {
+		return
+	}
+	w.WriteString("\n| MiB/s: median (range) | this build | the older build | ratio |\n|---|---|---|---|\n")
+	spread := func(vs []float64) string {
+		return fmt.Sprintf("%.1f (%.1f to %.1f)", medianOf(vs), slices.Min(vs), slices.Max(vs))
+	}
+	line := func(name string, rates map[string][]float64) {
+		if now, old := rates["b"], rates["o"]; len(now) > 0 && len(old) > 0 {
+			fmt.Fprintf(w, "| %s | %s | %s | %.2f |\n", name, spread(now), spread(old), medianOf(now)/medianOf(old))
+		}
+	}
+	for _, row := range r.Rows {
+		rates := map[string][]float64{}
+		for name, samples := range r.Samples[row] {
+			for _, s := range samples {
+				rates[name] = append(rates[name], s.MiB)
+			}
+		}
+		line(row, rates)
+	}
+	line("consume", r.Consume)
 }
 
 // whereItWaits adds to the latencies what the processes waited for.
@@ -161,10 +188,11 @@ func replaceBetween(path, begin, end, text string) error {
 
 // TestBenchTables: the arithmetic of the tables, without a broker.
 func TestBenchTables(t *testing.T) {
-	r := &benchReport{Rounds: 3, Contestants: map[string]string{"b": "Lockstep", "d": "native"}, Rows: []string{"row"},
-		Samples: map[string]map[string][]sample{"row": {"b": {{MiB: 30}, {MiB: 10}, {MiB: 20}}, "d": {{MiB: 10}, {MiB: 8}, {MiB: 12}}}}}
+	r := &benchReport{Rounds: 3, Contestants: map[string]string{"b": "Lockstep", "d": "native", "o": "older"}, Rows: []string{"row"},
+		Samples: map[string]map[string][]sample{"row": {"b": {{MiB: 30}, {MiB: 10}, {MiB: 20}}, "d": {{MiB: 10}, {MiB: 8}, {MiB: 12}}, "o": {{MiB: 24}, {MiB: 26}}}}}
 	got := r.tables()
-	for _, want := range []string{"| row | – | 20.0 | – | 10.0 | – | – | 2.00 |", "| median row | | | | | – | – | 2.00 |"} {
+	for _, want := range []string{"| row | – | 20.0 | – | 10.0 | – | – | 2.00 |", "| median row | | | | | – | – | 2.00 |",
+		"| row | 20.0 (10.0 to 30.0) | 25.0 (24.0 to 26.0) | 0.80 |"} {
 		if !slices.Contains(strings.Split(got, "\n"), want) {
 			t.Errorf("%q is not a line of\n%s", want, got)
 		}
