@@ -5,149 +5,171 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"strconv"
+	"sync"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/view"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
-// copyProof is a node's answer about its copy of a topic.
-type copyProof struct {
-	node   int32
-	proofs []apply.PartitionProof
-	err    error
-}
-
-// othersComplete returns nil when a majority of the other nodes has verified its copy of the
-// topic up to the present log end offsets. With force one node is enough.
+// othersComplete returns nil when, for each partition that this node holds, a majority of its
+// group's other voters has verified its copy up to the present log end offset. With force one
+// node is enough.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
-	if len(view.Placements(c.node)) > 0 {
-		return c.placedComplete(ctx, d, force)
-	}
-	ends, err := c.logEnds(d.Topic)
+	held, err := c.heldPartitions(d.Topic)
 	if err != nil {
 		return err
 	}
-	others := view.WithoutSelf(c.node.Catalog().Voters(), c.self)
-	if len(others) == 0 {
-		c.waitForOperator(d, errOnlyCopy.Error())
-		return errOnlyCopy
-	}
-	need := len(others)/2 + 1
-	if force {
-		need = 1
-	}
-	answers := make(chan copyProof, len(others))
-	for _, id := range others {
-		go func() { answers <- c.askProof(ctx, id, d.Topic, ends) }()
-	}
-	complete, wrong := 0, 0
-	var reasons []error
-	for range others {
-		a := <-answers
-		switch why := a.err; {
-		case why == nil:
-			complete++
-		default:
-			reasons = append(reasons, fmt.Errorf("node %d: %w", a.node, why))
-			if errors.Is(why, errIncomplete) {
-				wrong++
+	failed := c.askProofs(ctx, d.Topic, held)
+	var pending error
+	for _, p := range held {
+		if len(p.others) == 0 {
+			c.waitForOperator(d, errOnlyCopy.Error())
+			return errOnlyCopy
+		}
+		need := len(p.others)/2 + 1
+		if force {
+			need = 1
+		}
+		var reasons []error
+		wrong := 0
+		for _, id := range p.others {
+			if why := failed[id]; why != nil {
+				reasons = append(reasons, fmt.Errorf("node %d: %w", id, why))
+				if errors.Is(why, errIncomplete) {
+					wrong++
+				}
 			}
 		}
+		if len(p.others)-len(reasons) < need {
+			pending = errors.Join(reasons...)
+		}
+		if len(p.others)-wrong < need {
+			c.waitForOperator(d, pending.Error())
+			return pending
+		}
 	}
-	switch {
-	case complete >= need:
-		return nil
-	case len(others)-wrong < need:
-		c.waitForOperator(d, errors.Join(reasons...).Error())
-	default:
-		c.rebuilds.set(d.Topic, d.Name, view.StageVerifying, errors.Join(reasons...).Error())
+	if pending != nil {
+		c.rebuilds.set(d.Topic, d.Name, view.StageVerifying, pending.Error())
 	}
-	return fmt.Errorf("%d of %d other copies are complete, %d are needed: %w", complete, len(others), need, errors.Join(reasons...))
+	return pending
+}
+
+// askProofs asks each node about the partitions that it shares with this one. It returns, by node,
+// why its copy does not count, or nil.
+func (c *rebuilder) askProofs(ctx context.Context, topic uint64, held []heldPartition) map[int32]error {
+	shared := make(map[int32][]heldPartition)
+	for _, p := range held {
+		for _, id := range p.others {
+			shared[id] = append(shared[id], p)
+		}
+	}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	failed := make(map[int32]error)
+	for id, partitions := range shared {
+		wg.Go(func() {
+			why := c.askProof(ctx, id, topic, partitions)
+			mu.Lock()
+			defer mu.Unlock()
+			failed[id] = why
+		})
+	}
+	wg.Wait()
+	return failed
 }
 
 // errOnlyCopy is returned when no other node has a copy.
-var errOnlyCopy = errors.New("no other node votes in the cluster: this is the only copy")
+var errOnlyCopy = errors.New("no other node votes in its group: this is the only copy")
 
 // errIncomplete is returned when a node's copy is incomplete and will stay so for long.
 var errIncomplete = errors.New("its copy is not complete")
 
 // askProof asks a node until its copy is verified up to the given log ends, or until it reports
 // a reason that stays.
-func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, ends map[int32]int64) copyProof {
-	payload, err := json.Marshal(topic)
-	for try := 0; err == nil; try++ {
-		var raw []byte
+func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []heldPartition) error {
+	for try := 0; ; try++ {
+		raw, err := c.node.Call(ctx, id, transport.MethodVerified, strconv.AppendUint(nil, topic, 10))
+		if err != nil {
+			return err
+		}
 		var proofs []apply.PartitionProof
-		if raw, err = c.node.Call(ctx, id, transport.MethodVerified, payload); err != nil {
-			break
+		if err := json.Unmarshal(raw, &proofs); err != nil {
+			return err
 		}
-		if err = json.Unmarshal(raw, &proofs); err != nil {
-			break
-		}
-		why, final := checkProofs(proofs, ends)
+		why, final := checkProofs(proofs, partitions)
 		if why == nil || final || try == 20 {
-			return copyProof{node: id, proofs: proofs, err: why}
+			return why
 		}
-		select {
-		case <-time.After(100 * time.Millisecond): // it has not applied as much as this node yet
-		case <-ctx.Done():
-			err = context.Cause(ctx)
+		if !watch.Pause(ctx, 100*time.Millisecond) { // it has not applied as much as this node yet
+			return context.Cause(ctx)
 		}
 	}
-	return copyProof{node: id, err: err}
 }
 
 // checkProofs compares what a node has verified with the committed log ends. If final is true,
 // asking again soon would not help.
-func checkProofs(proofs []apply.PartitionProof, ends map[int32]int64) (why error, final bool) {
+func checkProofs(proofs []apply.PartitionProof, partitions []heldPartition) (why error, final bool) {
 	by := make(map[int32]apply.PartitionProof)
 	for _, p := range proofs {
 		by[p.Partition] = p
 	}
-	for _, n := range slices.Sorted(maps.Keys(ends)) {
+	for _, want := range partitions {
+		n := want.number
 		p, ok := by[n]
 		switch {
 		case !ok:
 			why = fmt.Errorf("partition %d: it does not have it yet", n)
 		case !p.Ready:
 			return fmt.Errorf("partition %d: %w: %s", n, errIncomplete, p.Reason), true
-		case p.Verified < ends[n]:
-			why = fmt.Errorf("partition %d: verified up to offset %d of %d", n, p.Verified, ends[n])
+		case p.Verified < want.end:
+			why = fmt.Errorf("partition %d: verified up to offset %d of %d", n, p.Verified, want.end)
 		}
 	}
 	return why, false
 }
 
-// logEnds returns the log end offsets of a topic's partitions in this node's state machines.
-func (c *rebuilder) logEnds(topic uint64) (map[int32]int64, error) {
+// heldPartition is a partition whose group this node holds.
+type heldPartition struct {
+	number int32
+	end    int64   // its log end offset in this node's state machine
+	others []int32 // the other voters of its group
+}
+
+// heldPartitions returns what this node holds of a topic. It reads the catalog, because the view
+// may not have the topic yet.
+func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 	var groups []uint32
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		if t := g.Catalog.Topics[topic]; t != nil && t.State != fsm.TopicDeleting {
 			groups = t.Groups[:t.Opened]
 		}
 	})
-	if len(groups) == 0 {
-		return nil, errors.New("the catalog does not have the topic")
-	}
-	ends := make(map[int32]int64)
+	var held []heldPartition
 	for n, group := range groups {
 		g := c.node.Group(group)
 		if g == nil {
 			return nil, fmt.Errorf("there is no group %d", group)
 		}
+		if c.view.Away(g) {
+			continue
+		}
+		h := heldPartition{number: int32(n), others: view.WithoutSelf(g.Voters(), c.self)}
 		g.Read(func(s *fsm.Group) {
-			ends[int32(n)] = 0
-			if p := s.Partitions[fsm.TP{Topic: topic, Partition: int32(n)}]; p != nil {
-				ends[int32(n)] = p.NextOffset
+			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
+				h.end = p.NextOffset
 			}
 		})
+		held = append(held, h)
 	}
-	return ends, nil
+	if len(held) == 0 {
+		return nil, errors.New("the catalog has no partition of the topic on this node")
+	}
+	return held, nil
 }
 
 // handleVerified answers transport.MethodVerified.

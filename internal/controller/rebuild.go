@@ -174,6 +174,23 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	}
 }
 
+// holds says whether this node holds a partition's group. In doubt it does.
+func (c *rebuilder) holds(topic uint64, partition int32) bool {
+	g := c.view.GroupOf(topic, partition)
+	return g == nil || !c.view.Away(g)
+}
+
+// heldDamage drops the topics of which this node holds no damaged partition. Its broker keeps
+// what it has of them.
+func (c *rebuilder) heldDamage(all []apply.Damage) []apply.Damage {
+	if len(view.Placements(c.node)) == 0 {
+		return all
+	}
+	return slices.DeleteFunc(all, func(d apply.Damage) bool {
+		return !d.Begun && !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool { return c.holds(p.TopicID, p.Partition) })
+	})
+}
+
 // rebuildLocks returns the topics whose rebuild lock this node holds.
 func (c *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
 	out := make(map[uint64]*fsm.CatalogTopic)
@@ -215,11 +232,11 @@ func (c *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
 	}
 }
 
-// incompletePartitions counts a topic's partitions that this node's broker cannot serve.
+// incompletePartitions counts a topic's partitions that this node holds and its broker cannot serve.
 func (c *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
 	n := 0
 	for p := range t.Opened {
-		if !c.applier.Ready(fsm.TP{Topic: t.ID, Partition: p}, 0) {
+		if c.holds(t.ID, p) && !c.applier.Ready(fsm.TP{Topic: t.ID, Partition: p}, 0) {
 			n++
 		}
 	}

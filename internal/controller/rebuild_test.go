@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/view"
 )
 
-func leaseOf(topic uint64, node int32) func(*fsm.Group) bool {
+func lockOf(topic uint64, node int32) func(*fsm.Group) bool {
 	return func(g *fsm.Group) bool { return g.Catalog.Rebuilds[topic] == node }
 }
 
@@ -35,7 +35,7 @@ func TestRebuild(t *testing.T) {
 	})
 	m := r.Members[3]
 	r.Stage(m, view.StageCopying)
-	r.Holds(r.Members[1], 0, "the lease", leaseOf(topic, 3))
+	r.Holds(r.Members[1], 0, "the lock", lockOf(topic, 3))
 	for id := int32(1); id <= 2; id++ {
 		if asked, rebuilt := r.Members[id].Applier.Calls(); asked == 0 || len(rebuilt) > 0 {
 			t.Errorf("node %d was asked %d times, and rebuilt %v", id, asked, rebuilt)
@@ -45,7 +45,7 @@ func TestRebuild(t *testing.T) {
 		t.Errorf("rebuilt %v", rebuilt)
 	}
 	m.Applier.Edit(func() { clear(m.Applier.Unready) })
-	r.Holds(r.Members[1], 0, "no lease", leaseOf(topic, 0))
+	r.Holds(r.Members[1], 0, "no lock", lockOf(topic, 0))
 	r.Reports(m, "no rebuild", func(s view.Status) bool { return len(s.Rebuilds) == 0 })
 }
 
@@ -72,7 +72,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 			r.Reports(m, name, func(s view.Status) bool {
 				return len(s.Rebuilds) == 1 && s.Rebuilds[0].Stage == c.stage && strings.Contains(s.Rebuilds[0].Reason, c.words)
 			})
-			r.Holds(m, 0, "the lease was given back", leaseOf(topic, 0))
+			r.Holds(m, 0, "the lock was given back", lockOf(topic, 0))
 			if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
 				t.Fatalf("the copy was destroyed: %v", rebuilt)
 			}
@@ -85,6 +85,37 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 			}
 			r.Reports(m, "the rebuild by force", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 && rebuilt[0] })
 		})
+	}
+}
+
+// A node rebuilds the partitions that it holds, and does not wait for the others.
+func TestRebuildWithPlacements(t *testing.T) {
+	t.Parallel()
+	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 }, func(r *clustertest.Rig, topic uint64) {
+		r.Move(r.Members[2], 1, 2)
+		m := r.Members[3]
+		r.Until("node 3 has left group 1", func() bool { return m.Cluster.Away(m.Node.Group(1)) })
+		m.Applier.Edit(func() {
+			m.Applier.Unready[fsm.TP{Topic: topic, Partition: 1}] = true
+			m.Applier.OnRebuild = func(uint64) error { m.Applier.Damage = nil; return nil }
+		})
+	})
+	m := r.Members[3]
+	r.Until("the rebuild", func() bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) > 0 })
+	r.Holds(r.LeaderOf(0), 0, "no lock", lockOf(topic, 0)) // a follower may not have seen it yet
+	r.Reports(m, "no rebuild", func(s view.Status) bool { return len(s.Rebuilds) == 0 })
+}
+
+// If a group is placed on one node, the operator hears that there is no other copy.
+func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
+	t.Parallel()
+	r, _ := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 },
+		func(r *clustertest.Rig, _ uint64) { r.Move(r.Members[3], 1, 3) })
+	if s := r.Stage(r.Members[3], view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+		t.Errorf("%+v", s)
+	}
+	if _, rebuilt := r.Members[3].Applier.Calls(); len(rebuilt) > 0 {
+		t.Error("it was given up")
 	}
 }
 
@@ -106,7 +137,7 @@ func TestOneRebuildAtATime(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
-		t.Fatal("rebuilt without the lease")
+		t.Fatal("rebuilt without the lock")
 	}
 	two.Edit(func() { two.OnRebuild = nil })
 	r.Reports(m, "its own turn", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 })
@@ -131,7 +162,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 	for range 3 {
 		<-time.After(controller.RebuildEvery)
 	}
-	r.Holds(m, 0, "the lease of a node that lives", leaseOf(topic, 2))
+	r.Holds(m, 0, "the lock of a node that lives", lockOf(topic, 2))
 	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
 		t.Fatal("a living node's lease was broken")
 	}
@@ -152,7 +183,7 @@ func TestRebuildGoesOn(t *testing.T) {
 	m := r.Members[3]
 	m.Applier.Edit(func() { m.Applier.Damage[0].Begun = true })
 	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 })
-	r.Holds(m, 0, "no lease", leaseOf(topic, 0))
+	r.Holds(m, 0, "no lock", lockOf(topic, 0))
 }
 
 // Without recovery.rebuild: auto an operator must order the rebuild.
@@ -183,7 +214,7 @@ func TestRebuildLeavesOthersTopics(t *testing.T) {
 		r.Members[3].Applier.OnRebuild = func(uint64) error { return apply.ErrNotOurs }
 	})
 	r.Stage(r.Members[3], view.StageFrozen)
-	r.Holds(r.Members[3], 0, "no lease", leaseOf(topic, 0))
+	r.Holds(r.Members[3], 0, "no lock", lockOf(topic, 0))
 }
 
 func TestRefusedByAllIsTruncated(t *testing.T) {
