@@ -17,6 +17,10 @@ import (
 // AlterTopicConfig implements proxy.Cluster. If the settings were changed meanwhile, it applies
 // the change to the new ones.
 func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
+	// An old catalog could show the wanted settings, although another node has changed them.
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
+	}
 	for {
 		_, news := c.node.Catalog().CatalogChanged().Changed()
 		t := view.TopicNamed(c.node, name)

@@ -1,10 +1,12 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -86,5 +88,24 @@ func TestTopicHereAtAFollower(t *testing.T) {
 		if !opened {
 			t.Errorf("node %d asked its applier about topic %s before its log had it", m.ID, name)
 		}
+	}
+}
+
+// A node without a majority cannot know that a setting has the wanted value already.
+func TestUnchangedTopicConfigNeedsAMajority(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Running(t, nil)
+	m := r.Members[3]
+	r.Create(m, "a", 1)
+	same := func(c map[string]string) (map[string]string, error) { return c, nil }
+	if err := m.Cluster.AlterTopicConfig(r.Ctx(), "a", same); err != nil {
+		t.Fatal(err)
+	}
+	r.Stop(1, 2)
+	ctx, cancel := context.WithTimeout(r.Ctx(), time.Second)
+	defer cancel()
+	var ke *proxy.KafkaError
+	if err := m.Cluster.AlterTopicConfig(ctx, "a", same); !errors.As(err, &ke) || ke.Code != kerr.NotController.Code {
+		t.Errorf("got %v, want NOT_CONTROLLER", err)
 	}
 }
