@@ -282,3 +282,15 @@ func TestExpiredMemberIsLogged(t *testing.T) {
 		}
 	})
 }
+
+// A member that names a protocol twice does not keep others out.
+func TestProtocolNamedTwice(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.consumer(""), w.consumer("")
+		a.protocols = []string{"sticky", "sticky", "range", "range"}
+		w.settle(a, b)
+		if got := *b.told.Protocol; got != "range" {
+			t.Errorf("the protocol is %q, which only one member has", got)
+		}
+	})
+}

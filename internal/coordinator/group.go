@@ -154,8 +154,14 @@ func (c *Coordinator) add(g *group, m *member) {
 	g.count(m, 1)
 }
 
+// count adds n to the supporters of each of a member's protocols, however often it names one.
 func (g *group) count(m *member, n int) {
+	counted := make(map[string]bool)
 	for _, p := range m.Protocols {
+		if counted[p.Name] {
+			continue
+		}
+		counted[p.Name] = true
 		if g.supporters[p.Name] += n; g.supporters[p.Name] == 0 {
 			delete(g.supporters, p.Name)
 		}
