@@ -66,7 +66,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		OthersDurable: func(group uint32, index uint64) bool { return n.parts.view.OthersDurable(group, index) },
 		Logger:        log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.node, log)
-	n.access = access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker,
+	n.access = access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: cfg.Broker.SASL.Username,
 		BrokerChanged: n.broker.health.Changed,
 		Current:       func(ctx context.Context) error { return n.parts.requests.CatalogCurrent(ctx) }, Logger: log})
 	n.parts = newClusterParts(n, nodeCfg.Groups)

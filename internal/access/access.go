@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -60,7 +61,9 @@ type Config struct {
 	// the call. It is called at the start: an older catalog could restore rights that were
 	// revoked.
 	Current func(ctx context.Context) error
-	Logger  hclog.Logger
+	// User is the name by which this node authenticates to its broker, if it does.
+	User   string
+	Logger hclog.Logger
 }
 
 // Enforcer gives the local broker the catalog's ACLs and quotas, and removes those that the
@@ -222,10 +225,11 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
 	if err != nil {
 		return err
 	}
+	unlimited := a.ownQuotas()
 	var own, clients []kafkawire.QuotaChange
 	for _, q := range unlimited {
-		if v, ok := has[q]; !ok || v != noLimit {
-			own = append(own, kafkawire.QuotaChange{Quota: q, Value: noLimit})
+		if v, ok := has[q]; !ok || v != broker.NoLimit {
+			own = append(own, kafkawire.QuotaChange{Quota: q, Value: broker.NoLimit})
 		}
 	}
 	for _, q := range byRevision(want.Quotas) {
@@ -255,26 +259,19 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
 	return nil
 }
 
-// noLimit is more than any broker reaches.
-const noLimit = 1e15
-
-// unlimited are the quotas of this node's own connections, set as soon as there is any quota.
+// ownQuotas returns the quotas of this node's own connections, set as soon as there is any quota.
 // The quota of a user and client id takes precedence over all others (ClientQuotaManager).
-var unlimited = func() (own []kafkawire.Quota) {
+func (a *Enforcer) ownQuotas() (own []kafkawire.Quota) {
+	user := cmp.Or(a.cfg.User, broker.Anonymous)
 	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"} {
-		own = append(own, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "ANONYMOUS", ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
+		own = append(own, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: user, ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
 	}
 	return own
-}()
+}
 
 // byRevision returns rules in the order in which they were made.
 func byRevision[K comparable](rules map[K]fsm.Rule) []K {
-	keys := make([]K, 0, len(rules))
-	for k := range rules {
-		keys = append(keys, k)
-	}
-	slices.SortFunc(keys, func(x, y K) int { return cmp.Compare(rules[x].Revision, rules[y].Revision) })
-	return keys
+	return slices.SortedFunc(maps.Keys(rules), func(x, y K) int { return cmp.Compare(rules[x].Revision, rules[y].Revision) })
 }
 
 // warnOnce logs a warning once per process.

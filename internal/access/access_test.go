@@ -200,7 +200,7 @@ func newAccessWorld(t *testing.T) *accessWorld {
 }
 
 func (w *accessWorld) start() {
-	w.access = New(Config{Catalog: w.catalog, Broker: w.broker, BrokerChanged: w.broker.Changed, Current: w.isCurrent,
+	w.access = New(Config{Catalog: w.catalog, Broker: w.broker, BrokerChanged: w.broker.Changed, Current: w.isCurrent, User: "node",
 		Logger: hclog.New(&hclog.LoggerOptions{Output: w.t.Output(), Level: hclog.Debug})})
 	w.access.Open()
 }
@@ -313,7 +313,7 @@ func TestRefusedACLs(t *testing.T) {
 	w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("good")})
 	rev := w.catalog.commit(fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "u", Key: "consumer_byte_rate"}, Value: 5}}})
 	w.has("no authorizer", rev)
-	if len(w.broker.quotas) != 1+len(unlimited) {
+	if len(w.broker.quotas) != 1+len(w.access.ownQuotas()) {
 		t.Errorf("quotas %v", w.broker.quotas)
 	}
 }
@@ -324,6 +324,10 @@ func TestQuotasReachTheBroker(t *testing.T) {
 	everybody := kafkawire.Quota{UserIs: kafkawire.NameDefault, Key: "producer_byte_rate"}
 	client := kafkawire.Quota{ClientIs: kafkawire.NameGiven, Client: "c", Key: "request_percentage"}
 	operators := kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "theirs", Key: "consumer_byte_rate"}
+	var unlimited []kafkawire.Quota
+	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"} {
+		unlimited = append(unlimited, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "node", ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
+	}
 	w.broker.quotas[operators] = 7
 	alter := func(changes ...kafkawire.QuotaChange) uint64 {
 		return w.catalog.commit(fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: changes})
@@ -333,7 +337,7 @@ func TestQuotasReachTheBroker(t *testing.T) {
 		w.has("quotas", revision)
 		want[operators] = 7
 		for _, q := range unlimited {
-			want[q] = noLimit
+			want[q] = broker.NoLimit
 		}
 		if !maps.Equal(w.broker.quotas, want) {
 			t.Errorf("the broker has %v, want %v", w.broker.quotas, want)

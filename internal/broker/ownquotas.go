@@ -3,12 +3,18 @@ package broker
 import (
 	"cmp"
 	"context"
+	"maps"
+
+	"lockstep/kafkawire"
 )
 
 // Anonymous is the principal of a connection that does not authenticate.
 const Anonymous = "ANONYMOUS"
 
-// OwnQuotas returns the quotas that apply to this client's own connections, by key. If several
+// NoLimit is a quota above what any broker reaches.
+const NoLimit = 1e15
+
+// OwnQuotas returns the quotas that limit this client's own connections, by key. If several
 // match, Kafka prefers one that names the user, then one that names the client. An empty user
 // stands for Anonymous.
 func (a *Admin) OwnQuotas(ctx context.Context, user string) (map[string]float64, error) {
@@ -19,12 +25,13 @@ func (a *Admin) OwnQuotas(ctx context.Context, user string) (map[string]float64,
 	user = cmp.Or(user, Anonymous)
 	out, best := make(map[string]float64), make(map[string]int8)
 	for q, v := range all {
-		if q.UserIs == 2 && q.User != user || q.ClientIs == 2 && q.Client != ClientID {
+		if q.UserIs == kafkawire.NameGiven && q.User != user || q.ClientIs == kafkawire.NameGiven && q.Client != ClientID {
 			continue
 		}
 		if rank := 3*q.UserIs + q.ClientIs; rank > best[q.Key] {
 			best[q.Key], out[q.Key] = rank, v
 		}
 	}
+	maps.DeleteFunc(out, func(_ string, v float64) bool { return v >= NoLimit })
 	return out, nil
 }

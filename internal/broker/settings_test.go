@@ -39,6 +39,8 @@ func TestOwnQuotas(t *testing.T) {
 	is("", map[string]float64{key: 5, other: 50})
 	set(kafkawire.Quota{UserIs: 2, User: "lockstep", Key: key}, 6)
 	is("lockstep", map[string]float64{key: 6, other: 50})
+	set(kafkawire.Quota{UserIs: 2, User: "lockstep", ClientIs: 2, Client: ClientID, Key: key}, NoLimit)
+	is("lockstep", map[string]float64{other: 50})
 }
 
 // Settings of many topics come in few requests; one that is gone is left out.
