@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -86,12 +87,14 @@ var codecs = map[string]struct {
 
 // produceLimits are what a topic's settings require of a batch.
 func produceLimits(s *topicsettings.Effective, t *proxy.Topic, partition int32, nowMs int64) kafkawire.Limits {
+	// Limits takes 0 for no limit. For a topic it is the strictest one.
+	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
 	lim := kafkawire.Limits{
-		MaxBatchBytes:        int(s.Number(t, "max.message.bytes")),
+		MaxBatchBytes:        int(limit("max.message.bytes")),
 		Compacted:            s.Compacts(t),
 		NowMs:                nowMs,
-		TimestampBeforeMaxMs: s.Number(t, "message.timestamp.before.max.ms"),
-		TimestampAfterMaxMs:  s.Number(t, "message.timestamp.after.max.ms"),
+		TimestampBeforeMaxMs: limit("message.timestamp.before.max.ms"),
+		TimestampAfterMaxMs:  limit("message.timestamp.after.max.ms"),
 		Repair:               true,
 		Refused:              s.Brokers.RefusedCodecs(),
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/topicsettings"
 )
@@ -79,6 +80,25 @@ func TestNeedsKeys(t *testing.T) {
 	} {
 		if got := produceLimits(s, &tc.topic, 0, 1).Compacted; got != tc.want {
 			t.Errorf("%s: a record needs a key: %t", name, got)
+		}
+	}
+}
+
+// A limit of 0 is the strictest one. Operators make a topic read-only with max.message.bytes=0.
+func TestLimitsOfZero(t *testing.T) {
+	s := &topicsettings.Effective{Brokers: fakeSettings{}, MaxMessageBytes: topicsettings.MaxMessageBytes}
+	for key, tc := range map[string]struct {
+		ageMs int64
+		want  *kerr.Error
+	}{
+		"max.message.bytes":               {0, kerr.MessageTooLarge},
+		"message.timestamp.before.max.ms": {2, kerr.InvalidTimestamp},
+		"message.timestamp.after.max.ms":  {-2, kerr.InvalidTimestamp},
+	} {
+		batch := batchOf("v")
+		lim := produceLimits(s, &proxy.Topic{Config: map[string]string{key: "0"}}, 0, kafkawire.Batch(batch).MaxTimestamp()+tc.ageMs)
+		if _, refusal := kafkawire.CheckProduce(batch, lim); refusal == nil || refusal.Code != tc.want.Code {
+			t.Errorf("%s=0: %v, want %s", key, refusal, tc.want.Message)
 		}
 	}
 }
