@@ -40,7 +40,8 @@ func TestWipedBroker(t *testing.T) {
 	w := startWorkload(t, c.bootstrap(), "checked", 6, 100*time.Millisecond, "p1")
 
 	fg := startForeground(t, c, "foreground", 6)
-	window := 15 * time.Second
+	// What is written meanwhile must be copied and verified, too. So small runs measure briefly.
+	window := time.Duration(min(1+mib/128, 15)) * time.Second
 	before := fg.rate(ctx, window)
 	victim := c.node(2)
 	victim.broker.kill9(t)
