@@ -4,14 +4,14 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+
+	"lockstep/kafkawire"
 )
 
-// Offsets in the header of a v2 record batch (Kafka's DefaultRecordBatch).
+// Lengths in the header of a v2 record batch (Kafka's DefaultRecordBatch).
 const (
-	batchPrefix     = 12 // baseOffset and batchLength, not counted by batchLength
-	batchHeader     = 61
-	magicAt         = 16
-	lastOffsetDelta = 23
+	batchPrefix = 12 // baseOffset and batchLength, not counted by batchLength
+	batchHeader = kafkawire.BatchHeaderLen
 )
 
 // span is the position of a batch in the log.
@@ -36,10 +36,11 @@ func nextBatch(b []byte) (s span, ok bool, err error) {
 	if len(b) < s.size {
 		return s, false, nil
 	}
-	if b[magicAt] != 2 {
-		return span{}, false, fmt.Errorf("%w: batch of magic %d at offset %d, only 2 is supported", ErrMalformed, b[magicAt], s.base)
+	batch := kafkawire.Batch(b) // b holds a whole header
+	if batch.Magic() != 2 {
+		return span{}, false, fmt.Errorf("%w: batch of magic %d at offset %d, only 2 is supported", ErrMalformed, uint8(batch.Magic()), s.base)
 	}
-	delta := int32(binary.BigEndian.Uint32(b[lastOffsetDelta:]))
+	delta := batch.LastOffsetDelta()
 	s.last = s.base + int64(delta)
 	if delta < 0 || s.last < s.base || s.last == math.MaxInt64 {
 		return span{}, false, fmt.Errorf("%w: last offset delta %d at offset %d", ErrMalformed, delta, s.base)

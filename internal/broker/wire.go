@@ -7,6 +7,8 @@ import (
 	"io"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // firstChunk is how much memory readFrame allocates before any byte has arrived. Then the
@@ -55,38 +57,12 @@ func correlation(body []byte) int32 { return int32(binary.BigEndian.Uint32(body)
 // decodeResponse decodes a response frame into resp, whose version is set. Byte fields of
 // resp share memory with body.
 func decodeResponse(body []byte, resp kmsg.Response) error {
-	rest := body[4:]
-	// The response to ApiVersions has header v0 in every version (KIP-511), so that a
-	// client can read a refusal.
-	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
-		var err error
-		if rest, err = skipTags(rest); err != nil {
-			return err
-		}
+	_, rest, err := kafkawire.ParseResponseHeader(resp.Key(), resp.GetVersion(), body)
+	if err != nil {
+		return fmt.Errorf("%w: response header tags", ErrMalformed)
 	}
 	if err := resp.ReadFrom(rest); err != nil {
 		return fmt.Errorf("%w: %s v%d: %w", ErrMalformed, kmsg.NameForKey(resp.Key()), resp.GetVersion(), err)
 	}
 	return nil
-}
-
-// skipTags skips the tagged fields of a response header.
-func skipTags(b []byte) ([]byte, error) {
-	count, n := binary.Uvarint(b)
-	if n <= 0 {
-		return nil, fmt.Errorf("%w: response header tags", ErrMalformed)
-	}
-	b = b[n:]
-	for ; count > 0; count-- {
-		if _, n = binary.Uvarint(b); n <= 0 { // the tag
-			return nil, fmt.Errorf("%w: response header tags", ErrMalformed)
-		}
-		b = b[n:]
-		size, n := binary.Uvarint(b)
-		if n <= 0 || size > uint64(len(b)-n) {
-			return nil, fmt.Errorf("%w: response header tags", ErrMalformed)
-		}
-		b = b[n+int(size):]
-	}
-	return b, nil
 }
