@@ -194,7 +194,7 @@ func (b *local) Session(ctx context.Context) (Session, error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s := b.current; s != nil && !s.isLost() && s.inner.Err() == nil {
+	if s := b.current; s != nil && !s.isLost() && s.inner == inner {
 		return s, nil
 	}
 	b.current = &faultySession{b: b, inner: inner, done: make(chan struct{})}

@@ -145,7 +145,7 @@ func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
 // broker lists the topic and can append to every partition.
 //
 // If the broker does not know a setting, CreateTopic logs it and leaves it out. If the
-// topic exists, the error is ErrTopicExists. After ErrConnLost it may or may not exist.
+// topic exists, the error is a *CodeError. After ErrConnLost it may or may not exist.
 func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
 	settings := topicSettings(clientConfig)
 	err := a.createTopic(ctx, name, partitions, firstValues(settings), false)
@@ -261,24 +261,4 @@ func (a *Admin) DeleteTopic(ctx context.Context, name string) error {
 		return fmt.Errorf("delete topic %s: %w", name, err)
 	}
 	return nil
-}
-
-// Empty reports whether every partition of the topic starts and ends at offset 0.
-func (a *Admin) Empty(ctx context.Context, name string) (bool, error) {
-	info, err := a.Topic(ctx, name)
-	if err != nil {
-		return false, err
-	}
-	for _, timestamp := range []int64{earliestTimestamp, latestTimestamp} {
-		offsets, err := listOffsets(ctx, a.caller, name, allPartitions(info.Partitions), timestamp)
-		if err != nil {
-			return false, fmt.Errorf("read log ends of %s: %w", name, err)
-		}
-		for _, offset := range offsets {
-			if offset != 0 {
-				return false, nil
-			}
-		}
-	}
-	return true, nil
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"maps"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,7 +22,8 @@ func checkTopics(t *testing.T, addr string) {
 	if err != nil || first.Name != name || first.Partitions != 2 || first.UUID == [16]byte{} || !first.Ready {
 		t.Fatalf("create: %+v, %v", first, err)
 	}
-	if _, err := a.CreateTopic(ctx, name, 2, nil); !errors.Is(err, ErrTopicExists) {
+	var code *CodeError
+	if _, err := a.CreateTopic(ctx, name, 2, nil); !errors.As(err, &code) || code.Code != kerr.TopicAlreadyExists.Code {
 		t.Fatalf("create again: %v", err)
 	}
 	checkTopicConfig(t, a, name)
@@ -34,15 +36,15 @@ func checkTopics(t *testing.T, addr string) {
 	if info, err := a.Topic(ctx, name); err != nil || info.Partitions != 5 || info.UUID != first.UUID {
 		t.Fatalf("extended: %+v, %v", info, err)
 	}
-	var code *CodeError
 	if err := a.ExtendTopic(ctx, name, 3); !errors.As(err, &code) || code.Code != kerr.InvalidPartitions.Code {
 		t.Fatalf("shrink: %v", err)
 	}
 	if err := a.ExtendTopic(ctx, "nowhere", 3); !errors.Is(err, ErrNoTopic) {
 		t.Fatalf("extend no topic: %v", err)
 	}
-	if empty, err := a.Empty(ctx, name); err != nil || !empty {
-		t.Fatalf("empty: %v, %v", empty, err)
+	r, zero := newReader(t, addr), map[int32]int64{0: 0, 1: 0, 2: 0, 3: 0, 4: 0}
+	if starts, ends, err := r.LogEnds(ctx, name, 5); err != nil || !maps.Equal(starts, zero) || !maps.Equal(ends, zero) {
+		t.Fatalf("empty topic: from %v to %v, %v", starts, ends, err)
 	}
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr}))
 	c := newCollector()
@@ -50,16 +52,16 @@ func checkTopics(t *testing.T, addr string) {
 	if got := c.next(t); got.Err != nil || got.Code != 0 {
 		t.Fatalf("append right after extending: %+v", got)
 	}
-	if empty, err := a.Empty(ctx, name); err != nil || empty {
-		t.Fatalf("empty with a record: %v, %v", empty, err)
+	if _, ends, err := r.LogEnds(ctx, name, 5); err != nil || ends[4] != 1 {
+		t.Fatalf("log ends with a record: %v, %v", ends, err)
 	}
 	for range 2 {
 		if err := a.DeleteTopic(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := a.Empty(ctx, name); !errors.Is(err, ErrNoTopic) {
-		t.Fatalf("empty of a deleted topic: %v", err)
+	if _, err := a.Topic(ctx, name); !errors.Is(err, ErrNoTopic) {
+		t.Fatalf("deleted topic: %v", err)
 	}
 	again, err := a.CreateTopic(ctx, name, 2, nil)
 	if err != nil || again.UUID == first.UUID {

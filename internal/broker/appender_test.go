@@ -154,7 +154,7 @@ func TestAppendUnansweredEndsTheSession(t *testing.T) {
 	// Idle for longer than the timeout is fine: nothing is unanswered.
 	select {
 	case <-s.Done():
-		t.Fatalf("idle session ended: %v", s.Err())
+		t.Fatalf("idle session ended: %v", s.cause)
 	case <-time.After(300 * time.Millisecond):
 	}
 	r.hold()

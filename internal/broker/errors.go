@@ -28,14 +28,12 @@ var (
 	ErrNoBatch = errors.New("no batch at that offset")
 	// ErrNoTopic is returned when the broker has no such topic or partition.
 	ErrNoTopic = errors.New("no such topic or partition on the broker")
-	// ErrTopicExists is returned when a topic to be created exists already.
-	ErrTopicExists = errors.New("topic exists on the broker")
 	// ErrPolicy is returned when the topic's cleanup.policy forbids the request.
 	ErrPolicy = errors.New("the topic's cleanup.policy does not allow it")
 )
 
 // CodeError is an error code that the broker answered. With errors.Is it matches ErrNoTopic
-// or ErrTopicExists if the code means that.
+// if the code means that.
 type CodeError struct {
 	Code    int16
 	Message string // the broker's own words, may be empty
@@ -53,15 +51,9 @@ func (e *CodeError) Error() string {
 	return "broker answered " + name + ": " + e.Message
 }
 
-// Is makes the codes that have a sentinel match it.
+// Is makes UNKNOWN_TOPIC_OR_PARTITION match ErrNoTopic.
 func (e *CodeError) Is(target error) bool {
-	switch target {
-	case ErrNoTopic:
-		return e.Code == kerr.UnknownTopicOrPartition.Code
-	case ErrTopicExists:
-		return e.Code == kerr.TopicAlreadyExists.Code
-	}
-	return false
+	return target == ErrNoTopic && e.Code == kerr.UnknownTopicOrPartition.Code
 }
 
 // Retriable reports whether Kafka calls the code transient. A starting broker answers such

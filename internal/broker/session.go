@@ -152,13 +152,6 @@ func (s *Session) Fences() bool { return s.mode != Serial }
 // Done is closed when the connection is lost and every callback was called.
 func (s *Session) Done() <-chan struct{} { return s.drained }
 
-// Err returns why the session was lost, or nil while it is alive.
-func (s *Session) Err() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.cause
-}
-
 func (s *Session) alive() bool {
 	select {
 	case <-s.lost:

@@ -41,7 +41,7 @@ func TestAppendConnectionLost(t *testing.T) {
 			t.Fatalf("result %d: %+v, want %v", i, got, want)
 		}
 	}
-	if s.Err() == nil {
+	if s.cause == nil {
 		t.Fatal("lost session without a cause")
 	}
 	for i := range 3 {
@@ -128,7 +128,7 @@ func TestDropEndsAHungSession(t *testing.T) {
 		t.Fatalf("unanswered append: %+v", got)
 	}
 	<-s.Done()
-	if err := s.Err(); !errors.Is(err, ErrUnreachable) {
+	if err := s.cause; !errors.Is(err, ErrUnreachable) {
 		t.Errorf("error of the session: %v", err)
 	}
 	a.cfg.BootstrapServer = fine

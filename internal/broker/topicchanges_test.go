@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -38,13 +39,17 @@ func TestTopicChangesShareRequests(t *testing.T) {
 	want := make(map[*topicChange]error)
 	want[add(ctx, changeCreate, "a", 1)] = nil
 	want[add(ctx, changeValidate, "validated", 1)] = nil
-	want[add(ctx, changeCreate, testTopic, 1)] = ErrTopicExists
+	existing := add(ctx, changeCreate, testTopic, 1)
 	want[add(ctx, changeDelete, "first", 0)] = nil
 	want[add(ctx, changeDelete, "missing", 0)] = ErrNoTopic
 	want[add(ctx, changeCreate, "first", 2)] = nil
 	want[add(ctx, changeCreate, "large", maxChangeRecords)] = nil
 	want[add(ctx, changeCreate, "b", 1)] = nil
 	close(release)
+	var code *CodeError
+	if err := <-existing.done; !errors.As(err, &code) || code.Code != kerr.TopicAlreadyExists.Code {
+		t.Errorf("create a topic that exists: %v", err)
+	}
 	for c, wantErr := range want {
 		if err := <-c.done; !errors.Is(err, wantErr) {
 			t.Errorf("change %d of %s: %v, want %v", c.kind, c.topic.Topic, err, wantErr)
