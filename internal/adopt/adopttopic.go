@@ -141,11 +141,9 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 		}
 		a := new(answer)
 		answers[id] = a
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			a.survey, a.err = c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic})
-		}()
+		})
 	}
 	wg.Wait()
 	src := answers[p.source]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/repair"
+	"lockstep/internal/watch"
 )
 
 // run serves the partition until the lane is stopped.
@@ -147,7 +148,7 @@ func (p *pipe) handleRequests() bool {
 		}
 		p.pending = p.pending[:n]
 		l.requests.truncateFrom = nil
-		signal(l.requests.wake)
+		watch.Signal(l.requests.wake)
 	}
 	l.mu.Unlock()
 	if restart {

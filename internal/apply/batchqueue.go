@@ -1,6 +1,10 @@
 package apply
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"lockstep/internal/watch"
+)
 
 // load counts committed batches in memory.
 type load struct{ bytes, batches int64 }
@@ -53,7 +57,7 @@ func (q *batchQueue) release(n load) {
 	q.load.bytes -= n.bytes
 	q.load.batches -= n.batches
 	q.group.add(load{-n.bytes, -n.batches})
-	signal(q.room)
+	watch.Signal(q.room)
 }
 
 // hasRoom reports whether a catch-up may push. Batches that are read again must not use up the

@@ -98,9 +98,7 @@ func (t *topics) reconfigure(id uint64) {
 		return // the running one will send the newest settings
 	}
 	t.configuring[id] = true
-	t.wg.Add(1)
-	go func() {
-		defer t.wg.Done()
+	t.wg.Go(func() {
 		backoff := minBackoff
 		for t.ctx.Err() == nil {
 			err := t.reconfigureOnce(t.ctx, id)
@@ -115,7 +113,7 @@ func (t *topics) reconfigure(id uint64) {
 				backoff = min(2*backoff, maxBackoff)
 			}
 		}
-	}()
+	})
 }
 
 // sendNewerConfig sends settings that changed while the topic was being created. reconfigure

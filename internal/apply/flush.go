@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/failpoint"
 	"lockstep/internal/mutant"
+	"lockstep/internal/watch"
 )
 
 const (
@@ -49,7 +50,7 @@ func newFlusher(a *Applier) *flusher {
 }
 
 // nudge makes the flusher run another round. Any goroutine may call it.
-func (fl *flusher) nudge() { signal(fl.wake) }
+func (fl *flusher) nudge() { watch.Signal(fl.wake) }
 
 func (fl *flusher) run(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
@@ -97,7 +98,7 @@ func (fl *flusher) round(now time.Time) time.Duration {
 		need, hurry = need || some, hurry || over
 		if over {
 			if f.needsPending(limit) {
-				signal(f.requested)
+				watch.Signal(f.requested)
 			}
 			f.giveUpEntries()
 			sooner(limitCheck)

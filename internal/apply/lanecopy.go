@@ -1,6 +1,10 @@
 package apply
 
-import "fmt"
+import (
+	"fmt"
+
+	"lockstep/internal/watch"
+)
 
 // laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
 type laneCopy struct {
@@ -24,7 +28,7 @@ func (l *lane) setCopyError(why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.copying.err = why
-	signal(l.requests.wake)
+	watch.Signal(l.requests.wake)
 }
 
 // noteCopied stores that the lane is about to serve a copy. It may hold the batches of entries

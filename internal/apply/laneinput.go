@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/repair"
+	"lockstep/internal/watch"
 )
 
 // push queues a batch from the feeder. It reports whether the lane now holds more than it may.
@@ -27,7 +28,7 @@ func (l *lane) push(it committedBatch, entryBytes int) (over bool) {
 func (l *lane) enqueue(it committedBatch) {
 	l.queue.push(it)
 	l.progress.queue(&it)
-	signal(l.requests.wake)
+	watch.Signal(l.requests.wake)
 }
 
 // pushCaughtUp queues a batch of catch-up number gen. It waits for room.
@@ -37,7 +38,7 @@ func (l *lane) pushCaughtUp(ctx context.Context, it committedBatch, gen uint64) 
 		switch {
 		case l.source.gen != gen:
 			l.mu.Unlock()
-			signal(l.queue.room) // the newer catch-up may wait for it
+			watch.Signal(l.queue.room) // the newer catch-up may wait for it
 			return errSuperseded
 		case l.history.truncations.removed(&it):
 			l.mu.Unlock()
@@ -70,7 +71,7 @@ func (l *lane) fallBehind(machine *fsm.Group) {
 	l.source.following = false
 	from := machine.OnlyPartition(l.tp)
 	l.source.resume = &resume{from: from, pos: nextOffset(from, l.tp)}
-	signal(l.requests.wake)
+	watch.Signal(l.requests.wake)
 }
 
 // nextOffset returns a partition's log end offset in a state, 0 if the state lacks the

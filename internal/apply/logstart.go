@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/watch"
 )
 
 // logStart is a partition's log start offset, as committed (DeleteRecords) and on the broker. The
@@ -34,7 +35,7 @@ func (l *lane) raiseLogStart(offset int64) {
 	defer l.mu.Unlock()
 	if offset > l.start.want {
 		l.start.want = offset
-		signal(l.requests.wake)
+		watch.Signal(l.requests.wake)
 	}
 }
 

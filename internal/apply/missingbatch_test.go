@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/watch"
 )
 
 // behind commits a batch that the other nodes' brokers refuse, and later ones. This node skips
@@ -236,7 +237,7 @@ func TestLostBatchIsNotReportedMissing(t *testing.T) {
 		t.Errorf("of what it has lost it says %s", s)
 	}
 	h.Remove()
-	signal(w.applier.lane(tpA).requests.retryNow)
+	watch.Signal(w.applier.lane(tpA).requests.retryNow)
 	w.settled()
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"lockstep/internal/watch"
 )
 
 // After a second quarantine, a node never reports a batch as missing that it served in between.
@@ -47,7 +49,7 @@ func TestAckWaitsUntilTheStoredRefusalIsDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	cure()
-	signal(w.applier.lane(tpA).requests.retryNow)
+	watch.Signal(w.applier.lane(tpA).requests.retryNow)
 	if err := <-told; err == nil {
 		t.Error("told that it is there")
 	}

@@ -34,13 +34,11 @@ func (t *topics) createCatalogTopics(c *fsm.Catalog) {
 	if len(todo) == 0 {
 		return
 	}
-	t.wg.Add(1)
-	go func() {
-		defer t.wg.Done()
+	t.wg.Go(func() {
 		for _, o := range todo {
 			t.createCatalogTopic(o)
 		}
-	}()
+	})
 }
 
 // createCatalogTopic tries until the broker has the topic, or must not have it.

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/repair"
+	"lockstep/internal/watch"
 )
 
 // laneQuarantine is the quarantine of a lane. The lane's mu guards it, but not the channel.
@@ -38,7 +39,7 @@ func (l *lane) endQuarantine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.state.quarantined() {
-		signal(l.quarantine.over)
+		watch.Signal(l.quarantine.over)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
@@ -240,7 +241,7 @@ func TestBatchStatus(t *testing.T) {
 		return pass
 	})
 	for range 20 {
-		signal(l.requests.retryNow)
+		watch.Signal(l.requests.retryNow)
 		w.send(tpB, 1)
 		if err := w.visible(tpB, w.end(tpB)); err != nil {
 			t.Fatal(err)
@@ -252,7 +253,7 @@ func TestBatchStatus(t *testing.T) {
 	default:
 	}
 	w.applier.Unpledge(tpA, 2)
-	w.await("it tries again", func() bool { signal(l.requests.retryNow); return w.applier.Ready(tpA, w.end(tpA)) })
+	w.await("it tries again", func() bool { watch.Signal(l.requests.retryNow); return w.applier.Ready(tpA, w.end(tpA)) })
 	if at(r.Offset, true) != BatchHeld {
 		t.Error("it holds the batch now")
 	}

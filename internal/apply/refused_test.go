@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/watch"
 )
 
 // poison commits a batch that every broker refuses, between others, and returns the refusal.
@@ -38,7 +39,7 @@ func (w *world) cured(tp fsm.TP, cure func()) {
 		return l.requests.truncateFrom == nil && !l.requests.restart && l.serves() || l.refusal.current != nil && l.refusal.current.Index >= last.Index
 	})
 	cure()
-	signal(l.requests.retryNow) // its next try comes in a few seconds
+	watch.Signal(l.requests.retryNow) // its next try comes in a few seconds
 }
 
 // cutAt truncates the log at the refused batch.
@@ -209,7 +210,7 @@ func TestBrokerAcceptsARefusedBatchLater(t *testing.T) {
 		t.Errorf("a refused partition holds %d batches, %d bytes", s.QueuedBatches, s.QueuedBytes)
 	}
 	cure()
-	signal(w.applier.lane(tpA).requests.retryNow) // its next try comes in a few seconds
+	watch.Signal(w.applier.lane(tpA).requests.retryNow) // its next try comes in a few seconds
 	w.settled()
 }
 

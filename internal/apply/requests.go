@@ -1,6 +1,10 @@
 package apply
 
-import "context"
+import (
+	"context"
+
+	"lockstep/internal/watch"
+)
 
 // laneRequests is what other goroutines request of the lane's goroutine. The lane's mu guards it,
 // but not the channels.
@@ -35,13 +39,6 @@ func (r *laneRequests) interrupt(cause error) {
 	if r.cancelAttempt != nil {
 		r.cancelAttempt(cause)
 	} else {
-		signal(r.retryNow)
-	}
-}
-
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
+		watch.Signal(r.retryNow)
 	}
 }

@@ -115,9 +115,7 @@ func (t *topics) remove(c *fsm.Close, done func()) bool {
 	if ok && b.Gone {
 		return false
 	}
-	t.wg.Add(1)
-	go func() {
-		defer t.wg.Done()
+	t.wg.Go(func() {
 		backoff := minBackoff
 		for t.ctx.Err() == nil {
 			err := t.delete(t.ctx, c.Name, c.Topic)
@@ -130,7 +128,7 @@ func (t *topics) remove(c *fsm.Close, done func()) bool {
 				backoff = min(2*backoff, maxBackoff)
 			}
 		}
-	}()
+	})
 	return true
 }
 

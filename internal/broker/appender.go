@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // Appender holds the connection over which committed batches are appended to the
@@ -52,7 +54,7 @@ func (a *Appender) Session(ctx context.Context) (*Session, error) {
 		a.mu.Unlock()
 		return nil, ErrClosed
 	}
-	if a.session != nil && a.session.alive() {
+	if a.session != nil && !watch.Closed(a.session.lost) {
 		defer a.mu.Unlock()
 		return a.session, nil
 	}

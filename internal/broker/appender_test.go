@@ -218,11 +218,9 @@ func TestSessionSharesOneDial(t *testing.T) {
 	var wg sync.WaitGroup
 	sessions := make([]*Session, 20)
 	for i := range sessions {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			sessions[i], _ = a.Session(context.Background())
-		}()
+		})
 	}
 	r.nextFrame(t, kmsg.ApiVersions)
 	r.release()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // awaitLed returns when the broker lists at least total partitions and can append to
@@ -60,11 +62,7 @@ func (a *Admin) await(ctx context.Context, ask func() (bool, error)) error {
 		if err != nil && !transient(err) {
 			return err
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !watch.Pause(ctx, wait) {
 			return fmt.Errorf("wait for the broker's metadata: %w", context.Cause(ctx))
 		}
 		wait = min(2*wait, maxAwait)

@@ -147,11 +147,7 @@ func (h *Health) run(ctx context.Context) {
 			return
 		}
 		h.set(false, err, "")
-		timer := time.NewTimer(backoff)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !watch.Pause(ctx, backoff) {
 			return
 		}
 		backoff = min(2*backoff, maxBackoff)
@@ -176,9 +172,7 @@ func (h *Health) watch(ctx context.Context, c *conn) error {
 	answers := make(chan error)
 	stop := make(chan struct{})
 	var reader sync.WaitGroup
-	reader.Add(1)
-	go func() {
-		defer reader.Done()
+	reader.Go(func() {
 		for {
 			_, err := readFrame(c.br, maxResponseBytes)
 			select {
@@ -190,7 +184,7 @@ func (h *Health) watch(ctx context.Context, c *conn) error {
 				return
 			}
 		}
-	}()
+	})
 	defer reader.Wait()
 	defer c.close()
 	defer close(stop)

@@ -152,15 +152,6 @@ func (s *Session) Fences() bool { return s.mode != Serial }
 // Done is closed when the connection is lost and every callback was called.
 func (s *Session) Done() <-chan struct{} { return s.drained }
 
-func (s *Session) alive() bool {
-	select {
-	case <-s.lost:
-		return false
-	default:
-		return true
-	}
-}
-
 // fail ends the session. Only the first cause counts. Any goroutine may call it.
 func (s *Session) fail(cause error) {
 	s.mu.Lock()
@@ -177,7 +168,7 @@ func (s *Session) fail(cause error) {
 // readLoop matches answers to requests until the connection is lost. Then it reports the
 // loss to every caller that waits.
 func (s *Session) readLoop() {
-	for s.alive() {
+	for !watch.Closed(s.lost) {
 		body, err := readFrame(s.conn.br, maxResponseBytes)
 		if err == nil {
 			err = s.answer(body)

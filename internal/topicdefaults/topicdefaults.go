@@ -123,12 +123,7 @@ func (d *Defaults) State() *State { return d.state.Get() }
 func (d *Defaults) Changed() (*State, <-chan struct{}) { return d.state.Changed() }
 
 // Refresh reads the local broker's settings again soon, because they were changed.
-func (d *Defaults) Refresh() {
-	select {
-	case d.refresh <- struct{}{}:
-	default: // a refresh is pending
-	}
-}
+func (d *Defaults) Refresh() { watch.Signal(d.refresh) }
 
 // askLoop reads the broker's settings when it comes up, after changes, and regularly.
 func (d *Defaults) askLoop(ctx context.Context) {
@@ -199,9 +194,7 @@ func (d *Defaults) tellLoop(ctx context.Context) {
 		if !d.State().Complete && d.awaitsNodes() {
 			pause = tellSoon
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !watch.Pause(ctx, pause) {
 			return
 		}
 	}
