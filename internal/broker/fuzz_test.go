@@ -82,7 +82,8 @@ func FuzzWalk(f *testing.F) {
 			return
 		}
 		at := from
-		next, need, err := walk(records, scanRange{from: from, to: to, maxBytes: 64}, func(b []byte, s span) error {
+		next, need, err := walk(records, scanRange{from: from, to: to, maxBytes: 64}, func(b []byte) error {
+			s, _, _ := nextBatch(b)
 			if s.last < at || s.base >= to || len(b) != s.size || b[16] != 2 {
 				t.Fatalf("batch %+v at offset %d", s, at)
 			}

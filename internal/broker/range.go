@@ -38,7 +38,7 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (batches []byte,
 			return nil, 0, err
 		}
 		var out []byte
-		_, need, err := walk(records, want, func(batch []byte, _ span) error {
+		_, need, err := walk(records, want, func(batch []byte) error {
 			if len(out)+len(batch) > int(want.maxBytes) && len(out) > 0 {
 				return errStop
 			}
@@ -50,11 +50,9 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (batches []byte,
 			return nil, 0, err
 		case len(out) > 0 || need == 0:
 			return out, logStart, nil
-		case need > maxResponseBytes-smallFetch:
-			return nil, 0, fmt.Errorf("%w: batch of %d bytes at offset %d is above the response limit", ErrMalformed, need, want.from)
-		case int64(need) <= int64(want.maxBytes):
-			return nil, 0, fmt.Errorf("%w: %d bytes asked, the batch of %d bytes at offset %d came cut off", ErrMalformed, want.maxBytes, need, want.from)
 		}
-		want.maxBytes = int32(need)
+		if err := want.grow(need); err != nil {
+			return nil, 0, err
+		}
 	}
 }

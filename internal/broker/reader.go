@@ -135,7 +135,7 @@ func (r *Reader) lastAsStored(ctx context.Context, topic string, partition int32
 
 func (r *Reader) last(ctx context.Context, want scanRange) ([]byte, error) {
 	var found []byte
-	err := r.scan(ctx, want, func(batch []byte, _ span) error {
+	err := r.scan(ctx, want, func(batch []byte) error {
 		// Copy the batch: the answer may hold 64 KiB of others.
 		found = append([]byte(nil), batch...)
 		return nil
@@ -159,9 +159,7 @@ func (r *Reader) last(ctx context.Context, want scanRange) ([]byte, error) {
 // error, Batches wraps and returns it. A batch shares memory with its neighbours: copy
 // what you keep.
 func (r *Reader) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error {
-	err := r.scan(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: streamFetch}, func(batch []byte, _ span) error {
-		return fn(batch)
-	})
+	err := r.scan(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: streamFetch}, fn)
 	if err != nil {
 		return fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, from, to, err)
 	}
@@ -177,7 +175,19 @@ type scanRange struct {
 	masked    bool // leave masked producer ids as they are
 }
 
-func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte, span) error) error {
+// grow raises maxBytes to need, the size of a batch that came cut off.
+func (s *scanRange) grow(need int) error {
+	switch {
+	case need > maxResponseBytes-smallFetch:
+		return fmt.Errorf("%w: batch of %d bytes at offset %d is above the response limit", ErrMalformed, need, s.from)
+	case int64(need) <= int64(s.maxBytes):
+		return fmt.Errorf("%w: %d bytes asked, the batch of %d bytes at offset %d came cut off", ErrMalformed, s.maxBytes, need, s.from)
+	}
+	s.maxBytes = int32(need)
+	return nil
+}
+
+func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte) error) error {
 	base := want.maxBytes
 	for want.from < want.to {
 		records, _, err := r.fetch(ctx, want)
@@ -193,12 +203,10 @@ func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte, span)
 			want.from, want.maxBytes = next, base
 		case need == 0:
 			return fmt.Errorf("%w: nothing at offset %d", ErrNoBatch, want.from)
-		case need > maxResponseBytes-smallFetch:
-			return fmt.Errorf("%w: batch of %d bytes at offset %d is above the response limit", ErrMalformed, need, want.from)
-		case int64(need) <= int64(want.maxBytes):
-			return fmt.Errorf("%w: %d bytes asked, the batch of %d bytes at offset %d came cut off", ErrMalformed, want.maxBytes, need, want.from)
 		default:
-			want.maxBytes = int32(need)
+			if err := want.grow(need); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -206,7 +214,7 @@ func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte, span)
 
 // walk calls fn with every whole batch in records. It returns the next offset to read,
 // and the size of a batch that is cut off at the end.
-func walk(records []byte, want scanRange, fn func([]byte, span) error) (next int64, need int, err error) {
+func walk(records []byte, want scanRange, fn func([]byte) error) (next int64, need int, err error) {
 	next = want.from
 	for len(records) > 0 {
 		s, ok, err := nextBatch(records)
@@ -226,7 +234,7 @@ func walk(records []byte, want scanRange, fn func([]byte, span) error) (next int
 			if !want.masked && kafkawire.ProducerMasked(records) {
 				kafkawire.FlipProducer(records, s.size)
 			}
-			if err := fn(records[:s.size:s.size], s); err != nil {
+			if err := fn(records[:s.size:s.size]); err != nil {
 				return next, 0, err
 			}
 			next = s.last + 1

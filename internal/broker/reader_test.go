@@ -204,7 +204,8 @@ func TestWalkTruncated(t *testing.T) {
 	both := append(bytes.Clone(first), second...)
 	for _, cut := range []int{1, 11, 12, 60, len(second) - 1} {
 		var got []string
-		next, need, err := walk(both[:len(first)+cut], want, func(b []byte, s span) error {
+		next, need, err := walk(both[:len(first)+cut], want, func(b []byte) error {
+			s, _, _ := nextBatch(b)
 			got = append(got, fmt.Sprint(s.base, s.last, len(b)))
 			return nil
 		})
