@@ -13,6 +13,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,18 +100,10 @@ type Applier struct {
 
 // New returns an applier that does nothing until Open.
 func New(cfg Config) *Applier {
-	if cfg.LaneBytes == 0 {
-		cfg.LaneBytes = defaultLaneBytes
-	}
-	if cfg.GroupBytes == 0 {
-		cfg.GroupBytes = defaultGroupBytes
-	}
-	if cfg.TrustAfter == 0 {
-		cfg.TrustAfter = TrustAfter()
-	}
-	if cfg.CheckpointSpacing == 0 {
-		cfg.CheckpointSpacing = defaultCheckpointSpacing
-	}
+	cfg.LaneBytes = cmp.Or(cfg.LaneBytes, defaultLaneBytes)
+	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, defaultGroupBytes)
+	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, TrustAfter())
+	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
 		excessAfter: excessAfter, idleAfter: idleAfter}
 	a.flusher = newFlusher(a)

@@ -3,6 +3,7 @@ package apply
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -74,9 +75,7 @@ func (p *pipe) dropKeyless(i int) bool {
 		n := parts[k].load()
 		freed.bytes, freed.batches = freed.bytes-n.bytes, freed.batches-n.batches
 	}
-	pending := make([]committedBatch, 0, len(p.pending)+len(parts)-1)
-	pending = append(append(append(pending, p.pending[:i]...), parts...), p.pending[i+1:]...)
-	p.pending = pending
+	p.pending = slices.Concat(p.pending[:i], parts, p.pending[i+1:])
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
 	p.l.queue.release(freed)

@@ -69,18 +69,10 @@ func (l *lane) fallBehind(machine *fsm.Group) {
 		return
 	}
 	l.source.following = false
-	from := machine.OnlyPartition(l.tp)
-	l.source.resume = &resume{from: from, pos: nextOffset(from, l.tp)}
+	r := &resume{from: machine.OnlyPartition(l.tp)}
+	r.pos = r.end(l.tp)
+	l.source.resume = r
 	watch.Signal(l.requests.wake)
-}
-
-// nextOffset returns a partition's log end offset in a state, 0 if the state lacks the
-// partition.
-func nextOffset(g *fsm.Group, tp fsm.TP) int64 {
-	if p := g.Partitions[tp]; p != nil {
-		return p.NextOffset
-	}
-	return 0
 }
 
 // stopInput drops the queue and stops the feeder's batches and the catch-up. The load of the pipe

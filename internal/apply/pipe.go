@@ -174,11 +174,7 @@ func (p *pipe) drop(end int64) {
 	it := p.pending[0]
 	p.pending[0] = committedBatch{}
 	p.pending = p.pending[1:]
-	var oldest uint64
-	if len(p.pending) > 0 {
-		oldest = p.pending[0].index
-	}
-	p.l.advance(end, it.load(), oldest)
+	p.l.advance(end, it.load(), p.oldest())
 }
 
 // send sends as many batches as may be in flight.

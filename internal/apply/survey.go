@@ -179,7 +179,7 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 	if err != nil {
 		return nil, err
 	}
-	compacted := strings.Contains(all["cleanup.policy"], "compact")
+	compacted := NamesCompact(all)
 	if compacted {
 		out.Config["cleanup.policy"] = all["cleanup.policy"]
 	}

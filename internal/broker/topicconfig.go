@@ -2,7 +2,7 @@ package broker
 
 import (
 	"maps"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -74,15 +74,10 @@ func NeedsSetting(name, value string) bool {
 func topicSettings(client map[string]string) []setting {
 	settings := append([]setting(nil), permissive...)
 	client = replaceEmptyPolicy(client)
-	names := make([]string, 0, len(client))
-	for name := range client {
+	for _, name := range slices.Sorted(maps.Keys(client)) {
 		if passedOn[name] {
-			names = append(names, name)
+			settings = append(settings, setting{name, []string{passedValue(name, client[name])}})
 		}
-	}
-	sort.Strings(names)
-	for _, name := range names {
-		settings = append(settings, setting{name, []string{passedValue(name, client[name])}})
 	}
 	return settings
 }
