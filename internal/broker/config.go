@@ -2,8 +2,11 @@
 // broker's log, administers its topics and watches its health.
 //
 // Every connection goes to Config.BootstrapServer, because a broker may advertise any
-// address, often the proxy's own. That, and errors that tell whether a request was sent,
-// are why this package does not use franz-go's client, only its encoding of requests.
+// address, often the proxy's own.
+//
+// This package uses franz-go's encoding of requests, but not its client. The client gives
+// concurrent raw requests no defined order. It also redials silently, while a lane must see
+// that its connection was lost.
 //
 // Facts about Apache Kafka 4.2.0 (KRaft, one node) that this package relies on:
 //
