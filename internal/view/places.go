@@ -69,11 +69,3 @@ func placedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 
 		return !p.Includes(id)
 	})
 }
-
-// replicasOf returns the replicas of a group, nil if they are not known.
-func (f *topicInputs) replicasOf(group uint32) []int32 {
-	if int(group) >= len(f.groupReplicas) {
-		return nil
-	}
-	return f.groupReplicas[group]
-}

@@ -105,7 +105,8 @@ func (c *Monitor) Status() Status {
 	registered := make(map[int32]*fsm.CatalogNode)
 	c.node.Catalog().Read(func(g *fsm.Group) { maps.Copy(registered, g.Catalog.Nodes) })
 	strangers := c.strangers(announced)
-	for _, id := range ListedNodes(c.node, registered) {
+	listed, places := ListedNodes(c.node, registered), Placements(c.node)
+	for _, id := range listed {
 		n := c.nodeStatus(id, announced[id], registered[id])
 		if n.Problem == "" {
 			n.Problem = strangers[id]
@@ -121,7 +122,10 @@ func (c *Monitor) Status() Status {
 	out.Problems = append(out.Problems, sharedBrokers(announced)...)
 	for _, g := range c.node.Groups() {
 		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
-		gs.Placed = s.topics.inputs.replicasOf(g.ID)
+		if p := places[g.ID]; p != nil {
+			_, said := AnnouncedLeader(g.ID, announced)
+			gs.Placed = placedReplicas(p, said, listed)
+		}
 		if gs.Leader == 0 {
 			out.Problems = append(out.Problems, "group "+itoa(int32(g.ID))+" has no leader")
 		}
