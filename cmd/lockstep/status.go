@@ -261,23 +261,19 @@ func headline(st *view.Status) string {
 		st.ClusterID, health, catalog, tolerance(st), st.Topics, st.NodeID)
 }
 
-// tolerance returns how many more nodes may fail before writes stop.
+// tolerance returns how many more nodes may fail before writes to a group stop.
 func tolerance(st *view.Status) string {
-	alive := 0
-	for _, n := range st.Nodes {
-		if n.Alive && n.Problem == "" {
-			alive++
-		}
-	}
-	spare := alive - (len(st.Nodes)/2 + 1)
-	of := fmt.Sprintf("%d/%d nodes", alive, len(st.Nodes))
+	t := st.Tolerance()
+	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
 	switch {
-	case spare < 0:
+	case t.Spare < 0 && t.AnyMajority:
+		return of + ", no majority in some groups"
+	case t.Spare < 0:
 		return of + ", no majority: nothing can be written"
-	case spare == 1:
+	case t.Spare == 1:
 		return of + ", tolerates 1 failure"
 	}
-	return fmt.Sprintf("%s, tolerates %d failures", of, spare)
+	return fmt.Sprintf("%s, tolerates %d failures", of, t.Spare)
 }
 
 // listeners joins the advertised addresses. If there are several, each has its listener's

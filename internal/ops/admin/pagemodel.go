@@ -156,12 +156,8 @@ func atMost[T any](all []T, limit int) (shown []T, more int) {
 
 // judge sets the verdict and the tiles.
 func (p *page) judge(st *view.Status) {
-	up, led := 0, 0
-	for i := range st.Nodes {
-		if st.Nodes[i].Alive && st.Nodes[i].Problem == "" {
-			up++
-		}
-	}
+	t := st.Tolerance()
+	up, led := t.Up, 0
 	var lag uint64
 	for _, g := range st.Groups {
 		if g.Leader > 0 {
@@ -171,15 +167,17 @@ func (p *page) judge(st *view.Status) {
 			lag = max(lag, m.Lag)
 		}
 	}
-	spare := up - (len(st.Nodes)/2 + 1)
-	p.Tolerance = fmt.Sprintf("%d of %d nodes are up; the cluster survives the loss of %d more", up, len(st.Nodes), max(spare, 0))
+	p.Tolerance = fmt.Sprintf("%d of %d nodes are up; the cluster survives the loss of %d more", up, len(st.Nodes), max(t.Spare, 0))
 	switch {
 	case st.Healthy && len(p.Copies) > 0:
 		p.Verdict = warn("Catching up")
 		p.Tolerance += "; clients are served, and not every broker has everything yet"
 	case st.Healthy:
 		p.Verdict = good("Healthy")
-	case spare < 0:
+	case t.Spare < 0 && t.AnyMajority:
+		p.Verdict = bad("Not everything can be used")
+		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: no majority in some groups", up, len(st.Nodes), st.NodeID)
+	case t.Spare < 0:
 		p.Verdict = bad("No majority")
 		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: nothing can be written", up, len(st.Nodes), st.NodeID)
 	case led < len(st.Groups) || st.NotReady > 0:

@@ -107,6 +107,11 @@ func TestStatusPageVerdicts(t *testing.T) {
 		{"one not let in", func(s *view.Status) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
 		{"no leader", func(s *view.Status) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
 		{"partitions", func(s *view.Status) { s.NotReady, s.Healthy = 1, false }, "✕ Not everything can be used"},
+		{"placed on two", func(s *view.Status) { s.Groups[0].Placed = []int32{1, 2} }, "survives the loss of 0 more"},
+		{"one group lost", func(s *view.Status) {
+			s.Groups = append(s.Groups, view.GroupStatus{Group: 1, Placed: []int32{3}})
+			s.Nodes[2].Alive, s.Healthy = false, false
+		}, "✕ Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some groups"},
 		{"two down", func(s *view.Status) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
 			"✕ No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
 	} {
