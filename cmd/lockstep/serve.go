@@ -122,12 +122,23 @@ func serve(cfg configs.Config) error {
 		}
 		done <- n.close()
 	}()
-	select {
-	case err := <-done:
-		return errors.Join(why, err)
-	case s := <-signals:
-		return errors.Join(why, fmt.Errorf("ended by a second signal: %s", s))
-	case <-time.After(2 * stopTimeout):
-		return errors.Join(why, errors.New("did not stop in time"))
+	return errors.Join(why, awaitStop(done, signals))
+}
+
+// awaitStop waits until a stop is done, takes too long or is ended by a second signal. It
+// ignores SIGHUP, as untilStopped does.
+func awaitStop(done <-chan error, signals <-chan os.Signal) error {
+	timeout := time.After(2 * stopTimeout)
+	for {
+		select {
+		case err := <-done:
+			return err
+		case s := <-signals:
+			if s != syscall.SIGHUP {
+				return fmt.Errorf("ended by a second signal: %s", s)
+			}
+		case <-timeout:
+			return errors.New("did not stop in time")
+		}
 	}
 }
