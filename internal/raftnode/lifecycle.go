@@ -17,7 +17,7 @@ type lifecycle struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	// starting is held while groups start and while closed is set. So Close finds
+	// starting is held while groups start and while ctx is cancelled. So Close finds
 	// every group that runs.
 	starting sync.Mutex
 	mu       sync.Mutex // guards closed
@@ -37,7 +37,7 @@ func newLifecycle() *lifecycle {
 	return l
 }
 
-// beginClose reports whether this call is the first.
+// beginClose cancels ctx and reports whether this call is the first.
 func (l *lifecycle) beginClose() bool {
 	l.starting.Lock()
 	defer l.starting.Unlock()
@@ -45,6 +45,7 @@ func (l *lifecycle) beginClose() bool {
 	defer l.mu.Unlock()
 	first := !l.closed
 	l.closed = true
+	l.cancel()
 	return first
 }
 
@@ -67,7 +68,6 @@ func (n *Node) Close() error {
 		<-l.ended
 		return l.closeErr
 	}
-	l.cancel()
 	stopped := make(chan error, 1)
 	go func() { stopped <- n.stopAll() }()
 	l.closeErr = l.awaitStop(stopped)
