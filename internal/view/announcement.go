@@ -53,6 +53,8 @@ type GroupReport struct {
 	Servers map[int32]bool `json:"servers,omitempty"`
 	// Troubled are partitions that are not ready, at most maxTroubled.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+
+	quarantinedCount int // not bounded by maxTroubled, and not sent
 }
 
 // LagReport is how far a node's broker is behind the node's state machine of a group.
@@ -158,11 +160,15 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 		if unsound(apply.State(p.State)) || refusesTopic(p, b) {
 			rep.Unsound++
 		}
+		quarantined := apply.State(p.State) == apply.StateQuarantined
+		if quarantined {
+			rep.quarantinedCount++
+		}
 		if len(rep.Troubled) == maxTroubled {
 			continue
 		}
 		rep.Troubled = append(rep.Troubled, *p)
-		if apply.State(p.State) == apply.StateQuarantined {
+		if quarantined {
 			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
 		}
 	}

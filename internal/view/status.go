@@ -92,6 +92,8 @@ type MemberStatus struct {
 	Lag         uint64   `json:"lag"`
 	LagReport            // as the node itself reports it
 	Quarantined []string `json:"quarantined,omitempty"`
+	// QuarantinedCount includes those that Quarantined has no room for. A node knows only its own.
+	QuarantinedCount int `json:"-"`
 	// Troubled are partitions that the node's broker cannot serve, the worst first. If there
 	// are many, some are missing.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
@@ -224,7 +226,8 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 		newest = max(newest, rep.AppliedIndex)
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Term: rep.Term, Commit: rep.CommitIndex,
-			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Quarantined: rep.Quarantined, Troubled: rep.Troubled})
+			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport,
+			Quarantined: rep.Quarantined, QuarantinedCount: rep.quarantinedCount, Troubled: rep.Troubled})
 	}
 	for i := range out.Members {
 		m := &out.Members[i]

@@ -130,7 +130,7 @@ func collectMember(emit emit, m *view.MemberStatus, group string) {
 	emit("broker_lag_seconds", m.LagSeconds, group)
 	emit("apply_queue_batches", float64(m.QueuedBatches), group)
 	emit("apply_queue_bytes", float64(m.QueuedBytes), group)
-	emit("partitions_quarantined", float64(len(m.Quarantined)), group)
+	emit("partitions_quarantined", float64(m.QuarantinedCount), group)
 }
 
 // collectFollowers reports how far the followers of a group are behind, if this node leads it.
