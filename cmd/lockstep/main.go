@@ -65,8 +65,18 @@ func rootCommand() *cobra.Command {
 	return root
 }
 
+// execute runs the command line. For a command that only has subcommands, cobra prints the
+// help and succeeds without checking the arguments, so they are checked here.
+func execute(root *cobra.Command) (*cobra.Command, error) {
+	cmd, err := root.ExecuteC()
+	if err == nil && !cmd.Runnable() && !cmd.Flags().Changed("help") {
+		err = cobra.NoArgs(cmd, cmd.Flags().Args())
+	}
+	return cmd, err
+}
+
 func main() {
-	cmd, err := rootCommand().ExecuteC()
+	cmd, err := execute(rootCommand())
 	if err == nil {
 		return
 	}
