@@ -94,7 +94,7 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 			return errors.New("there is only the catalog's group, which stays on every node: raft.groups is 1, fixed when the cluster was first started")
 		} else if done, status, err := moveNext(ctx, client, addr, &r); err != nil {
 			if last == nil || last.Error() != err.Error() {
-				bar.Printf("waits: %v\n", err)
+				bar.Printf("waits: %v", err)
 			}
 			last = err
 		} else if status == "" {
