@@ -56,7 +56,7 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict")
+	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict; a conflict is reported, with exit code 1")
 	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the right copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "nodes whose brokers' differing copies are deleted")
 	tokenFlag(cmd)
@@ -160,7 +160,8 @@ func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 	return done
 }
 
-// adopt adopts the topics named, or all that are not in conflict.
+// adopt adopts the topics named, or all. That includes those in conflict: the node refuses
+// them and says how to choose a copy.
 func (a *adopting) adopt(ctx context.Context, names []string, o adopt.AdoptOrder) error {
 	r, err := a.report(ctx) // also finds a node that answers
 	if err != nil {
