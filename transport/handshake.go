@@ -9,6 +9,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // maxHandshakes is how many incoming connections may be in their handshake at one time.
@@ -30,12 +32,10 @@ func (t *Transport) acceptLoop(ln net.Listener) {
 		}
 		// probably out of file descriptors, which may pass
 		t.log.Error("cannot accept peers", "error", err, "retry-in", delay)
-		select {
-		case <-time.After(delay):
-			delay = min(2*delay, maxDelay)
-		case <-t.ctx.Done():
+		if !watch.Pause(t.ctx, delay) {
 			return
 		}
+		delay = min(2*delay, maxDelay)
 	}
 }
 

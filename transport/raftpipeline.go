@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/watch"
 )
 
 // raftPipeline sends AppendEntries without waiting for earlier answers. sent has no buffer,
@@ -24,10 +26,8 @@ type raftPipeline struct {
 
 // AppendEntries implements raft.AppendPipeline. One goroutine calls it.
 func (p *raftPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	select {
-	case <-p.done:
+	if watch.Closed(p.done) {
 		return nil, raft.ErrPipelineShutdown
-	default:
 	}
 	f := &raftFuture{start: time.Now(), req: args, resp: resp, done: make(chan struct{})}
 	err := p.peer.SetWriteDeadline(f.start.Add(raftTimeout))

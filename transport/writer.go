@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 const (
@@ -171,10 +173,7 @@ func (w *writer) putBare(kind uint8) error {
 
 // answerPing queues a pong without blocking.
 func (w *writer) answerPing() {
-	select {
-	case w.pong <- struct{}{}:
-	default: // one is queued already
-	}
+	watch.Signal(w.pong)
 }
 
 // deadlineWriter sets a deadline for every write.

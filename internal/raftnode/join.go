@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -104,9 +105,7 @@ func (n *Node) join(ctx context.Context) {
 		if done {
 			return
 		}
-		select {
-		case <-time.After(joinPause):
-		case <-ctx.Done():
+		if !watch.Pause(ctx, joinPause) {
 			return
 		}
 	}

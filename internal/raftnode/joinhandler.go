@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -155,9 +156,6 @@ func (n *Node) register(ctx context.Context) {
 		}
 		n.log.Debug("cannot register yet", "error", err)
 		n.askAll(ctx, true)
-		select {
-		case <-time.After(joinPause):
-		case <-ctx.Done():
-		}
+		watch.Pause(ctx, joinPause)
 	}
 }

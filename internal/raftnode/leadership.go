@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/mutant"
+	"lockstep/internal/watch"
 )
 
 // Leadership is what a new leader knows when it has applied every earlier entry.
@@ -108,9 +109,7 @@ func awaitBarrier(ctx context.Context, r *raft.Raft) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		select {
-		case <-time.After(barrierPause):
-		case <-ctx.Done():
+		if !watch.Pause(ctx, barrierPause) {
 			return context.Cause(ctx)
 		}
 	}

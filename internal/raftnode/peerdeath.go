@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -62,10 +63,7 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 		if errors.Is(err, transport.ErrConnLost) && n.portClosed(ctx, peer) {
 			n.notePeerDeath(ctx, peer)
 		}
-		select {
-		case <-time.After(watchRetry):
-		case <-ctx.Done():
-		}
+		watch.Pause(ctx, watchRetry)
 	}
 }
 
@@ -98,10 +96,7 @@ func (n *Node) portClosed(ctx context.Context, peer int32) bool {
 		case heldOpen:
 			return false
 		}
-		select {
-		case <-time.After(refusePause):
-		case <-ctx.Done():
-		}
+		watch.Pause(ctx, refusePause)
 	}
 	return false
 }

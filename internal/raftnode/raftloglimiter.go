@@ -60,10 +60,7 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 	if l.applied.Add(int64(bytes)) < l.snapshotBytes && (bytes > 0 || l.deletableBytes() < l.snapshotBytes) {
 		return
 	}
-	select {
-	case l.due <- struct{}{}:
-	default:
-	}
+	watch.Signal(l.due)
 }
 
 // deletableBytes returns how much of the log could be deleted after a new snapshot.

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/mutant"
+	"lockstep/internal/watch"
 )
 
 // A data_dir that was replaced by an older copy looks intact. Its node would vote against
@@ -80,9 +81,7 @@ func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead strin
 			return ahead, nil
 		}
 		n.log.Debug("the broker cannot confirm yet that the raft log is the newest", "error", err)
-		select {
-		case <-time.After(joinPause):
-		case <-ctx.Done():
+		if !watch.Pause(ctx, joinPause) {
 			return "", context.Cause(ctx)
 		}
 	}

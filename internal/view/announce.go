@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -115,14 +116,7 @@ func pauseAfter(ctx context.Context, begin time.Time) bool {
 	if took < time.Millisecond {
 		return ctx.Err() == nil
 	}
-	t := time.NewTimer(min(pauseFactor*took, maxPause))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return watch.Pause(ctx, min(pauseFactor*took, maxPause))
 }
 
 // sendAnnouncement stores this node's announcement and passes it to the senders.
