@@ -21,10 +21,7 @@ type LogStatus struct {
 	LimitBytes      int64  `json:"limit_bytes"` // above it leaders accept no new records
 	Throttled       bool   `json:"throttled"`
 
-	SnapshotIndex      uint64    `json:"snapshot_index"` // 0: none was taken
-	SnapshotCheckpoint uint64    `json:"snapshot_tail"`  // the checkpoint in the snapshot
-	SnapshotBytes      int64     `json:"snapshot_bytes"`
-	SnapshotTime       time.Time `json:"snapshot_time"`
+	SnapshotIndex uint64 `json:"snapshot_index"` // 0: none was taken
 
 	// DiskBytes is the size of the group's directory, at most diskFresh ago.
 	DiskBytes int64 `json:"disk_bytes"`
@@ -81,9 +78,7 @@ func (g *Group) LogStatus() LogStatus {
 		DiskBytes: g.disk.of(s.dir)}
 	st.HeldBytes, st.LimitBytes = g.machine.Bytes()
 	st.FirstIndex, st.LastIndex = s.disk.sizes.span()
-	if k := s.snaps.last(); k.index > 0 {
-		st.SnapshotIndex, st.SnapshotCheckpoint, st.SnapshotBytes, st.SnapshotTime = k.index, k.logNeededAfter(s.snaps.incarnation), k.size, k.at
-	}
+	st.SnapshotIndex = s.snaps.last().index
 	return st
 }
 

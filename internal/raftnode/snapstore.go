@@ -26,8 +26,6 @@ type storedSnapshot struct {
 	snapshotHeader
 	term uint64
 	id   string
-	size int64
-	at   time.Time
 }
 
 // snapshotStore holds a group's snapshots on disk, behind the guard. It knows how much of the
@@ -125,11 +123,7 @@ func (s *snapshotStore) inspect(m *raft.SnapshotMeta) (storedSnapshot, error) {
 	if err = errors.Join(err, r.Close()); err != nil {
 		return storedSnapshot{}, err
 	}
-	at := time.Now()
-	if info, err := os.Stat(filepath.Join(s.dir, m.ID)); err == nil {
-		at = info.ModTime()
-	}
-	return storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID, size: m.Size, at: at}, nil
+	return storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID}, nil
 }
 
 // last returns the newest usable snapshot, the zero value if there is none.
@@ -192,8 +186,7 @@ type snapshotSink struct {
 	store  *snapshotStore
 	index  uint64
 	term   uint64
-	own    bool // taken by this node, not sent by a leader
-	size   int64
+	own    bool   // taken by this node, not sent by a leader
 	header []byte // at least the header, as far as it was written
 	done   bool
 }
@@ -210,7 +203,6 @@ func (k *snapshotSink) Write(p []byte) (n int, err error) {
 		n, err = k.SnapshotSink.Write(p)
 		return err
 	})
-	k.size += int64(n)
 	return n, err
 }
 
@@ -240,7 +232,7 @@ func (s *snapshotStore) add(k *snapshotSink) {
 		return // a leader sent it: Raft reports the damage when it restores it
 	}
 	h.index = k.index
-	s.stored = append([]storedSnapshot{{snapshotHeader: h, term: k.term, id: k.ID(), size: k.size, at: time.Now()}}, s.stored...)
+	s.stored = append([]storedSnapshot{{snapshotHeader: h, term: k.term, id: k.ID()}}, s.stored...)
 	slices.SortStableFunc(s.stored, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
 	s.stored = s.stored[:min(len(s.stored), snapshotsKept)]
 }
