@@ -62,38 +62,31 @@ func completeAll(cmd *cobra.Command) {
 
 // argument completes the first argument according to its name in Use.
 func argument(cmd *cobra.Command) completion {
-	none := offer()
 	words := strings.Fields(cmd.Use)
 	if len(words) < 2 {
-		return none
+		return cobra.NoFileCompletions
 	}
 	complete, ok := argCompletions[strings.Trim(words[1], "[]<>.")]
 	if !ok {
-		return none
+		return cobra.NoFileCompletions
 	}
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
-			return none(cmd, args, toComplete)
+			return cobra.NoFileCompletions(cmd, args, toComplete)
 		}
 		return complete(cmd, args, toComplete)
 	}
 }
 
 func offer(words ...string) completion {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return words, cobra.ShellCompDirectiveNoFileComp
-	}
+	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 }
 
 func files(extensions ...string) completion {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return extensions, cobra.ShellCompDirectiveFilterFileExt
-	}
+	return cobra.FixedCompletions(extensions, cobra.ShellCompDirectiveFilterFileExt)
 }
 
-func directories(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	return nil, cobra.ShellCompDirectiveFilterDirs
-}
+var directories = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
 
 // topics returns the topics that a node knows.
 func topics(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {

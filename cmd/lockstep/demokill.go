@@ -59,9 +59,10 @@ are lost, duplicated or out of order, or the command could not finish.`,
 }
 
 func (c *killConfig) check() error {
+	if err := checkOutput(c.output); err != nil {
+		return err
+	}
 	switch {
-	case c.output != outputTable && c.output != outputJSON:
-		return fmt.Errorf("-o %q: must be table or json", c.output)
 	case c.topic == "":
 		return errors.New("--topic is empty: name one")
 	case c.rate < 1 || c.rate > drill.MaxRate:

@@ -47,8 +47,8 @@ Before the first start the doctor only sees the topics of the node's own broker.
 it also checks the other nodes' brokers, and reports conflicting topics.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != outputTable && output != outputJSON {
-				return fmt.Errorf("-o %q: must be table or json", output)
+			if err := checkOutput(output); err != nil {
+				return err
 			}
 			cfg, err := configs.Load(file, sets, os.Environ())
 			if err != nil {

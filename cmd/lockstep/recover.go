@@ -41,8 +41,8 @@ data_dir and their brokers.
 The node must be stopped. Start it afterwards with the same configuration.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != outputTable && output != outputJSON {
-				return fmt.Errorf("-o %q: must be table or json", output)
+			if err := checkOutput(output); err != nil {
+				return err
 			}
 			cfg, err := configs.Load(file, sets, os.Environ())
 			if err != nil {

@@ -26,6 +26,13 @@ const (
 	outputJSON  = "json"
 )
 
+func checkOutput(output string) error {
+	if output != outputTable && output != outputJSON {
+		return fmt.Errorf("-o %q: must be table or json", output)
+	}
+	return nil
+}
+
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
 var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}
 
@@ -46,8 +53,8 @@ func (f *adminFlags) add(cmd *cobra.Command) {
 }
 
 func (f *adminFlags) check() error {
-	if f.output != outputTable && f.output != outputJSON {
-		return fmt.Errorf("-o %q: must be table or json", f.output)
+	if err := checkOutput(f.output); err != nil {
+		return err
 	}
 	if len(f.addrs) == 0 {
 		return errors.New("--admin: no address given")

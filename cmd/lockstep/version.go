@@ -16,15 +16,15 @@ func versionCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch output {
-			case "json":
+			case outputJSON:
 				return failed(json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"version": version, "go": runtime.Version()}))
-			case "table":
+			case outputTable:
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (%s)\n", version, runtime.Version())
 				return failed(err)
 			}
-			return fmt.Errorf("-o %q: must be table or json", output)
+			return checkOutput(output)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "table", "table or json")
+	cmd.Flags().StringVarP(&output, "output", "o", outputTable, "table or json")
 	return cmd
 }
