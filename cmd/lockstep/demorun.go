@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -223,13 +224,9 @@ func openLog(name string) (*os.File, error) {
 
 // demoEnv returns the environment without settings that are meant for a real node.
 func demoEnv() []string {
-	var out []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "LOCKSTEP_") && !strings.HasPrefix(kv, notifyEnv+"=") {
-			out = append(out, kv)
-		}
-	}
-	return out
+	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
+		return strings.HasPrefix(kv, "LOCKSTEP_") || strings.HasPrefix(kv, notifyEnv+"=")
+	})
 }
 
 // watch sends a member to ended when it has ended.

@@ -99,12 +99,7 @@ func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 func (t *outcomeTracker) forget(ch chan<- entryOutcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i, w := range t.waiting {
-		if w.answer == ch {
-			t.waiting = append(t.waiting[:i:i], t.waiting[i+1:]...)
-			return
-		}
-	}
+	t.waiting = slices.DeleteFunc(t.waiting, func(w outcomeWaiter) bool { return w.answer == ch })
 }
 
 // noteApplied is called by Raft's FSM goroutine for every entry with commands.

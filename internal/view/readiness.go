@@ -78,7 +78,7 @@ func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.T
 			now.notReady = append(now.notReady, tp)
 		}
 	}
-	slices.SortFunc(now.notReady, compareTP)
+	slices.SortFunc(now.notReady, fsm.TP.Compare)
 	r.known[g.ID] = now
 	return now.notReady
 }

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -51,9 +52,5 @@ func (r *roster) unexpired() (map[int32]*Announcement, time.Time) {
 func (r *roster) latest() map[int32]*Announcement {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make(map[int32]*Announcement, len(r.announcements))
-	for id, a := range r.announcements {
-		out[id] = a
-	}
-	return out
+	return maps.Clone(r.announcements)
 }

@@ -1,7 +1,6 @@
 package view
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"net"
@@ -64,10 +63,6 @@ func (f *topicInputs) same(old *topicInputs) bool {
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady)
 }
 
-func compareTP(a, b fsm.TP) int {
-	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
-
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
 // as led by this node until a majority has confirmed its leaderships.
 func (c *Monitor) View() *proxy.View {
@@ -119,7 +114,7 @@ func (c *Monitor) buildView() *Published {
 		if p := places[g.ID]; p != nil {
 			replicas = placedReplicas(p, report, replicas)
 		}
-		from.setReplicas(g.ID, preferredFirst(replicas, int(g.ID)))
+		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
 		s.Leaders = append(s.Leaders, leader)
 		from.notReady = append(from.notReady, c.notReadyIn(g, leader, report)...)
 		if g.ID == fsm.CatalogGroup {
@@ -131,7 +126,7 @@ func (c *Monitor) buildView() *Published {
 		v.Coordinators, v.CoordinatorEpochs, v.CoordinatorsSince = s.Leaders[fsm.CatalogGroup:][:1], nil, nil
 	}
 	from.leaders = s.Leaders
-	slices.SortFunc(from.notReady, compareTP)
+	slices.SortFunc(from.notReady, fsm.TP.Compare)
 	if c.lastTopics == nil || !from.same(&c.lastTopics.inputs) {
 		c.lastTopics = from.build(c.previousSettings)
 	}
@@ -302,14 +297,6 @@ func limitReplicas(replicas []int32, number int, leader int32) []int32 {
 		out[number-1] = leader
 	}
 	return out
-}
-
-// setReplicas stores the replicas of a group.
-func (f *topicInputs) setReplicas(group uint32, replicas []int32) {
-	for int(group) >= len(f.groupReplicas) {
-		f.groupReplicas = append(f.groupReplicas, nil)
-	}
-	f.groupReplicas[group] = replicas
 }
 
 // groupLeader returns the leader of a group as clients are told it, with its report. It also

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -224,14 +225,7 @@ func describe(logs []*log) string {
 		}
 		b := l.cur
 		out = append(out, fmt.Sprintf("node %d has offsets %d-%d (%d records, %d bytes, crc %08x, chain %s)",
-			l.node, b.Base, b.Last, b.Count, b.Length, b.CRC, orDash(b.Hash)))
+			l.node, b.Base, b.Last, b.Count, b.Length, b.CRC, cmp.Or(b.Hash, "-")))
 	}
 	return strings.Join(out, "; ")
-}
-
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
 }
