@@ -128,20 +128,7 @@ func (c *Monitor) Status() Status {
 			_, said := AnnouncedLeader(g.ID, announced)
 			gs.Placed = placedReplicas(p, said, listed)
 		}
-		if gs.Leader == 0 {
-			out.Problems = append(out.Problems, "group "+itoa(int32(g.ID))+" has no leader")
-		}
-		for _, m := range gs.Members {
-			for _, q := range m.Quarantined {
-				out.Problems = append(out.Problems, "node "+itoa(m.Node)+" quarantines "+q)
-			}
-			if gs.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
-				out.Problems = append(out.Problems, "node "+itoa(m.Node)+" does not follow group "+itoa(int32(g.ID))+": its role is "+m.Role)
-			}
-			if m.Lag > FarBehind {
-				out.Problems = append(out.Problems, "the broker of node "+itoa(m.Node)+" lags in group "+itoa(int32(g.ID)))
-			}
-		}
+		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
 	}
 	for _, t := range s.View.Topics {
@@ -205,6 +192,23 @@ func (s *Status) addProblems(n *NodeStatus) {
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is not heard of")
 	case n.Broker.State != "up":
 		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
+	}
+}
+
+func (s *Status) addGroupProblems(g *GroupStatus) {
+	if g.Leader == 0 {
+		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader")
+	}
+	for _, m := range g.Members {
+		for _, q := range m.Quarantined {
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
+		}
+		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow group "+itoa(int32(g.Group))+": its role is "+m.Role)
+		}
+		if m.Lag > FarBehind {
+			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" lags in group "+itoa(int32(g.Group)))
+		}
 	}
 }
 
