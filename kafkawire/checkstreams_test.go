@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/snappy"
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -69,7 +70,7 @@ func TestCheckProduceRefusesForeignLZ4(t *testing.T) {
 func TestCheckProduceRefusesS2(t *testing.T) {
 	src := encodeRecords(testRecords(50))
 	block := s2.EncodeBest(nil, src)
-	if _, ok := snappyExpand(make([]byte, len(src)), block[2:]); ok {
+	if _, err := snappy.DecodeStrict(nil, block); err == nil {
 		t.Fatal("the encoder made no use of its extension: the test has no case")
 	}
 	if _, refusal := CheckProduce(buildBatch(codecSnappy, 50, block), Limits{}); refusal == nil {
