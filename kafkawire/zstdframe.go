@@ -1,11 +1,12 @@
 package kafkawire
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math/bits"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // maxZstdWindow is the largest accepted zstd window in bytes: what every reader accepts by
@@ -14,11 +15,9 @@ const maxZstdWindow = 128 << 20
 
 // The fields of a zstd frame that are checked here (RFC 8878, section 3.1.1).
 const (
-	zstdMagic         = 0xfd2fb528
-	zstdSkippable     = 0x184d2a50 // and fifteen more
-	zstdSkippableMask = 0xfffffff0
-	zstdMaxBlock      = 128 << 10
-	zstdMinWindow     = 1 << 10
+	zstdWindowAt  = 5 // after the magic number and the frame header descriptor
+	zstdMaxBlock  = 128 << 10
+	zstdMinWindow = 1 << 10
 )
 
 var (
@@ -40,37 +39,22 @@ type zstdFrame struct {
 // or at most 128 KiB. So the window here is the smaller of the two, and a sender that
 // claims much must send as much.
 func parseZstdFrame(b []byte) (zstdFrame, error) {
-	if len(b) < 5 {
-		return zstdFrame{}, io.ErrUnexpectedEOF
-	}
-	magic := binary.LittleEndian.Uint32(b)
-	if magic&zstdSkippableMask == zstdSkippable {
-		if len(b) < 8 || uint64(binary.LittleEndian.Uint32(b[4:])) > uint64(len(b)-8) {
-			return zstdFrame{}, io.ErrUnexpectedEOF
-		}
-		return zstdFrame{size: 8 + int(binary.LittleEndian.Uint32(b[4:]))}, nil
-	}
-	if magic != zstdMagic {
+	var h zstd.Header
+	switch err := h.Decode(b); {
+	case errors.Is(err, zstd.ErrMagicMismatch):
 		return zstdFrame{}, errZstdFrame
-	}
-	descriptor := b[4]
-	single, f := descriptor&0x20 != 0, zstdFrame{size: 5}
-	claimed := uint64(0)
-	if !single {
-		if len(b) < 6 {
-			return zstdFrame{}, io.ErrUnexpectedEOF
-		}
-		base := uint64(1) << (10 + b[5]>>3)
-		claimed = base + base/8*uint64(b[5]&7)
-		f.windowAt, f.size = 5, 6
-	}
-	f.size += []int{0, 1, 2, 4}[descriptor&3] // dictionary id
-	content, err := zstdContentSize(b, &f.size, descriptor)
-	if err != nil {
+	case err != nil:
 		return zstdFrame{}, err
 	}
-	if single {
-		claimed = content
+	if h.Skippable {
+		if uint64(h.SkippableSize) > uint64(len(b)-h.HeaderSize) {
+			return zstdFrame{}, io.ErrUnexpectedEOF
+		}
+		return zstdFrame{size: h.HeaderSize + int(h.SkippableSize)}, nil
+	}
+	f, claimed := zstdFrame{size: h.HeaderSize}, h.FrameContentSize
+	if !h.SingleSegment {
+		f.windowAt, claimed = zstdWindowAt, h.WindowSize
 	}
 	if claimed > maxZstdWindow {
 		return zstdFrame{}, errZstdWindow
@@ -79,39 +63,17 @@ func parseZstdFrame(b []byte) (zstdFrame, error) {
 	if err != nil {
 		return zstdFrame{}, err
 	}
-	if descriptor&4 != 0 {
-		f.size += 4 // the checksum
+	if h.HasCheckSum {
+		f.size += 4
 	}
 	if f.size > len(b) {
 		return zstdFrame{}, io.ErrUnexpectedEOF
 	}
-	if single && claimed > uint64(most) {
+	if h.SingleSegment && claimed > uint64(most) {
 		return zstdFrame{}, errZstdFrame // there is no window that could be reduced
 	}
 	f.window = max(min(int64(claimed), most), zstdMinWindow)
 	return f, nil
-}
-
-// zstdContentSize reads the content's size, if the frame has it, and advances at.
-func zstdContentSize(b []byte, at *int, descriptor byte) (uint64, error) {
-	n := 1 << (descriptor >> 6)
-	if n == 1 && descriptor&0x20 == 0 {
-		return 0, nil
-	}
-	if len(b) < *at+n {
-		return 0, io.ErrUnexpectedEOF
-	}
-	field := b[*at:]
-	*at += n
-	switch n {
-	case 1:
-		return uint64(field[0]), nil
-	case 2:
-		return uint64(binary.LittleEndian.Uint16(field)) + 256, nil
-	case 4:
-		return uint64(binary.LittleEndian.Uint32(field)), nil
-	}
-	return binary.LittleEndian.Uint64(field), nil
 }
 
 // blocks skips a frame's blocks and returns the most content that they can have.

@@ -10,6 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
+// zstdSkippable is the first of the sixteen magic numbers of skippable frames.
+const zstdSkippable = 0x184d2a50
+
 // claimWindow replaces the window of a frame that has a window descriptor.
 func claimWindow(t testing.TB, frame []byte, log byte) []byte {
 	t.Helper()
