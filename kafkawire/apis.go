@@ -7,37 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kind says who answers an API.
-type Kind int8
-
-const (
-	// Ours is answered by the proxy, which may ask its broker for a part.
-	Ours Kind = iota + 1
-	// Upstream is sent to the local broker on the client's own connection.
-	Upstream
-	// Coordinator concerns a consumer group, and is sent to its coordinator.
-	Coordinator
-)
-
-// String returns the kind in lower case.
-func (k Kind) String() string {
-	switch k {
-	case Ours:
-		return "ours"
-	case Upstream:
-		return "upstream"
-	case Coordinator:
-		return "coordinator"
-	}
-	return "unknown"
-}
-
 // API is one row of the allow-list. Requests with this key and a version from Min to Max
 // are accepted. All others are refused with error 35.
 type API struct {
 	Key, Min, Max int16
 	Name          string
-	Kind          Kind
 	// NeedsNoBroker is set if the proxy answers without a broker. Then the versions that
 	// the brokers support do not matter.
 	NeedsNoBroker bool
@@ -66,48 +40,48 @@ const advertisedProduceMin = 0
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
-	{Key: keyProduce, Min: 3, Max: 11, Kind: Ours},
-	{Key: keyFetch, Min: 4, Max: 12, Kind: Ours},
-	{Key: int16(kmsg.ListOffsets), Min: 1, Max: 11, Kind: Ours},
-	{Key: int16(kmsg.Metadata), Min: 0, Max: 13, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.OffsetCommit), Min: 2, Max: 9, Kind: Coordinator},
-	{Key: int16(kmsg.OffsetFetch), Min: 1, Max: 9, Kind: Coordinator},
-	{Key: int16(kmsg.FindCoordinator), Min: 0, Max: 6, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.JoinGroup), Min: 0, Max: 9, Kind: Coordinator},
-	{Key: int16(kmsg.Heartbeat), Min: 0, Max: 4, Kind: Coordinator},
-	{Key: int16(kmsg.LeaveGroup), Min: 0, Max: 5, Kind: Coordinator},
-	{Key: int16(kmsg.SyncGroup), Min: 0, Max: 5, Kind: Coordinator},
-	{Key: int16(kmsg.DescribeGroups), Min: 0, Max: 6, Kind: Coordinator},
-	{Key: int16(kmsg.ListGroups), Min: 0, Max: 5, Kind: Coordinator},
-	{Key: int16(kmsg.SASLHandshake), Min: 0, Max: 1, Kind: Upstream},
-	{Key: keyApiVersions, Min: 0, Max: 4, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.CreateTopics), Min: 2, Max: 7, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DeleteTopics), Min: 1, Max: 6, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DeleteRecords), Min: 0, Max: 2, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.InitProducerID), Min: 0, Max: 4, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.OffsetForLeaderEpoch), Min: 2, Max: 4, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DescribeACLs), Min: 1, Max: 3, Kind: Upstream},
-	{Key: int16(kmsg.CreateACLs), Min: 1, Max: 3, Kind: Ours},
-	{Key: int16(kmsg.DeleteACLs), Min: 1, Max: 3, Kind: Ours},
-	{Key: int16(kmsg.DescribeConfigs), Min: 1, Max: 4, Kind: Ours},
-	{Key: int16(kmsg.AlterConfigs), Min: 0, Max: 2, Kind: Ours},
-	{Key: int16(kmsg.DescribeLogDirs), Min: 1, Max: 5, Kind: Ours},
-	{Key: int16(kmsg.SASLAuthenticate), Min: 0, Max: 2, Kind: Upstream},
-	{Key: int16(kmsg.CreatePartitions), Min: 0, Max: 3, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DeleteGroups), Min: 0, Max: 2, Kind: Coordinator},
-	{Key: int16(kmsg.ElectLeaders), Min: 0, Max: 2, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.IncrementalAlterConfigs), Min: 0, Max: 1, Kind: Ours},
-	{Key: int16(kmsg.AlterPartitionAssignments), Min: 0, Max: 1, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.ListPartitionReassignments), Min: 0, Max: 0, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.OffsetDelete), Min: 0, Max: 0, Kind: Coordinator},
-	{Key: int16(kmsg.DescribeClientQuotas), Min: 0, Max: 1, Kind: Upstream},
-	{Key: int16(kmsg.AlterClientQuotas), Min: 0, Max: 1, Kind: Ours},
-	{Key: int16(kmsg.DescribeQuorum), Min: 0, Max: 2, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DescribeCluster), Min: 0, Max: 2, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, Kind: Ours, NeedsNoBroker: true, ConsumerProtocol: true},
-	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, Kind: Ours, NeedsNoBroker: true, ConsumerProtocol: true},
-	{Key: int16(kmsg.ListConfigResources), Min: 0, Max: 1, Kind: Ours, NeedsNoBroker: true},
-	{Key: int16(kmsg.DescribeTopicPartitions), Min: 0, Max: 0, Kind: Ours, NeedsNoBroker: true},
+	{Key: keyProduce, Min: 3, Max: 11},
+	{Key: keyFetch, Min: 4, Max: 12},
+	{Key: int16(kmsg.ListOffsets), Min: 1, Max: 11},
+	{Key: int16(kmsg.Metadata), Min: 0, Max: 13, NeedsNoBroker: true},
+	{Key: int16(kmsg.OffsetCommit), Min: 2, Max: 9},
+	{Key: int16(kmsg.OffsetFetch), Min: 1, Max: 9},
+	{Key: int16(kmsg.FindCoordinator), Min: 0, Max: 6, NeedsNoBroker: true},
+	{Key: int16(kmsg.JoinGroup), Min: 0, Max: 9},
+	{Key: int16(kmsg.Heartbeat), Min: 0, Max: 4},
+	{Key: int16(kmsg.LeaveGroup), Min: 0, Max: 5},
+	{Key: int16(kmsg.SyncGroup), Min: 0, Max: 5},
+	{Key: int16(kmsg.DescribeGroups), Min: 0, Max: 6},
+	{Key: int16(kmsg.ListGroups), Min: 0, Max: 5},
+	{Key: int16(kmsg.SASLHandshake), Min: 0, Max: 1},
+	{Key: keyApiVersions, Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.CreateTopics), Min: 2, Max: 7, NeedsNoBroker: true},
+	{Key: int16(kmsg.DeleteTopics), Min: 1, Max: 6, NeedsNoBroker: true},
+	{Key: int16(kmsg.DeleteRecords), Min: 0, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.InitProducerID), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.OffsetForLeaderEpoch), Min: 2, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeACLs), Min: 1, Max: 3},
+	{Key: int16(kmsg.CreateACLs), Min: 1, Max: 3},
+	{Key: int16(kmsg.DeleteACLs), Min: 1, Max: 3},
+	{Key: int16(kmsg.DescribeConfigs), Min: 1, Max: 4},
+	{Key: int16(kmsg.AlterConfigs), Min: 0, Max: 2},
+	{Key: int16(kmsg.DescribeLogDirs), Min: 1, Max: 5},
+	{Key: int16(kmsg.SASLAuthenticate), Min: 0, Max: 2},
+	{Key: int16(kmsg.CreatePartitions), Min: 0, Max: 3, NeedsNoBroker: true},
+	{Key: int16(kmsg.DeleteGroups), Min: 0, Max: 2},
+	{Key: int16(kmsg.ElectLeaders), Min: 0, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.IncrementalAlterConfigs), Min: 0, Max: 1},
+	{Key: int16(kmsg.AlterPartitionAssignments), Min: 0, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.ListPartitionReassignments), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.OffsetDelete), Min: 0, Max: 0},
+	{Key: int16(kmsg.DescribeClientQuotas), Min: 0, Max: 1},
+	{Key: int16(kmsg.AlterClientQuotas), Min: 0, Max: 1},
+	{Key: int16(kmsg.DescribeQuorum), Min: 0, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeCluster), Min: 0, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
+	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
+	{Key: int16(kmsg.ListConfigResources), Min: 0, Max: 1, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeTopicPartitions), Min: 0, Max: 0, NeedsNoBroker: true},
 }
 
 func init() {

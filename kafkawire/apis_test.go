@@ -28,7 +28,7 @@ func TestServed(t *testing.T) {
 		if limit, ok := firstForbidden[kmsg.Key(api.Key)]; ok && api.Max >= limit {
 			t.Errorf("%s is served up to %d, %d must not be", api.Name, api.Max, limit)
 		}
-		if api.Name == "" || api.Name == "Unknown" || api.Kind.String() == "unknown" || (api.NeedsNoBroker && api.Kind != Ours) {
+		if api.Name == "" || api.Name == "Unknown" {
 			t.Errorf("%+v", api)
 		}
 		got, ok := Lookup(api.Key)
