@@ -110,21 +110,14 @@ func find(apis []API, key int16) (API, bool) {
 // Accepts reports whether a request of this version is served.
 func (a API) Accepts(version int16) bool { return version >= a.Min && version <= a.Max }
 
-// Intersect reduces served to the versions that every broker supports, so that a client may
-// use any node. It removes an API that a broker lacks, unless the proxy answers it without
-// a broker.
-func Intersect(served []API, brokers ...[]kmsg.ApiVersionsResponseApiKey) []API {
+// Intersect reduces served to the versions that the brokers support. It removes an API that
+// they lack, unless the proxy answers it without a broker.
+func Intersect(served []API, brokers []kmsg.ApiVersionsResponseApiKey) []API {
 	offered := make([]API, 0, len(served))
 	for _, api := range served {
 		ok := true
-		for _, broker := range brokers {
-			if api.NeedsNoBroker {
-				break
-			}
-			api, ok = narrow(api, broker)
-			if !ok {
-				break
-			}
+		if !api.NeedsNoBroker {
+			api, ok = narrow(api, brokers)
 		}
 		if ok {
 			offered = append(offered, api)

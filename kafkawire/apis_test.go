@@ -94,7 +94,7 @@ func TestIntersect(t *testing.T) {
 		row(kmsg.Produce, 3, 9), row(kmsg.Fetch, 6, 12), row(kmsg.ListOffsets, 0, 5), row(kmsg.Heartbeat, 0, 4),
 	}
 	got := map[int16]API{}
-	for _, api := range Intersect(Served(), one, two) {
+	for _, api := range Intersect(Intersect(Served(), one), two) {
 		got[api.Key] = api
 	}
 	for _, want := range []struct {
@@ -119,9 +119,6 @@ func TestIntersect(t *testing.T) {
 		if _, ok := got[int16(key)]; !ok {
 			t.Errorf("%s is not offered though the proxy answers it alone", key.Name())
 		}
-	}
-	if !slices.Equal(Intersect(Served()), Served()) {
-		t.Error("without brokers the list is not the allow-list")
 	}
 	if n := len(Intersect(Served(), nil)); n != 18 {
 		t.Errorf("with a broker that offers nothing %d APIs are left, want 18", n)
