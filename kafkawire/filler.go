@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 	"math"
 	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // A filler is a batch that uses up offsets without records. A broker assigns offsets in
@@ -35,12 +37,11 @@ func AppendFiller(dst []byte, count int32, producerID int64, epoch int16, baseSe
 	} else {
 		codec, body = codecZstd, fillerFrame(int(count))
 	}
-	start := len(dst)
-	dst = append(dst, make([]byte, BatchHeaderLen)...)
-	dst = append(dst, body...)
-	sealBatch(dst[start:], batchHeader{attributes: uint16(codec), count: count, base: fillerTimestampMs, newest: fillerTimestampMs,
-		producerID: producerID, epoch: epoch, sequence: baseSequence})
-	return dst
+	return appendNewBatch(dst, kmsg.RecordBatch{
+		Attributes: int16(codec), FirstTimestamp: fillerTimestampMs, MaxTimestamp: fillerTimestampMs,
+		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: baseSequence,
+		NumRecords: count, Records: body,
+	})
 }
 
 // minCompressedFiller is the count from which fillers are compressed.

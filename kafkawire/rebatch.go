@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // AppendBatch appends one batch with the records to dst, compressed with codec (0 to 4),
@@ -29,43 +32,26 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 	if err != nil {
 		return dst, fmt.Errorf("compress %d records: %w", len(records), err)
 	}
-	start := len(dst)
-	dst = append(dst, make([]byte, BatchHeaderLen)...)
-	dst = append(dst, body...)
-	attributes := uint16(codec)
+	attributes := int16(codec)
 	if stamped {
 		attributes |= attrLeaderTime
 	}
-	sealBatch(dst[start:], batchHeader{attributes: attributes, count: int32(len(records)), base: base, newest: newest,
-		producerID: producerID, epoch: epoch, sequence: baseSequence})
-	return dst, nil
+	return appendNewBatch(dst, kmsg.RecordBatch{
+		Attributes: attributes, FirstTimestamp: base, MaxTimestamp: newest,
+		ProducerID: producerID, ProducerEpoch: epoch, FirstSequence: baseSequence,
+		NumRecords: int32(len(records)), Records: body,
+	}), nil
 }
 
-// batchHeader has the header fields of a new batch.
-type batchHeader struct {
-	attributes   uint16
-	count        int32
-	base, newest int64 // timestamps in milliseconds
-	producerID   int64
-	epoch        int16
-	sequence     int32
-}
-
-// sealBatch writes the header of b, which already has its records.
-func sealBatch(b []byte, h batchHeader) {
-	binary.BigEndian.PutUint64(b[offBaseOffset:], 0)
-	binary.BigEndian.PutUint32(b[offLength:], uint32(len(b)-batchPrefixLen))
-	binary.BigEndian.PutUint32(b[offLeaderEpoch:], math.MaxUint32)
-	b[offMagic] = 2
-	binary.BigEndian.PutUint16(b[offAttributes:], h.attributes)
-	binary.BigEndian.PutUint32(b[offLastOffsetDelta:], uint32(h.count-1))
-	binary.BigEndian.PutUint64(b[offBaseTimestamp:], uint64(h.base))
-	binary.BigEndian.PutUint64(b[offMaxTimestamp:], uint64(h.newest))
-	binary.BigEndian.PutUint64(b[offProducerID:], uint64(h.producerID))
-	binary.BigEndian.PutUint16(b[offProducerEpoch:], uint16(h.epoch))
-	binary.BigEndian.PutUint32(b[offBaseSequence:], uint32(h.sequence))
-	binary.BigEndian.PutUint32(b[offCount:], uint32(h.count))
-	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
+// appendNewBatch appends b as from a producer. It fills in the fields that are constant or
+// follow from the others.
+func appendNewBatch(dst []byte, b kmsg.RecordBatch) []byte {
+	start, size := len(dst), BatchHeaderLen+len(b.Records)
+	b.Magic, b.PartitionLeaderEpoch = 2, -1
+	b.Length, b.LastOffsetDelta = int32(size-batchPrefixLen), b.NumRecords-1
+	dst = b.AppendTo(slices.Grow(dst, size))
+	binary.BigEndian.PutUint32(dst[start+offCRC:], crc32.Checksum(dst[start+offAttributes:], castagnoli))
+	return dst
 }
 
 // deflate compresses records in the form that brokers and clients read.
