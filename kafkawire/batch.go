@@ -84,12 +84,6 @@ func (b Batch) int64(off int) int64 { return int64(binary.BigEndian.Uint64(b[off
 // BaseOffset is the offset of the first record; 0 from a producer.
 func (b Batch) BaseOffset() int64 { return b.int64(offBaseOffset) }
 
-// Length is the length field: the batch's size minus 12 bytes.
-func (b Batch) Length() int32 { return b.int32(offLength) }
-
-// PartitionLeaderEpoch is the epoch of the leader that appended the batch.
-func (b Batch) PartitionLeaderEpoch() int32 { return b.int32(offLeaderEpoch) }
-
 // Magic is the format version, always 2.
 func (b Batch) Magic() int8 { return int8(b[offMagic]) }
 

@@ -20,7 +20,7 @@ func TestBatchAccessors(t *testing.T) {
 		t.Fatal(len(b), rest, err)
 	}
 	got := []int64{
-		b.BaseOffset(), int64(b.Length()), int64(b.PartitionLeaderEpoch()), int64(b.Magic()), int64(int32(b.CRC())), int64(b.Attributes()),
+		b.BaseOffset(), int64(b.int32(offLength)), int64(b.int32(offLeaderEpoch)), int64(b.Magic()), int64(int32(b.CRC())), int64(b.Attributes()),
 		int64(b.LastOffsetDelta()), b.BaseTimestamp(), b.MaxTimestamp(), b.ProducerID(), int64(b.ProducerEpoch()),
 		int64(b.BaseSequence()), int64(b.Count()), int64(b.Codec()),
 	}
@@ -67,7 +67,7 @@ func TestStamp(t *testing.T) {
 		if err != nil || len(rest) != 0 || !b.ChecksumOK() {
 			t.Fatalf("%s: %v, checksum ok %t", c.name, err, b.ChecksumOK())
 		}
-		if b.ProducerID() != 1<<40+9 || b.ProducerEpoch() != 3 || b.BaseSequence() != math.MaxInt32 || b.BaseOffset() != 0 || b.PartitionLeaderEpoch() != -1 {
+		if b.ProducerID() != 1<<40+9 || b.ProducerEpoch() != 3 || b.BaseSequence() != math.MaxInt32 || b.BaseOffset() != 0 || b.int32(offLeaderEpoch) != -1 {
 			t.Errorf("%s: %x", c.name, b[:BatchHeaderLen])
 		}
 		if crc := StampedCRC(in, 1<<40+9, 3, math.MaxInt32); crc != b.CRC() {
@@ -75,7 +75,7 @@ func TestStamp(t *testing.T) {
 		}
 		// The other fields stay.
 		if !bytes.Equal(b[offMagic:offCRC], in[offMagic:offCRC]) || !bytes.Equal(b[offAttributes:offProducerID], in[offAttributes:offProducerID]) ||
-			!bytes.Equal(b[offCount:], in[offCount:]) || b.Length() != in.Length() {
+			!bytes.Equal(b[offCount:], in[offCount:]) || b.int32(offLength) != in.int32(offLength) {
 			t.Errorf("%s: more than the identity was changed", c.name)
 		}
 		if c.id == codecNone && StampedCRC(in, -1, -1, -1) != in.CRC() {

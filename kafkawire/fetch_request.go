@@ -13,9 +13,7 @@ type FetchRequest struct {
 	// SessionID and SessionEpoch are the client's (KIP-227); 0 and −1 if the version has
 	// none. If a client names a session, answer error 70: Lockstep creates no sessions.
 	SessionID, SessionEpoch int32
-	// Forgotten is the number of partitions that the client removes from its session.
-	Forgotten int
-	Rack      []byte // aliases the body; nil before version 11
+	Rack                    []byte // aliases the body; nil before version 11
 	// Tagged is set if there are tagged fields. They are sent to the broker unchanged; in
 	// these versions none matters to it.
 	Tagged bool
@@ -115,7 +113,7 @@ func (w *fetchRequestWalk) walk(visit func(FetchPartition) error) (FetchRequest,
 		w.skipTags()
 	}
 	if w.version >= 7 {
-		req.Forgotten = w.forgotten()
+		w.skipForgotten()
 	}
 	if w.version >= 11 {
 		req.Rack = w.string(w.flexible)
@@ -142,18 +140,15 @@ func (w *fetchRequestWalk) partition(topic []byte) FetchPartition {
 	return p
 }
 
-// forgotten counts the partitions that the client removes from the session. They stay in
+// skipForgotten skips the partitions that the client removes from the session. They stay in
 // the request: without a session the broker ignores them.
-func (w *fetchRequestWalk) forgotten() (n int) {
+func (w *fetchRequestWalk) skipForgotten() {
 	for range w.array(w.flexible, minForgottenTopic) {
 		w.string(w.flexible)
-		partitions := w.array(w.flexible, 4)
-		w.span(4 * partitions)
-		n += partitions
+		w.span(4 * w.array(w.flexible, 4))
 		w.skipTags()
 		if w.err != nil {
-			return 0
+			return
 		}
 	}
-	return n
 }

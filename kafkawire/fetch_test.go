@@ -33,7 +33,7 @@ func TestPatchFetchRequest(t *testing.T) {
 			if err != nil {
 				t.Fatalf("version %d: %v", version, err)
 			}
-			session, epoch, rack, forgotten := req.SessionID, req.SessionEpoch, req.Rack, 0
+			session, epoch, rack := req.SessionID, req.SessionEpoch, req.Rack
 			if version < 7 {
 				session, epoch = 0, -1
 			}
@@ -48,18 +48,13 @@ func TestPatchFetchRequest(t *testing.T) {
 					want = append(want, fmt.Sprintf("%s %d %d %d", req.Topics[i].Topic, p.Partition, p.FetchOffset, p.PartitionMaxBytes))
 				}
 			}
-			for _, f := range req.ForgottenTopics {
-				if version >= 7 {
-					forgotten += len(f.Partitions)
-				}
-			}
 			if !bytes.Equal(body, req.AppendTo(nil)) {
 				t.Fatalf("version %d: patched\n%x, want\n%x", version, body, req.AppendTo(nil))
 			}
 			if !slices.Equal(seen, want) {
 				t.Errorf("version %d: visited %v, want %v", version, seen, want)
 			}
-			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel, session, epoch, forgotten, []byte(rack), info.Tagged}
+			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel, session, epoch, []byte(rack), info.Tagged}
 			if info.Tagged && version < 12 {
 				t.Errorf("version %d has no tagged fields", version)
 			}
