@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"strings"
+
+	"lockstep/kafkawire"
 )
 
 // maxDeletedNames is how many names of deleted topics the catalog remembers.
@@ -28,23 +30,11 @@ func (c *Catalog) collidingTopic(name string) string {
 	if c.FeatureLevel < 1 || !strings.ContainsAny(name, "._") {
 		return found
 	}
+	folded := kafkawire.FoldTopicName(name)
 	for other := range c.byName {
-		if other != name && namesCollide(other, name) && (found == "" || other < found) {
+		if len(other) == len(name) && other != name && kafkawire.FoldTopicName(other) == folded && (found == "" || other < found) {
 			found = other
 		}
 	}
 	return found
-}
-
-// namesCollide says whether two names differ only in '.' and '_' (Topic.hasCollision).
-func namesCollide(a, b string) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range len(a) {
-		if a[i] != b[i] && (a[i] != '.' || b[i] != '_') && (a[i] != '_' || b[i] != '.') {
-			return false
-		}
-	}
-	return true
 }

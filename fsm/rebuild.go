@@ -19,7 +19,7 @@ type TakeRebuild struct {
 	Node  int32  `json:"node"`
 }
 
-// EndRebuild rerebuilds the rebuild lock of a topic. It changes nothing if another node has
+// EndRebuild releases the rebuild lock of a topic. It changes nothing if another node has
 // it.
 type EndRebuild struct {
 	Topic uint64 `json:"topic"`
