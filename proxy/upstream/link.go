@@ -26,15 +26,10 @@ type link struct {
 	mu      sync.Mutex
 	pending []*Call
 	next    int32
-	dead    bool
 	passing bool // an answer is passed on, and its writer sets the read deadlines
 }
 
-func (l *link) isDead() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.dead || l.ctx.Err() != nil
-}
+func (l *link) isDead() bool { return l.ctx.Err() != nil }
 
 // abort has the reading goroutine fail all waiting calls.
 func (l *link) abort(cause error) {
@@ -101,7 +96,6 @@ func (l *link) readLoop() {
 	l.abort(err)
 	cause := context.Cause(l.ctx)
 	l.mu.Lock()
-	l.dead = true
 	rest := l.pending
 	l.pending = nil
 	l.mu.Unlock()
