@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"time"
+	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -97,14 +98,8 @@ func (v *View) Coordinator(group string) int32 {
 // (GroupCoordinatorService.partitionFor), over UTF-16 units.
 func GroupSlot(group string, n int) int {
 	var h int32
-	for _, r := range group {
-		if r >= 0x10000 {
-			r -= 0x10000
-			h = 31*h + int32(0xd800+(r>>10))
-			h = 31*h + int32(0xdc00+(r&0x3ff))
-			continue
-		}
-		h = 31*h + int32(r)
+	for _, unit := range utf16.Encode([]rune(group)) {
+		h = 31*h + int32(unit)
 	}
 	return int(h&0x7fffffff) % n
 }
