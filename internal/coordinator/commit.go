@@ -9,11 +9,10 @@ import (
 
 // Committer is a client that commits offsets.
 type Committer struct {
-	MemberID      string // "" for tools, and for consumers that choose their partitions themselves
-	Instance      *string
-	Generation    int32 // negative for those
-	Version       int16 // of OffsetCommit
-	Transactional bool
+	MemberID   string // "" for tools, and for consumers that choose their partitions themselves
+	Instance   *string
+	Generation int32 // negative for those
+	Version    int16 // of OffsetCommit
 }
 
 // Commit commits offsets if the committer is allowed to. It calls done with one code for
@@ -61,12 +60,10 @@ func (g *group) mayCommit(by Committer) int16 {
 		return g.epochs.mayCommit(by)
 	case by.Generation < 0 && (g == nil || g.state == empty):
 		return codeNone
-	case g == nil && by.Version >= 9 && !by.Transactional:
+	case g == nil && by.Version >= 9:
 		return kerr.GroupIDNotFound.Code
 	case g == nil:
 		return kerr.IllegalGeneration.Code
-	case tool && by.Transactional: // old versions name no member
-		return codeNone
 	case tool:
 		return kerr.UnknownMemberID.Code
 	}
@@ -76,8 +73,6 @@ func (g *group) mayCommit(by Committer) int16 {
 		return code
 	case by.Generation != g.generation:
 		return kerr.IllegalGeneration.Code
-	case by.Transactional:
-		return codeNone
 	case g.state == assigning:
 		return kerr.RebalanceInProgress.Code
 	}
