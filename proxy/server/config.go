@@ -45,7 +45,7 @@ type Config struct {
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.
 	BrokerAuthenticates bool
 
-	// Brokers are the brokers' own settings. Nil: they set nothing.
+	// Brokers are the brokers' own settings. Required.
 	Brokers proxy.BrokerSettings
 
 	// LinearizableReads has a majority confirm that this node leads, after the request, before
@@ -148,9 +148,6 @@ func (c *Config) complete() error {
 	}
 	if c.Topics.MaxMessageBytes <= 0 {
 		c.Topics.MaxMessageBytes = topicsettings.MaxMessageBytes
-	}
-	if c.Brokers == nil {
-		c.Brokers = topicsettings.Defaults{}
 	}
 	yes := func() bool { return true }
 	if c.BrokerAuthorizes == nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/topicsettings"
 )
 
 // alterOf is an IncrementalAlterConfigs of the resources.
@@ -142,7 +141,7 @@ func TestAlterBrokerConfigs(t *testing.T) {
 
 // alterableSettings note what is altered.
 type alterableSettings struct {
-	topicsettings.Defaults
+	noSettings
 	edits   []string
 	altered int
 }

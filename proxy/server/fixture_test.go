@@ -50,6 +50,7 @@ func newFixture(t *testing.T, configure func(*Config)) *fixture {
 	f.producer = newFakeProducer(t, f.upstream)
 	t.Cleanup(f.producer.close)
 	cfg := Config{
+		Brokers:   noSettings{},
 		Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
 		Upstream:  f.upstream,
 		Topics:    Topics{AutoCreate: true, NumPartitions: 2},

@@ -115,6 +115,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
 	})
 	srv, err := New(Config{
+		Brokers:   noSettings{},
 		Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
 		Upstream:  ln.Addr().String(),
 		Topics:    Topics{AutoCreate: true},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,9 +14,21 @@ import (
 	"lockstep/proxy/topicsettings"
 )
 
+// noSettings are those of brokers that set nothing.
+type noSettings struct{}
+
+func (noSettings) RefusedCodecs() kafkawire.Codecs             { return 0 }
+func (noSettings) TopicDefaults() (all, own map[string]string) { return nil, map[string]string{} }
+func (noSettings) Compacted(uint64) bool                       { return false }
+func (noSettings) Altered()                                    {}
+
+func (noSettings) AlterDefaults(context.Context, bool, []proxy.SettingEdit) error {
+	return proxy.Errorf(kerr.InvalidRequest, "the default of all brokers cannot be altered here")
+}
+
 // lateSettings are those of a broker that says only later what it gives topics.
 type lateSettings struct {
-	topicsettings.Defaults
+	noSettings
 	said atomic.Pointer[map[string]string]
 }
 
@@ -105,7 +118,7 @@ func TestLimitsOfZero(t *testing.T) {
 
 // fakeSettings are brokers' settings as a test has them.
 type fakeSettings struct {
-	topicsettings.Defaults
+	noSettings
 	all map[string]string
 }
 

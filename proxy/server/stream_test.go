@@ -365,7 +365,8 @@ func benchFetch(b *testing.B) net.Conn {
 		}
 	}()
 	cluster := newFakeCluster(ln.Addr().String())
-	srv, err := New(Config{Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}}, Upstream: ln.Addr().String(), Logger: hclog.NewNullLogger()}, cluster, nil)
+	srv, err := New(Config{Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}}, Upstream: ln.Addr().String(),
+		Brokers: noSettings{}, Logger: hclog.NewNullLogger()}, cluster, nil)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"lockstep/proxy"
 )
 
 // definition is how Kafka 4 reads a setting (LogConfig's ConfigDef), and its default.
@@ -173,5 +171,3 @@ func splitList(value string) []string {
 	}
 	return out
 }
-
-var _ proxy.BrokerSettings = Defaults{}

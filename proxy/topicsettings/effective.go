@@ -1,13 +1,9 @@
 package topicsettings
 
 import (
-	"context"
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -91,24 +87,4 @@ func (e *Effective) DefaultReplicas(v *proxy.View) int32 {
 		return 0
 	}
 	return int32(min(n, int64(len(v.Nodes))))
-}
-
-// Defaults are the settings of brokers that set nothing.
-type Defaults struct{}
-
-// RefusedCodecs implements proxy.BrokerSettings.
-func (Defaults) RefusedCodecs() kafkawire.Codecs { return 0 }
-
-// TopicDefaults implements proxy.BrokerSettings.
-func (Defaults) TopicDefaults() (all, own map[string]string) { return nil, map[string]string{} }
-
-// Compacted implements proxy.BrokerSettings.
-func (Defaults) Compacted(uint64) bool { return false }
-
-// Altered implements proxy.BrokerSettings.
-func (Defaults) Altered() {}
-
-// AlterDefaults implements proxy.BrokerSettings.
-func (Defaults) AlterDefaults(context.Context, bool, []proxy.SettingEdit) error {
-	return proxy.Errorf(kerr.InvalidRequest, "the default of all brokers cannot be altered here")
 }

@@ -8,7 +8,7 @@ import (
 
 // fakeSettings are brokers that give all topics the same.
 type fakeSettings struct {
-	Defaults
+	proxy.BrokerSettings
 	all map[string]string
 }
 
@@ -37,7 +37,7 @@ func TestTopicSetting(t *testing.T) {
 	if got := s.Number(topic, "max.message.bytes"); got != 5000 {
 		t.Errorf("topics.max_message_bytes does not hold: %d", got)
 	}
-	s.Brokers = Defaults{}
+	s.Brokers = fakeSettings{}
 	if got := s.Get(&proxy.Topic{}, "cleanup.policy"); got != "delete" {
 		t.Errorf("with brokers that did not say, cleanup.policy is %q", got)
 	}
