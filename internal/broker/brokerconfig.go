@@ -138,7 +138,7 @@ func (a *Admin) configureOneByOne(ctx context.Context, name string, config map[s
 }
 
 // EnsureTopicConfig calls ConfigureTopic if the topic's settings differ, and reports
-// whether they did.
+// whether it did.
 func (a *Admin) EnsureTopicConfig(ctx context.Context, name string, clientConfig map[string]string) (changed bool, err error) {
 	own, err := a.OwnTopicConfig(ctx, name)
 	if err != nil {
@@ -147,7 +147,19 @@ func (a *Admin) EnsureTopicConfig(ctx context.Context, name string, clientConfig
 	if sameSettings(own, clientConfig) {
 		return false, nil
 	}
+	if len(own) == 0 && a.keepsNoSettings(ctx) {
+		return false, nil
+	}
 	return true, a.ConfigureTopic(ctx, name, clientConfig)
+}
+
+// keepsNoSettings reports whether the broker shows none of the settings that ScratchTopic was
+// created with. Such a broker would get them again at every attach, and a failure of that useless
+// request would stop the partition. It only reads, unlike Limitations: Chronik may take records
+// while every change of a topic hangs.
+func (a *Admin) keepsNoSettings(ctx context.Context) bool {
+	own, err := a.OwnTopicConfig(ctx, ScratchTopic)
+	return err == nil && len(own) == 0
 }
 
 // sameSettings reports whether own is what ConfigureTopic would set.

@@ -66,3 +66,18 @@ func TestLimitationsWithDeletionDisabled(t *testing.T) {
 		}
 	}
 }
+
+// A broker that keeps no settings is not sent them at every attach. Any other one gets them,
+// also for a topic that has none yet.
+func TestSettingsOnlyForABrokerThatKeepsThem(t *testing.T) {
+	for _, weak := range [][]weakbroker.Weakness{nil, {weakbroker.NoSettings}} {
+		_, addr := newBroker(t)
+		a, ctx := newAdmin(t, weaken(t, addr, weak...)), testContext(t)
+		if _, err := NewExaminer(a.cfg, ScratchOfNode).Examine(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if sent, err := a.EnsureTopicConfig(ctx, testTopic, nil); err != nil || sent != (weak == nil) {
+			t.Errorf("weaknesses %v: settings were sent: %t, %v", weak, sent, err)
+		}
+	}
+}
