@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"lockstep/internal/repair"
@@ -62,7 +63,9 @@ func (p *pipe) afterAttempt(err error, t *attempts) bool {
 	if l.isRefused() { // holdRefused has logged it
 		t.backoff, t.warned = refusedBackoff, true
 	}
-	if t.backoff < maxBackoff || t.warned {
+	// After timeouts the pause would need many minutes to grow.
+	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	if t.warned || t.backoff < maxBackoff && !timedOut {
 		l.f.a.log.Debug("attaching again", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 	} else {
 		t.warned = true

@@ -288,14 +288,14 @@ func (l *lane) stop(cause error) { l.cancel(cause) }
 func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	state, reason := l.state, l.reason
+	state, reason, since := l.state, l.reason, l.since
 	if state == StateReady {
 		// The lane attaches again, and oldest is unknown until then.
 		if l.progress.compared && !l.requests.restart {
 			return l.progress.oldest, nil
 		}
-		state, reason = StateAttaching, "compares its broker with a newer checkpoint"
+		state, reason, since = StateAttaching, "compares its broker with a newer checkpoint", time.Now()
 	}
 	return l.progress.oldest, &PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
-		State: string(state), Reason: reason, Since: l.since}
+		State: string(state), Reason: reason, Since: since}
 }

@@ -74,18 +74,21 @@ type LagReport struct {
 const maxTroubled = 32
 
 // unsound says that a partition in this state has no sound copy on its broker, and will not
-// have one soon. A partition that is attaching will.
+// have one soon. A partition that is attaching will, unless it is stuck.
 func unsound(s apply.State) bool {
 	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
 }
 
-// refusedAfter is how long a partition may stay in the state "opening" while its broker is up.
-// After that the broker counts as refusing the topic, for example because of a colliding name,
-// and leadership goes to another node.
-const refusedAfter = 10 * time.Second
+// How long a partition may stay in these states while its broker is up. After that it counts as
+// unsound, and leadership goes to another node.
+const (
+	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
+	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
+)
 
-func refusesTopic(p *apply.PartitionStatus, b BrokerReport) bool {
-	return apply.State(p.State) == apply.StateOpening && b.Up && time.Since(b.Since) > refusedAfter && time.Since(p.Since) > refusedAfter
+func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
+	state, waited := apply.State(p.State), min(time.Since(b.Since), time.Since(p.Since))
+	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxAttaching)
 }
 
 // Announcement is what a node regularly sends to all other nodes.
@@ -157,7 +160,7 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 	})
 	for i := range all {
 		p := &all[i]
-		if unsound(apply.State(p.State)) || refusesTopic(p, b) {
+		if unsound(apply.State(p.State)) || stuck(p, b) {
 			rep.Unsound++
 		}
 		quarantined := apply.State(p.State) == apply.StateQuarantined

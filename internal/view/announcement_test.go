@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/apply"
 )
 
-// A broker that is up but does not accept a topic has no sound copy of it. That only counts
-// some time after the broker came up and the topic was created.
+// A broker that is up but does not accept a topic, or hangs while a lane attaches, has no sound
+// copy. That only counts some time after the broker came up and the lane began.
 func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
 	long, short := time.Now().Add(-time.Hour), time.Now()
 	for _, tt := range []struct {
@@ -16,10 +16,12 @@ func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
 		since, opened time.Time
 		want          int
 	}{{true, long, long, 1}, {true, short, long, 0}, {true, long, short, 0}, {false, long, long, 0}} {
-		var rep GroupReport
-		rep.addTroubled([]apply.PartitionStatus{{Topic: "orders_eu", State: string(apply.StateOpening), Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
-		if rep.Unsound != tt.want {
-			t.Errorf("%+v: %d", tt, rep.Unsound)
+		for _, state := range []apply.State{apply.StateOpening, apply.StateAttaching} {
+			var rep GroupReport
+			rep.addTroubled([]apply.PartitionStatus{{Topic: "orders_eu", State: string(state), Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
+			if rep.Unsound != tt.want {
+				t.Errorf("%s, %+v: %d", state, tt, rep.Unsound)
+			}
 		}
 	}
 }
@@ -28,7 +30,7 @@ func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
 func TestUnsoundStates(t *testing.T) {
 	for state, want := range map[apply.State]int{apply.StateQuarantined: 1, apply.StateRebuilding: 1, apply.StateCopying: 1, apply.StateAttaching: 0} {
 		var rep GroupReport
-		rep.addTroubled([]apply.PartitionStatus{{Topic: "t", State: string(state), Reason: "other bytes"}}, BrokerReport{Up: true})
+		rep.addTroubled([]apply.PartitionStatus{{Topic: "t", State: string(state), Reason: "other bytes", Since: time.Now()}}, BrokerReport{Up: true})
 		if rep.Unsound != want || len(rep.Troubled) != 1 {
 			t.Errorf("%s: %+v", state, rep)
 		}

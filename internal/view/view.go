@@ -374,7 +374,7 @@ func (s *Published) Topic(id uint64, name string) *proxy.Topic {
 
 // MayHaveRecords returns why clients may have written to a new topic. It returns nil if all
 // leaders of its groups are known, and none serves a partition. If only some brokers refuse the
-// topic, leadership goes to the others (see refusesTopic).
+// topic, leadership goes to the others (see stuck).
 func (s *Published) MayHaveRecords(id uint64, name string) error {
 	t := s.Topic(id, name)
 	switch {
