@@ -30,7 +30,7 @@ FUZZ_TIME    ?= 10s
 FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
 
 # chaos: a seed gives the faults; SHRINK is how long a schedule that failed is
-# made smaller. LOAD is times the usual 360 batches a second; FAULTS is a regular
+# made smaller. LOAD is times the usual 400 batches a second; FAULTS is a regular
 # expression on their names, EVERY the time from one to the next, POLL a consumer's
 # pause between fetches. mutants: how often each mistake's schedule is run.
 SEED     ?=

@@ -148,10 +148,10 @@ func chaosSettings(n *node) []string {
 	return s
 }
 
-// start begins all producers and consumers. They send 360 batches a second, or times as many
+// start begins all producers and consumers. They send 400 batches a second, or times as many
 // small ones to as many partitions.
 func (x *chaos) start(times int, poll time.Duration) {
-	const tick = 60 * time.Millisecond // for each partition
+	const tick = 54 * time.Millisecond // for each partition
 	many := int32(times)
 	a, b, p := loadTopic{"chaos-a", 4 * many}, loadTopic{"chaos-b", 3 * many}, loadTopic{"chaos-plain", 3 * many}
 	x.l = newLoad(x.t, x.c, x.log, a, b, p)

@@ -19,7 +19,7 @@ type chaosConfig struct {
 	Seed     uint64        `json:"seed"`
 	Duration time.Duration `json:"duration"`
 	Broker   string        `json:"broker"` // embedded, weak, kafka, or a command
-	Load     int           `json:"load"`   // times the usual 360 batches a second
+	Load     int           `json:"load"`   // times the usual 400 batches a second
 	Faults   string        `json:"faults"` // a regular expression; the others are left out
 	Every    time.Duration `json:"every"`  // from one fault to the next; 0: at random
 	Poll     time.Duration `json:"poll"`   // a consumer's pause between fetches
