@@ -184,9 +184,9 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 // watch ends calls to the brokers that a new View makes pointless.
 func (s *Server) watch() {
 	for {
-		v, changed := s.cluster.Changed()
+		_, changed := s.cluster.Changed()
 		for _, c := range s.snapshot() {
-			c.Broker.Recheck(v)
+			c.Broker.Recheck(s.cluster.Changed())
 		}
 		select {
 		case <-changed:

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 )
@@ -228,9 +229,10 @@ func (u *Conn) Close(cause error) {
 // Wait returns when no goroutine reads from the broker any more. Close has been called.
 func (u *Conn) Wait() { u.wg.Wait() }
 
-// Recheck ends the TCP connection if a View makes one of its calls pointless.
-func (u *Conn) Recheck(v *proxy.View) {
-	if l := u.newest(); l != nil && l.anyLostBy(v) {
+// Recheck ends the TCP connection if a View makes one of its calls pointless. A View that was replaced
+// may be older than the call, and ends nothing: the caller comes again with the next one.
+func (u *Conn) Recheck(v *proxy.View, replaced <-chan struct{}) {
+	if l := u.newest(); l != nil && l.anyLostBy(v) && !watch.Closed(replaced) {
 		l.abort(ErrLeadershipLost)
 	}
 }
