@@ -21,7 +21,7 @@ func TestReplacedViewEndsNoFetch(t *testing.T) {
 	if _, err := up.Write(frame); err != nil {
 		t.Fatal(err)
 	}
-	if p := receive[*kmsg.FetchResponse](c, corr, req).Topics[0].Partitions[0]; p.ErrorCode != 0 {
-		t.Errorf("error code %d", p.ErrorCode)
+	if p := receive[*kmsg.FetchResponse](c, corr, req).Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) != 10 {
+		t.Errorf("error code %d, %d bytes of records", p.ErrorCode, len(p.RecordBatches))
 	}
 }
