@@ -53,7 +53,7 @@ func (a *adoptee) read(ctx context.Context, t *testing.T, bootstrap []string) du
 			ends[p] = end
 		}
 	}
-	d, err := readTo(ctx, bootstrap, a.topic, ends)
+	d, err := readTo(ctx, bootstrap, a.topic, ends, brokerVersions())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,10 +28,10 @@ const CodeNotReserved = -1002
 
 // Adopted describes a topic at the time of its adoption. It is never modified.
 type Adopted struct {
-	// Holders are the brokers' own topic ids (UUIDs) of the copies that are adopted. Each
-	// copy has exactly the logs in Partitions.
+	// Holders are the ids of the brokers' copies that are adopted; internal/apply makes and
+	// reads them. Each copy has exactly the logs in Partitions.
 	Holders []string `json:"holders"`
-	// Discard are the brokers' ids of copies with other records. The operator gave them up:
+	// Discard are the ids of copies with other records. The operator gave them up:
 	// their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
 	Partitions []AdoptedPartition `json:"partitions"`

@@ -58,7 +58,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 	if err := n.node.Init(); err != nil {
 		return nil, err
 	}
-	n.applier = apply.New(apply.Config{Broker: n.broker, DataDir: cfg.DataDir,
+	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
 		GroupBytes: cfg.ApplierBytes(),
 		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true,
 		// The cluster needs the applier, so it exists later. It is only asked once both

@@ -110,6 +110,6 @@ func (a *autoAdopt) adoptNext(ctx context.Context) {
 // unchanged says whether no copy was written to or replaced.
 func (t *ForeignTopic) unchanged(before ForeignTopic) bool {
 	return slices.EqualFunc(t.Copies, before.Copies, func(x, y ForeignCopy) bool {
-		return x.Node == y.Node && x.topic.UUID == y.topic.UUID && slices.Equal(x.topic.Partitions, y.topic.Partitions)
+		return x.Node == y.Node && x.topic.CopyID == y.topic.CopyID && slices.Equal(x.topic.Partitions, y.topic.Partitions)
 	})
 }

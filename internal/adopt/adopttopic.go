@@ -197,7 +197,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		case has && slices.Contains(p.order.Discard, id):
 			r.Discarded = append(r.Discarded, id)
 			r.Copying = append(r.Copying, id)
-			p.discard = append(p.discard, t.UUID)
+			p.discard = append(p.discard, t.CopyID)
 		case has:
 			differ = append(differ, fmt.Sprint(id))
 			r.Aside = append(r.Aside, id)
@@ -220,7 +220,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 func (p *adoptPlan) adopted() *fsm.Adopted {
 	a := &fsm.Adopted{Discard: p.discard, Partitions: p.survey.Partitions}
 	for _, id := range p.result.Holders {
-		a.Holders = append(a.Holders, p.same[id].UUID)
+		a.Holders = append(a.Holders, p.same[id].CopyID)
 	}
 	return a
 }

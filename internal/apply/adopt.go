@@ -2,9 +2,11 @@ package apply
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -38,36 +40,64 @@ func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
 	return fsm.AsCommitted(topic, a.end, raw)
 }
 
+// copyID names one broker's copy of a topic in fsm.Adopted. It is the broker's topic id. If the
+// broker has no ids, it is the node and a digest of the log end offsets. Then a copy that has grown
+// has another id, and one without records has none.
+func copyID(node int32, uuid [16]byte, ends []int64) string {
+	if uuid != [16]byte{} {
+		return hex.EncodeToString(uuid[:])
+	}
+	if !hasRecords(ends) {
+		return ""
+	}
+	digest := sha256.New()
+	for n, end := range ends {
+		if end > 0 { // bindHeld may have added partitions before a crash
+			fmt.Fprintf(digest, "%d:%d,", n, end)
+		}
+	}
+	return fmt.Sprintf("node-%d/%.8x", node, digest.Sum(nil))
+}
+
+// sameCopy reports whether two ids name one copy, which may have grown in between.
+func sameCopy(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
+}
+
+func hasRecords(ends []int64) bool {
+	return slices.ContainsFunc(ends, func(end int64) bool { return end > 0 })
+}
+
 // takeAdopted handles an unbound topic on the broker with the name of an adopted one. It
 // reports whether nothing is left to do. The name is locked.
-func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo) (bool, error) {
+func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
 	if want.Adopted == nil {
 		return false, nil
 	}
-	uuid := hex.EncodeToString(info.UUID[:])
+	here := copyID(t.self, info.UUID, ends)
 	switch {
-	case slices.Contains(want.Adopted.Holders, uuid):
-		return true, t.bindHeld(ctx, id, want, info)
-	case slices.Contains(want.Adopted.Discard, uuid):
+	case slices.ContainsFunc(want.Adopted.Holders, func(holder string) bool { return sameCopy(holder, here) }):
+		return true, t.bindHeld(ctx, id, want, info, ends)
+	case slices.Contains(want.Adopted.Discard, here):
 		t.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
 		if err := t.broker.DeleteTopic(ctx, want.Name); err != nil {
 			return true, fmt.Errorf("delete the topic that was given up: %w", err)
 		}
 		return true, t.create(ctx, id, want)
+	case hasRecords(ends):
+		return true, repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
 	}
 	return false, nil
 }
 
 // bindHeld binds a topic that the broker held before the adoption, with all its records.
-func (t *topics) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo) error {
+func (t *topics) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
 	if n := len(want.Adopted.Partitions); int(info.Partitions) < n {
 		return repair.CauseForeign.Errorf("the broker's topic %q has %d partitions, %d were adopted", want.Name, info.Partitions, n)
 	}
-	for n := range want.Adopted.Partitions {
-		_, end, err := t.broker.LogEnd(ctx, want.Name, int32(n))
-		if err != nil {
-			return fmt.Errorf("read the log end offset: %w", err)
-		}
+	for n, end := range ends[:len(want.Adopted.Partitions)] {
 		if was := want.AdoptedEnd(int32(n)); end != was {
 			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker past lockstep while it was adopted; delete the topic through lockstep, which leaves this copy alone, and adopt it again",
 				want.Name, n, end, was)

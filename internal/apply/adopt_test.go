@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/stamp"
+	"lockstep/internal/weakbroker"
 	"lockstep/kafkawire"
 )
 
@@ -75,8 +76,20 @@ func (w *world) chained(name string, end int64) uint64 {
 	return hash
 }
 
-func TestAdoptedTopicIsBoundUnchanged(t *testing.T) {
-	w := newWorld(t, 1, nil)
+func withAndWithoutIDs(t *testing.T, test func(*testing.T, *world)) {
+	t.Run("with topic ids", func(t *testing.T) { test(t, newWorld(t, 1, nil)) })
+	t.Run("without", func(t *testing.T) { test(t, newWorldWithoutIDs(t)) })
+}
+
+func newWorldWithoutIDs(t *testing.T) *world {
+	w := &world{weak: []weakbroker.Weakness{weakbroker.NoTopicIDs}}
+	w.setUp(t, 1, nil)
+	return w
+}
+
+func TestAdoptedTopicIsBoundUnchanged(t *testing.T) { withAndWithoutIDs(t, bindUnchanged) }
+
+func bindUnchanged(t *testing.T, w *world) {
 	w.foreignTopic("old", 7)
 	before := w.local.brokerLog(t, "old", 0)
 	s := w.survey("old")
@@ -84,10 +97,10 @@ func TestAdoptedTopicIsBoundUnchanged(t *testing.T) {
 		t.Fatalf("the survey says %+v", s)
 	}
 	surveyor := NewSurveyor(w.applier, w.local)
-	if f, err := surveyor.Foreign(t.Context()); err != nil || len(f) != 1 || f[0].Name != "old" || f[0].UUID != s.UUID || f[0].Empty() {
+	if f, err := surveyor.Foreign(t.Context()); err != nil || len(f) != 1 || f[0].Name != "old" || f[0].CopyID != s.CopyID || f[0].Empty() {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.UUID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
 	if err := w.visible(adoptedTP, 7); err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +128,7 @@ func TestAdoptedTopicIsBoundUnchanged(t *testing.T) {
 	w.level++
 	w.groups[second] = 1
 	w.commit(1, fsm.Control(fsm.KindOpenAdopted, fsm.Open{CatalogIndex: w.level, Topic: 1, Name: "old", Total: 2,
-		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Holders: []string{s.UUID}, Partitions: s.Partitions}}))
+		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions}}))
 	w.send(second, 2)
 	if err := w.visible(second, w.end(second)); err != nil {
 		t.Fatal(err)
@@ -129,11 +142,14 @@ func TestAdoptedTopicIsBoundUnchanged(t *testing.T) {
 }
 
 func TestAdoptedTopicWithNewRecordsIsQuarantined(t *testing.T) {
-	w := newWorld(t, 1, nil)
+	withAndWithoutIDs(t, quarantineGrownHolder)
+}
+
+func quarantineGrownHolder(t *testing.T, w *world) {
 	w.foreignTopic("old", 3)
 	s := w.survey("old")
 	w.foreignRecords("old", 1)
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.UUID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
 	w.wantQuarantine(adoptedTP, "past lockstep while it was adopted")
 	// Deleting the topic leaves the broker's own copy, which can be adopted again.
 	w.closeTopic(1, 1)
@@ -151,7 +167,10 @@ func TestAdoptedTopicWithNewRecordsIsQuarantined(t *testing.T) {
 }
 
 func TestOtherCopyOfAnAdoptedTopicIsKeptUntilARebuild(t *testing.T) {
-	w := newWorld(t, 1, nil)
+	withAndWithoutIDs(t, keepOtherCopy)
+}
+
+func keepOtherCopy(t *testing.T, w *world) {
 	w.foreignTopic("old", 4)
 	s := w.survey("old")
 	w.openAdopted("old", &fsm.Adopted{Holders: []string{strings.Repeat("ab", 16)}, Partitions: s.Partitions})
@@ -170,11 +189,12 @@ func TestOtherCopyOfAnAdoptedTopicIsKeptUntilARebuild(t *testing.T) {
 	w.awaitCopying()
 }
 
-func TestDiscardedCopyIsReplaced(t *testing.T) {
-	w := newWorld(t, 1, nil)
+func TestDiscardedCopyIsReplaced(t *testing.T) { withAndWithoutIDs(t, replaceDiscarded) }
+
+func replaceDiscarded(t *testing.T, w *world) {
 	w.foreignTopic("old", 4)
 	s := w.survey("old")
-	w.openAdopted("old", &fsm.Adopted{Holders: []string{"another"}, Discard: []string{s.UUID}, Partitions: s.Partitions})
+	w.openAdopted("old", &fsm.Adopted{Holders: []string{"another"}, Discard: []string{s.CopyID}, Partitions: s.Partitions})
 	w.awaitCopying()
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 0 {
 		t.Errorf("the broker holds %d batches of what was given up", n)
@@ -184,6 +204,42 @@ func TestDiscardedCopyIsReplaced(t *testing.T) {
 		t.Error("a partition whose beginning is not there is served")
 	}
 	w.restart()
+	w.awaitCopying()
+}
+
+// Without topic ids, a copy counts as a holder's or as given up only on the node that was asked.
+// A copy that was given up must also be as it was then.
+func TestCopiesWithoutIDsAreToldApart(t *testing.T) {
+	ofNode := func(node int32, end int64) []string { return []string{copyID(node, [16]byte{}, []int64{end})} }
+	for name, a := range map[string]fsm.Adopted{
+		"another node holds as many records": {Holders: ofNode(2, 4)},
+		"another node's copy was given up":   {Holders: ofNode(2, 4), Discard: ofNode(3, 4)},
+		"it has grown since it was given up": {Holders: ofNode(2, 4), Discard: ofNode(1, 3)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorldWithoutIDs(t)
+			w.foreignTopic("old", 4)
+			a.Partitions = w.survey("old").Partitions
+			w.openAdopted("old", &a)
+			w.wantQuarantine(adoptedTP, "aside")
+			if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
+				t.Errorf("the broker holds %d batches, had 4", n)
+			}
+		})
+	}
+}
+
+// If a holder's broker lost the topic and has an empty one of that name, it gets a copy.
+func TestEmptyTopicOfAHolderIsReplaced(t *testing.T) { withAndWithoutIDs(t, replaceEmptied) }
+
+func replaceEmptied(t *testing.T, w *world) {
+	w.foreignTopic("old", 4)
+	s := w.survey("old")
+	if err := w.local.DeleteTopic(t.Context(), "old"); err != nil {
+		t.Fatal(err)
+	}
+	w.foreignTopic("old", 0)
+	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
 	w.awaitCopying()
 }
 

@@ -31,6 +31,7 @@ import (
 
 // Config of an Applier. Sizes that are zero get their defaults.
 type Config struct {
+	Self       int32 // this node's id
 	Broker     Broker
 	DataDir    string // has bindings.db
 	LaneBytes  int64  // above it, a lane reads the log again later (default 4 MiB)
@@ -126,7 +127,7 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if a.topics, err = newTopics(a.ctx, a.cfg.Broker, b, a.log); err != nil {
 		return errors.Join(fmt.Errorf("read the bindings of topics to the broker's: %w", err), b.close())
 	}
-	a.topics.awaitDefaults = a.cfg.TopicDefaults
+	a.topics.self, a.topics.awaitDefaults = a.cfg.Self, a.cfg.TopicDefaults
 	if a.notes, err = openNotes(b, a.log); err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,7 +39,7 @@ func NewSurveyor(a *Applier, b SurveyBroker) *Surveyor { return &Surveyor{a: a, 
 // ForeignTopic is a topic on a broker that is not Lockstep's.
 type ForeignTopic struct {
 	Name       string             `json:"name"`
-	UUID       string             `json:"uuid"` // the broker's topic id
+	CopyID     string             `json:"uuid"` // see copyID
 	Partitions []ForeignPartition `json:"partitions"`
 }
 
@@ -58,7 +57,7 @@ func (t *ForeignTopic) Empty() bool {
 // Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
 // without Kafka's internal ones.
 func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
-	return listTopics(ctx, s.b, s.bound)
+	return listTopics(ctx, s.b, s.a.cfg.Self, s.bound)
 }
 
 // Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
@@ -87,10 +86,10 @@ type Listed interface {
 
 // AllTopics lists every topic of a broker that has no node yet.
 func AllTopics(ctx context.Context, b Listed) ([]ForeignTopic, error) {
-	return listTopics(ctx, b, func(*broker.TopicInfo) bool { return false })
+	return listTopics(ctx, b, 0, func(*broker.TopicInfo) bool { return false })
 }
 
-func listTopics(ctx context.Context, b Listed, ours func(*broker.TopicInfo) bool) ([]ForeignTopic, error) {
+func listTopics(ctx context.Context, b Listed, node int32, ours func(*broker.TopicInfo) bool) ([]ForeignTopic, error) {
 	infos, err := b.Topics(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +99,7 @@ func listTopics(ctx context.Context, b Listed, ours func(*broker.TopicInfo) bool
 		if info.Internal || ours(&info) {
 			continue
 		}
-		t, err := bounds(ctx, b, info)
+		t, err := bounds(ctx, b, node, info)
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +116,7 @@ func (s *Surveyor) Named(ctx context.Context, name string) (*ForeignTopic, error
 	if err != nil || info.Internal || s.bound(&info) {
 		return nil, err
 	}
-	return bounds(ctx, s.b, info)
+	return bounds(ctx, s.b, s.a.cfg.Self, info)
 }
 
 // bound reports whether the broker's topic belongs, or belonged, to the catalog. If topics
@@ -134,21 +133,22 @@ func (s *Surveyor) bound(info *broker.TopicInfo) bool {
 	return false
 }
 
-func bounds(ctx context.Context, b Listed, info broker.TopicInfo) (*ForeignTopic, error) {
-	t := &ForeignTopic{Name: info.Name, UUID: hex.EncodeToString(info.UUID[:])}
+func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*ForeignTopic, error) {
 	starts, ends, err := b.LogEnds(ctx, info.Name, info.Partitions)
 	if err != nil {
 		return nil, err
 	}
+	t, inOrder := &ForeignTopic{Name: info.Name}, make([]int64, info.Partitions)
 	for n := range info.Partitions {
-		t.Partitions = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]})
+		t.Partitions, inOrder[n] = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]}), ends[n]
 	}
+	t.CopyID = copyID(node, info.UUID, inOrder)
 	return t, nil
 }
 
 // Survey is the content of one topic on a broker, read completely.
 type Survey struct {
-	UUID       string                 `json:"uuid"`
+	CopyID     string                 `json:"uuid"`             // see copyID
 	Config     map[string]string      `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
 	Partitions []fsm.AdoptedPartition `json:"partitions"`
 	Offsets    []fsm.AdoptedOffset    `json:"offsets,omitempty"` // committed offsets of consumer groups
@@ -165,11 +165,8 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
 	}
-	out := &Survey{UUID: hex.EncodeToString(info.UUID[:])}
-	switch {
-	case info.UUID == [16]byte{}:
-		out.Problem = "the broker does not give its topics ids (Kafka 2.8 does): it could not be told from another topic of that name"
-	case s.bound(&info):
+	out := new(Survey)
+	if s.bound(&info) {
 		out.Problem = "it is one of lockstep's already"
 	}
 	if out.Config, err = s.b.OwnTopicConfig(ctx, name); err != nil {
@@ -183,6 +180,7 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 	if compacted {
 		out.Config["cleanup.policy"] = all["cleanup.policy"]
 	}
+	ends := make([]int64, info.Partitions)
 	for n := range info.Partitions {
 		if out.Problem != "" {
 			break
@@ -191,12 +189,13 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 		if err != nil {
 			return nil, err
 		}
-		out.Partitions, out.Stamped = append(out.Partitions, r.p), out.Stamped || r.stamped
+		out.Partitions, out.Stamped, ends[n] = append(out.Partitions, r.p), out.Stamped || r.stamped, r.p.End
 		if r.problem != "" {
 			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
 		}
 	}
 	if out.Problem == "" {
+		out.CopyID = copyID(s.a.cfg.Self, info.UUID, ends)
 		out.Offsets, err = s.offsets(ctx, name, info.Partitions)
 	}
 	return out, err

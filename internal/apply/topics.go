@@ -26,6 +26,7 @@ type topics struct {
 	log    hclog.Logger
 	wg     sync.WaitGroup
 
+	self          int32         // this node's id
 	awaitDefaults bool          // SetTopicDefaults will be called
 	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
@@ -283,20 +284,17 @@ func (t *topics) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if err != nil {
 		return fmt.Errorf("look the topic up: %w", err)
 	}
-	if settled, err := t.takeAdopted(ctx, id, want, info); settled || err != nil {
-		return err
-	}
+	ends := make([]int64, info.Partitions)
 	for n := range info.Partitions {
-		_, end, err := t.broker.LogEnd(ctx, want.Name, n)
-		if err != nil {
+		if _, ends[n], err = t.broker.LogEnd(ctx, want.Name, n); err != nil {
 			return fmt.Errorf("read the log end offset: %w", err)
 		}
-		if end > 0 && want.Adopted != nil {
-			return repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
-		}
-		if end > 0 {
-			return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
-		}
+	}
+	if done, err := t.takeAdopted(ctx, id, want, info, ends); done || err != nil {
+		return err
+	}
+	if hasRecords(ends) {
+		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
 	}
 	t.log.Info("replacing an empty topic that lockstep did not create", "topic", want.Name)
 	if err := t.broker.DeleteTopic(ctx, want.Name); err != nil {

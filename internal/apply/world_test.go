@@ -3,6 +3,7 @@ package apply
 import (
 	"bytes"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/weakbroker"
 )
 
 // world is one node: logs, the state machines that Raft would apply to, a
@@ -25,8 +27,9 @@ type world struct {
 	logs    map[uint32]*memLog
 	heads   map[uint32]*fsm.Group
 
-	peer copier         // source of copies; nil: none
-	edit func(*Applier) // changes each applier before Open
+	peer copier                // source of copies; nil: none
+	edit func(*Applier)        // changes each applier before Open
+	weak []weakbroker.Weakness // of the broker, as the applier sees it
 
 	names  map[uint64]string
 	groups map[fsm.TP]uint32
@@ -46,16 +49,29 @@ func newWorld(t *testing.T, groups uint32, edit func(*Config)) *world {
 func (w *world) setUp(t *testing.T, groups uint32, edit func(*Config)) {
 	w.t, w.broker, w.logs, w.heads = t, newTestBroker(t), make(map[uint32]*memLog), make(map[uint32]*fsm.Group)
 	w.names, w.groups, w.want = make(map[uint64]string), make(map[fsm.TP]uint32), make(map[fsm.TP][]committedBatch)
-	w.local = newLocal(t, w.broker.addr)
+	w.local = newLocal(t, w.weakened(w.broker.addr))
 	for id := uint32(1); id <= groups; id++ {
 		w.group(id)
 	}
-	w.cfg = Config{Broker: w.local, DataDir: t.TempDir(), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
+	w.cfg = Config{Self: 1, Broker: w.local, DataDir: t.TempDir(), Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: &testLog{t: t}})}
 	if edit != nil {
 		edit(&w.cfg)
 	}
 	w.start()
 	t.Cleanup(w.stop)
+}
+
+// weakened returns an address at which the broker has the world's weaknesses.
+func (w *world) weakened(addr string) string {
+	if len(w.weak) == 0 {
+		return addr
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(weakbroker.Serve(ln, addr, w.weak...).Close)
+	return ln.Addr().String()
 }
 
 func (w *world) group(id uint32) { w.logs[id], w.heads[id] = &memLog{group: id}, fsm.NewGroup(id) }

@@ -40,7 +40,7 @@ func (b *ForeignBroker) Put(name string, end int64, hash uint64) {
 	if b.topics == nil {
 		b.topics, b.hash = make(map[string]apply.ForeignTopic), make(map[string]uint64)
 	}
-	b.topics[name] = apply.ForeignTopic{Name: name, UUID: name + "-" + fmt.Sprint(hash), Partitions: []apply.ForeignPartition{{End: end}}}
+	b.topics[name] = apply.ForeignTopic{Name: name, CopyID: name + "-" + fmt.Sprint(hash), Partitions: []apply.ForeignPartition{{End: end}}}
 	b.hash[name] = hash
 }
 
@@ -76,7 +76,7 @@ func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*a
 	defer b.mu.Unlock()
 	b.Asked = append(b.Asked, topic)
 	t := b.topics[name]
-	return &apply.Survey{UUID: t.UUID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
+	return &apply.Survey{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
 		Partitions: []fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}},
 		Offsets:    []fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}}}, nil
 }

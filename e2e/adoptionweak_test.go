@@ -1,0 +1,97 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// TestAdoptionAtWeakBrokers adopts topics of brokers that have no topic ids and take one batch
+// at a time. One topic is on one broker, with a committed offset. Another has as many records on
+// all three, but other ones: one copy counts, one is given up, and one stays aside. With
+// E2E_BROKER it runs before that broker.
+func TestAdoptionAtWeakBrokers(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	var single *adoptee
+	var copies []*adoptee
+	committed := map[int32]int64{0: 7, 1: 30}
+	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "",
+		weak: "sequences,silent,disorder,codecs,no-topic-ids,no-settings,short-answers",
+		seed: func(c *cluster) {
+			single = plainAdoptee(ctx, t, c.node(2), "single")
+			commitAtBroker(ctx, t, single, committed)
+			for _, n := range c.nodes {
+				copies = append(copies, plainAdoptee(ctx, t, n, "conflict"))
+			}
+		}})
+
+	outcomes, err := adopt(ctx, t, c.node(1), "--all")
+	if err == nil || outcomes["conflict"].Error == "" || !slices.Equal(outcomes["single"].Result.Holders, []int{2}) {
+		t.Fatalf("adopt --all: %+v (%v), want single from node 2, and no choice for conflict", outcomes, err)
+	}
+	c.waitLed(single.topic, single.partitions)
+	group := &oldReaders{a: single, committed: maps.Clone(committed)}
+	group.goOn(ctx, t, c.bootstrap(), fillTopic(t, c.bootstrap(), single.topic, single.partitions, 1<<20))
+
+	outcomes, err = adopt(ctx, t, c.node(2), "conflict", "--from", "3", "--discard", "2")
+	if err != nil || !slices.Equal(outcomes["conflict"].Result.Aside, []int{1}) {
+		t.Fatalf("adopt conflict from node 3: %+v (%v), want node 1's copy aside", outcomes, err)
+	}
+	aside, chosen := copies[0], copies[2]
+	c.waitLed(chosen.topic, chosen.partitions)
+	ends := fillTopic(t, c.bootstrap(), chosen.topic, chosen.partitions, 1<<20)
+	c.waitComplete(ctx, c.node(2), chosen.topic, ends)
+	aside.same(ctx, t, "the copy kept aside", aside.on.broker.addr())
+	if _, err := c.node(1).cli(ctx, "rebuild", chosen.topic, "--force"); err != nil {
+		t.Fatal(err)
+	}
+	c.waitComplete(ctx, c.node(1), chosen.topic, ends)
+	c.waitHealthy()
+	c.verify()
+	for _, a := range []*adoptee{single, chosen} {
+		for _, n := range c.nodes {
+			a.same(ctx, t, fmt.Sprintf("broker of node %d", n.id), n.broker.addr())
+		}
+	}
+}
+
+// plainAdoptee fills a topic on a node's broker, one batch at a time and without a producer id.
+func plainAdoptee(ctx context.Context, t *testing.T, on *node, topic string) *adoptee {
+	t.Helper()
+	a := &adoptee{topic: topic, on: on, partitions: 2}
+	if err := createTopic(ctx, on.broker.addr(), topic, a.partitions, 1); err != nil {
+		t.Fatal(err)
+	}
+	for i := range int32(40) {
+		value := fmt.Sprintf("%s %d of node %d", topic, i, on.id)
+		b := batch{producerID: -1, epoch: -1, sequence: -1, values: []string{value + "a", value + "b"}}
+		if _, code, err := rawProduce(ctx, on.broker.addr(), topic, i%a.partitions, b); err != nil || code != 0 {
+			t.Fatalf("write to the broker of node %d: code %d, %v", on.id, code, err)
+		}
+	}
+	a.note(ctx, t)
+	return a
+}
+
+// commitAtBroker commits offsets for oldGroup, which has no members.
+func commitAtBroker(ctx context.Context, t *testing.T, a *adoptee, offsets map[int32]int64) {
+	t.Helper()
+	for p, offset := range offsets {
+		req := kmsg.NewPtrOffsetCommitRequest()
+		req.SetVersion(7)
+		req.Group, req.Topics = oldGroup, commitOf(a.topic, p, offset)
+		resp, err := rawCall[*kmsg.OffsetCommitResponse](ctx, a.on.broker.addr(), req)
+		if err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+			t.Fatalf("commit at the broker of node %d: %+v, %v", a.on.id, resp, err)
+		}
+	}
+}
