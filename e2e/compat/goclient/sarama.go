@@ -250,6 +250,14 @@ func saramaAdmin(a sarama.ClusterAdmin, feature string, o options) error {
 		}, false)
 	case "delete-records":
 		return a.DeleteRecords(o["topic"], map[int32]int64{int32(o.number("partition")): int64(o.number("offset"))})
+	case "delete-topic":
+		return a.DeleteTopic(o["topic"])
+	}
+	return saramaGroupAdmin(a, feature, o)
+}
+
+func saramaGroupAdmin(a sarama.ClusterAdmin, feature string, o options) error {
+	switch feature {
 	case "list-groups":
 		gs, err := a.ListConsumerGroups()
 		if err != nil {
@@ -273,8 +281,6 @@ func saramaAdmin(a sarama.ClusterAdmin, feature string, o options) error {
 		return nil
 	case "delete-group":
 		return a.DeleteConsumerGroup(o["group"])
-	case "delete-topic":
-		return a.DeleteTopic(o["topic"])
 	}
 	return fmt.Errorf("no feature %s", feature)
 }
