@@ -120,8 +120,9 @@ func TestIntersect(t *testing.T) {
 			t.Errorf("%s is not offered though the proxy answers it alone", key.Name())
 		}
 	}
-	if n := len(Intersect(Served(), nil)); n != 18 {
-		t.Errorf("with a broker that offers nothing %d APIs are left, want 18", n)
+	alone := slices.DeleteFunc(slices.Clone(served), func(api API) bool { return !api.NeedsNoBroker })
+	if n := len(Intersect(Served(), nil)); n != len(alone) {
+		t.Errorf("with a broker that offers nothing %d APIs are left, want %d", n, len(alone))
 	}
 }
 

@@ -33,8 +33,8 @@ func BenchmarkCheckProduce(b *testing.B) {
 			b.SetBytes(64 << 10)
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, refusal := CheckProduce(batch, Limits{NowMs: baseMs, TimestampAfterMaxMs: 1000}); refusal != nil {
-					b.Fatal(refusal)
+				if _, rejection := CheckProduce(batch, Limits{NowMs: baseMs, TimestampAfterMaxMs: 1000}); rejection != nil {
+					b.Fatal(rejection)
 				}
 			}
 		})
@@ -59,8 +59,8 @@ func BenchmarkStored(b *testing.B) {
 			b.SetBytes(int64(len(batch)))
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, refusal := CheckProduce(batch, c.lim); refusal != nil {
-					b.Fatal(refusal)
+				if _, rejection := CheckProduce(batch, c.lim); rejection != nil {
+					b.Fatal(rejection)
 				}
 			}
 		})
@@ -71,8 +71,8 @@ func BenchmarkCheckProduceSmallRecords(b *testing.B) {
 	batch := plainBatch(1000)
 	b.SetBytes(int64(len(batch)))
 	for b.Loop() {
-		if _, refusal := CheckProduce(batch, Limits{}); refusal != nil {
-			b.Fatal(refusal)
+		if _, rejection := CheckProduce(batch, Limits{}); rejection != nil {
+			b.Fatal(rejection)
 		}
 	}
 }

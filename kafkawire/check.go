@@ -55,7 +55,7 @@ type Limits struct {
 	Reserve func(n int64) error
 }
 
-func (lim *Limits) reserve(n int64) *Refusal {
+func (lim *Limits) reserve(n int64) *Rejection {
 	if lim.Reserve == nil {
 		return nil
 	}
@@ -65,8 +65,8 @@ func (lim *Limits) reserve(n int64) *Refusal {
 	return nil
 }
 
-// Refusal says why a batch is refused, with the error of a broker.
-type Refusal struct {
+// Rejection says why a batch is refused, with the error of a broker.
+type Rejection struct {
 	Code    int16       // Kafka error code
 	Reason  string      // for the response and the log; contains no payload
 	Records []BadRecord // nil if the whole batch is at fault
@@ -78,12 +78,12 @@ type BadRecord struct {
 	Reason string
 }
 
-// maxBadRecords limits how many records a refusal names: a small batch may contain
+// maxBadRecords limits how many records a rejection names: a small batch may contain
 // millions.
 const maxBadRecords = 10_000
 
 // Error returns Kafka's error and the reason.
-func (r *Refusal) Error() string {
+func (r *Rejection) Error() string {
 	if len(r.Records) == 0 {
 		return fmt.Sprintf("%s: %s", kerr.ErrorForCode(r.Code), r.Reason)
 	}
@@ -91,36 +91,36 @@ func (r *Refusal) Error() string {
 }
 
 // Unwrap returns the kerr error of the code, for errors.Is.
-func (r *Refusal) Unwrap() error { return kerr.ErrorForCode(r.Code) }
+func (r *Rejection) Unwrap() error { return kerr.ErrorForCode(r.Code) }
 
-func refuse(err *kerr.Error, format string, args ...any) *Refusal {
-	return &Refusal{Code: err.Code, Reason: fmt.Sprintf(format, args...)}
+func refuse(err *kerr.Error, format string, args ...any) *Rejection {
+	return &Rejection{Code: err.Code, Reason: fmt.Sprintf(format, args...)}
 }
 
 // CheckProduce checks the records field of one partition of a Produce request. It checks
 // everything that a broker might refuse or rewrite, so that every broker appends the result
 // unchanged. It returns the one batch, which aliases records, or a rewritten batch if the
-// topic's settings or the client's mistakes require it, or a refusal. The checks have the
+// topic's settings or the client's mistakes require it, or a rejection. The checks have the
 // order of the broker's (ProduceRequest.validateRecords,
 // UnifiedLog.analyzeAndValidateRecords, LogValidator). CheckProduce writes to records only
 // if Repair or AppendTimeMs is set.
 //
 // Compressed records are decompressed as a stream and not kept.
-func CheckProduce(records []byte, lim Limits) (Batch, *Refusal) {
-	b, refusal := checkFrame(records)
-	if refusal != nil {
-		return nil, refusal
+func CheckProduce(records []byte, lim Limits) (Batch, *Rejection) {
+	b, rejection := checkFrame(records)
+	if rejection != nil {
+		return nil, rejection
 	}
-	if refusal := checkBatchHeader(b, lim); refusal != nil {
-		return nil, refusal
+	if rejection := checkBatchHeader(b, lim); rejection != nil {
+		return nil, rejection
 	}
 	stored, _ := lim.storedCodec(b)
 	mustRewrite := stored != b.Codec() ||
 		lim.AppendTimeMs != 0 && b.BaseTimestamp() != b.MaxTimestamp()
 	if !mustRewrite {
-		found, refusal := checkAsSent(b, &lim)
-		if refusal != nil {
-			return nil, refusal
+		found, rejection := checkAsSent(b, &lim)
+		if rejection != nil {
+			return nil, rejection
 		}
 		if !found.mustRewrite && (!found.timesDiffer || lim.AppendTimeMs == 0) {
 			return correctHeader(b, &lim, found)
@@ -130,37 +130,37 @@ func CheckProduce(records []byte, lim Limits) (Batch, *Refusal) {
 		}
 	}
 	need := inflateMemory(b.Codec(), b[BatchHeaderLen:]) + deflateMemory(lim.storedCodec(b)) + int64(lim.maxStoredBytes())
-	if refusal := lim.reserve(need); refusal != nil {
-		return nil, refusal
+	if rejection := lim.reserve(need); rejection != nil {
+		return nil, rejection
 	}
-	made, refusal := rewriteBatch(b, &lim)
-	if left := lim.reserve(int64(len(made))); refusal == nil {
-		refusal = left
+	made, rejection := rewriteBatch(b, &lim)
+	if left := lim.reserve(int64(len(made))); rejection == nil {
+		rejection = left
 	}
-	if refusal != nil {
-		return nil, refusal
+	if rejection != nil {
+		return nil, rejection
 	}
 	return made, nil
 }
 
 // checkAsSent checks the records of a batch that needs no other codec or timestamps.
-func checkAsSent(b Batch, lim *Limits) (recordsFound, *Refusal) {
+func checkAsSent(b Batch, lim *Limits) (recordsFound, *Rejection) {
 	need := inflateMemory(b.Codec(), b[BatchHeaderLen:])
 	if need == 0 {
 		return checkRecords(b, lim, nil)
 	}
-	if refusal := lim.reserve(need); refusal != nil {
-		return recordsFound{}, refusal
+	if rejection := lim.reserve(need); rejection != nil {
+		return recordsFound{}, rejection
 	}
-	found, refusal := checkRecords(b, lim, nil)
-	if left := lim.reserve(0); refusal == nil {
-		refusal = left
+	found, rejection := checkRecords(b, lim, nil)
+	if left := lim.reserve(0); rejection == nil {
+		rejection = left
 	}
-	return found, refusal
+	return found, rejection
 }
 
 // correctHeader corrects the header of a batch whose records stay unchanged.
-func correctHeader(b Batch, lim *Limits, found recordsFound) (Batch, *Refusal) {
+func correctHeader(b Batch, lim *Limits, found recordsFound) (Batch, *Rejection) {
 	head := storedHeader(b, lim, found.newest)
 	if bytes.Equal(head[:], b[offAttributes:offProducerID]) {
 		return b, nil
@@ -173,7 +173,7 @@ func correctHeader(b Batch, lim *Limits, found recordsFound) (Batch, *Refusal) {
 }
 
 // checkFrame returns the only batch in records.
-func checkFrame(records []byte) (Batch, *Refusal) {
+func checkFrame(records []byte) (Batch, *Rejection) {
 	if len(records) == 0 {
 		return nil, refuse(kerr.InvalidRecord, "no record batch")
 	}
@@ -199,7 +199,7 @@ func checkFrame(records []byte) (Batch, *Refusal) {
 	return b, nil
 }
 
-func checkBatchHeader(b Batch, lim Limits) *Refusal {
+func checkBatchHeader(b Batch, lim Limits) *Rejection {
 	if b.Codec() == codecZstd && lim.ProduceVersion != 0 && lim.ProduceVersion < 7 {
 		return refuse(kerr.UnsupportedCompressionType, "zstd needs Produce version 7, this is %d", lim.ProduceVersion)
 	}
@@ -218,7 +218,7 @@ func checkBatchHeader(b Batch, lim Limits) *Refusal {
 	return checkAttributes(b, lim)
 }
 
-func checkAttributes(b Batch, lim Limits) *Refusal {
+func checkAttributes(b Batch, lim Limits) *Rejection {
 	switch {
 	case b.IsControl():
 		return refuse(kerr.InvalidRecord, "clients cannot write control batches")

@@ -22,9 +22,9 @@ func TestCheckProduceAccepts(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%d", c.name, n), func(t *testing.T) {
 				in := buildBatch(c.id, n, c.body)
 				before := bytes.Clone(in)
-				b, refusal := CheckProduce(in, Limits{NowMs: baseMs, TimestampBeforeMaxMs: 1000, TimestampAfterMaxMs: int64(n), Compacted: true, ProduceVersion: 11})
-				if refusal != nil {
-					t.Fatal(refusal)
+				b, rejection := CheckProduce(in, Limits{NowMs: baseMs, TimestampBeforeMaxMs: 1000, TimestampAfterMaxMs: int64(n), Compacted: true, ProduceVersion: 11})
+				if rejection != nil {
+					t.Fatal(rejection)
 				}
 				if !bytes.Equal(b, before) || !bytes.Equal(in, before) {
 					t.Error("the batch was changed")
@@ -52,8 +52,8 @@ func TestCheckProduceAcceptsLarge(t *testing.T) {
 	over := randomRecords(maxKeptWindow + 1<<20)
 	cases = append(cases, codecCase{"zstd above the window", codecZstd, kgoCompress(t, kgo.ZstdCompression(), over)})
 	for _, c := range cases {
-		if _, refusal := CheckProduce(buildBatch(c.id, 3, c.body), Limits{}); refusal != nil {
-			t.Errorf("%s: %v", c.name, refusal)
+		if _, rejection := CheckProduce(buildBatch(c.id, 3, c.body), Limits{}); rejection != nil {
+			t.Errorf("%s: %v", c.name, rejection)
 		}
 	}
 }
@@ -129,15 +129,15 @@ func TestCheckProduceRefusesHeader(t *testing.T) {
 		{"max timestamp high", put(offMaxTimestamp, baseMs+10), kerr.InvalidRecord.Code},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b, refusal := CheckProduce(c.edit(plainBatch(3)), lim)
-			if refusal == nil {
+			b, rejection := CheckProduce(c.edit(plainBatch(3)), lim)
+			if rejection == nil {
 				t.Fatal("accepted")
 			}
-			if refusal.Code != c.code || b != nil {
-				t.Errorf("got %d (%v), want %d", refusal.Code, refusal, c.code)
+			if rejection.Code != c.code || b != nil {
+				t.Errorf("got %d (%v), want %d", rejection.Code, rejection, c.code)
 			}
-			if !errors.Is(refusal, kerr.ErrorForCode(c.code)) {
-				t.Errorf("%v is not %v", refusal, kerr.ErrorForCode(c.code))
+			if !errors.Is(rejection, kerr.ErrorForCode(c.code)) {
+				t.Errorf("%v is not %v", rejection, kerr.ErrorForCode(c.code))
 			}
 		})
 	}
@@ -145,18 +145,18 @@ func TestCheckProduceRefusesHeader(t *testing.T) {
 
 func TestCheckProduceAcceptsProducer(t *testing.T) {
 	b := Stamp(nil, plainBatch(3), 1<<40, 0, math.MaxInt32)
-	if _, refusal := CheckProduce(b, Limits{}); refusal != nil {
-		t.Error(refusal)
+	if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
+		t.Error(rejection)
 	}
 }
 
 func TestCheckProduceVersionOfZstd(t *testing.T) {
 	body := kgoCompress(t, kgo.ZstdCompression(), encodeRecords(testRecords(1)))
 	for version, want := range map[int16]int16{0: 0, 3: 76, 6: 76, 7: 0, 11: 0} {
-		_, refusal := CheckProduce(buildBatch(codecZstd, 1, body), Limits{ProduceVersion: version})
+		_, rejection := CheckProduce(buildBatch(codecZstd, 1, body), Limits{ProduceVersion: version})
 		var got int16
-		if refusal != nil {
-			got = refusal.Code
+		if rejection != nil {
+			got = rejection.Code
 		}
 		if got != want {
 			t.Errorf("version %d: got %d, want %d", version, got, want)
@@ -220,9 +220,9 @@ func TestCheckProduceRefusesRecords(t *testing.T) {
 	for name, body := range malformedRecords {
 		for _, c := range codecCases(t, body) {
 			t.Run(name+"/"+c.name, func(t *testing.T) {
-				_, refusal := CheckProduce(buildBatch(c.id, 1, c.body), Limits{})
-				if refusal == nil || refusal.Code != kerr.InvalidRecord.Code {
-					t.Fatalf("got %v, want 87", refusal)
+				_, rejection := CheckProduce(buildBatch(c.id, 1, c.body), Limits{})
+				if rejection == nil || rejection.Code != kerr.InvalidRecord.Code {
+					t.Fatalf("got %v, want 87", rejection)
 				}
 			})
 		}
@@ -236,8 +236,8 @@ func TestCheckProduceRecordByHand(t *testing.T) {
 		raw(attrs, 0, 0, 0, 0, 0),
 		raw(byte(0xff), 0, 0, 1, "k", 1, "v", 2, 1, "a", -1, 0, 1, "b"),
 	} {
-		if _, refusal := CheckProduce(buildBatch(codecNone, 1, body), Limits{}); refusal != nil {
-			t.Errorf("%x: %v", body, refusal)
+		if _, rejection := CheckProduce(buildBatch(codecNone, 1, body), Limits{}); rejection != nil {
+			t.Errorf("%x: %v", body, rejection)
 		}
 	}
 }
@@ -246,21 +246,21 @@ func TestCheckProduceCompacted(t *testing.T) {
 	records := testRecords(4)
 	records[1].Key, records[3].Key = nil, nil
 	b := buildBatch(codecNone, 4, encodeRecords(records))
-	if _, refusal := CheckProduce(b, Limits{}); refusal != nil {
-		t.Errorf("not compacted: %v", refusal)
+	if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
+		t.Errorf("not compacted: %v", rejection)
 	}
-	_, refusal := CheckProduce(b, Limits{Compacted: true})
-	if refusal == nil || refusal.Code != kerr.InvalidRecord.Code || !slices.Equal(badIndexes(refusal), []int32{1, 3}) {
-		t.Errorf("compacted: got %+v, want 87 at records 1 and 3", refusal)
+	_, rejection := CheckProduce(b, Limits{Compacted: true})
+	if rejection == nil || rejection.Code != kerr.InvalidRecord.Code || !slices.Equal(badIndexes(rejection), []int32{1, 3}) {
+		t.Errorf("compacted: got %+v, want 87 at records 1 and 3", rejection)
 	}
 	records[1].Key, records[3].Key = []byte{}, []byte{} // empty is not null
-	if _, refusal := CheckProduce(buildBatch(codecNone, 4, encodeRecords(records)), Limits{Compacted: true}); refusal != nil {
-		t.Errorf("empty key: %v", refusal)
+	if _, rejection := CheckProduce(buildBatch(codecNone, 4, encodeRecords(records)), Limits{Compacted: true}); rejection != nil {
+		t.Errorf("empty key: %v", rejection)
 	}
 }
 
-// badIndexes returns the indexes of the records that a refusal names.
-func badIndexes(r *Refusal) (out []int32) {
+// badIndexes returns the indexes of the records that a rejection names.
+func badIndexes(r *Rejection) (out []int32) {
 	for _, bad := range r.Records {
 		out = append(out, bad.Index)
 	}
@@ -278,9 +278,9 @@ func TestCheckProduceNamesEveryBadRecord(t *testing.T) {
 	records[2].TimestampDelta64 = -5000
 	records[4].Key = nil
 	b := put(offMaxTimestamp, baseMs)(put(offBaseTimestamp, baseMs)(buildBatch(codecNone, len(records), encodeRecords(records))))
-	_, refusal := CheckProduce(b, Limits{Compacted: true, NowMs: baseMs, TimestampBeforeMaxMs: 1000})
-	if refusal == nil || refusal.Code != kerr.InvalidRecord.Code || !slices.Equal(badIndexes(refusal), []int32{1, 2, 4}) {
-		t.Errorf("got %+v, want 87 at records 1, 2 and 4", refusal)
+	_, rejection := CheckProduce(b, Limits{Compacted: true, NowMs: baseMs, TimestampBeforeMaxMs: 1000})
+	if rejection == nil || rejection.Code != kerr.InvalidRecord.Code || !slices.Equal(badIndexes(rejection), []int32{1, 2, 4}) {
+		t.Errorf("got %+v, want 87 at records 1, 2 and 4", rejection)
 	}
 }
 
@@ -320,12 +320,12 @@ func TestCheckProduceTimestamps(t *testing.T) {
 		{"delta overflows", put(offMaxTimestamp, int64(-1))(put(offBaseTimestamp, int64(math.MaxInt64))(stamped(0, 1))), Limits{}, 0, -1},
 		{"negative delta", stamped(baseMs, baseMs-1, baseMs-2), Limits{}, 0, -1},
 	} {
-		_, refusal := CheckProduce(c.batch, c.lim)
-		if refusal == nil {
-			refusal = &Refusal{}
+		_, rejection := CheckProduce(c.batch, c.lim)
+		if rejection == nil {
+			rejection = &Rejection{}
 		}
-		if bad := append(badIndexes(refusal), -1); refusal.Code != c.code || bad[0] != c.index {
-			t.Errorf("%s: got %+v, want code %d at %d", c.name, refusal, c.code, c.index)
+		if bad := append(badIndexes(rejection), -1); rejection.Code != c.code || bad[0] != c.index {
+			t.Errorf("%s: got %+v, want code %d at %d", c.name, rejection, c.code, c.index)
 		}
 	}
 }
@@ -333,9 +333,9 @@ func TestCheckProduceTimestamps(t *testing.T) {
 func TestCheckProduceRepairsMaxTimestamp(t *testing.T) {
 	for _, wrong := range []int64{-1, 0, baseMs, baseMs + 1000, math.MinInt64} {
 		in := put(offMaxTimestamp, wrong)(plainBatch(3))
-		b, refusal := CheckProduce(in, Limits{Repair: true})
-		if refusal != nil {
-			t.Fatalf("%d: %v", wrong, refusal)
+		b, rejection := CheckProduce(in, Limits{Repair: true})
+		if rejection != nil {
+			t.Fatalf("%d: %v", wrong, rejection)
 		}
 		if !bytes.Equal(b, plainBatch(3)) {
 			t.Errorf("%d: max timestamp %d, checksum ok %t", wrong, b.MaxTimestamp(), b.ChecksumOK())

@@ -19,15 +19,15 @@ func TestCheckProduceRefusesCorruptStreams(t *testing.T) {
 		}
 		step := max(1, len(c.body)/200)
 		for cut := 0; cut < len(c.body); cut += step {
-			if _, refusal := CheckProduce(buildBatch(c.id, 500, c.body[:cut]), Limits{}); refusal == nil {
+			if _, rejection := CheckProduce(buildBatch(c.id, 500, c.body[:cut]), Limits{}); rejection == nil {
 				t.Errorf("%s: accepted cut at %d of %d", c.name, cut, len(c.body))
 			}
 		}
-		if _, refusal := CheckProduce(buildBatch(c.id, 500, c.body[:len(c.body)-1]), Limits{}); refusal == nil {
+		if _, rejection := CheckProduce(buildBatch(c.id, 500, c.body[:len(c.body)-1]), Limits{}); rejection == nil {
 			t.Errorf("%s: accepted without its last byte", c.name)
 		}
 		for _, more := range []string{"\x00", "junk of some length", string(c.body)} {
-			if _, refusal := CheckProduce(buildBatch(c.id, 500, append(bytes.Clone(c.body), more...)), Limits{}); refusal == nil {
+			if _, rejection := CheckProduce(buildBatch(c.id, 500, append(bytes.Clone(c.body), more...)), Limits{}); rejection == nil {
 				t.Errorf("%s: accepted with %d bytes after its end", c.name, len(more))
 			}
 		}
@@ -47,8 +47,8 @@ func TestCheckProduceRefusesForeignLZ4(t *testing.T) {
 		b[at] = f(b[at])
 		return fix(b)
 	}
-	if _, refusal := CheckProduce(buildBatch(codecLZ4, 2, fix(bytes.Clone(good))), Limits{}); refusal != nil {
-		t.Fatalf("unchanged: %v", refusal)
+	if _, rejection := CheckProduce(buildBatch(codecLZ4, 2, fix(bytes.Clone(good))), Limits{}); rejection != nil {
+		t.Fatalf("unchanged: %v", rejection)
 	}
 	for name, body := range map[string][]byte{
 		"linked blocks": edit(4, func(b byte) byte { return b &^ lz4Independent }),
@@ -60,7 +60,7 @@ func TestCheckProduceRefusesForeignLZ4(t *testing.T) {
 		"checksum":      append(append(bytes.Clone(good[:6]), good[6]+1), good[7:]...),
 		"huge block":    append(bytes.Clone(good[:7]), 0xff, 0xff, 0xff, 0x7f),
 	} {
-		if _, refusal := CheckProduce(buildBatch(codecLZ4, 2, body), Limits{}); refusal == nil {
+		if _, rejection := CheckProduce(buildBatch(codecLZ4, 2, body), Limits{}); rejection == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -73,7 +73,7 @@ func TestCheckProduceRefusesS2(t *testing.T) {
 	if _, err := snappy.DecodeStrict(nil, block); err == nil {
 		t.Fatal("the encoder made no use of its extension: the test has no case")
 	}
-	if _, refusal := CheckProduce(buildBatch(codecSnappy, 50, block), Limits{}); refusal == nil {
+	if _, rejection := CheckProduce(buildBatch(codecSnappy, 50, block), Limits{}); rejection == nil {
 		t.Error("accepted")
 	}
 }
@@ -84,14 +84,14 @@ func TestCheckProduceCompressible(t *testing.T) {
 	one := encodeRecords([]kmsg.Record{{Value: make([]byte, size)}})
 	for _, c := range codecCases(t, one) {
 		b := put(offMaxTimestamp, baseMs)(buildBatch(c.id, 1, c.body))
-		if _, refusal := CheckProduce(b, Limits{}); refusal != nil {
-			t.Errorf("%s: %d bytes for %d: %v", c.name, len(b), size, refusal)
+		if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
+			t.Errorf("%s: %d bytes for %d: %v", c.name, len(b), size, rejection)
 		}
 		if c.id == codecNone {
 			continue
 		}
-		if _, refusal := CheckProduce(b, Limits{MaxDecompressedBytes: size}); refusal == nil || refusal.Code != kerr.MessageTooLarge.Code {
-			t.Errorf("%s above the bound: %v", c.name, refusal)
+		if _, rejection := CheckProduce(b, Limits{MaxDecompressedBytes: size}); rejection == nil || rejection.Code != kerr.MessageTooLarge.Code {
+			t.Errorf("%s above the bound: %v", c.name, rejection)
 		}
 	}
 }

@@ -16,9 +16,9 @@ func TestRefusedCodecs(t *testing.T) {
 	store := func(b Batch, lim Limits) Batch {
 		t.Helper()
 		lim.NowMs, lim.TimestampBeforeMaxMs, lim.TimestampAfterMaxMs = 1, math.MaxInt64, math.MaxInt64
-		made, refusal := CheckProduce(slices.Clone(b), lim)
-		if refusal != nil {
-			t.Fatal(refusal)
+		made, rejection := CheckProduce(slices.Clone(b), lim)
+		if rejection != nil {
+			t.Fatal(rejection)
 		}
 		return made
 	}

@@ -151,12 +151,12 @@ func TestClientsCannotWriteFillers(t *testing.T) {
 			b := buildBatch(codecNone, 2, encodeRecords(all))
 			binary.BigEndian.PutUint64(b[offBaseTimestamp:], uint64(c.timestamp))
 			binary.BigEndian.PutUint64(b[offMaxTimestamp:], uint64(c.timestamp+5))
-			_, refusal := CheckProduce(reseal(b), Limits{})
-			if (refusal != nil) != c.refused {
-				t.Errorf("%s, first %v: %v, want refused %v", c.name, first, refusal, c.refused)
+			_, rejection := CheckProduce(reseal(b), Limits{})
+			if (rejection != nil) != c.refused {
+				t.Errorf("%s, first %v: %v, want refused %v", c.name, first, rejection, c.refused)
 			}
-			if refusal != nil && refusal.Code != kerr.InvalidRecord.Code {
-				t.Errorf("%s: %v", c.name, refusal)
+			if rejection != nil && rejection.Code != kerr.InvalidRecord.Code {
+				t.Errorf("%s: %v", c.name, rejection)
 			}
 		}
 	}
@@ -207,9 +207,9 @@ func TestAppendBatchKeepsTheTimestampType(t *testing.T) {
 		if stamped {
 			lim.AppendTimeMs = baseMs + 77
 		}
-		b, refusal := CheckProduce(plainBatch(3), lim)
-		if refusal != nil {
-			t.Fatal(refusal)
+		b, rejection := CheckProduce(plainBatch(3), lim)
+		if rejection != nil {
+			t.Fatal(rejection)
 		}
 		var records []Record
 		if err := VisitRecords(b, 1<<30, func(r Record) bool { records = append(records, r); return true }); err != nil {
@@ -245,9 +245,9 @@ func TestVisitedRecordsMakeAnEqualBatch(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		made, refusal := CheckProduce(again, Limits{})
-		if refusal != nil {
-			t.Fatalf("%s: %v", c.name, refusal)
+		made, rejection := CheckProduce(again, Limits{})
+		if rejection != nil {
+			t.Fatalf("%s: %v", c.name, rejection)
 		}
 		if made.Codec() != b.Codec() || made.ProducerEpoch() != 4 || made.BaseSequence() != 99 || made.MaxTimestamp() != baseMs+29 {
 			t.Errorf("%s: header is not what was asked for", c.name)

@@ -115,13 +115,13 @@ func FuzzCheckProduce(f *testing.F) {
 		}
 		lim := Limits{MaxDecompressedBytes: 1 << 20, NowMs: now, TimestampAfterMaxMs: 1000, Compacted: compacted}
 		before := bytes.Clone(in)
-		b, refusal := CheckProduce(in, lim)
+		b, rejection := CheckProduce(in, lim)
 		if !bytes.Equal(in, before) {
 			t.Error("the batch was changed")
 		}
-		if refusal != nil {
-			if b != nil || refusal.Code <= 0 || refusal.Reason == "" {
-				t.Errorf("refusal %+v", refusal)
+		if rejection != nil {
+			if b != nil || rejection.Code <= 0 || rejection.Reason == "" {
+				t.Errorf("rejection %+v", rejection)
 			}
 			return
 		}
@@ -135,8 +135,8 @@ func FuzzCheckProduce(f *testing.F) {
 		if err != nil || len(rest) != 0 || s.ProducerID() != 1<<40 || s.ProducerEpoch() != 2 || s.BaseSequence() != 3 || !s.ChecksumOK() {
 			t.Errorf("stamped: %v", err)
 		}
-		if _, refusal := CheckProduce(s, lim); refusal != nil {
-			t.Errorf("stamped: %v", refusal)
+		if _, rejection := CheckProduce(s, lim); rejection != nil {
+			t.Errorf("stamped: %v", rejection)
 		}
 	})
 }

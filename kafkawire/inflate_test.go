@@ -24,8 +24,8 @@ func TestCheckProduceRefusesForeignStreams(t *testing.T) {
 		{"xerial framing of a newer reader", codecSnappy, newer},
 		{"two xerial streams", codecSnappy, append(xerial(src[:half]), xerial(src[half:])...)},
 	} {
-		if _, refusal := CheckProduce(buildBatch(c.id, 4, c.body), Limits{}); refusal == nil || refusal.Code != kerr.InvalidRecord.Code {
-			t.Errorf("%s: %v", c.name, refusal)
+		if _, rejection := CheckProduce(buildBatch(c.id, 4, c.body), Limits{}); rejection == nil || rejection.Code != kerr.InvalidRecord.Code {
+			t.Errorf("%s: %v", c.name, rejection)
 		}
 	}
 }
@@ -41,9 +41,9 @@ func TestLZ4StoredBlockAboveFrameLimit(t *testing.T) {
 		frame := []byte{0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, byte(xxh32([]byte{0x60, 0x40}) >> 8)}
 		frame = binary.LittleEndian.AppendUint32(frame, uint32(len(record))|lz4Stored)
 		frame = append(append(frame, record...), 0, 0, 0, 0)
-		_, refusal := CheckProduce(buildBatch(codecLZ4, 1, frame), Limits{})
-		if (refusal != nil) != (extra > 0) {
-			t.Errorf("%d bytes above the limit: %v", extra, refusal)
+		_, rejection := CheckProduce(buildBatch(codecLZ4, 1, frame), Limits{})
+		if (rejection != nil) != (extra > 0) {
+			t.Errorf("%d bytes above the limit: %v", extra, rejection)
 		}
 	}
 }
@@ -102,8 +102,8 @@ func TestCheckProduceEmptyBatch(t *testing.T) {
 	if b.Count() != 0 || b.LastOffsetDelta() != -1 {
 		t.Fatal("not the case that is meant")
 	}
-	if _, refusal := CheckProduce(b, Limits{}); refusal == nil || refusal.Code != kerr.InvalidRecord.Code {
-		t.Errorf("got %v, want 87", refusal)
+	if _, rejection := CheckProduce(b, Limits{}); rejection == nil || rejection.Code != kerr.InvalidRecord.Code {
+		t.Errorf("got %v, want 87", rejection)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestClaimedRecordCountAllocatesNothing(t *testing.T) {
 		b := put(offCount, int32(math.MaxInt32))(put(offLastOffsetDelta, int32(math.MaxInt32-1))(buildBatch(c.id, 1, c.body)))
 		_, _ = CheckProduce(b, Limits{}) // fills the pools
 		if got := allocated(func() {
-			if _, refusal := CheckProduce(b, Limits{}); refusal == nil {
+			if _, rejection := CheckProduce(b, Limits{}); rejection == nil {
 				t.Errorf("%s: accepted", c.name)
 			}
 		}); got > maxZstdWindow+1<<20 { // the pools may have been emptied

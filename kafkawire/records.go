@@ -15,7 +15,7 @@ const minRecordLen = 7
 
 // checkRecords checks all records of b, decompressing them as a stream. If to is not nil,
 // it writes them to it as they are to be stored.
-func checkRecords(b Batch, lim *Limits, to *rewrite) (checked recordsFound, refusal *Refusal) {
+func checkRecords(b Batch, lim *Limits, to *rewrite) (checked recordsFound, rejection *Rejection) {
 	body := b[BatchHeaderLen:]
 	c := recordCheck{lim: lim, batch: b, to: to}
 	if to != nil {
@@ -187,11 +187,11 @@ type recordsFound struct {
 	mustRewrite bool  // brokers accept the records, but consumers may not: they must be rewritten
 }
 
-func (c *recordCheck) run() (recordsFound, *Refusal) {
+func (c *recordCheck) run() (recordsFound, *Rejection) {
 	c.found.newest = -1
 	for c.index = 0; c.index < c.batch.Count(); c.index++ {
-		if refusal := c.record(); refusal != nil {
-			return c.found, refusal
+		if rejection := c.record(); rejection != nil {
+			return c.found, rejection
 		}
 		if c.in.outErr != nil {
 			break
@@ -205,19 +205,19 @@ func (c *recordCheck) run() (recordsFound, *Refusal) {
 	c.in.forward(c.in.pos)
 	switch err := c.in.err; {
 	case c.in.outErr != nil:
-		return c.found, c.to.refusal(c.in.outErr)
+		return c.found, c.to.rejection(c.in.outErr)
 	case errors.Is(err, errTrailingBytes):
 		c.found.mustRewrite = true
 	case err != nil && !errors.Is(err, io.EOF):
 		return c.found, c.fault("")
 	}
 	if len(c.bad) > 0 {
-		return c.found, &Refusal{Code: c.badCode, Reason: c.bad[0].Reason, Records: c.bad}
+		return c.found, &Rejection{Code: c.badCode, Reason: c.bad[0].Reason, Records: c.bad}
 	}
 	return c.found, nil
 }
 
-// reject notes a record that the topic does not accept. As in Kafka the refusal names all
+// reject notes a record that the topic does not accept. As in Kafka the rejection names all
 // of them, and producers send the others again. If a record has two faults, the later one
 // is named.
 func (c *recordCheck) reject(err *kerr.Error, format string, args ...any) {
@@ -234,17 +234,17 @@ func (c *recordCheck) reject(err *kerr.Error, format string, args ...any) {
 	c.bad = append(c.bad[:n], BadRecord{c.index, fmt.Sprintf(format, args...)})
 }
 
-func (c *recordCheck) refuse(err *kerr.Error, format string, args ...any) *Refusal {
-	refusal := refuse(err, format, args...)
+func (c *recordCheck) refuse(err *kerr.Error, format string, args ...any) *Rejection {
+	rejection := refuse(err, format, args...)
 	if c.index >= 0 {
-		refusal.Records = []BadRecord{{c.index, refusal.Reason}}
+		rejection.Records = []BadRecord{{c.index, rejection.Reason}}
 	}
-	return refusal
+	return rejection
 }
 
-// fault returns the refusal for a record that could not be read: the stream's error, or
+// fault returns the rejection for a record that could not be read: the stream's error, or
 // else what.
-func (c *recordCheck) fault(what string) *Refusal {
+func (c *recordCheck) fault(what string) *Rejection {
 	switch err := c.in.err; {
 	case errors.Is(err, errInflateBound):
 		// On this error a producer splits the batch.
@@ -260,7 +260,7 @@ func (c *recordCheck) fault(what string) *Refusal {
 // and offset delta.
 const recordHead = 5 + 1 + 10 + 5
 
-func (c *recordCheck) record() *Refusal {
+func (c *recordCheck) record() *Rejection {
 	// The head must stay in the window while it may be rewritten, also when fillerKey reads
 	// ahead. At the end fewer bytes may be enough.
 	c.in.fill(recordHead + 1 + len(fillerKey))
@@ -297,7 +297,7 @@ func (c *recordCheck) record() *Refusal {
 	return c.payload()
 }
 
-func (c *recordCheck) payload() *Refusal {
+func (c *recordCheck) payload() *Rejection {
 	hasKey, ok := c.field(true)
 	if !ok {
 		return c.fault("key is malformed")

@@ -29,7 +29,7 @@ type rewrite struct {
 
 // rewriteBatch returns b as it is to be stored, in new memory: in the topic's codec, with
 // offset deltas from 0 and, if the leader sets the timestamps, with those.
-func rewriteBatch(b Batch, lim *Limits) (Batch, *Refusal) {
+func rewriteBatch(b Batch, lim *Limits) (Batch, *Rejection) {
 	codec, level := lim.storedCodec(b)
 	to := rewrite{codec: codec, out: batchBuffer{most: lim.maxStoredBytes()}}
 	// Incompressible records get a little larger. The buffer must not grow for them.
@@ -37,16 +37,16 @@ func rewriteBatch(b Batch, lim *Limits) (Batch, *Refusal) {
 	to.out.b = append(make([]byte, 0, room), b[:BatchHeaderLen]...)
 	w, release, err := openDeflater(to.codec, level, &to.out)
 	if err != nil {
-		return nil, to.refusal(err)
+		return nil, to.rejection(err)
 	}
 	defer release()
 	to.records = w
-	found, refusal := checkRecords(b, lim, &to)
-	if refusal != nil {
-		return nil, refusal
+	found, rejection := checkRecords(b, lim, &to)
+	if rejection != nil {
+		return nil, rejection
 	}
 	if err := w.Close(); err != nil {
-		return nil, to.refusal(err)
+		return nil, to.rejection(err)
 	}
 	made := Batch(to.out.b)
 	if spare := cap(made) - len(made); spare > len(made)/4 {
@@ -83,8 +83,8 @@ func (lim *Limits) maxStoredBytes() int {
 	return DefaultMaxDecompressedBytes
 }
 
-// refusal returns the refusal for a batch that could not be rewritten.
-func (r *rewrite) refusal(err error) *Refusal {
+// rejection returns the rejection for a batch that could not be rewritten.
+func (r *rewrite) rejection(err error) *Rejection {
 	if errors.Is(err, errBufferFull) {
 		return refuse(kerr.MessageTooLarge, "record batch has more than %d bytes when it is stored as the topic's settings ask (%s)", r.out.most, codecName(r.codec))
 	}

@@ -51,9 +51,9 @@ func TestStoredInTheTopicsCodec(t *testing.T) {
 				{true, codecZstd, DefaultLevel}, {true, codecZstd, -131072}, {true, codecZstd, 22},
 			} {
 				before := bytes.Clone(sent)
-				b, refusal := CheckProduce(sent, Limits{Compression: to})
-				if refusal != nil {
-					t.Fatalf("%d records, %s to %+v: %v", n, c.name, to, refusal)
+				b, rejection := CheckProduce(sent, Limits{Compression: to})
+				if rejection != nil {
+					t.Fatalf("%d records, %s to %+v: %v", n, c.name, to, rejection)
 				}
 				if !bytes.Equal(sent, before) {
 					t.Error("the batch was changed where it stood")
@@ -68,8 +68,8 @@ func TestStoredInTheTopicsCodec(t *testing.T) {
 				if fmt.Sprint(got) != fmt.Sprint(want) {
 					t.Errorf("%s to %+v: other records", c.name, to)
 				}
-				if _, refusal := CheckProduce(b, Limits{}); refusal != nil {
-					t.Errorf("%s to %+v: %v", c.name, to, refusal)
+				if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
+					t.Errorf("%s to %+v: %v", c.name, to, rejection)
 				}
 			}
 		}
@@ -83,9 +83,9 @@ func TestStampedByTheLeader(t *testing.T) {
 	lim := Limits{AppendTimeMs: now, NowMs: now, TimestampBeforeMaxMs: 1, TimestampAfterMaxMs: 1}
 	for _, n := range []int{1, 300} {
 		for _, c := range codecCases(t, encodeRecords(testRecords(n))) {
-			b, refusal := CheckProduce(buildBatch(c.id, n, c.body), lim)
-			if refusal != nil {
-				t.Fatalf("%s: %v", c.name, refusal)
+			b, rejection := CheckProduce(buildBatch(c.id, n, c.body), lim)
+			if rejection != nil {
+				t.Fatalf("%s: %v", c.name, rejection)
 			}
 			if b.Codec() != int8(c.id) || b.MaxTimestamp() != now || b.BaseTimestamp() != now || b.TimestampTypeAppend() {
 				t.Errorf("%s: attributes %#x, times %d and %d", c.name, b.Attributes(), b.BaseTimestamp(), b.MaxTimestamp())
@@ -99,8 +99,8 @@ func TestStampedByTheLeader(t *testing.T) {
 			}
 		}
 	}
-	if _, refusal := CheckProduce(put(offAttributes, int16(attrLogAppendTime))(plainBatch(1)), lim); refusal == nil || refusal.Code != kerr.InvalidTimestamp.Code {
-		t.Errorf("stamped by the client: %v", refusal)
+	if _, rejection := CheckProduce(put(offAttributes, int16(attrLogAppendTime))(plainBatch(1)), lim); rejection == nil || rejection.Code != kerr.InvalidTimestamp.Code {
+		t.Errorf("stamped by the client: %v", rejection)
 	}
 }
 
@@ -110,14 +110,14 @@ func TestTimestampTypeOfTheClient(t *testing.T) {
 	src := encodeRecords(testRecords(3))
 	for _, c := range codecCases(t, src) {
 		for _, to := range []Compression{{}, {true, codecGzip, DefaultLevel}} {
-			want, refusal := CheckProduce(buildBatch(c.id, 3, c.body), Limits{Compression: to})
-			if refusal != nil {
-				t.Fatal(refusal)
+			want, rejection := CheckProduce(buildBatch(c.id, 3, c.body), Limits{Compression: to})
+			if rejection != nil {
+				t.Fatal(rejection)
 			}
 			sent := put(offMaxTimestamp, baseMs+5000)(put(offAttributes, c.id|attrLogAppendTime)(buildBatch(c.id, 3, c.body)))
-			got, refusal := CheckProduce(sent, Limits{Compression: to, Repair: true})
-			if refusal != nil || !bytes.Equal(got, want) {
-				t.Errorf("%s to %+v: %v; the batch is as from any client: %t", c.name, to, refusal, bytes.Equal(got, want))
+			got, rejection := CheckProduce(sent, Limits{Compression: to, Repair: true})
+			if rejection != nil || !bytes.Equal(got, want) {
+				t.Errorf("%s to %+v: %v; the batch is as from any client: %t", c.name, to, rejection, bytes.Equal(got, want))
 			}
 		}
 	}
@@ -173,9 +173,9 @@ func stampedAs(t *testing.T, n int) Batch {
 // stampedBatch returns a batch with the leader's timestamps, as brokers store it.
 func stampedBatch(t *testing.T) Batch {
 	t.Helper()
-	b, refusal := CheckProduce(plainBatch(1), Limits{AppendTimeMs: baseMs})
-	if refusal != nil {
-		t.Fatal(refusal)
+	b, rejection := CheckProduce(plainBatch(1), Limits{AppendTimeMs: baseMs})
+	if rejection != nil {
+		t.Fatal(rejection)
 	}
 	return b
 }
@@ -230,16 +230,16 @@ func TestRepairs(t *testing.T) {
 	}
 	_, want := readBack(t, plainBatch(4))
 	for _, c := range cases {
-		if _, refusal := CheckProduce(bytes.Clone(c.batch), Limits{}); refusal == nil {
+		if _, rejection := CheckProduce(bytes.Clone(c.batch), Limits{}); rejection == nil {
 			t.Errorf("%s: nothing to repair", c.name)
 		}
-		b, refusal := CheckProduce(c.batch, Limits{Repair: true})
-		if refusal != nil {
-			t.Errorf("%s: %v", c.name, refusal)
+		b, rejection := CheckProduce(c.batch, Limits{Repair: true})
+		if rejection != nil {
+			t.Errorf("%s: %v", c.name, rejection)
 			continue
 		}
-		if _, refusal := CheckProduce(b, Limits{}); refusal != nil {
-			t.Errorf("%s: after the repair: %v", c.name, refusal)
+		if _, rejection := CheckProduce(b, Limits{}); rejection != nil {
+			t.Errorf("%s: after the repair: %v", c.name, rejection)
 		}
 		if _, got := readBack(t, b); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: records %+v", c.name, got)
@@ -258,9 +258,9 @@ func TestRepairOfFillersTime(t *testing.T) {
 	}
 	_, want := readBack(t, buildBatch(codecNone, n, encodeRecords(even)))
 	for _, c := range codecCases(t, encodeRecords(odd)) {
-		b, refusal := CheckProduce(buildBatch(c.id, n, c.body), Limits{Repair: true})
-		if refusal != nil {
-			t.Fatalf("%s: %v", c.name, refusal)
+		b, rejection := CheckProduce(buildBatch(c.id, n, c.body), Limits{Repair: true})
+		if rejection != nil {
+			t.Fatalf("%s: %v", c.name, rejection)
 		}
 		if _, got := readBack(t, b); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: other records", c.name)

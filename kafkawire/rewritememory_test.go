@@ -16,22 +16,22 @@ import (
 // is that of the result.
 func TestLimitAppliesToTheStoredBatch(t *testing.T) {
 	plain := plainBatch(1000)
-	small, refusal := CheckProduce(plain, Limits{Compression: Compression{Set: true, Codec: codecZstd, Level: DefaultLevel}})
-	if refusal != nil {
-		t.Fatal(refusal)
+	small, rejection := CheckProduce(plain, Limits{Compression: Compression{Set: true, Codec: codecZstd, Level: DefaultLevel}})
+	if rejection != nil {
+		t.Fatal(rejection)
 	}
 	held := int64(0)
 	lim := Limits{MaxBatchBytes: len(plain) - 1, Compression: Compression{Set: true}, Reserve: func(n int64) error { held = n; return nil }}
-	if _, refusal := CheckProduce(small, lim); refusal == nil || refusal.Code != kerr.MessageTooLarge.Code || held != 0 {
-		t.Errorf("one byte too many: %v, %d bytes held", refusal, held)
+	if _, rejection := CheckProduce(small, lim); rejection == nil || rejection.Code != kerr.MessageTooLarge.Code || held != 0 {
+		t.Errorf("one byte too many: %v, %d bytes held", rejection, held)
 	}
 	lim.MaxBatchBytes++
-	if b, refusal := CheckProduce(small, lim); refusal != nil || !bytes.Equal(b, plain) || held != int64(len(plain)) {
-		t.Errorf("at the limit: %v, %d bytes held", refusal, held)
+	if b, rejection := CheckProduce(small, lim); rejection != nil || !bytes.Equal(b, plain) || held != int64(len(plain)) {
+		t.Errorf("at the limit: %v, %d bytes held", rejection, held)
 	}
 	lim.Compression.Codec, lim.MaxBatchBytes = codecZstd, len(plain)-1
-	if _, refusal := CheckProduce(plain, lim); refusal == nil || refusal.Code != kerr.MessageTooLarge.Code {
-		t.Errorf("too large as sent: %v", refusal)
+	if _, rejection := CheckProduce(plain, lim); rejection == nil || rejection.Code != kerr.MessageTooLarge.Code {
+		t.Errorf("too large as sent: %v", rejection)
 	}
 }
 
@@ -39,17 +39,17 @@ func TestLimitAppliesToTheStoredBatch(t *testing.T) {
 // with little unused capacity.
 func TestRewrittenBatchMatchesItsReservation(t *testing.T) {
 	random, same := buildBatch(codecNone, 3, randomRecords(1<<20)), plainBatch(20_000)
-	shrunk, refusal := CheckProduce(same, Limits{Compression: Compression{Set: true, Codec: codecZstd, Level: DefaultLevel}})
-	if refusal != nil {
-		t.Fatal(refusal)
+	shrunk, rejection := CheckProduce(same, Limits{Compression: Compression{Set: true, Codec: codecZstd, Level: DefaultLevel}})
+	if rejection != nil {
+		t.Fatal(rejection)
 	}
 	for name, sent := range map[string]Batch{"random": random, "same": same, "shrunk": shrunk} {
 		for codec := range int8(5) {
 			held := int64(-1)
 			lim := Limits{MaxBatchBytes: 4 << 20, Compression: Compression{Set: true, Codec: codec, Level: DefaultLevel}, Reserve: func(n int64) error { held = n; return nil }}
-			b, refusal := CheckProduce(sent, lim)
-			if refusal != nil {
-				t.Fatalf("%s as %s: %v", name, codecName(codec), refusal)
+			b, rejection := CheckProduce(sent, lim)
+			if rejection != nil {
+				t.Fatalf("%s as %s: %v", name, codecName(codec), rejection)
 			}
 			if held < 0 || codec == sent.Codec() {
 				continue // it was not rewritten
@@ -70,8 +70,8 @@ func TestRewriteReservesTheCompressorsMemory(t *testing.T) {
 	} {
 		most := int64(0)
 		lim := Limits{MaxBatchBytes: 2 << 20, Compression: to, Reserve: func(n int64) error { most = max(most, n); return nil }}
-		if _, refusal := CheckProduce(buildBatch(codecNone, 3, src), lim); refusal != nil {
-			t.Fatalf("%+v: %v", to, refusal)
+		if _, rejection := CheckProduce(buildBatch(codecNone, 3, src), lim); rejection != nil {
+			t.Fatalf("%+v: %v", to, rejection)
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -114,8 +114,8 @@ func TestLargeRewritesTakeTheLock(t *testing.T) {
 	record[0].Value = make([]byte, unlockedInflate+(1<<20))
 	b := buildBatch(codecGzip, 1, kgoCompress(t, kgo.GzipCompression(), encodeRecords(record)))
 	w := new(turnWriter)
-	if _, refusal := checkRecords(b, &Limits{}, &rewrite{records: w}); refusal != nil {
-		t.Fatal(refusal)
+	if _, rejection := checkRecords(b, &Limits{}, &rewrite{records: w}); rejection != nil {
+		t.Fatal(rejection)
 	}
 	if w.late == 0 || w.free > 0 {
 		t.Errorf("%d of %d writes were out of turn", w.free, w.late)
@@ -142,16 +142,16 @@ func FuzzRewrite(f *testing.F) {
 		lim := Limits{MaxBatchBytes: 1 << 20, MaxDecompressedBytes: 1 << 20, Repair: true,
 			AppendTimeMs: now, Compression: Compression{Set: true, Codec: codec, Level: DefaultLevel}}
 		sent := bytes.Clone(in)
-		b, refusal := CheckProduce(in, lim)
-		if refusal != nil {
+		b, rejection := CheckProduce(in, lim)
+		if rejection != nil {
 			return
 		}
 		if b.Codec() != codec || !b.ChecksumOK() {
 			t.Fatalf("codec %d, asked for %d; checksum right: %t", b.Codec(), codec, b.ChecksumOK())
 		}
-		again, refusal := CheckProduce(bytes.Clone(b), Limits{MaxDecompressedBytes: 2 << 20, Repair: true})
-		if refusal != nil || !bytes.Equal(again[BatchHeaderLen:], b[BatchHeaderLen:]) {
-			t.Fatalf("not to be stored as it is: %v", refusal)
+		again, rejection := CheckProduce(bytes.Clone(b), Limits{MaxDecompressedBytes: 2 << 20, Repair: true})
+		if rejection != nil || !bytes.Equal(again[BatchHeaderLen:], b[BatchHeaderLen:]) {
+			t.Fatalf("not to be stored as it is: %v", rejection)
 		}
 		if got, want := payloads(b), payloads(sent); want != nil && !bytes.Equal(got, want) {
 			t.Errorf("payloads %x, were %x", got, want)

@@ -54,22 +54,22 @@ func TestZstdWindow(t *testing.T) {
 	_, _ = CheckProduce(buildBatch(codecZstd, 4, frame), Limits{}) // fills the pools
 	for log, want := range map[byte]int16{17: 0, 23: 0, 24: 0, 27: 0, 28: kerr.InvalidRecord.Code, 41: kerr.InvalidRecord.Code} {
 		b := buildBatch(codecZstd, 4, claimWindow(t, frame, log))
-		var refusal *Refusal
-		got := allocated(func() { _, refusal = CheckProduce(b, Limits{}) })
+		var rejection *Rejection
+		got := allocated(func() { _, rejection = CheckProduce(b, Limits{}) })
 		if got > 4<<20 {
 			t.Errorf("window 2^%d: allocated %d bytes for %d", log, got, len(b))
 		}
-		if refusal == nil {
-			refusal = &Refusal{}
+		if rejection == nil {
+			rejection = &Rejection{}
 		}
-		if refusal.Code != want {
-			t.Errorf("window 2^%d: %+v, want %d", log, refusal, want)
+		if rejection.Code != want {
+			t.Errorf("window 2^%d: %+v, want %d", log, rejection, want)
 		}
 	}
 	// A single segment's window is its content size, which is wrong here.
 	single := []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0xff, 0xff, 0xff, 0x07, 0x01, 0x00, 0x00}
 	if got := allocated(func() {
-		if _, refusal := CheckProduce(buildBatch(codecZstd, 1, single), Limits{}); refusal == nil {
+		if _, rejection := CheckProduce(buildBatch(codecZstd, 1, single), Limits{}); rejection == nil {
 			t.Error("a single segment of 128 MiB without content was accepted")
 		}
 	}); got > 4<<20 {
@@ -83,19 +83,19 @@ func TestLargeWindowsAreReserved(t *testing.T) {
 	frame := claimWindow(t, streamed(t, far), 27)
 	var asked []int64
 	lim := Limits{Reserve: func(n int64) error { asked = append(asked, n); return nil }}
-	if _, refusal := CheckProduce(buildBatch(codecZstd, 3, frame), lim); refusal != nil {
-		t.Fatal(refusal)
+	if _, rejection := CheckProduce(buildBatch(codecZstd, 3, frame), lim); rejection != nil {
+		t.Fatal(rejection)
 	}
 	if len(asked) != 2 || asked[0] < 20<<20 || asked[0] > 21<<20 || asked[1] != 0 {
 		t.Errorf("asked for %d", asked)
 	}
 	asked = nil
-	if _, refusal := CheckProduce(buildBatch(codecZstd, 4, claimWindow(t, streamed(t, encodeRecords(testRecords(4))), 27)), lim); refusal != nil || asked != nil {
-		t.Errorf("a small batch asked for %d, %v", asked, refusal)
+	if _, rejection := CheckProduce(buildBatch(codecZstd, 4, claimWindow(t, streamed(t, encodeRecords(testRecords(4))), 27)), lim); rejection != nil || asked != nil {
+		t.Errorf("a small batch asked for %d, %v", asked, rejection)
 	}
 	lim.Reserve = func(int64) error { return io.ErrClosedPipe }
-	if _, refusal := CheckProduce(buildBatch(codecZstd, 3, frame), lim); refusal == nil || refusal.Code != kerr.NotLeaderForPartition.Code {
-		t.Errorf("without memory: %v", refusal)
+	if _, rejection := CheckProduce(buildBatch(codecZstd, 3, frame), lim); rejection == nil || rejection.Code != kerr.NotLeaderForPartition.Code {
+		t.Errorf("without memory: %v", rejection)
 	}
 }
 

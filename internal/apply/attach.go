@@ -26,7 +26,9 @@ type attachment struct {
 	success bool            // an append succeeded
 }
 
-// attach connects to the broker and reads the end of its log. The broker has the topic.
+// attach connects to the broker and reads the end of its log. The broker has the topic. A lane
+// attaches when the node starts, and after every lost connection: the broker may have restarted
+// and lost batches. compareStart then decides where the lane goes on.
 func (p *pipe) attach(ctx context.Context, revoked <-chan struct{}) (*attachment, error) {
 	l := p.l
 	l.noteTopicExists()

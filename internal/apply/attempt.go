@@ -10,7 +10,8 @@ import (
 	"lockstep/internal/watch"
 )
 
-// run serves the partition until the lane is stopped.
+// run serves the partition until the lane is stopped. If the broker restarts, the lost connection
+// ends an attempt. The next attempt waits for the broker, and attaches again (attach.go).
 //
 // Each partition has such a goroutine, and nearly all of them wait in run, attempt, serve and
 // flow. The garbage collector halves a stack if less than a quarter is used. The frames of

@@ -36,7 +36,7 @@ const (
 // pipe is the lane's connection to the broker. Only the lane's goroutine uses it.
 type pipe struct {
 	l                *lane
-	pending          []committedBatch // batches without an answer, oldest first; the first sent of them are in flight
+	pending          []committedBatch // batches without an answer, oldest first; pending[:sent] are in flight
 	sent             int
 	last             *committedBatch // the newest batch that the broker is known to have, without its bytes
 	sequenceRefusals int             // answers in a row with a refused sequence or without an offset
@@ -222,13 +222,13 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 	}
 	if r.Code != 0 {
 		ref := &refusal{code: r.Code, message: r.Message}
-		good := p.isPermanent(ref, &p.pending[0])
+		permanent := p.isPermanent(ref, &p.pending[0])
 		switch {
-		case good && p.replaceKeyless(ref, at):
+		case permanent && p.replaceKeyless(ref, at):
 			return fmt.Errorf("%w: the broker takes no records without a key into a topic that it compacts", errReattach)
-		case good && p.pending[0].raw != nil:
+		case permanent && p.pending[0].raw != nil:
 			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].base)
-		case good:
+		case permanent:
 			p.holdRefused(ref)
 		case ref.badSequence():
 			if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {

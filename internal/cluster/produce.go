@@ -103,7 +103,7 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch []byte, dea
 	})
 	a.withdraw.Store(&withdraw)
 	if !time.Now().Before(deadline) {
-		a.expired() // the timer may have fired before withdraw was set
+		go a.expired() // the timer may have fired before withdraw was set
 	}
 }
 

@@ -149,11 +149,11 @@ func (b *batcher) run(ctx context.Context) {
 	for {
 		held, roomChanged, leadingChanged := b.recordsHeld()
 		for ctx.Err() == nil && b.hasRoom() { // the end of the context also makes room
-			batch := b.next(held)
-			if batch == nil {
+			proposals := b.next(held)
+			if proposals == nil {
 				break
 			}
-			b.send(ctx, batch)
+			b.send(ctx, proposals)
 		}
 		select {
 		case <-b.wake:
@@ -214,11 +214,11 @@ func (b *batcher) advanceClock(now time.Time) time.Duration {
 	return step
 }
 
-func (b *batcher) send(ctx context.Context, batch []*proposal) {
+func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 	now := time.Now()
 	elapsed := b.advanceClock(now)
-	cmds := make([]fsm.Command, len(batch))
-	for i, p := range batch {
+	cmds := make([]fsm.Command, len(proposals))
+	for i, p := range proposals {
 		cmds[i] = p.cmd
 		if p.cmd.Kind == fsm.KindAppend {
 			b.observeWait(now.Sub(p.queuedAt))
@@ -229,7 +229,7 @@ func (b *batcher) send(ctx context.Context, batch []*proposal) {
 	entry := fsm.EncodeEntry(uint32(elapsed.Milliseconds()), cmds)
 	future, term := b.apply(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
-	sent := sentEntry{bytes: len(entry), large: len(batch) == 1 && batch[0].cmd.Size() > b.entryBytes}
+	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].cmd.Size() > b.entryBytes}
 	b.inFlight++
 	b.bytesInFlight += sent.bytes
 	b.largeInFlight = b.largeInFlight || sent.large
@@ -238,14 +238,14 @@ func (b *batcher) send(ctx context.Context, batch []*proposal) {
 		results, err := await(ctx, future)
 		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
 		if !undecided {
-			answer(batch, entryOutcome{results, err})
+			answer(proposals, entryOutcome{results, err})
 		}
 		select {
 		case b.finished <- sent:
 		case <-ctx.Done():
 		}
 		if undecided {
-			b.resolve(ctx, future.Index(), term, batch)
+			b.resolve(ctx, future.Index(), term, proposals)
 		}
 	})
 }
@@ -267,8 +267,8 @@ func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
 }
 
 // answer answers the proposals that have no answer yet.
-func answer(batch []*proposal, o entryOutcome) {
-	for i, p := range batch {
+func answer(proposals []*proposal, o entryOutcome) {
+	for i, p := range proposals {
 		switch {
 		case p.done == nil:
 		case o.err != nil:
@@ -282,12 +282,12 @@ func answer(batch []*proposal, o entryOutcome) {
 // resolve answers an entry whose leader lost leadership after it was in the log. It waits until
 // the outcome is known. It answers each proposal no later than its outcomeTimeout or the end of
 // the node.
-func (b *batcher) resolve(ctx context.Context, index, term uint64, batch []*proposal) {
+func (b *batcher) resolve(ctx context.Context, index, term uint64, proposals []*proposal) {
 	outcome, giveUp := b.outcomes.outcomeOf(index, term)
 	defer giveUp()
 	for since := time.Now(); ; {
 		next := time.Duration(-1)
-		for _, p := range batch {
+		for _, p := range proposals {
 			switch left := p.outcomeTimeout - time.Since(since); {
 			case p.done == nil:
 			case left <= 0:
@@ -303,10 +303,10 @@ func (b *batcher) resolve(ctx context.Context, index, term uint64, batch []*prop
 		}
 		select {
 		case o := <-outcome:
-			answer(batch, o)
+			answer(proposals, o)
 			return
 		case <-ctx.Done():
-			answer(batch, entryOutcome{err: ErrUnknownOutcome})
+			answer(proposals, entryOutcome{err: ErrUnknownOutcome})
 			return
 		case <-time.After(next):
 		}

@@ -17,9 +17,9 @@ import (
 // Fetch 4 to 12 (13 carries topic ids).
 //
 // The local broker serves it on the client's own connection. If every partition is served
-// here, the request is patched in place, and the answer's bytes go back untouched except
-// for error codes. Otherwise the node answers for the other partitions itself, at once as
-// Kafka does, and adds what the broker has. Deviations from Kafka:
+// here, the request and the answer are patched in place (fetch_answer.go). Otherwise the
+// node answers for the other partitions itself, at once as Kafka does, and adds what the
+// broker has. Deviations from Kafka:
 //
 //   - There are no fetch sessions (KIP-227). A request that continues one is answered
 //     FETCH_SESSION_ID_NOT_FOUND.
@@ -38,9 +38,9 @@ type fetching struct {
 	parts []fetchPart       // in the request's order
 	ids   map[string]string // by name, the text of the topic's id that the client wrote in place of the name
 
-	followed  bool // some partition is
-	compacted bool // some topic is
-	next      int  // where hasFiller looks first
+	followed  bool // a partition is served as a follower
+	compacted bool // a topic may hold fillers
+	next      int  // index in parts at which find begins to search
 }
 
 type fetchPart struct {
@@ -127,8 +127,7 @@ func (s *Server) fetchShare() int32 {
 func (f *fetching) forward() {
 	wait := time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
 	c := &upstream.Call{Frame: f.r.frame, Timeout: wait + f.r.BrokerTimeout, LostBy: f.lostBy, Done: f.answerWhole}
-	// While an answer is passed on, only its first batch is looked at. The mark of the
-	// leader's time may be on any.
+	// Fillers, topic ids and LogAppendTime are patched in a whole answer, so those are not streamed.
 	if len(f.parts) == 1 && !f.compacted && f.ids == nil && !f.r.Settings.LeaderStamps(f.parts[0].topic) {
 		c.Offer = f.answerStream
 	}
@@ -190,8 +189,8 @@ func (f *fetching) fetchServed(served int) error {
 	return nil
 }
 
-// lostSince is lostBy for the View of now, if that is another one. No View shows what this
-// node can serve as a follower.
+// lostSince reports whether this node has stopped serving a partition since the request arrived.
+// A follower may stop without a new View.
 func (f *fetching) lostSince() bool {
 	v := f.r.Cluster.View()
 	return (v != f.view || f.followed) && f.lostBy(v)

@@ -73,7 +73,7 @@ func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
 // patchedAnswer is what the broker's answer needs.
 type patchedAnswer struct {
 	first      int16               // the first error in it
-	outOfRange bool                // some offset is
+	outOfRange bool                // an offset is out of range
 	decoded    *kmsg.FetchResponse // nil if it can be passed on as it is
 }
 

@@ -41,8 +41,8 @@ type fuzzProducer struct {
 }
 
 func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, batch []byte, deadline time.Time, done func(proxy.AppendResult)) {
-	checked, refusal := kafkawire.CheckProduce(batch, kafkawire.Limits{MaxBatchBytes: topicsettings.MaxMessageBytes})
-	if refusal != nil || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
+	checked, rejection := kafkawire.CheckProduce(batch, kafkawire.Limits{MaxBatchBytes: topicsettings.MaxMessageBytes})
+	if rejection != nil || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
 		p.mu.Lock()
 		if p.bad == nil {
 			p.bad = bytes.Clone(batch)

@@ -58,16 +58,16 @@ func handleProduce(r *request) error {
 	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
 	p.open.Store(1)
 
-	// Not View, which names no leader while this node is in doubt whether it leads. Raft
-	// decides that when the batch is proposed. If one of several requests were refused here,
-	// its records would come after the next one's.
+	// After a suspension, View hides this node's leaderships for a moment. That could reject one
+	// of several pipelined requests, and so reorder their records. Changed hides nothing, and
+	// Raft checks leadership when the batch is proposed.
 	v, _ := r.Cluster.Changed()
 	denied := r.DeniedTopics(r.Context, client.OpWrite, client.TopicNames(req), kerr.NotLeaderForPartition.Code)
 	for i, t := range req.Topics {
 		for j, part := range t.Partitions {
 			out := &p.resp.Topics[i].Partitions[j]
 			topic, code := v.Serves(t.Topic, part.Partition)
-			if refused := p.refusal(topic, part.Partition, client.DeniedOr(denied[t.Topic], code)); refused != nil {
+			if refused := p.rejection(topic, part.Partition, client.DeniedOr(denied[t.Topic], code)); refused != nil {
 				setProduceError(out, refused.Code, refused.Message)
 				continue
 			}
@@ -111,9 +111,9 @@ func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, messag
 	}
 }
 
-// refusal says why a partition takes no batch now, or returns nil; code is the error that the
+// rejection says why a partition takes no batch now, or returns nil; code is the error that the
 // client may be told of the partition.
-func (p *producing) refusal(topic *proxy.Topic, partition int32, code int16) *proxy.KafkaError {
+func (p *producing) rejection(topic *proxy.Topic, partition int32, code int16) *proxy.KafkaError {
 	switch {
 	case code == kerr.TopicAuthorizationFailed.Code:
 		return &proxy.KafkaError{Code: code}
@@ -130,7 +130,7 @@ func (p *producing) refusal(topic *proxy.Topic, partition int32, code int16) *pr
 }
 
 // refuseBatch answers what is wrong with a batch, and logs it.
-func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Refusal) {
+func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Rejection) {
 	setProduceError(out, refused.Code, refused.Reason)
 	for _, bad := range refused.Records {
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()

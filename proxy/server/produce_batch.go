@@ -32,19 +32,19 @@ type checkedBatch struct {
 }
 
 // check returns a batch as it is to be appended.
-func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Refusal) {
+func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Rejection) {
 	defer func() { // also after a panic; a batch that passed has taken it
 		checkMemory.Release(p.held)
 		p.held = 0
 	}()
 	lim := produceLimits(p.r.Settings, topic, partition, time.Now().UnixMilli())
 	lim.ProduceVersion, lim.Reserve = p.r.Version, p.hold
-	batch, refusal := kafkawire.CheckProduce(records, lim)
-	if refusal != nil && poison.Accepts(records) {
-		batch, refusal = records, nil
+	batch, rejection := kafkawire.CheckProduce(records, lim)
+	if rejection != nil && poison.Accepts(records) {
+		batch, rejection = records, nil
 	}
-	if refusal != nil {
-		return checkedBatch{}, refusal
+	if rejection != nil {
+		return checkedBatch{}, rejection
 	}
 	b := checkedBatch{bytes: batch, held: p.held, appendTime: -1}
 	p.held = 0
@@ -87,7 +87,7 @@ var codecs = map[string]struct {
 
 // produceLimits are what a topic's settings require of a batch.
 func produceLimits(s *topicsettings.Effective, t *proxy.Topic, partition int32, nowMs int64) kafkawire.Limits {
-	// Limits takes 0 for no limit. For a topic it is the strictest one.
+	// A topic's limit of 0 is the strictest. Limits reads 0 as no limit, so it gets 1.
 	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
 	lim := kafkawire.Limits{
 		MaxBatchBytes:        int(limit("max.message.bytes")),

@@ -130,9 +130,9 @@ func TestMemoryOfChecks(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("grown", 60, map[string]string{"compression.type": "uncompressed", "max.message.bytes": "2147483647"})
 	lim := kafkawire.Limits{Compression: kafkawire.Compression{Set: true, Codec: 4, Level: kafkawire.DefaultLevel}}
-	small, refusal := kafkawire.CheckProduce(batchOf(strings.Repeat("x", 100_000)), lim)
-	if refusal != nil {
-		t.Fatal(refusal)
+	small, rejection := kafkawire.CheckProduce(batchOf(strings.Repeat("x", 100_000)), lim)
+	if rejection != nil {
+		t.Fatal(rejection)
 	}
 	req := produceTo("grown", 0, small)
 	for p := range int32(59) {

@@ -110,8 +110,8 @@ func TestLimitsOfZero(t *testing.T) {
 	} {
 		batch := batchOf("v")
 		lim := produceLimits(s, &proxy.Topic{Config: map[string]string{key: "0"}}, 0, kafkawire.Batch(batch).MaxTimestamp()+tc.ageMs)
-		if _, refusal := kafkawire.CheckProduce(batch, lim); refusal == nil || refusal.Code != tc.want.Code {
-			t.Errorf("%s=0: %v, want %s", key, refusal, tc.want.Message)
+		if _, rejection := kafkawire.CheckProduce(batch, lim); rejection == nil || rejection.Code != tc.want.Code {
+			t.Errorf("%s=0: %v, want %s", key, rejection, tc.want.Message)
 		}
 	}
 }
