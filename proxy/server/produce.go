@@ -26,9 +26,9 @@ import (
 const (
 	// maxProduceWait bounds timeout_ms, which a client may set to 24 days.
 	maxProduceWait = 5 * time.Minute
-	// acklessWait bounds a batch sent with acks 0: the client's timeout is about an answer
-	// that it does not want.
-	acklessWait = 30 * time.Second
+	// defaultProduceWait bounds a batch whose timeout_ms means nothing: with acks 0, and with
+	// acks 1 and no time at all. Kafka reads the field only with acks -1.
+	defaultProduceWait = 30 * time.Second
 )
 
 // producing is one Produce request.
@@ -48,8 +48,8 @@ func handleProduce(r *request) error {
 	}
 	failpoint.Hit(failpoint.ProduceReceived)
 	wait := min(time.Duration(max(req.TimeoutMillis, 0))*time.Millisecond, maxProduceWait)
-	if req.Acks == 0 {
-		wait = acklessWait
+	if req.Acks == 0 || req.Acks == 1 && wait == 0 {
+		wait = defaultProduceWait
 	}
 	// If the connection ends while batches are checked, its writer releases the request.
 	r.slot.request.Retain()

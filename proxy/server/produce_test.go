@@ -273,7 +273,7 @@ func TestProduceDeadline(t *testing.T) {
 		acks    int16
 		timeout int32
 		want    time.Duration
-	}{{-1, 5000, 5 * time.Second}, {1, 1 << 30, maxProduceWait}, {-1, -5, 0}, {0, 1, acklessWait}} {
+	}{{-1, 5000, 5 * time.Second}, {1, 1 << 30, maxProduceWait}, {-1, -5, 0}, {0, 1, defaultProduceWait}, {1, 0, defaultProduceWait}} {
 		req := produceTo("orders", 0, batchOf("a"))
 		req.Acks, req.TimeoutMillis = tc.acks, tc.timeout
 		before := time.Now()
