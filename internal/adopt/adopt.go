@@ -38,6 +38,7 @@ const (
 	CopySame     = "same"     // several logs of the same extent; whether the records are equal is only checked when they are adopted
 	CopyConflict = "conflict" // several logs of different extent
 	CopyEmpty    = "empty"    // nothing was ever written
+	CopyDeleted  = "deleted"  // it may be a deleted topic, back from a backup; only an order with its name adopts it
 	CopyAside    = "aside"    // the catalog has a topic of that name; the broker's own is kept aside
 )
 
@@ -116,6 +117,9 @@ func copyOf(node int32, t apply.ForeignTopic) ForeignCopy {
 
 // relation compares copies by their log starts and log ends.
 func relation(copies []ForeignCopy) string {
+	if slices.ContainsFunc(copies, func(c ForeignCopy) bool { return c.topic.Deleted }) {
+		return CopyDeleted
+	}
 	var first *ForeignCopy
 	state := CopyEmpty
 	for i := range copies {

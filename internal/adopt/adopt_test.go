@@ -102,6 +102,31 @@ func TestAdoptLeavesAConflictToTheOperator(t *testing.T) {
 	})
 }
 
+func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
+	r, held := clustertest.ForeignRig(t)
+	held[1].Put("old", 5, 1)
+	held[2].Put("old", 6, 2)
+	held[2].Edit("old", func(f *apply.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
+	_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 1, Discard: []int32{2}})
+	if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
+		t.Errorf("got %v, want that node 2 must be upgraded", err)
+	}
+}
+
+// Neither adopt --all nor topics.adopt: auto takes a topic in the state "deleted".
+func TestDeletedTopicIsAdoptedByNameOnly(t *testing.T) {
+	r, held := clustertest.ForeignRig(t)
+	held[2].Put("old", 5, 1)
+	held[2].Edit("old", func(f *apply.ForeignTopic) { f.Deleted = true })
+	c := r.Members[1].Cluster
+	if f, err := c.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
+		t.Errorf("listed: %+v, %v", f, err)
+	}
+	if _, err := c.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); err != nil {
+		t.Error(err)
+	}
+}
+
 // If the node dies right after the entry in the catalog, the catalog's leader finishes the
 // adoption.
 func TestAdoptionIsFinishedByTheCatalogsLeader(t *testing.T) {

@@ -174,6 +174,10 @@ func (c *Adopter) checkTopicKnown(ctx context.Context, s *apply.Survey, config m
 	return c.requests.CheckSettingsKnown(ctx, nil, config)
 }
 
+// sharedCopyID is what builds before 0.1.0 call every copy on a broker without topic ids. Each of
+// them would delete its copy if the catalog discarded that id.
+const sharedCopyID = "00000000000000000000000000000000"
+
 // decide determines what happens to each node's copy. A majority of the nodes must be able to
 // hold the topic, because it has to hold what is acknowledged from now on.
 func (p *adoptPlan) decide(nodes []int32) error {
@@ -195,6 +199,9 @@ func (p *adoptPlan) decide(nodes []int32) error {
 		case p.same[id] != nil:
 			r.Holders = append(r.Holders, id)
 		case has && slices.Contains(p.order.Discard, id):
+			if t.CopyID == sharedCopyID {
+				return fmt.Errorf("%w: node %d runs a build that cannot tell its broker's copy from others; upgrade it first", ErrNotAdoptable, id)
+			}
 			r.Discarded = append(r.Discarded, id)
 			r.Copying = append(r.Copying, id)
 			p.discard = append(p.discard, t.CopyID)

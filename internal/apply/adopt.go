@@ -2,11 +2,8 @@ package apply
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -40,36 +37,6 @@ func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
 	return fsm.AsCommitted(topic, a.end, raw)
 }
 
-// copyID names one broker's copy of a topic in fsm.Adopted. It is the broker's topic id. If the
-// broker has no ids, it is the node and a digest of the log end offsets. Then a copy that has grown
-// has another id, and one without records has none.
-func copyID(node int32, uuid [16]byte, ends []int64) string {
-	if uuid != [16]byte{} {
-		return hex.EncodeToString(uuid[:])
-	}
-	if !hasRecords(ends) {
-		return ""
-	}
-	digest := sha256.New()
-	for n, end := range ends {
-		if end > 0 { // bindHeld may have added partitions before a crash
-			fmt.Fprintf(digest, "%d:%d,", n, end)
-		}
-	}
-	return fmt.Sprintf("node-%d/%.8x", node, digest.Sum(nil))
-}
-
-// sameCopy reports whether two ids name one copy, which may have grown in between.
-func sameCopy(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
-}
-
-func hasRecords(ends []int64) bool {
-	return slices.ContainsFunc(ends, func(end int64) bool { return end > 0 })
-}
-
 // takeAdopted handles an unbound topic on the broker with the name of an adopted one. It
 // reports whether nothing is left to do. The name is locked.
 func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
@@ -77,10 +44,18 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		return false, nil
 	}
 	here := copyID(t.self, info.UUID, ends)
+	discard := slices.Contains(want.Adopted.Discard, here)
+	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
+		copied, _, err := t.lastWriters(ctx, want, info, nil)
+		if err != nil {
+			return true, err
+		}
+		discard = !copied
+	}
 	switch {
-	case slices.ContainsFunc(want.Adopted.Holders, func(holder string) bool { return sameCopy(holder, here) }):
+	case isHolder(want.Adopted, here):
 		return true, t.bindHeld(ctx, id, want, info, ends)
-	case slices.Contains(want.Adopted.Discard, here):
+	case discard:
 		t.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
 		if err := t.broker.DeleteTopic(ctx, want.Name); err != nil {
 			return true, fmt.Errorf("delete the topic that was given up: %w", err)

@@ -207,28 +207,6 @@ func replaceDiscarded(t *testing.T, w *world) {
 	w.awaitCopying()
 }
 
-// Without topic ids, a copy counts as a holder's or as given up only on the node that was asked.
-// A copy that was given up must also be as it was then.
-func TestCopiesWithoutIDsAreToldApart(t *testing.T) {
-	ofNode := func(node int32, end int64) []string { return []string{copyID(node, [16]byte{}, []int64{end})} }
-	for name, a := range map[string]fsm.Adopted{
-		"another node holds as many records": {Holders: ofNode(2, 4)},
-		"another node's copy was given up":   {Holders: ofNode(2, 4), Discard: ofNode(3, 4)},
-		"it has grown since it was given up": {Holders: ofNode(2, 4), Discard: ofNode(1, 3)},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorldWithoutIDs(t)
-			w.foreignTopic("old", 4)
-			a.Partitions = w.survey("old").Partitions
-			w.openAdopted("old", &a)
-			w.wantQuarantine(adoptedTP, "aside")
-			if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
-				t.Errorf("the broker holds %d batches, had 4", n)
-			}
-		})
-	}
-}
-
 // If a holder's broker lost the topic and has an empty one of that name, it gets a copy.
 func TestEmptyTopicOfAHolderIsReplaced(t *testing.T) { withAndWithoutIDs(t, replaceEmptied) }
 

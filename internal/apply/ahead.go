@@ -89,8 +89,12 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 	return ahead, nil
 }
 
+type lastBatcher interface {
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+}
+
 // lastBatchIfAny returns the batch that ends a log, nil if it is gone or unreadable.
-func lastBatchIfAny(ctx context.Context, b EndsBroker, topic string, partition int32, end int64) (kafkawire.Batch, error) {
+func lastBatchIfAny(ctx context.Context, b lastBatcher, topic string, partition int32, end int64) (kafkawire.Batch, error) {
 	raw, err := b.LastBatch(ctx, topic, partition, end)
 	if errors.Is(err, broker.ErrNoBatch) || errors.Is(err, broker.ErrNoTopic) {
 		return nil, nil

@@ -160,8 +160,10 @@ func (t *topics) mayDelete(ctx context.Context, want *fsm.Open, b binding, bound
 		return nil
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
-	case bound && info.UUID == b.UUID:
-		return nil
+	case bound:
+		if ours, err := t.isBound(ctx, b, want, info); ours || err != nil {
+			return err
+		}
 	}
 	for n := range info.Partitions {
 		start, end, err := t.broker.LogEnd(ctx, want.Name, n)

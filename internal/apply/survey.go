@@ -41,6 +41,9 @@ type ForeignTopic struct {
 	Name       string             `json:"name"`
 	CopyID     string             `json:"uuid"` // see copyID
 	Partitions []ForeignPartition `json:"partitions"`
+	// Deleted says that the broker has no topic ids, and that Lockstep deleted a topic of that name.
+	// This may be the same one, from a backup.
+	Deleted bool `json:"deleted,omitempty"`
 }
 
 // ForeignPartition is the log start and log end of one of its partitions.
@@ -57,7 +60,13 @@ func (t *ForeignTopic) Empty() bool {
 // Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
 // without Kafka's internal ones.
 func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
-	return listTopics(ctx, s.b, s.a.cfg.Self, s.bound)
+	all, err := listTopics(ctx, s.b, s.a.cfg.Self, s.bound)
+	s.a.topics.mu.Lock()
+	defer s.a.topics.mu.Unlock()
+	for i := range all { // if a name has an owner and no binding, its topic is closed or kept aside
+		all[i].Deleted = strings.Contains(all[i].CopyID, "/") && s.a.topics.names[all[i].Name] != nil
+	}
+	return all, err
 }
 
 // Former reports whether the applier of an earlier cluster wrote the last batch of a foreign

@@ -204,12 +204,15 @@ func (t *topics) ensure(ctx context.Context, tp fsm.TP) (*appendPermit, error) {
 		return nil, err
 	}
 	info, err := t.broker.Topic(ctx, want.Name)
+	if err == nil && bound {
+		bound, err = t.isBound(ctx, b, want, info, tp.Partition)
+	}
 	switch {
 	case errors.Is(err, broker.ErrNoTopic):
 		err = t.createAgain(ctx, tp.Topic, bound, want)
 	case err != nil:
 		err = fmt.Errorf("look the topic up: %w", err)
-	case !bound || b.UUID != info.UUID:
+	case !bound:
 		err = t.takeOver(ctx, tp.Topic, want)
 	default:
 		if err = t.extend(ctx, info, want); err == nil {

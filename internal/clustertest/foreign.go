@@ -44,6 +44,15 @@ func (b *ForeignBroker) Put(name string, end int64, hash uint64) {
 	b.hash[name] = hash
 }
 
+// Edit changes how a topic is listed.
+func (b *ForeignBroker) Edit(name string, change func(*apply.ForeignTopic)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.topics[name]
+	change(&t)
+	b.topics[name] = t
+}
+
 func (b *ForeignBroker) Foreign(context.Context) ([]apply.ForeignTopic, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
