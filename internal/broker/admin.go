@@ -26,6 +26,8 @@ type TopicInfo struct {
 	Internal bool
 	// Ready is true when every partition has a leader.
 	Ready bool
+
+	hasOffsets bool // a log end offset is above 0; only awaitLed sets it
 }
 
 // Admin administers the local broker. Safe for use by many goroutines.
@@ -33,6 +35,8 @@ type Admin struct {
 	cfg     Config
 	caller  *caller
 	changes topicChanges
+
+	keptOffsets keptOffsets
 }
 
 // NewAdmin returns an Admin. The first call connects.
@@ -147,6 +151,9 @@ func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
 // If the broker does not know a setting, CreateTopic logs it and leaves it out. If the
 // topic exists, the error is a *CodeError. After ErrConnLost it may or may not exist.
 func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
+	if a.keptOffsets.has(name) {
+		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, errKeptOffsets)
+	}
 	settings := topicSettings(clientConfig)
 	err := a.createTopic(ctx, name, partitions, firstValues(settings), false)
 	if refusedConfig(err) {
@@ -159,6 +166,9 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
 	info, err := a.awaitLed(ctx, name, partitions)
+	if err == nil {
+		err = a.checkBeginsAtZero(ctx, info)
+	}
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}

@@ -22,7 +22,10 @@ func (a *Admin) awaitLed(ctx context.Context, name string, total int32) (TopicIn
 		if info, err = a.Topic(ctx, name); err != nil || !info.Ready || info.Partitions < total {
 			return false, err
 		}
-		_, err = listOffsets(ctx, a.caller, name, allPartitions(info.Partitions), latestTimestamp)
+		ends, err := listOffsets(ctx, a.caller, name, allPartitions(info.Partitions), latestTimestamp)
+		for _, end := range ends {
+			info.hasOffsets = info.hasOffsets || end > 0
+		}
 		return err == nil, err
 	})
 	return info, err

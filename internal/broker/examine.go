@@ -222,7 +222,7 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 func (x *examination) testSerial() error {
 	const unusable = "the broker cannot be used"
 	x.appender.SetMode(Serial)
-	for range 3 {
+	for i := range 3 {
 		_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
 		if err != nil {
 			return err
@@ -230,6 +230,9 @@ func (x *examination) testSerial() error {
 		results, err := x.append(x.e.next)
 		if err != nil {
 			return err
+		}
+		if i == 0 { // batches that testProducer had refused may have taken offsets
+			end = max(end, results[0].BaseOffset)
 		}
 		if r := results[0]; r.Code != 0 || r.BaseOffset != end {
 			return fmt.Errorf("%s: a single batch at log end offset %d: it %s", unusable, end, r.describe())

@@ -64,7 +64,17 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 		stays, err = a.keepsDeleted(ctx, name)
 	}
 	if stays {
-		found = append(found, NoDeletion)
+		return append(found, NoDeletion), err
+	}
+	if err != nil || info.UUID != [16]byte{} {
+		return found, err
+	}
+	kept, err := a.keepsOffsets(ctx, name)
+	if kept {
+		found = append(found, keptOffsetsLimitation)
+	}
+	if conclusive(err) {
+		return found, nil
 	}
 	return found, err
 }

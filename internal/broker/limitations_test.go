@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ func TestLimitations(t *testing.T) {
 		{"no topic ids", []weakbroker.Weakness{weakbroker.NoTopicIDs}, []Limitation{noTopicIDs}},
 		{"no settings", []weakbroker.Weakness{weakbroker.NoSettings}, []Limitation{noTopicConfig}},
 		{"no deletion", []weakbroker.Weakness{weakbroker.NoDelete}, []Limitation{NoDeletion}},
+		{"kept offsets", keepingOffsets, []Limitation{noTopicIDs, keptOffsetsLimitation}},
 		{"everything", weakbroker.All, []Limitation{noTopicIDs, noTopicConfig, NoDeletion}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -40,6 +42,30 @@ func TestLimitations(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+var keepingOffsets = []weakbroker.Weakness{weakbroker.NoTopicIDs, weakbroker.KeepsOffsets}
+
+// A topic that would not begin at offset 0 is refused, and does not stay on the broker: it must
+// be missing when the broker restarts.
+func TestTopicWithKeptOffsetsIsRefused(t *testing.T) {
+	_, addr := newBroker(t)
+	a, ctx := newAdmin(t, weaken(t, addr, keepingOffsets...)), testContext(t)
+	if _, err := a.CreateTopic(ctx, "again", 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(a.appendScratch(ctx, "again"), a.DeleteTopic(ctx, "again")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.CreateTopic(ctx, "again", 1, nil); !errors.Is(err, errKeptOffsets) {
+		t.Errorf("creating it again: %v", err)
+	}
+	if _, err := a.Topic(ctx, "again"); !errors.Is(err, ErrNoTopic) {
+		t.Errorf("the topic stays on the broker: %v", err)
+	}
+	if _, refused := RefusesTopic(a.ValidateTopic(ctx, "again", 1, nil)); !refused {
+		t.Error("the next client is not told that the broker refuses the name")
 	}
 }
 

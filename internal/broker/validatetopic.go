@@ -11,6 +11,9 @@ import (
 // If RefusesTopic is true for the error, the refusal is permanent: the request or the
 // broker's rules must change.
 func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) error {
+	if a.keptOffsets.has(name) {
+		return errKeptOffsets
+	}
 	settings := topicSettings(clientConfig)
 	err := a.createTopic(ctx, name, partitions, firstValues(settings), true)
 	if !refusedConfig(err) {

@@ -309,6 +309,8 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) err
 	if err := c.applier.Rebuild(ctx, d.Topic, force); err != nil {
 		if errors.Is(err, apply.ErrNotOurs) {
 			c.waitForOperator(d, err.Error())
+		} else {
+			c.rebuilds.set(d.Topic, d.Name, view.StageRemaking, err.Error())
 		}
 		for _, now := range c.applier.Damaged() {
 			if now.Topic == d.Topic && !now.Begun {

@@ -53,6 +53,8 @@ type GroupReport struct {
 	Servers map[int32]bool `json:"servers,omitempty"`
 	// Troubled are partitions that are not ready, at most maxTroubled.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+	// Stuck is the first partition that keeps failing to open or to attach: "topic/partition: reason".
+	Stuck string `json:"stuck,omitempty"`
 
 	quarantinedCount int // not bounded by maxTroubled, and not sent
 }
@@ -162,6 +164,9 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 		p := &all[i]
 		if unsound(apply.State(p.State)) || stuck(p, b) {
 			rep.Unsound++
+		}
+		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
+			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
 		}
 		quarantined := apply.State(p.State) == apply.StateQuarantined
 		if quarantined {

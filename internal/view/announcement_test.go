@@ -18,9 +18,9 @@ func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
 	}{{true, long, long, 1}, {true, short, long, 0}, {true, long, short, 0}, {false, long, long, 0}} {
 		for _, state := range []apply.State{apply.StateOpening, apply.StateAttaching} {
 			var rep GroupReport
-			rep.addTroubled([]apply.PartitionStatus{{Topic: "orders_eu", State: string(state), Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
-			if rep.Unsound != tt.want {
-				t.Errorf("%s, %+v: %d", state, tt, rep.Unsound)
+			rep.addTroubled([]apply.PartitionStatus{{Topic: "orders_eu", State: string(state), Reason: "why", Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
+			if rep.Unsound != tt.want || (rep.Stuck == "orders_eu/0: why") != (tt.want > 0) {
+				t.Errorf("%s, %+v: %d unsound, stuck is %q", state, tt, rep.Unsound, rep.Stuck)
 			}
 		}
 	}

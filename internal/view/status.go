@@ -97,6 +97,8 @@ type MemberStatus struct {
 	// Troubled are partitions that the node's broker cannot serve, the worst first. If there
 	// are many, some are missing.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+
+	stuck string // as in GroupReport
 }
 
 // Status reports on the cluster as this node sees it. Any goroutine.
@@ -203,6 +205,9 @@ func (s *Status) addGroupProblems(g *GroupStatus) {
 		for _, q := range m.Quarantined {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
 		}
+		if m.stuck != "" {
+			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" does not take "+m.stuck)
+		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow group "+itoa(int32(g.Group))+": its role is "+m.Role)
 		}
@@ -231,7 +236,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport,
-			Quarantined: rep.Quarantined, QuarantinedCount: rep.quarantinedCount, Troubled: rep.Troubled})
+			Quarantined: rep.Quarantined, QuarantinedCount: rep.quarantinedCount, Troubled: rep.Troubled, stuck: rep.Stuck})
 	}
 	for i := range out.Members {
 		m := &out.Members[i]

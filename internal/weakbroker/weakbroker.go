@@ -17,7 +17,8 @@ type Weakness string
 
 const (
 	// Sequences: the broker assigns offsets before it checks producers' sequences, so a
-	// refused batch leaves a gap. It refuses repeats, and forgets all producers when it ends.
+	// refused batch leaves a gap, which the log end offset shows only after the next batch.
+	// It refuses repeats, and forgets all producers when it ends.
 	Sequences Weakness = "sequences"
 	// Silent: the answer to a refused batch has neither an error nor an offset.
 	Silent Weakness = "silent"
@@ -31,14 +32,17 @@ const (
 	NoTopicIDs Weakness = "no-topic-ids"
 	// NoDelete: deleted topics stay.
 	NoDelete Weakness = "no-delete"
+	// KeepsOffsets: until the broker ends, a topic that is created again begins at the log end
+	// offsets of the deleted one.
+	KeepsOffsets Weakness = "keeps-offsets"
 	// NoSettings: the broker ignores or refuses settings.
 	NoSettings Weakness = "no-settings"
 	// ShortAnswers: some answers end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
 )
 
-// All are the weaknesses of one existing broker. Forgets is not among them.
-var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, NoSettings, ShortAnswers}
+// All are the weaknesses that one existing broker has or had. Forgets is not among them.
+var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, ShortAnswers}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {
@@ -70,11 +74,13 @@ type Front struct {
 	conns     map[net.Conn]bool
 	closed    bool
 	producers map[sequenceOf]int32 // the next sequence of each
+	offsets   map[partitionOf]*offsets
 }
 
 // Serve starts a Front for the broker at upstream.
 func Serve(ln net.Listener, upstream string, weak ...Weakness) *Front {
-	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool), conns: make(map[net.Conn]bool), producers: make(map[sequenceOf]int32)}
+	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool), conns: make(map[net.Conn]bool),
+		producers: make(map[sequenceOf]int32), offsets: make(map[partitionOf]*offsets)}
 	for _, w := range weak {
 		f.weak[w] = true
 	}

@@ -22,6 +22,8 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	switch req := req.(type) {
 	case *kmsg.ProduceRequest:
 		return f.produce(req)
+	case *kmsg.ListOffsetsRequest:
+		return f.listOffsets(req)
 	case *kmsg.MetadataRequest:
 		return f.metadata
 	case *kmsg.CreateTopicsRequest:
@@ -41,6 +43,9 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 					resp.(*kmsg.DeleteTopicsResponse).Topics = append(resp.(*kmsg.DeleteTopicsResponse).Topics, t)
 				}
 			}
+		}
+		for _, name := range req.TopicNames {
+			f.noteDeleted(name)
 		}
 	case *kmsg.IncrementalAlterConfigsRequest:
 		return f.alterConfigs
@@ -86,16 +91,17 @@ func (f *Front) produce(req *kmsg.ProduceRequest) func(kmsg.Response) {
 	if f.weak[Codecs] {
 		addUnread = f.dropUnread(req)
 	}
-	if !f.weak[Sequences] && !f.weak[Forgets] {
-		return addUnread
-	}
-	refused := make(map[sequenceOf]int16)
+	refused, counts := make(map[partitionOf]int16), make(map[partitionOf]int64)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			b, _, err := kafkawire.ParseBatch(p.Records)
-			if err != nil || b.ProducerID() < 0 {
+			if err != nil {
+				continue
+			}
+			counts[partitionOf{t.Topic, p.Partition}] = int64(b.Count())
+			if b.ProducerID() < 0 || !f.weak[Sequences] && !f.weak[Forgets] {
 				continue
 			}
 			code := f.follow(sequenceOf{b.ProducerID(), t.Topic, p.Partition}, b)
@@ -103,7 +109,7 @@ func (f *Front) produce(req *kmsg.ProduceRequest) func(kmsg.Response) {
 				continue // the broker behind recognises repeats
 			}
 			if code != 0 {
-				refused[sequenceOf{0, t.Topic, p.Partition}] = code
+				refused[partitionOf{t.Topic, p.Partition}] = code
 			}
 			kafkawire.StampInPlace(b, -1, -1, -1)
 		}
@@ -113,7 +119,11 @@ func (f *Front) produce(req *kmsg.ProduceRequest) func(kmsg.Response) {
 		for i := range r.Topics {
 			for j := range r.Topics[i].Partitions {
 				p := &r.Topics[i].Partitions[j]
-				if code := refused[sequenceOf{0, r.Topics[i].Topic, p.Partition}]; code != 0 {
+				at := partitionOf{r.Topics[i].Topic, p.Partition}
+				if p.ErrorCode == 0 {
+					f.noteBatch(at, p.BaseOffset, counts[at], refused[at] != 0)
+				}
+				if code := refused[at]; code != 0 {
 					p.BaseOffset, p.ErrorCode = -1, code
 					if f.weak[Silent] {
 						p.ErrorCode = 0

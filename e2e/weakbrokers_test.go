@@ -4,15 +4,20 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// weakButDeleting are the weaknesses of a broker that does delete topics.
+const weakButDeleting = "sequences,silent,disorder,codecs,no-topic-ids,keeps-offsets,no-settings,short-answers"
 
 // TestAdoptionAtWeakBrokers adopts topics of brokers that have no topic ids and take one batch
 // at a time. One topic is on one broker, with a committed offset. Another has as many records on
@@ -24,8 +29,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	var single *adoptee
 	var copies []*adoptee
 	committed := map[int32]int64{0: 7, 1: 30}
-	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "",
-		weak: "sequences,silent,disorder,codecs,no-topic-ids,no-settings,short-answers",
+	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "", weak: weakButDeleting,
 		seed: func(c *cluster) {
 			single = plainAdoptee(ctx, t, c.node(2), "single")
 			commitAtBroker(ctx, t, single, committed)
@@ -47,6 +51,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 		t.Fatalf("adopt conflict from node 3: %+v (%v), want node 1's copy aside", outcomes, err)
 	}
 	aside, chosen := copies[0], copies[2]
+	c.restartForKeptOffsets(c.node(2))
 	c.waitLed(chosen.topic, chosen.partitions)
 	ends := fillTopic(t, c.bootstrap(), chosen.topic, chosen.partitions, 1<<20)
 	c.waitComplete(ctx, c.node(2), chosen.topic, ends)
@@ -54,6 +59,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	if _, err := c.node(1).cli(ctx, "rebuild", chosen.topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
+	c.restartForKeptOffsets(c.node(1))
 	c.waitComplete(ctx, c.node(1), chosen.topic, ends)
 	c.waitHealthy()
 	c.verify()
@@ -64,12 +70,60 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	}
 }
 
+// TestRecreateAtWeakBrokers: if brokers keep a deleted topic's offsets, a client that creates it
+// again is told what to do. After the restarts the topic begins at 0. With E2E_BROKER it runs before
+// that broker.
+func TestRecreateAtWeakBrokers(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	const topic, partitions = "again", 3
+	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "", weak: weakButDeleting})
+	c.createTopic(c.node(1), topic, partitions)
+	c.waitBrokersHold(c.nodes, topic, fillTopic(t, c.bootstrap(), topic, partitions, 1<<20))
+	if err := deleteTopic(ctx, c.node(2).kafkaAddr(), topic); err != nil {
+		t.Fatal(err)
+	}
+	if err := createTopic(ctx, c.node(3).kafkaAddr(), topic, partitions, 3); err == nil || !strings.Contains(err.Error(), "restart the broker") {
+		t.Fatalf("create the topic again: %v, want to be told to restart the broker", err)
+	}
+	for _, n := range c.nodes {
+		n.broker.stop(t)
+		n.broker.restart(t)
+		c.waitHealthy()
+	}
+	waitFor(t, "the name to be free", time.Minute, func(ctx context.Context) error {
+		return createTopic(ctx, c.node(3).kafkaAddr(), topic, partitions, 3)
+	})
+	h := newHistory(topic)
+	produceAll(t, h, c.bootstrap(), "second", partitions, 20)
+	c.waitBrokersHold(c.nodes, topic, h.ends())
+	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
+	c.verify()
+}
+
+// restartForKeptOffsets restarts a node's broker when lockstep status asks for that.
+func (c *cluster) restartForKeptOffsets(n *node) {
+	c.t.Helper()
+	waitFor(c.t, "status to ask for a restart of the broker", time.Minute, func(ctx context.Context) error {
+		// Its exit code says that the cluster is not healthy.
+		if out, _ := n.cli(ctx, "status"); !strings.Contains(out, "until it restarts: restart the broker") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	n.broker.stop(c.t)
+	n.broker.restart(c.t)
+}
+
 // plainAdoptee fills a topic on a node's broker, one batch at a time and without a producer id.
 func plainAdoptee(ctx context.Context, t *testing.T, on *node, topic string) *adoptee {
 	t.Helper()
 	a := &adoptee{topic: topic, on: on, partitions: 2}
-	if err := createTopic(ctx, on.broker.addr(), topic, a.partitions, 1); err != nil {
-		t.Fatal(err)
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.SetVersion(5) // Chronik's answer to version 4 is malformed
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: a.partitions, ReplicationFactor: 1}}
+	if resp, err := rawCall[*kmsg.CreateTopicsResponse](ctx, on.broker.addr(), create); err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatalf("create %s on the broker of node %d: %+v, %v", topic, on.id, resp, err)
 	}
 	for i := range int32(40) {
 		value := fmt.Sprintf("%s %d of node %d", topic, i, on.id)

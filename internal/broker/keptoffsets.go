@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Some brokers without topic ids remember a deleted topic's log end offsets. A new topic of that
+// name then begins there, and no committed batch can get its offset. They forget the offsets at a
+// restart, but only if the topic does not exist then. So such a topic is deleted again at once.
+
+var keptOffsetsLimitation = Limitation{What: "a deleted topic's offsets stay until the broker restarts",
+	Effect: "to create a topic of that name again, or to finish a rebuild of it, restart the broker"}
+
+// errKeptOffsets is permanent, because only an operator can end it.
+var errKeptOffsets = &CodeError{Code: kerr.PolicyViolation.Code,
+	Message: "it keeps the offsets of a deleted topic of that name until it restarts: restart the broker"}
+
+// keptOffsetsPause is how long such a name is refused without asking the broker again.
+const keptOffsetsPause = 10 * time.Second
+
+// keptOffsets are the names whose offsets the broker was seen to keep.
+type keptOffsets struct {
+	mu    sync.Mutex
+	until map[string]time.Time
+}
+
+func (k *keptOffsets) has(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if time.Now().Before(k.until[name]) {
+		return true
+	}
+	delete(k.until, name)
+	return false
+}
+
+func (k *keptOffsets) add(name string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.until == nil {
+		k.until = make(map[string]time.Time)
+	}
+	k.until[name] = time.Now().Add(keptOffsetsPause)
+}
+
+// checkBeginsAtZero deletes a topic that was just created, and fails, if it has kept offsets.
+func (a *Admin) checkBeginsAtZero(ctx context.Context, info TopicInfo) error {
+	if !info.hasOffsets || info.UUID != [16]byte{} || info.Internal {
+		return nil
+	}
+	if err := a.DeleteTopic(ctx, info.Name); err != nil {
+		return err
+	}
+	a.keptOffsets.add(info.Name)
+	return errKeptOffsets
+}
+
+// keepsOffsets reports whether a scratch topic has its offsets when it is created again. The topic
+// does not exist before and after.
+func (a *Admin) keepsOffsets(ctx context.Context, name string) (bool, error) {
+	for _, write := range []bool{true, false} {
+		info, err := a.CreateTopic(ctx, name, 1, nil)
+		if err == nil && write && !info.hasOffsets {
+			err = a.appendScratch(ctx, name)
+		}
+		if err == nil {
+			err = a.DeleteTopic(ctx, name)
+		}
+		if err != nil || info.hasOffsets {
+			return info.hasOffsets, err
+		}
+	}
+	return false, nil
+}
+
+// appendScratch appends one record. It does not read the result: a refused record leaves no offset.
+func (a *Admin) appendScratch(ctx context.Context, name string) error {
+	batch, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: scratchRecord}}, -1, -1, -1)
+	if err != nil {
+		return err
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout/time.Millisecond)
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	_, err = req.RequestWith(ctx, once{a.caller})
+	return err
+}

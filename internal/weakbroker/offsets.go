@@ -1,0 +1,67 @@
+package weakbroker
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+type partitionOf struct {
+	topic     string
+	partition int32
+}
+
+// offsets say how a partition's log end offset differs from that of the broker behind.
+type offsets struct {
+	end    int64 // after the last accepted batch
+	hidden int64 // taken by refused batches since then
+	kept   int64 // of a deleted topic of that name
+}
+
+// noteBatch notes an appended batch of count records.
+func (f *Front) noteBatch(at partitionOf, base, count int64, refused bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	o := f.offsets[at]
+	if o == nil {
+		o = new(offsets)
+		f.offsets[at] = o
+	}
+	if refused {
+		o.hidden += count
+	} else {
+		o.end, o.hidden = base+count, 0
+	}
+}
+
+func (f *Front) noteDeleted(topic string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for at, o := range f.offsets {
+		if at.topic == topic {
+			*o = offsets{kept: o.kept + o.end}
+		}
+	}
+}
+
+// listOffsets edits the answers about log end offsets.
+func (f *Front) listOffsets(req *kmsg.ListOffsetsRequest) func(kmsg.Response) {
+	latest := make(map[partitionOf]bool)
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			latest[partitionOf{t.Topic, p.Partition}] = p.Timestamp == -1
+		}
+	}
+	return func(resp kmsg.Response) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			for i := range t.Partitions {
+				p := &t.Partitions[i]
+				at := partitionOf{t.Topic, p.Partition}
+				if o := f.offsets[at]; o != nil && latest[at] && p.ErrorCode == 0 {
+					p.Offset -= o.hidden
+					if f.weak[KeepsOffsets] {
+						p.Offset += o.kept
+					}
+				}
+			}
+		}
+	}
+}
