@@ -140,6 +140,12 @@ linters:
             - {pkg: github.com/IBM/sarama, desc: "repair reads the broker through interfaces of its own"}
             - {pkg: lockstep/proxy, desc: "repair serves the applier, not clients"}
             - {pkg: lockstep/internal/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
+        survey:
+          list-mode: lax
+          files: ["${base-path}/internal/survey/**"]
+          allow: [lockstep/internal/survey, lockstep/internal/broker, lockstep/internal/stamp, lockstep/fsm, lockstep/kafkawire]
+          deny:
+            - {pkg: lockstep/, desc: "survey reads the broker, and asks the applier through an interface of its own"}
         stamp:
           list-mode: lax
           files: ["${base-path}/internal/stamp/**"]

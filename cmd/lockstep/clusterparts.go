@@ -3,10 +3,10 @@ package main
 import (
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/apply"
 	"lockstep/internal/cluster"
 	"lockstep/internal/controller"
 	"lockstep/internal/coordinator"
+	"lockstep/internal/survey"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -25,7 +25,7 @@ func newClusterParts(n *app, groups uint32) (p clusterParts) {
 	p.view = view.New(view.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: version,
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery,
 		Lease: cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log}, n.node, n.applier)
-	brokers := adopt.NewBrokerTopics(self, apply.NewSurveyor(n.applier, n.broker), n.node, p.view)
+	brokers := adopt.NewBrokerTopics(self, survey.New(self, n.applier, n.broker), n.node, p.view)
 	p.requests = cluster.New(cluster.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
 		GroupBroker: n.broker, GroupSettings: func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },

@@ -13,9 +13,9 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/adopt"
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/doctor"
+	"lockstep/internal/survey"
 )
 
 // topicLister finds topics that the brokers held before Lockstep. It asks the node, or
@@ -79,7 +79,7 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 	case !errors.Is(err, syscall.ECONNREFUSED):
 		return nil, err
 	}
-	mine, err := apply.AllTopics(ctx, l.own)
+	mine, err := survey.AllTopics(ctx, l.own)
 	if err != nil {
 		return nil, err
 	}
@@ -90,13 +90,13 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 		}
 		return out, nil
 	}
-	held := map[int32][]apply.ForeignTopic{l.self: mine}
+	held := map[int32][]survey.ForeignTopic{l.self: mine}
 	silent := make(map[int32]string)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for id, b := range l.others {
 		wg.Go(func() {
-			topics, err := apply.AllTopics(ctx, b)
+			topics, err := survey.AllTopics(ctx, b)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/survey"
 	"lockstep/internal/view"
 )
 
@@ -49,7 +49,7 @@ type ForeignCopy struct {
 	Offsets    int64 `json:"offsets"` // between log starts and log ends, of all partitions
 	End        int64 `json:"end"`     // sum of the log end offsets of all partitions
 
-	topic apply.ForeignTopic
+	topic survey.ForeignTopic
 }
 
 // ForeignTopic is a topic that brokers hold and that is not Lockstep's.
@@ -85,7 +85,7 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 
 // CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The
 // key of held is the node.
-func CompareForeign(held map[int32][]apply.ForeignTopic) []ForeignTopic {
+func CompareForeign(held map[int32][]survey.ForeignTopic) []ForeignTopic {
 	by := make(map[string]*ForeignTopic)
 	for _, id := range slices.Sorted(maps.Keys(held)) {
 		for _, t := range held[id] {
@@ -106,7 +106,7 @@ func CompareForeign(held map[int32][]apply.ForeignTopic) []ForeignTopic {
 	return out
 }
 
-func copyOf(node int32, t apply.ForeignTopic) ForeignCopy {
+func copyOf(node int32, t survey.ForeignTopic) ForeignCopy {
 	out := ForeignCopy{Node: node, Partitions: len(t.Partitions), topic: t}
 	for _, p := range t.Partitions {
 		out.Offsets += p.End - p.Start

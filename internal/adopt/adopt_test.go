@@ -12,8 +12,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
+	"lockstep/internal/survey"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -106,7 +106,7 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	held[1].Put("old", 5, 1)
 	held[2].Put("old", 6, 2)
-	held[2].Edit("old", func(f *apply.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
+	held[2].Edit("old", func(f *survey.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
 	_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 1, Discard: []int32{2}})
 	if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
 		t.Errorf("got %v, want that node 2 must be upgraded", err)
@@ -117,7 +117,7 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 func TestDeletedTopicIsAdoptedByNameOnly(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	held[2].Put("old", 5, 1)
-	held[2].Edit("old", func(f *apply.ForeignTopic) { f.Deleted = true })
+	held[2].Edit("old", func(f *survey.ForeignTopic) { f.Deleted = true })
 	c := r.Members[1].Cluster
 	if f, err := c.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
 		t.Errorf("listed: %+v, %v", f, err)
@@ -214,7 +214,7 @@ type growingBroker struct {
 	end atomic.Int64
 }
 
-func (b *growingBroker) Foreign(ctx context.Context) ([]apply.ForeignTopic, error) {
+func (b *growingBroker) Foreign(ctx context.Context) ([]survey.ForeignTopic, error) {
 	b.Put("busy", b.end.Add(1), 1)
 	return b.ForeignBroker.Foreign(ctx)
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
+	"lockstep/internal/survey"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -48,7 +48,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	held, silent := c.brokers.held(ask, o.Topic)
 	cancel()
-	p := &adoptPlan{order: o, copies: make(map[int32]apply.ForeignTopic), silent: silent}
+	p := &adoptPlan{order: o, copies: make(map[int32]survey.ForeignTopic), silent: silent}
 	for id, ts := range held {
 		if len(ts) > 0 && !ts[0].Empty() {
 			p.copies[id] = ts[0]
@@ -84,12 +84,12 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
 type adoptPlan struct {
 	order  AdoptOrder
-	copies map[int32]apply.ForeignTopic // by node, only copies with records
+	copies map[int32]survey.ForeignTopic // by node, only copies with records
 	silent map[int32]string
 
 	source  int32
-	survey  *apply.Survey           // of the source
-	same    map[int32]*apply.Survey // by node, only copies with the source's records; the source is one of them
+	survey  *survey.Content           // of the source
+	same    map[int32]*survey.Content // by node, only copies with the source's records; the source is one of them
 	discard []string
 	result  AdoptResult
 }
@@ -130,7 +130,7 @@ func (p *adoptPlan) silence() string {
 // compareCopies reads the source, and every copy that may be equal to it.
 func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64) error {
 	type answer struct {
-		survey *apply.Survey
+		survey *survey.Content
 		err    error
 	}
 	answers := make(map[int32]*answer)
@@ -153,12 +153,12 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 	case src.survey.Problem != "":
 		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(src.survey.Problem, "it "))
 	}
-	p.survey, p.same = src.survey, make(map[int32]*apply.Survey)
+	p.survey, p.same = src.survey, make(map[int32]*survey.Content)
 	for id, a := range answers {
 		switch {
 		case a.err != nil:
 			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, a.err)
-		case a.survey.Problem == "" && apply.SameLog(a.survey.Partitions, p.survey.Partitions):
+		case a.survey.Problem == "" && survey.SameLog(a.survey.Partitions, p.survey.Partitions):
 			p.same[id] = a.survey
 		}
 	}
@@ -167,7 +167,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 
 // checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
 // not understand.
-func (c *Adopter) checkTopicKnown(ctx context.Context, s *apply.Survey, config map[string]string) error {
+func (c *Adopter) checkTopicKnown(ctx context.Context, s *survey.Content, config map[string]string) error {
 	if s.Stamped && !c.view.AwaitFeatureLevel(ctx, 1) {
 		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}

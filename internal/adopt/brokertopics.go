@@ -12,22 +12,22 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/survey"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
 
-// ForeignTopics reads the topics on the local broker that are not Lockstep's (apply.Surveyor).
+// ForeignTopics reads the topics on the local broker that are not Lockstep's (survey.Surveyor).
 // Any goroutine.
 type ForeignTopics interface {
-	Foreign(ctx context.Context) ([]apply.ForeignTopic, error)
+	Foreign(ctx context.Context) ([]survey.ForeignTopic, error)
 	// Former says whether an earlier cluster was the last to write to the topic.
-	Former(ctx context.Context, t *apply.ForeignTopic) (bool, error)
-	Named(ctx context.Context, name string) (*apply.ForeignTopic, error)
-	Survey(ctx context.Context, name string, topic uint64) (*apply.Survey, error)
-	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*apply.Obstacle, error)
+	Former(ctx context.Context, t *survey.ForeignTopic) (bool, error)
+	Named(ctx context.Context, name string) (*survey.ForeignTopic, error)
+	Survey(ctx context.Context, name string, topic uint64) (*survey.Content, error)
+	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*survey.Obstacle, error)
 }
 
 // BrokerTopics asks all nodes about the topics on their brokers.
@@ -44,7 +44,7 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, answerJSON(c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, answerJSON(c.localObstacle))
-	n.Handle(transport.MethodSurveyTopic, answerJSON(func(ctx context.Context, q surveyQuery) (*apply.Survey, error) {
+	n.Handle(transport.MethodSurveyTopic, answerJSON(func(ctx context.Context, q surveyQuery) (*survey.Content, error) {
 		return foreign.Survey(ctx, q.Name, q.Topic)
 	}))
 	return c
@@ -72,23 +72,23 @@ func answerJSON[Q, A any](f func(context.Context, Q) (A, error)) transport.Handl
 
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given
 // name.
-func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]apply.ForeignTopic, error) {
+func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]survey.ForeignTopic, error) {
 	if q.Name == "" {
 		return c.foreign.Foreign(ctx)
 	}
 	t, err := c.foreign.Named(ctx, q.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoTopic), err == nil && t == nil:
-		return []apply.ForeignTopic{}, nil
+		return []survey.ForeignTopic{}, nil
 	case err != nil:
 		return nil, err
 	}
-	return []apply.ForeignTopic{*t}, nil
+	return []survey.ForeignTopic{*t}, nil
 }
 
 // held asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
-func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32][]apply.ForeignTopic, silent map[int32]string) {
+func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32][]survey.ForeignTopic, silent map[int32]string) {
 	return askBrokers(ctx, c, transport.MethodForeignTopics, surveyQuery{Name: name}, c.localForeignTopics)
 }
 
@@ -137,7 +137,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 }
 
 // survey reads a topic completely on a node's broker.
-func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*apply.Survey, error) {
+func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*survey.Content, error) {
 	if id == c.self {
 		return c.foreign.Survey(ctx, q.Name, q.Topic)
 	}
@@ -149,7 +149,7 @@ func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*ap
 	if err != nil {
 		return nil, err
 	}
-	out := new(apply.Survey)
+	out := new(survey.Content)
 	if err := json.Unmarshal(raw, out); err != nil {
 		return nil, fmt.Errorf("read what the node says: %w", err)
 	}
@@ -163,7 +163,7 @@ type newTopic struct {
 	Config     map[string]string `json:"config,omitempty"`
 }
 
-func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*apply.Obstacle, error) {
+func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*survey.Obstacle, error) {
 	return c.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
 }
 

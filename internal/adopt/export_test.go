@@ -3,11 +3,11 @@ package adopt
 import (
 	"context"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/survey"
 )
 
 // The tests that run whole nodes see this much of the inside.
 
-func (c *Adopter) CheckTopicKnown(ctx context.Context, s *apply.Survey, config map[string]string) error {
+func (c *Adopter) CheckTopicKnown(ctx context.Context, s *survey.Content, config map[string]string) error {
 	return c.checkTopicKnown(ctx, s, config)
 }

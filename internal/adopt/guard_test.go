@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
+	"lockstep/internal/survey"
 	"lockstep/proxy"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestCreateTopicAsksTheBrokers(t *testing.T) {
 	t.Parallel()
 	r, held := clustertest.ForeignRig(t)
-	held[2].Refuse("orders_eu", &apply.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
+	held[2].Refuse("orders_eu", &survey.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
 	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders_eu", Partitions: 3})
 	var ke *proxy.KafkaError
 	if !errors.As(err, &ke) || ke.Code != kerr.InvalidTopicException.Code || !strings.Contains(ke.Message, `node 2 holds a topic "orders.eu"`) {
@@ -40,7 +40,7 @@ func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 		ended <- r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 	}()
 	r.Holds(lead, fsm.CatalogGroup, "the topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") != nil })
-	held[lead.ID].Refuse("late", &apply.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	held[lead.ID].Refuse("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
 	var ke *proxy.KafkaError
 	if err := <-ended; !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
 		t.Errorf("the client is told %v", err)
@@ -59,7 +59,7 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 		ended <- r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 	}()
 	r.Holds(lead, fsm.CatalogGroup, "the topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") != nil })
-	held[lead.ID].Refuse("late", &apply.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	held[lead.ID].Refuse("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
 		t.Errorf("the client is told %v", err)
 	}

@@ -8,6 +8,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
+	"lockstep/internal/stamp"
+	"lockstep/internal/survey"
 )
 
 // An adopted topic is on some brokers before it is in the catalog. When its first lane
@@ -43,7 +45,7 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	if want.Adopted == nil {
 		return false, nil
 	}
-	here := copyID(t.self, info.UUID, ends)
+	here := survey.CopyID(t.self, info.UUID, ends)
 	discard := slices.Contains(want.Adopted.Discard, here)
 	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
 		copied, _, err := t.lastWriters(ctx, want, info, nil)
@@ -53,7 +55,7 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		discard = !copied
 	}
 	switch {
-	case isHolder(want.Adopted, here):
+	case survey.IsHolder(want.Adopted, here):
 		return true, t.bindHeld(ctx, id, want, info, ends)
 	case discard:
 		t.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
@@ -61,7 +63,7 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 			return true, fmt.Errorf("delete the topic that was given up: %w", err)
 		}
 		return true, t.create(ctx, id, want)
-	case hasRecords(ends):
+	case survey.HasRecords(ends):
 		return true, repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
 	}
 	return false, nil
@@ -97,3 +99,37 @@ func (t *topics) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info b
 
 // keptAside is the reason of a quarantine because of a broker's own copy of an adopted topic.
 const keptAside = "the broker keeps a copy of its own of topic %q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
+
+// isBound reports whether the broker's topic is the one of the binding. Without topic ids the name
+// decides. But a copy that lost an adoption may come back from a backup, and its records would pass
+// for adopted ones. So a node that was no holder also checks who wrote these partitions last.
+func (t *topics) isBound(ctx context.Context, b binding, want *fsm.Open, info broker.TopicInfo, partitions ...int32) (bool, error) {
+	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(t.self)) {
+		return b.UUID == info.UUID, nil
+	}
+	_, others, err := t.lastWriters(ctx, want, info, partitions)
+	return !others, err
+}
+
+// lastWriters reports whether the topic's applier, and whether other producers, wrote the last batch
+// of one of these partitions. Without partitions it reads all.
+func (t *topics) lastWriters(ctx context.Context, want *fsm.Open, info broker.TopicInfo, partitions []int32) (applier, others bool, err error) {
+	for n := range info.Partitions {
+		if len(partitions) > 0 && !slices.Contains(partitions, n) {
+			continue
+		}
+		_, end, err := t.broker.LogEnd(ctx, want.Name, n)
+		if err != nil {
+			return false, false, fmt.Errorf("read the log end offset: %w", err)
+		}
+		last, err := broker.LastBatchIfAny(ctx, t.broker, want.Name, n, end)
+		if err != nil {
+			return false, false, err
+		}
+		if last != nil {
+			foreign := stamp.Foreign(want.Topic, last) != ""
+			applier, others = applier || !foreign, others || foreign
+		}
+	}
+	return applier, others, nil
+}

@@ -12,12 +12,12 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/stamp"
-	"lockstep/kafkawire"
+	"lockstep/internal/survey"
 )
 
 // EndsBroker is the local broker, as Ahead needs it. Any goroutine may call its methods.
 type EndsBroker interface {
-	Listed
+	survey.Listed
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 }
 
@@ -72,7 +72,7 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 		if p == nil || end <= p.NextOffset {
 			continue
 		}
-		last, err := lastBatchIfAny(ctx, b, o.Name, n, end)
+		last, err := broker.LastBatchIfAny(ctx, b, o.Name, n, end)
 		if err != nil {
 			return nil, err
 		}
@@ -89,31 +89,12 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 	return ahead, nil
 }
 
-type lastBatcher interface {
-	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
-}
-
-// lastBatchIfAny returns the batch that ends a log, nil if it is gone or unreadable.
-func lastBatchIfAny(ctx context.Context, b lastBatcher, topic string, partition int32, end int64) (kafkawire.Batch, error) {
-	raw, err := b.LastBatch(ctx, topic, partition, end)
-	if errors.Is(err, broker.ErrNoBatch) || errors.Is(err, broker.ErrNoTopic) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	if last, _, err := kafkawire.ParseBatch(raw); err == nil {
-		return last, nil
-	}
-	return nil, nil
-}
-
 // Newer returns a partition that an applier wrote to, and that was created after all that the
 // state machines know; empty if there is none. A topic of an earlier cluster may look the same
 // until it is adopted. So ask only about a data directory that is known to be a copy.
 func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
 	known := topicsKnownTo(groups)
-	all, err := AllTopics(ctx, b)
+	all, err := survey.AllTopics(ctx, b)
 	if err != nil {
 		return "", err
 	}
@@ -122,7 +103,7 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 			if p.End == p.Start || n < known.adopted[t.Name] {
 				continue
 			}
-			last, err := lastBatchIfAny(ctx, b, t.Name, int32(n), p.End)
+			last, err := broker.LastBatchIfAny(ctx, b, t.Name, int32(n), p.End)
 			if err != nil {
 				return "", err
 			}

@@ -12,6 +12,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 )
 
 // binding ties a topic of the catalog to the broker's topic id. It is stored, because a name
@@ -48,6 +49,27 @@ func (a *Applier) BoundTopics(limit int) (out []BoundTopic) {
 		out = out[:min(limit, len(out))]
 	}
 	return out
+}
+
+// IsBound reports whether the broker's topic belongs, or belonged, to the catalog. If topics
+// have no ids, it compares names.
+func (a *Applier) IsBound(info broker.TopicInfo) bool {
+	t := a.topics
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, b := range t.bound {
+		if b.UUID == info.UUID && (info.UUID != [16]byte{} || b.Name == info.Name && !b.Gone) {
+			return true
+		}
+	}
+	return false
+}
+
+// HadTopic reports whether a topic of the catalog has or had that name on this node.
+func (a *Applier) HadTopic(name string) bool {
+	a.topics.mu.Lock()
+	defer a.topics.mu.Unlock()
+	return a.topics.names[name] != nil
 }
 
 var bindingsBucket = []byte("bindings")

@@ -3,7 +3,6 @@ package apply
 import (
 	"fmt"
 	"maps"
-	"strings"
 	"sync/atomic"
 
 	"lockstep/fsm"
@@ -37,7 +36,7 @@ func readMarks(store *bindings) (map[uint64]*atomic.Bool, error) {
 func (t *topics) compactedMark(o *fsm.Open) *atomic.Bool {
 	if t == nil { // tests have lanes without topics
 		m := new(atomic.Bool)
-		m.Store(NamesCompact(o.Config))
+		m.Store(broker.NamesCompact(o.Config))
 		return m
 	}
 	t.mu.Lock()
@@ -51,7 +50,7 @@ func (t *topics) compactedMarkLocked(o *fsm.Open) *atomic.Bool {
 		m = new(atomic.Bool)
 		t.compacted[o.Topic] = m
 	}
-	if NamesCompact(o.Config) {
+	if broker.NamesCompact(o.Config) {
 		m.Store(true)
 	}
 	return m
@@ -81,7 +80,7 @@ func (t *topics) noteCompacted(o *fsm.Open) error {
 func (t *topics) compactedBefore(o *fsm.Open) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.bound[o.Topic].HasCleanupPolicy && !setsCleanupPolicy(o.Config) && NamesCompact(t.defaults.own)
+	return !t.bound[o.Topic].HasCleanupPolicy && !setsCleanupPolicy(o.Config) && broker.NamesCompact(t.defaults.own)
 }
 
 func setsCleanupPolicy(config map[string]string) bool {
@@ -98,11 +97,6 @@ func (t *topics) noteCleanupPolicy(id uint64, config map[string]string) error {
 	}
 	b.HasCleanupPolicy = !b.HasCleanupPolicy
 	return t.put(id, b)
-}
-
-// NamesCompact reports whether a topic's settings make brokers remove records.
-func NamesCompact(config map[string]string) bool {
-	return strings.Contains(config["cleanup.policy"], "compact")
 }
 
 // Compacted reports whether the local broker's copy of a topic may have holes or fillers. Any

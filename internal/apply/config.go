@@ -69,7 +69,7 @@ func (t *topics) configure(ctx context.Context, want *fsm.Open) error {
 // unknown, the broker's settings stay.
 func (t *topics) applyConfig(ctx context.Context, want *fsm.Open) (changed bool, defaults uint64, known bool, err error) {
 	config, defaults, known := t.configOf(want)
-	if NamesCompact(config) || t.compactedMark(want).Load() || t.compactedBefore(want) {
+	if broker.NamesCompact(config) || t.compactedMark(want).Load() || t.compactedBefore(want) {
 		if err := t.noteCompacted(want); err != nil {
 			return false, 0, known, err
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
@@ -50,7 +51,7 @@ func (t *topics) compactsNow(id uint64) (compacts bool, since time.Time) {
 	if s := t.seenConfigs[id]; known && s.has(want.Revision, defaults) {
 		since = s.at
 	}
-	return NamesCompact(config), since
+	return broker.NamesCompact(config), since
 }
 
 // dropKeyless replaces the pending batch at i if it has records without a key, and reports

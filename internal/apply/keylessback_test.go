@@ -21,7 +21,7 @@ func TestKeylessRecordsAfterCompactionEnds(t *testing.T) {
 			t.Error(err)
 		}
 		config, err := w.local.TopicConfig(t.Context(), "a")
-		if err != nil || !b.IsFiller() && NamesCompact(config) {
+		if err != nil || !b.IsFiller() && broker.NamesCompact(config) {
 			return invalid
 		}
 		return pass

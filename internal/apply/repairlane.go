@@ -48,7 +48,7 @@ func (r repairLane) AllowHoles() error {
 
 func (r repairLane) SettingsAllowHoles() bool {
 	open := r.Settings()
-	return open == nil || NamesCompact(open.Config)
+	return open == nil || broker.NamesCompact(open.Config)
 }
 
 func (r repairLane) ServedEnd() (end int64, serves bool) {

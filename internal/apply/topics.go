@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/failpoint"
 	"lockstep/internal/repair"
+	"lockstep/internal/survey"
 	"lockstep/internal/watch"
 )
 
@@ -257,7 +258,7 @@ func (t *topics) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Op
 func (t *topics) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	failpoint.Hit(failpoint.TopicCreateBefore)
 	config, defaults, _ := t.configOf(want)
-	if NamesCompact(config) {
+	if broker.NamesCompact(config) {
 		if err := t.noteCompacted(want); err != nil {
 			return err
 		}
@@ -296,7 +297,7 @@ func (t *topics) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if done, err := t.takeAdopted(ctx, id, want, info, ends); done || err != nil {
 		return err
 	}
-	if hasRecords(ends) {
+	if survey.HasRecords(ends) {
 		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
 	}
 	t.log.Info("replacing an empty topic that lockstep did not create", "topic", want.Name)

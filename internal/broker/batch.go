@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 
@@ -46,4 +48,24 @@ func nextBatch(b []byte) (s span, ok bool, err error) {
 		return span{}, false, fmt.Errorf("%w: last offset delta %d at offset %d", ErrMalformed, delta, s.base)
 	}
 	return s, true, nil
+}
+
+// LastBatcher reads the last batch of a log, as Reader does.
+type LastBatcher interface {
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+}
+
+// LastBatchIfAny returns the batch that ends a log, nil if it is gone or unreadable.
+func LastBatchIfAny(ctx context.Context, b LastBatcher, topic string, partition int32, end int64) (kafkawire.Batch, error) {
+	raw, err := b.LastBatch(ctx, topic, partition, end)
+	if errors.Is(err, ErrNoBatch) || errors.Is(err, ErrNoTopic) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if last, _, err := kafkawire.ParseBatch(raw); err == nil {
+		return last, nil
+	}
+	return nil, nil
 }

@@ -103,3 +103,8 @@ func passedValue(name, value string) string {
 	}
 	return value
 }
+
+// NamesCompact reports whether a topic's settings make brokers remove records.
+func NamesCompact(config map[string]string) bool {
+	return strings.Contains(config["cleanup.policy"], "compact")
+}

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
+	"lockstep/internal/broker"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -63,7 +63,7 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
 	news := ""
 	switch policy, own := config["cleanup.policy"]; {
-	case before != nil && apply.NamesCompact(config) != apply.NamesCompact(before):
+	case before != nil && broker.NamesCompact(config) != broker.NamesCompact(before):
 		news = "a change to or from cleanup.policy=compact"
 	case own && strings.TrimSpace(policy) == "":
 		news = "an empty cleanup.policy"

@@ -7,45 +7,45 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/survey"
 )
 
 // ForeignBroker has topics from before Lockstep.
 type ForeignBroker struct {
 	mu     sync.Mutex
-	topics map[string]apply.ForeignTopic
+	topics map[string]survey.ForeignTopic
 	hash   map[string]uint64 // by topic
 	Why    string            // why its topics cannot be adopted
 	Asked  []uint64          // topic ids in calls of Survey
 
-	obstacles map[string]*apply.Obstacle // by name of the new topic
+	obstacles map[string]*survey.Obstacle // by name of the new topic
 }
 
-func (b *ForeignBroker) Judge(_ context.Context, name string, _ int32, _ map[string]string) (*apply.Obstacle, error) {
+func (b *ForeignBroker) Judge(_ context.Context, name string, _ int32, _ map[string]string) (*survey.Obstacle, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.obstacles[name], nil
 }
 
-func (b *ForeignBroker) Refuse(name string, o *apply.Obstacle) {
+func (b *ForeignBroker) Refuse(name string, o *survey.Obstacle) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.obstacles = map[string]*apply.Obstacle{name: o}
+	b.obstacles = map[string]*survey.Obstacle{name: o}
 }
 
 func (b *ForeignBroker) Put(name string, end int64, hash uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.topics == nil {
-		b.topics, b.hash = make(map[string]apply.ForeignTopic), make(map[string]uint64)
+		b.topics, b.hash = make(map[string]survey.ForeignTopic), make(map[string]uint64)
 	}
-	b.topics[name] = apply.ForeignTopic{Name: name, CopyID: name + "-" + fmt.Sprint(hash), Partitions: []apply.ForeignPartition{{End: end}}}
+	b.topics[name] = survey.ForeignTopic{Name: name, CopyID: name + "-" + fmt.Sprint(hash), Partitions: []survey.ForeignPartition{{End: end}}}
 	b.hash[name] = hash
 }
 
 // Edit changes how a topic is listed.
-func (b *ForeignBroker) Edit(name string, change func(*apply.ForeignTopic)) {
+func (b *ForeignBroker) Edit(name string, change func(*survey.ForeignTopic)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.topics[name]
@@ -53,10 +53,10 @@ func (b *ForeignBroker) Edit(name string, change func(*apply.ForeignTopic)) {
 	b.topics[name] = t
 }
 
-func (b *ForeignBroker) Foreign(context.Context) ([]apply.ForeignTopic, error) {
+func (b *ForeignBroker) Foreign(context.Context) ([]survey.ForeignTopic, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := []apply.ForeignTopic{}
+	out := []survey.ForeignTopic{}
 	for _, t := range b.topics {
 		out = append(out, t)
 	}
@@ -64,13 +64,13 @@ func (b *ForeignBroker) Foreign(context.Context) ([]apply.ForeignTopic, error) {
 }
 
 // Former treats topics with hash 99 as written by an earlier cluster.
-func (b *ForeignBroker) Former(_ context.Context, t *apply.ForeignTopic) (bool, error) {
+func (b *ForeignBroker) Former(_ context.Context, t *survey.ForeignTopic) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.hash[t.Name] == 99, nil
 }
 
-func (b *ForeignBroker) Named(_ context.Context, name string) (*apply.ForeignTopic, error) {
+func (b *ForeignBroker) Named(_ context.Context, name string) (*survey.ForeignTopic, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t, ok := b.topics[name]
@@ -80,12 +80,12 @@ func (b *ForeignBroker) Named(_ context.Context, name string) (*apply.ForeignTop
 	return &t, nil
 }
 
-func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*apply.Survey, error) {
+func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*survey.Content, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Asked = append(b.Asked, topic)
 	t := b.topics[name]
-	return &apply.Survey{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
+	return &survey.Content{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
 		Partitions: []fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}},
 		Offsets:    []fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}}}, nil
 }

@@ -1,10 +1,9 @@
-package apply
+package survey
 
 import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -12,152 +11,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// SurveyBroker is the local broker, as a survey needs it. Any goroutine may call its methods.
-type SurveyBroker interface {
-	Topics(ctx context.Context) ([]broker.TopicInfo, error)
-	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
-	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
-	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
-	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
-	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
-	TopicConfig(ctx context.Context, name string) (map[string]string, error)
-	TopicOffsets(ctx context.Context, topic string, partitions int32) ([]broker.GroupOffset, error)
-	ValidateTopic(ctx context.Context, name string, partitions int32, config map[string]string) error
-}
-
-// Surveyor reads the foreign topics of the local broker. Any goroutine may call its methods
-// after the applier's Open.
-type Surveyor struct {
-	a *Applier
-	b SurveyBroker
-}
-
-// NewSurveyor returns the surveyor of an applier's broker.
-func NewSurveyor(a *Applier, b SurveyBroker) *Surveyor { return &Surveyor{a: a, b: b} }
-
-// ForeignTopic is a topic on a broker that is not Lockstep's.
-type ForeignTopic struct {
-	Name       string             `json:"name"`
-	CopyID     string             `json:"uuid"` // see copyID
-	Partitions []ForeignPartition `json:"partitions"`
-	// Deleted says that the broker has no topic ids, and that Lockstep deleted a topic of that name.
-	// This may be the same one, from a backup.
-	Deleted bool `json:"deleted,omitempty"`
-}
-
-// ForeignPartition is the log start and log end of one of its partitions.
-type ForeignPartition struct {
-	Start int64 `json:"start"`
-	End   int64 `json:"end"`
-}
-
-// Empty reports whether the topic never had a record.
-func (t *ForeignTopic) Empty() bool {
-	return !slices.ContainsFunc(t.Partitions, func(p ForeignPartition) bool { return p.End > 0 })
-}
-
-// Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
-// without Kafka's internal ones.
-func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
-	all, err := listTopics(ctx, s.b, s.a.cfg.Self, s.bound)
-	s.a.topics.mu.Lock()
-	defer s.a.topics.mu.Unlock()
-	for i := range all { // if a name has an owner and no binding, its topic is closed or kept aside
-		all[i].Deleted = strings.Contains(all[i].CopyID, "/") && s.a.topics.names[all[i].Name] != nil
-	}
-	return all, err
-}
-
-// Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
-// topic.
-func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
-	for n, p := range t.Partitions {
-		if p.End == p.Start {
-			continue
-		}
-		last, err := lastBatchIfAny(ctx, s.b, t.Name, int32(n), p.End)
-		if err != nil {
-			return false, err
-		}
-		if last != nil {
-			return last.ProducerID() >= fsm.ApplierProducerBase, nil
-		}
-	}
-	return false, nil
-}
-
-// Listed is a broker whose topics can be listed.
-type Listed interface {
-	Topics(ctx context.Context) ([]broker.TopicInfo, error)
-	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-}
-
-// AllTopics lists every topic of a broker that has no node yet.
-func AllTopics(ctx context.Context, b Listed) ([]ForeignTopic, error) {
-	return listTopics(ctx, b, 0, func(*broker.TopicInfo) bool { return false })
-}
-
-func listTopics(ctx context.Context, b Listed, node int32, ours func(*broker.TopicInfo) bool) ([]ForeignTopic, error) {
-	infos, err := b.Topics(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := []ForeignTopic{}
-	for _, info := range infos {
-		if info.Internal || ours(&info) {
-			continue
-		}
-		t, err := bounds(ctx, b, node, info)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, *t)
-	}
-	slices.SortFunc(out, func(a, b ForeignTopic) int { return strings.Compare(a.Name, b.Name) })
-	return out, nil
-}
-
-// Named returns the foreign topic of that name, nil if it is Lockstep's or internal. If the
-// broker has no topic of that name, it fails with broker.ErrNoTopic.
-func (s *Surveyor) Named(ctx context.Context, name string) (*ForeignTopic, error) {
-	info, err := s.b.Topic(ctx, name)
-	if err != nil || info.Internal || s.bound(&info) {
-		return nil, err
-	}
-	return bounds(ctx, s.b, s.a.cfg.Self, info)
-}
-
-// bound reports whether the broker's topic belongs, or belonged, to the catalog. If topics
-// have no ids, it compares names.
-func (s *Surveyor) bound(info *broker.TopicInfo) bool {
-	t := s.a.topics
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, b := range t.bound {
-		if b.UUID == info.UUID && (info.UUID != [16]byte{} || b.Name == info.Name && !b.Gone) {
-			return true
-		}
-	}
-	return false
-}
-
-func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*ForeignTopic, error) {
-	starts, ends, err := b.LogEnds(ctx, info.Name, info.Partitions)
-	if err != nil {
-		return nil, err
-	}
-	t, inOrder := &ForeignTopic{Name: info.Name}, make([]int64, info.Partitions)
-	for n := range info.Partitions {
-		t.Partitions, inOrder[n] = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]}), ends[n]
-	}
-	t.CopyID = copyID(node, info.UUID, inOrder)
-	return t, nil
-}
-
-// Survey is the content of one topic on a broker, read completely.
-type Survey struct {
-	CopyID     string                 `json:"uuid"`             // see copyID
+// Content is one topic on a broker, read completely.
+type Content struct {
+	CopyID     string                 `json:"uuid"`             // see CopyID
 	Config     map[string]string      `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
 	Partitions []fsm.AdoptedPartition `json:"partitions"`
 	Offsets    []fsm.AdoptedOffset    `json:"offsets,omitempty"` // committed offsets of consumer groups
@@ -169,13 +25,13 @@ type Survey struct {
 
 // Survey reads a whole topic, as it would be adopted under a topic id of the catalog. Surveys
 // under the same id have comparable hashes.
-func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Survey, error) {
+func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Content, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
 	}
-	out := new(Survey)
-	if s.bound(&info) {
+	out := new(Content)
+	if s.owner.IsBound(info) {
 		out.Problem = "it is one of lockstep's already"
 	}
 	if out.Config, err = s.b.OwnTopicConfig(ctx, name); err != nil {
@@ -185,7 +41,7 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 	if err != nil {
 		return nil, err
 	}
-	compacted := NamesCompact(all)
+	compacted := broker.NamesCompact(all)
 	if compacted {
 		out.Config["cleanup.policy"] = all["cleanup.policy"]
 	}
@@ -204,7 +60,7 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Surv
 		}
 	}
 	if out.Problem == "" {
-		out.CopyID = copyID(s.a.cfg.Self, info.UUID, ends)
+		out.CopyID = CopyID(s.self, info.UUID, ends)
 		out.Offsets, err = s.offsets(ctx, name, info.Partitions)
 	}
 	return out, err

@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/survey"
 )
 
 // ofNode is the id of a node's copy with one partition, on a broker without topic ids.
-func ofNode(node int32, end int64) []string { return []string{copyID(node, [16]byte{}, []int64{end})} }
+func ofNode(node int32, end int64) []string {
+	return []string{survey.CopyID(node, [16]byte{}, []int64{end})}
+}
 
 // Without topic ids, a copy counts as a holder's or as given up only on the node that was asked.
 // A copy that was given up must also be as it was then.
@@ -83,9 +86,9 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	restore()
 	w.broker.start()
 	w.restart()
-	var f []ForeignTopic
+	var f []survey.ForeignTopic
 	w.await("the broker lists its topics", func() bool {
-		f, _ = NewSurveyor(w.applier, w.local).Foreign(t.Context())
+		f, _ = survey.New(1, w.applier, w.local).Foreign(t.Context())
 		return len(f) == 2
 	})
 	if !f[0].Deleted || f[1].Deleted {

@@ -1,4 +1,4 @@
-package apply
+package survey
 
 import (
 	"context"
@@ -43,7 +43,7 @@ func (s *Surveyor) Judge(ctx context.Context, name string, partitions int32, con
 			continue
 		}
 		collides = true
-		if !s.bound(&info) {
+		if !s.owner.IsBound(info) {
 			out.Held = info.Name
 			return out, nil
 		}
