@@ -45,7 +45,7 @@ func readUpTo(ctx context.Context, addr, topic string, ends map[int32]int64) ([]
 			starts[p] = kgo.NewOffset().AtStart()
 		}
 	}
-	cl, err := kgo.NewClient(append(clientOpts([]string{addr}),
+	cl, err := kgo.NewClient(append(clientOpts([]string{addr}), brokerVersions(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}), kgo.FetchMaxWait(500*time.Millisecond))...)
 	if err != nil {
 		return nil, err
