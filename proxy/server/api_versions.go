@@ -39,7 +39,8 @@ func (s *Server) offered() []kafkawire.API {
 	served := kafkawire.Served()
 	// A node that has just started does not know yet whether the consumer protocol is there.
 	// If it were missing, librdkafka would give up for good.
-	if v := s.cluster.View(); v.CatalogReady && !v.ConsumerProtocol {
+	v := s.cluster.View()
+	if v.CatalogReady && !v.ConsumerProtocol {
 		served = slices.DeleteFunc(served, func(a kafkawire.API) bool { return a.ConsumerProtocol })
 	}
 	if s.cfg.BrokerVersions == nil {
@@ -48,6 +49,13 @@ func (s *Server) offered() []kafkawire.API {
 	brokers := s.cfg.BrokerVersions()
 	if len(brokers) == 0 {
 		return served
+	}
+	// Members of the consumer protocol need version 9 of these, which a broker may lack. By then
+	// the catalog answers both alone.
+	for i := range served {
+		if key := kmsg.Key(served[i].Key); v.ConsumerProtocol && (key == kmsg.OffsetCommit || key == kmsg.OffsetFetch) {
+			served[i].NeedsNoBroker = true
+		}
 	}
 	return kafkawire.Intersect(served, brokers)
 }

@@ -103,6 +103,14 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 	if most, ok := ask(older, int16(kmsg.Metadata)); !ok || most != 13 {
 		t.Errorf("Metadata needs no broker: up to %d, %t", most, ok)
 	}
+	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch} {
+		for consumerProtocol, want := range map[bool]int16{false: 8, true: 9} {
+			f.cluster.update(func(v *proxy.View) { v.ConsumerProtocol = consumerProtocol })
+			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != want {
+				t.Errorf("%s, consumer protocol %t: up to %d, want %d", key.Name(), consumerProtocol, most, want)
+			}
+		}
+	}
 }
 
 func TestDescribeCluster(t *testing.T) {
