@@ -153,6 +153,12 @@ func (b *localBroker) refusedCodecs() []string {
 	return b.profile.RefusedCodecs
 }
 
+func (b *localBroker) waitsPerPartition() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.profile != nil && b.profile.WaitsPerPartition
+}
+
 // findLimitations examines how the broker handles topics. Nothing waits for the result.
 func (b *localBroker) findLimitations(ctx context.Context) {
 	found, err := b.Limitations(ctx, "node")
@@ -206,7 +212,7 @@ func (b *localBroker) prepareGroups(ctx context.Context) {
 		defer cancel()
 		if err := b.PrepareGroups(ctx); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			b.log.Warn("the broker itself cannot coordinate consumer groups yet", "error", err,
-				"effect", "none while all nodes run this build; lockstep leave cannot give it their offsets",
+				"effect", "none while all nodes run this build; lockstep leave may fail to give it their offsets",
 				"next", "check offsets.topic.replication.factor=1 in its configuration file")
 		}
 	})

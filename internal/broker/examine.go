@@ -118,6 +118,9 @@ func (x *examination) run() (*Profile, error) {
 			return nil, err
 		}
 		p = serial(reason)
+		if p.WaitsPerPartition, err = x.testWaiting(); err != nil {
+			return nil, err
+		}
 	}
 	p.RefusedCodecs, err = x.testCodecs()
 	return p, err

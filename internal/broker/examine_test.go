@@ -59,6 +59,10 @@ func TestExamine(t *testing.T) {
 					if p.AppendMode != c.way || !strings.HasPrefix(p.Reason, c.says) || (c.says == "") != (p.Reason == "") {
 						t.Fatalf("%+v", p)
 					}
+					// A slow machine may make any broker in serial mode look like that.
+					if want := slices.Contains(c.weak, weakbroker.WaitsEach); p.WaitsPerPartition != want && (want || c.way == Pipelined) {
+						t.Fatalf("waits per partition: %t", p.WaitsPerPartition)
+					}
 					if refuses := slices.Contains(c.weak, weakbroker.Codecs); refuses != (strings.Join(p.RefusedCodecs, ",") == "snappy,lz4") || !refuses && p.RefusedCodecs != nil {
 						t.Fatalf("refused codecs: %v", p.RefusedCodecs)
 					}

@@ -13,6 +13,9 @@ type Profile struct {
 	// RefusedCodecs are the compression codecs that the broker does not take. No node
 	// proposes such a batch.
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
+	// WaitsPerPartition says that a Fetch waits its whole time for one partition after the other.
+	// Only brokers in serial mode are examined for it.
+	WaitsPerPartition bool `json:"waits_per_partition,omitempty"`
 	// Limitations are the other differences. nil: not examined yet.
 	Limitations []Limitation `json:"limitations,omitempty"`
 }
@@ -38,11 +41,16 @@ type Limitation struct {
 
 // AllLimitations are the limitations that an operator is told of.
 func (p *Profile) AllLimitations() []Limitation {
-	if len(p.RefusedCodecs) == 0 {
-		return p.Limitations
+	var all []Limitation
+	if len(p.RefusedCodecs) > 0 {
+		all = append(all, Limitation{What: "the broker refuses batches in " + strings.Join(p.RefusedCodecs, " and "),
+			Effect: "the cluster stores them in another codec, which costs the leader CPU time"})
 	}
-	return append([]Limitation{{What: "the broker refuses batches in " + strings.Join(p.RefusedCodecs, " and "),
-		Effect: "the cluster stores them in another codec, which costs the leader CPU time"}}, p.Limitations...)
+	if p.WaitsPerPartition {
+		all = append(all, Limitation{What: "a Fetch waits once for each partition",
+			Effect: "the node waits in the broker's place, and idle consumers poll ten times a second"})
+	}
+	return append(all, p.Limitations...)
 }
 
 func pipelined(reason string) *Profile { return &Profile{AppendMode: Pipelined, Reason: reason} }

@@ -37,12 +37,14 @@ const (
 	KeepsOffsets Weakness = "keeps-offsets"
 	// NoSettings: the broker ignores or refuses settings.
 	NoSettings Weakness = "no-settings"
+	// WaitsEach: a Fetch waits its whole time once for each partition.
+	WaitsEach Weakness = "waits-each"
 	// ShortAnswers: some answers end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
 )
 
 // All are the weaknesses that one existing broker has or had. Forgets is not among them.
-var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, ShortAnswers}
+var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, ShortAnswers}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {

@@ -22,6 +22,13 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	switch req := req.(type) {
 	case *kmsg.ProduceRequest:
 		return f.produce(req)
+	case *kmsg.FetchRequest:
+		if wait := req.MaxWaitMillis; f.weak[WaitsEach] {
+			req.MaxWaitMillis = 0
+			for _, t := range req.Topics {
+				req.MaxWaitMillis += wait * int32(len(t.Partitions))
+			}
+		}
 	case *kmsg.ListOffsetsRequest:
 		return f.listOffsets(req)
 	case *kmsg.MetadataRequest:

@@ -45,6 +45,10 @@ type Config struct {
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.
 	BrokerAuthenticates bool
 
+	// BrokerWaitsPerPartition reports whether a Fetch waits its whole time for one partition after
+	// the other. Then the node waits in the broker's place. Nil: it does not.
+	BrokerWaitsPerPartition func() bool
+
 	// Brokers are the brokers' own settings. Required.
 	Brokers proxy.BrokerSettings
 

@@ -25,6 +25,8 @@ import (
 //     FETCH_SESSION_ID_NOT_FOUND.
 //   - Leader epochs are not checked.
 //   - A poll ends when leadership of one of its partitions is lost.
+//   - If the broker would wait once for each partition, it does not wait at all. The node holds
+//     an empty answer back for a moment, and the client asks again.
 //   - An offset that the cluster has and the local broker lacks is OFFSET_NOT_AVAILABLE.
 //   - Preferred read replicas and current-leader hints of the broker are removed, because
 //     they name its own node id. A client that names a rack may be sent to a follower, and
@@ -41,7 +43,12 @@ type fetching struct {
 	followed  bool // a partition is served as a follower
 	compacted bool // a topic may hold fillers
 	next      int  // index in parts at which find begins to search
+
+	emptyPause time.Duration // how long an answer without records is held back, if the broker was not asked to wait
 }
+
+// maxEmptyPause trades the delay of a new record against the polls of an idle consumer.
+const maxEmptyPause = 100 * time.Millisecond
 
 type fetchPart struct {
 	name      string
@@ -126,6 +133,10 @@ func (s *Server) fetchShare() int32 {
 // reads from the broker.
 func (f *fetching) forward() {
 	wait := time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
+	if slow := f.r.c.srv.cfg.BrokerWaitsPerPartition; slow != nil && slow() && wait > 0 && f.req.MinBytes > 0 {
+		binary.BigEndian.PutUint32(f.r.Body[4:], 0) // max_wait_ms follows the replica id
+		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
+	}
 	c := &upstream.Call{Frame: f.r.frame, Timeout: wait + f.r.BrokerTimeout, LostBy: f.lostBy, Done: f.answerWhole}
 	// Fillers, topic ids and LogAppendTime are patched in a whole answer, so those are not streamed.
 	if len(f.parts) == 1 && !f.compacted && f.ids == nil && !f.r.Settings.LeaderStamps(f.parts[0].topic) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -55,6 +56,17 @@ func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
 		f.reply(f.failed(err))
 		return
 	}
+	if f.emptyPause > 0 && !a.records && a.first == 0 {
+		f.r.Go(f.r.API, func() {
+			watch.Pause(f.r.Context, f.emptyPause)
+			f.passOn(a, raw, held)
+		})
+		return
+	}
+	f.passOn(a, raw, held)
+}
+
+func (f *fetching) passOn(a patchedAnswer, raw []byte, held *memory.Hold) {
 	if a.decoded == nil {
 		f.r.relay(a.first, raw, held)
 		return
@@ -73,6 +85,7 @@ func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
 // patchedAnswer is what the broker's answer needs.
 type patchedAnswer struct {
 	first      int16               // the first error in it
+	records    bool                // a partition has records
 	outOfRange bool                // an offset is out of range
 	decoded    *kmsg.FetchResponse // nil if it can be passed on as it is
 }
@@ -87,6 +100,7 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 	decode := f.ids != nil
 	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) error {
 		decode = decode || f.hasFiller(p)
+		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
 		if a.first == 0 {
 			a.first = code

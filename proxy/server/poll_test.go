@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -195,4 +196,24 @@ func TestClientThatLeavesEndsItsPoll(t *testing.T) {
 	f.waitUpstream(1)
 	c.nc.Close()
 	eventually(t, "the connection to end", func() bool { return len(f.srv.snapshot()) == 0 })
+}
+
+// If the broker would wait for each partition in turn, a long poll is answered soon, but an idle
+// consumer does not spin.
+func TestNodeWaitsInTheBrokersPlace(t *testing.T) {
+	f := newFixture(t, func(c *Config) { c.BrokerWaitsPerPartition = func() bool { return true } })
+	f.createTopic("orders", 2, nil)
+	c, req := f.dial(), fetchOf(longPoll, fetchPart{name: "orders"}, fetchPart{name: "orders", partition: 1})
+	do[*kmsg.FetchResponse](c, 12, req) // the first one also connects to the broker
+	begin := time.Now()
+	if p := fetched(do[*kmsg.FetchResponse](c, 12, req))[partitionKey{"orders", 1}]; p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+		t.Errorf("an idle partition: code %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
+	}
+	if took := time.Since(begin); took < maxEmptyPause {
+		t.Errorf("an empty answer came after %s, want %s at least", took, maxEmptyPause)
+	}
+	f.fill("orders", 1, "a")
+	if p := fetched(do[*kmsg.FetchResponse](c, 12, req))[partitionKey{"orders", 1}]; len(p.RecordBatches) == 0 {
+		t.Errorf("no records, code %d", p.ErrorCode)
+	}
 }

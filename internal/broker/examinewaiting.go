@@ -1,0 +1,29 @@
+package broker
+
+import "time"
+
+// testedWait is how long the examination's Fetch may wait.
+const testedWait = 150 * time.Millisecond
+
+// testWaiting reports whether the broker waits for each idle partition of a Fetch in turn. A busy
+// broker may be that slow once, so it is asked twice.
+func (x *examination) testWaiting() (perPartition bool, err error) {
+	_, ends, err := x.reader.LogEnds(x.ctx, ScratchTopic, scratchPartitions)
+	if err != nil {
+		return false, err
+	}
+	req := fetchRequest(scanRange{topic: ScratchTopic, from: ends[0], maxBytes: smallFetch})
+	second := fetchRequest(scanRange{partition: 1, from: ends[1], maxBytes: smallFetch}).Topics[0].Partitions
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, second...)
+	req.MaxWaitMillis = int32(testedWait.Milliseconds())
+	for range 2 {
+		begin := time.Now()
+		if _, err := req.RequestWith(x.ctx, x.reader.caller); err != nil {
+			return false, err
+		}
+		if time.Since(begin) < 2*testedWait-testedWait/10 {
+			return false, nil
+		}
+	}
+	return true, nil
+}
