@@ -243,7 +243,7 @@ func (c Config) validatePeers(p *problems) {
 	}
 }
 
-// validateRaftTraffic refuses an internode port outside loopback without TLS: whoever
+// validateRaftTraffic refuses an internode port outside loopback without TLS: any host that
 // reaches it can write to every topic.
 func (c Config) validateRaftTraffic(p *problems) {
 	t := c.Raft.TLS

@@ -21,7 +21,7 @@ import (
 // TestAccessReplicated alters ACLs and quotas through one proxy, while another
 // node is down and while a broker is: in the end all three brokers, asked
 // directly, list the same, but for what an operator gave to one of them. Who may
-// not is refused. A quota of everybody does not slow down what is committed.
+// not is refused. A default quota does not slow down what is committed.
 func TestAccessReplicated(t *testing.T) {
 	ports := map[int]int{}
 	c := newClusterWith(t, clusterOpts{
@@ -99,7 +99,7 @@ func TestAccessReplicated(t *testing.T) {
 	c.waitHealthy()
 	c.brokersList("granted")
 
-	// A quota of 1000 bytes a second for everybody.
+	// A quota of 1000 bytes a second for all clients.
 	begin := time.Now()
 	for range 10 {
 		if err := sendAs(ctx, admin, "secret", strings.Repeat("x", 100_000)); err != nil {

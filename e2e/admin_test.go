@@ -208,7 +208,7 @@ func alterTopicAt(t *testing.T, ctx context.Context, addr, topic string, want in
 	t.Logf("alter %s to %v: code %d %s", topic, config, got.ErrorCode, msg)
 }
 
-// topicConfig returns a topic's settings as whoever listens at addr tells them.
+// topicConfig returns a topic's settings as the node or broker at addr has them.
 func topicConfig(ctx context.Context, addr, topic string) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(4)
@@ -302,7 +302,7 @@ func ledEnd(ctx context.Context, c *cluster, topic string, partition int32) (int
 	return endOffset(ctx, leader.kafkaAddr(), topic, partition)
 }
 
-// startOffset is a partition's log start as whoever listens at addr tells it.
+// startOffset is a partition's log start as the node or broker at addr has it.
 func startOffset(ctx context.Context, addr, topic string, partition int32) (int64, error) {
 	return listOffset(ctx, addr, topic, partition, -2)
 }

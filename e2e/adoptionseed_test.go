@@ -44,7 +44,7 @@ func makeAdoptees(ctx context.Context, t *testing.T, c *cluster) (all []*adoptee
 			t.Fatal(err)
 		}
 	}
-	// No lone broker can keep that, and nobody noticed: producers used acks=1.
+	// A single broker cannot meet this setting. Its producers did not notice, because they used acks=1.
 	alterTopicAt(t, ctx, begun.on.broker.addr(), begun.topic, 0, map[string]string{"min.insync.replicas": "2"})
 	all = append(all, expired, begun)
 	for i := 2; i < 10; i++ {
@@ -168,7 +168,7 @@ func sumFile(file string, bytes int64, bounded bool) (logSum, error) {
 }
 
 // untouched fails the test unless every byte of the log that the broker had on
-// its disk is there still. A copy that nobody appends to must not have grown
+// its disk is there still. A copy that gets no appends must not have grown
 // either.
 func (a *adoptee) untouched(t *testing.T, grows bool) {
 	t.Helper()

@@ -164,7 +164,7 @@ func authIncrementalAlterConfigs(s *authScript) {
 	s.add("the broker, in earnest", request(authAlterations[0]))
 }
 
-// aclFor is an ACL of nobody in particular.
+// aclFor is an ACL of a principal that no test uses.
 func aclFor(topic string) kmsg.CreateACLsRequestCreation {
 	g := grant(onTopic, topic, literalName, opRead, allowACL)
 	g.Principal = "User:" + aUser

@@ -100,7 +100,7 @@ func authProduce(s *authScript) {
 	s.add("acks 2", odd)
 	b := batch{producerID: 7000, epoch: 0, sequence: -1, values: []string{"one"}}
 	s.add("idempotent, without a sequence", produceRequest(otherName, 0, b.fixed(nil)))
-	named := of(ownName + "-alter") // which nobody reads
+	named := of(ownName + "-alter") // no other case reads it
 	named.TransactionID = kmsg.StringPtr(ownName)
 	s.add("a transaction's name", named)
 }

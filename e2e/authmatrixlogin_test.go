@@ -17,7 +17,7 @@ import (
 )
 
 // loginConn is a connection to one side as one user (SASL PLAIN, whose password
-// is its name). It is made anew when the other end has closed it. One goroutine
+// is its name). It is opened again when the other end has closed it. One goroutine
 // uses it at a time.
 type loginConn struct {
 	side *side
@@ -44,7 +44,7 @@ func (c *loginConn) send(ctx context.Context, x *exchange) (diffOutcome, error) 
 	}
 	out, err := c.exchange(x)
 	if err != nil || out.state != "answered" {
-		c.close() // the next one begins anew
+		c.close() // the next request connects again
 	}
 	return out, err
 }

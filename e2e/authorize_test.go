@@ -70,7 +70,7 @@ func TestAuthorization(t *testing.T) {
 			t.Errorf("%s as admin: %v", what, err)
 		}
 	}
-	// Nobody: the broker does not talk to who did not say its name.
+	// The broker does not answer a client that has not authenticated.
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(5)
 	rt := kmsg.NewCreateTopicsRequestTopic()

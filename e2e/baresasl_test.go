@@ -75,7 +75,7 @@ func (s *scramCluster) headless(ctx context.Context) {
 		nc := dial(who.addr)
 		for n := range who.times {
 			if n > 0 {
-				<-time.After(1100 * time.Millisecond) // a broker lets nobody authenticate again within a second
+				<-time.After(1100 * time.Millisecond) // a broker lets no client authenticate again within a second
 			}
 			if err := bareSASLOn(ctx, nc, s.sha512("admin", "admin-512")); err != nil {
 				s.t.Fatalf("%s, time %d: %v", who.name, n+1, err)

@@ -172,7 +172,7 @@ func (b *bench) latencies(rounds int) {
 	}
 }
 
-// turn is the order of a round: nobody always comes after the same other.
+// turn is the order of a round: no contestant always follows the same one.
 func (b *bench) turn(round int) []*contestant {
 	n := round % len(b.all)
 	return append(slices.Clone(b.all[n:]), b.all[:n]...)
@@ -186,7 +186,7 @@ func (b *bench) count(row string, k *contestant, s sample) {
 }
 
 // on runs f with a new topic. What others left to be written back is written
-// first, so that nobody pays for it.
+// first, so that no contestant pays for it.
 func (b *bench) on(k *contestant, partitions int, f func(ctx context.Context, topic string)) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 5*time.Minute)

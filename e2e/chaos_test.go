@@ -131,8 +131,8 @@ func (x *chaos) batchRate() float64 {
 }
 
 // dumpAfter prints what every goroutine of the test does, unless the function
-// that it returns is called before: once a run waited for ever after all faults
-// were over, and nobody knows for what.
+// that it returns is called before. That shows what a run waits for if it hangs
+// after its last fault.
 func dumpAfter(d time.Duration) (stop func() bool) {
 	return time.AfterFunc(d, func() { _ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1) }).Stop
 }

@@ -46,7 +46,7 @@ type chaosKind struct {
 	begin   func(x *chaos, n *node) (undo func(), landed func() bool)
 }
 
-// certainly is how long a leader that hears nobody, or does not run, may stay
+// certainly is how long a leader that hears no peer, or does not run, may stay
 // the leader in the eyes of all.
 const certainly = 2500 * time.Millisecond
 
@@ -139,7 +139,7 @@ func chaosKindOf(name string) *chaosKind {
 	return nil
 }
 
-// down ends processes; undo starts what runs no more.
+// down ends processes; undo starts them again.
 func (x *chaos) down(sig syscall.Signal, procs ...*process) (undo func()) {
 	for _, p := range procs {
 		if err := p.signal(sig); err != nil {

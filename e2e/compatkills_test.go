@@ -17,7 +17,7 @@ import (
 type compatKill struct {
 	victim int
 	groups sync.WaitGroup // members that have joined and committed
-	ready  sync.WaitGroup // everybody who waits for the kill
+	ready  sync.WaitGroup // the clients that wait for the kill
 	killed chan struct{}
 }
 

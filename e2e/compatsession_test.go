@@ -61,7 +61,7 @@ func ended(all []string) bool {
 var errClientCannot = errors.New("the client cannot")
 
 // errNotRun is returned when the suite has no way to install the program itself,
-// and nobody named one that is installed.
+// and no variable names one that is installed.
 var errNotRun = errors.New("not run")
 
 // outcome returns the events of a feature, and its error.
@@ -152,7 +152,7 @@ type session struct {
 }
 
 // do has the client run one feature and returns what it printed. One that does
-// not come to an end is killed, and the next feature starts anew.
+// not come to an end is killed, and the next feature starts a new one.
 func (s *session) do(ctx context.Context, limit time.Duration, feature string, args ...string) ([]compatEvent, error) {
 	if s.proc == nil || s.proc.proc.exited() {
 		var err error

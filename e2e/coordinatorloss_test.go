@@ -40,7 +40,7 @@ var lossWays = []lossWay{
 type lossWay struct {
 	name       string
 	take, back func(h coordinatorHost, id int)
-	lasts      time.Duration // zero: until everybody has gone on without it
+	lasts      time.Duration // zero: until all clients have gone on without it
 	abrupt     bool          // the port closes before members hear of the next coordinator
 }
 

@@ -19,7 +19,7 @@ const scrubEvery = 3 * time.Second
 
 // TestDivergence spoils a follower's copy in ways that its proxy does not see
 // happen: the partition must be taken out of service with the cause named, the
-// wrong record must not reach a consumer, and the copy must be made anew from
+// wrong record must not reach a consumer, and the copy must be rebuilt from
 // the peers without anybody's help.
 func TestDivergence(t *testing.T) {
 	c := newClusterWith(t, clusterOpts{settings: func(n *node) []string {
@@ -142,7 +142,7 @@ func TestOldBackup(t *testing.T) {
 
 // flipBit changes one bit of the records in the first half of a segment, in place: a
 // process that has the file open goes on. Not any bit would do: the leader epoch of a
-// batch is its broker's own, outside of the checksum, and nobody minds it.
+// batch is its broker's own, outside of the checksum, and no node compares it.
 func flipBit(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)

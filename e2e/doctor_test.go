@@ -120,7 +120,7 @@ func (n *node) findings(ctx context.Context, t *testing.T, want int, more ...str
 
 // TestDoctorBeforeTheFirstStart asks about brokers that hold topics already: what
 // each has, and which names are in conflict, before any node was started, while
-// one runs, and what somebody changed at the broker since.
+// one runs, and what an operator changed at the broker since.
 func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -202,7 +202,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	})
 }
 
-// TestDoctorAmongPeers gives a node an address that nobody reaches: the others
+// TestDoctorAmongPeers gives a node an address that no peer reaches: the others
 // say so, and nothing of a node whose addresses are good.
 func TestDoctorAmongPeers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

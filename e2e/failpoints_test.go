@@ -360,7 +360,7 @@ func (k *pointKills) finish(ctx context.Context, checker *check.Checker) {
 	k.c.verify()
 }
 
-// cliAlone runs a command of the node's binary that asks nobody.
+// cliAlone runs a command of the node's binary that needs no running node.
 func (n *node) cliAlone(ctx context.Context, args ...string) (string, error) {
 	out := newLines()
 	p, err := startProcess("lockstep-"+args[0], commandTo(out, n.bin, args...))

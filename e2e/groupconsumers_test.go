@@ -19,7 +19,7 @@ import (
 )
 
 // consumers is a consumer group that notes what it processed, what it committed,
-// and what everybody can read of that. Its fields are guarded by mu.
+// and what other clients can read of that. Its fields are guarded by mu.
 type consumers struct {
 	t            *testing.T
 	c            *cluster
@@ -149,7 +149,7 @@ func (g *consumers) noteCommitted(records []*kgo.Record) {
 	g.changed = make(chan struct{})
 }
 
-// observe reads the group's offsets all the time, from whoever coordinates it.
+// observe reads the group's offsets all the time, from its current coordinator.
 func (g *consumers) observe(ctx context.Context) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()

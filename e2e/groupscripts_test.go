@@ -236,7 +236,7 @@ func (s *groupScript) meet() error {
 			looks[i] = s.show(r, i)
 		}
 		if strings.Contains(looks[0], `Empty, type ""`) && strings.Contains(looks[1], `Dead, type ""`) {
-			s.undecided = true // the broker keeps a group in which nobody has ever been, for some minutes
+			s.undecided = true // the broker keeps a group that never had a member, for some minutes
 			return nil
 		}
 		if looks[0] != looks[1] && strings.Contains(looks[0]+looks[1], "Stable") && s.equalVotes() {
@@ -281,7 +281,7 @@ func (s *groupScript) unprocessed(side int, look string) bool {
 		case strings.Contains(a.what, " joins "):
 			joins++
 		case strings.HasSuffix(a.what, " syncs") && a.by.leads[side]:
-			return true // the leader waits for nobody
+			return true // the leader waits for no member
 		case strings.HasSuffix(a.what, " syncs"):
 			syncs++
 		}

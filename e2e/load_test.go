@@ -83,7 +83,7 @@ func (l *load) fatal(format string, args ...any) {
 	l.found = append(l.found, fmt.Sprintf(format, args...))
 }
 
-// report hands what was noted to the checker, which nobody else uses any more.
+// report hands what was noted to the checker, which no other goroutine uses by then.
 func (l *load) report(c *check.Checker) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -129,7 +129,7 @@ func (l *load) askEnd(by string, n *node, topic string, p int32) bool {
 	end, err := endOffset(ctx, n.kafkaAddr(), topic, p)
 	if err == nil {
 		l.log.Add(check.Event{Kind: check.End, By: by, Topic: topic, Partition: p, Offset: end})
-		// A node shows ends only of partitions that it leads, and whoever leads
+		// A node shows ends only of partitions that it leads, and a leader
 		// has all that was ever shown: no restart may take one back.
 		l.log.Add(check.Event{Kind: check.Watch, By: by, Topic: topic, Partition: p, Offset: end})
 	}

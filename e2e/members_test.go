@@ -173,7 +173,7 @@ func (m *membership) replace(id int) {
 		}
 	}
 	m.prepare(n, true)
-	// It began alone, and knows nobody but itself from its configuration.
+	// It began alone, and knows only itself from its configuration.
 	if err := n.writeConfig(c.nodes, m.clusterID(old), envInt(t, "E2E_GROUPS", 3), envOr("E2E_LOG_STORE", "wal")); err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,7 @@ func (s *situations) follower(p int32) *node {
 	return s.c.follower(s.ctx, watched, p, watchedPartitions)
 }
 
-// rebuild orders that the topic is made anew on a node's broker, and returns when
+// rebuild orders that the topic is rebuilt on a node's broker, and returns when
 // it is.
 func (s *situations) rebuild(n *node) {
 	s.t.Helper()
@@ -201,7 +201,7 @@ func (s *situations) foreignWrite() {
 }
 
 // brokerAway kills a broker for longer than the log reaches back. When it comes
-// again there is nobody to copy from: the other brokers stand still.
+// again there is no peer to copy from: the other brokers stand still.
 func (s *situations) brokerAway() {
 	s.t.Helper()
 	c, away := s.c, s.c.node(3)

@@ -207,7 +207,7 @@ func (m *mutantRun) sendFor(to *node, d, timeout time.Duration) {
 	}
 }
 
-// sendUntil sends to whoever leads until some rounds were acknowledged.
+// sendUntil sends to the current leader until some rounds were acknowledged.
 func (m *mutantRun) sendUntil(rounds int) {
 	m.t.Helper()
 	waitFor(m.t, "acknowledgements", 8*time.Second, func(ctx context.Context) error {

@@ -54,7 +54,7 @@ var mutantCases = []mutantCase{
 		m.acks(10)
 	}},
 	{name: "ignore-base-offset", quarantine: true, run: func(m *mutantRun) {
-		// Somebody writes to a follower's broker.
+		// A client writes to a follower's broker.
 		m.load()
 		m.acks(5)
 		f := m.c.others(m.leader().id)[1]

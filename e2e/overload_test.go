@@ -26,7 +26,7 @@ const (
 
 // TestOverload has producers send as fast as they are answered, each with its
 // whole window under way, for OVERLOAD_SECONDS: the nodes' memory stays where it
-// is, nobody's leadership moves, no record fails, none is lost or repeated, and a
+// is, no leadership moves, no record fails, none is lost or repeated, and a
 // consumer reads along.
 func TestOverload(t *testing.T) {
 	span := time.Duration(envInt(t, "OVERLOAD_SECONDS", 20)) * time.Second

@@ -186,7 +186,7 @@ func (r *poisonRun) cutEverywhere(offset string) {
 // TestPoisonedBatch: a batch that the checks let through and every broker refuses
 // delays its own partition only, and is cut; its producer is told; nothing
 // acknowledged is touched; a kill in between changes nothing. A batch that one
-// broker alone refuses costs that broker its copy, until it is made anew.
+// broker alone refuses costs that broker its copy, until it is rebuilt.
 func TestPoisonedBatch(t *testing.T) {
 	c := newClusterWith(t, clusterOpts{program: &sabotaged})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -326,7 +326,7 @@ func (r *poisonRun) leaderAmong(a, b *node) (lead, other *node) {
 	return lead, other
 }
 
-// oneRefuses has somebody change a setting of the topic on a follower's broker,
+// oneRefuses changes a setting of the topic on a follower's broker,
 // so that it alone refuses a batch.
 func (r *poisonRun) oneRefuses() {
 	t := r.t

@@ -199,7 +199,7 @@ func (c *cluster) leaderAddr(ctx context.Context, topic string, partition, parti
 }
 
 // newProducerBeginsAt0 holds the difference that is meant: on a partition that
-// has forgotten nobody, an unknown producer cannot begin in the middle
+// has forgotten no producer, an unknown producer cannot begin in the middle
 // (KAFKA-15591), where Kafka lets it.
 func (c *cluster) newProducerBeginsAt0(ctx context.Context, bare *broker) {
 	t := c.t

@@ -127,13 +127,13 @@ func cutOff(raw []byte) []byte {
 	return raw
 }
 
-// unknownVersion is a version of an API that nobody knows.
+// unknownVersion is a version of an API that no broker knows.
 func unknownVersion(r *recorder) {
 	req := kmsg.RequestForKey(r.key)
 	r.add("unknown version", req)
 }
 
-// unknownAPI is a key that nobody knows.
+// unknownAPI is a key that no broker knows.
 func unknownAPI(r *recorder) {
 	x := r.add("unknown API", apiVersionsRequest(0))
 	x.version = 0

@@ -19,7 +19,7 @@ type recordedRequest struct {
 	client string
 	frame  []byte
 	req    kmsg.Request
-	odd    bool // encoding req anew does not give the same bytes
+	odd    bool // encoding req again does not give the same bytes
 }
 
 // recordedRequests returns one request of each client that has the API in this

@@ -178,7 +178,7 @@ func scaleConnections(t *testing.T, c *cluster, count int) (hold []net.Conn) {
 	return hold
 }
 
-// idleCPU is what the busiest proxy uses of a core, in percent, while nobody asks
+// idleCPU is what the busiest proxy uses of a core, in percent, while no client asks
 // for anything.
 func idleCPU(t *testing.T, c *cluster) float64 {
 	t.Helper()

@@ -26,7 +26,7 @@ import (
 // scramSession is how long brokers let a client in before it must authenticate again.
 const scramSession = 4 * time.Second
 
-// TestSCRAMOverTLS: brokers authenticate everybody by SCRAM over TLS, Lockstep
+// TestSCRAMOverTLS: brokers authenticate all clients by SCRAM over TLS, Lockstep
 // itself included; clients show the proxies a certificate, too, and must
 // authenticate again every few seconds. franz-go and Java do so and lose nothing
 // when a leader is killed; who does not is cut off in time; and a broker's ACLs
@@ -97,7 +97,7 @@ func TestSCRAMOverTLS(t *testing.T) {
 	}
 }
 
-// scramCluster is a cluster whose brokers know everybody by SCRAM only.
+// scramCluster is a cluster whose brokers know their users by SCRAM only.
 type scramCluster struct {
 	t       *testing.T
 	c       *cluster
@@ -167,7 +167,7 @@ func joinFiles(t *testing.T, to string, from ...string) {
 }
 
 // scramOverTLS gives a broker a listener for Lockstep and one for clients, whose
-// sessions end. Whoever comes by the third, the test itself, may do everything.
+// sessions end. The test itself uses the third, and may do everything.
 func scramOverTLS(b *broker, own, clients int, store string) []string {
 	lines := []string{
 		fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s,OWN://%s,CLIENTS://%s", b.addr(), loopback(b.controllerPort), loopback(own), loopback(clients)),
@@ -255,7 +255,7 @@ func (a *authentications) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, 
 	}
 }
 
-// mechanisms lets clients in by either mechanism, and nobody with a wrong password
+// mechanisms lets clients in by either mechanism, and none with a wrong password
 // or without a certificate.
 func (s *scramCluster) mechanisms(ctx context.Context) {
 	s.t.Helper()

@@ -15,7 +15,7 @@ import (
 )
 
 // TestStaticMembers: a member with a name that comes back within its session
-// has its old assignment in the same generation, and whoever still uses the id
+// has its old assignment in the same generation, and a process that still uses the id
 // from before is fenced; so it is when the name comes back at the next
 // coordinator, where the committed offset is the one of before. Kafka's own tool
 // gives one answer through each of the proxies all the while.

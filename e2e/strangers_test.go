@@ -145,7 +145,7 @@ func (r *strangersRun) suite(t *testing.T, s *strangerSuite) {
 func (r *strangersRun) onNodes(ctx context.Context, t *testing.T, host strangerHost, s *strangerSuite, cases []string) map[string]caseResult {
 	results := s.run(ctx, t, host, cases)
 	if again := r.unexplained(s, failedOf(cases, results)); r.quick && len(again) > 0 {
-		// Many count on times. The whole form gives nobody a second try.
+		// Many cases depend on timing. A full run gives none a second try.
 		t.Logf("%v fail and are run again", again)
 		maps.Copy(results, s.run(ctx, t, host, again))
 	}

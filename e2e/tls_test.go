@@ -99,7 +99,7 @@ func TestSASLOverTLSEndToEnd(t *testing.T) {
 	}
 }
 
-// saslOverTLS gives a broker a listener for SASL_SSL. Whoever comes by the other
+// saslOverTLS gives a broker a listener for SASL_SSL. A client of the other
 // one, the test itself, may do everything.
 func saslOverTLS(t *testing.T, b *broker, port int, certFile, keyFile, own, client string) []string {
 	t.Helper()

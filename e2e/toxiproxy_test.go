@@ -42,7 +42,7 @@ type toxicProxy struct {
 // 29090.
 const toxicPorts = 5
 
-func init() { // they are nobody else's in this process
+func init() { // nothing else in this process uses them
 	for i := range toxicPorts {
 		takenPorts.m[29091+i] = true
 	}

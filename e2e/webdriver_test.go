@@ -229,7 +229,7 @@ func (b *browser) shot(name string) {
 	b.t.Logf("screenshot %s: %d KiB", path, len(raw)>>10)
 }
 
-// smallPNG encodes a picture anew with its 256 commonest colours: a page has
+// smallPNG encodes a picture again with its 256 commonest colours: a page has
 // few, and the rest are shades at the edges of letters.
 func smallPNG(raw []byte) ([]byte, error) {
 	img, err := png.Decode(bytes.NewReader(raw))

@@ -90,7 +90,7 @@ func TestRaftPipelineEnds(t *testing.T) {
 				}
 			}()
 			first := within(t, futures, "the first request to be sent")
-			rpc := within(t, to.Consumer(), "the first request to arrive") // nobody answers it
+			rpc := within(t, to.Consumer(), "the first request to arrive") // it is not answered
 			if rpc.Command.(*raft.AppendEntriesRequest).PrevLogEntry != 1 {
 				t.Error("another request arrived")
 			}
@@ -150,7 +150,7 @@ func TestRaftPipelineEndsAtBadAnswer(t *testing.T) {
 			t.Fatalf("got the answer %+v, want success %t", f.Response(), good)
 		}
 	}
-	_ = within(t, ended, "the sender to be set free") // nobody reads answers now
+	_ = within(t, ended, "the sender to be set free") // answers are not read now
 }
 
 // The receiver may read less of a snapshot than was sent. The rest is not taken for the next

@@ -24,7 +24,7 @@ import (
 	"lockstep/internal/ops/admin"
 )
 
-// tlsNode is an admin port with TLS, which lets in whoever shows its own
+// tlsNode is an admin port with TLS, which lets in a client that shows its own
 // certificate, and the files to ask it with.
 func tlsNode(t *testing.T) (addr, cert, key string) {
 	t.Helper()

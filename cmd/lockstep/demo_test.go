@@ -236,7 +236,7 @@ func TestDemo(t *testing.T) {
 		t.Errorf("verify of a topic that is not there: exit %d, %q", code, out)
 	}
 
-	// The leader of a third of the partitions dies; nobody starts it again.
+	// The leader of a third of the partitions dies; it is not started again.
 	if err := syscall.Kill(nodes[1], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

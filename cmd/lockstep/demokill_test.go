@@ -120,7 +120,7 @@ func (d *runningDemo) interruptedDrill() {
 	gone(d.t, slices.Concat(nodes, brokers)...)
 }
 
-// Brokers that replicate nothing, behind a control port that kills nobody: the
+// Brokers that replicate nothing, behind a control port that kills no node: the
 // loss is told, and the exit code says it.
 func TestKillLeaderReportsLoss(t *testing.T) {
 	dir := t.TempDir()
@@ -168,7 +168,7 @@ func TestShellWord(t *testing.T) {
 	}
 }
 
-// A control file that a killed demo left behind, and one of somebody else.
+// A control file that a killed demo left behind, and one of another program.
 func TestFindDemo(t *testing.T) {
 	dir := t.TempDir()
 	if _, _, err := findDemo(t.Context(), dir); !errors.Is(err, errNoDemo) {

@@ -64,7 +64,7 @@ func TestDemoInternalPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	cfg.kafkaPorts, cfg.adminPorts = nil, nil // whoever has them
+	cfg.kafkaPorts, cfg.adminPorts = nil, nil // another program may have them
 	if err := cfg.checkPorts(first); !errors.Is(err, errPortTaken) || !strings.Contains(err.Error(), cfg.dir) {
 		t.Errorf("with the port of a broker taken: %v", err)
 	}

@@ -213,7 +213,7 @@ func (c *inCluster) produce(cl *kgo.Client, topic, what string, partitions int32
 	return out
 }
 
-// read returns a partition's first n records from whoever listens at addr, and
+// read returns a partition's first n records from the node or broker at addr, and
 // checks that there are no more.
 func (c *inCluster) read(addr, topic string, p int32, n int) []string {
 	c.t.Helper()

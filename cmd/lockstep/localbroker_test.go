@@ -54,7 +54,7 @@ func (g *greeted) await(what string, cond func() bool) {
 	}
 }
 
-// gated is a listener that takes nobody before it is open.
+// gated is a listener that accepts no connection before it is open.
 type gated struct {
 	net.Listener
 	open chan struct{}

@@ -162,7 +162,7 @@ func (l *lane) setOldest(oldest uint64) {
 }
 
 // blocks reports whether the broker may lack a batch of an entry up to index. A quarantined
-// copy blocks nothing, because nobody relies on it. l.mu is held.
+// copy blocks nothing, because it is not served. l.mu is held.
 func (l *lane) blocks(index uint64) bool {
 	return !l.state.inactive() && l.progress.blocks(index)
 }

@@ -42,7 +42,7 @@ type pipe struct {
 	sequenceRefusals int             // answers in a row with a refused sequence or without an offset
 	failures         failureStreak
 	keylessChecks    int  // how many more batches to search for records without a key
-	restarting       bool // the next attach begins at the newest checkpoint; until then nobody pushes
+	restarting       bool // the next attach begins at the newest checkpoint; until then no batch is pushed
 	attached         bool // the broker's log agreed with the committed log at least once
 	noLateAppends    bool // no unanswered batch can still reach the broker; false after a start, because of the last process
 }

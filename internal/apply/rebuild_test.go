@@ -90,7 +90,7 @@ func (w *world) back(tp fsm.TP) {
 	w.await(tp.String()+" is back", func() bool { return w.applier.Ready(tp, w.end(tp)) })
 }
 
-// A rebuild makes the whole topic anew and copies it. Nobody serves less
+// A rebuild creates the whole topic again and copies it. No lane serves less
 // meanwhile, and a restart finds nothing wrong any more.
 func TestRebuild(t *testing.T) {
 	w, _ := quarantinedWorld(t)
@@ -165,7 +165,7 @@ func TestRebuildIsDoneAgain(t *testing.T) {
 	}
 }
 
-// A topic that somebody else made, and that holds records, is not deleted but
+// A topic that another program made, and that holds records, is not deleted but
 // by force.
 func TestRebuildLeavesForeignTopics(t *testing.T) {
 	w, _ := quarantinedWorld(t)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestListIsComplete holds List to naming each place once, with somebody who
+// TestListIsComplete holds List to naming each place once, with code that
 // passes it, and to naming every constant of this package that product files
 // use.
 func TestListIsComplete(t *testing.T) {

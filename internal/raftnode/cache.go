@@ -12,7 +12,7 @@ const cacheBytes = 32 << 20
 
 // cachedLog keeps the newest entries of a log in memory, limited by bytes. raft.LogCache limits
 // the number of entries, and 128 entries of 8 MiB take a gigabyte. Raft shares the entries, and
-// nobody modifies them.
+// they are never modified.
 type cachedLog struct {
 	raft.LogStore
 	limit int

@@ -71,7 +71,7 @@ func TestJoinThroughOneReachablePeer(t *testing.T) {
 		if err := n.Init(); err != nil {
 			t.Fatal(err)
 		}
-		n.transport.SetPeer(hidden, "127.0.0.1:1") // nobody is there
+		n.transport.SetPeer(hidden, "127.0.0.1:1") // a closed port
 		if err := n.Open(); err != nil {
 			t.Fatal(err)
 		}
@@ -292,7 +292,7 @@ func TestNodeWipedBeforeFounding(t *testing.T) {
 	c := newTestCluster(t, 3, nil)
 	c.start(1)
 	c.waitProblem(c.nodes[1], "1 of 3")
-	// Node 1 knows node 2, but node 2 reaches nobody.
+	// Node 1 knows node 2, but node 2 reaches no peer.
 	cfg := c.config(2)
 	n := New(cfg)
 	if err := n.Init(); err != nil {

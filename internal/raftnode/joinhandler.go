@@ -96,7 +96,7 @@ func (n *Node) registerPeer(ctx context.Context, from transport.Hello, req joinR
 	return nil
 }
 
-// updateAddress registers the new address of a member that moved. Nobody can dial the
+// updateAddress registers the new address of a member that moved. No peer can dial the
 // old one, so the member itself hears of no leader.
 func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm.CatalogNode) {
 	c := n.catalogNode(node.ID)

@@ -107,7 +107,7 @@ func (g *Group) setLeader(change func(*leaderSources)) {
 }
 
 // lostSince returns when this node last heard of the old leader. A node that led the group
-// itself heard of nobody in its term.
+// itself heard of no leader in its term.
 func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 	if t := r.LastContact(); old != g.n.cfg.NodeID && !t.IsZero() && time.Since(t) < time.Minute {
 		return t

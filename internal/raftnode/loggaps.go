@@ -12,7 +12,7 @@ import (
 // is deleted.
 type gap struct{ after, upTo uint64 }
 
-// maxGaps is how many gaps are remembered. Nobody asks for older entries.
+// maxGaps is how many gaps are remembered. Older entries are not asked for.
 const maxGaps = 64
 
 var errGaps = errors.New("the list of gaps in the raft log is damaged")

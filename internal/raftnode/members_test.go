@@ -164,7 +164,7 @@ func TestMembersMeetAfterARestart(t *testing.T) {
 		return err == nil && len(id.Peers) == 3, ""
 	})
 	c.stop(1, 2, 3)
-	c.start(1, 2) // raft.peers of node 1 lists only itself, so it finds nobody
+	c.start(1, 2) // raft.peers of node 1 lists only itself, so it finds no peer
 	c.leader(0)
 	c.leader(1)
 	if got := c.nodes[1].Group(0).Voters(); len(got) != 3 {

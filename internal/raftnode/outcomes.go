@@ -41,7 +41,7 @@ type outcomeWaiter struct {
 }
 
 // beginProposal must be called before an entry is given to Raft. Its index is then above every
-// entry applied so far. endProposal must be called when nobody will ask for its outcome.
+// entry applied so far. endProposal must be called when its outcome is no longer needed.
 func (t *outcomeTracker) beginProposal() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

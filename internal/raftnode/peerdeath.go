@@ -82,7 +82,7 @@ func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 	n.setRemovalClaim(peer, claim)
 }
 
-// portClosed reports whether nobody listens at a peer's port any more. A dying process loses
+// portClosed reports whether a peer's port refuses connections. A dying process loses
 // its connections shortly before its port, so it asks several times.
 func (n *Node) portClosed(ctx context.Context, peer int32) bool {
 	for range refuseTries {

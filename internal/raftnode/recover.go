@@ -31,7 +31,7 @@ type RecoveredGroup struct {
 
 // Recover makes a cluster of this node alone, after a majority was lost for good. The node must
 // be stopped. Entries that were committed on other nodes and never reached this one are lost.
-// Entries of this node that were not committed become committed. Nobody can tell how far this
+// Entries of this node that were not committed become committed. No node can tell how far this
 // node's log was committed.
 //
 // Every log gets two entries in a new term: a configuration of this node alone, and the new

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// askEvery is how often the node reads the broker's settings: somebody may change them
+	// askEvery is how often the node reads the broker's settings: an operator may change them
 	// without Lockstep.
 	askEvery = 30 * time.Second
 	// askSoon replaces askEvery while the broker does not answer.

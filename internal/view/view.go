@@ -28,7 +28,7 @@ type Published struct {
 	unconfirmed     *proxy.View
 }
 
-// same says whether nobody needs to hear of the new view.
+// same reports whether the new view changes nothing for its readers.
 func (s *Published) same(old *Published) bool {
 	if old == nil || s.heard != old.heard || s.topics != old.topics || !slices.Equal(s.Leaders, old.Leaders) {
 		return false

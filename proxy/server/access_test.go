@@ -105,7 +105,7 @@ func deleteACLs(c *rawClient, version int16, filters ...kmsg.DeleteACLsRequestFi
 	return do[*kmsg.DeleteACLsResponse](c, version, req).Results
 }
 
-// judgeACLs makes the fixture's broker answer a code to whoever would alter ACLs;
+// judgeACLs makes the fixture's broker answer a code to a client that would alter ACLs;
 // it counts how often it is asked, and refuses to be altered itself.
 func (f *fixture) judgeACLs(code *atomic.Int32) *atomic.Int32 {
 	asked := new(atomic.Int32)

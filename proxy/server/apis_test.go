@@ -54,7 +54,7 @@ func TestAPIVersions(t *testing.T) {
 			t.Errorf("v%d: code %d, %d keys, %d features", version, resp.ErrorCode, len(resp.ApiKeys), len(resp.FinalizedFeatures))
 		}
 	}
-	// A version that nobody knows yet, with a body that cannot be parsed.
+	// A version that does not exist yet, with a body that cannot be parsed.
 	c.write([]byte{0, 0, 0, 15, 0, 18, 0, 99, 0, 0, 0, 42, 1, 2, 3, 4, 5, 6, 7})
 	frame, err := kafkawire.ReadResponseFrame(c.nc, 1<<20)
 	if err != nil {

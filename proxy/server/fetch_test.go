@@ -73,7 +73,7 @@ func TestFetchReturnsTheBrokersBytes(t *testing.T) {
 }
 
 // TestFetchSessions: none is given out, one that goes on is unknown, one that
-// is closed or begun anew is served.
+// is closed or begun again is served.
 func TestFetchSessions(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)

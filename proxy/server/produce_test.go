@@ -176,7 +176,7 @@ func TestProduceTimesOut(t *testing.T) {
 	if p := got[partitionKey{"orders", 1}]; p.ErrorCode != kerr.RequestTimedOut.Code || p.BaseOffset != -1 {
 		t.Errorf("late: %+v", p)
 	}
-	complete() // counts no more
+	complete() // too late to count
 	eventually(t, "the budget to be given back", func() bool { return f.srv.requests.InUse() == 0 })
 	c.alive()
 }

@@ -157,7 +157,7 @@ func TestStatusPageEscapes(t *testing.T) {
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
 		n.Rack, n.Raft, n.Version, n.Incarnation, n.Problem = evil, evil, evil, evil, evil
-		n.Admin = strings.Repeat("x", i) + evil // linked, as nobody else has it
+		n.Admin = strings.Repeat("x", i) + evil // linked, because no other node has it
 		n.Kafka = map[string]string{evil: evil, "B": evil}
 		n.Broker.Error, n.Broker.Kind, n.State = evil, evil, view.NodeState(evil)
 		if r := n.Recovery; r != nil && r.Copy != nil {

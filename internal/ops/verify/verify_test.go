@@ -266,7 +266,7 @@ func TestWaitsForANodeThatCatchesUp(t *testing.T) {
 	}
 }
 
-// Records that arrive while the comparison runs make nobody behind.
+// Records that arrive while the comparison runs make no node look behind.
 func TestWhileRecordsArrive(t *testing.T) {
 	nodes := three(t)
 	grown := logOf(3, 1, 4, 2, 5)
