@@ -17,7 +17,7 @@ import (
 )
 
 // weakButDeleting are the weaknesses of a broker that does delete topics.
-const weakButDeleting = "sequences,silent,disorder,codecs,no-topic-ids,keeps-offsets,no-settings,waits-each,short-answers"
+const weakButDeleting = "sequences,silent,disorder,codecs,no-topic-ids,keeps-offsets,no-settings,waits-each,no-time-search,short-answers"
 
 // TestAdoptionAtWeakBrokers adopts topics of brokers that have no topic ids and take one batch
 // at a time. One topic is on one broker, with a committed offset. Another has as many records on

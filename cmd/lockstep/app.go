@@ -217,12 +217,12 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *local
 	out := server.Config{
 		Upstream: cfg.Broker.BootstrapServer,
 		// With a listener for clients, the broker authenticates them, or refuses them.
-		BrokerAuthorizes:        func() bool { return cfg.Broker.AuthenticatesClients() || b.MayAuthorize() },
-		BrokerJudges:            func() bool { return cfg.Broker.AuthenticatesClients() || b.AssumeAuthorizer() },
-		BrokerAuthenticates:     cfg.Broker.AuthenticatesClients(),
-		BrokerWaitsPerPartition: b.waitsPerPartition,
-		BrokerVersions:          func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
-		LinearizableReads:       cfg.Reads == configs.ReadsLinearizable,
+		BrokerAuthorizes:    func() bool { return cfg.Broker.AuthenticatesClients() || b.MayAuthorize() },
+		BrokerJudges:        func() bool { return cfg.Broker.AuthenticatesClients() || b.AssumeAuthorizer() },
+		BrokerAuthenticates: cfg.Broker.AuthenticatesClients(),
+		BrokerDefects:       b.readDefects,
+		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
+		LinearizableReads:   cfg.Reads == configs.ReadsLinearizable,
 		Limits: server.Limits{
 			MaxFrameBytes:           int(cfg.Limits.MaxFrameBytes),
 			MaxInflightBytesPerConn: int64(cfg.Limits.MaxInflightBytesPerConnection),

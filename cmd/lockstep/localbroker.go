@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/view"
+	"lockstep/proxy/server"
 )
 
 // errUnhealthy ends the append connection if the broker does not answer its health check.
@@ -153,10 +154,13 @@ func (b *localBroker) refusedCodecs() []string {
 	return b.profile.RefusedCodecs
 }
 
-func (b *localBroker) waitsPerPartition() bool {
+func (b *localBroker) readDefects() server.ReadDefects {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.profile != nil && b.profile.WaitsPerPartition
+	if b.profile == nil {
+		return server.ReadDefects{}
+	}
+	return server.ReadDefects(b.profile.ReadDefects)
 }
 
 // findLimitations examines how the broker handles topics. Nothing waits for the result.

@@ -118,8 +118,10 @@ func (x *examination) run() (*Profile, error) {
 			return nil, err
 		}
 		p = serial(reason)
-		if p.WaitsPerPartition, err = x.testWaiting(); err != nil {
-			return nil, err
+		if p.ReadDefects, err = x.testReads(); err != nil {
+			if x.e.lost++; x.e.lost < maxLost { // else these requests are the cause, and appends need neither
+				return nil, err
+			}
 		}
 	}
 	p.RefusedCodecs, err = x.testCodecs()

@@ -63,6 +63,9 @@ func TestExamine(t *testing.T) {
 					if want := slices.Contains(c.weak, weakbroker.WaitsEach); p.WaitsPerPartition != want && (want || c.way == Pipelined) {
 						t.Fatalf("waits per partition: %t", p.WaitsPerPartition)
 					}
+					if p.NoTimeSearch != slices.Contains(c.weak, weakbroker.NoTimeSearch) {
+						t.Fatalf("no search by timestamp: %t", p.NoTimeSearch)
+					}
 					if refuses := slices.Contains(c.weak, weakbroker.Codecs); refuses != (strings.Join(p.RefusedCodecs, ",") == "snappy,lz4") || !refuses && p.RefusedCodecs != nil {
 						t.Fatalf("refused codecs: %v", p.RefusedCodecs)
 					}

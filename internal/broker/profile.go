@@ -13,11 +13,18 @@ type Profile struct {
 	// RefusedCodecs are the compression codecs that the broker does not take. No node
 	// proposes such a batch.
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
-	// WaitsPerPartition says that a Fetch waits its whole time for one partition after the other.
-	// Only brokers in serial mode are examined for it.
-	WaitsPerPartition bool `json:"waits_per_partition,omitempty"`
+	ReadDefects
 	// Limitations are the other differences. nil: not examined yet.
 	Limitations []Limitation `json:"limitations,omitempty"`
+}
+
+// ReadDefects are mistakes in a broker's answers to consumers. Only brokers in serial mode are
+// examined for them.
+type ReadDefects struct {
+	// WaitsPerPartition says that a Fetch waits its whole time for one partition after the other.
+	WaitsPerPartition bool `json:"waits_per_partition,omitempty"`
+	// NoTimeSearch says that a search by timestamp gives an offset which has nothing to do with it.
+	NoTimeSearch bool `json:"no_time_search,omitempty"`
 }
 
 // AppendMode says how batches are sent to a broker.
@@ -49,6 +56,10 @@ func (p *Profile) AllLimitations() []Limitation {
 	if p.WaitsPerPartition {
 		all = append(all, Limitation{What: "a Fetch waits once for each partition",
 			Effect: "the node waits in the broker's place, and idle consumers poll ten times a second"})
+	}
+	if p.NoTimeSearch {
+		all = append(all, Limitation{What: "the broker cannot search by timestamp",
+			Effect: "consumers that ask for the offset of a time get UNSUPPORTED_FOR_MESSAGE_FORMAT"})
 	}
 	return append(all, p.Limitations...)
 }

@@ -40,12 +40,12 @@ func (f *Front) noteDeleted(topic string) {
 	}
 }
 
-// listOffsets edits the answers about log end offsets.
+// listOffsets edits the answers about log end offsets and timestamps.
 func (f *Front) listOffsets(req *kmsg.ListOffsetsRequest) func(kmsg.Response) {
-	latest := make(map[partitionOf]bool)
+	asked := make(map[partitionOf]int64)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			latest[partitionOf{t.Topic, p.Partition}] = p.Timestamp == -1
+			asked[partitionOf{t.Topic, p.Partition}] = p.Timestamp
 		}
 	}
 	return func(resp kmsg.Response) {
@@ -55,7 +55,10 @@ func (f *Front) listOffsets(req *kmsg.ListOffsetsRequest) func(kmsg.Response) {
 			for i := range t.Partitions {
 				p := &t.Partitions[i]
 				at := partitionOf{t.Topic, p.Partition}
-				if o := f.offsets[at]; o != nil && latest[at] && p.ErrorCode == 0 {
+				if f.weak[NoTimeSearch] && asked[at] >= 0 {
+					p.Offset = 500
+				}
+				if o := f.offsets[at]; o != nil && asked[at] == -1 && p.ErrorCode == 0 {
 					p.Offset -= o.hidden
 					if f.weak[KeepsOffsets] {
 						p.Offset += o.kept

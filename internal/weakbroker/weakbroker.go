@@ -39,12 +39,14 @@ const (
 	NoSettings Weakness = "no-settings"
 	// WaitsEach: a Fetch waits its whole time once for each partition.
 	WaitsEach Weakness = "waits-each"
+	// NoTimeSearch: a search by timestamp finds offset 500, whatever the log has.
+	NoTimeSearch Weakness = "no-time-search"
 	// ShortAnswers: some answers end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
 )
 
 // All are the weaknesses that one existing broker has or had. Forgets is not among them.
-var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, ShortAnswers}
+var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortAnswers}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {

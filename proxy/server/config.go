@@ -45,9 +45,8 @@ type Config struct {
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.
 	BrokerAuthenticates bool
 
-	// BrokerWaitsPerPartition reports whether a Fetch waits its whole time for one partition after
-	// the other. Then the node waits in the broker's place. Nil: it does not.
-	BrokerWaitsPerPartition func() bool
+	// BrokerDefects returns what the local broker does wrong for consumers. Nil: nothing.
+	BrokerDefects func() ReadDefects
 
 	// Brokers are the brokers' own settings. Required.
 	Brokers proxy.BrokerSettings
@@ -59,6 +58,19 @@ type Config struct {
 	Limits Limits
 	Topics Topics
 	Logger hclog.Logger
+}
+
+// ReadDefects are mistakes of the local broker that the node keeps from consumers.
+type ReadDefects struct {
+	WaitsPerPartition bool // a Fetch waits its whole time for one partition after the other
+	NoTimeSearch      bool // a search by timestamp gives a wrong offset
+}
+
+func (c *Config) readDefects() ReadDefects {
+	if c.BrokerDefects == nil {
+		return ReadDefects{}
+	}
+	return c.BrokerDefects()
 }
 
 // Listener is one Kafka port.

@@ -133,7 +133,7 @@ func (s *Server) fetchShare() int32 {
 // reads from the broker.
 func (f *fetching) forward() {
 	wait := time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
-	if slow := f.r.c.srv.cfg.BrokerWaitsPerPartition; slow != nil && slow() && wait > 0 && f.req.MinBytes > 0 {
+	if wait > 0 && f.req.MinBytes > 0 && f.r.c.srv.cfg.readDefects().WaitsPerPartition {
 		binary.BigEndian.PutUint32(f.r.Body[4:], 0) // max_wait_ms follows the replica id
 		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
 	}

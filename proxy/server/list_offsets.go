@@ -13,6 +13,7 @@ import (
 // Timestamps that stand for an offset in ListOffsets.
 const (
 	earliestTimestamp      = -2 // EARLIEST_TIMESTAMP
+	maxTimestamp           = -3 // MAX_TIMESTAMP (KIP-734)
 	earliestLocalTimestamp = -4 // EARLIEST_LOCAL_TIMESTAMP (KIP-405)
 	pendingUploadTimestamp = -6 // EARLIEST_PENDING_UPLOAD_TIMESTAMP (KIP-1023)
 )
@@ -85,6 +86,8 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 				refused[key] = kerr.InvalidRequest.Code
 			case code != 0:
 				refused[key] = code
+			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.readDefects().NoTimeSearch:
+				refused[key] = kerr.UnsupportedForMessageFormat.Code // as Kafka answers for a log without timestamps
 			case s.cfg.LinearizableReads && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp:
 				led, ids = append(led, key), append(ids, topic.At(p.Partition))
 			}

@@ -201,7 +201,9 @@ func TestClientThatLeavesEndsItsPoll(t *testing.T) {
 // If the broker would wait for each partition in turn, a long poll is answered soon, but an idle
 // consumer does not spin.
 func TestNodeWaitsInTheBrokersPlace(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.BrokerWaitsPerPartition = func() bool { return true } })
+	f := newFixture(t, func(c *Config) {
+		c.BrokerDefects = func() ReadDefects { return ReadDefects{WaitsPerPartition: true} }
+	})
 	f.createTopic("orders", 2, nil)
 	c, req := f.dial(), fetchOf(longPoll, fetchPart{name: "orders"}, fetchPart{name: "orders", partition: 1})
 	do[*kmsg.FetchResponse](c, 12, req) // the first one also connects to the broker

@@ -5,6 +5,19 @@ import "time"
 // testedWait is how long the examination's Fetch may wait.
 const testedWait = 150 * time.Millisecond
 
+// testReads looks for ReadDefects. If the broker refuses a test, it does not have that defect.
+func (x *examination) testReads() (d ReadDefects, err error) {
+	if d.WaitsPerPartition, err = x.testWaiting(); err != nil && !conclusive(err) {
+		return d, err
+	}
+	// No record is of tomorrow, so the right answer is offset -1. listOffsets calls that malformed.
+	_, err = x.reader.listOffset(x.ctx, ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
+	if d.NoTimeSearch = err == nil; conclusive(err) {
+		return d, nil
+	}
+	return d, err
+}
+
 // testWaiting reports whether the broker waits for each idle partition of a Fetch in turn. A busy
 // broker may be that slow once, so it is asked twice.
 func (x *examination) testWaiting() (perPartition bool, err error) {
