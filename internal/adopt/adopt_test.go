@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/survey"
 	"lockstep/internal/view"
 	"lockstep/proxy"
+	"lockstep/transport"
 )
 
 func TestAdoptTakesTheOnlyCopy(t *testing.T) {
@@ -110,6 +111,19 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 	_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 1, Discard: []int32{2}})
 	if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
 		t.Errorf("got %v, want that node 2 must be upgraded", err)
+	}
+}
+
+func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
+	r, held := clustertest.ForeignRig(t)
+	held[2].Put("old", 5, 1)
+	held[2].Edit("old", func(f *survey.ForeignTopic) { f.CopyID = survey.CopyID(2, [16]byte{}, []int64{5}) })
+	raw, err := r.Members[1].Node.Call(r.Ctx(), 2, transport.MethodSurveyTopic, []byte(`{"name":"old","topic":1}`))
+	if err != nil || !strings.Contains(string(raw), `"problem"`) {
+		t.Errorf("an older build is answered %s, %v", raw, err)
+	}
+	if _, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"}); err != nil {
+		t.Errorf("this build: %v", err)
 	}
 }
 

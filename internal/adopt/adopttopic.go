@@ -142,7 +142,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 		a := new(answer)
 		answers[id] = a
 		wg.Go(func() {
-			a.survey, a.err = c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic})
+			a.survey, a.err = c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true})
 		})
 	}
 	wg.Wait()

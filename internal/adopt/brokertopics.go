@@ -44,15 +44,24 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, answerJSON(c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, answerJSON(c.localObstacle))
-	n.Handle(transport.MethodSurveyTopic, answerJSON(func(ctx context.Context, q surveyQuery) (*survey.Content, error) {
-		return foreign.Survey(ctx, q.Name, q.Topic)
-	}))
+	n.Handle(transport.MethodSurveyTopic, answerJSON(c.handleSurvey))
 	return c
 }
 
 type surveyQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
+	// CopyIDs says that the asking node's build tells copies without topic ids apart.
+	CopyIDs bool `json:"copy_ids,omitempty"`
+}
+
+// handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them.
+func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*survey.Content, error) {
+	content, err := c.foreign.Survey(ctx, q.Name, q.Topic)
+	if err == nil && !q.CopyIDs && survey.NamesNode(content.CopyID) {
+		content.Problem = "has no topic id: give the order at a node that is upgraded"
+	}
+	return content, err
 }
 
 // answerJSON turns a function into a handler of peer calls, with JSON in both directions.

@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/repair"
 	"lockstep/internal/stamp"
 	"lockstep/internal/survey"
+	"lockstep/kafkawire"
 )
 
 // An adopted topic is on some brokers before it is in the catalog. When its first lane
@@ -48,11 +49,11 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	here := survey.CopyID(t.self, info.UUID, ends)
 	discard := slices.Contains(want.Adopted.Discard, here)
 	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
-		copied, _, err := t.lastWriters(ctx, want, info, nil)
+		last, err := t.someLastBatch(ctx, info, 0)
 		if err != nil {
 			return true, err
 		}
-		discard = !copied
+		discard = last == nil || stamp.Foreign(id, last) != ""
 	}
 	switch {
 	case survey.IsHolder(want.Adopted, here):
@@ -102,34 +103,27 @@ const keptAside = "the broker keeps a copy of its own of topic %q aside, with ot
 
 // isBound reports whether the broker's topic is the one of the binding. Without topic ids the name
 // decides. But a copy that lost an adoption may come back from a backup, and its records would pass
-// for adopted ones. So a node that was no holder also checks who wrote these partitions last.
-func (t *topics) isBound(ctx context.Context, b binding, want *fsm.Open, info broker.TopicInfo, partitions ...int32) (bool, error) {
+// for adopted ones. So a node that was no holder also checks who wrote last, from partition first on.
+func (t *topics) isBound(ctx context.Context, b binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
 	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(t.self)) {
 		return b.UUID == info.UUID, nil
 	}
-	_, others, err := t.lastWriters(ctx, want, info, partitions)
-	return !others, err
+	last, err := t.someLastBatch(ctx, info, first)
+	return last == nil || stamp.Foreign(want.Topic, last) == "", err
 }
 
-// lastWriters reports whether the topic's applier, and whether other producers, wrote the last batch
-// of one of these partitions. Without partitions it reads all.
-func (t *topics) lastWriters(ctx context.Context, want *fsm.Open, info broker.TopicInfo, partitions []int32) (applier, others bool, err error) {
-	for n := range info.Partitions {
-		if len(partitions) > 0 && !slices.Contains(partitions, n) {
-			continue
-		}
-		_, end, err := t.broker.LogEnd(ctx, want.Name, n)
+// someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none
+// has.
+func (t *topics) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {
+	for i := range info.Partitions {
+		n := (first + i) % info.Partitions
+		_, end, err := t.broker.LogEnd(ctx, info.Name, n)
 		if err != nil {
-			return false, false, fmt.Errorf("read the log end offset: %w", err)
+			return nil, fmt.Errorf("read the log end offset: %w", err)
 		}
-		last, err := broker.LastBatchIfAny(ctx, t.broker, want.Name, n, end)
-		if err != nil {
-			return false, false, err
-		}
-		if last != nil {
-			foreign := stamp.Foreign(want.Topic, last) != ""
-			applier, others = applier || !foreign, others || foreign
+		if last, err := broker.LastBatchIfAny(ctx, t.broker, info.Name, n, end); last != nil || err != nil {
+			return last, err
 		}
 	}
-	return applier, others, nil
+	return nil, nil
 }

@@ -45,11 +45,17 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	}
 	w.openAdopted("old", &fsm.Adopted{Holders: ofNode(2, 4), Partitions: s.Partitions})
 	w.awaitCopying()
+	second := fsm.TP{Topic: 1, Partition: 1} // the old copy has no such partition, and must not get it
+	w.level++
+	w.groups[second] = 1
+	w.commit(1, fsm.Control(fsm.KindOpenAdopted, fsm.Open{CatalogIndex: w.level, Topic: 1, Name: "old", Total: 2,
+		Partitions: []int32{1}, Revision: 1, Adopted: &fsm.Adopted{Holders: ofNode(2, 4), Partitions: s.Partitions}}))
 	w.broker.stop()
 	restore()
 	w.broker.start()
 	w.restart() // the weak broker's front keeps idle connections open
 	w.wantQuarantine(adoptedTP, "aside")
+	w.wantQuarantine(second, "aside")
 	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, ErrNotOurs) {
 		t.Errorf("a rebuild without force: %v, want %v", err, ErrNotOurs)
 	}

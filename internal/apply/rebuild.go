@@ -161,7 +161,7 @@ func (t *topics) mayDelete(ctx context.Context, want *fsm.Open, b binding, bound
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
 	case bound:
-		if ours, err := t.isBound(ctx, b, want, info); ours || err != nil {
+		if ours, err := t.isBound(ctx, b, want, info, 0); ours || err != nil {
 			return err
 		}
 	}

@@ -165,6 +165,8 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
+	ctx, cancel := withGrace(ctx)
+	defer cancel()
 	info, err := a.awaitLed(ctx, name, partitions)
 	if err == nil {
 		err = a.checkBeginsAtZero(ctx, info)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
@@ -22,8 +23,9 @@ var keptOffsetsLimitation = Limitation{What: "a deleted topic's offsets stay unt
 var errKeptOffsets = &CodeError{Code: kerr.PolicyViolation.Code,
 	Message: "it keeps the offsets of a deleted topic of that name until it restarts: restart the broker"}
 
-// keptOffsetsPause is how long such a name is refused without asking the broker again.
-const keptOffsetsPause = 10 * time.Second
+// keptOffsetsPause is how long such a name is refused without asking the broker again. Status asks
+// for the restart after 10 s, and that should not be the moment at which the topic exists.
+const keptOffsetsPause = 13 * time.Second
 
 // keptOffsets are the names whose offsets the broker was seen to keep.
 type keptOffsets struct {
@@ -48,6 +50,17 @@ func (k *keptOffsets) add(name string) {
 		k.until = make(map[string]time.Time)
 	}
 	k.until[name] = time.Now().Add(keptOffsetsPause)
+}
+
+// withGrace returns a context that ends a second after ctx. A creation that its caller gives up is
+// still checked: a topic with kept offsets that stayed would block its name.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		watch.Pause(longer, time.Second)
+		cancel(context.Cause(ctx))
+	})
+	return longer, func() { stop(); cancel(nil) }
 }
 
 // checkBeginsAtZero deletes a topic that was just created, and fails, if it has kept offsets.

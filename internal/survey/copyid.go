@@ -35,6 +35,9 @@ const nodePrefix = "node-"
 // takes it for an id.
 func OfNode(node int32) string { return fmt.Sprint(nodePrefix, node) }
 
+// NamesNode reports whether an id is of a copy without a topic id.
+func NamesNode(id string) bool { return strings.HasPrefix(id, nodePrefix) }
+
 // IsHolder reports whether the copy with that id was adopted. It may have grown since.
 func IsHolder(a *fsm.Adopted, id string) bool {
 	id, _, _ = strings.Cut(id, "/")

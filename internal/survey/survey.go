@@ -73,7 +73,7 @@ func (t *ForeignTopic) Empty() bool {
 func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
 	for i := range all {
-		all[i].Deleted = strings.HasPrefix(all[i].CopyID, nodePrefix) && s.owner.HadTopic(all[i].Name)
+		all[i].Deleted = NamesNode(all[i].CopyID) && s.owner.HadTopic(all[i].Name)
 	}
 	return all, err
 }

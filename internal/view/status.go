@@ -206,7 +206,7 @@ func (s *Status) addGroupProblems(g *GroupStatus) {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" quarantines "+q)
 		}
 		if m.stuck != "" {
-			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" does not take "+m.stuck)
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or attach "+m.stuck)
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow group "+itoa(int32(g.Group))+": its role is "+m.Role)
