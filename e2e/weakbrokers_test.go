@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 		t.Fatalf("adopt conflict from node 3: %+v (%v), want node 1's copy aside", outcomes, err)
 	}
 	aside, chosen := copies[0], copies[2]
-	c.restartForKeptOffsets(c.node(2))
+	c.restartForKeptOffsets(c.node(2), "node 2 cannot open or attach")
 	c.waitLed(chosen.topic, chosen.partitions)
 	ends := fillTopic(t, c.bootstrap(), chosen.topic, chosen.partitions, 1<<20)
 	c.waitComplete(ctx, c.node(2), chosen.topic, ends)
@@ -59,7 +60,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	if _, err := c.node(1).cli(ctx, "rebuild", chosen.topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
-	c.restartForKeptOffsets(c.node(1))
+	c.restartForKeptOffsets(c.node(1), "on node 1: rebuild: topic is being made anew")
 	c.waitComplete(ctx, c.node(1), chosen.topic, ends)
 	c.waitHealthy()
 	c.verify()
@@ -101,12 +102,14 @@ func TestRecreateAtWeakBrokers(t *testing.T) {
 	c.verify()
 }
 
-// restartForKeptOffsets restarts a node's broker when lockstep status asks for that.
-func (c *cluster) restartForKeptOffsets(n *node) {
+// restartForKeptOffsets restarts a node's broker when lockstep status asks for that, in the line of
+// that problem. Other lines may quote what another node said earlier.
+func (c *cluster) restartForKeptOffsets(n *node, problem string) {
 	c.t.Helper()
+	asks := regexp.MustCompile(problem + ".*until it restarts: restart the broker")
 	waitFor(c.t, "status to ask for a restart of the broker", time.Minute, func(ctx context.Context) error {
 		// Its exit code says that the cluster is not healthy.
-		if out, _ := n.cli(ctx, "status"); !strings.Contains(out, "until it restarts: restart the broker") {
+		if out, _ := n.cli(ctx, "status"); !asks.MatchString(out) {
 			return errors.New(out)
 		}
 		return nil
