@@ -98,13 +98,13 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
 
 core: ## the tests against real Kafka brokers that cover most
-	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
+	$(GO) test $(RACE) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
 
 nightly: ## everything that .ci/run leaves out: some hours
 	.ci/nightly
 
 e2e: ## against real Kafka brokers
-	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
+	$(GO) test $(RACE) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
 
 coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=10 ONLY=franz NATIVE=1
 	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \

@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,7 +26,10 @@ type exchange struct {
 
 // bytes is the request as it goes over the wire.
 func (x *exchange) bytes(s *side, correlation int32) ([]byte, kmsg.Request) {
-	req := x.build(s)
+	built := reflect.ValueOf(x.build(s)).Elem()
+	own := reflect.New(built.Type()) // both sides may have been given the same one
+	own.Elem().Set(built)
+	req := own.Interface().(kmsg.Request)
 	req.SetVersion(x.version)
 	raw := kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, req, correlation)
 	if x.damage != nil {

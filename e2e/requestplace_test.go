@@ -45,9 +45,9 @@ func (r *recorder) play(name string, req kmsg.Request) *exchange {
 		}
 	}
 	return r.addFor(name, func(s *side) kmsg.Request {
-		placed := cloneRequest(req)
-		place.member = s.members[place.group]
-		place.put("", reflect.ValueOf(placed).Elem())
+		placed, here := cloneRequest(req), place // both sides are asked at once
+		here.member = s.members[place.group]
+		here.put("", reflect.ValueOf(placed).Elem())
 		return placed
 	})
 }
