@@ -132,6 +132,12 @@ linters:
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "apply reads entries through an interface of its own"}
             - {pkg: lockstep/proxy, desc: "apply comes after the commit and knows no clients"}
+        apply-parts:
+          list-mode: lax
+          files: ["${base-path}/internal/apply/topics/**", "${base-path}/internal/apply/store/**"]
+          allow: [lockstep/internal/apply/store]
+          deny:
+            - {pkg: lockstep/internal/apply, desc: "topics and store know no lanes"}
         repair:
           list-mode: lax
           files: ["${base-path}/internal/repair/**"]

@@ -153,7 +153,7 @@ func quarantineGrownHolder(t *testing.T, w *world) {
 	w.closeTopic(1, 1)
 	w.dealt(1)
 	w.await("the topic is closed here", func() bool {
-		b, _, _ := w.applier.topics.lookup(1)
+		b, _ := w.applier.topics.Binding(1)
 		return b.Gone
 	})
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {

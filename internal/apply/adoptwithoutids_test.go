@@ -85,7 +85,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	restore := w.broker.saved()
 	w.closeTopic(1, 1)
 	w.await("the topic is deleted", func() bool {
-		b, _, _ := w.applier.topics.lookup(1)
+		b, _ := w.applier.topics.Binding(1)
 		return b.Gone
 	})
 	w.broker.stop()

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/stamp"
 	"lockstep/internal/survey"
@@ -29,11 +30,11 @@ const aheadAtOnce = 8
 // only what its node's log has. So these state machines come from an old copy of the data
 // directory.
 func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
-	topics := make(map[uint64]*fsm.Open)
+	opened := make(map[uint64]*fsm.Open)
 	parts := make(map[fsm.TP]*fsm.Partition)
 	for _, g := range groups {
 		for id, o := range g.Topics {
-			topics[id] = mergeOpens(topics[id], o)
+			opened[id] = topics.MergeOpens(opened[id], o)
 		}
 		maps.Copy(parts, g.Partitions)
 	}
@@ -42,7 +43,7 @@ func Ahead(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 	var failed error
 	slots := make(chan struct{}, aheadAtOnce)
 	var wg sync.WaitGroup
-	for id, o := range topics {
+	for id, o := range opened {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()

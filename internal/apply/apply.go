@@ -8,7 +8,7 @@
 // memory, it drops its batches and reads them again from the log.
 //
 // feeder.go reads the log. lane.go lists the parts of a lane, attempt.go is its goroutine, attach.go
-// compares and pipe.go appends. topics.go creates and deletes the broker's topics. checkpointer.go
+// compares and pipe.go appends. Package topics creates and deletes the broker's topics. checkpointer.go
 // and flush.go decide which part of the log may be trimmed.
 package apply
 
@@ -25,6 +25,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/store"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
@@ -72,15 +74,19 @@ const (
 
 // Applier writes the committed logs to the local broker.
 type Applier struct {
-	cfg    Config
-	log    hclog.Logger
-	topics *topics
-	copier copier // nil: copying is not set up; set before Open
+	cfg Config
+	log hclog.Logger
 
+	copier   copier           // nil: copying is not set up; set before Open
 	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
-	notes                     // set by Open
-	flusher  *flusher
-	counts   counts
+
+	// Set by Open.
+	file   *store.File
+	topics *topics.Keeper
+	notes
+
+	flusher *flusher
+	counts  counts
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -120,15 +126,15 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if a.ctx.Err() != nil {
 		return fmt.Errorf("open the applier: %w", context.Cause(a.ctx))
 	}
-	b, err := openBindings(filepath.Join(a.cfg.DataDir, "bindings.db"))
-	if err != nil {
+	var err error
+	if a.file, err = store.Open(filepath.Join(a.cfg.DataDir, "bindings.db")); err != nil {
 		return fmt.Errorf("open the bindings of topics to the broker's: %w", err)
 	}
-	if a.topics, err = newTopics(a.ctx, a.cfg.Broker, b, a.log); err != nil {
-		return errors.Join(fmt.Errorf("read the bindings of topics to the broker's: %w", err), b.close())
+	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	if err != nil {
+		return err
 	}
-	a.topics.self, a.topics.awaitDefaults = a.cfg.Self, a.cfg.TopicDefaults
-	if a.notes, err = openNotes(b, a.log); err != nil {
+	if a.notes, err = openNotes(a.file); err != nil {
 		return err
 	}
 	for id, l := range logs {
@@ -154,10 +160,13 @@ func (a *Applier) Close() error {
 	a.life.Lock()
 	defer a.life.Unlock()
 	a.wg.Wait()
-	if a.topics == nil {
+	if a.topics != nil {
+		a.topics.Wait()
+	}
+	if a.file == nil {
 		return nil
 	}
-	return a.topics.close()
+	return a.file.Close()
 }
 
 // bump announces a change.

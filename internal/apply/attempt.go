@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
@@ -42,7 +43,7 @@ func (p *pipe) afterAttempt(err error, t *attempts) bool {
 	l := p.l
 	var d *repair.QuarantineError
 	switch {
-	case l.ctx.Err() != nil || errors.Is(err, ErrClosed):
+	case l.ctx.Err() != nil || errors.Is(err, ErrClosed) || errors.Is(err, topics.ErrDeleted):
 		l.stopServing(StateClosed, "", ErrClosed)
 		return false
 	case errors.As(err, &d):

@@ -105,7 +105,7 @@ func (f *feeder) loadCheckpoint() error {
 		f.closeMissing(old, state)
 	}
 	for _, o := range state.Topics {
-		f.a.topics.noteOpened(o)
+		f.a.topics.NoteOpened(o)
 	}
 	for tp, part := range state.Partitions {
 		if l := f.lanes[tp]; l != nil {
@@ -127,8 +127,8 @@ func (f *feeder) loadCheckpoint() error {
 		f.addLane(l)
 	}
 	if state.Catalog != nil {
-		f.a.topics.removeDeleted(state.Catalog.WasDeleted)
-		f.a.topics.createCatalogTopics(state.Catalog)
+		f.a.topics.RemoveDeleted(state.Catalog.WasDeleted)
+		f.a.topics.CreateCatalogTopics(state.Catalog)
 	}
 	f.restart(index, f.a.cfg.CheckpointSpacing)
 	f.unlock()
@@ -179,7 +179,7 @@ func (f *feeder) closeMissing(old, now *fsm.Group) {
 // deleteTopic deletes the broker's topic. Until that is done, the checkpoint stays before the
 // entry that closed the topic. f.mu is held.
 func (f *feeder) deleteTopic(c *fsm.Close, index uint64) {
-	begun := f.a.topics.remove(c, func() {
+	begun := f.a.topics.Remove(c, func() {
 		f.mu.Lock()
 		delete(f.deleting, c.Topic)
 		f.mu.Unlock()

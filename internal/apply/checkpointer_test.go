@@ -136,7 +136,7 @@ func TestTopicDeletionHoldsTheCheckpointBack(t *testing.T) {
 	w.settled()
 	w.based(1)
 	before := w.applier.Status(1).CheckpointIndex
-	lock, err := w.applier.topics.lock(t.Context(), "a", 1) // its name is locked
+	lock, err := w.applier.topics.Hold(t.Context(), 1) // its name is locked
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func TestTopicDeletionHoldsTheCheckpointBack(t *testing.T) {
 	if got := w.applier.Status(1).CheckpointIndex; got >= closed {
 		t.Fatalf("the base is at %d, and the topic closed at %d still stands (it was at %d)", got, closed, before)
 	}
-	lock.unlock()
+	lock.Release()
 	w.based(1)
 	if _, err := w.local.Topic(t.Context(), "a"); !errors.Is(err, broker.ErrNoTopic) {
 		t.Errorf("the topic is still there: %v", err)
@@ -307,6 +307,6 @@ func TestOtherTopicsDoNotRestartTheAge(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.closeTopic(1, id)
-		w.await("the topic is gone", func() bool { b, _, _ := w.applier.topics.lookup(id); return b.Gone })
+		w.await("the topic is gone", func() bool { b, _ := w.applier.topics.Binding(id); return b.Gone })
 	}
 }

@@ -111,3 +111,19 @@ func (it *committedBatch) endsWith(got kafkawire.Batch) bool {
 	theirs := stamp.Of(got).After(int64(got.LastOffsetDelta()) + 1)
 	return stamp.LastOffset(got)+1 == it.end() && (theirs == mine || theirs.Epoch != mine.Epoch)
 }
+
+// adoptedLog is the part of an adopted partition's log that is older than the adoption. It never
+// changes.
+type adoptedLog struct {
+	end   int64          // batches below it have other producers' identities; 0: the topic was not adopted
+	state *fsm.Partition // the partition when it was adopted, for a checkpoint that lacks it; nil: empty
+}
+
+// asCommitted converts batches of a topic's log on the local broker to the form in which they are
+// compared.
+func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
+	if a.end == 0 {
+		return raw
+	}
+	return fsm.AsCommitted(topic, a.end, raw)
+}

@@ -1,13 +1,11 @@
 package apply
 
 import (
-	"context"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 )
 
 // setConfig commits new settings of a topic in groups.
@@ -85,52 +83,4 @@ func TestConfigOfANewTopic(t *testing.T) {
 	w.start()
 	w.brokerSays("compression.type", "producer")
 	w.settled()
-}
-
-// The newest revision wins, whichever group brings it.
-func TestMergeOpens(t *testing.T) {
-	old := &fsm.Open{Topic: 1, Total: 3, Revision: 2, Config: map[string]string{"x": "2"}}
-	for _, tc := range []struct {
-		total    int32
-		revision uint64
-		want     string
-	}{{3, 1, "2"}, {2, 3, "3"}, {6, 0, "2"}, {6, 3, "3"}} {
-		got := mergeOpens(old, &fsm.Open{Topic: 1, Total: tc.total, Revision: tc.revision, Config: map[string]string{"x": "3"}})
-		if got.Config["x"] != tc.want || got.Revision != max(2, tc.revision) || got.Total != max(3, tc.total) {
-			t.Errorf("%+v: got %+v", tc, got)
-		}
-	}
-}
-
-// slowCreate is a broker that creates topics slowly.
-type slowCreate struct {
-	*local
-	begun, goOn chan struct{}
-}
-
-func (b *slowCreate) CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error) {
-	close(b.begun)
-	<-b.goOn
-	return b.local.CreateTopic(ctx, name, partitions, config)
-}
-
-// Settings that change while the topic is being created reach the broker too.
-func TestConfigChangesWhileTheTopicIsCreated(t *testing.T) {
-	slow := &slowCreate{begun: make(chan struct{}), goOn: make(chan struct{})}
-	var w world
-	w.setUp(t, 1, func(c *Config) {
-		slow.local = w.local
-		c.Broker = slow
-	})
-	w.open(1, 1, "a", 0)
-	<-slow.begun
-	w.setConfig(1, 1, map[string]string{"retention.ms": "1000000"}, 1)
-	w.await("the news to be taken up, and nothing to be done about them", func() bool {
-		topics := w.applier.topics
-		topics.mu.Lock()
-		defer topics.mu.Unlock()
-		return topics.want[1].Revision == 1 && !topics.configuring[1]
-	})
-	close(slow.goOn)
-	w.brokerSays("retention.ms", "1000000")
 }

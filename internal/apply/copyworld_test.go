@@ -237,8 +237,8 @@ func TestCopiesOfCompactedLogsSaySo(t *testing.T) {
 		}
 	}
 	want("a whole log", copyOK, copyOK)
-	_, _, open := w.applier.topics.lookup(1)
-	if err := w.applier.topics.noteCompacted(open); err != nil {
+	open := w.applier.topics.Opened(1)
+	if err := w.applier.topics.NoteCompacted(open); err != nil {
 		t.Fatal(err)
 	}
 	want("compacted by default", copyHoles, copyHoles)

@@ -217,12 +217,12 @@ func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
 			f.overfull[l] = struct{}{}
 		}
 	case (r.Kind == fsm.KindOpen || r.Kind == fsm.KindOpenAdopted) && r.Verdict == fsm.Done:
-		f.a.topics.noteOpened(r.Open)
+		f.a.topics.NoteOpened(r.Open)
 		for _, tp := range r.Partitions {
 			f.addLane(newLane(f, tp, r.Open, index, nil))
 		}
 	case r.Kind == fsm.KindConfig && r.Verdict == fsm.Done && r.Open != nil:
-		f.a.topics.noteOpened(r.Open)
+		f.a.topics.NoteOpened(r.Open)
 	case r.Kind == fsm.KindClose && r.Verdict == fsm.Done:
 		for _, tp := range r.Partitions {
 			f.removeLane(tp)
@@ -235,9 +235,9 @@ func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
 	case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
 		f.truncate(index, r)
 	case r.Kind == fsm.KindTopicClosed && r.Verdict == fsm.Done:
-		f.a.topics.removeDeleted(f.machine.Catalog.WasDeleted)
+		f.a.topics.RemoveDeleted(f.machine.Catalog.WasDeleted)
 	case (r.Kind == fsm.KindTopicOpened || r.Kind == fsm.KindTopicConfigured || r.Kind == fsm.KindPlaceGroup) && r.Verdict == fsm.Done:
-		f.a.topics.createCatalogTopics(f.machine.Catalog)
+		f.a.topics.CreateCatalogTopics(f.machine.Catalog)
 	}
 }
 
@@ -263,8 +263,9 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.HashBefore, Known: true}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
-	if all, news := f.a.truncations.of(r.TP).with(c); news {
-		if err := f.a.truncations.put(r.TP, all); err != nil {
+	stored, _ := f.a.truncations.Get(r.TP)
+	if all, news := stored.with(c); news {
+		if err := f.a.truncations.Put(r.TP, all); err != nil {
 			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
 		}
 	}

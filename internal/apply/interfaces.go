@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 )
@@ -25,20 +26,10 @@ type Session interface {
 
 // Broker is the local broker. Any goroutine may call its methods.
 type Broker interface {
-	// WaitUp returns when the broker is reachable.
-	WaitUp(ctx context.Context) error
+	topics.Broker
 	Session(ctx context.Context) (Session, error)
-	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
-	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
-	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
-	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
-	ExtendTopic(ctx context.Context, name string, total int32) error
-	DeleteTopic(ctx context.Context, name string) error
 	// DeleteRecords raises a partition's log start and returns the new one.
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
-	// EnsureTopicConfig gives the topic the settings that CreateTopic would give it. It reports
-	// whether the topic had others.
-	EnsureTopicConfig(ctx context.Context, name string, config map[string]string) (changed bool, err error)
 	// LogDirs returns the broker's log directories as the broker sees them.
 	LogDirs(ctx context.Context, topic string, partitions int32) ([]broker.LogDir, error)
 }

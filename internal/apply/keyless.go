@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
@@ -30,28 +28,12 @@ func (p *pipe) replaceKeyless(ref *refusal, at *attachment) bool {
 	if ref.code != invalidRecord || !p.l.compacted.Load() {
 		return false
 	}
-	compacts, since := p.l.f.a.topics.compactsNow(p.l.tp.Topic)
+	compacts, since := p.l.f.a.topics.CompactsNow(p.l.tp.Topic)
 	if !compacts {
 		return since.IsZero() || since.After(at.moment.At)
 	}
 	p.keylessChecks = keylessCheckCount
 	return p.dropKeyless(0)
-}
-
-// compactsNow reports whether the broker shall compact a topic, and since when it is known to
-// have that setting; zero if it is not.
-func (t *topics) compactsNow(id uint64) (compacts bool, since time.Time) {
-	_, _, want := t.lookup(id)
-	if want == nil {
-		return false, time.Time{}
-	}
-	config, defaults, known := t.configOf(want)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s := t.seenConfigs[id]; known && s.has(want.Revision, defaults) {
-		since = s.at
-	}
-	return broker.NamesCompact(config), since
 }
 
 // dropKeyless replaces the pending batch at i if it has records without a key, and reports
@@ -60,7 +42,7 @@ func (p *pipe) dropKeyless(i int) bool {
 	if p.keylessChecks == 0 {
 		return false
 	}
-	if compacts, _ := p.l.f.a.topics.compactsNow(p.l.tp.Topic); !compacts {
+	if compacts, _ := p.l.f.a.topics.CompactsNow(p.l.tp.Topic); !compacts {
 		p.keylessChecks = 0
 		return false
 	}

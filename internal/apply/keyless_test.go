@@ -155,11 +155,11 @@ func TestCompactionMarkStays(t *testing.T) {
 		w.commit(1, w.appendCmd(tpA, 1, 10))
 	}
 	w.scrubbed()
-	_, _, open := w.applier.topics.lookup(1)
+	open := w.applier.topics.Opened(1)
 	if w.applier.Compacted(1) {
 		t.Fatal("a new topic counts as compacted")
 	}
-	if err := w.applier.topics.noteCompacted(open); err != nil {
+	if err := w.applier.topics.NoteCompacted(open); err != nil {
 		t.Fatal(err)
 	}
 	weak.set(func() {

@@ -78,7 +78,7 @@ type laneStatus struct {
 // newLane returns a lane for a partition that the entry at index opened. If part is given, the
 // checkpoint at index has the partition. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
-	l := &lane{f: f, tp: tp, name: o.Name, compacted: f.a.topics.compactedMark(o), inCheckpoint: part != nil,
+	l := &lane{f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o), inCheckpoint: part != nil,
 		adopted: adoptedLog{end: o.AdoptedEnd(tp.Partition)}, laneStatus: laneStatus{state: StateOpening, since: time.Now()},
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: batchQueue{group: &f.load, room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
@@ -98,13 +98,11 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 // loadNotes reads what is stored about the partition.
 func (l *lane) loadNotes() {
 	a := l.f.a
-	if a.quarantines == nil {
-		return // tests have lanes of an applier that is not open
-	}
-	l.history.truncations = a.truncations.of(l.tp)
-	l.quarantine.pending, _, _ = a.quarantines.quarantined(l.tp)
-	l.copying.completeIndex = a.copied.of(l.tp)
-	l.refusal.saved = a.refusals.of(l.tp)
+	q, _ := a.quarantines.Get(l.tp)
+	l.quarantine.pending = q.Reason
+	l.history.truncations, _ = a.truncations.Get(l.tp)
+	l.copying.completeIndex, _ = a.copied.Get(l.tp)
+	l.refusal.saved, _ = a.refusals.Get(l.tp)
 	l.refusal.savedIsOld = l.refusal.saved != nil
 }
 

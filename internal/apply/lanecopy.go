@@ -34,7 +34,7 @@ func (l *lane) setCopyError(why string) {
 // noteCopied stores that the lane is about to serve a copy. It may hold the batches of entries
 // up to missing, which this node's log never had.
 func (l *lane) noteCopied(missing uint64) error {
-	if err := l.f.a.copied.put(l.tp, missing); err != nil {
+	if err := l.f.a.copied.PutTogether(l.tp, missing); err != nil {
 		return err
 	}
 	l.mu.Lock()

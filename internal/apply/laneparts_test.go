@@ -230,7 +230,11 @@ func TestLaneRestoresTheCommittedLogStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a := New(Config{Logger: hclog.NewNullLogger()})
+	a := New(Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()})
+	if err := a.Open(nil); err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
 	c := &recordingCopier{}
 	a.copier = c
 	l := newLane(newFeeder(a, 1, &memLog{group: 1, base: g.Encode()}), tpA, g.Topics[1], 3, g.Partitions[tpA])

@@ -19,6 +19,8 @@ const (
 	findAgain = 30 * time.Second
 	// findLimit bounds a search.
 	findLimit = 10 * time.Second
+	// findAmong is how many topics a search tries.
+	findAmong = 8
 )
 
 // findLogDirs returns the log directories of a broker on this machine, nil if it does not find
@@ -27,14 +29,15 @@ const (
 func (a *Applier) findLogDirs(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, findLimit)
 	defer cancel()
-	for id, b := range a.topics.someBound(aheadAtOnce) {
+	for _, t := range a.topics.Newest(findAmong) {
+		b, _ := a.topics.Binding(t.ID)
 		info, err := a.cfg.Broker.Topic(ctx, b.Name)
 		if err != nil || info.UUID != b.UUID {
 			continue
 		}
 		dirs, err := a.cfg.Broker.LogDirs(ctx, b.Name, info.Partitions)
 		if err != nil {
-			a.log.Debug("the broker does not say where its log directories are", "topic-id", id, "error", err)
+			a.log.Debug("the broker does not say where its log directories are", "topic-id", t.ID, "error", err)
 			return nil
 		}
 		var paths []string
@@ -50,19 +53,6 @@ func (a *Applier) findLogDirs(ctx context.Context) []string {
 		}
 	}
 	return nil
-}
-
-// someBound returns a few topics that have an id on the broker.
-func (t *topics) someBound(limit int) map[uint64]binding {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	out := make(map[uint64]binding)
-	for id, b := range t.bound {
-		if !b.Gone && b.UUID != [16]byte{} && len(out) < limit {
-			out[id] = b
-		}
-	}
-	return out
 }
 
 // topicAt returns the topic id in a partition's directory, zero if that cannot be read.

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"path/filepath"
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
@@ -45,7 +46,7 @@ func TestAckWaitsUntilTheStoredRefusalIsDeleted(t *testing.T) {
 	r, cure := w.poison(tpA, 0)
 	told := make(chan error, 1)
 	w.applier.WhenVisible(tpA, r.Offset+1, func(err error) { told <- err })
-	if err := w.applier.refusals.file.db.Close(); err != nil {
+	if err := w.applier.file.Close(); err != nil {
 		t.Fatal(err)
 	}
 	cure()
@@ -66,32 +67,42 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 	w.open(1, 1, "a", parts...)
 	w.settled()
 	for _, tp := range w.partitions() {
-		if err := w.applier.copied.put(tp, 1); err != nil {
+		if err := w.applier.copied.PutTogether(tp, 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.applier.refusals.put(tp, &storedRefusal{Batch: Batch{TP: tp, Index: 1}}); err != nil {
+		if err := w.applier.refusals.Put(tp, &storedRefusal{Batch: Batch{TP: tp, Index: 1}}); err != nil {
 			t.Fatal(err)
 		}
 	}
+	w.stop()
 	closed, before := w.partitions(), w.writes()
+	w.start()
+	w.settled()
 	w.closeTopic(1, 1)
 	w.await("all are forgotten", func() bool {
 		for _, tp := range closed {
-			if w.applier.copied.of(tp) != 0 || w.applier.refusals.of(tp) != nil {
+			if w.applier.copied.Has(tp) || w.applier.refusals.Has(tp) {
 				return false
 			}
 		}
 		return true
 	})
-	if n := w.writes() - before; n > 8 {
+	w.stop()
+	if n := w.writes() - before; n > 16 { // with one write for each table at the start
 		t.Errorf("%d writes for %d partitions", n, len(closed))
 	}
+	w.start()
 }
 
-// writes counts the writes to the file of bindings.
+// writes counts the writes to the file of a stopped applier.
 func (w *world) writes() (n int) {
 	w.t.Helper()
-	if err := w.applier.copied.file.db.View(func(tx *bolt.Tx) error { n = tx.ID(); return nil }); err != nil {
+	db, err := bolt.Open(filepath.Join(w.cfg.DataDir, "bindings.db"), 0, &bolt.Options{ReadOnly: true})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer db.Close()
+	if err := db.View(func(tx *bolt.Tx) error { n = tx.ID(); return nil }); err != nil {
 		w.t.Fatal(err)
 	}
 	return n

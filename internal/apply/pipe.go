@@ -60,12 +60,12 @@ func (p *pipe) serve(ctx context.Context) error {
 	if err := p.l.f.a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	permit, err := p.l.f.a.topics.ensure(ctx, p.l.tp)
+	permit, err := p.l.f.a.topics.Ensure(ctx, p.l.tp)
 	if err != nil {
 		return err
 	}
-	defer permit.release()
-	at, err := p.attach(ctx, permit.revoked)
+	defer permit.Release()
+	at, err := p.attach(ctx, permit.Revoked)
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,15 @@
 package apply
 
 import (
-	"maps"
+	"errors"
 
 	"lockstep/fsm"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
+
+// ErrNotQuarantined is returned when a partition that is not quarantined is released or rebuilt.
+var ErrNotQuarantined = errors.New("partition is not quarantined on this node")
 
 // laneQuarantine is the quarantine of a lane. The lane's mu guards it, but not the channel.
 type laneQuarantine struct {
@@ -46,7 +49,11 @@ func (l *lane) endQuarantine() {
 // waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
 func (p *pipe) waitInQuarantine(reason string) bool {
 	l := p.l
-	from, known := l.f.a.quarantines.begin(l.tp, reason, l.f.newestDispatched())
+	stored, known, err := l.f.a.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // before the lane shows it
+	if err != nil {
+		l.f.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
+			"partition", l.tp, "error", err)
+	}
 	if !known {
 		l.f.a.countPath(PathQuarantine)
 	}
@@ -58,7 +65,7 @@ func (p *pipe) waitInQuarantine(reason string) bool {
 	default:
 	}
 	l.mu.Lock()
-	l.quarantine.index = from // before the state shows the quarantine
+	l.quarantine.index = stored.From // before the state shows the quarantine
 	l.mu.Unlock()
 	l.stopServing(StateQuarantined, reason, ErrQuarantined)
 	l.mu.Lock()
@@ -82,11 +89,9 @@ func (a *Applier) Quarantines() map[repair.Cause]uint64 {
 	out := make(map[repair.Cause]uint64)
 	for _, c := range repair.Causes() {
 		out[c] = 0
-	}
-	if q := a.quarantines; q != nil {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		maps.Copy(out, q.counts)
+		if a.quarantines != nil { // metrics are read before Open too
+			out[c] = a.quarantines.Count(c)
+		}
 	}
 	return out
 }
@@ -102,8 +107,11 @@ func (a *Applier) Release(tp fsm.TP) error {
 	if !l.isQuarantined() {
 		return ErrNotQuarantined
 	}
-	if err := a.quarantines.lift(tp); err != nil {
+	switch found, err := a.quarantines.End(tp); {
+	case err != nil:
 		return err
+	case !found:
+		return ErrNotQuarantined
 	}
 	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
 		"topic", l.name, "partition", tp.Partition)

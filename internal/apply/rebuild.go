@@ -8,8 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/fsm"
-	"lockstep/internal/broker"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/failpoint"
 )
 
@@ -26,10 +25,6 @@ import (
 //	topic created, bound  the same: the empty topic is deleted and created once more
 //	quarantine deleted    the lanes attach to an empty topic and copy; then the rebuild lock ends
 
-// ErrNotOurs is returned when a rebuild would delete a topic with records that this node did
-// not create.
-var ErrNotOurs = errors.New("the broker's topic of that name was not made by lockstep")
-
 // Damage is a topic with quarantined partitions on this node.
 type Damage struct {
 	Topic      uint64
@@ -44,7 +39,7 @@ func (a *Applier) Damaged() []Damage {
 	a.mu.RLock()
 	by := make(map[uint64]*Damage)
 	for tp, l := range a.lanes {
-		begun := a.quarantines.rebuilding(tp.Topic)
+		begun := a.quarantines.Rebuilding(tp.Topic)
 		trouble := l.quarantineStatus()
 		if trouble == nil && !begun {
 			continue
@@ -84,35 +79,30 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer context.AfterFunc(a.ctx, func() { cancel(ErrClosed) })()
 	defer cancel(nil)
-	_, _, want := a.topics.lookup(topic)
-	if want == nil {
+	held, err := a.topics.Hold(ctx, topic)
+	if errors.Is(err, topics.ErrDeleted) {
 		return ErrNotOpen
 	}
-	o, err := a.topics.lock(ctx, want.Name, topic)
 	if err != nil {
 		return err
 	}
-	defer o.unlock()
-	b, bound, want := a.topics.lookup(topic)
-	switch {
-	case want == nil || b.Gone || a.topics.newestTopic(o) > topic:
-		return ErrNotOpen
-	case !a.quarantines.rebuilding(topic) && len(a.quarantines.of(topic)) == 0 &&
-		!slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined):
+	defer held.Release()
+	want, begun := held.Open, a.quarantines.Rebuilding(topic)
+	if !begun && len(a.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
 		return ErrNotQuarantined
 	}
-	if err := a.topics.broker.WaitUp(ctx); err != nil {
+	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	if !force && !a.quarantines.rebuilding(topic) {
-		if err := a.topics.mayDelete(ctx, want, b, bound); err != nil {
+	if !force && !begun {
+		if err := held.MayDelete(ctx); err != nil {
 			return err
 		}
 	}
 	if err := a.awaitQuarantined(ctx, topic); err != nil {
 		return err
 	}
-	if err := a.recreateTopic(ctx, want); err != nil {
+	if err := a.recreateTopic(ctx, held); err != nil {
 		return fmt.Errorf("rebuild topic %s: %w", want.Name, err)
 	}
 	for _, l := range a.lanesOf(topic) {
@@ -122,59 +112,26 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 	return nil
 }
 
-// recreateTopic deletes the topic on the broker and creates it again. The topic's name is
-// locked, and its quarantined lanes wait.
-func (a *Applier) recreateTopic(ctx context.Context, want *fsm.Open) error {
+// recreateTopic deletes the topic on the broker and creates it again. Its quarantined lanes wait.
+func (a *Applier) recreateTopic(ctx context.Context, held *topics.Held) error {
+	want := held.Open
 	failpoint.Hit(failpoint.RebuildBefore)
-	if err := a.quarantines.beginRebuild(want.Topic); err != nil {
+	if err := a.quarantines.BeginRebuild(want.Topic); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildMarked)
 	a.log.Warn("rebuilding a quarantined topic: its copy on this broker is deleted", "topic", want.Name,
-		"quarantined", len(a.quarantines.of(want.Topic)))
+		"quarantined", len(a.quarantines.OfTopic(want.Topic)))
 	for _, l := range a.lanesOf(want.Topic) {
 		l.showRebuilding()
 	}
-	if err := a.topics.revoke(ctx, want.Topic); err != nil {
-		return err
-	}
-	if err := a.topics.broker.DeleteTopic(ctx, want.Name); err != nil {
-		return err
-	}
-	failpoint.Hit(failpoint.RebuildDeleted)
-	if err := a.topics.create(ctx, want.Topic, want); err != nil {
+	if err := held.Recreate(ctx); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildCreated)
-	err := a.quarantines.endRebuild(want.Topic)
+	err := a.quarantines.EndTopic(want.Topic)
 	failpoint.Hit(failpoint.RebuildAfter)
 	return err
-}
-
-// mayDelete returns an error unless the broker's topic is the bound one or empty. The topic's
-// name is locked.
-func (t *topics) mayDelete(ctx context.Context, want *fsm.Open, b binding, bound bool) error {
-	info, err := t.broker.Topic(ctx, want.Name)
-	switch {
-	case errors.Is(err, broker.ErrNoTopic):
-		return nil
-	case err != nil:
-		return fmt.Errorf("look the topic up: %w", err)
-	case bound:
-		if ours, err := t.isBound(ctx, b, want, info, 0); ours || err != nil {
-			return err
-		}
-	}
-	for n := range info.Partitions {
-		start, end, err := t.broker.LogEnd(ctx, want.Name, n)
-		if err != nil {
-			return fmt.Errorf("read the log end offset: %w", err)
-		}
-		if end > start {
-			return fmt.Errorf("topic %q, partition %d: %w, and it holds records: move it away, or have it deleted by force", want.Name, n, ErrNotOurs)
-		}
-	}
-	return nil
 }
 
 // awaitQuarantined returns when no quarantine of the topic is pending. Otherwise a lane could
@@ -184,7 +141,7 @@ func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 		_, changed := a.changes.Changed()
 		restless := 0
 		for _, l := range a.lanesOf(topic) {
-			_, _, noted := a.quarantines.quarantined(l.tp)
+			_, noted := a.quarantines.Get(l.tp)
 			l.mu.Lock()
 			at := l.state.inactive()
 			if !at && (noted || l.quarantine.pending != "") {

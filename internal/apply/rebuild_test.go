@@ -210,7 +210,7 @@ func TestQuarantineEndsWithItsTopic(t *testing.T) {
 		quickly(a)
 		a.ScrubWith(repair.ScrubConfig{Broker: w.local, Interval: time.Second})
 	})
-	w.await("it is forgotten", func() bool { return len(w.applier.quarantines.of(1)) == 0 })
+	w.await("it is forgotten", func() bool { return len(w.applier.quarantines.OfTopic(1)) == 0 })
 	w.settled()
 }
 

@@ -68,7 +68,7 @@ func (p *pipe) holdRefused(ref *refusal) {
 	l.progress.maxQueued = min(l.progress.maxQueued, it.base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
-		if err := l.f.a.refusals.put(l.tp, &away); err != nil {
+		if err := l.f.a.refusals.Put(l.tp, &away); err != nil {
 			l.f.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.f.a.bump()
@@ -119,7 +119,7 @@ func (l *lane) forgetRefusal(end int64) error {
 	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
 		return nil
 	}
-	if err := l.f.a.refusals.forget(l.tp); err != nil {
+	if err := l.f.a.refusals.Delete(l.tp); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -30,10 +30,7 @@ func (r repairLane) ShowCopyError(reason string)   { r.l.setCopyError(reason) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
 
 // Settings returns the topic's settings, nil if the log closed the topic.
-func (r repairLane) Settings() *fsm.Open {
-	_, _, open := r.l.f.a.topics.lookup(r.l.tp.Topic)
-	return open
-}
+func (r repairLane) Settings() *fsm.Open { return r.l.f.a.topics.Opened(r.l.tp.Topic) }
 
 func (r repairLane) AllowHoles() error {
 	if r.l.compacted.Load() {
@@ -43,7 +40,7 @@ func (r repairLane) AllowHoles() error {
 	if open == nil {
 		return ErrClosed
 	}
-	return r.l.f.a.topics.noteCompacted(open)
+	return r.l.f.a.topics.NoteCompacted(open)
 }
 
 func (r repairLane) SettingsAllowHoles() bool {
@@ -135,7 +132,7 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 		return
 	}
 	before, _, served := repairLane{l}.View()
-	b, bound, _ := h.a.topics.lookup(tp.Topic)
+	b, bound := h.a.topics.Binding(tp.Topic)
 	info, err := h.a.cfg.Broker.Topic(ctx, l.name)
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) || err == nil && bound && info.UUID == b.UUID {
 		return
@@ -150,9 +147,14 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 }
 
 func (h scrubHost) ForgetDeletedTopics() {
-	err := h.a.quarantines.forget(func(topic uint64) bool { b, bound, _ := h.a.topics.lookup(topic); return bound && b.Gone })
-	if err != nil {
-		h.a.log.Warn("cannot delete the quarantines of a deleted topic", "error", err)
+	for _, topic := range h.a.quarantines.Topics() {
+		if b, _ := h.a.topics.Binding(topic); !b.Gone {
+			continue
+		}
+		if err := h.a.quarantines.EndTopic(topic); err != nil {
+			h.a.log.Warn("cannot delete the quarantines of a deleted topic", "error", err)
+			return
+		}
 	}
 }
 

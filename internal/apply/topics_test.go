@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/store"
 	"lockstep/internal/broker"
+	"lockstep/internal/watch"
 )
 
 // recreate closes topic 1 in both groups, in the given order, and opens topic 2 with the same
@@ -108,18 +110,17 @@ func TestOldAppendsNeverReachTheNewTopic(t *testing.T) {
 	w.send(tpC, 5)
 	<-sent
 	<-sent
+	permit, err := w.applier.topics.Ensure(t.Context(), tpA) // to see when permits are revoked
+	if err != nil {
+		t.Fatal(err)
+	}
 	// Group 2 has not read the close yet.
 	w.closeTopic(1, 1)
 	w.open(1, 2, "a", 0, 1)
 	w.send(newA, 3)
 	w.dealt(1)
-	w.await("the old topic is asked back", func() bool {
-		topics := w.applier.topics
-		topics.mu.Lock()
-		defer topics.mu.Unlock()
-		u := topics.permits[1]
-		return u != nil && u.revoking
-	})
+	w.await("the old topic is asked back", func() bool { return watch.Closed(permit.Revoked) })
+	permit.Release()
 	early := make(chan error, 1)
 	w.applier.WhenVisible(newA, 1, func(err error) { early <- err })
 	select {
@@ -201,7 +202,7 @@ func TestTopicClosedBeforeItWasCreated(t *testing.T) {
 	w.open(1, 1, "a", 0, 1)
 	w.closeTopic(1, 1)
 	w.await("the end of the topic is noted", func() bool {
-		b, _, _ := w.applier.topics.lookup(1)
+		b, _ := w.applier.topics.Binding(1)
 		return b.Gone
 	})
 	w.open(2, 1, "a", 2)
@@ -297,16 +298,9 @@ func TestOpenFailsOnBadBindings(t *testing.T) {
 	if err := a.Open(nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("opened after Close: %v", err)
 	}
-	b, err := openBindings(filepath.Join(w.cfg.DataDir, "bindings.db"))
+	b, err := store.Open(filepath.Join(w.cfg.DataDir, "bindings.db"))
 	if err != nil {
 		t.Fatal(err)
-	}
-	want := binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true}
-	if err := b.put(7, want); err != nil {
-		t.Fatal(err)
-	}
-	if all, err := b.all(); err != nil || len(all) != 1 || all[7] != want {
-		t.Errorf("bindings are %v (%v)", all, err)
 	}
 	// Another process has the file open.
 	a = New(w.cfg)
@@ -314,7 +308,7 @@ func TestOpenFailsOnBadBindings(t *testing.T) {
 		t.Error("two appliers use one data_dir")
 	}
 	_ = a.Close()
-	_ = b.close()
+	_ = b.Close()
 	if err := os.WriteFile(filepath.Join(w.cfg.DataDir, "bindings.db"), []byte("not bolt, and long enough to look at"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package apply
+package topics
 
 import (
 	"context"
@@ -24,32 +24,16 @@ import (
 //
 // A crash before the binding is stored leaves one of these states again.
 
-// adoptedLog is the part of an adopted partition's log that is older than the adoption. It never
-// changes.
-type adoptedLog struct {
-	end   int64          // batches below it have other producers' identities; 0: the topic was not adopted
-	state *fsm.Partition // the partition when it was adopted, for a checkpoint that lacks it; nil: empty
-}
-
-// asCommitted converts batches of a topic's log on the local broker to the form in which they are
-// compared.
-func (a *adoptedLog) asCommitted(topic uint64, raw []byte) []byte {
-	if a.end == 0 {
-		return raw
-	}
-	return fsm.AsCommitted(topic, a.end, raw)
-}
-
 // takeAdopted handles an unbound topic on the broker with the name of an adopted one. It
 // reports whether nothing is left to do. The name is locked.
-func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
+func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) (bool, error) {
 	if want.Adopted == nil {
 		return false, nil
 	}
-	here := survey.CopyID(t.self, info.UUID, ends)
+	here := survey.CopyID(k.self, info.UUID, ends)
 	discard := slices.Contains(want.Adopted.Discard, here)
 	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
-		last, err := t.someLastBatch(ctx, info, 0)
+		last, err := k.someLastBatch(ctx, info, 0)
 		if err != nil {
 			return true, err
 		}
@@ -57,13 +41,13 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	}
 	switch {
 	case survey.IsHolder(want.Adopted, here):
-		return true, t.bindHeld(ctx, id, want, info, ends)
+		return true, k.bindHeld(ctx, id, want, info, ends)
 	case discard:
-		t.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
-		if err := t.broker.DeleteTopic(ctx, want.Name); err != nil {
+		k.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
+		if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
 			return true, fmt.Errorf("delete the topic that was given up: %w", err)
 		}
-		return true, t.create(ctx, id, want)
+		return true, k.create(ctx, id, want)
 	case survey.HasRecords(ends):
 		return true, repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
 	}
@@ -71,7 +55,7 @@ func (t *topics) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 }
 
 // bindHeld binds a topic that the broker held before the adoption, with all its records.
-func (t *topics) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
+func (k *Keeper) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
 	if n := len(want.Adopted.Partitions); int(info.Partitions) < n {
 		return repair.CauseForeign.Errorf("the broker's topic %q has %d partitions, %d were adopted", want.Name, info.Partitions, n)
 	}
@@ -81,20 +65,20 @@ func (t *topics) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info b
 				want.Name, n, end, was)
 		}
 	}
-	if err := t.extend(ctx, info, want); err != nil {
+	if err := k.extend(ctx, info, want); err != nil {
 		return err
 	}
-	_, defaults, known, err := t.applyConfig(ctx, want)
+	_, defaults, known, err := k.applyConfig(ctx, want)
 	if err != nil {
 		return err
 	}
-	config, _, _ := t.configOf(want)
-	if err := t.put(id, binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: known && setsCleanupPolicy(config)}); err != nil {
+	config, _, _ := k.configOf(want)
+	if err := k.bound.Put(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: known && setsCleanupPolicy(config)}); err != nil {
 		return err
 	}
-	t.noteConfigSeen(want, defaults)
-	t.sendNewerConfig(id, want.Revision, defaults)
-	t.log.Info("adopted the broker's topic as it is", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
+	k.noteConfigSeen(want, defaults)
+	k.sendNewerConfig(id, want.Revision, defaults)
+	k.log.Info("adopted the broker's topic as it is", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
 	return nil
 }
 
@@ -104,24 +88,24 @@ const keptAside = "the broker keeps a copy of its own of topic %q aside, with ot
 // isBound reports whether the broker's topic is the one of the binding. Without topic ids the name
 // decides. But a copy that lost an adoption may come back from a backup, and its records would pass
 // for adopted ones. So a node that was no holder also checks who wrote last, from partition first on.
-func (t *topics) isBound(ctx context.Context, b binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
-	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(t.self)) {
+func (k *Keeper) isBound(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
+	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil
 	}
-	last, err := t.someLastBatch(ctx, info, first)
+	last, err := k.someLastBatch(ctx, info, first)
 	return last == nil || stamp.Foreign(want.Topic, last) == "", err
 }
 
 // someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none
 // has.
-func (t *topics) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {
+func (k *Keeper) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {
 	for i := range info.Partitions {
 		n := (first + i) % info.Partitions
-		_, end, err := t.broker.LogEnd(ctx, info.Name, n)
+		_, end, err := k.broker.LogEnd(ctx, info.Name, n)
 		if err != nil {
 			return nil, fmt.Errorf("read the log end offset: %w", err)
 		}
-		if last, err := broker.LastBatchIfAny(ctx, t.broker, info.Name, n, end); last != nil || err != nil {
+		if last, err := broker.LastBatchIfAny(ctx, k.broker, info.Name, n, end); last != nil || err != nil {
 			return last, err
 		}
 	}

@@ -1,4 +1,4 @@
-package apply
+package topics
 
 import (
 	"context"
@@ -16,28 +16,28 @@ type topicPermits struct {
 	idle     chan struct{} // closed when the last holder has finished
 }
 
-// appendPermit is the right to append to a topic. When revoked is closed, the holder waits for
-// its answers, or for the loss of its connection, and calls release.
-type appendPermit struct {
-	revoked <-chan struct{}
-	release func() // may be called more than once
+// Permit is the right to append to a topic. When Revoked is closed, the holder waits for
+// its answers, or for the loss of its connection, and calls Release.
+type Permit struct {
+	Revoked <-chan struct{}
+	Release func() // may be called more than once
 }
 
 // permit returns a new permit. The topic's name is locked.
-func (t *topics) permit(id uint64) *appendPermit {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	u := t.permits[id]
+func (k *Keeper) permit(id uint64) *Permit {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	u := k.permits[id]
 	if u == nil {
 		u = &topicPermits{revoked: make(chan struct{}), idle: make(chan struct{})}
-		t.permits[id] = u
+		k.permits[id] = u
 	}
 	u.n++
-	return &appendPermit{revoked: u.revoked, release: sync.OnceFunc(func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
+	return &Permit{Revoked: u.revoked, Release: sync.OnceFunc(func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
 		if u.n--; u.n == 0 {
-			delete(t.permits, id)
+			delete(k.permits, id)
 			close(u.idle)
 		}
 	})}
@@ -45,14 +45,14 @@ func (t *topics) permit(id uint64) *appendPermit {
 
 // revoke returns when no lane has a permit for the topic. The topic's name is locked, so no
 // lane gets a new one.
-func (t *topics) revoke(ctx context.Context, id uint64) error {
-	t.mu.Lock()
-	u := t.permits[id]
+func (k *Keeper) revoke(ctx context.Context, id uint64) error {
+	k.mu.Lock()
+	u := k.permits[id]
 	if u != nil && !u.revoking {
 		u.revoking = true
 		close(u.revoked)
 	}
-	t.mu.Unlock()
+	k.mu.Unlock()
 	if u == nil {
 		return nil
 	}

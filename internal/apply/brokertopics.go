@@ -1,0 +1,34 @@
+package apply
+
+import (
+	"lockstep/internal/apply/topics"
+	"lockstep/internal/broker"
+)
+
+// What the rest of the node asks about the broker's topics. Package topics describes the methods.
+
+// BoundTopic is a topic of the catalog with its id on the broker.
+type BoundTopic = topics.Bound
+
+// ErrNotOurs is returned when a rebuild would delete a topic with records that this node did not create.
+var ErrNotOurs = topics.ErrNotOurs
+
+// BoundTopics returns the newest topics that the broker has; nil before Open.
+func (a *Applier) BoundTopics(limit int) []BoundTopic {
+	if a.topics == nil {
+		return nil
+	}
+	return a.topics.Newest(limit)
+}
+
+// IsBound reports whether the broker's topic belongs, or belonged, to the catalog.
+func (a *Applier) IsBound(info broker.TopicInfo) bool { return a.topics.IsBound(info) }
+
+// HadTopic reports whether a topic of the catalog has or had that name on this node.
+func (a *Applier) HadTopic(name string) bool { return a.topics.HadName(name) }
+
+// Compacted reports whether the local broker's copy of a topic may have holes or fillers.
+func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic) }
+
+// SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.
+func (a *Applier) SetTopicDefaults(own, all map[string]string) { a.topics.SetDefaults(own, all) }

@@ -1,0 +1,61 @@
+package topics
+
+import (
+	"cmp"
+	"encoding/hex"
+	"slices"
+
+	"lockstep/internal/broker"
+)
+
+// Binding ties a topic of the catalog to the broker's topic id. It is stored, because a name
+// does not identify a topic.
+type Binding struct {
+	Name string   `json:"name"`
+	UUID [16]byte `json:"uuid"` // the broker's topic id, zero if it has none
+	Gone bool     `json:"gone"` // the topic was deleted and must not be created again
+	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
+	// default has no effect on it.
+	HasCleanupPolicy bool `json:"told,omitempty"`
+}
+
+// Binding returns the binding of a topic.
+func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get(id) }
+
+// Bound is a topic of the catalog with its id on the broker.
+type Bound struct {
+	ID   uint64 `json:"id"`
+	Name string `json:"name"`
+	UUID string `json:"uuid"`
+}
+
+// Newest returns the newest topics that have an id on the broker, at most limit, the newest first.
+func (k *Keeper) Newest(limit int) (out []Bound) {
+	for id, b := range k.bound.All() {
+		if b.Gone || b.UUID == [16]byte{} || len(out) == limit && id < out[limit-1].ID {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(out, id, func(t Bound, id uint64) int { return cmp.Compare(id, t.ID) })
+		out = slices.Insert(out, at, Bound{id, b.Name, hex.EncodeToString(b.UUID[:])})
+		out = out[:min(limit, len(out))]
+	}
+	return out
+}
+
+// IsBound reports whether the broker's topic belongs, or belonged, to the catalog. If topics
+// have no ids, it compares names.
+func (k *Keeper) IsBound(info broker.TopicInfo) bool {
+	for _, b := range k.bound.All() {
+		if b.UUID == info.UUID && (info.UUID != [16]byte{} || b.Name == info.Name && !b.Gone) {
+			return true
+		}
+	}
+	return false
+}
+
+// HadName reports whether a topic of the catalog has or had that name on this node.
+func (k *Keeper) HadName(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.names[name] != nil
+}

@@ -1,0 +1,92 @@
+package topics
+
+import (
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// If a topic's cleanup.policy names compact, each broker removes records by itself. The log
+// then has holes for ever, even if the policy changes later, and its hash is unknown. Each node
+// has its own mark that says so. It is stored before the broker is told to compact, and when a
+// log that may have holes is copied from a peer.
+
+// CompactedMark returns the mark of a topic. Once the topic's settings name compact, it stays
+// set.
+func (k *Keeper) CompactedMark(o *fsm.Open) *atomic.Bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.compactedMarkLocked(o)
+}
+
+func (k *Keeper) compactedMarkLocked(o *fsm.Open) *atomic.Bool {
+	m := k.compacted[o.Topic]
+	if m == nil {
+		m = new(atomic.Bool)
+		k.compacted[o.Topic] = m
+	}
+	if broker.NamesCompact(o.Config) {
+		m.Store(true)
+	}
+	return m
+}
+
+// NoteCompacted notes that the broker's copy of a topic may have holes from now on.
+func (k *Keeper) NoteCompacted(o *fsm.Open) error {
+	k.CompactedMark(o).Store(true)
+	if k.marks.Has(fsm.TP{Topic: o.Topic}) {
+		return nil
+	}
+	return k.marks.Put(fsm.TP{Topic: o.Topic}, true)
+}
+
+// compactedBefore reports whether the broker may have compacted its copy because of its own
+// default, before the topic was adopted or got a cleanup policy.
+func (k *Keeper) compactedBefore(o *fsm.Open) bool {
+	b, _ := k.bound.Get(o.Topic)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !b.HasCleanupPolicy && !setsCleanupPolicy(o.Config) && broker.NamesCompact(k.defaults.own)
+}
+
+func setsCleanupPolicy(config map[string]string) bool {
+	_, set := config["cleanup.policy"]
+	return set
+}
+
+// noteCleanupPolicy stores whether the broker's topic got a cleanup policy of its own. The name
+// is locked.
+func (k *Keeper) noteCleanupPolicy(id uint64, config map[string]string) error {
+	b, bound := k.bound.Get(id)
+	if !bound || b.HasCleanupPolicy == setsCleanupPolicy(config) {
+		return nil
+	}
+	b.HasCleanupPolicy = !b.HasCleanupPolicy
+	return k.bound.Put(id, b)
+}
+
+// Compacted reports whether the local broker's copy of a topic may have holes or fillers.
+func (k *Keeper) Compacted(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	m := k.compacted[topic]
+	return m != nil && m.Load()
+}
+
+// CompactsNow reports whether the broker shall compact a topic, and since when it is known to
+// have that setting; zero if it is not.
+func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
+	want := k.Opened(id)
+	if want == nil {
+		return false, time.Time{}
+	}
+	config, defaults, known := k.configOf(want)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if s := k.seenConfigs[id]; known && s.has(want.Revision, defaults) {
+		since = s.at
+	}
+	return broker.NamesCompact(config), since
+}

@@ -1,0 +1,248 @@
+// Package topics keeps the local broker's topics as the log says. It creates and extends them when
+// partitions are opened, gives them their settings, and deletes them when they are closed.
+//
+// One goroutine at a time works on a name (hold.go), and lanes append only with a permit
+// (permits.go). So a topic that is created again under its old name never meets the old one.
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/apply/store"
+	"lockstep/internal/broker"
+	"lockstep/internal/failpoint"
+	"lockstep/internal/repair"
+	"lockstep/internal/survey"
+	"lockstep/internal/watch"
+)
+
+// Broker is the local broker. Any goroutine may call its methods.
+type Broker interface {
+	// WaitUp returns when the broker is reachable.
+	WaitUp(ctx context.Context) error
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
+	ExtendTopic(ctx context.Context, name string, total int32) error
+	DeleteTopic(ctx context.Context, name string) error
+	// EnsureTopicConfig gives the topic the settings that CreateTopic would give it. It reports
+	// whether the topic had others.
+	EnsureTopicConfig(ctx context.Context, name string, config map[string]string) (changed bool, err error)
+}
+
+// Config of a Keeper.
+type Config struct {
+	Self   int32 // this node's id
+	Broker Broker
+	File   *store.File
+	// AwaitDefaults says that SetDefaults will be called. Topics without a cleanup policy wait
+	// for it.
+	AwaitDefaults bool
+	Logger        hclog.Logger
+}
+
+// Keeper keeps the broker's topics as the log says. Any goroutine may call its methods.
+type Keeper struct {
+	ctx    context.Context
+	broker Broker
+	log    hclog.Logger
+	wg     sync.WaitGroup
+
+	self          int32
+	awaitDefaults bool
+	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
+
+	bound *store.Table[uint64, Binding]
+	marks *store.Table[fsm.TP, bool] // of compacted topics, under partition 0
+
+	mu        sync.Mutex           // guards what follows
+	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
+	names     map[string]*nameOwner
+	permits   map[uint64]*topicPermits
+	defaults  brokerDefaults
+	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
+
+	seenConfigs   map[uint64]seenConfig // settings that the broker was seen to have
+	configuring   map[uint64]bool       // topics whose new settings are being sent
+	catalogTopics map[uint64]int32      // partition counts that CreateCatalogTopics has handled
+}
+
+// Open reads the stored bindings. Work in the background ends with the context.
+func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
+	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
+		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
+		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
+		seenConfigs: make(map[uint64]seenConfig), configuring: make(map[uint64]bool), catalogTopics: make(map[uint64]int32)}
+	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
+		return nil, err
+	}
+	if k.marks, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
+		return nil, err
+	}
+	for id, b := range k.bound.All() {
+		k.owner(b.Name, id)
+	}
+	for tp := range k.marks.All() {
+		k.compacted[tp.Topic] = new(atomic.Bool)
+		k.compacted[tp.Topic].Store(true)
+	}
+	return k, nil
+}
+
+// Wait returns when the work in the background has ended. The context of Open has ended.
+func (k *Keeper) Wait() { k.wg.Wait() }
+
+// Pauses of retry.
+const minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
+
+// retry calls try until it succeeds, and logs each error. It reports false if the keeper stops first.
+func (k *Keeper) retry(try func() error, message string, args ...any) bool {
+	for backoff := minBackoff; k.ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+		err := try()
+		if err == nil {
+			return true
+		}
+		k.log.With(args...).Debug(message, "error", err)
+		watch.Pause(k.ctx, backoff)
+	}
+	return false
+}
+
+// NoteOpened notes that the log opened partitions of a topic or changed its settings. Feeders
+// call it.
+func (k *Keeper) NoteOpened(o *fsm.Open) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	old := k.want[o.Topic]
+	k.want[o.Topic] = MergeOpens(old, o)
+	k.compactedMarkLocked(o)
+	k.owner(o.Name, o.Topic)
+	if old != nil && old.Revision < o.Revision {
+		k.reconfigure(o.Topic)
+	}
+}
+
+// Opened returns a topic with its newest settings, nil if the log has not opened it or closed it.
+func (k *Keeper) Opened(id uint64) *fsm.Open {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.want[id]
+}
+
+// Ensure returns when the broker has the partition, in the bound topic, with a permit to
+// append. A repair.QuarantineError means that the broker has a foreign topic of that name.
+func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
+	h, err := k.Hold(ctx, tp.Topic)
+	if err != nil {
+		return nil, err
+	}
+	defer h.Release()
+	b, bound, want := h.binding, h.bound, h.Open
+	if err := k.deleteOlder(ctx, want.Name, tp.Topic); err != nil {
+		return nil, err
+	}
+	info, err := k.broker.Topic(ctx, want.Name)
+	if err == nil && bound {
+		bound, err = k.isBound(ctx, b, want, info, tp.Partition)
+	}
+	switch {
+	case errors.Is(err, broker.ErrNoTopic):
+		err = k.createAgain(ctx, tp.Topic, bound, want)
+	case err != nil:
+		err = fmt.Errorf("look the topic up: %w", err)
+	case !bound:
+		err = k.takeOver(ctx, tp.Topic, want)
+	default:
+		if err = k.extend(ctx, info, want); err == nil {
+			err = k.configure(ctx, want)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return k.permit(tp.Topic), nil
+}
+
+// createAgain creates a topic that the broker lacks.
+func (k *Keeper) createAgain(ctx context.Context, id uint64, bound bool, want *fsm.Open) error {
+	if bound {
+		k.log.Warn("the broker lost a topic: creating it again", "topic", want.Name)
+	}
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	return k.create(ctx, id, want)
+}
+
+func (k *Keeper) extend(ctx context.Context, info broker.TopicInfo, want *fsm.Open) error {
+	if info.Partitions >= want.Total {
+		return nil
+	}
+	if err := k.broker.ExtendTopic(ctx, want.Name, want.Total); err != nil {
+		return fmt.Errorf("extend the topic to %d partitions: %w", want.Total, err)
+	}
+	return nil
+}
+
+// create creates the topic on the broker, then binds it. A crash in between leaves an empty
+// topic, which takeOver replaces.
+func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
+	failpoint.Hit(failpoint.TopicCreateBefore)
+	config, defaults, _ := k.configOf(want)
+	if broker.NamesCompact(config) {
+		if err := k.NoteCompacted(want); err != nil {
+			return err
+		}
+	}
+	info, err := k.broker.CreateTopic(ctx, want.Name, want.Total, config)
+	if err != nil {
+		return fmt.Errorf("create the topic: %w", err)
+	}
+	failpoint.Hit(failpoint.TopicCreateAfter)
+	if err := k.bound.Put(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config)}); err != nil {
+		return err
+	}
+	failpoint.Hit(failpoint.TopicBindAfter)
+	k.noteConfigSeen(want, defaults)
+	k.sendNewerConfig(id, want.Revision, defaults)
+	k.log.Info("created topic on the broker", "topic", want.Name, "topic-id", id, "partitions", info.Partitions)
+	return nil
+}
+
+// takeOver handles a topic on the broker that is not bound. It replaces an empty one, and does
+// not touch one with records.
+func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
+	if err := k.revoke(ctx, id); err != nil {
+		return err
+	}
+	info, err := k.broker.Topic(ctx, want.Name)
+	if err != nil {
+		return fmt.Errorf("look the topic up: %w", err)
+	}
+	ends := make([]int64, info.Partitions)
+	for n := range info.Partitions {
+		if _, ends[n], err = k.broker.LogEnd(ctx, want.Name, n); err != nil {
+			return fmt.Errorf("read the log end offset: %w", err)
+		}
+	}
+	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
+		return err
+	}
+	if survey.HasRecords(ends) {
+		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
+	}
+	k.log.Info("replacing an empty topic that lockstep did not create", "topic", want.Name)
+	if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
+		return fmt.Errorf("delete the empty topic: %w", err)
+	}
+	return k.create(ctx, id, want)
+}
