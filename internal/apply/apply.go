@@ -7,7 +7,7 @@
 // pipelined connection, and checks the offset in every answer. If a lane holds too much in
 // memory, it drops its batches and reads them again from the log.
 //
-// feeder.go reads the log. lane.go lists the parts of a lane, attempt.go is its goroutine, attach.go
+// feeder.go reads the log. lane.go lists the parts of a lane, worker.go is its goroutine, attach.go
 // compares and pipe.go appends. Package topics creates and deletes the broker's topics. checkpointer.go
 // and flush.go decide which part of the log may be trimmed.
 package apply
@@ -25,7 +25,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/apply/store"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
@@ -81,7 +80,6 @@ type Applier struct {
 	scrubber *repair.Scrubber // nil: scrubbing is not set up; set before Open
 
 	// Set by Open.
-	file   *store.File
 	topics *topics.Keeper
 	notes
 
@@ -126,15 +124,12 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if a.ctx.Err() != nil {
 		return fmt.Errorf("open the applier: %w", context.Cause(a.ctx))
 	}
-	var err error
-	if a.file, err = store.Open(filepath.Join(a.cfg.DataDir, "bindings.db")); err != nil {
-		return fmt.Errorf("open the bindings of topics to the broker's: %w", err)
-	}
-	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	err := a.notes.open(filepath.Join(a.cfg.DataDir, "bindings.db"))
 	if err != nil {
 		return err
 	}
-	if a.notes, err = openNotes(a.file); err != nil {
+	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	if err != nil {
 		return err
 	}
 	for id, l := range logs {
@@ -298,11 +293,12 @@ func (a *Applier) Status(group uint32) GroupStatus {
 }
 
 // startLane starts the lane of an opened partition.
-func (a *Applier) startLane(l *lane) {
+func (a *Applier) startLane(l *lane, inCheckpoint bool) {
+	p := &pipe{l: l, inCheckpoint: inCheckpoint, oldRefusal: l.refusal.saved != nil}
 	a.mu.Lock()
 	a.lanes[l.tp] = l
 	a.mu.Unlock()
-	a.wg.Go(func() { l.run() })
+	a.wg.Go((&worker{l: l, p: p, backoff: minBackoff}).run)
 }
 
 // dropLane stops the lane of a closed partition.
@@ -312,6 +308,6 @@ func (a *Applier) dropLane(tp fsm.TP) {
 	delete(a.lanes, tp)
 	a.mu.Unlock()
 	if l != nil {
-		l.stop(ErrClosed)
+		l.cancel(ErrClosed)
 	}
 }

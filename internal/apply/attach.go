@@ -14,8 +14,10 @@ import (
 	"lockstep/kafkawire"
 )
 
-// attachment is one connection of a lane, with the broker's log end at its beginning.
+// attachment is one connection of a pipe. It compares the broker's log end at its beginning with the
+// committed log. The pipe sends nothing until they agree.
 type attachment struct {
+	p       *pipe
 	sess    Session
 	revoked <-chan struct{}
 	results chan broker.Result // answers, in the order of the appends; nil before the first
@@ -29,10 +31,12 @@ type attachment struct {
 // attach connects to the broker and reads the end of its log. The broker has the topic. A lane
 // attaches when the node starts, and after every lost connection: the broker may have restarted
 // and lost batches. compareStart then decides where the lane goes on.
-func (p *pipe) attach(ctx context.Context, revoked <-chan struct{}) (*attachment, error) {
+func attach(ctx context.Context, p *pipe, revoked <-chan struct{}) (*attachment, error) {
 	l := p.l
-	l.noteTopicExists()
-	sess, err := l.f.a.cfg.Broker.Session(ctx)
+	if l.state == StateOpening { // only this goroutine changes it
+		l.setState(StateAttaching, "")
+	}
+	sess, err := l.a.cfg.Broker.Session(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the broker: %w", err)
 	}
@@ -43,63 +47,63 @@ func (p *pipe) attach(ctx context.Context, revoked <-chan struct{}) (*attachment
 	}
 	p.noLateAppends = true
 	failpoint.Hit(failpoint.AttachBefore)
-	at, err := l.readBroker(ctx)
-	if err != nil {
+	at := &attachment{p: p, sess: sess, revoked: revoked}
+	if err := at.readBroker(ctx); err != nil {
 		return nil, err
 	}
 	failpoint.Hit(failpoint.AttachAfter)
-	at.sess, at.revoked = sess, revoked
 	return at, nil
 }
 
 // readBroker reads the broker's log end and last batch.
-func (l *lane) readBroker(ctx context.Context) (*attachment, error) {
-	b := l.f.a.cfg.Broker
-	l.recheckLogStart()
+func (at *attachment) readBroker(ctx context.Context) error {
+	l := at.p.l
+	b := l.a.cfg.Broker
+	l.mu.Lock()
+	l.start.have = 0 // the broker stores its log start once a minute, so after a crash it may be older
+	l.mu.Unlock()
 	start, end, err := b.LogEnd(ctx, l.name, l.tp.Partition)
 	if err != nil {
-		return nil, fmt.Errorf("read the log end offset: %w", err)
+		return fmt.Errorf("read the log end offset: %w", err)
 	}
-	if start, err = l.restoreLogStart(ctx, start, end); err != nil {
-		return nil, err
+	if start, err = at.restoreLogStart(ctx, start, end); err != nil {
+		return err
 	}
-	at := &attachment{end: end, moment: l.f.now()}
+	at.end, at.moment = end, l.f.now()
 	if end == start {
-		return at, nil
+		return nil
 	}
 	raw, err := b.LastBatch(ctx, l.name, l.tp.Partition, end)
 	switch {
 	case errors.Is(err, broker.ErrNoBatch) && l.compacted.Load():
-		return at, nil // compaction removed it
+		return nil // compaction removed it
 	case err != nil:
-		return nil, fmt.Errorf("read the last batch: %w", err)
+		return fmt.Errorf("read the last batch: %w", err)
 	}
 	if at.last, _, err = kafkawire.ParseBatch(l.adopted.asCommitted(l.tp.Topic, raw)); err != nil {
-		return nil, repair.CauseCorrupt.Errorf("the broker's last batch before offset %d is unreadable: %v", end, err)
+		return repair.CauseCorrupt.Errorf("the broker's last batch before offset %d is unreadable: %v", end, err)
 	}
 	if diff := stamp.Foreign(l.tp.Topic, at.last); diff != "" {
-		return nil, repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", at.last.BaseOffset(), diff)
+		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", at.last.BaseOffset(), diff)
 	}
-	return at, nil
+	return nil
 }
 
 // compareStart compares the broker's log end with the batches that this lane knows, and with
 // the start of its input. If they do not meet, the lane starts over at the newest checkpoint.
-func (p *pipe) compareStart(at *attachment) error {
-	l := p.l
+func (at *attachment) compareStart() error {
+	p, l := at.p, at.p.l
 	if mutant.On(mutant.SkipEndOffsetCheck) || mutant.On(mutant.StartOverOnEmptyBroker) && at.end == 0 {
 		at.agreed = true
 		return nil
 	}
 	acked := l.progress.acked // only this goroutine changes it
 	known := max(acked, l.progress.prevBatch.end())
-	switch {
-	case p.restarting:
-	case at.end < known:
+	if !p.restarting && at.end < known {
 		p.startOver()
 	}
 	if p.restarting {
-		if err := p.startFromCheckpoint(at, acked); err != nil {
+		if err := at.startFromCheckpoint(acked); err != nil {
 			return err
 		}
 		known = l.progress.prevBatch.end()
@@ -115,51 +119,28 @@ func (p *pipe) compareStart(at *attachment) error {
 			return err
 		}
 	}
-	p.noteAgreed(at)
-	l.advance(at.end, load{}, p.oldest())
+	at.noteAgreed()
+	p.advance(at.end, load{})
 	return nil
 }
 
 // noteAgreed notes that the broker's log agrees with the committed log up to its end.
-func (p *pipe) noteAgreed(at *attachment) {
-	l := p.l
+func (at *attachment) noteAgreed() {
+	p, l := at.p, at.p.l
 	at.agreed = true
 	l.mu.Lock()
 	copying := l.copying.target > 0
 	l.mu.Unlock()
-	if old := l.inCheckpoint || at.end > 0; old && !p.attached && !copying {
-		l.f.a.countRecovery(l, PathReplay, "log-end-offset", at.end)
+	if old := p.inCheckpoint || at.end > 0; old && !p.attached && !copying {
+		l.a.countRecovery(l, PathReplay, "log-end-offset", at.end)
 	}
 	p.attached = true
 }
 
-// oldest returns the entry of the first batch in the pipe, 0 if none.
-func (p *pipe) oldest() uint64 {
-	if len(p.pending) == 0 {
-		return 0
-	}
-	return p.pending[0].index
-}
-
-// startOver drops all batches. The next attach begins at the newest checkpoint.
-func (p *pipe) startOver() {
-	l := p.l
-	p.pending, p.last, p.restarting = nil, nil, true
-	l.f.invalidations.Add(1) // the broker may have lost applied batches
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.stopInput()
-	l.queue.release(l.queue.load)
-	l.requests.clear()
-	l.progress.compared = false
-	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""
-	l.progress.oldest = max(l.f.checkpointIndex.Load(), 1)
-}
-
 // startFromCheckpoint makes the lane's input begin at the newest checkpoint. If the broker's
 // log ends below it, the input begins there, with a copy.
-func (p *pipe) startFromCheckpoint(at *attachment, acked int64) error {
-	l := p.l
+func (at *attachment) startFromCheckpoint(acked int64) error {
+	p, l := at.p, at.p.l
 	checkpoint, err := l.f.checkpoint()
 	if err != nil {
 		return err
@@ -186,13 +167,13 @@ func (p *pipe) startFromCheckpoint(at *attachment, acked int64) error {
 	l.mu.Unlock()
 	switch {
 	case target > 0 && at.end == 0 && l.adopted.state != nil && target == l.adopted.state.NextOffset:
-		l.f.a.countRecovery(l, PathAdopt, "copied-up-to", target)
+		l.a.countRecovery(l, PathAdopt, "copied-up-to", target)
 	case target > 0 && at.end == 0:
-		l.f.a.countRecovery(l, PathWiped, "log-end-offset", at.end, "copied-up-to", target)
+		l.a.countRecovery(l, PathWiped, "log-end-offset", at.end, "copied-up-to", target)
 	case target > 0:
-		l.f.a.countRecovery(l, PathCopy, "log-end-offset", at.end, "copied-up-to", target)
+		l.a.countRecovery(l, PathCopy, "log-end-offset", at.end, "copied-up-to", target)
 	case at.end < acked:
-		l.f.a.countRecovery(l, PathShorter, "log-end-offset", at.end, "was", acked)
+		l.a.countRecovery(l, PathShorter, "log-end-offset", at.end, "was", acked)
 	}
 	if target > 0 {
 		l.f.markIncomplete()
@@ -222,13 +203,14 @@ func (at *attachment) lastCommitted() committedBatch {
 }
 
 // skipPresent drops batches that the broker already has, and compares the last of them.
-func (p *pipe) skipPresent(at *attachment) error {
+func (at *attachment) skipPresent() error {
+	p := at.p
 	if at.agreed {
 		return nil
 	}
 	for {
 		if len(p.pending) == 0 {
-			p.pending = p.l.take()
+			p.pending = p.take()
 			if len(p.pending) == 0 {
 				return nil
 			}
@@ -243,10 +225,10 @@ func (p *pipe) skipPresent(at *attachment) error {
 			}
 			p.last = it.withoutBytes()
 			p.drop(at.end)
-			p.noteAgreed(at)
+			at.noteAgreed()
 			return nil
 		case it.base < at.end && p.l.compacted.Load() && it.mayContinue(at):
-			return p.appendRest(at)
+			return at.appendRest()
 		case it.base < at.end:
 			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.base, it.count)
 		default:
@@ -259,8 +241,8 @@ func (p *pipe) skipPresent(at *attachment) error {
 
 // checkExcess quarantines the partition if the broker's log is longer than the committed log, and
 // this node has surely read all of that. Until then the lane does not serve.
-func (p *pipe) checkExcess(at *attachment) error {
-	l := p.l
+func (at *attachment) checkExcess() error {
+	p, l := at.p, at.p.l
 	if len(p.pending) > 0 {
 		return nil
 	}

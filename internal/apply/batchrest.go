@@ -24,7 +24,8 @@ func (it *committedBatch) mayContinue(at *attachment) bool {
 func (it *committedBatch) stamp() stamp.Stamp { return stamp.New(it.epoch, it.seq) }
 
 // appendRest replaces the first pending batch by the part that the broker lacks.
-func (p *pipe) appendRest(at *attachment) error {
+func (at *attachment) appendRest() error {
+	p := at.p
 	it := &p.pending[0]
 	rest, err := it.from(p.l.tp.Topic, at.end)
 	if err != nil {
@@ -33,9 +34,9 @@ func (p *pipe) appendRest(at *attachment) error {
 	}
 	freed := load{bytes: it.size() - rest.size()}
 	p.pending[0] = rest
-	p.noteAgreed(at)
+	at.noteAgreed()
 	p.last = nil // the batch before it is not a committed one
-	p.l.advance(at.end, freed, rest.index)
+	p.advance(at.end, freed)
 	return nil
 }
 

@@ -53,6 +53,13 @@ func (a *Applier) BatchStatus(b Batch, pledge int32) string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return witness{l}.batchStatus(b, pledge)
+}
+
+// witness says what a lane's broker has of a refused batch. The lane's mu is held.
+type witness struct{ *lane }
+
+func (l witness) batchStatus(b Batch, pledge int32) string {
 	switch {
 	case l.quarantine.pending != "" || l.state == StateClosed:
 		return BatchUnknown
@@ -79,15 +86,27 @@ func (a *Applier) BatchStatus(b Batch, pledge int32) string {
 // before. There are two cases: a leader's snapshot replaced the batch's entry, and no copy has
 // brought it since; or the broker refused the batch and has not taken it since. In both cases
 // no client got an acknowledgement from this node or read the batch here. The lane must have
-// compared the broker's log end, and no copy may have reached the batch. l.mu is held.
-func (l *lane) neverHad(b Batch) bool {
+// compared the broker's log end, and no copy may have reached the batch.
+func (l witness) neverHad(b Batch) bool {
 	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
 		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
 }
 
+// rememberedRefusal returns the batch that the broker refused before a restart and still lacks,
+// nil if there is none. All Raft logs may begin after that batch. Then no broker refuses it
+// again, and only this note leads to its truncation.
+func (l witness) rememberedRefusal() *Refusal {
+	t := l.refusal.saved
+	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
+		return nil
+	}
+	return &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.since}
+}
+
 // addPledge makes a pledge to a node if to is not 0. It reports false if the lane is just
-// appending. l.mu is held.
-func (l *lane) addPledge(b Batch, to int32, pauses bool) bool {
+// appending.
+func (l witness) addPledge(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true
 	}

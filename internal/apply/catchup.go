@@ -12,18 +12,46 @@ import (
 	"lockstep/kafkawire"
 )
 
-// catchUp pushes everything from r on to one lane, until the lane can take the feeder's batches
-// again. It copies what the log no longer holds, then reads the log. If the log is trimmed
-// faster than it reads, it copies up to the newest checkpoint. It runs in its own goroutine and
-// ends with the lane or the context.
-func (f *feeder) catchUp(ctx context.Context, l *lane, r *resume, gen uint64) error {
+// catchUp feeds one lane in place of the feeder, in a goroutine of its own, until the lane can take
+// the feeder's batches again.
+type catchUp struct {
+	l   *lane
+	gen uint64 // its number; only the lane's newest catch-up may push
+}
+
+// startCatchUp starts a catch-up if one is due and there is room. It ends with the lane.
+func startCatchUp(l *lane) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.source.resume == nil || l.queue.load.bytes > l.a.cfg.LaneBytes/2 {
+		return
+	}
+	ctx, cancel, from, gen := l.source.begin(l.ctx)
+	l.a.wg.Go(func() {
+		defer cancel()
+		err := catchUp{l, gen}.run(ctx, from)
+		var d *repair.QuarantineError
+		switch {
+		case err == nil || errors.Is(err, errSuperseded) || ctx.Err() != nil:
+		case errors.As(err, &d):
+			l.startQuarantine(d.Reason)
+		default:
+			l.a.cancel(err)
+		}
+	})
+}
+
+// run pushes everything from r on. It copies what the log no longer holds, then reads the log. If
+// the log is trimmed faster than it reads, it copies up to the newest checkpoint.
+func (c catchUp) run(ctx context.Context, r *resume) error {
+	l, f := c.l, c.l.f
 	for {
 		if r.pos < r.end(l.tp) {
-			if err := f.copyUp(ctx, l, r, gen); err != nil {
+			if err := c.copyUp(ctx, r); err != nil {
 				return err
 			}
 		}
-		err := f.readOn(ctx, l, r.from, gen)
+		err := c.readOn(ctx, r.from)
 		if !errors.Is(err, errGone) {
 			return err
 		}
@@ -47,12 +75,12 @@ func (f *feeder) catchUp(ctx context.Context, l *lane, r *resume, gen uint64) er
 		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos}
 		r.applyTruncations(l.tp, l.history.truncations)
 		l.copying.startIndex = newest.Index
-		if target := r.end(l.tp); l.source.gen == gen && r.pos < target {
+		if target := r.end(l.tp); l.source.gen == c.gen && r.pos < target {
 			l.copying.target, l.progress.required = target, max(l.progress.required, target)
 		}
 		l.mu.Unlock()
 		f.markIncomplete()
-		f.a.countRecovery(l, PathCopy, "log-end-offset", r.pos, "copied-up-to", r.end(l.tp))
+		l.a.countRecovery(l, PathCopy, "log-end-offset", r.pos, "copied-up-to", r.end(l.tp))
 	}
 }
 
@@ -63,9 +91,10 @@ var errSuperseded = errors.New("superseded")
 var errGone = errors.New("the entry is not in the log any more")
 
 // readOn reads the log from the state in from until it meets the feeder.
-func (f *feeder) readOn(ctx context.Context, l *lane, from *fsm.Group, gen uint64) error {
+func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
+	l, f := c.l, c.l.f
 	for index := from.Index + 1; ; index++ {
-		rejoined, err := f.rejoin(l, index, gen)
+		rejoined, err := c.rejoin(index)
 		if rejoined || err != nil {
 			return err
 		}
@@ -90,7 +119,7 @@ func (f *feeder) readOn(ctx context.Context, l *lane, from *fsm.Group, gen uint6
 			}
 			it := newCommittedBatch(index, &r)
 			it.detach(len(data))
-			if err := l.pushCaughtUp(ctx, it, gen); err != nil {
+			if err := c.push(ctx, it); err != nil {
 				return err
 			}
 		}
@@ -108,7 +137,8 @@ func truncatedInEntry(rest []fsm.Result, r *fsm.Result) bool {
 }
 
 // rejoin gives the lane the feeder's batches again if the feeder reads entry next now.
-func (f *feeder) rejoin(l *lane, next, gen uint64) (bool, error) {
+func (c catchUp) rejoin(next uint64) (bool, error) {
+	l, f := c.l, c.l.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
@@ -117,28 +147,39 @@ func (f *feeder) rejoin(l *lane, next, gen uint64) (bool, error) {
 	case next > f.cursor+1: // a leader's snapshot was installed, and the feeder will restart this lane
 		return false, errSuperseded
 	}
-	return l.rejoin(gen)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.source.gen != c.gen {
+		return false, errSuperseded
+	}
+	l.source.following = true
+	if len(l.queue.waiting) == 0 && l.queue.load.bytes == 0 {
+		l.progress.oldest = 0
+		l.unblock()
+	}
+	return true, nil
 }
 
 // copyUp copies from r.pos up to the log end of the state in r. After an error it pauses and
 // tries again.
-func (f *feeder) copyUp(ctx context.Context, l *lane, r *resume, gen uint64) error {
+func (c catchUp) copyUp(ctx context.Context, r *resume) error {
+	l := c.l
 	backoff := minBackoff
 	want := r.state(l.tp)
 	for r.pos < want.NextOffset {
-		if f.a.copier == nil {
+		if l.a.copier == nil {
 			l.setCopyError("and there is no peer's broker to copy it from: copying is not set up")
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}
 		before := r.pos
 		failpoint.Hit(failpoint.CopyBefore)
-		err := f.a.copier.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {
+		err := l.a.copier.Fill(ctx, repairLane{l}, r.pos, r.last, want, func(base int64, b kafkawire.Batch) error {
 			if base != r.pos {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
 			it := storedBatch(max(r.from.Index, 1), base, b)
-			if err := l.pushCaughtUp(ctx, it, gen); err != nil {
+			if err := c.push(ctx, it); err != nil {
 				return err
 			}
 			r.pos, r.last = it.end(), it.raw
@@ -162,11 +203,41 @@ func (f *feeder) copyUp(ctx context.Context, l *lane, r *resume, gen uint64) err
 			backoff = minBackoff
 		}
 		l.setCopyError(err.Error())
-		f.a.log.Debug("a copy from a peer's broker does not go on", "topic", l.name, "partition", l.tp.Partition, "reason", err)
+		l.a.log.Debug("a copy from a peer's broker does not go on", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 		if !watch.Pause(ctx, backoff) {
 			return context.Cause(ctx)
 		}
 		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil
+}
+
+// push queues a batch. It waits for room.
+func (c catchUp) push(ctx context.Context, it committedBatch) error {
+	l := c.l
+	for {
+		l.mu.Lock()
+		switch {
+		case l.source.gen != c.gen:
+			l.mu.Unlock()
+			watch.Signal(l.queue.room) // the newer catch-up may wait for it
+			return errSuperseded
+		case l.history.truncations.removed(&it):
+			l.mu.Unlock()
+			return nil
+		case l.refusal.pledges.forbid(&it):
+			l.mu.Unlock()
+			return errPledged
+		case l.queue.hasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):
+			l.enqueue(it)
+			l.mu.Unlock()
+			return nil
+		}
+		l.mu.Unlock()
+		select {
+		case <-l.queue.room:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }

@@ -108,9 +108,9 @@ func (f *feeder) loadCheckpoint() error {
 		f.a.topics.NoteOpened(o)
 	}
 	for tp, part := range state.Partitions {
-		if l := f.lanes[tp]; l != nil {
+		if l, ok := f.lanes[tp]; ok {
 			l.raiseLogStart(part.LogStart)
-			f.skipEntries(l, index)
+			f.skipEntries(l.lane, index)
 			l.installState(part)
 			l.restartAtCheckpoint(errReattach)
 			continue
@@ -124,7 +124,7 @@ func (f *feeder) loadCheckpoint() error {
 		if !first {
 			f.skipEntries(l, index)
 		}
-		f.addLane(l)
+		f.addLane(l, true)
 	}
 	if state.Catalog != nil {
 		f.a.topics.RemoveDeleted(state.Catalog.WasDeleted)
@@ -140,7 +140,7 @@ func (f *feeder) loadCheckpoint() error {
 // skipEntries tells a lane that this node skips the entries up to index. Waiters for their
 // batches get ErrSkipped. f.mu is held.
 func (f *feeder) skipEntries(l *lane, index uint64) {
-	skipped := l.skip(index)
+	skipped := inlet{l}.skip(index)
 	f.callbacks = append(f.callbacks, func() { skipped.answer(ErrSkipped) })
 }
 

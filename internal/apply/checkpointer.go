@@ -175,7 +175,7 @@ func (f *feeder) blocked(index uint64) bool {
 		l.mu.Lock()
 		if l.blocks(index) {
 			f.blockedAt.Store(index)
-			f.blocker.Store(l) // under the lane's lock, so that the lane sees it in unblock
+			f.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
 			l.mu.Unlock()
 			return true
 		}

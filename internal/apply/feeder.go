@@ -34,8 +34,8 @@ type feeder struct {
 	mu               sync.Mutex // guards what follows; held while an entry is dispatched
 	machine          *fsm.Group // nil until the first checkpoint is loaded
 	cursor           uint64     // newest dispatched entry
-	lanes            map[fsm.TP]*lane
-	overfull         map[*lane]struct{} // lanes that may hold too much
+	lanes            map[fsm.TP]inlet
+	overfull         map[inlet]struct{} // lanes that may hold too much
 	callbacks        []func()           // to be called after mu is released
 	closedPartitions []fsm.TP           // their notes are deleted after mu is released
 }
@@ -45,7 +45,7 @@ type mark struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	return &feeder{a: a, id: id, log: log, checkpointer: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
-		lanes: make(map[fsm.TP]*lane), overfull: make(map[*lane]struct{})}
+		lanes: make(map[fsm.TP]inlet), overfull: make(map[inlet]struct{})}
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {
@@ -137,7 +137,7 @@ func (f *feeder) stopLanes() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, l := range f.lanes {
-		l.stop(ErrClosed)
+		l.cancel(ErrClosed)
 	}
 }
 
@@ -219,7 +219,7 @@ func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
 	case (r.Kind == fsm.KindOpen || r.Kind == fsm.KindOpenAdopted) && r.Verdict == fsm.Done:
 		f.a.topics.NoteOpened(r.Open)
 		for _, tp := range r.Partitions {
-			f.addLane(newLane(f, tp, r.Open, index, nil))
+			f.addLane(newLane(f, tp, r.Open, index, nil), false)
 		}
 	case r.Kind == fsm.KindConfig && r.Verdict == fsm.Done && r.Open != nil:
 		f.a.topics.NoteOpened(r.Open)
@@ -229,7 +229,7 @@ func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
 		}
 		f.deleteTopic(r.Close, index)
 	case r.Kind == fsm.KindLogStart && r.Verdict == fsm.Done:
-		if l := f.lanes[r.TP]; l != nil {
+		if l, ok := f.lanes[r.TP]; ok {
 			l.raiseLogStart(r.BaseOffset)
 		}
 	case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
@@ -241,9 +241,9 @@ func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
 	}
 }
 
-func (f *feeder) addLane(l *lane) {
-	f.lanes[l.tp] = l
-	f.a.startLane(l)
+func (f *feeder) addLane(l *lane, inCheckpoint bool) {
+	f.lanes[l.tp] = inlet{l}
+	f.a.startLane(l, inCheckpoint)
 }
 
 func (f *feeder) removeLane(tp fsm.TP) {
@@ -256,8 +256,8 @@ func (f *feeder) removeLane(tp fsm.TP) {
 
 // truncate removes the end of a partition's log. f.mu is held.
 func (f *feeder) truncate(index uint64, r *fsm.Result) {
-	l := f.lanes[r.TP]
-	if l == nil {
+	l, ok := f.lanes[r.TP]
+	if !ok {
 		return
 	}
 	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.HashBefore, Known: true}

@@ -28,7 +28,7 @@ func (p *pipe) replaceKeyless(ref *refusal, at *attachment) bool {
 	if ref.code != invalidRecord || !p.l.compacted.Load() {
 		return false
 	}
-	compacts, since := p.l.f.a.topics.CompactsNow(p.l.tp.Topic)
+	compacts, since := p.l.a.topics.CompactsNow(p.l.tp.Topic)
 	if !compacts {
 		return since.IsZero() || since.After(at.moment.At)
 	}
@@ -42,7 +42,7 @@ func (p *pipe) dropKeyless(i int) bool {
 	if p.keylessChecks == 0 {
 		return false
 	}
-	if compacts, _ := p.l.f.a.topics.CompactsNow(p.l.tp.Topic); !compacts {
+	if compacts, _ := p.l.a.topics.CompactsNow(p.l.tp.Topic); !compacts {
 		p.keylessChecks = 0
 		return false
 	}

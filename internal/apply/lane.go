@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/watch"
 )
 
 // State is a lane's state, as status shows it.
@@ -39,16 +40,23 @@ func (s State) quarantined() bool { return s == StateQuarantined || s == StateRe
 // inactive reports whether the lane takes no batches.
 func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 
-// lane writes one partition's committed batches to the broker. Its goroutine runs the pipe, the
-// feeder pushes batches, and any goroutine may ask for its status.
+// lane is what the parts that bring one partition to the broker share, under one lock. Its own
+// methods answer questions about the partition, and keep the rules that concern more than one part.
+//
+//	inlet       the feeder's end: committed batches, truncations, snapshots (inlet.go)
+//	catchUp     feeds the lane from the log or a peer while it is behind the feeder (catchup.go)
+//	worker      the lane's goroutine: attempts, pauses, quarantine (worker.go)
+//	attachment  compares the broker's log with the committed one (attach.go)
+//	pipe        appends, and checks the answers (pipe.go)
+//	witness     tells other nodes whether the broker has a refused batch (batchstatus.go)
 type lane struct {
+	a    *Applier
 	f    *feeder
 	tp   fsm.TP
 	name string
 
-	compacted    *atomic.Bool // the broker's log may have holes; see compaction.go
-	inCheckpoint bool         // the partition came with the checkpoint, not with an entry
-	adopted      adoptedLog
+	compacted *atomic.Bool // the broker's log may have holes; see compaction.go
+	adopted   adoptedLog
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -78,12 +86,16 @@ type laneStatus struct {
 // newLane returns a lane for a partition that the entry at index opened. If part is given, the
 // checkpoint at index has the partition. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
-	l := &lane{f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o), inCheckpoint: part != nil,
+	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
 		adopted: adoptedLog{end: o.AdoptedEnd(tp.Partition)}, laneStatus: laneStatus{state: StateOpening, since: time.Now()},
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: batchQueue{group: &f.load, room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
-	l.loadNotes()
+	q, _ := f.a.quarantines.Get(tp)
+	l.quarantine.pending = q.Reason
+	l.history.truncations, _ = f.a.truncations.Get(tp)
+	l.copying.completeIndex, _ = f.a.copied.Get(tp)
+	l.refusal.saved, _ = f.a.refusals.Get(tp)
 	if part == nil && o.Adopted != nil {
 		part = o.AdoptedState(tp, f.machine.Recovery)
 		l.adopted.state = part
@@ -95,17 +107,6 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	return l
 }
 
-// loadNotes reads what is stored about the partition.
-func (l *lane) loadNotes() {
-	a := l.f.a
-	q, _ := a.quarantines.Get(l.tp)
-	l.quarantine.pending = q.Reason
-	l.history.truncations, _ = a.truncations.Get(l.tp)
-	l.copying.completeIndex, _ = a.copied.Get(l.tp)
-	l.refusal.saved, _ = a.refusals.Get(l.tp)
-	l.refusal.savedIsOld = l.refusal.saved != nil
-}
-
 // lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
 // offset.
 func lastBatchOf(p *fsm.Partition) committedBatch {
@@ -113,26 +114,6 @@ func lastBatchOf(p *fsm.Partition) committedBatch {
 		return committedBatch{base: b.Base, count: b.Count, seq: b.Sequence, epoch: b.Epoch, crc: b.CRC}
 	}
 	return committedBatch{base: p.NextOffset}
-}
-
-// advance notes that the broker holds everything below end. n has left the pipe, and oldest is
-// the entry of the first batch that is still in it, 0 if none.
-func (l *lane) advance(end int64, n load, oldest uint64) {
-	if err := l.forgetRefusal(end); err != nil {
-		l.f.a.cancel(err) // a node that cannot write its disk must stop
-		return
-	}
-	l.mu.Lock()
-	l.queue.release(n)
-	l.progress.ack(end)
-	if l.refusal.current != nil && l.progress.acked > l.refusal.current.Offset {
-		l.refusal.current = nil
-		l.requests.restart = true // the lane dropped what followed the refused batch
-	}
-	l.setOldest(oldest)
-	served := l.takeServed()
-	l.mu.Unlock()
-	served.answer(nil)
 }
 
 // takeServed removes the waiters that the lane now serves. l.mu is held; the caller answers them
@@ -144,21 +125,6 @@ func (l *lane) takeServed() waiters {
 	return l.waiters.reached(l.progress.acked)
 }
 
-// setOldest notes the oldest entry that the broker lacks; 0: none is in the pipe. l.mu is held.
-func (l *lane) setOldest(oldest uint64) {
-	switch {
-	case oldest > 0:
-	case len(l.queue.waiting) > 0:
-		oldest = l.queue.waiting[0].index
-	case l.source.resume != nil:
-		oldest = l.source.resume.oldest()
-	case !l.source.following:
-		oldest = l.progress.oldest // a catch-up is running, and it may push older entries
-	}
-	l.progress.oldest = oldest
-	l.unblock()
-}
-
 // blocks reports whether the broker may lack a batch of an entry up to index. A quarantined
 // copy blocks nothing, because it is not served. l.mu is held.
 func (l *lane) blocks(index uint64) bool {
@@ -168,7 +134,7 @@ func (l *lane) blocks(index uint64) bool {
 // unblock wakes the flusher if it waited for this lane. l.mu is held.
 func (l *lane) unblock() {
 	if l.f.blocker.Load() == l && !l.blocks(l.f.blockedAt.Load()) {
-		l.f.a.flusher.nudge()
+		l.a.flusher.nudge()
 	}
 }
 
@@ -200,15 +166,6 @@ func (l *lane) whyNoWait() error {
 	return nil
 }
 
-// skip notes that this node does not read the entries up to index. It returns the waiters whose
-// batch may have been truncated in them: other records may have its offsets.
-func (l *lane) skip(index uint64) waiters {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.history.skipped = max(l.history.skipped, index)
-	return l.waiters.take(func(w *waiter) bool { return w.skippedBy(index) })
-}
-
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,12 +176,6 @@ func (l *lane) ready(required int64) bool {
 // counts before the state shows it. l.mu is held.
 func (l *lane) serves() bool {
 	return l.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
-}
-
-func (l *lane) heldBytes() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.queue.load.bytes
 }
 
 // setState changes the state, calls the waiters that are now served and announces the change.
@@ -243,45 +194,24 @@ func (l *lane) setState(s State, reason string) {
 	l.mu.Unlock()
 	served.answer(nil)
 	if changed {
-		l.f.a.bump()
+		l.a.bump()
 	}
 }
 
-// showTrouble shows why the lane does not serve.
-func (l *lane) showTrouble(reason string) {
+// showTrouble shows why the lane does not serve. It reports whether a refused batch is the reason.
+func (l *lane) showTrouble(reason string) (refused bool) {
 	l.mu.Lock()
 	s := l.state
 	if s == StateReady || s == StateCopying {
 		s = StateAttaching
 	}
-	if l.refusal.current != nil {
+	if refused = l.refusal.current != nil; refused {
 		s, reason = StateRefused, l.refusal.current.String()
 	}
 	l.mu.Unlock()
 	l.setState(s, reason) // only the lane's goroutine changes the state
+	return refused
 }
-
-// stopServing answers all waiters with err and releases the lane's memory.
-func (l *lane) stopServing(s State, reason string, err error) {
-	l.setState(s, reason)
-	l.mu.Lock()
-	l.stopInput()
-	l.queue.release(l.queue.load) // with the batches in the pipe
-	l.requests.clear()
-	l.progress.oldest, l.refusal.current, l.progress.compared = 0, nil, false
-	all := append(l.waiters, l.start.waiters...)
-	l.waiters, l.start.waiters = nil, nil
-	l.mu.Unlock()
-	all.answer(err)
-}
-
-func (l *lane) isRefused() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.refusal.current != nil
-}
-
-func (l *lane) stop(cause error) { l.cancel(cause) }
 
 func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 	l.mu.Lock()
@@ -296,4 +226,35 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 	}
 	return l.progress.oldest, &PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
 		State: string(state), Reason: reason, Since: since}
+}
+
+// enqueue gives the pipe a batch. l.mu is held.
+func (l *lane) enqueue(it committedBatch) {
+	l.queue.push(it)
+	l.progress.queue(&it)
+	watch.Signal(l.requests.wake)
+}
+
+// stopInput drops the queue and stops the feeder's batches and the catch-up. The load of the pipe
+// stays counted. l.mu is held.
+func (l *lane) stopInput() {
+	l.queue.drop(0)
+	l.source.stop()
+}
+
+// restartAtCheckpoint makes the lane start over at the newest checkpoint.
+func (l *lane) restartAtCheckpoint(why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopInput()
+	l.requests.restart = true
+	l.requests.interrupt(why)
+}
+
+// setCopyError notes why copying waits, empty if it does not.
+func (l *lane) setCopyError(why string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copying.err = why
+	watch.Signal(l.requests.wake)
 }

@@ -238,7 +238,7 @@ func TestLaneRestoresTheCommittedLogStart(t *testing.T) {
 	c := &recordingCopier{}
 	a.copier = c
 	l := newLane(newFeeder(a, 1, &memLog{group: 1, base: g.Encode()}), tpA, g.Topics[1], 3, g.Partitions[tpA])
-	if _, err := l.restoreLogStart(t.Context(), 0, 20); err != nil || c.committed != 9 {
+	if _, err := (&attachment{p: &pipe{l: l}}).restoreLogStart(t.Context(), 0, 20); err != nil || c.committed != 9 {
 		t.Errorf("committed log start %d, %v", c.committed, err)
 	}
 }

@@ -1,5 +1,7 @@
 package apply
 
+import "fmt"
+
 // laneProgress says how much of the committed log the broker has. The lane's mu guards it.
 type laneProgress struct {
 	acked     int64          // the broker has every batch below it, compared
@@ -33,4 +35,21 @@ func (p *laneProgress) truncate(offset int64) {
 // blocks reports whether the broker may lack a batch of an entry up to index.
 func (p *laneProgress) blocks(index uint64) bool {
 	return !p.compared || p.oldest > 0 && p.oldest <= index
+}
+
+// laneCopy is a lane's copy from a peer's broker. The lane's mu guards it.
+type laneCopy struct {
+	target        int64  // the lane does not serve before everything below it is copied; 0: nothing to copy
+	err           string // why copying waits, empty if it does not
+	startIndex    uint64 // the lane's batches begin after this entry, or with a copy of the state there
+	completeIndex uint64 // a copy may have brought the batches of skipped entries up to it
+}
+
+// reason describes why the lane copies. acked is the broker's log end.
+func (c *laneCopy) reason(acked int64) string {
+	s := fmt.Sprintf("the broker holds offsets up to %d, and the raft log begins at %d", acked, c.target)
+	if c.err != "" {
+		s += "; " + c.err
+	}
+	return s
 }

@@ -183,14 +183,14 @@ func TestSameLengthOtherBytes(t *testing.T) {
 	it := w.want[tpA][2]
 	stored := kafkawire.Batch(it.stampedCopy(tpA.Topic))
 	stored[7] = byte(it.base)
-	p := &pipe{l: w.applier.feeders[1].lanes[tpA], last: it.withoutBytes()}
-	at := &attachment{end: it.end(), last: stored}
-	if err := p.compareStart(at); err != nil || !at.agreed {
+	p := &pipe{l: w.applier.lane(tpA), last: it.withoutBytes()}
+	at := &attachment{p: p, end: it.end(), last: stored}
+	if err := at.compareStart(); err != nil || !at.agreed {
 		t.Fatalf("the batch it wrote: agreed %t, %v", at.agreed, err)
 	}
 	stored[20] ^= 1 // the checksum
 	var d *repair.QuarantineError
-	if err := p.compareStart(&attachment{end: it.end(), last: stored}); !errors.As(err, &d) {
+	if err := (&attachment{p: p, end: it.end(), last: stored}).compareStart(); !errors.As(err, &d) {
 		t.Fatalf("another batch: %v", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/watch"
 )
 
 // logStart is a partition's log start offset, as committed (DeleteRecords) and on the broker. The
@@ -29,28 +28,11 @@ func (s *logStart) reached(start int64) waiters {
 	return s.waiters.reached(start)
 }
 
-// raiseLogStart notes a committed log start. The feeder calls it.
-func (l *lane) raiseLogStart(offset int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if offset > l.start.want {
-		l.start.want = offset
-		watch.Signal(l.requests.wake)
-	}
-}
-
-// recheckLogStart forgets the broker's log start. After a crash the broker may have an older
-// one, because it stores it once a minute. Every attach calls it.
-func (l *lane) recheckLogStart() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.start.have = 0
-}
-
 // restoreLogStart raises the broker's log start to the committed one, and above the fillers of a
 // copy. start and end are the broker's; the result is the new log start.
-func (l *lane) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
-	if l.f.a.copier == nil {
+func (at *attachment) restoreLogStart(ctx context.Context, start, end int64) (int64, error) {
+	l := at.p.l
+	if l.a.copier == nil {
 		return start, nil
 	}
 	var committed int64
@@ -59,20 +41,21 @@ func (l *lane) restoreLogStart(ctx context.Context, start, end int64) (int64, er
 	} else if l.adopted.state != nil {
 		committed = l.adopted.state.LogStart
 	}
-	return l.f.a.copier.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
+	return l.a.copier.RestoreLogStart(ctx, repairLane{l}, committed, start, end)
 }
 
 // deleteRecords raises the broker's log start to the committed one, when the broker has the
 // records below it. If the topic's policy keeps everything, the broker refuses, and that is no
-// error. The lane's goroutine calls it.
-func (l *lane) deleteRecords(ctx context.Context) error {
+// error.
+func (p *pipe) deleteRecords(ctx context.Context) error {
+	l := p.l
 	l.mu.Lock()
 	to, due := l.start.due(l.progress.acked)
 	l.mu.Unlock()
 	if !due {
 		return nil
 	}
-	b := l.f.a.cfg.Broker
+	b := l.a.cfg.Broker
 	start, _, err := b.LogEnd(ctx, l.name, l.tp.Partition)
 	if err != nil {
 		return fmt.Errorf("read the log start offset: %w", err)
@@ -84,7 +67,7 @@ func (l *lane) deleteRecords(ctx context.Context) error {
 		case err != nil:
 			return err
 		default:
-			l.f.a.log.Info("deleted records on the broker", "topic", l.name, "partition", l.tp.Partition, "from", start, "to", now)
+			l.a.log.Info("deleted records on the broker", "topic", l.name, "partition", l.tp.Partition, "from", start, "to", now)
 		}
 	}
 	l.mu.Lock()

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"errors"
+	"fmt"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply/store"
@@ -9,6 +10,8 @@ import (
 
 // notes are what a node stores about partitions, beside its log.
 type notes struct {
+	file *store.File
+
 	// truncations of each partition. After a restart, the feeder reads a refused batch before its
 	// truncation. The broker must not get that batch, even if it would accept it now.
 	truncations *store.Table[fsm.TP, truncations]
@@ -23,18 +26,22 @@ type notes struct {
 	quarantines *store.Quarantines
 }
 
-func openNotes(file *store.File) (n notes, err error) {
-	if n.truncations, err = store.OpenTable[fsm.TP](file, "cuts", store.JSON[truncations]()); err != nil {
-		return n, err
+// open opens the file and reads the notes. The caller closes the file, also after an error.
+func (n *notes) open(path string) (err error) {
+	if n.file, err = store.Open(path); err != nil {
+		return fmt.Errorf("open the bindings of topics to the broker's: %w", err)
 	}
-	if n.refusals, err = store.OpenTable[fsm.TP](file, "turned-away", store.JSON[*storedRefusal]()); err != nil {
-		return n, err
+	if n.truncations, err = store.OpenTable[fsm.TP](n.file, "cuts", store.JSON[truncations]()); err != nil {
+		return err
 	}
-	if n.copied, err = store.OpenTable[fsm.TP](file, "wholes", store.Binary[uint64]()); err != nil {
-		return n, err
+	if n.refusals, err = store.OpenTable[fsm.TP](n.file, "turned-away", store.JSON[*storedRefusal]()); err != nil {
+		return err
 	}
-	n.quarantines, err = store.OpenQuarantines(file)
-	return n, err
+	if n.copied, err = store.OpenTable[fsm.TP](n.file, "wholes", store.Binary[uint64]()); err != nil {
+		return err
+	}
+	n.quarantines, err = store.OpenQuarantines(n.file)
+	return err
 }
 
 // forgetClosed deletes the notes about closed partitions, in one write for each kind.

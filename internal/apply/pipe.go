@@ -42,30 +42,25 @@ type pipe struct {
 	sequenceRefusals int             // answers in a row with a refused sequence or without an offset
 	failures         failureStreak
 	keylessChecks    int  // how many more batches to search for records without a key
+	oldRefusal       bool // the stored refusal is from before the restart, and its batch may be truncated
 	restarting       bool // the next attach begins at the newest checkpoint; until then no batch is pushed
+	inCheckpoint     bool // the partition came with the checkpoint, not with an entry
 	attached         bool // the broker's log agreed with the committed log at least once
 	noLateAppends    bool // no unanswered batch can still reach the broker; false after a start, because of the last process
-}
-
-// noteTopicExists notes that the broker has the topic.
-func (l *lane) noteTopicExists() {
-	if l.state == StateOpening { // only this goroutine changes it
-		l.setState(StateAttaching, "")
-	}
 }
 
 // serve attaches once and appends until an error. After it returns, nothing that it sent can
 // still reach the broker's log, unless the connection was lost.
 func (p *pipe) serve(ctx context.Context) error {
-	if err := p.l.f.a.cfg.Broker.WaitUp(ctx); err != nil {
+	if err := p.l.a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	permit, err := p.l.f.a.topics.Ensure(ctx, p.l.tp)
+	permit, err := p.l.a.topics.Ensure(ctx, p.l.tp)
 	if err != nil {
 		return err
 	}
 	defer permit.Release()
-	at, err := p.attach(ctx, permit.Revoked)
+	at, err := attach(ctx, p, permit.Revoked)
 	if err != nil {
 		return err
 	}
@@ -75,36 +70,36 @@ func (p *pipe) serve(ctx context.Context) error {
 
 // step does everything that needs no waiting. marks is one more channel to wait for.
 func (p *pipe) step(ctx context.Context, at *attachment) (marks <-chan struct{}, err error) {
-	if p.l.hasRequests() {
+	if p.hasRequests() {
 		return nil, errReattach
 	}
-	if err := p.skipPresent(at); err != nil {
+	if err := at.skipPresent(); err != nil {
 		return nil, err
 	}
 	if at.agreed {
-		if err := p.l.deleteRecords(ctx); err != nil {
+		if err := p.deleteRecords(ctx); err != nil {
 			return nil, err
 		}
 		if err := p.updateState(); err != nil {
 			return nil, err
 		}
-		if p.l.refusal.savedIsOld {
+		if p.oldRefusal {
 			_, marks = p.l.f.leaderApplied.Changed()
 		}
 		p.send(at)
 	} else {
 		_, marks = p.l.f.leaderApplied.Changed()
-		if err := p.checkExcess(at); err != nil {
+		if err := at.checkExcess(); err != nil {
 			return nil, err
 		}
 	}
-	p.l.startCatchUp() // last, because comparing frees memory that the catch-up may need
+	startCatchUp(p.l) // last, because comparing frees memory that the catch-up may need
 	return marks, nil
 }
 
 // flow moves batches from the queue to the broker.
 func (p *pipe) flow(ctx context.Context, at *attachment) error {
-	if err := p.compareStart(at); err != nil {
+	if err := at.compareStart(); err != nil {
 		return err
 	}
 	for {
@@ -151,30 +146,21 @@ func (p *pipe) updateState() error {
 	l.unblock()
 	l.mu.Unlock()
 	if note {
-		if err := l.noteCopied(missing); err != nil {
+		if err := p.noteCopied(missing); err != nil {
 			return err
 		}
 	}
 	if done {
-		l.f.a.log.Info("copied what the broker lacked", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
+		l.a.log.Info("copied what the broker lacked", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
 	}
 	if len(p.pending) == 0 {
-		l.advance(l.progress.acked, load{}, 0)
+		p.advance(l.progress.acked, load{})
 	}
-	if done && l.f.a.copier != nil && l.f.a.copier.StartsAboveZero(l.tp) {
+	if done && l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp) {
 		return errReattach
 	}
 	l.setState(state, reason)
 	return nil
-}
-
-// drop removes the first pending batch, which the broker has. The broker's log was compared up
-// to end.
-func (p *pipe) drop(end int64) {
-	it := p.pending[0]
-	p.pending[0] = committedBatch{}
-	p.pending = p.pending[1:]
-	p.l.advance(end, it.load(), p.oldest())
 }
 
 // send sends as many batches as may be in flight.
@@ -182,7 +168,7 @@ func (p *pipe) send(at *attachment) {
 	l, now := p.l, time.Now()
 	for p.sent < maxInFlight {
 		if p.sent == len(p.pending) {
-			p.pending = append(p.pending, l.take()...)
+			p.pending = append(p.pending, p.take()...)
 			if p.sent == len(p.pending) {
 				return
 			}
@@ -192,7 +178,7 @@ func (p *pipe) send(at *attachment) {
 		}
 		p.dropKeyless(p.sent)
 		it := &p.pending[p.sent]
-		if l.mayBeTruncated(it) {
+		if p.mayBeTruncated(it) {
 			return
 		}
 		p.sent++
@@ -222,7 +208,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 	}
 	if r.Code != 0 {
 		ref := &refusal{code: r.Code, message: r.Message}
-		permanent := p.isPermanent(ref, &p.pending[0])
+		permanent := p.failures.isPermanent(ref, &p.pending[0])
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
 			return fmt.Errorf("%w: the broker takes no records without a key into a topic that it compacts", errReattach)
@@ -268,9 +254,22 @@ func (p *pipe) drain(at *attachment) {
 		case <-at.sess.Done():
 			p.sent, p.noLateAppends = 0, false
 			return
-		case <-p.l.f.a.ctx.Done():
+		case <-p.l.a.ctx.Done():
 			p.sent = 0
 			return
 		}
 	}
+}
+
+// noteCopied stores that the lane is about to serve a copy. It may hold the batches of entries
+// up to missing, which this node's log never had.
+func (p *pipe) noteCopied(missing uint64) error {
+	l := p.l
+	if err := l.a.copied.PutTogether(l.tp, missing); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copying.completeIndex = missing
+	return nil
 }

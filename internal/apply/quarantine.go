@@ -2,6 +2,7 @@ package apply
 
 import (
 	"errors"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/repair"
@@ -33,7 +34,7 @@ func (l *lane) startQuarantine(reason string) {
 		l.requests.interrupt(l.quarantine.err())
 	}
 	l.mu.Unlock()
-	l.f.a.bump()
+	l.a.bump()
 }
 
 // endQuarantine ends a quarantine: the lane attaches again, from the newest checkpoint. Any
@@ -44,44 +45,6 @@ func (l *lane) endQuarantine() {
 	if l.state.quarantined() {
 		watch.Signal(l.quarantine.over)
 	}
-}
-
-// waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
-func (p *pipe) waitInQuarantine(reason string) bool {
-	l := p.l
-	stored, known, err := l.f.a.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // before the lane shows it
-	if err != nil {
-		l.f.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
-			"partition", l.tp, "error", err)
-	}
-	if !known {
-		l.f.a.countPath(PathQuarantine)
-	}
-	l.f.a.log.Error("partition quarantined on this node: not served until it is rebuilt",
-		"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "reason", reason)
-	p.pending, p.last = nil, nil
-	select {
-	case <-l.quarantine.over: // left from an earlier quarantine
-	default:
-	}
-	l.mu.Lock()
-	l.quarantine.index = stored.From // before the state shows the quarantine
-	l.mu.Unlock()
-	l.stopServing(StateQuarantined, reason, ErrQuarantined)
-	l.mu.Lock()
-	l.quarantine.pending = ""
-	l.mu.Unlock()
-	select {
-	case <-l.quarantine.over:
-	case <-l.ctx.Done():
-		return false
-	}
-	l.mu.Lock()
-	l.quarantine.index = 0
-	l.mu.Unlock()
-	p.startOver()
-	l.setState(StateOpening, "")
-	return true
 }
 
 // Quarantines counts the quarantines since the start, by cause.
@@ -124,4 +87,14 @@ func (l *lane) isQuarantined() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.quarantined()
+}
+
+// showRebuilding shows that a quarantined lane's topic is being rebuilt.
+func (l *lane) showRebuilding() {
+	l.mu.Lock()
+	if l.state == StateQuarantined {
+		l.state, l.since = StateRebuilding, time.Now()
+	}
+	l.mu.Unlock()
+	l.a.bump()
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/failpoint"
@@ -40,8 +39,9 @@ func (a *Applier) Damaged() []Damage {
 	by := make(map[uint64]*Damage)
 	for tp, l := range a.lanes {
 		begun := a.quarantines.Rebuilding(tp.Topic)
-		trouble := l.quarantineStatus()
-		if trouble == nil && !begun {
+		_, trouble := l.status()
+		quarantined := trouble != nil && State(trouble.State).quarantined()
+		if !quarantined && !begun {
 			continue
 		}
 		d := by[tp.Topic]
@@ -49,7 +49,7 @@ func (a *Applier) Damaged() []Damage {
 			d = &Damage{Topic: tp.Topic, Name: l.name, Begun: begun}
 			by[tp.Topic] = d
 		}
-		if trouble != nil {
+		if quarantined {
 			d.Partitions = append(d.Partitions, *trouble)
 		}
 	}
@@ -61,13 +61,6 @@ func (a *Applier) Damaged() []Damage {
 	}
 	slices.SortFunc(out, func(a, b Damage) int { return cmp.Compare(a.Topic, b.Topic) })
 	return out
-}
-
-func (l *lane) quarantineStatus() *PartitionStatus {
-	if _, trouble := l.status(); trouble != nil && l.isQuarantined() {
-		return trouble
-	}
-	return nil
 }
 
 // Rebuild deletes the local broker's copy of a topic, so that its partitions are copied from
@@ -158,14 +151,4 @@ func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// showRebuilding shows that a quarantined lane's topic is being rebuilt.
-func (l *lane) showRebuilding() {
-	l.mu.Lock()
-	if l.state == StateQuarantined {
-		l.state, l.since = StateRebuilding, time.Now()
-	}
-	l.mu.Unlock()
-	l.f.a.bump()
 }

@@ -52,15 +52,15 @@ type failureStreak struct {
 	times int
 }
 
-// isPermanent reports whether the refusal of a batch is permanent.
-func (p *pipe) isPermanent(ref *refusal, it *committedBatch) bool {
+// isPermanent counts the refusal of a batch, and reports whether it is permanent.
+func (s *failureStreak) isPermanent(ref *refusal, it *committedBatch) bool {
 	if !ref.unexplained() {
-		p.failures = failureStreak{}
+		*s = failureStreak{}
 		return ref.permanent()
 	}
-	if m := &p.failures; m.times == 0 || m.index != it.index || m.base != it.base {
-		*m = failureStreak{index: it.index, base: it.base}
+	if s.index != it.index || s.base != it.base {
+		*s = failureStreak{index: it.index, base: it.base}
 	}
-	p.failures.times++
-	return p.failures.times >= maxUnexplained
+	s.times++
+	return s.times >= maxUnexplained
 }

@@ -2,7 +2,6 @@ package apply
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -11,10 +10,9 @@ import (
 
 // laneRefusal is what a lane knows about batches that its broker refused. The lane's mu guards it.
 type laneRefusal struct {
-	current    *Refusal       // the batch that the broker refuses, nil if none
-	saved      *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
-	savedIsOld bool           // saved is from before the restart, and may be truncated; only the lane's goroutine uses it
-	pledges    pledges
+	current *Refusal       // the batch that the broker refuses, nil if none
+	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
+	pledges pledges
 }
 
 // Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
@@ -61,18 +59,18 @@ func (p *pipe) holdRefused(ref *refusal) {
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.base, Sequence: it.seq,
 			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
-		l.refusal.saved, l.refusal.savedIsOld = &away, false
+		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
 	l.queue.release(load{l.queue.load.bytes - it.size(), l.queue.load.batches - 1})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
-		if err := l.f.a.refusals.Put(l.tp, &away); err != nil {
-			l.f.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
+		if err := l.a.refusals.Put(l.tp, &away); err != nil {
+			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
-		l.f.a.bump()
-		l.f.a.log.Error("the broker refuses a committed batch for good: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
+		l.a.bump()
+		l.a.log.Error("the broker refuses a committed batch for good: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
 			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.base, "code", ref.code, "message", ref.message)
 	}
 }
@@ -87,7 +85,7 @@ func (a *Applier) Refusals() []Refusal {
 		l.mu.Lock()
 		r := l.refusal.current
 		if r == nil {
-			r = l.rememberedRefusal()
+			r = witness{l}.rememberedRefusal()
 		}
 		if r != nil {
 			out = append(out, *r)
@@ -113,13 +111,14 @@ func (a *Applier) QuarantineRefused(b Batch, reason string) bool {
 	return refused
 }
 
-// forgetRefusal deletes the stored refusal if the broker holds the batch below end. Only the
-// lane's goroutine calls it, before any other goroutine learns that the broker has the batch.
-func (l *lane) forgetRefusal(end int64) error {
+// forgetRefusal deletes the stored refusal if the broker holds the batch below end. It does so
+// before any other goroutine learns that the broker has the batch.
+func (p *pipe) forgetRefusal(end int64) error {
+	l := p.l
 	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
 		return nil
 	}
-	if err := l.f.a.refusals.Delete(l.tp); err != nil {
+	if err := l.a.refusals.Delete(l.tp); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -128,28 +127,17 @@ func (l *lane) forgetRefusal(end int64) error {
 	return nil
 }
 
-// rememberedRefusal returns the batch that the broker refused before a restart and still lacks,
-// nil if there is none. All Raft logs may begin after that batch. Then no broker refuses it
-// again, and only this note leads to its truncation. l.mu is held.
-func (l *lane) rememberedRefusal() *Refusal {
-	t := l.refusal.saved
-	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
-		return nil
-	}
-	return &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
-		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.since}
-}
-
 // mayBeTruncated reports whether the broker refused the batch before a restart, and this node
 // has not yet read as far as a leader has applied. The batch may be truncated there, so the
-// broker must not get it now. Only the lane's goroutine calls it.
-func (l *lane) mayBeTruncated(it *committedBatch) bool {
-	if !l.refusal.savedIsOld || l.refusal.saved == nil || it.index != l.refusal.saved.Index || it.base != l.refusal.saved.Offset {
+// broker must not get it now.
+func (p *pipe) mayBeTruncated(it *committedBatch) bool {
+	l := p.l
+	if !p.oldRefusal || l.refusal.saved == nil || it.index != l.refusal.saved.Index || it.base != l.refusal.saved.Offset {
 		return false
 	}
 	m := l.f.leaderApplied.Get()
-	l.refusal.savedIsOld = m.n == 0 || l.f.dispatchedIndex.Get() < m.index
-	return l.refusal.savedIsOld
+	p.oldRefusal = m.n == 0 || l.f.dispatchedIndex.Get() < m.index
+	return p.oldRefusal
 }
 
 // storedRefusal is a refused batch, with what its truncation needs.

@@ -154,7 +154,7 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 				t.Errorf("a lost connection is %v", err)
 			}
 		},
-		"a reason":      func(p *pipe) { p.isPermanent(other, &p.pending[0]) },
+		"a reason":      func(p *pipe) { p.failures.isPermanent(other, &p.pending[0]) },
 		"another batch": func(p *pipe) { p.pending[0].base++ },
 	} {
 		p := &pipe{pending: []committedBatch{{index: 1, base: 7}}}
@@ -162,11 +162,11 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 			if i == maxUnexplained-1 {
 				end(p)
 			}
-			if p.isPermanent(mystery, &p.pending[0]) {
+			if p.failures.isPermanent(mystery, &p.pending[0]) {
 				t.Errorf("%s: for good after %d failures", name, i+1)
 			}
 		}
-		if !p.isPermanent(mystery, &p.pending[0]) {
+		if !p.failures.isPermanent(mystery, &p.pending[0]) {
 			t.Errorf("%s: not for good after %d in a row", name, maxUnexplained)
 		}
 	}
@@ -313,7 +313,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	l := w.applier.feeders[1].lanes[tpA]
 	l.state = StateReady
 	first := committedBatch{index: 9, base: 3, count: 1, batch: makeBatch(1, 10, 1)}
-	p := &pipe{l: l, pending: []committedBatch{first}}
+	p := &pipe{l: l.lane, pending: []committedBatch{first}}
 	if _, why := l.truncate(truncation{Index: 12, Offset: 3}); why.Offset != 3 {
 		t.Fatal(why)
 	}

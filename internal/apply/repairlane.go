@@ -30,7 +30,7 @@ func (r repairLane) ShowCopyError(reason string)   { r.l.setCopyError(reason) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
 
 // Settings returns the topic's settings, nil if the log closed the topic.
-func (r repairLane) Settings() *fsm.Open { return r.l.f.a.topics.Opened(r.l.tp.Topic) }
+func (r repairLane) Settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
 func (r repairLane) AllowHoles() error {
 	if r.l.compacted.Load() {
@@ -40,7 +40,7 @@ func (r repairLane) AllowHoles() error {
 	if open == nil {
 		return ErrClosed
 	}
-	return r.l.f.a.topics.NoteCompacted(open)
+	return r.l.a.topics.NoteCompacted(open)
 }
 
 func (r repairLane) SettingsAllowHoles() bool {

@@ -94,7 +94,7 @@ func TestSerialFindsALateAppend(t *testing.T) {
 // If an attempt ends before it reads that an append's outcome is unknown, the next attach must
 // still wait for a late append.
 func TestDrainNotesAnUnknownOutcome(t *testing.T) {
-	p := &pipe{l: &lane{f: &feeder{a: &Applier{ctx: t.Context()}}}, sent: 1, noLateAppends: true}
+	p := &pipe{l: &lane{a: &Applier{ctx: t.Context()}}, sent: 1, noLateAppends: true}
 	at := &attachment{sess: &faultySession{}, results: make(chan broker.Result, 1)}
 	at.results <- broker.Result{Err: broker.ErrConnLost}
 	p.drain(at)

@@ -1,0 +1,104 @@
+package apply
+
+import "lockstep/internal/watch"
+
+// take returns the batches of the queue. Their load stays counted until release.
+func (p *pipe) take() []committedBatch {
+	l := p.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.requests.due() {
+		return nil
+	}
+	return l.queue.take()
+}
+
+// drop removes the first pending batch, which the broker has. The broker's log was compared up
+// to end.
+func (p *pipe) drop(end int64) {
+	it := p.pending[0]
+	p.pending[0] = committedBatch{}
+	p.pending = p.pending[1:]
+	p.advance(end, it.load())
+}
+
+// advance notes that the broker holds everything below end. n has left the pipe.
+func (p *pipe) advance(end int64, n load) {
+	l := p.l
+	if err := p.forgetRefusal(end); err != nil {
+		l.a.cancel(err) // a node that cannot write its disk must stop
+		return
+	}
+	l.mu.Lock()
+	l.queue.release(n)
+	l.progress.ack(end)
+	if l.refusal.current != nil && l.progress.acked > l.refusal.current.Offset {
+		l.refusal.current = nil
+		l.requests.restart = true // the lane dropped what followed the refused batch
+	}
+	l.progress.oldest = p.oldest()
+	l.unblock()
+	served := l.takeServed()
+	l.mu.Unlock()
+	served.answer(nil)
+}
+
+// oldest returns the oldest entry of which the broker lacks a batch, 0 if none. The lane's mu is held.
+func (p *pipe) oldest() uint64 {
+	switch l := p.l; {
+	case len(p.pending) > 0:
+		return p.pending[0].index
+	case len(l.queue.waiting) > 0:
+		return l.queue.waiting[0].index
+	case l.source.resume != nil:
+		return l.source.resume.oldest()
+	case !l.source.following:
+		return l.progress.oldest // a catch-up is running, and it may push older entries
+	}
+	return 0
+}
+
+// hasRequests reports whether the pipe must start over or drop truncated batches.
+func (p *pipe) hasRequests() bool {
+	p.l.mu.Lock()
+	defer p.l.mu.Unlock()
+	return p.l.requests.due()
+}
+
+// handleRequests starts over and drops truncated batches if requested. It reports whether there
+// was a request.
+func (p *pipe) handleRequests() bool {
+	l := p.l
+	l.mu.Lock()
+	restart, due := l.requests.restart, l.requests.due()
+	if from := l.requests.truncateFrom; from != nil {
+		n := len(p.pending)
+		for n > 0 && p.pending[n-1].base >= *from {
+			n--
+			l.queue.release(p.pending[n].load())
+		}
+		p.pending = p.pending[:n]
+		l.requests.truncateFrom = nil
+		watch.Signal(l.requests.wake)
+	}
+	l.mu.Unlock()
+	if restart {
+		p.startOver()
+	}
+	return due
+}
+
+// startOver drops all batches. The next attach begins at the newest checkpoint.
+func (p *pipe) startOver() {
+	l := p.l
+	p.pending, p.last, p.restarting = nil, nil, true
+	l.f.invalidations.Add(1) // the broker may have lost applied batches
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopInput()
+	l.queue.release(l.queue.load)
+	l.requests.clear()
+	l.progress.compared = false
+	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""
+	l.progress.oldest = max(l.f.checkpointIndex.Load(), 1)
+}
