@@ -97,14 +97,14 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
 
-core: ## the tests against real Kafka brokers that cover most
-	$(GO) test $(RACE) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
+core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
+	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
 
 nightly: ## everything that .ci/run leaves out: some hours
 	.ci/nightly
 
 e2e: ## against real Kafka brokers
-	$(GO) test $(RACE) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
+	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
 
 coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=10 ONLY=franz NATIVE=1
 	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \

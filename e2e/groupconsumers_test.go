@@ -277,13 +277,10 @@ func (g *consumers) coordinator(ctx context.Context) int {
 	return id
 }
 
-// findCoordinator asks the proxies that run.
+// findCoordinator asks one node after the other. Any goroutine may call it.
 func findCoordinator(ctx context.Context, c *cluster, group string) (int, error) {
 	var errs error
 	for _, n := range c.nodes {
-		if !n.running() {
-			continue
-		}
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(3)
 		req.CoordinatorKey = group
