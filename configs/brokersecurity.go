@@ -2,7 +2,6 @@ package configs
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -29,10 +28,7 @@ const (
 	MechanismScramSHA512 = "SCRAM-SHA-512"
 )
 
-var (
-	protocols  = []string{ProtocolPlaintext, ProtocolSSL, ProtocolSASLPlaintext, ProtocolSASLSSL}
-	mechanisms = []string{MechanismPlain, MechanismScramSHA256, MechanismScramSHA512}
-)
+var protocols = []string{ProtocolPlaintext, ProtocolSSL, ProtocolSASLPlaintext, ProtocolSASLSSL}
 
 // Encrypted reports whether a protocol uses TLS.
 func Encrypted(protocol string) bool { return strings.HasSuffix(protocol, "SSL") }
@@ -56,8 +52,8 @@ func (b Broker) AuthenticatesClients() bool {
 
 func (c Config) validateBrokerSecurity(p *problems) {
 	b := c.Broker
-	p.oneOf("broker.security_protocol", b.SecurityProtocol, protocols)
-	p.oneOf("broker.client_security_protocol", b.ClientSecurityProtocol, protocols)
+	p.oneOf("broker.security_protocol", b.SecurityProtocol)
+	p.oneOf("broker.client_security_protocol", b.ClientSecurityProtocol)
 	if b.ClientServer == "" && b.ClientSecurityProtocol != ProtocolPlaintext {
 		p.add("broker.client_security_protocol", b.ClientSecurityProtocol, "broker.client_server is not set", "set it, or remove this key")
 	}
@@ -71,8 +67,7 @@ func (c Config) validateBrokerSecurity(p *problems) {
 	case !Authenticated(b.SecurityProtocol) && b.SASL != (SASL{}):
 		p.add("broker.sasl", b.SASL.Mechanism, "broker.security_protocol has no SASL", "set it to SASL_SSL or SASL_PLAINTEXT, or remove broker.sasl")
 	case !Authenticated(b.SecurityProtocol):
-	case !slices.Contains(mechanisms, b.SASL.Mechanism):
-		p.oneOf("broker.sasl.mechanism", b.SASL.Mechanism, mechanisms)
+	case !p.oneOf("broker.sasl.mechanism", b.SASL.Mechanism):
 	case b.SASL.Username == "":
 		p.missing("broker.sasl.username", "name the broker's user for Lockstep, one of its super.users")
 	case b.SASL.PasswordFile == "":

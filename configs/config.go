@@ -5,7 +5,10 @@
 // reference.yaml explains each key. A test compares that file with Config and Default.
 package configs
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Config holds every setting of one node. The yaml tags form a key's dotted path, which is
 // its name everywhere: in the file, after --set, in messages and, with underscores, in the
@@ -238,7 +241,7 @@ func Default() Config {
 // it; only a Config that was created in code needs it.
 func (c Config) Resolve() Config {
 	if len(c.AdvertisedListeners) == 0 {
-		c.AdvertisedListeners = append([]Listener(nil), c.Listeners...)
+		c.AdvertisedListeners = slices.Clone(c.Listeners)
 	}
 	own, _ := c.ownPeer()
 	if c.Raft.Advertise == "" {

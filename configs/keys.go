@@ -3,6 +3,7 @@ package configs
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +20,7 @@ func (l leaf) in(c *Config) reflect.Value { return reflect.ValueOf(c).Elem().Fie
 
 // keyTable has all keys of Config. It is built once and never modified.
 type keyTable struct {
-	leaves   []leaf
+	paths    []string // of the leaves, in the order of Config
 	byPath   map[string]leaf
 	byEnv    map[string]leaf
 	sections map[string]bool // paths with keys instead of a value
@@ -28,10 +29,6 @@ type keyTable struct {
 var knownKeys = sync.OnceValue(func() *keyTable {
 	t := &keyTable{byPath: map[string]leaf{}, byEnv: map[string]leaf{}, sections: map[string]bool{}}
 	t.walk(reflect.TypeFor[Config](), "", nil)
-	for _, l := range t.leaves {
-		t.byPath[l.path] = l
-		t.byEnv[envName(l.path)] = l
-	}
 	return t
 })
 
@@ -42,7 +39,7 @@ func (t *keyTable) walk(typ reflect.Type, prefix string, index []int) {
 			continue
 		}
 		path := joinPath(prefix, f.Tag.Get("yaml"))
-		at := append(append([]int(nil), index...), i)
+		at := append(slices.Clone(index), i)
 		if f.Anonymous {
 			t.walk(f.Type, prefix, at)
 			continue
@@ -52,7 +49,9 @@ func (t *keyTable) walk(typ reflect.Type, prefix string, index []int) {
 			t.walk(f.Type, path, at)
 			continue
 		}
-		t.leaves = append(t.leaves, leaf{path: path, index: at})
+		l := leaf{path: path, index: at}
+		t.paths = append(t.paths, path)
+		t.byPath[path], t.byEnv[envName(path)] = l, l
 	}
 }
 

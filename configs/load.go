@@ -232,18 +232,7 @@ func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag(
 
 // nearestPath returns the most similar key or section.
 func (t *keyTable) nearestPath(path string) string {
-	return nearest(path, append(slices.Sorted(maps.Keys(t.sections)), t.leafPaths()...))
-}
-
-// nearestLeaf returns the most similar key that has a value.
-func (t *keyTable) nearestLeaf(path string) string { return nearest(path, t.leafPaths()) }
-
-func (t *keyTable) leafPaths() []string {
-	paths := make([]string, 0, len(t.leaves)+len(t.sections))
-	for _, l := range t.leaves {
-		paths = append(paths, l.path)
-	}
-	return paths
+	return nearest(path, append(slices.Sorted(maps.Keys(t.sections)), t.paths...))
 }
 
 // notSettings matches LOCKSTEP_* variables with other purposes: the path of the file
@@ -279,7 +268,7 @@ func (c *Config) applySets(sets []string) error {
 		}
 		l, ok := keys.byPath[path]
 		if !ok {
-			errs = append(errs, fmt.Errorf("%w %s (--set): did you mean %s?", ErrUnknownKey, path, keys.nearestLeaf(path)))
+			errs = append(errs, fmt.Errorf("%w %s (--set): did you mean %s?", ErrUnknownKey, path, nearest(path, keys.paths)))
 			continue
 		}
 		if err := l.setText(c, value); err != nil {

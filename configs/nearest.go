@@ -23,7 +23,7 @@ func nearest(name string, candidates []string) string {
 
 // nearMiss returns the key that name, without its prefix, seems to misspell.
 func (t *keyTable) nearMiss(name string) (path string, near bool) {
-	path = t.nearestLeaf(name)
+	path = nearest(name, t.paths)
 	return path, keyDistance(name, path) <= max(2, len(name)/5)
 }
 

@@ -96,7 +96,7 @@ func TestReferenceIsComplete(t *testing.T) {
 	// Keys without a default have an example, and the whole file is valid.
 	examples := []string{"node.id", "cluster.id", "data_dir", "listeners", "advertised_listeners", "broker.bootstrap_server", "raft.listen", "raft.advertise", "raft.peers"}
 	defaults := Default()
-	for _, l := range knownKeys().leaves {
+	for _, l := range knownKeys().byPath {
 		value, ok := shown[l.path]
 		if !ok {
 			t.Errorf("%s is not in reference.yaml", l.path)
@@ -112,8 +112,8 @@ func TestReferenceIsComplete(t *testing.T) {
 			t.Errorf("%s is %s in reference.yaml, its default is %s", l.path, got, want)
 		}
 	}
-	if len(shown) != len(knownKeys().leaves) {
-		t.Errorf("reference.yaml has %d keys, Config %d", len(shown), len(knownKeys().leaves))
+	if len(shown) != len(knownKeys().paths) {
+		t.Errorf("reference.yaml has %d keys, Config %d", len(shown), len(knownKeys().paths))
 	}
 }
 
@@ -132,7 +132,7 @@ func collectValues(mapping *yaml.Node, prefix string, values map[string]string) 
 func TestKeysAreExplained(t *testing.T) {
 	docs, seen := map[string]string{}, map[string]bool{}
 	collectDocs(readReference(t).Content[0], "", docs)
-	for _, l := range knownKeys().leaves {
+	for _, l := range knownKeys().byPath {
 		if doc := docs[l.path]; len(doc) < 20 || !strings.HasSuffix(doc, ".") {
 			t.Errorf("%s is explained as %q", l.path, doc)
 		}

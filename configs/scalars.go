@@ -24,9 +24,16 @@ func trimQuotes(text string) string {
 // choices are the settings with a fixed set of values. Case does not matter: Log4j writes
 // INFO, and Kafka's clients write sasl_ssl.
 var choices = map[string][]string{
-	"log.level": logLevels, "log.format": logFormats, "reads": reads,
-	"raft.log_store": logStores, "topics.adopt": adopts, "recovery.rebuild": rebuilds, "ssl.client_auth": clientAuths,
-	"broker.security_protocol": protocols, "broker.client_security_protocol": protocols, "broker.sasl.mechanism": mechanisms,
+	"log.level":                       {"trace", "debug", "info", "warn", "error"},
+	"log.format":                      {LogFormatText, LogFormatJSON},
+	"reads":                           {ReadsLeader, ReadsLinearizable},
+	"raft.log_store":                  {LogStoreWAL, LogStoreBoltDB},
+	"topics.adopt":                    {AdoptAsk, AdoptAuto},
+	"recovery.rebuild":                {RebuildAuto, RebuildManual},
+	"ssl.client_auth":                 {ClientAuthNone, ClientAuthRequested, ClientAuthRequired},
+	"broker.security_protocol":        protocols,
+	"broker.client_security_protocol": protocols,
+	"broker.sasl.mechanism":           {MechanismPlain, MechanismScramSHA256, MechanismScramSHA512},
 }
 
 // choice returns the key's value with the same letters as text in any case. It returns text

@@ -2,16 +2,13 @@ package configs
 
 import (
 	"fmt"
-	"slices"
 )
 
 // SSL names the PEM files of the client listeners called SSL or SASL_SSL, and says whether
 // clients must present a certificate (in Kafka ssl.keystore, ssl.truststore and
 // ssl.client.auth).
 type SSL struct {
-	CertFile   string `yaml:"cert_file"`
-	KeyFile    string `yaml:"key_file"`
-	CAFile     string `yaml:"ca_file"`
+	TLS        `yaml:",inline"`
 	ClientAuth string `yaml:"client_auth"`
 }
 
@@ -21,8 +18,6 @@ const (
 	ClientAuthRequested = "requested"
 	ClientAuthRequired  = "required"
 )
-
-var clientAuths = []string{ClientAuthNone, ClientAuthRequested, ClientAuthRequired}
 
 // Encrypted reports whether the listener uses TLS. Its name says so, as in Kafka.
 func (l Listener) Encrypted() bool { return l.Name == "SSL" || l.Name == "SASL_SSL" }
@@ -46,8 +41,7 @@ func (c Config) validateTrust(p *problems) {
 		}
 	}
 	switch {
-	case !slices.Contains(clientAuths, s.ClientAuth):
-		p.oneOf("ssl.client_auth", s.ClientAuth, clientAuths)
+	case !p.oneOf("ssl.client_auth", s.ClientAuth):
 	case encrypted != "" && (s.CertFile == "" || s.KeyFile == ""):
 		p.add("listeners", encrypted, "TLS needs a certificate and its key", "set ssl.cert_file and ssl.key_file")
 	case encrypted == "" && s != Default().SSL:

@@ -36,12 +36,6 @@ const (
 var (
 	idPattern           = regexp.MustCompile(`^[A-Za-z0-9._-]+$`)
 	listenerNamePattern = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
-	logLevels           = []string{"trace", "debug", "info", "warn", "error"}
-	logStores           = []string{LogStoreWAL, LogStoreBoltDB}
-	adopts              = []string{AdoptAsk, AdoptAuto}
-	rebuilds            = []string{RebuildAuto, RebuildManual}
-	reads               = []string{ReadsLeader, ReadsLinearizable}
-	logFormats          = []string{LogFormatText, LogFormatJSON}
 )
 
 // Validate reports every setting that cannot work, alone or together with another, as one
@@ -91,10 +85,13 @@ func between[T int | int32 | Size | time.Duration](p *problems, key string, v, l
 	return false
 }
 
-func (p *problems) oneOf(key, value string, allowed []string) {
-	if !slices.Contains(allowed, value) {
-		p.add(key, value, "unknown", "use one of "+strings.Join(allowed, ", "))
+// oneOf reports whether value is among the choices of key, and records a problem if not.
+func (p *problems) oneOf(key, value string) bool {
+	ok := slices.Contains(choices[key], value)
+	if !ok {
+		p.add(key, value, "unknown", "use one of "+strings.Join(choices[key], ", "))
 	}
+	return ok
 }
 
 // address checks an address, which needs a host and a port.
@@ -304,7 +301,7 @@ func (c Config) validateRaftTiming(p *problems) {
 // validateRaftSizes reports whether the sizes are within their ranges.
 func (c Config) validateRaftSizes(p *problems) bool {
 	r := c.Raft
-	p.oneOf("raft.log_store", r.LogStore, logStores)
+	p.oneOf("raft.log_store", r.LogStore)
 	ok := between(p, "raft.groups", r.Groups, 1, maxGroups)
 	ok = between(p, "raft.max_append_entries", r.MaxAppendEntries, 0, maxRaftEntries) && ok
 	ok = between(p, "raft.max_inflight_entries", r.MaxInflightEntries, 1, maxRaftEntries) && ok
@@ -365,8 +362,8 @@ func (c Config) validateRest(p *problems) {
 	} else if t.MaxMessageBytes > largest {
 		p.add("topics.max_message_bytes", t.MaxMessageBytes, fmt.Sprintf("with the %[3]v that go with it, a batch of this size must fit both raft.max_entry_bytes %[1]v and limits.max_frame_bytes %[2]v", c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes, entryHeadroom), fmt.Sprintf("lower it to at most %v, or raise the smaller of the two", largest))
 	}
-	p.oneOf("topics.adopt", t.Adopt, adopts)
-	p.oneOf("reads", c.Reads, reads)
+	p.oneOf("topics.adopt", t.Adopt)
+	p.oneOf("reads", c.Reads)
 	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
 	c.validateAdmin(p)
 	if f := c.Replication.Factor; between(p, "replication.factor", f, 1, 15) && f%2 == 0 {
@@ -378,7 +375,7 @@ func (c Config) validateRest(p *problems) {
 	if r.ScrubInterval != 0 {
 		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)
 	}
-	p.oneOf("recovery.rebuild", r.Rebuild, rebuilds)
-	p.oneOf("log.level", c.Log.Level, logLevels)
-	p.oneOf("log.format", c.Log.Format, logFormats)
+	p.oneOf("recovery.rebuild", r.Rebuild)
+	p.oneOf("log.level", c.Log.Level)
+	p.oneOf("log.format", c.Log.Format)
 }

@@ -123,16 +123,11 @@ func splitAddress(address string) (host string, port int, err error) {
 // isLoopback reports whether the host is certainly this machine. Names other than localhost
 // do not count, because their addresses can change.
 func isLoopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // isUnspecified reports whether the host means every interface, and so is no address to
 // dial.
 func isUnspecified(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || ip != nil && ip.IsUnspecified()
+	return host == "" || net.ParseIP(host).IsUnspecified()
 }
