@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"golang.org/x/term"
 )
@@ -68,11 +69,7 @@ func Start(w io.Writer, name string) *Bar {
 	if b.style.terminal {
 		every = drawEvery
 	}
-	tick := time.NewTicker(every)
-	go func() {
-		defer tick.Stop()
-		b.run(tick.C)
-	}()
+	go b.run(time.Tick(every))
 	return b
 }
 
@@ -121,10 +118,7 @@ func (b *Bar) SetStep(step, of int, what string) {
 
 // Printf writes a line of its own above the bar.
 func (b *Bar) Printf(format string, args ...any) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.clear()
-	fmt.Fprintf(b.w, format+"\n", args...)
+	fmt.Fprintf(b, format+"\n", args...)
 }
 
 // Write writes whole lines above the bar.
@@ -155,12 +149,11 @@ func (b *Bar) clear() {
 func (b *Bar) show() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	elapsed := b.now().Sub(b.began)
+	words := b.state.words(b.name, b.now().Sub(b.began))
 	if !b.style.terminal {
-		fmt.Fprintln(b.w, strings.Join(b.state.words(b.name, elapsed), ", "))
+		fmt.Fprintln(b.w, strings.Join(words, ", "))
 		return
 	}
-	words := b.state.words(b.name, elapsed)
 	text := words[0] + " " + b.state.bar() + " " + strings.Join(words[1:], "  ")
 	if limit, runes := max(b.style.width()-1, 0), []rune(text); len(runes) > limit {
 		text = string(runes[:limit])
@@ -208,7 +201,7 @@ func (s state) words(name string, elapsed time.Duration) []string {
 }
 
 func printable(r rune) rune {
-	if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 {
+	if unicode.IsControl(r) {
 		return ' '
 	}
 	return r
