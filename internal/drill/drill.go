@@ -48,14 +48,14 @@ type Config struct {
 	Nodes []Node
 	// Topic is created with three partitions if it does not exist.
 	Topic string
-	// Rate is the number of records per second. Zero: DefaultRate.
+	// Rate is the number of records per second, from 1 to MaxRate.
 	Rate int
 	// Timeout bounds each wait: for leaders, for the first acknowledgement after the
 	// kill, for the recovery, and for missing records on a broker.
 	Timeout time.Duration
 	// Say prints a message.
 	Say func(format string, args ...any)
-	// Progress is called when a step begins, from 1 to Steps. May be nil.
+	// Progress is called when a step begins, from 1 to Steps.
 	Progress func(step int, what string)
 }
 
@@ -105,9 +105,6 @@ func (r *Result) OK() bool {
 // about lost records. Then, or if ctx ends, a node may be left dead. The topic always
 // remains.
 func Run(ctx context.Context, cfg Config, nodes Nodes) (*Result, error) {
-	if cfg.Rate == 0 {
-		cfg.Rate = DefaultRate
-	}
 	d := &drill{cfg: cfg, nodes: nodes, phases: phases{before: 2 * time.Second, down: 3 * time.Second, after: 2 * time.Second}}
 	return d.run(ctx)
 }
@@ -125,9 +122,7 @@ type drill struct {
 
 func (d *drill) step(what string) {
 	d.begun++
-	if d.cfg.Progress != nil {
-		d.cfg.Progress(d.begun, what)
-	}
+	d.cfg.Progress(d.begun, what)
 }
 
 func (d *drill) run(ctx context.Context) (*Result, error) {
@@ -224,10 +219,8 @@ func (d *drill) leaders(ctx context.Context) (leaders []int32, err error) {
 // written returns after at least the duration long, once each partition has acknowledged
 // a record that was written after since.
 func (d *drill) written(ctx context.Context, long, since time.Duration) error {
-	timer := time.NewTimer(long)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(long):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -87,7 +87,7 @@ func fakeBroker(t *testing.T) string {
 
 func testDrill(t *testing.T, nodes Nodes, brokers ...string) (*Result, error) {
 	t.Helper()
-	cfg := Config{Topic: "t", Rate: 300, Timeout: 2 * time.Second, Say: t.Logf}
+	cfg := Config{Topic: "t", Rate: 300, Timeout: 2 * time.Second, Say: t.Logf, Progress: func(int, string) {}}
 	for i, b := range brokers {
 		cfg.Nodes = append(cfg.Nodes, Node{ID: int32(i), Kafka: brokers[0], Broker: b})
 	}

@@ -69,23 +69,18 @@ func (d *drill) readBroker(ctx context.Context, cl *kgo.Client, ends []int64) (t
 		for _, e := range fetches.Errors() {
 			return tally{}, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
 		}
-		var bad error
-		fetches.EachRecord(func(r *kgo.Record) {
+		for r := range fetches.RecordsAll() {
 			if r.Offset >= ends[r.Partition]-1 {
 				delete(from, r.Partition)
 			}
 			if !bytes.Equal(r.Key, d.w.key) {
-				return // the record of an earlier run
+				continue // the record of an earlier run
 			}
 			number, err := strconv.Atoi(string(r.Value))
 			if err != nil || number < 0 || number >= len(seen.copies) {
-				bad = fmt.Errorf("partition %d holds a record at offset %d that was never written: %q", r.Partition, r.Offset, r.Value)
-				return
+				return tally{}, fmt.Errorf("partition %d holds a record at offset %d that was never written: %q", r.Partition, r.Offset, r.Value)
 			}
 			seen.add(r.Partition, number)
-		})
-		if bad != nil {
-			return tally{}, bad
 		}
 	}
 	return seen, nil
@@ -101,9 +96,7 @@ func (d *drill) awaitEnds(ctx context.Context, n Node, cl *kgo.Client) ([]int64,
 			want[r.partition] = max(want[r.partition], r.offset+1)
 		}
 	}
-	tick, timeout := time.NewTicker(askEndsEvery), time.NewTimer(d.cfg.Timeout)
-	defer tick.Stop()
-	defer timeout.Stop()
+	tick, timeout := time.Tick(askEndsEvery), time.After(d.cfg.Timeout)
 	for {
 		ends, err := d.ends(ctx, cl)
 		if err != nil {
@@ -119,8 +112,8 @@ func (d *drill) awaitEnds(ctx context.Context, n Node, cl *kgo.Client) ([]int64,
 			return ends, nil
 		}
 		select {
-		case <-tick.C:
-		case <-timeout.C:
+		case <-tick:
+		case <-timeout:
 			d.cfg.Say("on the broker of node %d partition %d still ends at %d after %s, and what is acknowledged at %d",
 				n.ID, short, ends[short], d.cfg.Timeout, want[short])
 			return ends, nil

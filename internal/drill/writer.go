@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -32,7 +33,6 @@ type record struct {
 	offset    int64
 	partition int32
 	acked     bool
-	err       error // nil if it is acknowledged or in flight
 }
 
 // writer writes numbered records at a constant rate to all partitions in turn, and
@@ -44,12 +44,13 @@ type writer struct {
 	client *kgo.Client
 	began  time.Time
 
-	cancel  context.CancelFunc
-	stopped chan struct{} // closed when the goroutine of start has ended
+	cancel  context.CancelFunc // ends the goroutine of start
+	writing sync.WaitGroup
 
 	mu      sync.Mutex
 	records []record
 	last    [partitions]time.Duration // when the newest acknowledged record of each partition was written
+	failure error                     // the newest of any record
 	more    chan struct{}             // closed and replaced by each answer
 }
 
@@ -62,7 +63,7 @@ func newWriter(addrs []string, topic string, rate int) (*writer, error) {
 		return nil, fmt.Errorf("make a Kafka client: %w", err)
 	}
 	return &writer{topic: topic, key: []byte(rand.Text()), every: time.Second / time.Duration(rate), client: cl,
-		began: time.Now(), stopped: make(chan struct{}), more: make(chan struct{})}, nil
+		began: time.Now(), cancel: func() {}, more: make(chan struct{})}, nil
 }
 
 func (w *writer) now() time.Duration { return time.Since(w.began) }
@@ -86,15 +87,14 @@ func (w *writer) prepare(ctx context.Context) error {
 
 // awaitLeaders returns when every partition has a leader.
 func (w *writer) awaitLeaders(ctx context.Context) ([]int32, error) {
-	tick := time.NewTicker(askLeadersEvery)
-	defer tick.Stop()
+	tick := time.Tick(askLeadersEvery)
 	for {
 		leaders, err := w.leaders(ctx)
 		if err == nil || errors.Is(err, errOtherTopic) {
 			return leaders, err
 		}
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return nil, err
 		}
@@ -133,19 +133,17 @@ func (w *writer) leaders(ctx context.Context) ([]int32, error) {
 func (w *writer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel = cancel
-	go func() {
-		defer close(w.stopped)
-		tick := time.NewTicker(w.every)
-		defer tick.Stop()
+	w.writing.Go(func() {
+		tick := time.Tick(w.every)
 		for {
 			select {
-			case <-tick.C:
+			case <-tick:
 				w.write(ctx)
 			case <-ctx.Done():
 				return
 			}
 		}
-	}()
+	})
 }
 
 // write passes the next record to the client. It blocks if the client has too many.
@@ -164,9 +162,11 @@ func (w *writer) answered(n int, offset int64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	rec := &w.records[n]
-	rec.answered, rec.offset, rec.err, rec.acked = w.now(), offset, err, err == nil
+	rec.answered, rec.offset, rec.acked = w.now(), offset, err == nil
 	if rec.acked {
 		w.last[rec.partition] = max(w.last[rec.partition], rec.at)
+	} else {
+		w.failure = err
 	}
 	close(w.more)
 	w.more = make(chan struct{})
@@ -178,7 +178,7 @@ func (w *writer) acknowledged(ctx context.Context, since time.Duration) error {
 	for {
 		w.mu.Lock()
 		missing := slices.IndexFunc(w.last[:], func(at time.Duration) bool { return at <= since })
-		more, why := w.more, w.lastError()
+		more, why := w.more, w.failure
 		w.mu.Unlock()
 		if missing < 0 {
 			return nil
@@ -186,28 +186,15 @@ func (w *writer) acknowledged(ctx context.Context, since time.Duration) error {
 		select {
 		case <-more:
 		case <-ctx.Done():
-			if why == nil {
-				why = context.Cause(ctx)
-			}
-			return fmt.Errorf("partition %d of %s acknowledges nothing: %w", missing, w.topic, why)
+			return fmt.Errorf("partition %d of %s acknowledges nothing: %w", missing, w.topic, cmp.Or(why, context.Cause(ctx)))
 		}
 	}
-}
-
-// lastError returns the error of the newest failed record. The caller holds mu.
-func (w *writer) lastError() error {
-	for i := len(w.records) - 1; i >= 0; i-- {
-		if w.records[i].err != nil {
-			return w.records[i].err
-		}
-	}
-	return nil
 }
 
 // finish stops writing and returns when every record has an answer.
 func (w *writer) finish(ctx context.Context) error {
 	w.cancel()
-	<-w.stopped
+	w.writing.Wait()
 	return w.client.Flush(ctx)
 }
 
@@ -226,11 +213,7 @@ func (w *writer) acks(partition int32) []time.Duration {
 
 // close aborts requests in flight. Idempotent.
 func (w *writer) close() {
-	if w.cancel != nil {
-		w.cancel()
-	}
+	w.cancel()
 	w.client.Close() // ends a blocked Produce
-	if w.cancel != nil {
-		<-w.stopped
-	}
+	w.writing.Wait()
 }
