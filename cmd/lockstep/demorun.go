@@ -261,7 +261,7 @@ func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 		select {
 		case <-tick.C:
 		case m := <-d.ended:
-			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, m.name, howEnded(m), lastOf(m.log))
+			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, m.name, m.ExitStatus(), lastOf(m.log))
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return errStopped
@@ -322,7 +322,7 @@ func (d *demo) serve(ctx context.Context) {
 			if d.killed[m.PID()] { // the drill starts it again
 				again = ""
 			}
-			d.say("%s (pid %d) ended: %s%s", m.name, m.PID(), howEnded(m), again)
+			d.say("%s (pid %d) ended: %s%s", m.name, m.PID(), m.ExitStatus(), again)
 		case req := <-d.control.requests:
 			req.answer <- d.do(ctx, req)
 		case <-ctx.Done():

@@ -26,13 +26,6 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-func howEnded(m member) string {
-	if err := m.Err(); err != nil {
-		return err.Error()
-	}
-	return "exit status 0"
-}
-
 // lastOf returns the end of a log file, for an error message.
 func lastOf(file string) string {
 	raw, err := os.ReadFile(file)

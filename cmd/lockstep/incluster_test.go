@@ -95,7 +95,7 @@ func (c *inCluster) startBroker(id int32, dir string) {
 	r, w := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := embedded.Run(ctx, embedded.Config{Listen: n.cfg.Broker.BootstrapServer, DataDir: dir, Ready: w, Weak: c.weak})
+		err := embedded.Run(ctx, embedded.Config{Listen: n.cfg.Broker.BootstrapServer, DataDir: dir, Ready: w, Logger: hclog.NewNullLogger(), Weak: c.weak})
 		_ = w.CloseWithError(io.EOF) // never fails
 		done <- err
 	}()

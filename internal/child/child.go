@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // Process is a child process. Safe for use by many goroutines.
@@ -50,21 +52,12 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 func (p *Process) Done() <-chan struct{} { return p.done }
 
 // Ended reports whether the process has ended.
-func (p *Process) Ended() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Process) Ended() bool { return watch.Closed(p.done) }
 
-// Err returns how the process ended. It is nil after a clean end, and while the process runs.
-func (p *Process) Err() error {
-	if p.Ended() {
-		return p.err
-	}
-	return nil
+// ExitStatus waits until the process has ended and says how, such as "signal: killed".
+func (p *Process) ExitStatus() string {
+	<-p.done
+	return p.cmd.ProcessState.String()
 }
 
 // Kill kills the process and returns when it has ended.
@@ -78,17 +71,14 @@ func (p *Process) Kill() {
 func (p *Process) Stop(timeout time.Duration) error {
 	p.stop.Do(func() {
 		_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails if it has ended
-		timer := time.NewTimer(timeout)
-		defer timer.Stop()
 		select {
 		case <-p.done:
-		case <-timer.C:
+		case <-time.After(timeout):
 			_ = p.cmd.Process.Kill()
 		}
 	})
 	<-p.done
-	var exit *exec.ExitError
-	if errors.As(p.err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() && status.Signal() == syscall.SIGTERM {
 			return nil // it had not installed its signal handler yet
 		}

@@ -1,10 +1,10 @@
 package embedded
 
 import (
-	"bytes"
+	"bufio"
 	"context"
-	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"strings"
 
@@ -19,48 +19,34 @@ func StartChild(ctx context.Context, cmd *exec.Cmd) (p *child.Process, addr stri
 	if _, err := cmd.StdinPipe(); err != nil { // open until this process ends
 		return nil, "", fmt.Errorf("start embedded broker: %w", err)
 	}
-	ready := &readyLine{addr: make(chan string, 1)}
-	cmd.Stdout = ready
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, "", fmt.Errorf("start embedded broker: %w", err)
+	}
 	if p, err = child.Start(cmd); err != nil {
 		return nil, "", fmt.Errorf("start embedded broker: %w", err)
 	}
+	ready := make(chan string, 1)
+	go findReadyLine(out, ready)
 	select {
-	case addr := <-ready.addr:
+	case addr := <-ready:
 		return p, addr, nil
 	case <-p.Done():
-		if err = p.Err(); err == nil {
-			err = errors.New("exit status 0")
-		}
-		return nil, "", fmt.Errorf("%w: it ended: %w", ErrNotReady, err)
+		return nil, "", fmt.Errorf("%w: it ended: %s", ErrNotReady, p.ExitStatus())
 	case <-ctx.Done():
 		p.Kill()
 		return nil, "", fmt.Errorf("%w: %w", ErrNotReady, context.Cause(ctx))
 	}
 }
 
-// readyLine is an io.Writer that finds the line that Run writes to Ready, and discards
-// everything else.
-type readyLine struct {
-	addr  chan string // gets the address once
-	found bool
-	text  []byte // an incomplete line
-}
-
-func (r *readyLine) Write(b []byte) (int, error) {
-	if r.found {
-		return len(b), nil
-	}
-	r.text = append(r.text, b...)
-	for !r.found {
-		line, rest, ok := bytes.Cut(r.text, []byte("\n"))
-		if !ok {
+// findReadyLine sends the address in the line that Run writes to Ready. It discards all
+// other output, so that the child never blocks.
+func findReadyLine(out io.Reader, ready chan<- string) {
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if addr, ok := strings.CutPrefix(strings.TrimSpace(lines.Text()), readyPrefix); ok {
+			ready <- addr
 			break
 		}
-		r.text = rest
-		if addr, ok := strings.CutPrefix(strings.TrimSpace(string(line)), readyPrefix); ok {
-			r.found = true
-			r.addr <- addr
-		}
 	}
-	return len(b), nil
+	_, _ = io.Copy(io.Discard, out) // fails when the child has ended
 }

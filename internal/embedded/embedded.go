@@ -47,7 +47,7 @@ type Config struct {
 	Parent io.Reader
 	// Weak are the broker's differences from Kafka. Default: none.
 	Weak []weakbroker.Weakness
-	// Logger receives the broker's warnings. Default: none.
+	// Logger receives the broker's warnings.
 	Logger hclog.Logger
 }
 
@@ -58,9 +58,6 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.DataDir == "" {
 		return ErrNoDataDir
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = hclog.NewNullLogger()
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if cfg.Parent != nil {
@@ -70,21 +67,19 @@ func Run(ctx context.Context, cfg Config) error {
 			cancel()
 		}()
 	}
-	unlock, err := lockDir(ctx, cfg.DataDir)
+	lock, err := lockDir(ctx, cfg.DataDir)
 	if err != nil {
 		return fmt.Errorf("lock data directory %s: %w", cfg.DataDir, err)
 	}
-	defer unlock()
+	defer lock.Close()
 
 	addr, stop, err := serve(cfg)
 	if err != nil {
 		return fmt.Errorf("start embedded broker: %w", err)
 	}
 	defer stop()
-	if cfg.Ready != nil {
-		if _, err := fmt.Fprintf(cfg.Ready, "%s%s\n", readyPrefix, addr); err != nil {
-			return fmt.Errorf("write the ready line: %w", err)
-		}
+	if _, err := fmt.Fprintf(cfg.Ready, "%s%s\n", readyPrefix, addr); err != nil {
+		return fmt.Errorf("write the ready line: %w", err)
 	}
 	<-ctx.Done()
 	return nil

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
@@ -38,7 +39,7 @@ func TestMain(m *testing.M) {
 	case "broker":
 		ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 		defer cancel()
-		exit(Run(ctx, Config{Listen: "127.0.0.1:0", DataDir: os.Getenv(dirEnv), Ready: os.Stdout, Parent: os.Stdin}))
+		exit(Run(ctx, Config{Listen: "127.0.0.1:0", DataDir: os.Getenv(dirEnv), Ready: os.Stdout, Parent: os.Stdin, Logger: hclog.NewNullLogger()}))
 	case "stubborn": // ignores SIGTERM
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Fprintln(os.Stdout, "ready 127.0.0.1:1")
@@ -205,10 +206,10 @@ func TestChildIsKilledWhenItDoesNotStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Err() != nil {
-		t.Fatalf("running child: %v", c.Err())
+	if c.Ended() {
+		t.Fatalf("running child: %s", c.ExitStatus())
 	}
-	if err := c.Stop(50 * time.Millisecond); err == nil || c.Err() == nil {
+	if err := c.Stop(50 * time.Millisecond); err == nil || c.ExitStatus() != "signal: killed" {
 		t.Fatal("no error after the child was killed")
 	}
 }
@@ -234,7 +235,9 @@ func runBroker(t *testing.T) string {
 	pr, pw := io.Pipe()
 	done := make(chan error, 1)
 	dir := t.TempDir()
-	go func() { done <- Run(ctx, Config{Listen: "127.0.0.1:0", DataDir: dir, Ready: pw}) }()
+	go func() {
+		done <- Run(ctx, Config{Listen: "127.0.0.1:0", DataDir: dir, Ready: pw, Logger: hclog.NewNullLogger()})
+	}()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {

@@ -2,14 +2,20 @@ package embedded
 
 import (
 	"context"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 )
 
-// lockDir locks the data directory. It waits for a broker that is still closing. The
-// kernel releases the lock when the process ends.
-func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
+// lockRetry is how often lockDir tries again. A blocking flock could not be cancelled.
+const lockRetry = 10 * time.Millisecond
+
+// lockDir locks the data directory until Close. It waits for a broker that is still closing.
+// The kernel releases the lock when the process ends.
+func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, err
 	}
@@ -17,29 +23,17 @@ func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	locked := make(chan error, 1)
-	go func() {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX)
-		for err == syscall.EINTR {
-			err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX)
+	for {
+		switch err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); {
+		case err == nil:
+			return f, nil
+		case !errors.Is(err, syscall.EWOULDBLOCK):
+			return nil, errors.Join(err, f.Close())
 		}
-		locked <- err
-	}()
-	select {
-	case err := <-locked:
-		if err != nil {
-			_ = f.Close()
-			return nil, err
+		select {
+		case <-time.After(lockRetry):
+		case <-ctx.Done():
+			return nil, errors.Join(context.Cause(ctx), f.Close())
 		}
-		return func() { _ = f.Close() }, nil
-	case <-ctx.Done():
-		// The other broker's end unblocks the wait. Then release the lock.
-		go func() {
-			if err := <-locked; err == nil {
-				_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
-			}
-			_ = f.Close()
-		}()
-		return nil, context.Cause(ctx)
 	}
 }
