@@ -41,14 +41,11 @@ func tokenFlag(cmd *cobra.Command) {
 
 // adminClient returns a client for nodes, as the flags and the environment say.
 func adminClient(cmd *cobra.Command) (*admin.Client, error) {
-	c := admin.NewClient()
 	secure, err := adminClientTLS(cmd)
 	if err != nil {
 		return nil, err
 	}
-	if secure != nil {
-		c = admin.NewTLSClient(secure)
-	}
+	c := admin.NewClient(secure)
 	c.Token = os.Getenv(adminTokenVariable)
 	if file := textFlag(cmd, "token-file"); file != "" {
 		if c.Token, err = admin.ReadToken(file); err != nil {

@@ -32,7 +32,7 @@ func TestBundle(t *testing.T) {
 	}
 	out := filepath.Join(dir, "bundle.tar.gz")
 	var said bytes.Buffer
-	b := &bundle{client: admin.NewClient(), addrs: []string{c.nodes[1].cfg.Admin.Listen}, config: config, messages: &said}
+	b := &bundle{client: admin.NewClient(nil), addrs: []string{c.nodes[1].cfg.Admin.Listen}, config: config, messages: &said}
 	if err := writeBundle(c.ctx, b, out); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestBundle(t *testing.T) {
 		t.Error("an existing bundle was overwritten")
 	}
 	nobody := filepath.Join(dir, "nobody.tar.gz")
-	if err := writeBundle(c.ctx, &bundle{client: admin.NewClient(), addrs: []string{"127.0.0.1:1"}, messages: io.Discard}, nobody); err == nil || !strings.Contains(err.Error(), "no node answers") {
+	if err := writeBundle(c.ctx, &bundle{client: admin.NewClient(nil), addrs: []string{"127.0.0.1:1"}, messages: io.Discard}, nobody); err == nil || !strings.Contains(err.Error(), "no node answers") {
 		t.Errorf("without a node: %v", err)
 	}
 	if _, err := os.Stat(nobody); err == nil {

@@ -106,7 +106,7 @@ func nodeIDs(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCom
 		st, _, err := client.Status(ctx, addr)
 		var out []string
 		for _, n := range st.Nodes {
-			out = append(out, strconv.Itoa(int(n.ID))+"\t"+listeners(n.Kafka))
+			out = append(out, strconv.Itoa(int(n.ID))+"\t"+listeners(&n))
 		}
 		return out, err
 	})

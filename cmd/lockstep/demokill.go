@@ -97,7 +97,7 @@ func killOnce(ctx context.Context, dir string, cfg *killConfig, out io.Writer, b
 	if err != nil {
 		return err
 	}
-	nodes := &drillNodes{control: control, members: members, client: admin.NewClient()}
+	nodes := &drillNodes{control: control, members: members, client: admin.NewClient(nil)}
 	defer nodes.client.Close()
 	d := drill.Config{Topic: cfg.topic, Rate: cfg.rate, Timeout: cfg.timeout, Say: bar.Printf,
 		Progress: func(step int, what string) { bar.SetStep(step, drill.Steps, what) }}

@@ -248,7 +248,7 @@ func (d *demo) watch(m member) {
 func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 	ctx, cancel := context.WithTimeout(ctx, demoReadyTimeout)
 	defer cancel()
-	client := admin.NewClient()
+	client := admin.NewClient(nil)
 	defer client.Close()
 	tick := time.NewTicker(demoAskEvery)
 	defer tick.Stop()

@@ -150,13 +150,13 @@ func flushCheck(cfg configs.Broker, own *broker.Admin) doctor.Check {
 // certificate.
 func ownAdmin(cfg configs.Admin) (*admin.Client, error) {
 	if !cfg.TLS.Enabled() {
-		return admin.NewClient(), nil
+		return admin.NewClient(nil), nil
 	}
 	own, err := ownTLS(cfg.TLS.CertFile)
 	if err != nil {
 		return nil, err
 	}
-	return admin.NewTLSClient(own), nil
+	return admin.NewClient(own), nil
 }
 
 // askRunning returns what the node reports, if it runs.

@@ -277,7 +277,7 @@ func (c *inCluster) identical() {
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.cfg.Admin.Listen)
 	}
-	client := admin.NewClient()
+	client := admin.NewClient(nil)
 	defer client.Close()
 	var out strings.Builder
 	if err := runVerify(c.ctx, client, verify.Config{Addrs: addrs, Wait: 20 * time.Second}, outputTable, &out, io.Discard); err != nil {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -192,7 +191,7 @@ func printStatus(w io.Writer, st *view.Status) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, dash(listeners(n.Kafka)), dash(n.Raft),
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, dash(listeners(&n)), dash(n.Raft),
 			brokerText(n.Broker), nodeState(&n), dash(short(n.Incarnation)), dash(n.Problem))
 	}
 	if err := t.Flush(); err != nil {
@@ -284,19 +283,7 @@ func tolerance(st *view.Status) string {
 	return fmt.Sprintf("%s, tolerates %d failures", of, t.Spare)
 }
 
-// listeners joins the advertised addresses. If there are several, each has its listener's
-// name.
-func listeners(m map[string]string) string {
-	var out []string
-	for name, addr := range m {
-		if len(m) > 1 {
-			addr = name + "://" + addr
-		}
-		out = append(out, addr)
-	}
-	slices.Sort(out)
-	return strings.Join(out, ",")
-}
+func listeners(n *view.NodeStatus) string { return strings.Join(admin.KafkaAddresses(n), ",") }
 
 func brokerText(b view.BrokerStatus) string {
 	text := b.State

@@ -47,10 +47,10 @@ type Config struct {
 	Log func() []byte
 
 	// Compacted reports whether the local broker may have removed records of a topic that
-	// other brokers still have. If it is nil, no topic is compacted.
+	// other brokers still have.
 	Compacted func(topic uint64) bool
 
-	// Differences returns the settings that differ between the nodes' brokers. It may be nil.
+	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
 	// Metrics are the collectors of other packages.
@@ -82,7 +82,6 @@ type Server struct {
 	node    *raftnode.Node
 	broker  Broker
 	http    *http.Server
-	ln      net.Listener
 	done    chan struct{} // closed when Serve has returned; nil before Open
 
 	reaching chan struct{} // capacity 1: held while the other nodes are asked
@@ -95,17 +94,22 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
-	mux.HandleFunc("GET /status", s.status)
+	mux.HandleFunc("GET /status", serveJSON(func() view.Status { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
 	mux.HandleFunc("GET /digest", s.digest)
 	mux.HandleFunc("GET /partitions", s.partitions)
 	mux.HandleFunc("POST /rebuild", s.rebuild)
 	mux.HandleFunc("GET /foreign", s.foreign)
 	mux.HandleFunc("GET /reach", s.reach)
-	mux.HandleFunc("GET /differences", s.differences)
+	mux.HandleFunc("GET /differences", serveJSON(cfg.Differences))
 	mux.HandleFunc("POST /adopt", s.adopt)
 	mux.HandleFunc("POST /leave", s.leave)
-	s.handleMembers(mux)
+	mux.HandleFunc("GET /members", serveJSON(func() []view.MemberReport { return c.Members() }))
+	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
+	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
+	mux.HandleFunc("POST /placement", handleOrder(s.orderPlacement))
+	mux.HandleFunc("POST /transfer", handleOrder(s.orderTransfer))
+	mux.HandleFunc("POST /log-level", handleOrder(s.orderLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
@@ -125,7 +129,7 @@ func (s *Server) Open() error {
 	if s.cfg.TLS != nil {
 		ln = tls.NewListener(ln, s.cfg.TLS)
 	}
-	s.ln, s.done = ln, make(chan struct{})
+	s.done = make(chan struct{})
 	s.http.Handler = s.guard(s.http.Handler)
 	go func() {
 		defer close(s.done)
@@ -134,14 +138,6 @@ func (s *Server) Open() error {
 		}
 	}()
 	return nil
-}
-
-// Addr returns the bound address, nil before Open.
-func (s *Server) Addr() net.Addr {
-	if s.ln == nil {
-		return nil
-	}
-	return s.ln.Addr()
 }
 
 // Close stops serving and returns when the goroutine has ended.
@@ -199,10 +195,6 @@ func (cs checks) write(w http.ResponseWriter) {
 	_, _ = w.Write([]byte(b.String())) // fails if the client is gone
 }
 
-func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, http.StatusOK, s.cluster.Status())
-}
-
 // reach reports whether the other nodes can connect to this one. They open connections
 // for it, so requests are served one after the other.
 func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
@@ -219,10 +211,9 @@ func (s *Server) reach(w http.ResponseWriter, r *http.Request) {
 func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusOK)
-	if f, ok := w.(http.Flusher); ok {
-		f.Flush()
-	}
-	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context())) // fails if the client is gone
+	// Both fail if the client is gone.
+	_ = http.NewResponseController(w).Flush()
+	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context()))
 }
 
 // rebuild orders the rebuild of a topic on this node's broker.
@@ -237,6 +228,11 @@ func (s *Server) rebuild(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	writeJSON(w, http.StatusOK, map[string]string{"ordered": topic})
+}
+
+// serveJSON answers with what report returns.
+func serveJSON[T any](report func() T) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, report()) }
 }
 
 func writeJSON(w http.ResponseWriter, code int, v any) {

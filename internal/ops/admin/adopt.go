@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -50,9 +51,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	lines := json.NewEncoder(w)
 	say := func(l adoptLine) {
 		_ = lines.Encode(l) // if the client is gone, the request's context ends
-		if f, ok := w.(http.Flusher); ok {
-			f.Flush()
-		}
+		_ = http.NewResponseController(w).Flush()
 	}
 	done := make(chan adoptLine, 1)
 	go func() {
@@ -63,12 +62,11 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 		}
 		done <- adoptLine{Result: result}
 	}()
-	t := time.NewTicker(adoptBeat)
-	defer t.Stop()
+	beat := time.Tick(adoptBeat)
 	for {
 		say(adoptLine{})
 		select {
-		case <-t.C:
+		case <-beat:
 		case l := <-done:
 			say(l)
 			return
@@ -128,12 +126,7 @@ func (s *Server) asCommitted(topic string, partition int32) func(raw []byte) []b
 // Foreign returns the topics that brokers hold and the catalog does not have.
 func (c *Client) Foreign(ctx context.Context, addr string) (*adopt.ForeignReport, error) {
 	out := new(adopt.ForeignReport)
-	resp, err := c.get(ctx, addr, "/foreign", nil)
-	if err == nil {
-		defer resp.Body.Close()
-		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out)
-	}
-	if err != nil {
+	if err := c.decode(ctx, out, http.MethodGet, addr, "/foreign"); err != nil {
 		return nil, fmt.Errorf("ask %s what the brokers hold: %w", addr, err)
 	}
 	return out, nil
@@ -167,8 +160,6 @@ func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptOrder) (*a
 			return l.Result, nil
 		}
 	}
-	if err = lines.Err(); err == nil {
-		err = io.ErrUnexpectedEOF
-	}
+	err = cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
 	return nil, fmt.Errorf("have %s adopt topic %s: the outcome is not known, `lockstep adopt` lists what is left: %w", addr, o.Topic, err)
 }

@@ -44,19 +44,12 @@ type Client struct {
 	tls  *tls.Config // nil: plain HTTP, unless an address begins with https://
 }
 
-// NewClient returns a client that uses plain HTTP, unless an address begins with https://.
-func NewClient() *Client {
-	t := &http.Transport{DialContext: (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
+// NewClient returns a client that uses TLS, or plain HTTP if secure is nil. If an address
+// begins with https:// or http://, that decides.
+func NewClient(secure *tls.Config) *Client {
+	t := &http.Transport{DialContext: (&net.Dialer{Timeout: 3 * time.Second}).DialContext, TLSClientConfig: secure,
 		ResponseHeaderTimeout: stallTimeout, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}
-	return &Client{http: &http.Client{Transport: t}}
-}
-
-// NewTLSClient returns a client that uses TLS, unless an address begins with http://.
-func NewTLSClient(t *tls.Config) *Client {
-	c := NewClient()
-	c.tls = t
-	c.http.Transport.(*http.Transport).TLSClientConfig = t
-	return c
+	return &Client{http: &http.Client{Transport: t}, tls: secure}
 }
 
 // Close closes idle connections.
@@ -113,12 +106,7 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 // Leave writes the committed offsets of consumer groups to every broker.
 func (c *Client) Leave(ctx context.Context, addr string) (map[int32]adopt.LeaveReport, error) {
 	out := make(map[int32]adopt.LeaveReport)
-	resp, err := c.do(ctx, http.MethodPost, addr, "/leave", nil)
-	if err == nil {
-		defer resp.Body.Close()
-		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&out)
-	}
-	if err != nil {
+	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave"); err != nil {
 		return nil, fmt.Errorf("have %s tell the brokers what was committed: %w", addr, err)
 	}
 	return out, nil
@@ -144,7 +132,7 @@ func (c *Client) askFor(ctx context.Context, out any, addr, what, path string, q
 func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	resp, err := c.get(ctx, addr, path, q)
+	resp, err := c.do(ctx, http.MethodGet, addr, path, q)
 	if err != nil {
 		return nil, err
 	}
@@ -156,9 +144,14 @@ func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]by
 	return raw, err
 }
 
-// get returns an answer with status 200. The caller closes its body.
-func (c *Client) get(ctx context.Context, addr, path string, q url.Values) (*http.Response, error) {
-	return c.do(ctx, http.MethodGet, addr, path, q)
+// decode reads the JSON answer to a request that may take longer than askTimeout.
+func (c *Client) decode(ctx context.Context, out any, method, addr, path string) error {
+	resp, err := c.do(ctx, method, addr, path, nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	return json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out)
 }
 
 // URL returns the URL of the admin port at an address.
@@ -172,6 +165,7 @@ func (c *Client) URL(addr string) url.URL {
 	return url.URL{Scheme: "http", Host: addr}
 }
 
+// do returns an answer with status 200. The caller closes its body.
 func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values) (*http.Response, error) {
 	u := c.URL(addr)
 	u.Path, u.RawQuery = path, q.Encode()
@@ -184,8 +178,7 @@ func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		var ue *url.Error
-		if errors.As(err, &ue) {
+		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err // the caller adds the address
 		}
 		if mayBeRefused(c.tls, err) {
@@ -221,18 +214,16 @@ type Digest struct {
 	stall  *time.Timer
 }
 
-// Digest opens the digest of a partition. The caller closes it.
-func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32) (*Digest, error) {
-	return c.openDigest(ctx, addr, topic, partition, false)
-}
-
-func (c *Client) openDigest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
+// Digest opens the digest of a partition. The caller closes it. With records, each batch
+// but a filler lists its records: brokers compact at their own time, so their copies of a
+// compacted topic have different batches.
+func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	query := digestQuery(topic, partition)
 	if records {
 		query.Set("records", "true")
 	}
-	resp, err := c.get(ctx, addr, "/digest", query)
+	resp, err := c.do(ctx, http.MethodGet, addr, "/digest", query)
 	if err != nil {
 		cancel(nil)
 		return nil, fmt.Errorf("ask %s for the log of %s/%d: %w", addr, topic, partition, err)

@@ -43,9 +43,9 @@ func TestInterruptedDigest(t *testing.T) {
 			func(err error) bool { return strings.Contains(err.Error(), "JSON") }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := NewClient()
+			c := NewClient(nil)
 			defer c.Close()
-			d, err := c.Digest(t.Context(), serve(t, tt.h), "t", 0)
+			d, err := c.Digest(t.Context(), serve(t, tt.h), "t", 0, false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -66,10 +66,10 @@ func TestStalledDigest(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	c := NewClient()
+	c := NewClient(nil)
 	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	d, err := c.Digest(ctx, addr, "t", 0)
+	d, err := c.Digest(ctx, addr, "t", 0, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,12 +82,12 @@ func TestStalledDigest(t *testing.T) {
 }
 
 func TestInvalidAnswers(t *testing.T) {
-	c := NewClient()
+	c := NewClient(nil)
 	defer c.Close()
 	refused := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadGateway, errors.New("broker away: "+r.URL.Query().Get("topic")))
 	})
-	if _, err := c.Digest(t.Context(), refused, "a&b", 1); err == nil || !strings.HasSuffix(err.Error(), "broker away: a&b") {
+	if _, err := c.Digest(t.Context(), refused, "a&b", 1, false); err == nil || !strings.HasSuffix(err.Error(), "broker away: a&b") {
 		t.Errorf("refused: %v", err)
 	}
 	other := serve(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "who?", http.StatusNotFound) })

@@ -10,7 +10,6 @@ import (
 	"strconv"
 
 	"lockstep/fsm"
-	"lockstep/internal/topicdefaults"
 	"lockstep/kafkawire"
 )
 
@@ -62,7 +61,7 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 		g.Read(func(st *fsm.Group) {
 			for tp, p := range st.Partitions {
 				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition,
-					Group: st.ID, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: s.cfg.Compacted != nil && s.cfg.Compacted(tp.Topic)})
+					Group: st.ID, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: s.cfg.Compacted(tp.Topic)})
 			}
 		})
 	}
@@ -73,15 +72,6 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 }
 
 func hashText(h uint64) string { return fmt.Sprintf("%016x", h) }
-
-// differences lists the settings that differ between the nodes' brokers.
-func (s *Server) differences(w http.ResponseWriter, _ *http.Request) {
-	out := []topicdefaults.Difference{}
-	if s.cfg.Differences != nil {
-		out = append(out, s.cfg.Differences()...)
-	}
-	writeJSON(w, http.StatusOK, out)
-}
 
 // digest writes one line for each batch of a partition on the local broker. With
 // ends=true it only writes where the log starts and ends. With records=true each batch

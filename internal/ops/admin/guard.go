@@ -96,8 +96,7 @@ func bears(r *http.Request, token string) bool {
 }
 
 func isLocal(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // namesLocal reports whether a Host header is localhost or an IP address. A web page of

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"lockstep/internal/testaddr"
 )
 
 func TestGuard(t *testing.T) {
@@ -101,19 +103,20 @@ func TestReadToken(t *testing.T) {
 // A client sends its token, and a server that is opened asks for it.
 func TestOpenedServerAsksForTheToken(t *testing.T) {
 	const token = "0123456789abcdef"
-	s := New(Config{Listen: "127.0.0.1:0", Token: token}, nil, nil, nil)
+	addr := testaddr.Local().Free(t)
+	s := New(Config{Listen: addr, Token: token}, nil, nil, nil)
 	if err := s.Open(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Close() })
-	c := NewClient()
+	c := NewClient(nil)
 	defer c.Close()
 	// The topic is missing, so that a request which gets through changes nothing.
-	if err := c.Rebuild(t.Context(), s.Addr().String(), "", false); err == nil || !strings.Contains(err.Error(), "--token-file") {
+	if err := c.Rebuild(t.Context(), addr, "", false); err == nil || !strings.Contains(err.Error(), "--token-file") {
 		t.Fatalf("without a token: got %v", err)
 	}
 	c.Token = token
-	if err := c.Rebuild(t.Context(), s.Addr().String(), "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), addr, "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Fatalf("with the token: got %v, want it to reach the handler", err)
 	}
 }

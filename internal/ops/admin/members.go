@@ -22,19 +22,6 @@ const (
 	OrderReplace = "replace"
 )
 
-func (s *Server) handleMembers(mux *http.ServeMux) {
-	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, s.cluster.Members())
-	})
-	mux.HandleFunc("GET /placement", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, s.cluster.Placement())
-	})
-	mux.HandleFunc("POST /placement", s.handleOrder(s.orderPlacement))
-	mux.HandleFunc("POST /members", s.handleOrderWithWarnings(s.orderMember))
-	mux.HandleFunc("POST /transfer", s.handleOrder(s.orderTransfer))
-	mux.HandleFunc("POST /log-level", s.handleOrder(s.orderLogLevel))
-}
-
 // errBadOrder is returned when an order's parameters are wrong.
 var errBadOrder = errors.New("bad order")
 
@@ -44,11 +31,7 @@ type orderTaken struct {
 	Warnings []string `json:"warnings,omitempty"` // for the operator
 }
 
-func (s *Server) handleOrder(do func(ctx context.Context, q url.Values) error) http.HandlerFunc {
-	return s.handleOrderWithWarnings(func(ctx context.Context, q url.Values) ([]string, error) { return nil, do(ctx, q) })
-}
-
-func (s *Server) handleOrderWithWarnings(do func(ctx context.Context, q url.Values) ([]string, error)) http.HandlerFunc {
+func handleOrder(do func(context.Context, url.Values) (warnings []string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch warnings, err := do(r.Context(), r.URL.Query()); {
 		case errors.Is(err, errBadOrder):
@@ -86,27 +69,27 @@ func (s *Server) orderMember(ctx context.Context, q url.Values) ([]string, error
 	return nil, fmt.Errorf("%w: ?order= is %s, %s or %s", errBadOrder, OrderAdd, OrderRemove, OrderReplace)
 }
 
-func (s *Server) orderTransfer(ctx context.Context, q url.Values) error {
+func (s *Server) orderTransfer(ctx context.Context, q url.Values) ([]string, error) {
 	group, err := number(q, "group", 32)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	to, err := number(q, "to", 32)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return s.cluster.Transfer(ctx, uint32(group), int32(to))
+	return nil, s.cluster.Transfer(ctx, uint32(group), int32(to))
 }
 
 // orderLogLevel changes this node's log level until the node ends.
-func (s *Server) orderLogLevel(_ context.Context, q url.Values) error {
+func (s *Server) orderLogLevel(_ context.Context, q url.Values) ([]string, error) {
 	level := hclog.LevelFromString(q.Get("level"))
 	if level == hclog.NoLevel {
-		return fmt.Errorf("%w: ?level= is trace, debug, info, warn or error", errBadOrder)
+		return nil, fmt.Errorf("%w: ?level= is trace, debug, info, warn or error", errBadOrder)
 	}
 	s.cfg.Logger.Info("log level changes", "level", level.String())
 	s.cfg.Logger.SetLevel(level)
-	return nil
+	return nil, nil
 }
 
 // Members returns the state of all nodes.

@@ -2,8 +2,11 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
+
+	"lockstep/internal/view"
 )
 
 // partitionName returns TOPIC/PARTITION.
@@ -67,4 +70,17 @@ func ago(d time.Duration) string {
 		return fmt.Sprintf("%d s ago", int(d.Seconds()))
 	}
 	return shortSpan(d) + " ago"
+}
+
+// KafkaAddresses returns a node's advertised addresses, sorted. If there are several, each
+// has its listener's name.
+func KafkaAddresses(n *view.NodeStatus) (out []string) {
+	for name, addr := range n.Kafka {
+		if len(n.Kafka) > 1 {
+			addr = name + "://" + addr
+		}
+		out = append(out, addr)
+	}
+	slices.Sort(out)
+	return out
 }

@@ -242,13 +242,7 @@ func newPageNode(n *view.NodeStatus, leads int, asked bool) pageNode {
 	if p := n.Broker.Profile; p != nil && p.AppendMode != broker.Pipelined {
 		out.BrokerNote += ", append mode " + string(p.AppendMode)
 	}
-	for name, addr := range n.Kafka {
-		if len(n.Kafka) > 1 {
-			addr = name + "://" + addr
-		}
-		out.Kafka = append(out.Kafka, addr)
-	}
-	slices.Sort(out.Kafka)
+	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = size(r.Log.Disk)
 		out.Held = size(r.Log.Held) + " of " + size(r.Log.Limit) + " held"
@@ -301,7 +295,7 @@ func (p *page) addCopies(n *view.NodeStatus) {
 		offsets, bytes = offsets+max(0, w.To-w.At), bytes+w.Bytes
 	}
 	whole := pageCopy{Node: n.ID, Whole: true, Percent: fmt.Sprintf("%.1f", c.Percent), Partition: "all: " + plural(c.Partitions, "partition") + " to go",
-		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, size(int64(c.BytesPerSecond)), left), From: "", Left: count(offsets), Bytes: size(bytes)}
+		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, size(int64(c.BytesPerSecond)), left), Left: count(offsets), Bytes: size(bytes)}
 	if len(c.UnderWay) < c.Partitions {
 		whole.Left = "more than " + whole.Left
 	}

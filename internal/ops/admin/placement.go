@@ -11,25 +11,25 @@ import (
 )
 
 // orderPlacement moves a group to a set of nodes.
-func (s *Server) orderPlacement(ctx context.Context, q url.Values) error {
+func (s *Server) orderPlacement(ctx context.Context, q url.Values) ([]string, error) {
 	group, err := number(q, "group", 32)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	since, err := number(q, "since", 64)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var nodes []int32
 	for part := range strings.SplitSeq(q.Get("nodes"), ",") {
-		id, err := strconv.ParseInt(part, 10, 32)
-		if err != nil || id < 1 {
-			return fmt.Errorf("%w: ?nodes=%q is no list of nodes", errBadOrder, q.Get("nodes"))
+		id, err := nodeID(part)
+		if err != nil {
+			return nil, fmt.Errorf("%w: ?nodes=%q is no list of nodes", errBadOrder, q.Get("nodes"))
 		}
-		nodes = append(nodes, int32(id))
+		nodes = append(nodes, id)
 	}
 	s.cfg.Logger.Info("order to place a group", "group", group, "nodes", fmt.Sprint(nodes))
-	return s.cluster.PlaceGroup(ctx, uint32(group), nodes, uint64(since))
+	return nil, s.cluster.PlaceGroup(ctx, uint32(group), nodes, uint64(since))
 }
 
 // Placement returns which nodes hold each group, and which would after a rebalance.

@@ -23,6 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/testaddr"
 	"lockstep/internal/tlsfiles"
 )
 
@@ -129,7 +130,7 @@ func openTLS(t *testing.T, nodes, clients *testCA, cfg Config) (addr string, log
 		t.Fatal(err)
 	}
 	log = &logged{}
-	cfg.Listen, cfg.TLS, cfg.Logger = "127.0.0.1:0", files.Config(), hclog.New(&hclog.LoggerOptions{Output: log})
+	cfg.Listen, cfg.TLS, cfg.Logger = testaddr.Local().Free(t), files.Config(), hclog.New(&hclog.LoggerOptions{Output: log})
 	s := New(cfg, nil, nil, nil)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /partitions", func(w http.ResponseWriter, _ *http.Request) {
@@ -141,7 +142,7 @@ func openTLS(t *testing.T, nodes, clients *testCA, cfg Config) (addr string, log
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Close() })
-	return s.Addr().String(), log
+	return cfg.Listen, log
 }
 
 // asks is what a client of those files gets: nil where it may read, and where it
@@ -152,7 +153,7 @@ func asks(t *testing.T, addr, ca, cert, key, token string) (read, change error) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := NewTLSClient(secure)
+	c := NewClient(secure)
 	defer c.Close()
 	c.Token = token
 	infos, read := c.Partitions(t.Context(), addr)
@@ -222,7 +223,7 @@ func TestCertificateOrTokenChanges(t *testing.T) {
 func TestPlainAndTLSAdminPorts(t *testing.T) {
 	nodes, strangers := newTestCA(t), newTestCA(t)
 	addr, log := openTLS(t, nodes, nil, Config{Token: "0123456789abcdef"})
-	plain := NewClient()
+	plain := NewClient(nil)
 	defer plain.Close()
 	if _, err := plain.Partitions(t.Context(), addr); !errors.Is(err, ErrWantsTLS) {
 		t.Errorf("plain HTTP to TLS: %v", err)
@@ -238,22 +239,22 @@ func TestPlainAndTLSAdminPorts(t *testing.T) {
 		t.Errorf("a name that the certificate does not have: %v", read)
 	}
 
-	s := New(Config{Listen: "127.0.0.1:0"}, nil, nil, nil)
+	s := New(Config{Listen: testaddr.Local().Free(t)}, nil, nil, nil)
 	if err := s.Open(); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if read, _ := asks(t, s.Addr().String(), nodes.file, "", "", ""); !errors.Is(read, ErrSpeaksPlain) {
+	if read, _ := asks(t, s.cfg.Listen, nodes.file, "", "", ""); !errors.Is(read, ErrSpeaksPlain) {
 		t.Errorf("TLS to plain HTTP: %v", read)
 	}
 	secure, err := ClientTLS(nodes.file, "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := NewTLSClient(secure)
+	c := NewClient(secure)
 	defer c.Close()
 	// The topic is missing: the request that gets through changes nothing.
-	if err := c.Rebuild(t.Context(), RegisteredURL(s.Addr().String()), "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
+	if err := c.Rebuild(t.Context(), RegisteredURL(s.cfg.Listen), "", false); err == nil || !strings.Contains(err.Error(), "?topic=") {
 		t.Errorf("plain HTTP to a node that registered it: %v", err)
 	}
 }

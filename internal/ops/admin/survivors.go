@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -18,13 +17,6 @@ const (
 
 // errRecords is returned for a digest whose records cannot be read.
 var errRecords = errors.New("unreadable list of records")
-
-// Survivors opens the digest of a partition of a compacted topic, with the records of
-// each batch. Brokers compact at their own time, so their copies have different batches.
-// Fillers have no records. The caller closes the digest.
-func (c *Client) Survivors(ctx context.Context, addr, topic string, partition int32) (*Digest, error) {
-	return c.openDigest(ctx, addr, topic, partition, true)
-}
 
 // EachRecord calls fn with the offset of each record in the digest, and a hash of its
 // timestamp, key, value and headers.

@@ -55,11 +55,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 	}()
 	unreadable := false
 	for _, n := range r.holders(p) {
-		open := r.client.Digest
-		if p.compacted {
-			open = r.client.Survivors
-		}
-		d, err := open(ctx, n.addr, p.Topic, p.Partition)
+		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.compacted)
 		if err != nil {
 			p.problem("node %d: %v", n.id, err)
 			unreadable = true

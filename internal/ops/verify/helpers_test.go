@@ -107,7 +107,7 @@ func three(t *testing.T) []*fakeNode {
 // check runs a comparison that asks node 1 first.
 func check(t *testing.T, nodes []*fakeNode, change func(*Config)) *Report {
 	t.Helper()
-	client := admin.NewClient()
+	client := admin.NewClient(nil)
 	defer client.Close()
 	cfg := Config{Addrs: []string{nodes[0].addr()}, Wait: 300 * time.Millisecond}
 	if change != nil {

@@ -343,7 +343,7 @@ func TestRegisteredAddresses(t *testing.T) {
 
 func TestNothingToCompare(t *testing.T) {
 	nodes := three(t)
-	client := admin.NewClient()
+	client := admin.NewClient(nil)
 	defer client.Close()
 	_, err := Run(t.Context(), client, Config{Addrs: []string{nodes[0].addr()}, Topic: "other"})
 	if !errors.Is(err, ErrNoTopic) {
