@@ -155,16 +155,10 @@ func (p *Partition) sameBatch(logs []*log, at *admin.BatchDigest) []*log {
 			here = append(here, l)
 		}
 	}
-	first := here[0].cur
-	if len(here) < len(logs) {
+	differs := func(l *log) bool { return !sameBytes(l.cur, here[0].cur) }
+	if len(here) < len(logs) || slices.ContainsFunc(here, differs) {
 		p.differ(at.Base, "%s", describe(logs))
 		return here
-	}
-	for _, l := range here[1:] {
-		if *l.cur != *first && !sameBytes(l.cur, first) {
-			p.differ(at.Base, "%s", describe(logs))
-			return here
-		}
 	}
 	p.compareMarks(here)
 	return here

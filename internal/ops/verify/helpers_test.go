@@ -109,7 +109,7 @@ func check(t *testing.T, nodes []*fakeNode, change func(*Config)) *Report {
 	t.Helper()
 	client := admin.NewClient(nil)
 	defer client.Close()
-	cfg := Config{Addrs: []string{nodes[0].addr()}, Wait: 300 * time.Millisecond}
+	cfg := Config{Addrs: []string{nodes[0].addr()}, Wait: 300 * time.Millisecond, Progress: func(int64, int64, string) {}}
 	if change != nil {
 		change(&cfg)
 	}

@@ -12,14 +12,26 @@ import (
 
 // target is a node whose broker is compared.
 type target struct {
-	id   int32
-	addr string // of its admin port, as reached from here
+	id     int32
+	addr   string            // of its admin port, as reached from here
+	broker view.BrokerStatus // as the node itself reports it
+}
+
+// newTarget returns the node that answered at addr with st.
+func newTarget(addr string, st *view.Status) target {
+	t := target{id: st.NodeID, addr: addr, broker: view.BrokerStatus{State: "unknown"}}
+	for _, n := range st.Nodes {
+		if n.ID == t.id {
+			t.broker = n.Broker
+		}
+	}
+	return t
 }
 
 // findNodes asks the given addresses and finds the other nodes by their registered
 // addresses. It returns the nodes that cannot be compared, with the reason.
 func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
-	found := make(map[int32]finding)
+	found := make(map[int32]target)
 	var known *view.Status
 	var errs []error
 	for _, addr := range r.cfg.Addrs {
@@ -33,7 +45,7 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 		} else if known.ClusterID != st.ClusterID {
 			return nil, fmt.Errorf("%w: node %d of %s, and %s belongs to %s", ErrOtherCluster, known.NodeID, known.ClusterID, addr, st.ClusterID)
 		}
-		found[st.NodeID] = finding{addr: addr, status: &st}
+		found[st.NodeID] = newTarget(addr, &st)
 	}
 	if known == nil {
 		return nil, fmt.Errorf("%w\n%w", ErrNoNode, errors.Join(errs...))
@@ -45,53 +57,37 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 	}
 	for i := range known.Nodes {
 		n := &known.Nodes[i]
-		f, ok := found[n.ID]
+		t, ok := found[n.ID]
 		if !ok {
-			if f, err = r.reach(ctx, known.ClusterID, n); err != nil {
+			if t, err = r.reach(ctx, known.ClusterID, n); err != nil {
 				missing = append(missing, fmt.Sprintf("node %d cannot be asked: %v", n.ID, err))
 				continue
 			}
 		}
-		if b := f.brokerOf(n.ID); b.State != "up" {
+		if b := t.broker; b.State != "up" {
 			missing = append(missing, fmt.Sprintf("the broker of node %d is %s: %s", n.ID, b.State, b.Error))
 			continue
 		}
-		r.nodes = append(r.nodes, target{id: n.ID, addr: f.addr})
+		r.nodes = append(r.nodes, t)
 	}
 	slices.SortFunc(r.nodes, func(a, b target) int { return int(a.id - b.id) })
 	return missing, nil
 }
 
-// finding is a node that answered.
-type finding struct {
-	addr   string
-	status *view.Status
-}
-
-// brokerOf returns the state that a node reports of its own broker.
-func (f finding) brokerOf(id int32) view.BrokerStatus {
-	for _, n := range f.status.Nodes {
-		if n.ID == id {
-			return n.Broker
-		}
-	}
-	return view.BrokerStatus{State: "unknown"}
-}
-
 // reach asks a node at its registered address. It checks which node answers: 127.0.0.1 is
 // another one on every machine.
-func (r *run) reach(ctx context.Context, clusterID string, n *view.NodeStatus) (finding, error) {
+func (r *run) reach(ctx context.Context, clusterID string, n *view.NodeStatus) (target, error) {
 	if n.Admin == "" {
-		return finding{}, errors.New("it registered no admin address; name it with --admin")
+		return target{}, errors.New("it registered no admin address; name it with --admin")
 	}
 	addr := admin.RegisteredURL(n.Admin)
 	st, _, err := r.client.Status(ctx, addr)
 	switch {
 	case err != nil:
-		return finding{}, fmt.Errorf("%w; if it runs, name its admin address with --admin", err)
+		return target{}, fmt.Errorf("%w; if it runs, name its admin address with --admin", err)
 	case st.NodeID != n.ID || st.ClusterID != clusterID:
-		return finding{}, fmt.Errorf("%s is answered by node %d of cluster %s; name its admin address with --admin",
+		return target{}, fmt.Errorf("%s is answered by node %d of cluster %s; name its admin address with --admin",
 			addr, st.NodeID, st.ClusterID)
 	}
-	return finding{addr: addr, status: &st}, nil
+	return newTarget(addr, &st), nil
 }

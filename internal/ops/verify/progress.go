@@ -5,7 +5,6 @@ import "fmt"
 // countTotal adds up the offsets to compare. The number of bytes is not known before they
 // are read.
 func (r *run) countTotal() {
-	r.total = 0
 	for _, p := range r.parts {
 		r.total += p.committed
 	}
@@ -13,16 +12,11 @@ func (r *run) countTotal() {
 
 // progress reports up to which offset a partition was compared.
 func (r *run) progress(offset int64, p *Partition) {
-	if r.cfg.Progress != nil {
-		r.cfg.Progress(r.passed+offset, r.total, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
-	}
+	r.cfg.Progress(r.passed+offset, r.total, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
 }
 
 // progressWaiting reports which copies are behind.
 func (r *run) progressWaiting() {
-	if r.cfg.Progress == nil {
-		return
-	}
 	late, one := 0, ""
 	for _, p := range r.parts {
 		for node, why := range p.lateWhy {

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"strings"
 
 	"lockstep/fsm"
 )
@@ -112,16 +113,13 @@ func lowestRecord(all []*reading, end int64) *survivor {
 
 // describeRecords returns what each log has at an offset.
 func describeRecords(all []*reading, offset int64) string {
-	out := ""
-	for i, r := range all {
-		if i > 0 {
-			out += "; "
-		}
+	var out []string
+	for _, r := range all {
 		if r.has(offset) {
-			out += fmt.Sprintf("node %d has a record with hash %016x", r.node, r.records[0].hash)
+			out = append(out, fmt.Sprintf("node %d has a record with hash %016x", r.node, r.records[0].hash))
 		} else {
-			out += fmt.Sprintf("node %d has none", r.node)
+			out = append(out, fmt.Sprintf("node %d has none", r.node))
 		}
 	}
-	return out
+	return strings.Join(out, "; ")
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -39,9 +40,9 @@ type Config struct {
 	Topic string
 	// AllowMissing compares the remaining nodes if some cannot be asked.
 	AllowMissing bool
-	// Wait is how long to wait for nodes that are behind. Zero: DefaultWait.
+	// Wait is how long to wait for nodes that are behind.
 	Wait time.Duration
-	// Progress is called with the number of compared offsets. May be nil.
+	// Progress is called with the number of compared offsets.
 	Progress func(done, total int64, what string)
 }
 
@@ -129,9 +130,6 @@ type run struct {
 // Run compares the logs. It returns an error if nothing could be compared. Differences
 // are in the report.
 func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error) {
-	if cfg.Wait == 0 {
-		cfg.Wait = DefaultWait
-	}
 	r := &run{cfg: cfg, client: client, parts: make(map[key]*Partition), placed: make(map[uint32][]int32),
 		report: Report{Nodes: []int32{}, Partitions: []*Partition{}, Problems: []string{}}}
 	missing, err := r.findNodes(ctx)
@@ -191,14 +189,9 @@ func (r *run) problem(format string, args ...any) {
 }
 
 func (r *run) sorted() []*Partition {
-	out := make([]*Partition, 0, len(r.parts))
-	for _, p := range r.parts {
-		out = append(out, p)
-	}
-	slices.SortFunc(out, func(a, b *Partition) int {
+	return slices.SortedFunc(maps.Values(r.parts), func(a, b *Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
 	})
-	return out
 }
 
 // state holds the partitions of one node's state machines.
@@ -287,10 +280,7 @@ func (p *Partition) differ(offset int64, format string, args ...any) {
 // awaitCommitted waits until every node's state machine and broker have what was
 // committed when the comparison began. A node that takes too long is behind.
 func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
-	deadline := time.NewTimer(r.cfg.Wait)
-	defer deadline.Stop()
-	tick := time.NewTicker(askAgain)
-	defer tick.Stop()
+	deadline, tick := time.After(r.cfg.Wait), time.Tick(askAgain)
 	for _, p := range r.parts {
 		for _, n := range r.holders(p) {
 			p.lateWhy[n.id] = "not asked yet"
@@ -315,8 +305,8 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 		}
 		r.progressWaiting()
 		select {
-		case <-tick.C:
-		case <-deadline.C:
+		case <-tick:
+		case <-deadline:
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
