@@ -15,7 +15,7 @@ import (
 
 // profileCheck passes the result of brokerProfile to the doctor.
 func profileCheck(cfg configs.Admin, bc broker.Config, own *broker.Admin) doctor.Check {
-	return doctor.ProfileCheck(broker.ScratchTopic, func(ctx context.Context) (*broker.Profile, error) {
+	return doctor.ProfileCheck(func(ctx context.Context) (*broker.Profile, error) {
 		return brokerProfile(ctx, cfg, bc, own)
 	})
 }

@@ -84,11 +84,7 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 		return nil, err
 	}
 	if !l.fresh {
-		out := &doctor.Topics{}
-		for _, t := range mine {
-			out.Unsure = append(out.Unsure, t.Name)
-		}
-		return out, nil
+		return &doctor.Topics{Unsure: len(mine)}, nil
 	}
 	held := map[int32][]survey.ForeignTopic{l.self: mine}
 	silent := make(map[int32]string)

@@ -165,6 +165,5 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 // local reports whether an address leads to the machine on which it is used.
 func local(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
-	ip := net.ParseIP(host)
-	return err == nil && (strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback())
+	return err == nil && (strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback())
 }

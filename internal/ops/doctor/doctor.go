@@ -54,11 +54,9 @@ func examine(ctx context.Context, checks []Check, limit time.Duration) []Finding
 		wg.Go(func() {
 			done := make(chan []Finding, 1)
 			go func() { done <- c.Run(ctx) }()
-			late := time.NewTimer(limit + limit/4)
-			defer late.Stop()
 			select {
 			case found[i] = <-done:
-			case <-late.C:
+			case <-time.After(limit + limit/4):
 				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no answer within %s", limit), Next: "find out what hangs"}}
 			}
 			for j := range found[i] {

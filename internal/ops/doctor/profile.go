@@ -6,9 +6,8 @@ import (
 	"lockstep/internal/broker"
 )
 
-// ProfileCheck reports where the broker differs from Kafka. The broker is examined with
-// the topic scratch.
-func ProfileCheck(scratch string, profile func(ctx context.Context) (*broker.Profile, error)) Check {
+// ProfileCheck reports where the broker differs from Kafka.
+func ProfileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Check {
 	return Check{"differences from Kafka", func(ctx context.Context) []Finding {
 		p, err := profile(ctx)
 		if err != nil {
@@ -20,7 +19,7 @@ func ProfileCheck(scratch string, profile func(ctx context.Context) (*broker.Pro
 		case p.AppendMode == broker.Serial:
 			out = []Finding{{Severity: Warning, What: "append mode serial: " + p.Reason, Why: p.Effect, Next: next}}
 		case p.Reason != "":
-			out = unknown("if the broker is not Apache Kafka, let lockstep create the topic "+scratch, "%s", p.Reason)
+			out = unknown("if the broker is not Apache Kafka, let lockstep create the topic "+broker.ScratchTopic, "%s", p.Reason)
 		}
 		for _, l := range p.AllLimitations() {
 			out = append(out, Finding{Severity: Warning, What: l.What, Why: l.Effect, Next: next})

@@ -21,7 +21,7 @@ func TestProfileCheck(t *testing.T) {
 		{&broker.Profile{Limitations: []broker.Limitation{{What: "no ids", Effect: "unnoticed"}}}, nil, "ok warning unnoticed "},
 		{nil, errors.New("down"), "unknown "},
 	} {
-		check := ProfileCheck("scratch", func(context.Context) (*broker.Profile, error) { return c.profile, c.err })
+		check := ProfileCheck(func(context.Context) (*broker.Profile, error) { return c.profile, c.err })
 		got := ""
 		for _, f := range check.Run(t.Context()) {
 			got += fmt.Sprint(f.Severity, " ")

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ func SameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 		}
 		for _, d := range found {
 			out = append(out, Finding{Severity: Warning, What: d.Broker + " differs: " + byNode(d.Nodes),
-				Why:  fmt.Sprintf("topics without a %s of their own have %s on all nodes, the value that deletes and refuses least", d.Setting, quoted(d.Counts)),
+				Why:  fmt.Sprintf("topics without a %s of their own have %s on all nodes, the value that deletes and refuses least", d.Setting, cmp.Or(d.Counts, "none")),
 				Next: fmt.Sprintf("set %s to one value in every broker's configuration file, or for all of them with kafka-configs --entity-type brokers --entity-default", d.Broker)})
 		}
 		return out
@@ -38,15 +39,7 @@ func SameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 func byNode(values map[int32]string) string {
 	var out []string
 	for _, id := range slices.Sorted(maps.Keys(values)) {
-		out = append(out, fmt.Sprintf("%s on node %d", quoted(values[id]), id))
+		out = append(out, fmt.Sprintf("%s on node %d", cmp.Or(values[id], "none"), id))
 	}
 	return strings.Join(out, ", ")
-}
-
-// quoted returns a visible text for an empty value.
-func quoted(value string) string {
-	if value == "" {
-		return "none"
-	}
-	return value
 }

@@ -12,7 +12,7 @@ import (
 type Topics struct {
 	Foreign []Holding         // not Lockstep's
 	Own     []string          // Lockstep's, on the local broker
-	Unsure  []string          // on the local broker; only a running node knows whether they are Lockstep's
+	Unsure  int               // number on the local broker; only a running node knows whether they are Lockstep's
 	Silent  map[string]string // brokers that could not be asked, and why
 	Alone   bool              // no other broker was asked
 }
@@ -40,8 +40,8 @@ func TopicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 			out = append(out, unknown("name them with --brokers, or ask again once the nodes run",
 				"whether other brokers hold topics of the same names is not known before the nodes run")...)
 		}
-		if len(t.Unsure) > 0 {
-			out = append(out, unknown("start the node, then ask again", "the broker holds %d topics; only a running node knows which of them are lockstep's", len(t.Unsure))...)
+		if t.Unsure > 0 {
+			out = append(out, unknown("start the node, then ask again", "the broker holds %d topics; only a running node knows which of them are lockstep's", t.Unsure)...)
 		}
 		if out == nil {
 			out = ok("no broker that was asked holds a topic from before lockstep")

@@ -31,7 +31,7 @@ func TestTopics(t *testing.T) {
 	has(t, found, Unknown, "node 3 cannot be asked")
 	many.Alone = true
 	has(t, findTopics(t, planted{}, many, nil), Unknown, "whether other brokers hold")
-	has(t, findTopics(t, planted{}, &Topics{Unsure: []string{"x"}}, nil), Unknown, "only a running node knows")
+	has(t, findTopics(t, planted{}, &Topics{Unsure: 1}, nil), Unknown, "only a running node knows")
 	has(t, findTopics(t, planted{}, &Topics{Foreign: holding("a", "b", "c", "d", "e", "f", "g")}, nil), Warning, "a, b, c, d, e and 2 more")
 }
 
