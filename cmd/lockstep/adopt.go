@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -94,11 +92,11 @@ func (a *adopting) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.output == outputJSON {
-		return json.NewEncoder(a.w).Encode(r)
-	}
-	t := tabwriter.NewWriter(a.w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "TOPIC\tSTATE\tNODE\tPARTITIONS\tOFFSETS\tEND")
+	return printResult(a.w, a.output, r, printForeign)
+}
+
+func printForeign(w io.Writer, r *adopt.ForeignReport) error {
+	t := newTable(w, "TOPIC\tSTATE\tNODE\tPARTITIONS\tOFFSETS\tEND")
 	for _, f := range r.Topics {
 		for _, c := range f.Copies {
 			fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\n", f.Name, f.State, c.Node, c.Partitions, c.Offsets, c.End)
@@ -107,19 +105,16 @@ func (a *adopting) list(ctx context.Context) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	a.printSilent(r)
+	printSilent(w, r)
 	if len(r.Topics) == 0 {
-		fmt.Fprintln(a.w, "no broker holds a topic from before lockstep")
+		fmt.Fprintln(w, "no broker holds a topic from before lockstep")
 	}
 	return nil
 }
 
-func (a *adopting) printSilent(r *adopt.ForeignReport) {
-	if a.output == outputJSON {
-		return
-	}
+func printSilent(w io.Writer, r *adopt.ForeignReport) {
 	for _, id := range slices.Sorted(maps.Keys(r.Silent)) {
-		fmt.Fprintf(a.w, "! node %d could not be asked: %s\n", id, r.Silent[id])
+		fmt.Fprintf(w, "! node %d could not be asked: %s\n", id, r.Silent[id])
 	}
 }
 
@@ -134,12 +129,12 @@ type adopted struct {
 // takes long, and each may be on another broker.
 const maxConcurrentAdoptions = 4
 
-// adoptAll adopts topics. It sets each outcome and then closes the channel of that topic.
-func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOrder, outcomes []adopted) []chan struct{} {
-	done := make([]chan struct{}, len(names))
+// adoptAll starts to adopt topics, in their order. Each channel gets the outcome of one.
+func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOrder) []chan adopted {
+	done := make([]chan adopted, len(names))
 	free := make(chan struct{}, maxConcurrentAdoptions)
 	for i := range names {
-		done[i] = make(chan struct{})
+		done[i] = make(chan adopted, 1)
 	}
 	go func() {
 		for i, name := range names {
@@ -151,8 +146,7 @@ func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 				if one.Result, err = a.client.Adopt(ctx, a.addrs[0], order); err != nil {
 					one.Error = err.Error()
 				}
-				outcomes[i] = one
-				close(done[i])
+				done[i] <- one
 				<-free
 			}()
 		}
@@ -169,7 +163,9 @@ func (a *adopting) adopt(ctx context.Context, names []string, o adopt.AdoptOrder
 	}
 	if len(names) == 0 {
 		if len(r.Silent) > 0 {
-			a.printSilent(r)
+			if a.output == outputTable {
+				printSilent(a.w, r)
+			}
 			return errSilentBrokers
 		}
 		for _, f := range r.Topics {
@@ -178,43 +174,41 @@ func (a *adopting) adopt(ctx context.Context, names []string, o adopt.AdoptOrder
 			}
 		}
 	}
-	outcomes, bad := make([]adopted, len(names)), false
+	outcomes := make([]adopted, len(names))
 	bar := progress.Start(a.progress, "adopt")
-	for i, done := range a.adoptAll(ctx, names, o, outcomes) {
+	for i, done := range a.adoptAll(ctx, names, o) {
 		bar.Set(int64(i), int64(len(names)), "reading "+names[i])
-		<-done
+		outcomes[i] = <-done
 	}
 	bar.Done()
-	for i := range outcomes {
-		bad = bad || outcomes[i].Error != ""
-		if a.output != outputJSON {
-			a.print(&outcomes[i])
-		}
-	}
-	if a.output == outputJSON {
-		err = json.NewEncoder(a.w).Encode(outcomes)
-	} else {
-		_, err = fmt.Fprintln(a.w, "lockstep status shows the progress of the copies; lockstep status --wait 1h waits for them")
-	}
-	if err == nil && bad {
+	err = printResult(a.w, a.output, outcomes, printOutcomes)
+	if err == nil && slices.ContainsFunc(outcomes, func(one adopted) bool { return one.Error != "" }) {
 		err = errNotAdopted
 	}
 	return err
 }
 
-func (a *adopting) print(one *adopted) {
+func printOutcomes(w io.Writer, outcomes []adopted) error {
+	for _, one := range outcomes {
+		one.print(w)
+	}
+	_, err := fmt.Fprintln(w, "lockstep status shows the progress of the copies; lockstep status --wait 1h waits for them")
+	return err
+}
+
+func (one adopted) print(w io.Writer) {
 	r := one.Result
 	if r == nil {
-		fmt.Fprintf(a.w, "! %s: %s\n", one.Topic, one.Error)
+		fmt.Fprintf(w, "! %s: %s\n", one.Topic, one.Error)
 		return
 	}
-	parts := []string{"as it is on node " + nodeList(r.Holders)}
+	parts := []string{"as it is on node " + idList(r.Holders)}
 	for _, p := range []struct {
 		what  string
 		nodes []int32
 	}{{"copied to node ", r.Copying}, {"deleted before on node ", r.Discarded}, {"kept aside on node ", r.Aside}} {
 		if len(p.nodes) > 0 {
-			parts = append(parts, p.what+nodeList(p.nodes))
+			parts = append(parts, p.what+idList(p.nodes))
 		}
 	}
 	if r.Groups > 0 {
@@ -223,5 +217,5 @@ func (a *adopting) print(one *adopted) {
 	if len(r.Dropped) > 0 {
 		parts = append(parts, "settings left out: "+strings.Join(r.Dropped, ", "))
 	}
-	fmt.Fprintf(a.w, "adopted %s: %d partitions, %d offsets; %s\n", r.Topic, r.Partitions, r.Offsets, strings.Join(parts, "; "))
+	fmt.Fprintf(w, "adopted %s: %d partitions, %d offsets; %s\n", r.Topic, r.Partitions, r.Offsets, strings.Join(parts, "; "))
 }

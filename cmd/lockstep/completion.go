@@ -17,15 +17,13 @@ import (
 // completionTimeout is how long a key press may wait for a node's answer.
 const completionTimeout = time.Second
 
-// completion offers words to a shell. It never reports an error.
-type completion func(cmd *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective)
-
-// flagCompletions are the completions by flag. A flag means the same in every command.
-var flagCompletions = map[string]completion{
+// flagCompletions are the completions by flag. A flag means the same in every command. No
+// completion reports an error.
+var flagCompletions = map[string]cobra.CompletionFunc{
 	"admin-ca":    files("pem", "crt"),
 	"admin-cert":  files("pem", "crt"),
 	"admin-key":   files("pem", "key"),
-	"admin":       offer("127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"),
+	"admin":       offer(defaultAdmin...),
 	"config":      files("yaml", "yml"),
 	"data-dir":    directories,
 	"dir":         directories,
@@ -38,21 +36,20 @@ var flagCompletions = map[string]completion{
 }
 
 // argCompletions are the completions by the name of the first argument in Use.
-var argCompletions = map[string]completion{"TOPIC": topics, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs}
+var argCompletions = map[string]cobra.CompletionFunc{"TOPIC": topics, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs}
 
-// completeAll registers completions for cmd and every command below it. A command keeps its
-// own completions.
+// completeAll registers completions for cmd and every command below it.
 func completeAll(cmd *cobra.Command) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		complete, ok := flagCompletions[f.Name]
-		if _, own := cmd.GetFlagCompletionFunc(f.Name); !ok || own {
+		if !ok {
 			return
 		}
 		if err := cmd.RegisterFlagCompletionFunc(f.Name, complete); err != nil {
 			panic(fmt.Sprintf("%s --%s: %v", cmd.CommandPath(), f.Name, err)) // a flag that was just seen
 		}
 	})
-	if cmd.ValidArgsFunction == nil && len(cmd.ValidArgs) == 0 {
+	if len(cmd.ValidArgs) == 0 {
 		cmd.ValidArgsFunction = argument(cmd)
 	}
 	for _, sub := range cmd.Commands() {
@@ -61,7 +58,7 @@ func completeAll(cmd *cobra.Command) {
 }
 
 // argument completes the first argument according to its name in Use.
-func argument(cmd *cobra.Command) completion {
+func argument(cmd *cobra.Command) cobra.CompletionFunc {
 	words := strings.Fields(cmd.Use)
 	if len(words) < 2 {
 		return cobra.NoFileCompletions
@@ -78,11 +75,11 @@ func argument(cmd *cobra.Command) completion {
 	}
 }
 
-func offer(words ...string) completion {
+func offer(words ...string) cobra.CompletionFunc {
 	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 }
 
-func files(extensions ...string) completion {
+func files(extensions ...string) cobra.CompletionFunc {
 	return cobra.FixedCompletions(extensions, cobra.ShellCompDirectiveFilterFileExt)
 }
 

@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,7 +52,7 @@ are lost, duplicated or out of order, or the command could not finish.`,
 	cmd.Flags().StringVar(&cfg.topic, "topic", "kill-leader", "topic to write to; it is created with three partitions")
 	cmd.Flags().IntVar(&cfg.rate, "rate", drill.DefaultRate, "records per second")
 	cmd.Flags().DurationVar(&cfg.timeout, "timeout", time.Minute, "how long the cluster may take for each step")
-	cmd.Flags().StringVarP(&cfg.output, "output", "o", outputTable, "table or json")
+	outputFlag(cmd, &cfg.output)
 	return cmd
 }
 
@@ -113,11 +111,7 @@ func killOnce(ctx context.Context, dir string, cfg *killConfig, out io.Writer, b
 		nodes.startAgain(bar)
 		return fmt.Errorf("not finished, so nothing is said about what was lost: %w", err)
 	}
-	if cfg.output == outputJSON {
-		err = json.NewEncoder(out).Encode(result)
-	} else {
-		err = printDrill(out, result)
-	}
+	err = printResult(out, cfg.output, result, printDrill)
 	if err == nil && !result.OK() {
 		err = errRecordsAtFault
 	}
@@ -203,8 +197,7 @@ func (n *drillNodes) Recovered(ctx context.Context) error {
 }
 
 func printDrill(w io.Writer, r *drill.Result) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "\nBROKER OF\tRECORDS\tLOST\tDUPLICATED\tOUT OF ORDER")
+	t := newTable(w, "\nBROKER OF\tRECORDS\tLOST\tDUPLICATED\tOUT OF ORDER")
 	for _, b := range r.Brokers {
 		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\t%d\n", b.Node, b.Records, b.Lost, b.Duplicated, b.OutOfOrder)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -62,7 +61,7 @@ it also checks the other nodes' brokers, and reports conflicting topics.`,
 	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
-	cmd.Flags().StringVarP(&output, "output", "o", outputTable, "table or json")
+	outputFlag(cmd, &output)
 	return cmd
 }
 
@@ -86,7 +85,7 @@ func examine(ctx context.Context, cfg configs.Config, others []string, output st
 	if err != nil {
 		return err
 	}
-	if err := printFindings(w, found, output); err != nil {
+	if err := printResult(w, output, found, printFindings); err != nil {
 		return err
 	}
 	if doctor.Bad(found) {
@@ -185,10 +184,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*doctor.Running, error)
 	return out, nil
 }
 
-func printFindings(w io.Writer, found []doctor.Finding, output string) error {
-	if output == outputJSON {
-		return json.NewEncoder(w).Encode(found)
-	}
+func printFindings(w io.Writer, found []doctor.Finding) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, f := range found {
 		fmt.Fprintf(t, "%s\t%s\t%s\n", f.Severity, f.Check, f.What)

@@ -2,14 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -53,26 +51,19 @@ continues to work.`,
 }
 
 func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, output string) error {
-	incomplete := false
-	for _, r := range reports {
-		incomplete = incomplete || r.Error != "" || len(r.Occupied) > 0
-	}
-	if output == outputJSON {
-		if err := json.NewEncoder(w).Encode(reports); err != nil {
-			return err
-		}
-	} else if err := tableLeave(w, reports); err != nil {
+	if err := printResult(w, output, reports, tableLeave); err != nil {
 		return err
 	}
-	if incomplete {
-		return errIncompleteLeave
+	for _, r := range reports {
+		if r.Error != "" || len(r.Occupied) > 0 {
+			return errIncompleteLeave
+		}
 	}
 	return nil
 }
 
 func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "BROKER OF\tGROUPS\tOFFSETS\tPARTITIONS IT HAS NOT")
+	t := newTable(w, "BROKER OF\tGROUPS\tOFFSETS\tPARTITIONS IT HAS NOT")
 	ids := slices.Sorted(maps.Keys(reports))
 	for _, id := range ids {
 		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\n", id, reports[id].Groups, reports[id].Offsets, reports[id].Missing)

@@ -84,8 +84,7 @@ func main() {
 	if next := nextStep(err); next != "" {
 		fmt.Fprintln(os.Stderr, "next:", next)
 	}
-	var f *failure
-	if errors.As(err, &f) {
+	if _, ok := errors.AsType[*failure](err); ok {
 		os.Exit(exitFailed)
 	}
 	fmt.Fprintf(os.Stderr, "see %s --help\n", cmd.CommandPath())

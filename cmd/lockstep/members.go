@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"syscall"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -71,77 +69,32 @@ func membersListCommand() *cobra.Command {
 }
 
 func printMembers(w io.Writer, ms []view.MemberReport) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\tLEADS\tVOTES\tLEARNS\tLAG\tUNSOUND\tPROBLEM")
+	t := newTable(w, "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\tLEADS\tVOTES\tLEARNS\tLAG\tUNSOUND\tPROBLEM")
 	for _, m := range ms {
 		alive := "no"
 		if m.Alive {
 			alive = "yes"
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, m.State, alive, dash(m.Raft), dash(short(m.Incarnation)),
-			dash(groupList(m.Leads)), dash(groupList(m.Votes)), dash(groupList(m.Learns)), m.Lag, m.Unsound, dash(m.Problem))
+			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Unsound, dash(m.Problem))
 	}
 	return t.Flush()
 }
 
-func groupList(groups []uint32) string {
-	var out []string
-	for _, g := range groups {
-		out = append(out, strconv.Itoa(int(g)))
-	}
-	return strings.Join(out, ",")
-}
-
 func membersAddCommand() *cobra.Command {
-	var f adminFlags
-	var address string
-	cmd := &cobra.Command{
-		Use:   "add NODE [--address HOST:PORT]",
-		Short: "Add a new or removed node, or cancel a removal",
-		Long: `Add a new node, or one that was removed. Then start it with an empty data_dir, its own
+	cmd := memberOrder("add NODE [--address HOST:PORT]", admin.OrderAdd, "Add a new or removed node, or cancel a removal",
+		`Add a new node, or one that was removed. Then start it with an empty data_dir, its own
 broker, raft.join: true, and raft.peers with itself and at least one running node.
 
 Without --address: cancel the removal of a node that is still leaving. It stays in the
 cluster, and the groups that it has left take it in again.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := nodeArg(args[0])
-			if err != nil {
-				return err
-			}
-			if address != "" {
-				if err := checkHostPort(address); err != nil {
-					return fmt.Errorf("--address %q: %w", address, err)
-				}
-			}
-			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.OrderMember(ctx, addr, admin.OrderAdd, id, address)
-				if err != nil {
-					return err
-				}
-				warn(cmd, warnings)
-				if address == "" {
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "ordered: node %d stays; lockstep members list shows it as a member when it is in every group\n", id)
-					return err
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "ordered: node %d is awaited; start it with an empty data_dir and raft.join: true\n", id)
-				return err
-			})
-		},
-	}
-	f.add(cmd)
-	tokenFlag(cmd)
-	cmd.Flags().StringVar(&address, "address", "", "the new node's raft.advertise, host:port")
+		"ordered: node %d stays; lockstep members list shows it as a member when it is in every group\n")
+	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
 	return cmd
 }
 
-// warn prints a node's warnings about an accepted order.
-func warn(cmd *cobra.Command, warnings []string) {
-	for _, w := range warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
-	}
-}
-
+// memberOrder returns the command for an order about one node. It prints done with the
+// node's id, unless add was given --address.
 func memberOrder(use, order, short, long, done string) *cobra.Command {
 	var f adminFlags
 	cmd := &cobra.Command{
@@ -151,12 +104,21 @@ func memberOrder(use, order, short, long, done string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			address := textFlag(cmd, "address")
+			if address != "" {
+				if err := checkHostPort(address); err != nil {
+					return fmt.Errorf("--address %q: %w", address, err)
+				}
+				done = "ordered: node %d is awaited; start it with an empty data_dir and raft.join: true\n"
+			}
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.OrderMember(ctx, addr, order, id, "")
+				warnings, err := client.OrderMember(ctx, addr, order, id, address)
 				if err != nil {
 					return err
 				}
-				warn(cmd, warnings)
+				for _, w := range warnings {
+					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), done, id)
 				return err
 			})

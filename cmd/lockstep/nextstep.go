@@ -43,8 +43,7 @@ var nextSteps = []struct {
 
 // nextStep returns what to do about an error, "" if there is no general advice.
 func nextStep(err error) string {
-	var dns *net.DNSError
-	if errors.As(err, &dns) {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return "check the spelling of " + dns.Name + " and this machine's name service, or give the address itself"
 	}
 	for _, s := range nextSteps {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -59,13 +58,12 @@ nodes that you add later get no group before the next rebalance.`,
 }
 
 func printPlacement(w io.Writer, r *controller.PlacementReport) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "GROUP\tNODES\tTHEN\tCOPIES")
+	t := newTable(w, "GROUP\tNODES\tTHEN\tCOPIES")
 	for i := range r.Groups {
 		g := &r.Groups[i]
 		then := "the same"
 		if g.Again || g.Moving {
-			then = nodeList(g.Target)
+			then = idList(g.Target)
 		}
 		var copies []int32
 		for _, id := range g.Target {
@@ -73,7 +71,7 @@ func printPlacement(w io.Writer, r *controller.PlacementReport) error {
 				copies = append(copies, id)
 			}
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", g.Group, dash(nodeList(g.Votes)), then, dash(nodeList(copies)))
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", g.Group, dash(idList(g.Votes)), then, dash(idList(copies)))
 	}
 	return t.Flush()
 }
@@ -82,8 +80,7 @@ func printPlacement(w io.Writer, r *controller.PlacementReport) error {
 func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writer) error {
 	bar := progress.Start(w, "rebalance")
 	defer bar.Done()
-	tick := time.NewTicker(placementAskEvery)
-	defer tick.Stop()
+	tick := time.Tick(placementAskEvery)
 	var last error
 	for {
 		r, _, err := client.Placement(ctx, addr)
@@ -103,7 +100,7 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 			bar.Set(done, int64(len(r.Groups)), status)
 		}
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return errors.Join(context.Cause(ctx), last)
 		}
@@ -119,7 +116,7 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 		g := &r.Groups[i]
 		switch {
 		case g.Moving:
-			status = fmt.Sprintf("group %d goes to nodes %s: nodes %s vote, %s copy", g.Group, nodeList(g.Ordered), dash(nodeList(g.Votes)), dash(nodeList(g.Learns)))
+			status = fmt.Sprintf("group %d goes to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Ordered), dash(idList(g.Votes)), dash(idList(g.Learns)))
 		case !g.Again:
 			done++
 		case next == nil:
@@ -129,6 +126,6 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 	if status != "" || next == nil {
 		return done, status, nil
 	}
-	status = fmt.Sprintf("group %d is ordered to nodes %s", next.Group, nodeList(next.Target))
+	status = fmt.Sprintf("group %d is ordered to nodes %s", next.Group, idList(next.Target))
 	return done, status, client.PlaceGroup(ctx, addr, next.Group, next.Target, next.Since)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +56,7 @@ The node must be stopped. Start it afterwards with the same configuration.`,
 	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key (may be repeated)")
 	cmd.Flags().BoolVar(&accepted, "accept-data-loss", false, "continue although acknowledged records may be lost")
-	cmd.Flags().StringVarP(&output, "output", "o", outputTable, "table or json")
+	outputFlag(cmd, &output)
 	return cmd
 }
 
@@ -74,8 +73,7 @@ func recoverNode(cfg configs.Config, output string, w io.Writer) error {
 		return json.NewEncoder(w).Encode(r)
 	}
 	fmt.Fprintf(w, "node %d is a cluster of its own now, recovery number %d; start it again\n\n", cfg.Node.ID, r.Number)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "GROUP\tLAST INDEX\tLAST TERM\tSNAPSHOT\tVOTERS BEFORE")
+	t := newTable(w, "GROUP\tLAST INDEX\tLAST TERM\tSNAPSHOT\tVOTERS BEFORE")
 	for _, g := range r.Groups {
 		fmt.Fprintf(t, "%d\t%d\t%d\t%d\t%d\n", g.Group, g.LastIndex, g.LastTerm, g.SnapshotIndex, g.Servers)
 	}

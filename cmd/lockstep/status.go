@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,18 +18,6 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/view"
 )
-
-const (
-	outputTable = "table"
-	outputJSON  = "json"
-)
-
-func checkOutput(output string) error {
-	if output != outputTable && output != outputJSON {
-		return fmt.Errorf("-o %q: must be table or json", output)
-	}
-	return nil
-}
 
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
 var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}
@@ -48,7 +34,7 @@ type adminFlags struct {
 func (f *adminFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.addrs, "admin", defaultAdmin,
 		"admin addresses of nodes, host:port or https://host:port; one that answers is enough (may be repeated)")
-	cmd.Flags().StringVarP(&f.output, "output", "o", outputTable, "table or json")
+	outputFlag(cmd, &f.output)
 	adminTLSFlags(cmd)
 }
 
@@ -188,8 +174,7 @@ func printStatus(w io.Writer, st *view.Status) error {
 	}
 	printProfiles(w, st)
 	fmt.Fprintln(w)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
+	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, dash(listeners(&n)), dash(n.Raft),
 			brokerText(n.Broker), nodeState(&n), dash(short(n.Incarnation)), dash(n.Problem))
@@ -198,8 +183,7 @@ func printStatus(w io.Writer, st *view.Status) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	t = tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "GROUP\tLEADER\tTERM\tNODE\tROLE\tCOMMIT\tAPPLIED\tBROKER\tLAG\tBEHIND")
+	t = newTable(w, "GROUP\tLEADER\tTERM\tNODE\tROLE\tCOMMIT\tAPPLIED\tBROKER\tLAG\tBEHIND")
 	for _, g := range st.Groups {
 		group, leader, term := strconv.Itoa(int(g.Group)), dash(leaderID(g.Leader)), strconv.FormatUint(g.Term, 10)
 		if len(g.Members) == 0 {
@@ -227,8 +211,7 @@ func behind(m *view.MemberStatus) string {
 // printRecovery prints the size of each node's log and the progress of its copies.
 func printRecovery(w io.Writer, st *view.Status) error {
 	fmt.Fprintln(w)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NODE\tRAFT LOG\tUNFLUSHED/LIMIT\tDISK\tCOPYING\tVERIFIED")
+	t := newTable(w, "NODE\tRAFT LOG\tUNFLUSHED/LIMIT\tDISK\tCOPYING\tVERIFIED")
 	for _, n := range st.Nodes {
 		r := n.Recovery
 		if r == nil {
@@ -311,5 +294,3 @@ func leaderID(id int32) string {
 }
 
 func short(id string) string { return id[:min(len(id), 8)] }
-
-func dash(s string) string { return cmp.Or(s, "-") }

@@ -31,9 +31,7 @@ func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait
 	}
 	bar := progress.Start(w, "status")
 	defer bar.Done()
-	timeout, tick := time.NewTimer(wait), time.NewTicker(statusAskEvery)
-	defer timeout.Stop()
-	defer tick.Stop()
+	timeout, tick := time.After(wait), time.Tick(statusAskEvery)
 	for {
 		st, _, err := anyStatus(ctx, client, f.addrs)
 		if err != nil {
@@ -44,8 +42,8 @@ func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait
 			bar.Set(percent, 100, what)
 		}
 		select {
-		case <-tick.C:
-		case <-timeout.C:
+		case <-tick:
+		case <-timeout:
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -2,13 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -54,11 +50,7 @@ func runVerify(ctx context.Context, client *admin.Client, cfg verify.Config, out
 	if err != nil {
 		return err
 	}
-	if output == outputJSON {
-		err = json.NewEncoder(w).Encode(report)
-	} else {
-		err = printReport(w, report)
-	}
+	err = printResult(w, output, report, printReport)
 	if err == nil && !report.Identical {
 		err = errNotIdentical
 	}
@@ -66,11 +58,10 @@ func runVerify(ctx context.Context, client *admin.Client, cfg verify.Config, out
 }
 
 func printReport(w io.Writer, r *verify.Report) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "TOPIC\tPARTITION\tOFFSETS\tBATCHES\tDIGEST\tNODES\tRESULT")
+	t := newTable(w, "TOPIC\tPARTITION\tOFFSETS\tBATCHES\tDIGEST\tNODES\tRESULT")
 	for _, p := range r.Partitions {
 		fmt.Fprintf(t, "%s\t%d\t%d..%d\t%d\t%s\t%s\t%s\n", p.Topic, p.Partition, p.Start, p.End, p.Batches,
-			dash(p.Digest), dash(nodeList(p.Nodes)), p.Result)
+			dash(p.Digest), dash(idList(p.Nodes)), p.Result)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -84,12 +75,4 @@ func printReport(w io.Writer, r *verify.Report) error {
 	}
 	_, err := fmt.Fprintln(w, verdict)
 	return err
-}
-
-func nodeList(ids []int32) string {
-	var out []string
-	for _, id := range ids {
-		out = append(out, strconv.Itoa(int(id)))
-	}
-	return strings.Join(out, ",")
 }

@@ -25,6 +25,6 @@ func versionCommand() *cobra.Command {
 			return checkOutput(output)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", outputTable, "table or json")
+	outputFlag(cmd, &output)
 	return cmd
 }

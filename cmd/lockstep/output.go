@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+)
+
+// Values of --output.
+const (
+	outputTable = "table"
+	outputJSON  = "json"
+)
+
+func outputFlag(cmd *cobra.Command, output *string) {
+	cmd.Flags().StringVarP(output, "output", "o", outputTable, "table or json")
+}
+
+func checkOutput(output string) error {
+	if output != outputTable && output != outputJSON {
+		return fmt.Errorf("-o %q: must be table or json", output)
+	}
+	return nil
+}
+
+// printResult writes a command's result as JSON, or with table for people.
+func printResult[T any](w io.Writer, output string, result T, table func(io.Writer, T) error) error {
+	if output == outputJSON {
+		return json.NewEncoder(w).Encode(result)
+	}
+	return table(w, result)
+}
+
+// newTable begins a table whose cells are separated by tabs. The caller flushes it.
+func newTable(w io.Writer, header string) *tabwriter.Writer {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, header)
+	return t
+}
+
+// idList joins the ids of nodes or groups with commas.
+func idList[T int32 | uint32](ids []T) string {
+	var out []string
+	for _, id := range ids {
+		out = append(out, strconv.Itoa(int(id)))
+	}
+	return strings.Join(out, ",")
+}
+
+func dash(s string) string { return cmp.Or(s, "-") }
