@@ -150,12 +150,15 @@ func (d *demo) do(ctx context.Context, req controlRequest) controlAnswer {
 	if err != nil {
 		return controlAnswer{Error: err.Error()}
 	}
-	var a controlAnswer
+	return controlAnswer{Nodes: d.members()}
+}
+
+func (d *demo) members() (out []demoMember) {
 	for i, n := range d.nodes {
-		a.Nodes = append(a.Nodes, demoMember{ID: int32(n.id), Kafka: n.kafka, Admin: n.admin, Broker: n.broker,
+		out = append(out, demoMember{ID: int32(n.id), Kafka: n.kafka, Admin: n.admin, Broker: n.broker,
 			PID: d.nodeProcesses[i].PID(), BrokerPID: d.brokers[i].PID(), Dead: d.nodeProcesses[i].Ended() || d.brokers[i].Ended()})
 	}
-	return a
+	return out
 }
 
 // startAgain starts the processes of a node that have ended.

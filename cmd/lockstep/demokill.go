@@ -76,17 +76,15 @@ func (c *killConfig) check() error {
 func killLeader(ctx context.Context, demo *demoConfig, cfg *killConfig, out, steps io.Writer) error {
 	bar := progress.Start(steps, "kill-leader")
 	defer bar.Done()
-	_, _, err := findDemo(ctx, demo.dir)
-	if !errors.Is(err, errNoDemo) {
-		if err != nil {
-			return err
-		}
-		return killOnce(ctx, demo.dir, cfg, out, bar)
+	kill := func(ctx context.Context) error { return killOnce(ctx, demo.dir, cfg, out, bar) }
+	switch _, _, err := findDemo(ctx, demo.dir); {
+	case err == nil:
+		return kill(ctx)
+	case !errors.Is(err, errNoDemo):
+		return err
 	}
 	bar.Printf("no demo runs in %s: starting one", demo.dir)
-	return runDemo(ctx, *demo, bar, func(ctx context.Context) error {
-		return killOnce(ctx, demo.dir, cfg, out, bar)
-	})
+	return runDemo(ctx, *demo, bar, kill)
 }
 
 // killOnce runs the drill on the demo that runs in dir.
@@ -125,8 +123,6 @@ type drillNodes struct {
 	client  *admin.Client
 	dead    int32 // the killed node; 0: none
 }
-
-var _ drill.Nodes = (*drillNodes)(nil)
 
 // Kill implements drill.Nodes.
 func (n *drillNodes) Kill(ctx context.Context, id int32) error {
@@ -175,21 +171,14 @@ func (n *drillNodes) startAgain(bar *progress.Bar) {
 
 // Recovered implements drill.Nodes. It uses the same condition as the start of the demo.
 func (n *drillNodes) Recovered(ctx context.Context) error {
-	tick := time.NewTicker(demoAskEvery)
-	defer tick.Stop()
+	tick := time.Tick(demoAskEvery)
 	for {
-		var why error
-		for _, m := range n.members {
-			if err := notServing(ctx, n.client, m.Admin, m.Kafka); err != nil {
-				why = fmt.Errorf("node %d: %w", m.ID, err)
-				break
-			}
-		}
+		why := notReady(ctx, n.client, n.members)
 		if why == nil {
 			return nil
 		}
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return why
 		}

@@ -34,10 +34,7 @@ const (
 	nodeStopTimeout = 2*stopTimeout + 5*time.Second
 )
 
-var (
-	errDemoNotReady = errors.New("the demo is not ready")
-	errStopped      = errors.New("stopped by a signal")
-)
+var errDemoNotReady = errors.New("the demo is not ready")
 
 // member is a process of the demo.
 type member struct {
@@ -57,10 +54,9 @@ type demo struct {
 	nodeProcesses []member // by node
 	control       *demoControl
 
-	killed   map[int]bool  // process ids of members that a request killed
-	ended    chan member   // members that ended
-	quit     chan struct{} // closed by stop
-	watchers sync.WaitGroup
+	killed map[int]bool  // process ids of members that a request killed
+	ended  chan member   // members that ended
+	quit   chan struct{} // closed by stop
 }
 
 // stopSignals returns a context that ends when the demo must stop, also if its terminal
@@ -104,7 +100,7 @@ func runDemo(ctx context.Context, cfg demoConfig, out io.Writer, ready func(cont
 		}
 	}()
 	if err := d.start(ctx); err != nil {
-		if errors.Is(err, errStopped) || ctx.Err() != nil {
+		if ctx.Err() != nil {
 			d.say("stopping")
 			return nil
 		}
@@ -185,13 +181,10 @@ func (d *demo) startBroker(ctx context.Context, i int) error {
 	cmd.Stderr = log
 	p, _, err := embedded.StartChild(ctx, cmd)
 	if err != nil {
-		if errors.Is(ctx.Err(), context.Canceled) {
-			return errStopped
-		}
 		return fmt.Errorf("%s: %w\n%s", name, err, lastOf(n.brokerLog))
 	}
 	d.brokers[i] = member{Process: p, name: name, log: n.brokerLog, again: command(args...)}
-	d.watch(d.brokers[i])
+	go d.watch(d.brokers[i])
 	return nil
 }
 
@@ -210,7 +203,7 @@ func (d *demo) startNode(i int) error {
 	}
 	d.nodeProcesses[i] = member{Process: p, name: fmt.Sprintf("node %d", n.id), log: n.log,
 		again: command("serve", "--config", n.config)}
-	d.watch(d.nodeProcesses[i])
+	go d.watch(d.nodeProcesses[i])
 	return nil
 }
 
@@ -229,19 +222,14 @@ func demoEnv() []string {
 	})
 }
 
-// watch sends a member to ended when it has ended.
+// watch sends a member to ended when it has ended. It returns at the latest when stop has
+// ended the member.
 func (d *demo) watch(m member) {
-	d.watchers.Go(func() {
-		select {
-		case <-m.Done():
-		case <-d.quit:
-			return
-		}
-		select {
-		case d.ended <- m:
-		case <-d.quit:
-		}
-	})
+	<-m.Done()
+	select {
+	case d.ended <- m:
+	case <-d.quit:
+	}
 }
 
 // awaitReady asks the nodes until all can serve clients and each leads a group.
@@ -250,32 +238,29 @@ func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 	defer cancel()
 	client := admin.NewClient(nil)
 	defer client.Close()
-	tick := time.NewTicker(demoAskEvery)
-	defer tick.Stop()
+	tick := time.Tick(demoAskEvery)
 	for {
-		why := d.notReady(ctx, client)
+		why := notReady(ctx, client, d.members())
 		if why == nil {
 			return nil
 		}
 		bar.Set(0, 0, why.Error())
 		select {
-		case <-tick.C:
+		case <-tick:
 		case m := <-d.ended:
 			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, m.name, m.ExitStatus(), lastOf(m.log))
 		case <-ctx.Done():
-			if errors.Is(ctx.Err(), context.Canceled) {
-				return errStopped
-			}
 			return fmt.Errorf("%w after %s: %w; see the logs in %s", errDemoNotReady, demoReadyTimeout, why,
 				filepath.Join(d.cfg.dir, "node*"))
 		}
 	}
 }
 
-func (d *demo) notReady(ctx context.Context, client *admin.Client) error {
-	for _, n := range d.nodes {
-		if err := notServing(ctx, client, n.admin, n.kafka); err != nil {
-			return fmt.Errorf("node %d: %w", n.id, err)
+// notReady returns why the first of the nodes cannot serve clients yet, nil if all can.
+func notReady(ctx context.Context, client *admin.Client, nodes []demoMember) error {
+	for _, n := range nodes {
+		if err := notServing(ctx, client, n.Admin, n.Kafka); err != nil {
+			return fmt.Errorf("node %d: %w", n.ID, err)
 		}
 	}
 	return nil
@@ -337,7 +322,6 @@ func (d *demo) stop() error {
 		d.control.close()
 	}
 	close(d.quit)
-	d.watchers.Wait()
 	return errors.Join(stopAll(d.nodeProcesses, nodeStopTimeout), stopAll(d.brokers, brokerStopTimeout))
 }
 

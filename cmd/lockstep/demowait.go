@@ -37,14 +37,12 @@ func (c *demoConfig) awaitPorts(ctx context.Context, own demoPorts, out io.Write
 		return err
 	}
 	fmt.Fprintf(out, "the demo in %s was killed: waiting until its processes have ended\n", c.dir)
-	timeout, tick := time.NewTimer(nodeStopTimeout), time.NewTicker(demoAskEvery)
-	defer timeout.Stop()
-	defer tick.Stop()
+	timeout, tick := time.After(nodeStopTimeout), time.Tick(demoAskEvery)
 	for errors.Is(err, errPortTaken) {
 		select {
-		case <-tick.C:
+		case <-tick:
 			err = c.checkPorts(own)
-		case <-timeout.C:
+		case <-timeout:
 			return err
 		case <-ctx.Done():
 			return context.Cause(ctx)
