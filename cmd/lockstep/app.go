@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,8 +14,11 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/access"
+	"lockstep/internal/adopt"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/cluster"
+	"lockstep/internal/controller"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/tlsfiles"
@@ -32,17 +37,22 @@ type app struct {
 	applier *apply.Applier
 	access  *access.Enforcer
 	topics  *topicdefaults.Defaults
-	parts   clusterParts
 	proxy   *server.Server
 	admin   *admin.Server
 
-	serving           chan error // what ended the Kafka listeners; nil before open
-	stopTopicDefaults func()     // nil before open
+	view       *view.Monitor          // knows the other nodes
+	requests   *cluster.Requests      // carries out what clients ask for
+	controller *controller.Controller // brings the cluster to what the catalog says
+	adopter    *adopt.Adopter         // takes over topics from before Lockstep
+
+	serving     chan error         // what ended the Kafka listeners; nil before open
+	stopPassing context.CancelFunc // ends passTopicDefaults
+	passing     sync.WaitGroup
 }
 
 // newNode creates the parts of a node. recent holds the newest lines of log.
 func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, error) {
-	n := &app{cfg: cfg, log: log}
+	n := &app{cfg: cfg, log: log, stopPassing: func() {}}
 	brokerTLS, brokerSASL, err := brokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -63,15 +73,15 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true,
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.
-		OthersDurable: func(group uint32, index uint64) bool { return n.parts.view.OthersDurable(group, index) },
+		OthersDurable: func(group uint32, index uint64) bool { return n.view.OthersDurable(group, index) },
 		Logger:        log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.node, log)
 	n.access = access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: cfg.Broker.SASL.Username,
 		BrokerChanged: n.broker.health.Changed,
-		Current:       func(ctx context.Context) error { return n.parts.requests.CatalogCurrent(ctx) }, Logger: log})
-	n.parts = newClusterParts(n, nodeCfg.Groups)
-	n.applier.CopyFrom(apply.CopyConfig{Peers: n.parts.view, Broker: n.broker, Method: transport.MethodCopyBatches,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.view.KnowsHoles})
+		Current:       func(ctx context.Context) error { return n.requests.CatalogCurrent(ctx) }, Logger: log})
+	n.newClusterParts(nodeCfg.Groups)
+	n.applier.CopyFrom(apply.CopyConfig{Peers: n.view, Broker: n.broker, Method: transport.MethodCopyBatches,
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.view.KnowsHoles})
 	n.applier.ScrubWith(apply.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.node.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
@@ -87,7 +97,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 }
 
 func (n *app) newProxy() (*server.Server, error) {
-	cfg := proxyConfig(n.cfg, n.log, n.parts.view, n.broker)
+	cfg := proxyConfig(n.cfg, n.log, n.view, n.broker)
 	cfg.Brokers = brokerSettings{n.topics, n.applier}
 	var err error
 	if cfg.UpstreamTLS, err = upstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
@@ -96,7 +106,11 @@ func (n *app) newProxy() (*server.Server, error) {
 	if err := secureListeners(n.cfg, cfg.Listeners, n.log.Named("kafka")); err != nil {
 		return nil, err
 	}
-	s, err := server.New(cfg, n.parts.forClients(), n.parts.requests)
+	forClients := struct {
+		*view.Monitor
+		*cluster.Requests
+	}{n.view, n.requests}
+	s, err := server.New(cfg, forClients, n.requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)
 	}
@@ -125,8 +139,8 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 		Self: n.cfg.Node.ID, Version: version, Logger: n.log.Named("admin"), Log: recent.lines,
 		Compacted:   n.applier.Compacted,
 		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
-		Metrics:     append(n.parts.requests.Metrics(), n.proxy, n.node.Metrics(), ofRaft)},
-		&admin.Cluster{Monitor: n.parts.view, Controller: n.parts.controller, Adopter: n.parts.adopter}, n.node, n.broker), nil
+		Metrics:     append(n.requests.Metrics(), n.proxy, n.node.Metrics(), ofRaft)},
+		&admin.Cluster{Monitor: n.view, Controller: n.controller, Adopter: n.adopter}, n.node, n.broker), nil
 }
 
 // witness implements raftnode.Witness with the local broker.
@@ -166,7 +180,7 @@ func nodeConfig(cfg configs.Config, log hclog.Logger) (raftnode.Config, error) {
 	var secure *tlsfiles.Server
 	if t := cfg.Raft.TLS; t.Enabled() {
 		var err error
-		secure, err = loadTLS("raft.tls", tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, ClientAuth: tlsfiles.ClientAuthRequired}, log)
+		secure, err = loadTLS("raft.tls", t, tlsfiles.ClientAuthRequired, log)
 		if err != nil {
 			return raftnode.Config{}, err
 		}
@@ -205,7 +219,7 @@ func adminHostPort(cfg configs.Config) string {
 	if err != nil {
 		return cfg.Admin.Listen
 	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
 		if own, _, err := net.SplitHostPort(cfg.Raft.Advertise); err == nil {
 			return net.JoinHostPort(own, port)
 		}
@@ -215,7 +229,7 @@ func adminHostPort(cfg configs.Config) string {
 
 func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *localBroker) server.Config {
 	out := server.Config{
-		Upstream: cfg.Broker.BootstrapServer,
+		Upstream: cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		// With a listener for clients, the broker authenticates them, or refuses them.
 		BrokerAuthorizes:    func() bool { return cfg.Broker.AuthenticatesClients() || b.MayAuthorize() },
 		BrokerJudges:        func() bool { return cfg.Broker.AuthenticatesClients() || b.AssumeAuthorizer() },
@@ -234,9 +248,6 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *local
 		Topics: server.Topics{AutoCreate: cfg.Topics.AutoCreateTopicsEnable, NumPartitions: int32(cfg.Topics.NumPartitions),
 			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes)},
 		Logger: log.Named("kafka"),
-	}
-	if cfg.Broker.ClientServer != "" {
-		out.Upstream = cfg.Broker.ClientServer
 	}
 	for _, l := range cfg.Listeners {
 		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address()})
@@ -258,8 +269,13 @@ func (n *app) open() error {
 	}
 	n.access.Open()
 	n.topics.Open()
-	n.stopTopicDefaults = background(func(ctx context.Context) { passTopicDefaults(ctx, n.topics, n.applier) })
-	n.parts.open()
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stopPassing = cancel
+	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	n.view.Open(n.controller)
+	n.requests.Open()
+	n.controller.Open()
+	n.adopter.Open()
 	if err := n.admin.Open(); err != nil {
 		return err
 	}
@@ -278,7 +294,7 @@ func (n *app) open() error {
 
 // drain hands over leadership and waits for clients' requests.
 func (n *app) drain(ctx context.Context) {
-	n.parts.controller.HandOver(ctx)
+	n.controller.HandOver(ctx)
 	if len(n.node.Peers()) > 1 {
 		n.proxy.RedirectMembers(ctx)
 	}
@@ -290,21 +306,20 @@ func (n *app) drain(ctx context.Context) {
 // close stops the parts in the reverse order. The applier ends before the node, because
 // it reads the node's logs.
 func (n *app) close() error {
-	var errs []error
-	if n.proxy != nil {
-		errs = append(errs, n.proxy.Close())
-	}
+	errs := []error{n.proxy.Close()}
 	if n.serving != nil {
 		if err := <-n.serving; !errors.Is(err, server.ErrServerClosed) {
 			errs = append(errs, err)
 		}
 	}
-	if n.stopTopicDefaults != nil {
-		n.stopTopicDefaults()
-	}
+	n.stopPassing()
+	n.passing.Wait()
 	n.topics.Close()
 	errs = append(errs, n.admin.Close())
-	n.parts.close()
+	n.adopter.Close()
+	n.controller.Close()
+	n.requests.Close()
+	n.view.Close()
 	errs = append(errs, n.access.Close(), n.applier.Close(), n.node.Close(), n.broker.Close())
 	return errors.Join(errs...)
 }

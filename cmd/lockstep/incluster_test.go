@@ -145,7 +145,7 @@ func (c *inCluster) stop(id int32) {
 func (c *inCluster) shown(at int32, what string, ok func(*proxy.View) bool) {
 	c.t.Helper()
 	for {
-		v, changed := c.nodes[at].app.parts.view.Changed()
+		v, changed := c.nodes[at].app.view.Changed()
 		if ok(v) {
 			return
 		}

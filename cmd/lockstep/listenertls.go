@@ -23,8 +23,7 @@ func secureListeners(cfg configs.Config, listeners []server.Listener, log hclog.
 		}
 		if files == nil {
 			var err error
-			files, err = loadTLS("ssl", tlsfiles.Files{CertFile: cfg.SSL.CertFile, KeyFile: cfg.SSL.KeyFile, CAFile: cfg.SSL.CAFile,
-				ClientAuth: cfg.SSL.ClientAuth}, log)
+			files, err = loadTLS("ssl", cfg.SSL.TLS, cfg.SSL.ClientAuth, log)
 			if err != nil {
 				return err
 			}
@@ -36,7 +35,8 @@ func secureListeners(cfg configs.Config, listeners []server.Listener, log hclog.
 
 // loadTLS reads the TLS files of a section of the configuration. It logs when new files
 // replace them.
-func loadTLS(section string, f tlsfiles.Files, log hclog.Logger) (*tlsfiles.Server, error) {
+func loadTLS(section string, t configs.TLS, clientAuth string, log hclog.Logger) (*tlsfiles.Server, error) {
+	f := tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, ClientAuth: clientAuth}
 	s, err := tlsfiles.Load(f, func(err error) {
 		if err != nil {
 			log.Error("new TLS files cannot be used; the previous certificate stays in use", "of", section, "error", err,
@@ -58,11 +58,11 @@ func adminTLS(cfg configs.TLS, log hclog.Logger) (*tls.Config, error) {
 	if !cfg.Enabled() {
 		return nil, nil
 	}
-	f := tlsfiles.Files{CertFile: cfg.CertFile, KeyFile: cfg.KeyFile, CAFile: cfg.CAFile}
+	clientAuth := tlsfiles.ClientAuthNone
 	if cfg.CAFile != "" {
-		f.ClientAuth = tlsfiles.ClientAuthRequested
+		clientAuth = tlsfiles.ClientAuthRequested
 	}
-	files, err := loadTLS("admin.tls", f, log)
+	files, err := loadTLS("admin.tls", cfg, clientAuth, log)
 	if err != nil {
 		return nil, err
 	}

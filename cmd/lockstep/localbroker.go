@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/view"
+	"lockstep/internal/watch"
 	"lockstep/proxy/server"
 )
 
@@ -44,16 +45,13 @@ type localBroker struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu          sync.Mutex
-	apis        [][3]int16      // key, lowest and highest version of each API
-	profile     *broker.Profile // nil before the broker was up
-	limitations []broker.Limitation
+	apis        watch.Value[[][3]int16]          // key, lowest and highest version of each API
+	profile     watch.Value[*broker.Profile]     // nil before the broker was up
+	limitations watch.Value[[]broker.Limitation] // nil before they are known
 
 	noAuthorizer  atomic.Bool // since the broker came up it reported that it has none
 	hadAuthorizer atomic.Bool // its last report: it has one, or refuses to tell
 }
-
-var _ apply.Broker = (*localBroker)(nil)
 
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg),
@@ -106,7 +104,7 @@ func (b *localBroker) watch(ctx context.Context) {
 			if err != nil {
 				again = time.After(pause)
 			}
-			if first && b.knownLimitations() == nil {
+			if first && b.limitations.Get() == nil {
 				b.wg.Go(func() { b.findLimitations(ctx) })
 			}
 		} else {
@@ -130,10 +128,8 @@ func (b *localBroker) examine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.mu.Lock()
-	changed := b.profile != p
-	b.profile = p
-	b.mu.Unlock()
+	changed := b.profile.Get() != p
+	b.profile.Set(p)
 	b.appender.SetMode(p.AppendMode)
 	if changed && p.Reason != "" {
 		b.log.Warn("the broker differs from Kafka: see docs/brokers.md", "append-mode", p.AppendMode, "reason", p.Reason, "effect", p.Effect)
@@ -146,21 +142,17 @@ func (b *localBroker) examine(ctx context.Context) error {
 
 // refusedCodecs are the compression codecs that the broker does not take.
 func (b *localBroker) refusedCodecs() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.profile == nil {
-		return nil
+	if p := b.profile.Get(); p != nil {
+		return p.RefusedCodecs
 	}
-	return b.profile.RefusedCodecs
+	return nil
 }
 
 func (b *localBroker) readDefects() server.ReadDefects {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.profile == nil {
-		return server.ReadDefects{}
+	if p := b.profile.Get(); p != nil {
+		return server.ReadDefects(p.ReadDefects)
 	}
-	return server.ReadDefects(b.profile.ReadDefects)
+	return server.ReadDefects{}
 }
 
 // findLimitations examines how the broker handles topics. Nothing waits for the result.
@@ -173,9 +165,7 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 	for _, l := range found {
 		b.log.Warn("the broker differs from Kafka: see docs/brokers.md", "limitation", l.What, "effect", l.Effect)
 	}
-	b.mu.Lock()
-	b.limitations = append([]broker.Limitation{}, found...)
-	b.mu.Unlock()
+	b.limitations.Set(append([]broker.Limitation{}, found...))
 }
 
 // readFeatures asks the broker which APIs it offers and whether it has an authorizer.
@@ -188,9 +178,7 @@ func (b *localBroker) readFeatures(ctx context.Context) error {
 	for _, k := range keys {
 		apis = append(apis, [3]int16{k.ApiKey, k.MinVersion, k.MaxVersion})
 	}
-	b.mu.Lock()
-	b.apis = apis
-	b.mu.Unlock()
+	b.apis.Set(apis)
 	name, err := b.Authorizer(ctx)
 	var refused *broker.CodeError
 	switch { // other errors may be temporary
@@ -254,21 +242,13 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 	return s, nil
 }
 
-func (b *localBroker) knownLimitations() []broker.Limitation {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.limitations
-}
-
 // Report returns what this node tells its peers about its broker.
 func (b *localBroker) Report() view.BrokerReport {
 	s := b.health.State()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	r := view.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, APIs: b.apis}
-	if b.profile != nil {
-		p := *b.profile
-		p.Limitations = b.limitations
+	r := view.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, APIs: b.apis.Get()}
+	if known := b.profile.Get(); known != nil {
+		p := *known
+		p.Limitations = b.limitations.Get()
 		r.Profile = &p
 	}
 	return r
@@ -279,30 +259,20 @@ func offeredByAll(brokers [][][3]int16) []kmsg.ApiVersionsResponseApiKey {
 	if len(brokers) == 0 {
 		return nil
 	}
-	common := make(map[int16][3]int16)
+	out := make([]kmsg.ApiVersionsResponseApiKey, 0, len(brokers[0]))
 	for _, api := range brokers[0] {
-		common[api[0]] = api
-	}
-	for _, apis := range brokers[1:] {
-		has := make(map[int16][3]int16, len(apis))
-		for _, api := range apis {
-			has[api[0]] = api
-		}
-		for key, c := range common {
-			h, ok := has[key]
-			c[1], c[2] = max(c[1], h[1]), min(c[2], h[2])
-			if !ok || c[1] > c[2] {
-				delete(common, key)
-				continue
-			}
-			common[key] = c
-		}
-	}
-	out := make([]kmsg.ApiVersionsResponseApiKey, 0, len(common))
-	for _, c := range common {
 		k := kmsg.NewApiVersionsResponseApiKey()
-		k.ApiKey, k.MinVersion, k.MaxVersion = c[0], c[1], c[2]
-		out = append(out, k)
+		k.ApiKey, k.MinVersion, k.MaxVersion = api[0], api[1], api[2]
+		offered := 0
+		for _, apis := range brokers {
+			if i := slices.IndexFunc(apis, func(a [3]int16) bool { return a[0] == k.ApiKey }); i >= 0 {
+				k.MinVersion, k.MaxVersion = max(k.MinVersion, apis[i][1]), min(k.MaxVersion, apis[i][2])
+				offered++
+			}
+		}
+		if offered == len(brokers) && k.MinVersion <= k.MaxVersion {
+			out = append(out, k)
+		}
 	}
 	slices.SortFunc(out, func(a, b kmsg.ApiVersionsResponseApiKey) int { return int(a.ApiKey) - int(b.ApiKey) })
 	return out

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -198,5 +199,23 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 	b.await("the authorizer", b.hadAuthorizer.Load)
 	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
 		t.Error("the broker counts as one without authorizer")
+	}
+}
+
+// Clients are offered an API only in the versions that every broker has.
+func TestOfferedByAll(t *testing.T) {
+	var got [][3]int16
+	for _, k := range offeredByAll([][][3]int16{
+		{{3, 0, 12}, {0, 3, 11}, {1, 4, 9}, {2, 0, 8}},
+		{{0, 0, 9}, {1, 10, 17}, {2, 0, 8}, {3, 1, 13}},
+		{{0, 5, 12}, {1, 0, 17}, {3, 0, 12}, {4, 0, 1}},
+	}) {
+		got = append(got, [3]int16{k.ApiKey, k.MinVersion, k.MaxVersion})
+	}
+	if want := [][3]int16{{0, 5, 9}, {3, 1, 12}}; !slices.Equal(got, want) {
+		t.Errorf("offered %v, want %v", got, want)
+	}
+	if none := offeredByAll(nil); none != nil {
+		t.Errorf("without a broker: %v", none)
 	}
 }

@@ -19,10 +19,7 @@ func limitMemory(budget configs.Size) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	m, err := doctor.ReadMemory(os.DirFS("/"))
-	if err != nil {
-		m.Limit = 0 // not Linux: only the budget limits
-	}
+	m, _ := doctor.ReadMemory(os.DirFS("/")) // if this is not Linux, only the budget limits
 	debug.SetMemoryLimit(int64(memoryGoal(budget, configs.Size(m.Limit))))
 }
 

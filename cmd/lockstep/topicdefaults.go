@@ -54,27 +54,11 @@ func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, a *apply.
 	}
 }
 
-// background runs fn in a goroutine. stop ends its context and waits for it.
-func background(fn func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		fn(ctx)
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
-}
-
 // brokerSettings gives the proxy access to the brokers' settings.
 type brokerSettings struct {
 	defaults *topicdefaults.Defaults
 	applier  *apply.Applier
 }
-
-var _ proxy.BrokerSettings = brokerSettings{}
 
 // TopicDefaults implements proxy.BrokerSettings.
 func (b brokerSettings) TopicDefaults() (all, own map[string]string) {
