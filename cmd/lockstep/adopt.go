@@ -45,7 +45,7 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 				return errors.New("--from and --discard need the name of a topic")
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
-				a := adopting{client: client, addrs: f.addrs, output: f.output, w: cmd.OutOrStdout(), progress: cmd.ErrOrStderr()}
+				a := adoptRun{client: client, addrs: f.addrs, output: f.output, w: cmd.OutOrStdout(), progress: cmd.ErrOrStderr()}
 				if len(args) == 0 && !all {
 					return a.list(ctx)
 				}
@@ -65,8 +65,8 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 // records under any of the names.
 var errSilentBrokers = errors.New("some brokers do not answer: start them, or name the topics; copies that are found later are kept aside")
 
-// adopting is one run of the command.
-type adopting struct {
+// adoptRun is one run of the command.
+type adoptRun struct {
 	client   *admin.Client
 	addrs    []string
 	output   string
@@ -74,7 +74,7 @@ type adopting struct {
 	progress io.Writer
 }
 
-func (a *adopting) report(ctx context.Context) (*adopt.ForeignReport, error) {
+func (a *adoptRun) report(ctx context.Context) (*adopt.ForeignReport, error) {
 	var errs []error
 	for _, addr := range a.addrs {
 		r, err := a.client.Foreign(ctx, addr)
@@ -87,7 +87,7 @@ func (a *adopting) report(ctx context.Context) (*adopt.ForeignReport, error) {
 	return nil, errors.Join(errs...)
 }
 
-func (a *adopting) list(ctx context.Context) error {
+func (a *adoptRun) list(ctx context.Context) error {
 	r, err := a.report(ctx)
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ type adopted struct {
 const maxConcurrentAdoptions = 4
 
 // adoptAll starts to adopt topics, in their order. Each channel gets the outcome of one.
-func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOrder) []chan adopted {
+func (a *adoptRun) adoptAll(ctx context.Context, names []string, o adopt.AdoptOrder) []chan adopted {
 	done := make([]chan adopted, len(names))
 	free := make(chan struct{}, maxConcurrentAdoptions)
 	for i := range names {
@@ -156,7 +156,7 @@ func (a *adopting) adoptAll(ctx context.Context, names []string, o adopt.AdoptOr
 
 // adopt adopts the topics named, or all. That includes those in conflict: the node refuses
 // them and says how to choose a copy.
-func (a *adopting) adopt(ctx context.Context, names []string, o adopt.AdoptOrder) error {
+func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptOrder) error {
 	r, err := a.report(ctx) // also finds a node that answers
 	if err != nil {
 		return err

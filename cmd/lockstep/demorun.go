@@ -36,8 +36,8 @@ const (
 
 var errDemoNotReady = errors.New("the demo is not ready")
 
-// member is a process of the demo.
-type member struct {
+// demoProcess is a node or a broker of the demo.
+type demoProcess struct {
 	*child.Process
 	name  string
 	log   string
@@ -50,13 +50,13 @@ type demo struct {
 	out           io.Writer
 	self          string // this program
 	nodes         []demoNode
-	brokers       []member // by node
-	nodeProcesses []member // by node
+	brokers       []demoProcess // by node
+	nodeProcesses []demoProcess // by node
 	control       *demoControl
 
-	killed map[int]bool  // process ids of members that a request killed
-	ended  chan member   // members that ended
-	quit   chan struct{} // closed by stop
+	killed map[int]bool     // ids of processes that a request killed
+	ended  chan demoProcess // processes that ended
+	quit   chan struct{}    // closed by stop
 }
 
 // stopSignals returns a context that ends when the demo must stop, also if its terminal
@@ -86,7 +86,7 @@ func runDemo(ctx context.Context, cfg demoConfig, out io.Writer, ready func(cont
 		}
 		return err
 	}
-	d := &demo{cfg: cfg, out: out, killed: make(map[int]bool), ended: make(chan member), quit: make(chan struct{})}
+	d := &demo{cfg: cfg, out: out, killed: make(map[int]bool), ended: make(chan demoProcess), quit: make(chan struct{})}
 	if d.self, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
@@ -136,7 +136,7 @@ func (d *demo) start(ctx context.Context) error {
 	if d.control, err = openDemoControl(d.cfg.dir); err != nil {
 		return err
 	}
-	d.brokers, d.nodeProcesses = make([]member, len(d.nodes)), make([]member, len(d.nodes))
+	d.brokers, d.nodeProcesses = make([]demoProcess, len(d.nodes)), make([]demoProcess, len(d.nodes))
 	for i := range d.nodes {
 		if err := d.startBroker(ctx, i); err != nil {
 			return err
@@ -181,9 +181,9 @@ func (d *demo) startBroker(ctx context.Context, i int) error {
 	cmd.Stderr = log
 	p, _, err := embedded.StartChild(ctx, cmd)
 	if err != nil {
-		return fmt.Errorf("%s: %w\n%s", name, err, lastOf(n.brokerLog))
+		return fmt.Errorf("%s: %w\n%s", name, err, endOfLog(n.brokerLog))
 	}
-	d.brokers[i] = member{Process: p, name: name, log: n.brokerLog, again: command(args...)}
+	d.brokers[i] = demoProcess{Process: p, name: name, log: n.brokerLog, again: command(args...)}
 	go d.watch(d.brokers[i])
 	return nil
 }
@@ -201,7 +201,7 @@ func (d *demo) startNode(i int) error {
 	if err != nil {
 		return fmt.Errorf("node %d: %w", n.id, err)
 	}
-	d.nodeProcesses[i] = member{Process: p, name: fmt.Sprintf("node %d", n.id), log: n.log,
+	d.nodeProcesses[i] = demoProcess{Process: p, name: fmt.Sprintf("node %d", n.id), log: n.log,
 		again: command("serve", "--config", n.config)}
 	go d.watch(d.nodeProcesses[i])
 	return nil
@@ -222,12 +222,12 @@ func demoEnv() []string {
 	})
 }
 
-// watch sends a member to ended when it has ended. It returns at the latest when stop has
-// ended the member.
-func (d *demo) watch(m member) {
-	<-m.Done()
+// watch sends a process to ended when it has ended. It returns at the latest when stop has
+// ended the process.
+func (d *demo) watch(p demoProcess) {
+	<-p.Done()
 	select {
-	case d.ended <- m:
+	case d.ended <- p:
 	case <-d.quit:
 	}
 }
@@ -247,8 +247,8 @@ func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 		bar.Set(0, 0, why.Error())
 		select {
 		case <-tick:
-		case m := <-d.ended:
-			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, m.name, m.ExitStatus(), lastOf(m.log))
+		case p := <-d.ended:
+			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, p.name, p.ExitStatus(), endOfLog(p.log))
 		case <-ctx.Done():
 			return fmt.Errorf("%w after %s: %w; see the logs in %s", errDemoNotReady, demoReadyTimeout, why,
 				filepath.Join(d.cfg.dir, "node*"))
@@ -296,18 +296,18 @@ func spreadAndHealthy(st *view.Status) error {
 	return nil
 }
 
-// serve reports members that end, and executes the requests of the control port, until
+// serve reports processes that end, and executes the requests of the control port, until
 // ctx ends. It restarts nothing by itself: an operator who kills a process wants to see
 // the effect.
 func (d *demo) serve(ctx context.Context) {
 	for {
 		select {
-		case m := <-d.ended:
-			again := "; start it again with: " + m.again
-			if d.killed[m.PID()] { // the drill starts it again
+		case p := <-d.ended:
+			again := "; start it again with: " + p.again
+			if d.killed[p.PID()] { // the drill starts it again
 				again = ""
 			}
-			d.say("%s (pid %d) ended: %s%s", m.name, m.PID(), m.ExitStatus(), again)
+			d.say("%s (pid %d) ended: %s%s", p.name, p.PID(), p.ExitStatus(), again)
 		case req := <-d.control.requests:
 			req.answer <- d.do(ctx, req)
 		case <-ctx.Done():
@@ -325,17 +325,17 @@ func (d *demo) stop() error {
 	return errors.Join(stopAll(d.nodeProcesses, nodeStopTimeout), stopAll(d.brokers, brokerStopTimeout))
 }
 
-// stopAll stops the members that run.
-func stopAll(members []member, timeout time.Duration) error {
+// stopAll stops the processes that run.
+func stopAll(processes []demoProcess, timeout time.Duration) error {
 	var wg sync.WaitGroup
-	errs := make([]error, len(members))
-	for i, m := range members {
-		if m.Process == nil || m.Ended() {
+	errs := make([]error, len(processes))
+	for i, p := range processes {
+		if p.Process == nil || p.Ended() {
 			continue
 		}
 		wg.Go(func() {
-			if err := m.Stop(timeout); err != nil {
-				errs[i] = fmt.Errorf("%s did not stop cleanly: %w; see %s", m.name, err, m.log)
+			if err := p.Stop(timeout); err != nil {
+				errs[i] = fmt.Errorf("%s did not stop cleanly: %w; see %s", p.name, err, p.log)
 			}
 		})
 	}

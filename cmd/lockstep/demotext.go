@@ -26,8 +26,8 @@ func shellWord(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// lastOf returns the end of a log file, for an error message.
-func lastOf(file string) string {
+// endOfLog returns the end of a log file, for an error message.
+func endOfLog(file string) string {
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return err.Error()

@@ -179,7 +179,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*doctor.Running, error)
 		}
 	}
 	if out.Peers, err = client.Reach(ctx, cfg.Listen); err != nil {
-		out.Unasked = err.Error()
+		out.ReachError = err.Error()
 	}
 	return out, nil
 }

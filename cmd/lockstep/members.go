@@ -75,7 +75,7 @@ func printMembers(w io.Writer, ms []view.MemberReport) error {
 		if m.Alive {
 			alive = "yes"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, m.State, alive, dash(m.Raft), dash(short(m.Incarnation)),
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, m.State, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
 			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Unsound, dash(m.Problem))
 	}
 	return t.Flush()

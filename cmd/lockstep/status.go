@@ -177,7 +177,7 @@ func printStatus(w io.Writer, st *view.Status) error {
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, dash(listeners(&n)), dash(n.Raft),
-			brokerText(n.Broker), nodeState(&n), dash(short(n.Incarnation)), dash(n.Problem))
+			brokerText(n.Broker), nodeState(&n), dash(shortID(n.Incarnation)), dash(n.Problem))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -293,4 +293,4 @@ func leaderID(id int32) string {
 	return strconv.Itoa(int(id))
 }
 
-func short(id string) string { return id[:min(len(id), 8)] }
+func shortID(id string) string { return id[:min(len(id), 8)] }

@@ -117,12 +117,12 @@ type drill struct {
 	w      *writer
 	led    []int32 // partitions that the killed node led
 	result Result
-	begun  int // number of steps
+	steps  int // how many have begun
 }
 
 func (d *drill) step(what string) {
-	d.begun++
-	d.cfg.Progress(d.begun, what)
+	d.steps++
+	d.cfg.Progress(d.steps, what)
 }
 
 func (d *drill) run(ctx context.Context) (*Result, error) {
@@ -146,7 +146,7 @@ func (d *drill) run(ctx context.Context) (*Result, error) {
 	d.cfg.Say("writing numbered records to topic %s, %d a second over %d partitions", d.cfg.Topic, d.cfg.Rate, partitions)
 	d.step("writing")
 	w.start()
-	if err := d.written(ctx, d.phases.before, w.now()); err != nil {
+	if err := d.keepWriting(ctx, d.phases.before, w.now()); err != nil {
 		return nil, err
 	}
 	killed, err := d.kill(ctx)
@@ -154,7 +154,7 @@ func (d *drill) run(ctx context.Context) (*Result, error) {
 		return nil, err
 	}
 	d.step("writing on")
-	if err := d.written(ctx, d.phases.after, w.now()); err != nil {
+	if err := d.keepWriting(ctx, d.phases.after, w.now()); err != nil {
 		return nil, err
 	}
 	if err := d.within(ctx, "what was written is acknowledged", w.finish); err != nil {
@@ -187,7 +187,7 @@ func (d *drill) kill(ctx context.Context) (killed time.Duration, err error) {
 		return 0, fmt.Errorf("kill node %d: %w", victim, err)
 	}
 	dead := d.w.now()
-	if err := d.written(ctx, d.phases.down, dead); err != nil {
+	if err := d.keepWriting(ctx, d.phases.down, dead); err != nil {
 		return 0, err
 	}
 	if leaders, err = d.leaders(ctx); err != nil {
@@ -216,16 +216,16 @@ func (d *drill) leaders(ctx context.Context) (leaders []int32, err error) {
 	return leaders, err
 }
 
-// written returns after at least the duration long, once each partition has acknowledged
+// keepWriting returns after at least the given duration, once each partition has acknowledged
 // a record that was written after since.
-func (d *drill) written(ctx context.Context, long, since time.Duration) error {
+func (d *drill) keepWriting(ctx context.Context, duration, since time.Duration) error {
 	select {
-	case <-time.After(long):
+	case <-time.After(duration):
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return d.within(ctx, "records are acknowledged", func(ctx context.Context) error {
-		return d.w.acknowledged(ctx, since)
+		return d.w.awaitAcks(ctx, since)
 	})
 }
 

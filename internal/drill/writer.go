@@ -172,9 +172,9 @@ func (w *writer) answered(n int, offset int64, err error) {
 	w.more = make(chan struct{})
 }
 
-// acknowledged returns when each partition has acknowledged a record that was written
+// awaitAcks returns when each partition has acknowledged a record that was written
 // after since.
-func (w *writer) acknowledged(ctx context.Context, since time.Duration) error {
+func (w *writer) awaitAcks(ctx context.Context, since time.Duration) error {
 	for {
 		w.mu.Lock()
 		missing := slices.IndexFunc(w.last[:], func(at time.Duration) bool { return at <= since })

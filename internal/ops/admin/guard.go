@@ -77,7 +77,7 @@ func (s *Server) mayChange(r *http.Request, local bool) (code int, err error) {
 	switch {
 	case !token && !certificates && !local && !s.cfg.Insecure:
 		return http.StatusForbidden, errNoToken
-	case !token && !certificates, token && bears(r, s.cfg.Token), certificates && certified(r):
+	case !token && !certificates, token && hasToken(r, s.cfg.Token), certificates && hasCertificate(r):
 		return 0, nil
 	case token && certificates:
 		return http.StatusUnauthorized, errEither
@@ -87,9 +87,9 @@ func (s *Server) mayChange(r *http.Request, local bool) (code int, err error) {
 	return http.StatusUnauthorized, errToken
 }
 
-// bears reports whether the request carries the token. It compares hashes, so that the
+// hasToken reports whether the request carries the token. It compares hashes, so that the
 // time reveals neither the length nor the beginning of the token.
-func bears(r *http.Request, token string) bool {
+func hasToken(r *http.Request, token string) bool {
 	scheme, got, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	a, b := sha256.Sum256([]byte(strings.TrimSpace(got))), sha256.Sum256([]byte(token))
 	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(a[:], b[:]) == 1

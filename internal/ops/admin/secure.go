@@ -91,9 +91,9 @@ func mayBeRefused(t *tls.Config, err error) bool {
 	return t != nil && t.GetClientCertificate != nil && (errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET))
 }
 
-// certified reports whether the client showed a certificate that TLS verified and that
+// hasCertificate reports whether the client showed a certificate that TLS verified and that
 // has not expired.
-func certified(r *http.Request) bool {
+func hasCertificate(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return false
 	}

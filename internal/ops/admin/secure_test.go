@@ -280,11 +280,11 @@ func TestExpiredCertificate(t *testing.T) {
 	for holds, want := range map[time.Duration]bool{time.Hour: true, -time.Minute: false} {
 		leaf := a.sign(&x509.Certificate{}, a.cert, newKey(t), holds)
 		r := &http.Request{TLS: &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{leaf, a.cert}}}}
-		if got := certified(r); got != want {
+		if got := hasCertificate(r); got != want {
 			t.Errorf("a certificate that holds for %s: %v", holds, got)
 		}
 	}
-	if certified(&http.Request{}) || certified(&http.Request{TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{a.cert}}}) {
+	if hasCertificate(&http.Request{}) || hasCertificate(&http.Request{TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{a.cert}}}) {
 		t.Error("a missing or unverified certificate was accepted")
 	}
 }

@@ -141,7 +141,7 @@ func TestNetwork(t *testing.T) {
 	has(t, running(&Running{Problems: []string{"group 1 has no leader"}}, nil, nil), Error, "group 1 has no leader")
 	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "b"}}, nil, nil), Warning, "2 versions")
 	has(t, running(&Running{Versions: map[int32]string{1: "a", 2: "a"}}, nil, nil), OK, "healthy")
-	has(t, running(&Running{Unasked: "404"}, nil, nil), Unknown, "404")
+	has(t, running(&Running{ReachError: "404"}, nil, nil), Unknown, "404")
 }
 
 func TestPeers(t *testing.T) {

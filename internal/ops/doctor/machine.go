@@ -25,8 +25,8 @@ const (
 // raft.store_timeout, logLimit the limit of the Raft log.
 func DiskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
 	checks := []Check{
-		{"disk of data_dir", func(context.Context) []Finding { return space(existing(dataDir), uint64(logLimit)) }},
-		{"fsync of data_dir", func(ctx context.Context) []Finding { return fsync(ctx, existing(dataDir), storeTimeout) }},
+		{"disk of data_dir", func(context.Context) []Finding { return space(nearestExisting(dataDir), uint64(logLimit)) }},
+		{"fsync of data_dir", func(ctx context.Context) []Finding { return fsync(ctx, nearestExisting(dataDir), storeTimeout) }},
 	}
 	for _, dir := range logDirs {
 		checks = append(checks, Check{"disk of " + dir, func(context.Context) []Finding { return space(dir, 0) }})
@@ -34,8 +34,8 @@ func DiskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, lo
 	return checks
 }
 
-// existing returns dir, or its nearest parent that exists.
-func existing(dir string) string {
+// nearestExisting returns dir, or its nearest parent that exists.
+func nearestExisting(dir string) string {
 	for {
 		if _, err := os.Stat(dir); err == nil || dir == filepath.Dir(dir) {
 			return dir

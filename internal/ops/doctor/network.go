@@ -75,10 +75,10 @@ func ReadableTokenCheck(listen string) Check {
 
 // Running is what a running node reports.
 type Running struct {
-	Problems []string
-	Versions map[int32]string         // of the nodes that are alive
-	Peers    map[int32]view.PeerReach // how other nodes see this one
-	Unasked  string                   // why the node did not ask its peers
+	Problems   []string
+	Versions   map[int32]string         // of the nodes that are alive
+	Peers      map[int32]view.PeerReach // how other nodes see this one
+	ReachError string                   // why the node did not ask its peers
 }
 
 // RunningCheck asks the node. If the node does not run, its ports must be free.
@@ -103,9 +103,9 @@ func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), st.Versions),
 				Why: "an older node stops at the first command that it does not know", Next: "finish the upgrade"})
 		}
-		out = append(out, others(st.Peers)...)
-		if st.Unasked != "" {
-			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.Unasked)...)
+		out = append(out, reachFindings(st.Peers)...)
+		if st.ReachError != "" {
+			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
 		}
 		if out == nil {
 			out = ok("it runs, and the cluster is healthy")
@@ -134,8 +134,8 @@ func portsFree(ctx context.Context, ports map[string]string) []Finding {
 	return out
 }
 
-// others reports whether the other nodes reach this one, and how far their clocks differ.
-func others(views map[int32]view.PeerReach) (out []Finding) {
+// reachFindings reports whether the other nodes reach this one, and how far their clocks differ.
+func reachFindings(views map[int32]view.PeerReach) (out []Finding) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {

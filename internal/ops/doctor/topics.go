@@ -63,7 +63,7 @@ func (t *Topics) holdings() (out []Finding) {
 	}
 	for _, who := range slices.Sorted(maps.Keys(names)) {
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds %s from before lockstep, %d records: %s",
-			who, topics(len(names[who])), records[who], some(names[who])),
+			who, topics(len(names[who])), records[who], firstNames(names[who])),
 			Why:  "until they are adopted, clients of the proxies do not see them, and no topic with such a name can be created",
 			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/adoption.md)"})
 	}
@@ -127,7 +127,7 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 	for _, r := range rules {
 		if found, value := bad(t.Own, r.name, r.bad); len(found) > 0 {
 			f := r.Finding
-			f.What = fmt.Sprintf("%s is %s in %s of lockstep's on the broker: %s", r.name, value, topics(len(found)), some(found))
+			f.What = fmt.Sprintf("%s is %s in %s of lockstep's on the broker: %s", r.name, value, topics(len(found)), firstNames(found))
 			out = append(out, f)
 		}
 	}
@@ -145,8 +145,8 @@ func topics(n int) string {
 	return fmt.Sprintf("%d topics", n)
 }
 
-// some returns the first of many names.
-func some(names []string) string {
+// firstNames returns the first of many names.
+func firstNames(names []string) string {
 	const most = 5
 	if len(names) <= most {
 		return strings.Join(names, ", ")
