@@ -63,7 +63,7 @@ func (t *Transport) startHandshake(raw net.Conn) {
 		t.logRecovered(warningKey{o.hello.NodeID, o.kind, o.group, true})
 		switch o.kind {
 		case kindRaft:
-			t.deliverRaft(c, o.group)
+			t.serveRaft(c, o.group)
 		case kindCalls:
 			t.serveCalls(c, o.hello)
 		}
@@ -136,7 +136,7 @@ func (t *Transport) checkOpening(c *conn, o opening, secured *tls.Conn) error {
 		return err
 	}
 	if o.kind == kindRaft {
-		if _, err := t.layer(o.group); err != nil {
+		if _, err := t.group(o.group); err != nil {
 			return err
 		}
 	}

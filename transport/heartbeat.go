@@ -40,7 +40,7 @@ func (g *GroupTransport) answerHeartbeat(req any) *raft.AppendEntriesResponse {
 	}
 	select {
 	case g.heartbeats <- a:
-	case <-g.layer.ctx.Done():
+	case <-g.ctx.Done():
 		return nil
 	}
 	return &raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: a.ProtocolVersion}, Term: a.Term, Success: true}
@@ -64,7 +64,7 @@ func (g *GroupTransport) forwardHeartbeats() {
 		case newest = <-g.heartbeats:
 		case requests <- raft.RPC{Command: newest, RespChan: make(chan raft.RPCResponse, 1)}:
 			newest = nil
-		case <-g.layer.ctx.Done():
+		case <-g.ctx.Done():
 			return
 		}
 	}

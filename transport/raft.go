@@ -1,14 +1,12 @@
 package transport
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -45,23 +43,18 @@ func (t *Transport) RaftTransport(group uint32, logger hclog.Logger) (*GroupTran
 	if int64(group) >= int64(t.cfg.Self.Groups) {
 		return nil, fmt.Errorf("open raft group %d: there are %d", group, t.cfg.Self.Groups)
 	}
-	ctx, cancel := context.WithCancel(t.ctx)
-	l := &streamLayer{t: t, group: group, ctx: ctx, cancel: cancel, incoming: make(chan net.Conn)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		cancel()
 		return nil, fmt.Errorf("open raft group %d: %w", group, ErrClosed)
 	}
-	if t.layers[group] != nil {
-		cancel()
+	if t.groups[group] != nil {
 		return nil, fmt.Errorf("raft group %d is open already", group)
 	}
-	l.raft = newGroupTransport(l, logger)
-	t.layers[group] = l
-	t.wg.Go(l.raft.acceptLoop)
-	t.wg.Go(l.raft.forwardHeartbeats)
-	return l.raft, nil
+	g := newGroupTransport(t, group, logger)
+	t.groups[group] = g
+	t.wg.Go(g.forwardHeartbeats)
+	return g, nil
 }
 
 // retryDeadConns repeats ask while the peer had closed the connection, at most as often as
@@ -86,102 +79,20 @@ func (t *Transport) addressOf(id raft.ServerID, fallback raft.ServerAddress) raf
 	return raft.ServerAddress(addr)
 }
 
-// streamLayer holds the streams of one group. Raft reads nothing from a connection before
-// its handshake has passed.
-type streamLayer struct {
-	t        *Transport
-	group    uint32
-	ctx      context.Context // ends when the layer or the transport closes
-	cancel   context.CancelFunc
-	incoming chan net.Conn
-	raft     *GroupTransport // guarded by t.mu
-}
-
-// accept returns the next incoming stream, and net.ErrClosed after close.
-func (l *streamLayer) accept() (net.Conn, error) {
-	select {
-	case c := <-l.incoming:
-		return c, nil
-	case <-l.ctx.Done():
-		return nil, net.ErrClosed
-	}
-}
-
-// dial opens a stream to a node. It takes a node, not an address: an address may have
-// belonged to another node that still runs.
-func (l *streamLayer) dial(node int32) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.ctx, raftTimeout)
-	defer cancel()
-	c, _, err := l.t.dial(ctx, node, kindRaft, l.group)
-	if err != nil {
-		return nil, err
-	}
-	return c, nil
-}
-
-// close closes the group's connections. It is idempotent.
-func (l *streamLayer) close() {
-	l.cancel()
-	l.t.mu.Lock()
-	if l.t.layers[l.group] == l {
-		delete(l.t.layers, l.group)
-	}
-	l.t.mu.Unlock()
-	l.t.reg.closeWhere(func(c *conn) bool { return c.kind == kindRaft && c.group == l.group })
-}
-
-// addr is the address of this node in Peers.
-func (l *streamLayer) addr() string {
-	addr, err := l.t.peerAddr(l.t.cfg.Self.NodeID)
-	if err != nil {
-		return l.t.cfg.Listen
-	}
-	return addr
-}
-
-// layer is the open layer of a group.
-func (t *Transport) layer(group uint32) (*streamLayer, error) {
+// group returns the transport of a group that is open.
+func (t *Transport) group(id uint32) (*GroupTransport, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if l := t.layers[group]; l != nil {
-		return l, nil
+	if g := t.groups[id]; g != nil {
+		return g, nil
 	}
-	return nil, fmt.Errorf("raft group %d is not open on node %d", group, t.cfg.Self.NodeID)
+	return nil, fmt.Errorf("raft group %d is not open on node %d", id, t.cfg.Self.NodeID)
 }
 
-// deliverRaft passes an accepted stream to the group's GroupTransport.
-func (t *Transport) deliverRaft(c *conn, group uint32) {
-	l, err := t.layer(group)
-	if err != nil {
-		_ = c.Close() // the group closed after the handshake
-		return
+// serveRaft serves an accepted Raft stream until it ends.
+func (t *Transport) serveRaft(c *conn, group uint32) {
+	defer func() { _ = c.Close() }()
+	if g, err := t.group(group); err == nil { // it may have closed after the handshake
+		g.serve(c)
 	}
-	t.inbound.Add(1)
-	in := &raftConn{conn: c, release: sync.OnceFunc(t.inbound.Done)}
-	select {
-	case l.incoming <- in:
-	case <-l.ctx.Done():
-		_ = in.Close()
-	}
-}
-
-// raftConn is an accepted Raft stream.
-type raftConn struct {
-	*conn
-	release func()
-}
-
-// Write fails if the peer does not read for raftTimeout.
-func (c *raftConn) Write(b []byte) (int, error) {
-	if err := c.conn.SetWriteDeadline(time.Now().Add(raftTimeout)); err != nil {
-		return 0, err
-	}
-	return c.conn.Write(b)
-}
-
-// Close is the last call of the goroutine that reads the stream.
-func (c *raftConn) Close() error {
-	err := c.conn.Close()
-	c.release()
-	return err
 }

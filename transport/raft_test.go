@@ -167,7 +167,7 @@ func TestOthersElectAfterDisableRaft(t *testing.T) {
 	if _, err := next.node.Call(testContext(t), old.node.cfg.Self.NodeID, methodEcho, nil); err != nil {
 		t.Errorf("calls must go on: %v", err)
 	}
-	l, err := old.node.layer(0)
+	l, err := old.node.group(0)
 	if err != nil {
 		t.Fatal(err)
 	}

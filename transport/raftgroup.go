@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -27,7 +28,10 @@ const (
 // other requests use pooled connections, one request at a time on each. Any goroutine may call
 // all methods.
 type GroupTransport struct {
-	layer           *streamLayer
+	t               *Transport
+	group           uint32
+	ctx             context.Context // ends when this or t closes
+	cancel          context.CancelFunc
 	log             hclog.Logger
 	requests        chan raft.RPC
 	heartbeats      chan *raft.AppendEntriesRequest // to forwardHeartbeats
@@ -35,7 +39,6 @@ type GroupTransport struct {
 	installing      chan struct{} // full while a snapshot is received
 
 	mu      sync.Mutex // guards what follows
-	closed  bool
 	pool    map[raftTarget][]*raftPeer
 	follows FollowsFunc // nil before AnswerHeartbeats
 	holds   HoldsFunc   // nil before SkipKnownSnapshots
@@ -47,8 +50,10 @@ var (
 	_ raft.WithClose   = (*GroupTransport)(nil)
 )
 
-func newGroupTransport(l *streamLayer, log hclog.Logger) *GroupTransport {
-	return &GroupTransport{layer: l, log: log, requests: make(chan raft.RPC), heartbeats: make(chan *raft.AppendEntriesRequest),
+func newGroupTransport(t *Transport, group uint32, log hclog.Logger) *GroupTransport {
+	ctx, cancel := context.WithCancel(t.ctx)
+	return &GroupTransport{t: t, group: group, ctx: ctx, cancel: cancel, log: log,
+		requests: make(chan raft.RPC), heartbeats: make(chan *raft.AppendEntriesRequest),
 		installing: make(chan struct{}, 1), pool: make(map[raftTarget][]*raftPeer)}
 }
 
@@ -92,12 +97,11 @@ func (p *raftPeer) write(args any) error {
 
 // peer takes a connection from the pool or opens one.
 func (g *GroupTransport) peer(id raft.ServerID, known raft.ServerAddress) (*raftPeer, error) {
-	target := raftTarget{NodeOf(id), g.layer.t.addressOf(id, known)}
-	g.mu.Lock()
-	if g.closed {
-		g.mu.Unlock()
+	target := raftTarget{NodeOf(id), g.t.addressOf(id, known)}
+	if g.ctx.Err() != nil {
 		return nil, raft.ErrTransportShutdown
 	}
+	g.mu.Lock()
 	if idle := g.pool[target]; len(idle) > 0 {
 		p := idle[len(idle)-1]
 		g.pool[target] = idle[:len(idle)-1]
@@ -105,18 +109,27 @@ func (g *GroupTransport) peer(id raft.ServerID, known raft.ServerAddress) (*raft
 		return p, nil
 	}
 	g.mu.Unlock()
-	c, err := g.layer.dial(target.node)
+	c, err := g.dial(target.node)
 	if err != nil {
 		return nil, err
 	}
 	return &raftPeer{Conn: c, target: target, r: bufio.NewReaderSize(c, raftBuffer), w: bufio.NewWriterSize(c, raftBuffer)}, nil
 }
 
+// dial opens a stream to a node. It takes a node, not an address: an address may have
+// belonged to another node that still runs.
+func (g *GroupTransport) dial(node int32) (*conn, error) {
+	ctx, cancel := context.WithTimeout(g.ctx, raftTimeout)
+	defer cancel()
+	c, _, err := g.t.dial(ctx, node, kindRaft, g.group)
+	return c, err
+}
+
 // giveBack returns a connection to the pool. It must have no unread answer.
 func (g *GroupTransport) giveBack(p *raftPeer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed || len(g.pool[p.target]) >= raftMaxPool {
+	if g.ctx.Err() != nil || len(g.pool[p.target]) >= raftMaxPool {
 		_ = p.Close()
 		return
 	}
@@ -187,12 +200,14 @@ func (g *GroupTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress,
 // Consumer implements raft.Transport.
 func (g *GroupTransport) Consumer() <-chan raft.RPC { return g.requests }
 
-// LocalAddr implements raft.Transport.
-func (g *GroupTransport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(g.layer.addr()) }
+// LocalAddr implements raft.Transport. It is the address of this node in Peers.
+func (g *GroupTransport) LocalAddr() raft.ServerAddress {
+	return g.t.addressOf(ServerID(g.t.cfg.Self.NodeID), raft.ServerAddress(g.t.cfg.Listen))
+}
 
 // EncodePeer implements raft.Transport.
 func (g *GroupTransport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
-	return peerName([]byte(id), []byte(g.layer.t.addressOf(id, addr)))
+	return peerName([]byte(id), []byte(g.t.addressOf(id, addr)))
 }
 
 // nameSender puts the peerName into a request from a build that does not send it.
@@ -231,29 +246,20 @@ func (g *GroupTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.S
 
 // Close implements raft.WithClose. It closes all connections and is idempotent.
 func (g *GroupTransport) Close() error {
-	g.mu.Lock()
-	g.closed = true
-	g.pool = nil
-	g.mu.Unlock()
-	g.layer.close()
+	g.cancel()
+	g.t.mu.Lock()
+	if g.t.groups[g.group] == g {
+		delete(g.t.groups, g.group)
+	}
+	g.t.mu.Unlock()
+	g.t.reg.closeWhere(func(c *conn) bool { return c.kind == kindRaft && c.group == g.group })
 	return nil
 }
 
-// acceptLoop serves the streams that peers open.
-func (g *GroupTransport) acceptLoop() {
-	for {
-		c, err := g.layer.accept()
-		if err != nil {
-			return
-		}
-		go g.serve(c) // Transport.Close waits until its connection is closed
-	}
-}
-
-// serve answers a peer's requests, one after the other, until the stream ends.
+// serve answers a peer's requests, one after the other, until the stream ends or the peer does
+// not read for raftTimeout. Raft reads nothing from a connection before its handshake has passed.
 func (g *GroupTransport) serve(c net.Conn) {
-	defer func() { _ = c.Close() }()
-	r, w := bufio.NewReaderSize(c, raftBuffer), bufio.NewWriterSize(c, raftBuffer)
+	r, w := bufio.NewReaderSize(c, raftBuffer), deadlineWriter{c, raftTimeout}
 	var head raftEncoder
 	for {
 		req, err := readRaftRequest(r)
@@ -270,9 +276,7 @@ func (g *GroupTransport) serve(c net.Conn) {
 			err = head.answer(resp, failed)
 		}
 		if err == nil {
-			if _, err = w.Write(head); err == nil {
-				err = w.Flush()
-			}
+			_, err = w.Write(head)
 		}
 		if err != nil {
 			return
@@ -301,13 +305,13 @@ func (g *GroupTransport) askRaft(rpc raft.RPC) (resp any, failed, err error) {
 	rpc.RespChan = answers
 	select {
 	case g.requests <- rpc:
-	case <-g.layer.ctx.Done():
+	case <-g.ctx.Done():
 		return nil, nil, raft.ErrTransportShutdown
 	}
 	select {
 	case a := <-answers:
 		return a.Response, a.Error, nil
-	case <-g.layer.ctx.Done():
+	case <-g.ctx.Done():
 		return nil, nil, raft.ErrTransportShutdown
 	}
 }

@@ -37,7 +37,7 @@ func (g *GroupTransport) receiveSnapshot(s *raft.InstallSnapshotRequest, r *bufi
 	select {
 	case g.installing <- struct{}{}:
 		defer func() { <-g.installing }()
-	case <-g.layer.ctx.Done():
+	case <-g.ctx.Done():
 		return nil, nil, raft.ErrTransportShutdown
 	}
 	g.mu.Lock()

@@ -83,10 +83,9 @@ type Transport struct {
 	reg      *registry
 	warnings *warningThrottle
 
-	inbound sync.WaitGroup // Raft connections that are read
-	wg      sync.WaitGroup // all other goroutines
-	ctx     context.Context
-	cancel  context.CancelFunc
+	wg     sync.WaitGroup
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	recovery atomic.Int32 // see SetRecovery
 
@@ -96,7 +95,7 @@ type Transport struct {
 	closed   bool
 	peers    map[int32]string
 	links    map[int32]*link
-	layers   map[uint32]*streamLayer
+	groups   map[uint32]*GroupTransport
 	handlers map[uint8]Handler
 }
 
@@ -122,7 +121,7 @@ func New(cfg Config, gate Gate) *Transport {
 		cancel:   cancel,
 		peers:    peers,
 		links:    make(map[int32]*link),
-		layers:   make(map[uint32]*streamLayer),
+		groups:   make(map[uint32]*GroupTransport),
 		handlers: make(map[uint8]Handler),
 	}
 }
@@ -197,10 +196,6 @@ func (t *Transport) Close() error {
 	t.mu.Lock()
 	t.closed = true
 	ln := t.listener
-	layers := make([]*streamLayer, 0, len(t.layers))
-	for _, l := range t.layers {
-		layers = append(layers, l)
-	}
 	t.mu.Unlock()
 
 	if ln != nil {
@@ -210,11 +205,7 @@ func (t *Transport) Close() error {
 	// error that the end of its context caused as an answer.
 	t.reg.closeAll()
 	t.cancel()
-	for _, l := range layers {
-		_ = l.raft.Close() // never fails
-	}
 	t.wg.Wait()
-	t.inbound.Wait() // only the goroutines that ended above call inbound.Add
 	return nil
 }
 
