@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // Call sends a request to a node and waits for its handler's answer. All calls to a node share
@@ -33,17 +35,16 @@ func (t *Transport) Call(ctx context.Context, node int32, method uint8, payload 
 	return answer, err
 }
 
-// link is the call connection to one peer, or the attempt to make it. Guarded by Transport.mu.
+// link is the call connection to one peer. Several calls may wait for its dial.
 type link struct {
+	dialled chan struct{} // closed when conn and err are set
 	conn    *callConn
-	attempt *attempt
+	err     error
 }
 
-// attempt is a dial that several calls may wait for.
-type attempt struct {
-	done chan struct{} // closed when conn and err are set
-	conn *callConn
-	err  error
+// broken reports whether the dial failed or the connection ended.
+func (l *link) broken() bool {
+	return watch.Closed(l.dialled) && (l.err != nil || l.conn.c.closed.Load())
 }
 
 // callConn returns the live connection to a node, or waits for one.
@@ -51,74 +52,55 @@ func (t *Transport) callConn(ctx context.Context, node int32) (*callConn, error)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	a, cc, err := t.attemptFor(node)
-	if cc != nil || err != nil {
-		return cc, err
+	l, err := t.linkTo(node)
+	if err != nil {
+		return nil, err
 	}
 	select {
-	case <-a.done:
-		return a.conn, a.err
+	case <-l.dialled:
+		return l.conn, l.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// attemptFor returns the connection, or else the attempt to make one, which it
-// starts when there is none.
-func (t *Transport) attemptFor(node int32) (*attempt, *callConn, error) {
+// linkTo returns the link to a node. If there is none, or it is broken, it starts a new one.
+func (t *Transport) linkTo(node int32) (*link, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
-		return nil, nil, ErrClosed
+		return nil, ErrClosed
 	}
-	l := t.links[node]
-	if l == nil {
-		if node == t.cfg.Self.NodeID {
-			return nil, nil, fmt.Errorf("%w: it is this node", ErrUnknownPeer)
-		}
-		l = &link{}
-		t.links[node] = l
+	if node == t.cfg.Self.NodeID {
+		return nil, fmt.Errorf("%w: it is this node", ErrUnknownPeer)
 	}
-	if l.conn != nil && !l.conn.c.closed.Load() {
-		return nil, l.conn, nil
+	if l := t.links[node]; l != nil && !l.broken() {
+		return l, nil
 	}
-	if l.attempt == nil {
-		l.attempt = &attempt{done: make(chan struct{})}
-		a := l.attempt
-		t.wg.Go(func() { t.runAttempt(node, l, a) })
-	}
-	return l.attempt, nil, nil
+	l := &link{dialled: make(chan struct{})}
+	t.links[node] = l
+	t.wg.Go(func() { t.runLink(node, l) })
+	return l, nil
 }
 
-// runAttempt dials, and then runs the connection until it ends. It does not use a caller's
+// runLink dials, and then runs the connection until it ends. It does not use a caller's
 // context, because other calls wait for the same dial.
-func (t *Transport) runAttempt(node int32, l *link, a *attempt) {
+func (t *Transport) runLink(node int32, l *link) {
 	c, peer, err := t.dial(t.ctx, node, kindCalls, 0)
-	if err == nil {
-		a.conn = newCallConn(t, c, peer)
-	}
-	a.err = err
-	t.mu.Lock()
-	l.attempt, l.conn = nil, a.conn
-	t.mu.Unlock()
-	close(a.done)
 	if err != nil {
+		l.err = err
+		close(l.dialled)
 		return
 	}
-	a.conn.run(func() {
-		t.mu.Lock()
-		if l.conn == a.conn {
-			l.conn = nil
-		}
-		t.mu.Unlock()
-	})
+	l.conn = newCallConn(t, c, peer)
+	close(l.dialled)
+	l.conn.run()
 }
 
 // callConn is the dialling side of a call connection.
 type callConn struct {
 	t    *Transport
 	c    *conn
-	node int32
 	peer Hello
 	w    *writer
 	ping *time.Ticker
@@ -131,15 +113,15 @@ type callConn struct {
 }
 
 func newCallConn(t *Transport, c *conn, peer Hello) *callConn {
-	cc := &callConn{t: t, c: c, node: peer.NodeID, peer: peer, done: make(chan struct{}), pending: make(map[uint64]chan message)}
+	cc := &callConn{t: t, c: c, peer: peer, done: make(chan struct{}), pending: make(map[uint64]chan message)}
 	cc.ping = time.NewTicker(t.limits.ping)
 	cc.w = newWriter(c, t.limits.write, cc.ping.C, cc.done)
 	return cc
 }
 
-// run reads and writes until the connection ends. It calls onEnd before the waiting calls
-// return. A caller who tries again then gets a new connection.
-func (cc *callConn) run(onEnd func()) {
+// run reads and writes until the connection ends. It closes the connection before the waiting
+// calls return. A caller who tries again then gets a new connection.
+func (cc *callConn) run() {
 	defer cc.ping.Stop()
 	var writing sync.WaitGroup
 	var writeErr error
@@ -150,7 +132,6 @@ func (cc *callConn) run(onEnd func()) {
 	})
 	err := cc.read()
 	_ = cc.c.Close()
-	onEnd()
 	cc.err = err
 	close(cc.done)
 	writing.Wait()
@@ -158,7 +139,7 @@ func (cc *callConn) run(onEnd func()) {
 		err = writeErr
 	}
 	if cc.t.ctx.Err() == nil {
-		cc.t.log.Debug("call connection ended", "node", cc.node, "reason", err)
+		cc.t.log.Debug("call connection ended", "node", cc.peer.NodeID, "reason", err)
 	}
 }
 
@@ -236,7 +217,7 @@ func (cc *callConn) result(m message) ([]byte, error) {
 	case frameNoMethod:
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, ErrUnknownMethod)
 	default:
-		return nil, &RemoteError{Node: cc.node, Message: string(m.payload), From: cc.peer}
+		return nil, &RemoteError{Node: cc.peer.NodeID, Message: string(m.payload), From: cc.peer}
 	}
 }
 
