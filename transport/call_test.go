@@ -298,7 +298,7 @@ func TestCallConnectionIsWatched(t *testing.T) {
 	b := newNode(t, helloOf(2), admitAll)
 	b.limits.idle = 50 * time.Millisecond
 	b.SetPeer(1, "127.0.0.1:1")
-	if err := b.Serve(); err != nil {
+	if err := b.serve(); err != nil {
 		t.Fatal(err)
 	}
 	wantClosed(t, dialAs(t, b, helloOf(1), kindCalls, 0)) // silent after its hello

@@ -56,7 +56,7 @@ func TestCloseJoinsEverything(t *testing.T) {
 	if _, err := a.Call(context.Background(), 2, methodHold, nil); !errors.Is(err, ErrClosed) || !errors.Is(err, ErrNotSent) {
 		t.Errorf("call after Close: %v", err)
 	}
-	if err := a.Serve(); !errors.Is(err, ErrClosed) {
+	if err := a.serve(); !errors.Is(err, ErrClosed) {
 		t.Errorf("serve after Close: %v", err)
 	}
 	for _, g := range groups {
@@ -120,7 +120,7 @@ func TestCloseDespiteStalledPeer(t *testing.T) {
 	b := newNode(t, helloOf(2), admitAll)
 	b.Handle(methodEcho, func(context.Context, Hello, []byte) ([]byte, error) { return make([]byte, 16<<20), nil })
 	b.SetPeer(1, "127.0.0.1:1")
-	if err := b.Serve(); err != nil {
+	if err := b.serve(); err != nil {
 		t.Fatal(err)
 	}
 	c := dialAs(t, b, helloOf(1), kindCalls, 0)

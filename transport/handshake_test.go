@@ -33,7 +33,7 @@ func TestHandshakeRefusals(t *testing.T) {
 				target = 3 // node 1 has this node's address for node 3
 			}
 			a.SetPeer(target, b.Addr().String())
-			if err := b.Serve(); err != nil {
+			if err := b.serve(); err != nil {
 				t.Fatal(err)
 			}
 			_, err := a.Call(testContext(t), target, methodEcho, nil)
@@ -95,7 +95,7 @@ func TestGateKeepsRaftFromStranger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Serve(); err != nil {
+	if err := b.serve(); err != nil {
 		t.Fatal(err)
 	}
 	dialAs(t, b, helloOf(1), kindCalls, 0)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Layout of a handshake, all numbers big-endian:
@@ -87,7 +88,7 @@ type opening struct {
 	hello    Hello
 }
 
-// appendOpening encodes an opening. Listen has checked that the Hello fits maxHello.
+// appendOpening encodes an opening. Open has checked that the Hello fits maxHello.
 func appendOpening(b []byte, o opening) ([]byte, error) {
 	body, err := encodeHello(o.hello)
 	if err != nil {
@@ -105,11 +106,8 @@ func appendOpening(b []byte, o opening) ([]byte, error) {
 // the version, and no error.
 func readOpening(r io.Reader) (opening, error) {
 	var head [openingHeader]byte
-	if _, err := io.ReadFull(r, head[:4]); err != nil {
-		return opening{}, fmt.Errorf("read magic: %w", err)
-	}
-	if string(head[:4]) != magic {
-		return opening{}, fmt.Errorf("%w: %s", errNotLockstep, guessProtocol(head[:4]))
+	if err := readMagic(r); err != nil {
+		return opening{}, err
 	}
 	if _, err := io.ReadFull(r, head[4:5]); err != nil {
 		return opening{}, fmt.Errorf("read protocol version: %w", noEOF(err))
@@ -140,10 +138,7 @@ type answer struct {
 }
 
 func appendAnswer(b []byte, a answer) ([]byte, error) {
-	status, body := byte(statusRefused), []byte(a.reason)
-	if len(body) > maxReason {
-		body = body[:maxReason]
-	}
+	status, body := byte(statusRefused), []byte(a.reason[:min(len(a.reason), maxReason)])
 	if !a.refused {
 		var err error
 		if body, err = encodeHello(a.hello); err != nil {
@@ -159,11 +154,8 @@ func appendAnswer(b []byte, a answer) ([]byte, error) {
 
 func readAnswer(r io.Reader) (answer, error) {
 	var head [answerHeader]byte
-	if _, err := io.ReadFull(r, head[:4]); err != nil {
-		return answer{}, fmt.Errorf("read magic: %w", err)
-	}
-	if string(head[:4]) != magic {
-		return answer{}, fmt.Errorf("%w: %s", errNotLockstep, guessProtocol(head[:4]))
+	if err := readMagic(r); err != nil {
+		return answer{}, err
 	}
 	if _, err := io.ReadFull(r, head[4:]); err != nil {
 		return answer{}, fmt.Errorf("read answer: %w", noEOF(err))
@@ -221,18 +213,24 @@ func readHello(r io.Reader, n int) (Hello, error) {
 	return h, nil
 }
 
-// guessProtocol guesses from the first bytes what connected, for the operator.
-func guessProtocol(b []byte) string {
+// readMagic reads the first four bytes of a handshake. If they are not magic, its error guesses
+// what connected, for the operator.
+func readMagic(r io.Reader) error {
+	b := make([]byte, len(magic))
+	if _, err := io.ReadFull(r, b); err != nil {
+		return fmt.Errorf("read magic: %w", err)
+	}
 	switch {
+	case string(b) == magic:
+		return nil
 	case b[0] == 0x16 && b[1] == 3, b[0] == 0x15 && b[1] == 3:
-		return "it speaks TLS and this port does not; enable TLS on all nodes or on none"
-	case bytes.Equal(b, []byte("HTTP")), bytes.Equal(b, []byte("GET ")), bytes.Equal(b, []byte("POST")),
-		bytes.Equal(b, []byte("HEAD")), bytes.Equal(b, []byte("PUT ")), bytes.Equal(b, []byte("PRI ")):
-		return "it speaks HTTP; this is the internode port, the admin port is another one"
+		return fmt.Errorf("%w: it speaks TLS and this port does not; enable TLS on all nodes or on none", errNotLockstep)
+	case slices.Contains([]string{"HTTP", "GET ", "POST", "HEAD", "PUT ", "PRI "}, string(b)):
+		return fmt.Errorf("%w: it speaks HTTP; this is the internode port, the admin port is another one", errNotLockstep)
 	case b[0] == 0 && b[1] == 0:
-		return "it may be a Kafka client; this is the internode port, not a Kafka listener"
+		return fmt.Errorf("%w: it may be a Kafka client; this is the internode port, not a Kafka listener", errNotLockstep)
 	default:
-		return fmt.Sprintf("it begins with % x", b)
+		return fmt.Errorf("%w: it begins with % x", errNotLockstep, b)
 	}
 }
 

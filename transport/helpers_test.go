@@ -55,6 +55,9 @@ type testNode struct {
 	lines *logLines
 }
 
+// Addr is the bound address.
+func (n *testNode) Addr() net.Addr { return n.listener.Addr() }
+
 // newNode returns a listening transport. serveAll starts it.
 func newNode(t testing.TB, hello Hello, gate Gate, change ...func(*Config)) *testNode {
 	t.Helper()
@@ -68,7 +71,7 @@ func newNode(t testing.TB, hello Hello, gate Gate, change ...func(*Config)) *tes
 		f(&cfg)
 	}
 	n := &testNode{New(cfg, gate), lines}
-	if err := n.Listen(); err != nil {
+	if err := n.listen(); err != nil {
 		t.Fatalf("listen: %v", err)
 	}
 	t.Cleanup(func() { _ = n.Close() })
@@ -88,7 +91,7 @@ func serveAll(t testing.TB, nodes ...*testNode) {
 	t.Helper()
 	introduceAll(nodes...)
 	for _, n := range nodes {
-		if err := n.Serve(); err != nil {
+		if err := n.serve(); err != nil {
 			t.Fatalf("serve: %v", err)
 		}
 	}

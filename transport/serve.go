@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+
+	"lockstep/internal/watch"
 )
 
 const (
@@ -63,7 +65,7 @@ func (s *server) read(c *conn) error {
 		}
 		switch m.kind {
 		case framePing:
-			s.w.answerPing()
+			watch.Signal(s.w.pong)
 		case frameCancel:
 			s.mu.Lock()
 			if cancel := s.running[m.id]; cancel != nil {

@@ -39,7 +39,7 @@ func TestForgedAppendEntriesReachesNoGroup(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := b.Serve(); err != nil {
+			if err := b.serve(); err != nil {
 				t.Fatal(err)
 			}
 			c := dialRaw(t, b)

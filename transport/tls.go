@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -79,18 +80,11 @@ func checkNodeName(cert *x509.Certificate, node int32, host string) error {
 		}
 		bound = bound || strings.HasPrefix(strings.ToLower(name), nodeNamePrefix)
 	}
-	if !bound && host != "" {
-		for _, name := range cert.DNSNames {
-			if strings.EqualFold(name, host) {
-				return nil
-			}
-		}
-		ip := net.ParseIP(host)
-		for _, have := range cert.IPAddresses {
-			if ip != nil && have.Equal(ip) {
-				return nil
-			}
-		}
+	isHost := func(name string) bool { return strings.EqualFold(name, host) }
+	ip := net.ParseIP(host)
+	namesHost := slices.ContainsFunc(cert.DNSNames, isHost) || ip != nil && slices.ContainsFunc(cert.IPAddresses, ip.Equal)
+	if !bound && host != "" && namesHost {
+		return nil
 	}
 	return fmt.Errorf("the certificate is not that of node %d: it names %q and %q; issue one with the DNS name %s",
 		node, cert.Subject.CommonName, cert.DNSNames, want)

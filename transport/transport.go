@@ -126,16 +126,16 @@ func New(cfg Config, gate Gate) *Transport {
 	}
 }
 
-// Open binds the port and starts to accept peers.
+// Open binds the port and starts to accept peers. Call it once, after Handle.
 func (t *Transport) Open() error {
-	if err := t.Listen(); err != nil {
+	if err := t.listen(); err != nil {
 		return err
 	}
-	return t.Serve()
+	return t.serve()
 }
 
-// Listen checks the configuration and binds the port. Serve accepts peers.
-func (t *Transport) Listen() error {
+// listen checks the configuration and binds the port.
+func (t *Transport) listen() error {
 	if t.gate == nil {
 		return errors.New("listen: a gate is required")
 	}
@@ -151,38 +151,20 @@ func (t *Transport) Listen() error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed || t.listener != nil {
+	if t.closed {
 		_ = ln.Close()
-		if t.closed {
-			return fmt.Errorf("listen: %w", ErrClosed)
-		}
-		return errors.New("listen: already listening")
+		return fmt.Errorf("listen: %w", ErrClosed)
 	}
 	t.listener = ln
 	return nil
 }
 
-// Addr is the bound address, nil before Listen.
-func (t *Transport) Addr() net.Addr {
+// serve starts to accept peers on the bound port, and returns.
+func (t *Transport) serve() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.listener == nil {
-		return nil
-	}
-	return t.listener.Addr()
-}
-
-// Serve starts to accept peers and returns. Register handlers before.
-func (t *Transport) Serve() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch {
-	case t.closed:
+	if t.closed {
 		return fmt.Errorf("serve: %w", ErrClosed)
-	case t.listener == nil:
-		return errors.New("serve: call Listen first")
-	case t.serving:
-		return errors.New("serve: already serving")
 	}
 	t.serving = true
 	ln := t.listener
@@ -221,12 +203,12 @@ func (t *Transport) spawn(f func()) bool {
 }
 
 // Handle registers the handler of a method. It panics on a second handler for the method, or
-// after Serve.
+// after Open.
 func (t *Transport) Handle(method uint8, h Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, dup := t.handlers[method]; dup || t.serving {
-		panic(fmt.Sprintf("transport: handler for method %d registered twice or after Serve", method))
+		panic(fmt.Sprintf("transport: handler for method %d registered twice or after Open", method))
 	}
 	t.handlers[method] = h
 }

@@ -67,12 +67,10 @@ func (q *warningThrottle) stranger(now time.Time) (bool, int) {
 // reasonOf returns the part of an error that is the same at every attempt. It leaves out the
 // local port of a connection.
 func reasonOf(err error) string {
-	var refused *RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Reason
 	}
-	var op *net.OpError
-	if errors.As(err, &op) && op.Err != nil {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		return op.Op + ": " + op.Err.Error()
 	}
 	return err.Error()

@@ -5,8 +5,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"lockstep/internal/watch"
 )
 
 const (
@@ -169,11 +167,6 @@ func (w *writer) putBare(kind uint8) error {
 	putHeader(w.buf, 0, kind, 0, 0)
 	_, err := w.out.Write(w.buf[:frameHeader])
 	return err
-}
-
-// answerPing queues a pong without blocking.
-func (w *writer) answerPing() {
-	watch.Signal(w.pong)
 }
 
 // deadlineWriter sets a deadline for every write.
