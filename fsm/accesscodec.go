@@ -66,7 +66,7 @@ func (r *stateReader) access() *Access {
 
 func (r *stateReader) acls(a *Access, seen map[uint64]bool) {
 	var last kafkawire.ACL
-	for i := range r.count("ACLs", minACLSize) {
+	for i := range r.each("ACLs", minACLSize) {
 		codes := r.bytes("ACL", 4)
 		if codes == nil {
 			return
@@ -77,16 +77,13 @@ func (r *stateReader) acls(a *Access, seen map[uint64]bool) {
 		if i > 0 && compareACL(last, acl) >= 0 {
 			r.fail("the ACL on %q follows that on %q: not sorted", acl.Name, last.Name)
 		}
-		if r.err != nil {
-			return
-		}
 		a.ACLs[acl], last = rule, acl
 	}
 }
 
 func (r *stateReader) quotas(a *Access, seen map[uint64]bool) {
 	var last kafkawire.Quota
-	for i := range r.count("quotas", minQuotaSize) {
+	for i := range r.each("quotas", minQuotaSize) {
 		var q kafkawire.Quota
 		q.UserIs, q.User = r.name("user")
 		q.ClientIs, q.Client = r.name("client id")
@@ -100,9 +97,6 @@ func (r *stateReader) quotas(a *Access, seen map[uint64]bool) {
 			r.fail("a quota of %q follows one of %q: not sorted", q.User, last.User)
 		case math.IsNaN(rule.Value) || math.IsInf(rule.Value, 0):
 			r.fail("a quota is %f", rule.Value)
-		}
-		if r.err != nil {
-			return
 		}
 		a.Quotas[q], last = rule, q
 	}

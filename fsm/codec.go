@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 )
 
@@ -52,6 +53,17 @@ func (r *stateReader) count(what string, size int) int {
 	return int(r.number("number of "+what, uint64(len(r.rest)/size)))
 }
 
+// each reads a count and yields the index of every element, until the first error.
+func (r *stateReader) each(what string, size int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i := range r.count(what, size) {
+			if r.err != nil || !yield(i) {
+				return
+			}
+		}
+	}
+}
+
 // bytes reads n bytes, which alias the input.
 func (r *stateReader) bytes(what string, n int) []byte {
 	if r.err == nil && n > len(r.rest) {
@@ -65,9 +77,13 @@ func (r *stateReader) bytes(what string, n int) []byte {
 	return b
 }
 
-func (r *stateReader) string(what string) string {
-	return string(r.bytes(what, r.count("bytes of "+what, 1)))
-}
+// sized reads bytes with their length before them. They alias the input.
+func (r *stateReader) sized(what string) []byte { return r.bytes(what, r.count("bytes of "+what, 1)) }
+
+// owned is sized, but copies the bytes.
+func (r *stateReader) owned(what string) []byte { return bytes.Clone(r.sized(what)) }
+
+func (r *stateReader) string(what string) string { return string(r.sized(what)) }
 
 func (r *stateReader) uint64(what string) uint64 {
 	if b := r.bytes(what, 8); b != nil {
@@ -85,7 +101,7 @@ func (r *stateReader) uint32(what string) uint32 {
 
 // document reads JSON, which must be exactly as this build writes it.
 func (r *stateReader) document(what string, into any) {
-	b := r.bytes(what, r.count("bytes of "+what, 1))
+	b := r.sized(what)
 	if r.err != nil {
 		return
 	}
@@ -106,18 +122,10 @@ func (r *stateReader) flag(what string) bool {
 }
 
 func (r *stateReader) strings(what string) (all []string) {
-	for range r.count(what, 1) {
-		if r.err != nil {
-			break
-		}
+	for range r.each(what, 1) {
 		all = append(all, r.string(what))
 	}
 	return all
-}
-
-// owned reads bytes with their length before them. It copies them.
-func (r *stateReader) owned(what string) []byte {
-	return bytes.Clone(r.bytes(what, r.count("bytes of "+what, 1)))
 }
 
 // end returns the first error, or one if bytes are left.
@@ -126,6 +134,13 @@ func (r *stateReader) end() error {
 		r.fail("%d bytes follow", len(r.rest))
 	}
 	return r.err
+}
+
+// readWhole decodes b with read, which must use all of it.
+func readWhole[T any](b []byte, read func(*stateReader) T) (T, error) {
+	r := &stateReader{rest: b}
+	v := read(r)
+	return v, r.end()
 }
 
 // command returns the arguments of a command that ends here, or the error.

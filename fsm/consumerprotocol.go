@@ -86,11 +86,11 @@ type UpdateMembers struct {
 func (m *EpochMembers) All() ([]EpochMember, error) {
 	all := make([]EpochMember, 0, len(m.members))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
-		r := &stateReader{rest: m.members[id]}
-		all = append(all, r.epochMember())
-		if err := r.end(); err != nil {
+		member, err := readWhole(m.members[id], (*stateReader).epochMember)
+		if err != nil {
 			return nil, err
 		}
+		all = append(all, member)
 	}
 	return all, nil
 }

@@ -80,16 +80,9 @@ func decodeUpdateMembers(body []byte) (any, error) {
 	a.Term = r.number("term", math.MaxUint64)
 	a.Group = r.string("consumer group")
 	a.Epochs = r.epochs()
-	for range r.count("members", minEpochMemberSize) {
-		if r.err != nil {
-			break
-		}
-		raw := r.bytes("member", r.count("bytes of a member", 1))
-		one := &stateReader{rest: raw}
-		a.Changed, a.encoded = append(a.Changed, one.epochMember()), append(a.encoded, raw)
-		if err := one.end(); err != nil {
-			r.fail("%v", err)
-		}
+	for range r.each("members", minEpochMemberSize) {
+		raw := r.sized("member")
+		a.Changed, a.encoded = append(a.Changed, r.epochMemberIn(raw)), append(a.encoded, raw)
 	}
 	a.Removed = r.strings("removed member")
 	return r.command(a)
@@ -104,6 +97,15 @@ func (r *stateReader) epochs() (e Epochs) {
 	}
 	e.Topics = r.uint64("hash of topics")
 	return e
+}
+
+// epochMemberIn decodes a member whose bytes r has read.
+func (r *stateReader) epochMemberIn(raw []byte) EpochMember {
+	m, err := readWhole(raw, (*stateReader).epochMember)
+	if err != nil {
+		r.fail("%v", err)
+	}
+	return m
 }
 
 func (r *stateReader) epochMember() (m EpochMember) {
@@ -127,13 +129,10 @@ func (r *stateReader) epochMember() (m EpochMember) {
 
 // partitions reads partitions, which must be sorted: a state has one encoding.
 func (r *stateReader) partitions() (all []TP) {
-	for i := range r.count("partitions", minEpochPartitionSize) {
+	for i := range r.each("partitions", minEpochPartitionSize) {
 		tp := TP{Topic: r.number("topic", math.MaxUint64), Partition: r.int31("partition")}
 		if i > 0 && tp.Compare(all[i-1]) <= 0 {
 			r.fail("%s follows %s: not sorted", tp, all[i-1])
-		}
-		if r.err != nil {
-			return nil
 		}
 		all = append(all, tp)
 	}
@@ -161,18 +160,11 @@ func (r *stateReader) epochMembers() *EpochMembers {
 	}
 	m := &EpochMembers{Epochs: r.epochs(), members: make(map[string][]byte)}
 	last := ""
-	for range r.count("members", minEpochMemberSize) {
+	for range r.each("members", minEpochMemberSize) {
 		raw := r.owned("member")
-		one := &stateReader{rest: raw}
-		id := one.epochMember().ID
-		if err := one.end(); err != nil {
-			r.fail("%v", err)
-		}
+		id := r.epochMemberIn(raw).ID
 		if id <= last {
 			r.fail("member %q follows %q: not sorted", id, last)
-		}
-		if r.err != nil {
-			return nil
 		}
 		m.members[id], last = raw, id
 	}

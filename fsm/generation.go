@@ -87,7 +87,7 @@ type ReplaceMember struct {
 }
 
 // Roster decodes the generation's members.
-func (g *Generation) Roster() (Roster, error) { return decodeRoster(g.roster) }
+func (g *Generation) Roster() (Roster, error) { return readWhole(g.roster, (*stateReader).roster) }
 
 // Assignments decodes the assignment of each of Roster.Members. It returns nil before
 // AssignGeneration.
@@ -95,7 +95,7 @@ func (g *Generation) Assignments() ([][]byte, error) {
 	if !g.Assigned {
 		return nil, nil
 	}
-	return decodeAssignments(g.assignments)
+	return readWhole(g.assignments, (*stateReader).assignments)
 }
 
 // applyGenerations applies the commands of this file and of consumerprotocol.go. It returns

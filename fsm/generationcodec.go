@@ -130,10 +130,7 @@ func (r *stateReader) roster() (roster Roster) {
 	roster.ProtocolType = r.string("protocol type")
 	roster.Protocol = r.string("protocol")
 	roster.Leader = r.string("leader")
-	for range r.count("members", minMemberSize) {
-		if r.err != nil {
-			break
-		}
+	for range r.each("members", minMemberSize) {
 		roster.Members = append(roster.Members, r.member())
 	}
 	return roster
@@ -146,35 +143,17 @@ func (r *stateReader) member() (m GroupMember) {
 	m.ClientHost = r.string("client host")
 	m.SessionMs = r.int31("session timeout")
 	m.RebalanceMs = r.int31("rebalance timeout")
-	for range r.count("protocols", minOfferedSize) {
-		if r.err != nil {
-			break
-		}
+	for range r.each("protocols", minOfferedSize) {
 		m.Protocols = append(m.Protocols, OfferedProtocol{Name: r.string("protocol"), Metadata: r.owned("metadata")})
 	}
 	return m
 }
 
 func (r *stateReader) assignments() (all [][]byte) {
-	for range r.count("assignments", 1) {
-		if r.err != nil {
-			break
-		}
+	for range r.each("assignments", 1) {
 		all = append(all, r.owned("assignment"))
 	}
 	return all
-}
-
-func decodeRoster(b []byte) (Roster, error) {
-	r := &stateReader{rest: b}
-	roster := r.roster()
-	return roster, r.end()
-}
-
-func decodeAssignments(b []byte) ([][]byte, error) {
-	r := &stateReader{rest: b}
-	all := r.assignments()
-	return all, r.end()
 }
 
 // appendTo encodes a generation of a state; g may be nil.

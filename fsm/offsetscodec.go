@@ -119,7 +119,7 @@ func (c *Catalog) appendConsumers(b []byte) []byte {
 // consumers reads what appendConsumers wrote into c. clockMs is the state's clock.
 func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 	last := ""
-	for i := range r.count("consumer groups", minConsumersSize) {
+	for i := range r.each("consumer groups", minConsumersSize) {
 		name := r.string("consumer group")
 		if i > 0 && name <= last {
 			r.fail("consumer group %q follows %q: not sorted", name, last)
@@ -141,24 +141,19 @@ func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 		if len(g.Offsets) == 0 && g.Generation == nil && g.Members == nil {
 			r.fail("a consumer group without offsets")
 		}
-		if r.err != nil {
-			return
-		}
 		last, c.ConsumerGroups[name] = name, g
 	}
 }
 
 func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int64) {
 	var last TP
-	for i := range r.count("committed offsets", minCommittedSize+2) {
+	for i := range r.each("committed offsets", minCommittedSize+2) {
 		var o CommittedOffset
 		var tp TP
 		tp, o.Offset, o.Metadata = r.committed()
 		o.CommitMs = r.clock("commit", clockMs)
 		o.ExpireMs = r.int63("end of an offset")
 		switch {
-		case r.err != nil:
-			return
 		case i > 0 && last.Compare(tp) >= 0:
 			r.fail("the offset of %s follows that of %s: not sorted", tp, last)
 		case !c.hasPartition(tp):

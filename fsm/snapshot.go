@@ -145,26 +145,19 @@ func decodeGroup(data []byte) (*Group, error) {
 	g.decodeTopics(r)
 	g.decodePartitions(r)
 	g.decodeCatalog(r, version)
-	if len(r.rest) > 0 {
-		r.fail("%d bytes follow the state", len(r.rest))
-	}
-	if r.err != nil {
-		return nil, r.err
+	if err := r.end(); err != nil {
+		return nil, err
 	}
 	return g, nil
 }
 
 func (g *Group) decodeTopics(r *stateReader) {
 	last := uint64(0)
-	for i := range r.count("topics", 1) {
+	for i := range r.each("topics", 1) {
 		o := new(Open)
 		r.document("topic", o)
-		if r.err != nil {
-			return
-		}
 		if i > 0 && o.Topic <= last {
 			r.fail("topic %d follows topic %d: not sorted", o.Topic, last)
-			return
 		}
 		last = o.Topic
 		g.Topics[last] = o
@@ -174,17 +167,13 @@ func (g *Group) decodeTopics(r *stateReader) {
 func (g *Group) decodePartitions(r *stateReader) {
 	var last *Partition
 	held := make(map[uint64]struct{})
-	for range r.count("partitions", minPartitionSize) {
+	for range r.each("partitions", minPartitionSize) {
 		p := r.partition(g.ClockMs)
 		switch {
-		case r.err != nil:
-			return
 		case last != nil && last.TP.Compare(p.TP) >= 0:
 			r.fail("partition %s follows %s: not sorted", p.TP, last.TP)
-			return
 		case g.Topics[p.TP.Topic] == nil:
 			r.fail("partition %s belongs to no open topic", p.TP)
-			return
 		}
 		last = p
 		held[p.TP.Topic] = struct{}{}
