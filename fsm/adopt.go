@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -127,11 +128,7 @@ func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 // unreserve ends the reservations for a name. A name's newest topic must have the highest
 // id, so an id that was reserved earlier may not be used after it.
 func (c *Catalog) unreserve(name string) {
-	for id, n := range c.reserved {
-		if n == name {
-			delete(c.reserved, id)
-		}
-	}
+	maps.DeleteFunc(c.reserved, func(_ uint64, n string) bool { return n == name })
 }
 
 func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {

@@ -89,13 +89,16 @@ func (c *Catalog) changingNode(id int32) *CatalogNode {
 	return found
 }
 
-// editNode replaces a node by a changed copy.
-func (c *Catalog) editNode(n *CatalogNode, f func(*CatalogNode)) {
-	cp := *n
-	f(&cp)
-	nodes := maps.Clone(c.Nodes)
-	nodes[n.ID] = &cp
-	c.Nodes = nodes
+// setNode adds or replaces a node.
+func (c *Catalog) setNode(n CatalogNode) {
+	c.Nodes = maps.Clone(c.Nodes) // readers may have the old map
+	c.Nodes[n.ID] = &n
+}
+
+// setState replaces a node by a copy in another state.
+func (c *Catalog) setState(n CatalogNode, state NodeState, replace bool, index uint64) {
+	n.State, n.Replace, n.StateIndex = state, replace, index
+	c.setNode(n)
 }
 
 func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
@@ -113,9 +116,7 @@ func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
 	case old.BelongsInGroups():
 		return rejected(kerr.InvalidRequest.Code, "node %d is in the cluster already; to replace its machine or its disk, use members replace", a.ID), false
 	}
-	c.editNode(old, func(n *CatalogNode) {
-		*n = CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index}
-	})
+	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index})
 	return Result{}, true
 }
 
@@ -131,7 +132,7 @@ func (c *Catalog) removeNode(index uint64, a *RemoveNode) (Result, bool) {
 		if a.Replace {
 			return Result{}, false
 		}
-		c.editNode(n, func(n *CatalogNode) { n.State, n.StateIndex = NodeGone, index })
+		c.setState(*n, NodeGone, n.Replace, index)
 		c.reassignSeats(index, a.ID)
 		return Result{}, true
 	}
@@ -147,7 +148,7 @@ func (c *Catalog) removeNode(index uint64, a *RemoveNode) (Result, bool) {
 	if rest == 0 {
 		return rejected(kerr.InvalidRequest.Code, "node %d is the last member", a.ID), false
 	}
-	c.editNode(n, func(n *CatalogNode) { n.State, n.Replace, n.StateIndex = NodeLeaving, a.Replace, index })
+	c.setState(*n, NodeLeaving, a.Replace, index)
 	if !a.Replace {
 		c.reassignSeats(index, a.ID)
 	}
@@ -167,7 +168,7 @@ func (c *Catalog) keepNode(index uint64, a *KeepNode) (Result, bool) {
 	case n.StateIndex != a.StateIndex:
 		return rejected(kerr.InvalidRequest.Code, "node %d was removed by another order meanwhile: look again", a.ID), false
 	}
-	c.editNode(n, func(n *CatalogNode) { n.State, n.Replace, n.StateIndex = NodeJoining, false, index })
+	c.setState(*n, NodeJoining, false, index)
 	c.fillSeats(index, a.ID)
 	return Result{}, true
 }
@@ -177,19 +178,18 @@ func (c *Catalog) nodeLeft(index uint64, a *NodeLeft) (Result, bool) {
 	if n == nil || n.State != NodeLeaving || n.StateIndex != a.StateIndex {
 		return Result{}, false
 	}
-	c.endMembership(n, index)
+	c.endMembership(n, n.Replace, index)
 	return Result{}, true
 }
 
-// endMembership removes the node's incarnation from the cluster.
-func (c *Catalog) endMembership(n *CatalogNode, index uint64) {
+// endMembership removes the node's incarnation from the cluster. With replace, a new one is
+// awaited.
+func (c *Catalog) endMembership(n *CatalogNode, replace bool, index uint64) {
 	next := NodeGone
-	if n.Replace {
+	if replace {
 		next = NodeAwaited
 	}
-	c.editNode(n, func(n *CatalogNode) {
-		*n = CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index}
-	})
+	c.setNode(CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index})
 	for topic, node := range c.Rebuilds {
 		if node == n.ID {
 			c.dropRebuild(topic)
@@ -202,7 +202,7 @@ func (c *Catalog) nodeJoined(index uint64, a *NodeJoined) (Result, bool) {
 	if n == nil || n.State != NodeJoining || n.StateIndex != a.StateIndex {
 		return Result{}, false
 	}
-	c.editNode(n, func(n *CatalogNode) { n.State, n.StateIndex = NodeMember, index })
+	c.setState(*n, NodeMember, n.Replace, index)
 	return Result{}, true
 }
 
@@ -228,7 +228,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	default:
 		n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = old.State, old.JoinedLater, old.PreviousIncarnation, old.Replace, old.StateIndex
 	}
-	c.editNode(&n, func(*CatalogNode) {})
+	c.setNode(n)
 	if n.State == NodeJoining {
 		c.fillSeats(index, n.ID)
 	}
@@ -252,14 +252,12 @@ func (n *CatalogNode) Refusal(incarnation string) string {
 func (c *Catalog) recoverMembers(index uint64, survivor int32) bool {
 	changed := false
 	if n := c.Nodes[survivor]; n != nil && n.State == NodeLeaving {
-		c.editNode(n, func(n *CatalogNode) { n.State, n.Replace, n.StateIndex = NodeMember, false, index })
+		c.setState(*n, NodeMember, false, index)
 		changed = true
 	}
 	for id, n := range c.Nodes {
 		if id != survivor && n.State != NodeGone && n.State != NodeAwaited {
-			cp := *n
-			cp.Replace = false
-			c.endMembership(&cp, index)
+			c.endMembership(n, false, index)
 			changed = true
 		}
 	}

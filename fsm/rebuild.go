@@ -36,9 +36,8 @@ func (c *Catalog) takeRebuild(a *TakeRebuild) (Result, bool) {
 		}
 		return Result{Topic: a.Topic}, false
 	}
-	rebuilds := maps.Clone(c.Rebuilds)
-	rebuilds[a.Topic] = a.Node
-	c.Rebuilds = rebuilds
+	c.Rebuilds = maps.Clone(c.Rebuilds)
+	c.Rebuilds[a.Topic] = a.Node
 	return Result{Topic: a.Topic}, true
 }
 
@@ -54,7 +53,6 @@ func (c *Catalog) dropRebuild(topic uint64) {
 	if _, ok := c.Rebuilds[topic]; !ok {
 		return
 	}
-	rebuilds := maps.Clone(c.Rebuilds)
-	delete(rebuilds, topic)
-	c.Rebuilds = rebuilds
+	c.Rebuilds = maps.Clone(c.Rebuilds)
+	delete(c.Rebuilds, topic)
 }

@@ -260,12 +260,12 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c := newCatalog()
 	c.Version, c.nextTopic, c.nextProducer = s.Version, s.NextTopic, s.NextProducer
 	c.Coordinators, c.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
-	for slot, turn := range s.ProposalNumbers {
-		if slot < 0 || slot >= CoordinatorSlots || turn <= 0 {
-			r.fail("proposal number %d of coordinator slot %d", turn, slot)
+	for slot, number := range s.ProposalNumbers {
+		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
+			r.fail("proposal number %d of coordinator slot %d", number, slot)
 			continue
 		}
-		c.proposalNumbers[slot] = turn
+		c.proposalNumbers[slot] = number
 	}
 	for i := range s.Nodes {
 		c.Nodes[s.Nodes[i].ID] = &s.Nodes[i]
