@@ -55,16 +55,17 @@ func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
 		c.logs = append(c.logs, l)
 		c.bytes += len(l.Data)
 	}
-	drop := 0
-	for c.bytes > c.limit && drop < len(c.logs)-1 {
-		c.bytes -= len(c.logs[drop].Data)
-		drop++
-	}
-	if drop > 0 {
-		clear(c.logs[:drop])
-		c.logs = c.logs[drop:]
+	for c.bytes > c.limit && len(c.logs) > 1 {
+		c.dropOldest()
 	}
 	return nil
+}
+
+// dropOldest is called with c.mu held.
+func (c *cachedLog) dropOldest() {
+	c.bytes -= len(c.logs[0].Data)
+	c.logs[0] = nil
+	c.logs = c.logs[1:]
 }
 
 // DeleteRange implements raft.LogStore. If the end of the log is deleted, other entries take
@@ -74,20 +75,10 @@ func (c *cachedLog) DeleteRange(from, to uint64) error {
 	c.mu.Lock()
 	if n := len(c.logs); n == 0 || from > c.logs[0].Index || to >= c.logs[n-1].Index {
 		c.logs, c.bytes = nil, 0
-	} else if to >= c.logs[0].Index {
-		drop := int(to - c.logs[0].Index + 1)
-		for _, l := range c.logs[:drop] {
-			c.bytes -= len(l.Data)
-		}
-		clear(c.logs[:drop])
-		c.logs = c.logs[drop:]
+	}
+	for len(c.logs) > 0 && c.logs[0].Index <= to {
+		c.dropOldest()
 	}
 	c.mu.Unlock()
 	return c.LogStore.DeleteRange(from, to)
-}
-
-// IsMonotonic implements raft.MonotonicLogStore by asking the store.
-func (c *cachedLog) IsMonotonic() bool {
-	m, ok := c.LogStore.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
 }

@@ -9,27 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func (g *Group) openStores() (*stores, error) { return g.openStoresWith(g.n.diskFailed) }
-
-// openStoresWith opens the stores without the snapshots. fatal is called when the disk
-// fails.
-func (g *Group) openStoresWith(fatal func(error)) (*stores, error) {
-	cfg, hooks := g.n.cfg, g.n.hooks
-	c := storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
+// openStores opens the stores without the snapshots. fatal is called when the disk fails.
+func (g *Group) openStores(fatal func(error)) (*stores, error) {
+	cfg := g.n.cfg
+	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
 		timeout: cfg.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
-		files: hooks.files, wrapMeta: hooks.meta}
-	if hooks.log != nil {
-		c.wrap = func(s raft.LogStore) raft.LogStore { return hooks.log(g.ID, s) }
-	}
-	if hooks.stable != nil {
-		c.wrapStable = func(s raft.StableStore) raft.StableStore { return hooks.stable(g.ID, s) }
-	}
-	return openStores(c)
+		group: g.ID, hooks: g.n.hooks})
 }
 
 // open opens and checks the stores of a member.
 func (g *Group) open() (*stores, error) {
-	s, err := g.openStores()
+	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +46,7 @@ func (g *Group) openSnapshots(s *stores) error {
 // cluster's first configuration; otherwise they are empty, and the leader fills them. It
 // may be repeated until the identity says that the node is a member.
 func (g *Group) prepare(founders *raft.Configuration) error {
-	s, err := g.openStores()
+	s, err := g.openStores(g.n.diskFailed)
 	if err != nil {
 		return err
 	}

@@ -33,11 +33,18 @@ type guardedLog struct {
 	rules    trimRules
 	sizes    logSizes
 	closed   atomic.Bool // set before the store is closed
-	onResize func()      // called after the log grew or shrank; may be nil
+	onResize func()      // called after the log grew or shrank
 
 	// replacedUpTo is the index of an installed leader's snapshot while the log before it is
 	// not deleted yet, else 0. Raft deletes it next.
 	replacedUpTo atomic.Uint64
+}
+
+// newGuardedLog returns a log whose beginning is not deleted until it has rules.
+func newGuardedLog(inner raft.LogStore, marks raft.StableStore, g *guard, log hclog.Logger) *guardedLog {
+	none := func() uint64 { return 0 }
+	return &guardedLog{LogStore: inner, guard: g, log: log, marks: logMarks{stable: marks},
+		rules: trimRules{covered: none, limit: none}, onResize: func() {}}
 }
 
 // trimRules limit how much of a log may be deleted.
@@ -62,7 +69,7 @@ type logMarks struct {
 func (m *logMarks) noteWrite() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.written || m.stable == nil {
+	if m.written {
 		return nil
 	}
 	if err := m.stable.SetUint64([]byte(logEndKey), 0); err != nil {
@@ -75,7 +82,7 @@ func (m *logMarks) noteWrite() error {
 func (m *logMarks) noteBegan() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.began || m.stable == nil {
+	if m.began {
 		return nil
 	}
 	if err := m.stable.Set([]byte(logBeganKey), []byte{1}); err != nil {
@@ -94,9 +101,6 @@ func (m *logMarks) noteReplaced(index, last uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.began = false
-	if m.stable == nil {
-		return nil
-	}
 	if err := m.stable.SetUint64([]byte(logCutKey), index); err != nil {
 		return err
 	}
@@ -163,14 +167,8 @@ func (s *guardedLog) StoreLogs(ls []*raft.Log) error {
 	for _, l := range ls {
 		s.sizes.add(l.Index, len(l.Data))
 	}
-	s.notifyResize()
+	s.onResize()
 	return nil
-}
-
-func (s *guardedLog) notifyResize() {
-	if s.onResize != nil {
-		s.onResize()
-	}
 }
 
 // GetLog implements raft.LogStore. If an entry is damaged, the node stops, because it must not
@@ -210,13 +208,13 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if from > s.covered() { // entries above every snapshot: a leader has others
+	if from > s.rules.covered() { // entries above every snapshot: a leader has others
 		return s.deleteRange(from, to, func() { s.sizes.deleteFrom(from) })
 	}
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {
 		return s.replaceBySnapshot(index, from, to)
 	}
-	if allowed := s.deletableUpTo(); to > allowed {
+	if allowed := min(s.rules.limit(), s.sizes.indexKeeping(s.rules.retain)); to > allowed {
 		s.log.Debug("raft log is kept", "asked-to", to, "cut-to", allowed, "first", first)
 		to = allowed
 	}
@@ -227,21 +225,6 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	err = s.deleteRange(from, to, func() { s.sizes.deleteUpTo(to) })
 	failpoint.Hit(failpoint.LogTrimAfter)
 	return err
-}
-
-func (s *guardedLog) covered() uint64 {
-	if s.rules.covered == nil {
-		return 0
-	}
-	return s.rules.covered()
-}
-
-// deletableUpTo returns the highest index that may be deleted.
-func (s *guardedLog) deletableUpTo() uint64 {
-	if s.rules.limit == nil {
-		return 0
-	}
-	return min(s.rules.limit(), s.sizes.indexKeeping(s.rules.retain))
 }
 
 func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
@@ -255,7 +238,7 @@ func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
 		return err
 	}
 	account()
-	s.notifyResize()
+	s.onResize()
 	return nil
 }
 
@@ -278,14 +261,9 @@ func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
 	s.replacedUpTo.Store(0)
 	s.sizes.deleteUpTo(to)
 	s.log.Warn("raft log replaced by the leader's snapshot", "from", from, "to", to, "snapshot-index", index)
-	s.notifyResize()
+	s.onResize()
 	return nil
 }
-
-// IsMonotonic implements raft.MonotonicLogStore. Raft then deletes the whole log after it
-// installed a snapshot. raft-wal requires that. With boltdb, Raft would otherwise keep entries
-// before a gap, and the next start would take the gap for damage.
-func (s *guardedLog) IsMonotonic() bool { return true }
 
 // raftLog is the log for Raft. If an entry cannot be read, it ends the calling goroutine. If it
 // returned the error, Raft would panic, and the process would end before the node reports the
@@ -303,3 +281,8 @@ func (s raftLog) GetLog(index uint64, l *raft.Log) error {
 	}
 	return err
 }
+
+// IsMonotonic implements raft.MonotonicLogStore. Raft then deletes the whole log after it
+// installed a snapshot. raft-wal requires that. With boltdb, Raft would otherwise keep entries
+// before a gap, and the next start would take the gap for damage.
+func (raftLog) IsMonotonic() bool { return true }

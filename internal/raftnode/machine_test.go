@@ -21,7 +21,7 @@ func storedMachine(t *testing.T, incarnation string, last uint64) *machine {
 	t.Helper()
 	m := newMachine(1, func(err error) { t.Errorf("fatal: %v", err) }, nil)
 	m.incarnation = incarnation
-	disk := &guardedLog{LogStore: raft.NewInmemStore(), guard: &guard{limit: testWait, fatal: func(error) {}}, log: hclog.NewNullLogger()}
+	disk := newGuardedLog(raft.NewInmemStore(), raft.NewInmemStore(), &guard{limit: testWait, fatal: func(error) {}}, hclog.NewNullLogger())
 	if last > 0 {
 		if err := disk.StoreLogs(entries(1, last, 1, 10)); err != nil {
 			t.Fatal(err)

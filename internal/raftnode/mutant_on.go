@@ -99,8 +99,3 @@ func (s *lazyLog) DeleteRange(from, to uint64) error {
 	s.writeLocked()
 	return s.LogStore.DeleteRange(from, to)
 }
-
-func (s *lazyLog) IsMonotonic() bool {
-	m, ok := s.LogStore.(raft.MonotonicLogStore)
-	return ok && m.IsMonotonic()
-}

@@ -81,7 +81,7 @@ func Recover(cfg Config) (*Recovered, error) {
 // possible.
 func (g *Group) recover(number int16) (RecoveredGroup, error) {
 	var disk error
-	s, err := g.openStoresWith(func(err error) { disk = err })
+	s, err := g.openStores(func(err error) { disk = err })
 	if err != nil {
 		return RecoveredGroup{}, err
 	}

@@ -58,11 +58,9 @@ type storeConfig struct {
 	timeout      time.Duration
 	logger       hclog.Logger
 	fatal        func(error)
-	retain       int64                             // bytes of the log to keep for followers that lag
-	wrap         func(raft.LogStore) raft.LogStore // a hook of tests, like the following; may be nil
-	wrapStable   func(raft.StableStore) raft.StableStore
-	files        types.VFS // file system of raft-wal; nil means the disk
-	wrapMeta     func(types.MetaStore) types.MetaStore
+	retain       int64  // bytes of the log to keep for followers that lag
+	group        uint32 // for hooks
+	hooks        testHooks
 }
 
 func groupDir(dataDir string, group uint32) string {
@@ -83,22 +81,22 @@ func openStores(c storeConfig) (*stores, error) {
 	}
 	s.closers = append(s.closers, stable.Close)
 	var votes raft.StableStore = stable
-	if c.wrapStable != nil {
-		votes = c.wrapStable(stable)
+	if c.hooks.stable != nil {
+		votes = c.hooks.stable(c.group, stable)
 	}
 	s.stable = &guardedStable{votes, s.guard}
 	inner, err := s.openLog(c)
 	if err != nil {
 		return nil, errors.Join(err, s.close())
 	}
-	if c.wrap != nil {
-		inner = c.wrap(inner)
+	if c.hooks.log != nil {
+		inner = c.hooks.log(c.group, inner)
 	}
 	if mutant.On(mutant.DropFsync) {
 		inner = writeLater(inner)
 	}
-	s.disk = &guardedLog{LogStore: inner, guard: s.guard, log: c.logger, rules: trimRules{retain: c.retain}}
-	s.disk.marks.stable, s.disk.marks.began = stable, s.hasMark(logBeganKey)
+	s.disk = newGuardedLog(inner, stable, s.guard, c.logger)
+	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)
 	if err := s.disk.marks.loadGaps(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
 	}
@@ -178,13 +176,13 @@ func (s *stores) openLog(c storeConfig) (raft.LogStore, error) {
 	}
 	// raft-wal 0.4.0 does not close its own metadata store, so it gets one that close closes.
 	var files types.VFS = fs.New()
-	if c.files != nil {
-		files = c.files
+	if c.hooks.files != nil {
+		files = c.hooks.files
 	}
 	turn := new(rotation)
 	var meta types.MetaStore = walMeta{&metadb.BoltMetaDB{}, turn}
-	if c.wrapMeta != nil {
-		meta = c.wrapMeta(meta)
+	if c.hooks.meta != nil {
+		meta = c.hooks.meta(meta)
 	}
 	filer := walFiler{segment.NewFiler(dir, files), files, dir, turn}
 	var w *wal.WAL

@@ -60,7 +60,7 @@ func TestGuardLatchesAnError(t *testing.T) {
 		told = append(told, err)
 	}}
 	s := newBrokenStore()
-	logs := &guardedLog{LogStore: s, guard: g, log: hclog.NewNullLogger()}
+	logs := newGuardedLog(s, raft.NewInmemStore(), g, hclog.NewNullLogger())
 	stable := &guardedStable{s, g}
 	if err := logs.StoreLogs(entries(1, 1, 1, 10)); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestGuardReportsHangingWrite(t *testing.T) {
 	s := newBrokenStore()
 	s.hung.Store(true)
 	done := make(chan error, 1)
-	logs := &guardedLog{LogStore: s, guard: g, log: hclog.NewNullLogger()}
+	logs := newGuardedLog(s, raft.NewInmemStore(), g, hclog.NewNullLogger())
 	go func() { done <- logs.StoreLogs(entries(1, 1, 1, 10)) }()
 	select {
 	case err := <-told:

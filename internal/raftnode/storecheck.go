@@ -41,9 +41,6 @@ func (s *stores) checkLog(last uint64) (err error) {
 	if err := s.disk.scan(first, last); err != nil {
 		return err
 	}
-	if s.snaps == nil {
-		return nil
-	}
 	switch snap := s.snaps.last(); {
 	case snap.index < replacedUpTo:
 		return fmt.Errorf("it was removed up to the snapshot at %d, which is gone: %w", replacedUpTo, errDamaged)

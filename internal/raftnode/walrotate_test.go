@@ -129,7 +129,7 @@ func TestPowerCutAfterAKill(t *testing.T) {
 	for n := 1; n <= 80; n++ {
 		disk := newSimDisk(uint64(n), 1)
 		cfg := smallSegments(t)
-		cfg.segmentBytes, cfg.files = 16<<10, simFiles{fs.New(), disk}
+		cfg.segmentBytes, cfg.hooks.files = 16<<10, simFiles{fs.New(), disk}
 		open := func() (*stores, uint64) {
 			s, err := openStores(cfg)
 			if err != nil {
