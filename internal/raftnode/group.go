@@ -53,8 +53,8 @@ type instance struct {
 func newGroup(n *Node, id uint32) *Group {
 	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
 		machine: newMachine(id, n.fail, n.life.ctx.Done())}
-	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes), g.share(n.cfg.Retention.LogLimitBytes))
-	g.machine.log, g.machine.limit = g.log, g.limiter.limit
+	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
+	g.machine.log, g.machine.limit = g.log, g.share(n.cfg.Retention.LogLimitBytes)
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
 	g.batcher.outcomes = &g.machine.outcomes
 	g.batcher.recordsHeld = g.recordsHeld

@@ -143,9 +143,7 @@ func newIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity,
 		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; restore the file, or empty the directory and readmit the node", dir, identityFile)
 	}
 	var b [16]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return nil, fmt.Errorf("make an incarnation: %w", err)
-	}
+	_, _ = rand.Read(b[:]) // never fails
 	id := &identity{ClusterID: clusterID, NodeID: nodeID, Groups: groups,
 		Incarnation: hex.EncodeToString(b[:]), Known: make(map[int32]string), Outdated: make(map[int32]string)}
 	return id, id.save(dir)

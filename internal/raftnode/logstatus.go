@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"errors"
 	"io/fs"
 	"path/filepath"
 	"sync"
@@ -45,7 +44,7 @@ func (u *diskUse) of(dir string) int64 {
 		return u.bytes
 	}
 	var sum int64
-	err := filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return nil
 		}
@@ -55,14 +54,10 @@ func (u *diskUse) of(dir string) int64 {
 		}
 		if st, ok := info.Sys().(*syscall.Stat_t); ok {
 			sum += st.Blocks * 512 // allocated blocks: the files of raft-wal are sparse
-		} else {
-			sum += info.Size()
 		}
 		return nil
 	})
-	if err == nil || !errors.Is(err, fs.ErrNotExist) {
-		u.bytes, u.at = sum, time.Now()
-	}
+	u.bytes, u.at = sum, time.Now()
 	return u.bytes
 }
 

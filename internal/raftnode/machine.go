@@ -22,10 +22,11 @@ type machine struct {
 	fatal   func(error)
 	stopped <-chan struct{}
 
-	applied    watch.Index // the last entry with commands that was applied
-	partitions watch.Index // fsm.Group.PartitionsVersion
-	catalog    watch.Index // fsm.Catalog.Version
-	installs   watch.Index // counts the snapshots that leaders sent
+	applied    watch.Index   // the last entry with commands that was applied
+	partitions watch.Index   // fsm.Group.PartitionsVersion
+	catalog    watch.Index   // fsm.Catalog.Version
+	installs   watch.Index   // counts the snapshots that leaders sent
+	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
 	outcomes   outcomeTracker
 	checkpoint checkpoint
 
@@ -33,18 +34,17 @@ type machine struct {
 	state *fsm.Group
 
 	// Set before Raft starts.
-	log           hclog.Logger
-	incarnation   string
-	logs          raft.LogStore // as the applier reads it
-	disk          atomic.Pointer[guardedLog]
-	limit         int64           // bytes that the log may hold after the checkpoint
-	onProgress    func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
-	takeInstalled func() uint64   // returns once the index of a leader's snapshot that is being installed
+	log         hclog.Logger
+	incarnation string
+	logs        raft.LogStore // as the applier reads it
+	disk        atomic.Pointer[guardedLog]
+	limit       int64           // bytes that the log may hold after the checkpoint
+	onProgress  func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
 }
 
 func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
 	return &machine{group: group, state: fsm.NewGroup(group), fatal: fatal, stopped: stopped, log: hclog.NewNullLogger(),
-		onProgress: func(int) {}, takeInstalled: func() uint64 { return 0 }}
+		onProgress: func(int) {}}
 }
 
 // Apply implements raft.FSM. Only Raft's FSM goroutine calls it. If this build cannot read
@@ -92,7 +92,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if checkpoint == nil {
 		checkpoint = fsm.NewGroup(m.group).Encode()
 	}
-	return &pendingSnapshot{snapshot{snapshotHeader{index, checkpointIndex, m.incarnation}, state, checkpoint}}, nil
+	return &snapshot{snapshotHeader{index, checkpointIndex, m.incarnation}, state, checkpoint}, nil
 }
 
 // Restore implements raft.FSM. Raft calls it at the start, and when a leader sent a
@@ -111,7 +111,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if state.ID != m.group {
 		return fmt.Errorf("restore group %d: the snapshot is of group %d: %w", m.group, state.ID, errBadSnapshot)
 	}
-	installed := m.takeInstalled()
+	installed := m.incoming.Swap(0)
 	if installed != 0 {
 		if err := m.replaceLog(installed); err != nil {
 			return err

@@ -24,7 +24,6 @@ type raftLogLimiter struct {
 	log           hclog.Logger
 	snapshotBytes int64 // bytes between two snapshots
 	retain        int64
-	limit         int64
 	machine       *machine
 	disk          *guardedLog
 	applied       atomic.Int64  // after the last snapshot
@@ -33,11 +32,10 @@ type raftLogLimiter struct {
 	warned        bool
 	warnedAt      time.Time
 	full          watch.Value[bool]
-	incoming      atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
 }
 
-func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain, limit int64) *raftLogLimiter {
-	return &raftLogLimiter{log: log, snapshotBytes: snapshotBytes, retain: retain, limit: limit, due: make(chan struct{}, 1)}
+func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLimiter {
+	return &raftLogLimiter{log: log, snapshotBytes: snapshotBytes, retain: retain, due: make(chan struct{}, 1)}
 }
 
 // attach connects the stores with the state machine. Call it before Raft starts.
@@ -46,8 +44,7 @@ func (l *raftLogLimiter) attach(m *machine, s *stores) {
 	m.logs, m.incarnation = s.logs, s.snaps.incarnation
 	m.disk.Store(s.disk)
 	m.onProgress = l.noteProgress
-	m.takeInstalled = func() uint64 { return l.incoming.Swap(0) }
-	s.snaps.onInstalled = l.incoming.Store
+	s.snaps.onInstalled = m.incoming.Store
 	s.disk.onResize = l.updateFull
 }
 

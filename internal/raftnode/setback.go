@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,7 +36,11 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	if n.cfg.Witness == nil || mutant.On(mutant.OldLogVotes) {
 		return nil
 	}
-	states, err := lastStates(opened)
+	states := make([]*fsm.Group, len(opened))
+	err := n.eachGroup(func(i int, g *Group) (err error) {
+		states[i], err = opened[i].lastState(g.ID)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -104,29 +107,14 @@ func (n *Node) savePlace() error {
 	return n.saveIdentity(next)
 }
 
-// lastStates returns the groups' state machines at the end of their logs.
-func lastStates(opened []*stores) ([]*fsm.Group, error) {
-	states, errs := make([]*fsm.Group, len(opened)), make([]error, len(opened))
-	var wg sync.WaitGroup
-	for i, s := range opened {
-		wg.Go(func() { states[i], errs[i] = s.lastState(uint32(i)) })
-	}
-	wg.Wait()
-	return states, errors.Join(errs...)
-}
-
 // lastState applies every entry after the newest snapshot, also entries that may not be
 // committed. The broker cannot have more than that.
 func (s *stores) lastState(group uint32) (*fsm.Group, error) {
 	state, from := fsm.NewGroup(group), uint64(0)
 	if last := s.snaps.last(); last.id != "" {
-		_, r, err := s.snaps.Open(last.id)
+		snap, err := s.snaps.read(last.id)
 		if err != nil {
 			return nil, fmt.Errorf("open the newest snapshot: %w", err)
-		}
-		snap, err := readSnapshot(r)
-		if err = errors.Join(err, r.Close()); err != nil {
-			return nil, err
 		}
 		if state, err = fsm.DecodeGroup(snap.state); err != nil {
 			return nil, fmt.Errorf("read the newest snapshot: %w", err)

@@ -54,7 +54,7 @@ func TestSnapshotAfterTheClockWasPutBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		snap := pendingSnapshot{snapshot{snapshotHeader: snapshotHeader{index, index, "me"}}}
+		snap := snapshot{snapshotHeader: snapshotHeader{index, index, "me"}}
 		if err := snap.Persist(sink); err != nil {
 			t.Fatal(err)
 		}

@@ -137,17 +137,14 @@ func readSnapshot(r io.Reader) (*snapshot, error) {
 	return decodeSnapshot(raw)
 }
 
-// pendingSnapshot is a snapshot that is being written. It implements raft.FSMSnapshot.
-type pendingSnapshot struct{ snapshot }
-
-// Persist writes the snapshot. The sink has its index, which may be above the last entry with
-// commands.
-func (f *pendingSnapshot) Persist(to raft.SnapshotSink) error {
-	if s, ok := to.(*snapshotSink); ok {
-		f.index = max(f.index, s.index)
-		s.own = true
+// Persist implements raft.FSMSnapshot. The sink has the snapshot's index, which may be above the
+// last entry with commands.
+func (s *snapshot) Persist(to raft.SnapshotSink) error {
+	if sink, ok := to.(*snapshotSink); ok {
+		s.index = max(s.index, sink.index)
+		sink.own = true
 	}
-	raw := f.encode()
+	raw := s.encode()
 	if len(raw) > maxSnapshotBytes {
 		return errors.Join(fmt.Errorf("the group's state takes %d bytes, a snapshot at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
 	}
@@ -161,4 +158,4 @@ func (f *pendingSnapshot) Persist(to raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (f *pendingSnapshot) Release() {}
+func (s *snapshot) Release() {}

@@ -66,7 +66,10 @@ func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap fun
 	}
 	for _, m := range metas {
 		s.newest = max(s.newest, m.Index)
-		k, err := s.inspect(m)
+		snap, err := s.read(m.ID)
+		if err == nil {
+			err = snap.check()
+		}
 		switch {
 		case errors.Is(err, errSnapshotVersion):
 			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
@@ -79,7 +82,7 @@ func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap fun
 				return nil, fmt.Errorf("set a damaged snapshot aside: %w", err)
 			}
 		default:
-			s.stored = append(s.stored, k)
+			s.stored = append(s.stored, storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID})
 		}
 	}
 	return s, nil
@@ -110,20 +113,14 @@ func clearUnfinished(dir string) error {
 	return nil
 }
 
-// inspect reads and checks a whole snapshot.
-func (s *snapshotStore) inspect(m *raft.SnapshotMeta) (storedSnapshot, error) {
-	_, r, err := s.Open(m.ID)
+// read reads and decodes a snapshot.
+func (s *snapshotStore) read(id string) (*snapshot, error) {
+	_, r, err := s.Open(id)
 	if err != nil {
-		return storedSnapshot{}, err
+		return nil, err
 	}
 	snap, err := readSnapshot(r)
-	if err == nil {
-		err = snap.check()
-	}
-	if err = errors.Join(err, r.Close()); err != nil {
-		return storedSnapshot{}, err
-	}
-	return storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID}, nil
+	return snap, errors.Join(err, r.Close())
 }
 
 // last returns the newest usable snapshot, the zero value if there is none.
@@ -169,8 +166,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 		<-s.creating
 	}()
 	var inner raft.SnapshotSink
-	err := s.guard.write("write a snapshot", func() error {
-		var err error
+	err := s.guard.write("write a snapshot", func() (err error) {
 		inner, err = s.SnapshotStore.Create(v, index, term, conf, confIndex, trans)
 		return err
 	})
@@ -198,8 +194,7 @@ func (k *snapshotSink) Write(p []byte) (n int, err error) {
 	if room := maxSnapshotHeader - len(k.header); room > 0 {
 		k.header = append(k.header, p[:min(room, len(p))]...)
 	}
-	err = k.store.guard.write("write a snapshot", func() error {
-		var err error
+	err = k.store.guard.write("write a snapshot", func() (err error) {
 		n, err = k.SnapshotSink.Write(p)
 		return err
 	})
