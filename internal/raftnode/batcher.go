@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/failpoint"
+	"lockstep/internal/watch"
 )
 
 // Errors of a proposal.
@@ -125,10 +126,7 @@ func (b *batcher) propose(tp fsm.TP, cmd fsm.Command, outcomeTimeout time.Durati
 	}
 	b.queue.add(p)
 	b.mu.Unlock()
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	watch.Signal(b.wake)
 	return func() { b.withdraw(p) }
 }
 

@@ -26,8 +26,6 @@ type transferNote struct {
 // noteTimeout is how long a transfer or a peer's death explains a change of leader.
 const noteTimeout = 5 * time.Second
 
-func nodeID(id raft.ServerID) int32 { return transport.NodeOf(id) }
-
 // watchLeader logs every change of the group's leader.
 //
 // An observation only says that something may have changed; Raft says what is true. The
@@ -36,7 +34,7 @@ func (g *Group) watchLeader(ctx context.Context, r *raft.Raft, changes <-chan ra
 	h := leaderHistory{noneYet: true, startedAt: time.Now()}
 	_, now := r.LeaderWithID()
 	for {
-		g.noteLeader(r, &h, nodeID(now))
+		g.noteLeader(r, &h, transport.NodeOf(now))
 		select {
 		case <-ctx.Done():
 			return
@@ -149,19 +147,13 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)
-	done := make(chan error, 1)
-	go func() {
-		done <- r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address)).Error()
-	}()
-	select {
-	case err := <-done:
-		if err != nil {
-			return fmt.Errorf("transfer group %d to node %d: %w", g.ID, to, err)
-		}
-		return g.awaitStepDown(ctx, leadership)
-	case <-ctx.Done():
-		return fmt.Errorf("transfer group %d to node %d: %w", g.ID, to, context.Cause(ctx))
+	err := awaitRaft(ctx, func() raft.Future {
+		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
+	})
+	if err != nil {
+		return fmt.Errorf("transfer group %d to node %d: %w", g.ID, to, err)
 	}
+	return g.awaitStepDown(ctx, leadership)
 }
 
 func (g *Group) setTransferNote(n transferNote) {
@@ -173,9 +165,6 @@ func (g *Group) setTransferNote(n transferNote) {
 
 // handleTransferNote answers transport.MethodTransferNote.
 func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	if err := n.Admit(from, true); err != nil {
-		return nil, err
-	}
 	var note transferNote
 	if err := json.Unmarshal(payload, &note); err != nil {
 		return nil, fmt.Errorf("read a transfer note: %w", err)

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -99,19 +100,26 @@ func (g *Group) startLeading(ctx context.Context) {
 // the transfer may fail.
 func awaitBarrier(ctx context.Context, r *raft.Raft) error {
 	for {
-		applied := make(chan error, 1)
-		go func() { applied <- r.Barrier(0).Error() }()
-		select {
-		case err := <-applied:
-			if err == nil || r.State() != raft.Leader {
-				return err
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		err := awaitRaft(ctx, func() raft.Future { return r.Barrier(0) })
+		if err == nil || r.State() != raft.Leader {
+			return err
 		}
 		if !watch.Pause(ctx, barrierPause) {
 			return context.Cause(ctx)
 		}
+	}
+}
+
+// awaitRaft makes a request to Raft and returns its error. If the context ends first, it returns
+// the cause.
+func awaitRaft(ctx context.Context, request func() raft.Future) error {
+	answered := make(chan error, 1)
+	go func() { answered <- request().Error() }()
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 
@@ -125,17 +133,10 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	if r == nil || g.Leading.Get() == nil {
 		return ErrNotLeader
 	}
-	answered := make(chan error, 1)
-	go func() { answered <- r.VerifyLeader().Error() }()
-	select {
-	case err := <-answered:
-		if err != nil {
-			return ErrNotLeader
-		}
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if awaitRaft(ctx, r.VerifyLeader) != nil {
+		return cmp.Or(context.Cause(ctx), ErrNotLeader)
 	}
+	return nil
 }
 
 // Confirm returns nil when a majority has confirmed this node's leadership after the
@@ -155,17 +156,9 @@ func (g *Group) Confirm(ctx context.Context) error {
 			return fmt.Errorf("confirm the leadership of group %d: %w", g.ID, err)
 		}
 	}
-	return g.awaitNotLeading(ctx)
-}
-
-// awaitNotLeading waits until Leading no longer has the leadership that Raft lost.
-func (g *Group) awaitNotLeading(ctx context.Context) error {
 	g.mu.Lock() // startLeading reads Raft's state and sets Leading under this lock
 	l := g.Leading.Get()
 	g.mu.Unlock()
-	if l == nil {
-		return nil
-	}
 	return g.awaitStepDown(ctx, l)
 }
 

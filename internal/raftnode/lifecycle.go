@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"lockstep/internal/watch"
 )
 
 // stopTimeout bounds Close on a node whose disk hangs.
@@ -20,11 +22,10 @@ type lifecycle struct {
 	// starting is held while groups start and while ctx is cancelled. So Close finds
 	// every group that runs.
 	starting sync.Mutex
-	mu       sync.Mutex // guards closed
-	closed   bool       // written under starting, too
+	spawning sync.Mutex // held while wg grows and while ctx is cancelled
 
-	ended    chan struct{} // closed when Close is done
-	closeErr error         // set before ended is closed
+	closeOnce sync.Once
+	closeErr  error
 
 	failOnce sync.Once
 	failed   chan struct{} // closed when the node must stop
@@ -32,29 +33,26 @@ type lifecycle struct {
 }
 
 func newLifecycle() *lifecycle {
-	l := &lifecycle{ended: make(chan struct{}), failed: make(chan struct{})}
+	l := &lifecycle{failed: make(chan struct{})}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
-// beginClose cancels ctx and reports whether this call is the first.
-func (l *lifecycle) beginClose() bool {
+// beginClose cancels ctx.
+func (l *lifecycle) beginClose() {
 	l.starting.Lock()
 	defer l.starting.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	first := !l.closed
-	l.closed = true
+	l.spawning.Lock()
+	defer l.spawning.Unlock()
 	l.cancel()
-	return first
 }
 
 // spawn runs f in a goroutine that Close waits for. After Close began it does
 // nothing.
 func (n *Node) spawn(f func()) {
-	n.life.mu.Lock()
-	defer n.life.mu.Unlock()
-	if !n.life.closed {
+	n.life.spawning.Lock()
+	defer n.life.spawning.Unlock()
+	if n.life.ctx.Err() == nil {
 		n.life.wg.Go(f)
 	}
 }
@@ -64,14 +62,12 @@ func (n *Node) spawn(f func()) {
 // stopTimeout, because a write to disk may hang. All callers wait.
 func (n *Node) Close() error {
 	l := n.life
-	if !l.beginClose() {
-		<-l.ended
-		return l.closeErr
-	}
-	stopped := make(chan error, 1)
-	go func() { stopped <- n.stopAll() }()
-	l.closeErr = l.awaitStop(stopped)
-	close(l.ended)
+	l.closeOnce.Do(func() {
+		l.beginClose()
+		stopped := make(chan error, 1)
+		go func() { stopped <- n.stopAll() }()
+		l.closeErr = l.awaitStop(stopped)
+	})
 	return l.closeErr
 }
 
@@ -106,15 +102,13 @@ func (n *Node) Failed() <-chan struct{} { return n.life.failed }
 
 // Err returns why the node must stop, nil if it need not.
 func (n *Node) Err() error {
-	select {
-	case <-n.life.failed:
-		return n.life.failErr
-	default:
+	if !watch.Closed(n.life.failed) {
 		return nil
 	}
+	return n.life.failErr
 }
 
-// fail has the node stopped by its owner, and ends its leaderships at once.
+// fail tells the node's owner to stop it, and ends its leaderships at once.
 func (n *Node) fail(err error) {
 	n.life.failOnce.Do(func() {
 		n.log.Error("this node must stop", "error", err)

@@ -92,7 +92,7 @@ func (n *Node) Init() error {
 	}, n)
 	n.transport.Handle(transport.MethodJoin, n.handleJoin)
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
-	n.transport.Handle(transport.MethodTransferNote, n.handleTransferNote)
+	n.Handle(transport.MethodTransferNote, n.handleTransferNote)
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/transport"
 )
 
 // Recovered is the result of Recover.
@@ -139,7 +140,7 @@ var errNotHeld = errors.New("this node no longer holds the group, and its copy i
 
 // isIn reports whether this node is in a configuration.
 func (g *Group) isIn(conf raft.Configuration) bool {
-	return len(conf.Servers) == 0 || slices.ContainsFunc(conf.Servers, func(s raft.Server) bool { return nodeID(s.ID) == g.n.cfg.NodeID })
+	return len(conf.Servers) == 0 || slices.ContainsFunc(conf.Servers, func(s raft.Server) bool { return transport.NodeOf(s.ID) == g.n.cfg.NodeID })
 }
 
 func (g *Group) appendRecovery(s *stores, r *RecoveredGroup, number int16) error {

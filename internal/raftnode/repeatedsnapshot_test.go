@@ -87,7 +87,7 @@ func testSnapshotTwice(t *testing.T, kind string) {
 	mu.Lock()
 	s := last
 	mu.Unlock()
-	if s.data == nil || nodeID(s.id) != behind {
+	if s.data == nil || transport.NodeOf(s.id) != behind {
 		t.Fatalf("no snapshot was sent to node %d", behind)
 	}
 	leader := c.leader(1)

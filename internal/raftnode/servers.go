@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/transport"
 )
 
 // errNotVoter is returned for a node that does not vote in the group.
@@ -44,7 +46,7 @@ func (g *Group) Servers() []Server {
 	}
 	var out []Server
 	for _, s := range f.Configuration().Servers {
-		out = append(out, Server{Node: nodeID(s.ID), ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		out = append(out, Server{Node: transport.NodeOf(s.ID), ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return out
 }

@@ -51,7 +51,7 @@ type simRaft struct {
 
 // send sends a request according to the rules.
 func (s *simRaft) send(id raft.ServerID, kind string, f func() error) error {
-	delay, lost, mute, twice := s.w.fate(s.self, nodeID(id), kind)
+	delay, lost, mute, twice := s.w.fate(s.self, transport.NodeOf(id), kind)
 	if delay > 0 {
 		<-time.After(delay)
 	}
@@ -85,7 +85,7 @@ func (s *simRaft) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *
 }
 
 func (s *simRaft) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	delay, lost, _, _ := s.w.fate(s.self, nodeID(id), simSnapshot)
+	delay, lost, _, _ := s.w.fate(s.self, transport.NodeOf(id), simSnapshot)
 	if delay > 0 {
 		<-time.After(delay)
 	}
@@ -112,7 +112,7 @@ type simPipeline struct {
 
 func (p simPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.s.w.noteLeader(p.s.group, args.Term, p.s.self)
-	delay, lost, _, _ := p.s.w.fate(p.s.self, nodeID(p.id), simAppend)
+	delay, lost, _, _ := p.s.w.fate(p.s.self, transport.NodeOf(p.id), simAppend)
 	if delay > 0 {
 		<-time.After(delay)
 	}
