@@ -34,6 +34,9 @@ type Group struct {
 	Leader  watch.Value[int32]
 	sources leaderSources
 
+	changes    atomic.Int64 // of the leader, since this node started
+	leaderless atomic.Int64 // nanoseconds without a leader before these changes
+
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down

@@ -73,6 +73,8 @@ func (g *Group) noteLeader(r *raft.Raft, h *leaderHistory, leader int32) {
 	if h.noneYet || leader != h.last || !h.lostAt.IsZero() {
 		l := LeaderChange{At: time.Now(), Group: g.ID, From: h.last, To: leader, Term: r.CurrentTerm(),
 			Why: g.changeReason(h.noneYet, h.last, leader), Gap: gap.Round(time.Millisecond)}
+		g.changes.Add(1)
+		g.leaderless.Add(int64(l.Gap))
 		g.n.changes.add(l)
 		g.log.Info("leader changed", "group", g.ID, "old", l.From, "new", l.To, "term", l.Term, "why", l.Why, "gap", l.Gap.String())
 	}
@@ -124,7 +126,7 @@ func (g *Group) changeReason(first bool, old, leader int32) string {
 		return "first leader seen since this node started"
 	case old == leader:
 		return fmt.Sprintf("node %d lost its majority and won again", leader)
-	case time.Since(g.n.changes.diedAt(old)) < noteTimeout:
+	case time.Since(g.n.DiedAt(old)) < noteTimeout:
 		return fmt.Sprintf("the process of node %d is gone: killed or crashed", old)
 	default:
 		return fmt.Sprintf("no heartbeat from node %d within the election timeout", old)

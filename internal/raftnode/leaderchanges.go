@@ -26,31 +26,15 @@ type leaderChanges struct {
 	mu   sync.Mutex
 	last []LeaderChange      // oldest first, at most maxLeaderChanges
 	died map[int32]time.Time // when a peer's process was last found dead
-
-	count map[uint32]int           // of all changes, by group
-	gap   map[uint32]time.Duration // time without a leader before them, by group
 }
 
 func (c *leaderChanges) add(l LeaderChange) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.count == nil {
-		c.count, c.gap = make(map[uint32]int), make(map[uint32]time.Duration)
-	}
-	c.count[l.Group]++
-	c.gap[l.Group] += l.Gap
 	if len(c.last) == maxLeaderChanges {
 		c.last = slices.Delete(c.last, 0, 1)
 	}
 	c.last = append(c.last, l)
-}
-
-// totals returns how often a group's leader changed after this node started, and how long the
-// group was without a leader.
-func (c *leaderChanges) totals(group uint32) (count int, gap time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.count[group], c.gap[group]
 }
 
 func (c *leaderChanges) noteDeath(peer int32) {
@@ -60,13 +44,6 @@ func (c *leaderChanges) noteDeath(peer int32) {
 		c.died = make(map[int32]time.Time)
 	}
 	c.died[peer] = time.Now()
-}
-
-// diedAt returns when a peer's process was last found dead, zero if never.
-func (c *leaderChanges) diedAt(peer int32) time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.died[peer]
 }
 
 // LeaderChanges returns the last changes of leaders after this node started, of all groups, the
@@ -81,4 +58,8 @@ func (n *Node) LeaderChanges() []LeaderChange {
 
 // DiedAt returns when a peer's process was last found dead, zero if never: its connections
 // ended and its port refused new ones. It may run again. Any goroutine.
-func (n *Node) DiedAt(peer int32) time.Time { return n.changes.diedAt(peer) }
+func (n *Node) DiedAt(peer int32) time.Time {
+	n.changes.mu.Lock()
+	defer n.changes.mu.Unlock()
+	return n.changes.died[peer]
+}

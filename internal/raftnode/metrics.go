@@ -49,9 +49,8 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		send := func(d *prometheus.Desc, kind prometheus.ValueType, v float64) {
 			ch <- prometheus.MustNewConstMetric(d, kind, v, id)
 		}
-		count, gap := m.n.changes.totals(g.ID)
-		send(m.changes, prometheus.CounterValue, float64(count))
-		send(m.leaderless, prometheus.CounterValue, gap.Seconds())
+		send(m.changes, prometheus.CounterValue, float64(g.changes.Load()))
+		send(m.leaderless, prometheus.CounterValue, time.Duration(g.leaderless.Load()).Seconds())
 		r := g.Raft()
 		if r == nil {
 			continue

@@ -66,28 +66,20 @@ func (n *Node) serverID() raft.ServerID {
 func (n *Node) watchPeers() {
 	p := &n.peers
 	p.mu.Lock()
-	var stops []context.CancelFunc
+	defer p.mu.Unlock()
 	for id, stop := range p.watched {
 		if _, ok := p.addresses[id]; !ok {
-			stops = append(stops, stop)
+			stop()
 			delete(p.watched, id)
 		}
 	}
-	var starts []func()
 	for id := range p.addresses {
 		if _, ok := p.watched[id]; ok || id == n.cfg.NodeID {
 			continue
 		}
 		ctx, cancel := context.WithCancel(n.life.ctx)
 		p.watched[id] = cancel
-		starts = append(starts, func() { n.watchPeer(ctx, id) })
-	}
-	p.mu.Unlock()
-	for _, stop := range stops {
-		stop()
-	}
-	for _, start := range starts {
-		n.spawn(start)
+		n.spawn(func() { n.watchPeer(ctx, id) })
 	}
 }
 
@@ -202,7 +194,7 @@ func (n *Node) checkServerID(c *fsm.CatalogNode) {
 		why = fmt.Sprintf("this node calls itself %[1]s in the groups, and the catalog calls it %[2]s: it cannot lead, whatever it votes; stop it, empty its data_dir, then lockstep members replace %[3]d",
 			n.serverID(), c.RaftServer(), c.ID)
 	}
-	n.setServerIDProblem(why)
+	n.setProblem(&n.problems.serverID, "this member cannot lead", why)
 }
 
 // dropRemovedPeers closes the connections of incarnations that were removed. They were

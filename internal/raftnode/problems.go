@@ -27,31 +27,22 @@ func (n *Node) Problem() string {
 	return p.removal[slices.Min(slices.Collect(maps.Keys(p.removal)))]
 }
 
-func (n *Node) setJoinProblem(why string) { n.setVoteProblem("not a member yet", why) }
+func (n *Node) setJoinProblem(why string) { n.setProblem(&n.problems.noVote, "not a member yet", why) }
 
 // setMemberProblem is for a node that is a member and yet does not vote.
-func (n *Node) setMemberProblem(why string) { n.setVoteProblem("this member does not vote", why) }
+func (n *Node) setMemberProblem(why string) {
+	n.setProblem(&n.problems.noVote, "this member does not vote", why)
+}
 
-// setVoteProblem logs message if the reason is new. An empty reason means that the
-// node votes.
-func (n *Node) setVoteProblem(message, why string) {
+// setProblem sets a field of n.problems, and logs message if the reason is new. An empty
+// reason ends the problem.
+func (n *Node) setProblem(field *string, message, why string) {
 	n.problems.mu.Lock()
-	changed := n.problems.noVote != why
-	n.problems.noVote = why
+	changed := *field != why
+	*field = why
 	n.problems.mu.Unlock()
 	if changed && why != "" {
 		n.log.Warn(message, "reason", why)
-	}
-}
-
-// setServerIDProblem says why this member cannot lead, empty if it can.
-func (n *Node) setServerIDProblem(why string) {
-	n.problems.mu.Lock()
-	changed := n.problems.serverID != why
-	n.problems.serverID = why
-	n.problems.mu.Unlock()
-	if changed && why != "" {
-		n.log.Warn("this member cannot lead", "reason", why)
 	}
 }
 
