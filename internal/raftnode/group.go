@@ -41,6 +41,8 @@ type Group struct {
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down
 
+	hastening sync.Mutex // held by hastenElection
+
 	mu           sync.Mutex // guards what follows, and changes of Leading
 	mayNotLead   bool       // this node failed
 	lastTransfer transferNote

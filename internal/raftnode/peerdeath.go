@@ -119,6 +119,8 @@ func (g *Group) hastenElection(ctx context.Context, dead int32) {
 	if r == nil {
 		return
 	}
+	g.hastening.Lock() // else a second alarm would take the reduced timeout for the normal one
+	defer g.hastening.Unlock()
 	lease := g.n.cfg.LeaseTimeout
 	due := time.After(time.Until(r.LastContact().Add(lease + g.n.rank(dead)*electionStagger + time.Millisecond)))
 	end := time.After(hasteTimeout)

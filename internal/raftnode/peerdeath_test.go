@@ -1,6 +1,8 @@
 package raftnode
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,5 +48,32 @@ func TestDeadLeaderIsReplacedEarly(t *testing.T) {
 				t.Fatalf("node %d stays at a heartbeat timeout of %s", n.cfg.NodeID, n.Catalog().Raft().ReloadableConfig().HeartbeatTimeout)
 			}
 		}
+	}
+}
+
+// A peer that dies twice within hasteTimeout raises two alarms. The second must not take the
+// reduced timeout of the first for the normal one.
+func TestTwoAlarmsLeaveTheNormalTimeout(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout, cfg.ElectionTimeout = time.Second, time.Second })
+	c.start(1, 2, 3)
+	c.waitReady()
+	c.stop(2, 3)
+	g := c.nodes[1].Catalog()
+	timeout := func() time.Duration { return g.Raft().ReloadableConfig().HeartbeatTimeout }
+	c.eventually("the group to be without a leader", func() (bool, string) { return g.Leader.Get() == 0, "it has one" })
+
+	first, endFirst := context.WithCancel(c.ctx())
+	defer endFirst()
+	var alarms sync.WaitGroup
+	alarms.Go(func() { g.hastenElection(first, 2) })
+	c.eventually("the reduced timeout", func() (bool, string) { return timeout() < time.Second, timeout().String() })
+	second, endSecond := context.WithTimeout(c.ctx(), time.Second)
+	defer endSecond()
+	time.AfterFunc(300*time.Millisecond, endFirst)
+	g.hastenElection(second, 2)
+	alarms.Wait()
+	if got := timeout(); got != time.Second {
+		t.Errorf("the heartbeat timeout stays at %s", got)
 	}
 }
