@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -133,10 +132,17 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	if r == nil || g.Leading.Get() == nil {
 		return ErrNotLeader
 	}
-	if awaitRaft(ctx, r.VerifyLeader) != nil {
-		return cmp.Or(context.Cause(ctx), ErrNotLeader)
+	answered := make(chan error, 1) // not awaitRaft: it would cost a Fetch another allocation
+	go func() { answered <- r.VerifyLeader().Error() }()
+	select {
+	case err := <-answered:
+		if err != nil {
+			return ErrNotLeader
+		}
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
-	return nil
 }
 
 // Confirm returns nil when a majority has confirmed this node's leadership after the
