@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/weakbroker"
+)
+
+// isWaitTest and isSearchTest recognise the requests of the read tests.
+func isWaitTest(req kmsg.Request) bool {
+	return req.(*kmsg.FetchRequest).MaxWaitMillis > 0
+}
+
+func isSearchTest(req kmsg.Request) bool {
+	return req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp >= 0
+}
+
+// failRequests closes the connection at each matching request. If err is nil, the request gets no
+// answer instead.
+func failRequests(c *kfake.Cluster, key kmsg.Key, matches func(kmsg.Request) bool, err error) {
+	c.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		if matches(req) {
+			return nil, err, true
+		}
+		return nil, nil, false
+	})
+}
+
+// Appends need no read test. If one fails three times, the examination goes on to the codecs, and
+// keeps what the test before it found.
+func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		key     kmsg.Key
+		matches func(kmsg.Request) bool
+		want    ReadDefects
+	}{
+		{"a Fetch that waits", kmsg.Fetch, isWaitTest, ReadDefects{}},
+		{"a search by timestamp", kmsg.ListOffsets, isSearchTest, ReadDefects{WaitsPerPartition: true}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c, addr := newBroker(t)
+			failRequests(c, tc.key, tc.matches, io.EOF)
+			front := weaken(t, addr, weakbroker.Sequences, weakbroker.WaitsEach, weakbroker.Codecs)
+			e := NewExaminer(Config{BootstrapServer: front}, ScratchOfNode)
+			for i := range maxLost - 1 {
+				if p, err := e.Examine(testContext(t)); !errors.Is(err, ErrConnLost) {
+					t.Fatalf("examination %d: %+v, %v", i+1, p, err)
+				}
+			}
+			p := mustExamine(t, e)
+			if p.AppendMode != Serial || p.ReadDefects != tc.want || !slices.Equal(p.RefusedCodecs, []string{"snappy", "lz4"}) {
+				t.Errorf("%+v", p)
+			}
+		})
+	}
+}
