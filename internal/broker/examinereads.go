@@ -1,17 +1,24 @@
 package broker
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // testedWait is how long the examination's Fetch may wait.
 const testedWait = 150 * time.Millisecond
 
 // testReads looks for ReadDefects. If the broker refuses a test, it does not have that defect.
 func (x *examination) testReads() (d ReadDefects, err error) {
-	if d.WaitsPerPartition, err = x.testWaiting(); err != nil && !conclusive(err) {
+	// If the broker never answers, the tests after these still need time.
+	deadline, _ := x.ctx.Deadline()
+	ctx, cancel := context.WithTimeout(x.ctx, time.Until(deadline)/2)
+	defer cancel()
+	if d.WaitsPerPartition, err = x.testWaiting(ctx); err != nil && !conclusive(err) {
 		return d, err
 	}
 	// No record is of tomorrow, so the right answer is offset -1. listOffsets calls that malformed.
-	_, err = x.reader.listOffset(x.ctx, ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
+	_, err = x.reader.listOffset(ctx, ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
 	if d.NoTimeSearch = err == nil; conclusive(err) {
 		return d, nil
 	}
@@ -20,8 +27,8 @@ func (x *examination) testReads() (d ReadDefects, err error) {
 
 // testWaiting reports whether the broker waits for each idle partition of a Fetch in turn. A busy
 // broker may be that slow once, so it is asked twice.
-func (x *examination) testWaiting() (perPartition bool, err error) {
-	_, ends, err := x.reader.LogEnds(x.ctx, ScratchTopic, scratchPartitions)
+func (x *examination) testWaiting(ctx context.Context) (perPartition bool, err error) {
+	_, ends, err := x.reader.LogEnds(ctx, ScratchTopic, scratchPartitions)
 	if err != nil {
 		return false, err
 	}
@@ -31,7 +38,7 @@ func (x *examination) testWaiting() (perPartition bool, err error) {
 	req.MaxWaitMillis = int32(testedWait.Milliseconds())
 	for range 2 {
 		begin := time.Now()
-		if _, err := req.RequestWith(x.ctx, x.reader.caller); err != nil {
+		if _, err := req.RequestWith(ctx, x.reader.caller); err != nil {
 			return false, err
 		}
 		if time.Since(begin) < 2*testedWait-testedWait/10 {

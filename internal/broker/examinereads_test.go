@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -60,5 +62,18 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 				t.Errorf("%+v", p)
 			}
 		})
+	}
+}
+
+// A read test that is never answered must leave time for the rest of the examination.
+func TestExamineGoesOnAfterUnansweredReadTests(t *testing.T) {
+	c, addr := newBroker(t)
+	failRequests(c, kmsg.ListOffsets, isSearchTest, nil)
+	e := NewExaminer(Config{BootstrapServer: weaken(t, addr, weakbroker.Sequences)}, ScratchOfNode)
+	e.lost = maxLost - 1
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second) // stands for examineTimeout
+	defer cancel()
+	if p, err := e.Examine(ctx); err != nil || p.AppendMode != Serial || p.NoTimeSearch {
+		t.Errorf("%+v, %v", p, err)
 	}
 }
