@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"lockstep/internal/watch"
 )
@@ -82,14 +81,10 @@ func (a *Appender) connect(d *pendingDial) {
 	a.mu.Lock()
 	a.dial = nil
 	if d.err == nil {
-		a.session = d.session
+		a.session, d.session.mode = d.session, a.mode
 	}
-	switch {
-	case d.err != nil:
-	case a.closed:
-		d.session.fail(ErrClosed)
-	case d.session.mode != a.mode:
-		d.session.fail(errModeChanged)
+	if a.closed {
+		a.failLocked(ErrClosed)
 	}
 	a.mu.Unlock()
 	close(d.done)
@@ -107,13 +102,6 @@ func (a *Appender) open() (*Session, error) {
 	if err != nil {
 		c.close()
 		return nil, err
-	}
-	a.mu.Lock()
-	s.mode = a.mode
-	a.mu.Unlock()
-	if err := c.nc.SetDeadline(time.Time{}); err != nil {
-		c.close()
-		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	a.wg.Go(s.writeLoop)
 	a.wg.Go(s.readLoop)

@@ -16,17 +16,20 @@ import (
 // conn is one TCP connection to the broker after the ApiVersions exchange. One goroutine at a
 // time may use it; any goroutine may call close.
 type conn struct {
-	nc     net.Conn
-	br     *bufio.Reader
-	format *kmsg.RequestFormatter
-	corr   int32
-	buf    []byte
+	nc   net.Conn
+	br   *bufio.Reader
+	corr int32
+	buf  []byte
 
 	versions versions
 	offered  *kmsg.ApiVersionsResponse
 }
 
-// dial connects and asks for the broker's API versions, within cfg.DialTimeout.
+// requestFormat adds the header to a request.
+var requestFormat = kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID))
+
+// dial connects and asks for the broker's API versions, within cfg.DialTimeout. The connection
+// has no deadline afterwards.
 func dial(ctx context.Context, cfg *Config) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.DialTimeout)
 	defer cancel()
@@ -39,6 +42,7 @@ func dial(ctx context.Context, cfg *Config) (*conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w at %s: %w", ErrUnreachable, cfg.BootstrapServer, err)
 	}
+	c.nc.SetDeadline(time.Time{})
 	return c, nil
 }
 
@@ -54,9 +58,8 @@ func dialWith(ctx context.Context, cfg *Config, version int16) (*conn, error) {
 		return nil, err
 	}
 	c := &conn{
-		nc:     secured,
-		br:     bufio.NewReaderSize(secured, 32<<10),
-		format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(ClientID)),
+		nc: secured,
+		br: bufio.NewReaderSize(secured, 32<<10),
 	}
 	if err := c.handshake(ctx, version); err != nil {
 		c.close()
@@ -139,8 +142,7 @@ func (c *conn) exchange(ctx context.Context, req kmsg.Request) ([]byte, error) {
 	defer stop()
 
 	c.corr++
-	c.buf = c.format.AppendRequest(c.buf[:0], req, c.corr)
-	if _, err := c.nc.Write(c.buf); err != nil {
+	if err := c.write(req, c.corr); err != nil {
 		return nil, ctxError(ctx, err)
 	}
 	body, err := readFrame(c.br, maxResponseBytes)
@@ -151,6 +153,13 @@ func (c *conn) exchange(ctx context.Context, req kmsg.Request) ([]byte, error) {
 		return nil, fmt.Errorf("%w: correlation id %d, want %d", ErrMalformed, got, c.corr)
 	}
 	return body, nil
+}
+
+// write writes one request.
+func (c *conn) write(req kmsg.Request, corr int32) error {
+	c.buf = requestFormat.AppendRequest(c.buf[:0], req, corr)
+	_, err := c.nc.Write(c.buf)
+	return err
 }
 
 // ctxError adds the reason why the context ended to the I/O error that this caused.

@@ -11,19 +11,16 @@ import (
 // describe guesses from its API versions which Kafka release a broker resembles. The result
 // is for people; no code may depend on it.
 func describe(offered *kmsg.ApiVersionsResponse) string {
-	if offered == nil {
-		return "unknown"
-	}
-	guess := kversion.FromApiVersionsResponse(offered).VersionGuess()
-	guess = strings.TrimSpace(guess)
+	has := kversion.FromApiVersionsResponse(offered)
+	guess := strings.TrimSpace(has.VersionGuess())
 	if guess == "" || strings.HasPrefix(guess, "unknown") || strings.HasPrefix(guess, "not even") {
 		return "unknown"
 	}
 	if strings.Contains(guess, "between") || strings.Contains(guess, "custom") {
 		// No Kafka release offers exactly this. The newest versions of Produce and Fetch
 		// say more than a guess.
-		produce, _ := kversion.FromApiVersionsResponse(offered).LookupMaxKeyVersion(int16(kmsg.Produce))
-		fetch, _ := kversion.FromApiVersionsResponse(offered).LookupMaxKeyVersion(int16(kmsg.Fetch))
+		produce, _ := has.LookupMaxKeyVersion(int16(kmsg.Produce))
+		fetch, _ := has.LookupMaxKeyVersion(int16(kmsg.Fetch))
 		return fmt.Sprintf("speaks Kafka's protocol (Produce %d, Fetch %d)", produce, fetch)
 	}
 	return "speaks Kafka " + strings.TrimPrefix(guess, "v")

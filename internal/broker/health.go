@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"lockstep/internal/watch"
 )
 
@@ -17,8 +15,6 @@ const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
 )
-
-var errNotConnected = errors.New("not connected yet")
 
 // HealthState is the state of the broker. Compare Since to distinguish two states.
 type HealthState struct {
@@ -44,7 +40,7 @@ type Health struct {
 // Health calls prepare and reports up once that succeeds. prepare may be nil.
 func NewHealth(cfg Config, prepare func(context.Context) error) *Health {
 	h := &Health{cfg: cfg.withDefaults(), prepare: prepare}
-	h.state.Set(HealthState{Since: time.Now(), Err: errNotConnected.Error()})
+	h.state.Set(HealthState{Since: time.Now(), Err: "not connected yet"})
 	return h
 }
 
@@ -103,30 +99,20 @@ func (h *Health) WaitUp(ctx context.Context) error {
 	}
 }
 
-func (h *Health) set(up bool, reason error, kind string) {
-	old := h.state.Get()
-	next := old
-	if next.Up != up {
-		next.Up, next.Since = up, time.Now()
+func (h *Health) setUp(kind string) {
+	h.cfg.Logger.Info("broker health changed", "up", true, "kind", kind, "error", "")
+	h.state.Set(HealthState{Up: true, Since: time.Now(), Kind: kind})
+}
+
+func (h *Health) setDown(reason string) {
+	s := h.state.Get()
+	if s.Up {
+		h.cfg.Logger.Warn("broker health changed", "up", false, "kind", s.Kind, "error", reason)
+		h.state.Set(HealthState{Since: time.Now(), Err: reason, Kind: s.Kind})
+	} else if s.Err != reason {
+		s.Err = reason
+		h.state.Set(s)
 	}
-	next.Err = ""
-	if reason != nil {
-		next.Err = reason.Error()
-	}
-	if kind != "" {
-		next.Kind = kind
-	}
-	if next == old {
-		return
-	}
-	if next.Up != old.Up {
-		level := hclog.Info
-		if !up {
-			level = hclog.Warn
-		}
-		h.cfg.Logger.Log(level, "broker health changed", "up", up, "kind", next.Kind, "error", next.Err)
-	}
-	h.state.Set(next)
 }
 
 func (h *Health) run(ctx context.Context) {
@@ -139,14 +125,14 @@ func (h *Health) run(ctx context.Context) {
 			}
 		}
 		if err == nil {
-			h.set(true, nil, describe(c.offered))
+			h.setUp(describe(c.offered))
 			backoff = minBackoff
 			err = h.watch(ctx, c)
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		h.set(false, err, "")
+		h.setDown(err.Error())
 		if !watch.Pause(ctx, backoff) {
 			return
 		}
@@ -165,10 +151,6 @@ func (h *Health) connect(ctx context.Context) (*conn, error) {
 // watch probes c until it fails or ctx ends. A goroutine always reads, so that watch notices a
 // closed connection between probes.
 func (h *Health) watch(ctx context.Context, c *conn) error {
-	if err := c.nc.SetDeadline(time.Time{}); err != nil {
-		c.close()
-		return err
-	}
 	answers := make(chan error)
 	stop := make(chan struct{})
 	var reader sync.WaitGroup
@@ -206,21 +188,13 @@ func (h *Health) watch(ctx context.Context, c *conn) error {
 				continue
 			}
 			overdue = time.After(h.cfg.ProbeTimeout)
-			if err := h.probe(c); err != nil {
+			c.nc.SetWriteDeadline(time.Now().Add(h.cfg.ProbeTimeout))
+			c.corr++
+			if err := c.write(apiVersionsRequest(0), c.corr); err != nil {
 				return fmt.Errorf("probe the broker: %w", err)
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-}
-
-func (h *Health) probe(c *conn) error {
-	c.corr++
-	c.buf = c.format.AppendRequest(c.buf[:0], apiVersionsRequest(0), c.corr)
-	if err := c.nc.SetWriteDeadline(time.Now().Add(h.cfg.ProbeTimeout)); err != nil {
-		return err
-	}
-	_, err := c.nc.Write(c.buf)
-	return err
 }

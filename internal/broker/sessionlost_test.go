@@ -5,8 +5,6 @@ import (
 	"net"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // If the connection is lost, the outcome of written batches is unknown, and queued ones
@@ -68,7 +66,6 @@ func idleSession(t *testing.T) *Session {
 	cfg := Config{}.withDefaults()
 	s, err := newSession(&cfg, &conn{
 		nc:       ours,
-		format:   kmsg.NewRequestFormatter(),
 		versions: versions{0: {MaxVersion: 9}},
 	})
 	if err != nil {

@@ -105,8 +105,6 @@ func (s *Session) send(r *request) bool {
 	c := s.conn
 	if len(r.batch) > 0 {
 		s.frame.encode(s.produceVersion, r.corr, r.batch)
-	} else {
-		c.buf = c.format.AppendRequest(c.buf[:0], apiVersionsRequest(0), r.corr)
 	}
 
 	s.mu.Lock()
@@ -123,7 +121,7 @@ func (s *Session) send(r *request) bool {
 		if len(r.batch) > 0 {
 			err = s.frame.writeTo(c.nc)
 		} else {
-			_, err = c.nc.Write(c.buf)
+			err = c.write(apiVersionsRequest(0), r.corr)
 		}
 		failpoint.Hit(failpoint.AppendAfter)
 	}
