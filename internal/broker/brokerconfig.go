@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,7 +37,7 @@ func (a *Admin) SetBrokerDefaults(ctx context.Context) (warnings []string, err e
 	if len(meta.Brokers) > 0 {
 		node = meta.Brokers[0].NodeID
 	}
-	config, err := a.DescribeConfig(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)))
+	config, err := a.Settings(ctx, node)
 	if err != nil {
 		return append(warnings, fmt.Sprintf("cannot read the broker's settings: %v; check auto.create.topics.enable=false in its configuration file", err)), nil
 	}
@@ -81,7 +80,7 @@ func (a *Admin) nodeID(ctx context.Context) (int32, error) {
 
 // TopicConfig returns the settings in effect for the topic.
 func (a *Admin) TopicConfig(ctx context.Context, name string) (map[string]string, error) {
-	config, err := a.DescribeConfig(ctx, kmsg.ConfigResourceTypeTopic, name)
+	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, anySetting)
 	if err != nil {
 		return nil, fmt.Errorf("read settings of topic %s: %w", name, err)
 	}
@@ -181,11 +180,8 @@ func sameSettings(own, clientConfig map[string]string) bool {
 
 // OwnTopicConfig returns the settings that were set on the topic itself.
 func (a *Admin) OwnTopicConfig(ctx context.Context, name string) (map[string]string, error) {
-	own := make(map[string]string)
-	err := a.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, name, func(c *kmsg.DescribeConfigsResponseResourceConfig) {
-		if c.Source == kmsg.ConfigSourceDynamicTopicConfig && c.Value != nil {
-			own[c.Name] = *c.Value
-		}
+	own, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Source == kmsg.ConfigSourceDynamicTopicConfig
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read settings of topic %s: %w", name, err)
@@ -207,37 +203,35 @@ func (a *Admin) AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, n
 	return a.alter(ctx, kind, name, c)
 }
 
-// DescribeConfig returns all settings of a resource that have a value.
-func (a *Admin) DescribeConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string) (map[string]string, error) {
-	config := make(map[string]string)
-	err := a.eachConfig(ctx, kind, name, func(c *kmsg.DescribeConfigsResponseResourceConfig) {
-		if c.Value != nil {
-			config[c.Name] = *c.Value
-		}
-	})
+// settingFilter selects settings of a resource.
+type settingFilter func(kmsg.DescribeConfigsResponseResourceConfig) bool
+
+func anySetting(kmsg.DescribeConfigsResponseResourceConfig) bool { return true }
+
+// readSettings returns the selected settings of one resource.
+func (a *Admin) readSettings(ctx context.Context, kind kmsg.ConfigResourceType, name string, keep settingFilter) (map[string]string, error) {
+	resources, err := a.describeConfigs(ctx, kind, []string{name}, nil)
 	if err != nil {
 		return nil, err
 	}
-	return config, nil
+	if len(resources) == 0 {
+		return nil, fmt.Errorf("%w: DescribeConfigs without the resource", ErrMalformed)
+	}
+	return settingsOf(resources[0], keep)
 }
 
-// eachConfig calls fn for every setting of a resource.
-func (a *Admin) eachConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string, fn func(*kmsg.DescribeConfigsResponseResourceConfig)) error {
-	found := false
-	err := a.describeConfigs(ctx, kind, []string{name}, nil, func(r *kmsg.DescribeConfigsResponseResource) error {
-		found = true
-		if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
-		}
-		for i := range r.Configs {
-			fn(&r.Configs[i])
-		}
-		return nil
-	})
-	if err == nil && !found {
-		err = fmt.Errorf("%w: DescribeConfigs without the resource", ErrMalformed)
+// settingsOf returns the selected settings that have a value, or the resource's error.
+func settingsOf(r kmsg.DescribeConfigsResponseResource, keep settingFilter) (map[string]string, error) {
+	if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
+		return nil, err
 	}
-	return err
+	values := make(map[string]string)
+	for _, c := range r.Configs {
+		if c.Value != nil && keep(c) {
+			values[c.Name] = *c.Value
+		}
+	}
+	return values, nil
 }
 
 // topicsPerRequest is how many topics' settings one request asks for.
@@ -248,32 +242,24 @@ const topicsPerRequest = 500
 func (a *Admin) TopicSettings(ctx context.Context, topics, settings []string) (map[string]map[string]string, error) {
 	out := make(map[string]map[string]string, len(topics))
 	for part := range slices.Chunk(topics, topicsPerRequest) {
-		err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, part, settings, func(r *kmsg.DescribeConfigsResponseResource) error {
-			if r.ErrorCode == kerr.UnknownTopicOrPartition.Code {
-				return nil
-			}
-			if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
-				return fmt.Errorf("topic %s: %w", r.ResourceName, err)
-			}
-			values := make(map[string]string)
-			for _, c := range r.Configs {
-				if c.Value != nil {
-					values[c.Name] = *c.Value
-				}
-			}
-			out[r.ResourceName] = values
-			return nil
-		})
+		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, part, settings)
 		if err != nil {
 			return nil, fmt.Errorf("read topics' settings: %w", err)
+		}
+		for _, r := range resources {
+			if r.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+				continue
+			}
+			if out[r.ResourceName], err = settingsOf(r, anySetting); err != nil {
+				return nil, fmt.Errorf("read topics' settings: topic %s: %w", r.ResourceName, err)
+			}
 		}
 	}
 	return out, nil
 }
 
-// describeConfigs calls fn for each of the named resources. If settings is nil, it asks for
-// all settings.
-func (a *Admin) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names, settings []string, fn func(*kmsg.DescribeConfigsResponseResource) error) error {
+// describeConfigs describes the named resources. If settings is nil, it asks for all settings.
+func (a *Admin) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceType, names, settings []string) ([]kmsg.DescribeConfigsResponseResource, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		r := kmsg.NewDescribeConfigsRequestResource()
@@ -282,16 +268,9 @@ func (a *Admin) describeConfigs(ctx context.Context, kind kmsg.ConfigResourceTyp
 	}
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for i := range resp.Resources {
-		r := &resp.Resources[i]
-		if r.ResourceType != kind || !slices.Contains(names, r.ResourceName) {
-			continue
-		}
-		if err := fn(r); err != nil {
-			return err
-		}
-	}
-	return nil
+	return slices.DeleteFunc(resp.Resources, func(r kmsg.DescribeConfigsResponseResource) bool {
+		return r.ResourceType != kind || !slices.Contains(names, r.ResourceName)
+	}), nil
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -76,7 +75,7 @@ func TestKafkaBrokerDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := a.DescribeConfig(testContext(t), kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(meta.Brokers[0].NodeID)))
+	config, err := a.Settings(testContext(t), meta.Brokers[0].NodeID)
 	if err != nil || config["producer.id.expiration.ms"] != producerExpiry {
 		t.Fatalf("producer.id.expiration.ms=%s, %v", config["producer.id.expiration.ms"], err)
 	}

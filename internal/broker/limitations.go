@@ -53,7 +53,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if info.UUID == [16]byte{} {
 		found = append(found, noTopicIDs)
 	}
-	config, err := a.DescribeConfig(ctx, kmsg.ConfigResourceTypeTopic, name)
+	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, anySetting)
 	if err != nil && !conclusive(err) {
 		return nil, err
 	}

@@ -24,5 +24,5 @@ func (a *Admin) Nodes(ctx context.Context) (map[int32]string, error) {
 
 // Settings returns the settings of a broker, by its node id.
 func (a *Admin) Settings(ctx context.Context, node int32) (map[string]string, error) {
-	return a.DescribeConfig(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)))
+	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), anySetting)
 }

@@ -96,11 +96,8 @@ func (a *Admin) TopicDefaults(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := make(map[string]string)
-	err = a.eachConfig(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c *kmsg.DescribeConfigsResponseResourceConfig) {
-		if c.Value != nil && (c.Name != ReplicationFactor || c.Source != kmsg.ConfigSourceDefaultConfig) {
-			config[c.Name] = *c.Value
-		}
+	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Name != ReplicationFactor || c.Source != kmsg.ConfigSourceDefaultConfig
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the broker's settings: %w", err)
