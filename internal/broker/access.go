@@ -111,8 +111,7 @@ func (a *Admin) DeleteACLs(ctx context.Context, acls []kafkawire.ACL, refused fu
 // reportRefused passes a permanent error of the broker to refused, and returns any
 // other error.
 func reportRefused[T any](what T, err error, refused func(T, error)) error {
-	var code *CodeError
-	if err == nil || !errors.As(err, &code) || code.Retriable() {
+	if code, ok := errors.AsType[*CodeError](err); !ok || code.Retriable() {
 		return err
 	}
 	refused(what, err)

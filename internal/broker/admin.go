@@ -155,11 +155,11 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, errKeptOffsets)
 	}
 	settings := topicSettings(clientConfig)
-	err := a.createTopic(ctx, name, partitions, firstValues(settings), false)
+	err := a.createTopic(ctx, changeCreate, name, partitions, firstValues(settings))
 	if refusedConfig(err) {
 		var accepted map[string]string
 		if accepted, err = a.acceptedSettings(ctx, name, partitions, settings); err == nil {
-			err = a.createTopic(ctx, name, partitions, accepted, false)
+			err = a.createTopic(ctx, changeCreate, name, partitions, accepted)
 		}
 	}
 	if err != nil {
@@ -187,9 +187,7 @@ func firstValues(settings []setting) map[string]string {
 
 // refusedConfig reports whether the broker refused a setting rather than the topic.
 func refusedConfig(err error) bool {
-	var code *CodeError
-	return errors.As(err, &code) &&
-		(code.Code == kerr.InvalidConfig.Code || code.Code == kerr.InvalidRequest.Code)
+	return hasCode(err, kerr.InvalidConfig, kerr.InvalidRequest)
 }
 
 // acceptedSettings tests the settings one by one, with requests that only validate.
@@ -198,7 +196,7 @@ func (a *Admin) acceptedSettings(ctx context.Context, name string, partitions in
 	for _, s := range settings {
 		var err error
 		for _, value := range s.values {
-			if err = a.createTopic(ctx, name, partitions, map[string]string{s.name: value}, true); err == nil {
+			if err = a.createTopic(ctx, changeValidate, name, partitions, map[string]string{s.name: value}); err == nil {
 				accepted[s.name] = value
 				break
 			}
@@ -213,7 +211,7 @@ func (a *Admin) acceptedSettings(ctx context.Context, name string, partitions in
 	return accepted, nil
 }
 
-func (a *Admin) createTopic(ctx context.Context, name string, partitions int32, config map[string]string, validateOnly bool) error {
+func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, partitions int32, config map[string]string) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
 	for k, v := range config {
@@ -221,10 +219,7 @@ func (a *Admin) createTopic(ctx context.Context, name string, partitions int32, 
 		c.Name, c.Value = k, kmsg.StringPtr(v)
 		t.Configs = append(t.Configs, c)
 	}
-	if validateOnly {
-		return a.changes.do(ctx, changeValidate, t)
-	}
-	return a.changes.do(ctx, changeCreate, t)
+	return a.changes.do(ctx, kind, t)
 }
 
 // ExtendTopic raises the number of partitions to total. It returns when the broker can

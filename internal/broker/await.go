@@ -17,7 +17,7 @@ import (
 // ListOffsets fails in the same way.
 func (a *Admin) awaitLed(ctx context.Context, name string, total int32) (TopicInfo, error) {
 	var info TopicInfo
-	err := a.await(ctx, func() (bool, error) {
+	err := await(ctx, func() (bool, error) {
 		var err error
 		if info, err = a.Topic(ctx, name); err != nil || !info.Ready || info.Partitions < total {
 			return false, err
@@ -41,7 +41,7 @@ func allPartitions(n int32) []int32 {
 
 // awaitGone returns when the broker no longer lists the topic.
 func (a *Admin) awaitGone(ctx context.Context, name string) error {
-	return a.await(ctx, func() (bool, error) {
+	return await(ctx, func() (bool, error) {
 		_, err := a.Topic(ctx, name)
 		return errors.Is(err, ErrNoTopic), err
 	})
@@ -55,14 +55,14 @@ const (
 
 // await asks until the answer is yes, an error is permanent or ctx ends. It polls with
 // back-off, because a broker does not announce changes of its metadata.
-func (a *Admin) await(ctx context.Context, ask func() (bool, error)) error {
+func await(ctx context.Context, ask func() (bool, error)) error {
 	wait := minAwait
 	for {
 		done, err := ask()
 		if done {
 			return nil
 		}
-		if err != nil && !transient(err) {
+		if code, ok := errors.AsType[*CodeError](err); err != nil && (!ok || !code.Retriable()) {
 			return err
 		}
 		if !watch.Pause(ctx, wait) {
@@ -70,9 +70,4 @@ func (a *Admin) await(ctx context.Context, ask func() (bool, error)) error {
 		}
 		wait = min(2*wait, maxAwait)
 	}
-}
-
-func transient(err error) bool {
-	var code *CodeError
-	return errors.As(err, &code) && (code.Retriable() || errors.Is(err, ErrNoTopic))
 }

@@ -24,12 +24,11 @@ type TopicOffset struct {
 // CommitOffsets commits offsets for a consumer group without members. It leaves out
 // partitions that the broker does not have, and returns their number.
 func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
-	err = a.await(ctx, func() (done bool, err error) { // the broker may still be loading the group
+	err = await(ctx, func() (done bool, err error) { // the broker may still be loading the group
 		missing, err = a.commitOffsets(ctx, group, offsets)
 		return err == nil, err
 	})
-	var code *CodeError
-	if errors.As(err, &code) && (code.Code == kerr.UnknownMemberID.Code || code.Code == kerr.IllegalGeneration.Code || code.Code == kerr.RebalanceInProgress.Code) {
+	if hasCode(err, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress) {
 		err = ErrGroupOccupied
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -61,6 +62,18 @@ func (e *CodeError) Is(target error) bool {
 func (e *CodeError) Retriable() bool {
 	ke := kerr.TypedErrorForCode(e.Code)
 	return ke != nil && ke.Retriable
+}
+
+// hasCode reports whether the broker answered one of these codes.
+func hasCode(err error, codes ...*kerr.Error) bool {
+	e, ok := errors.AsType[*CodeError](err)
+	return ok && slices.ContainsFunc(codes, func(c *kerr.Error) bool { return c.Code == e.Code })
+}
+
+// IsPermanent reports whether the same request would fail again.
+func IsPermanent(err error) bool {
+	code, ok := errors.AsType[*CodeError](err)
+	return ok && !code.Retriable() || errors.Is(err, ErrMalformed) || errors.Is(err, ErrUnsupported)
 }
 
 // codeError returns nil for code 0.

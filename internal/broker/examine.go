@@ -283,7 +283,7 @@ func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 		if err == nil {
 			return results[0].Code == 0 && results[0].BaseOffset == end, nil
 		}
-		if code := new(CodeError); errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code {
+		if hasCode(err, kerr.CorruptMessage) {
 			return false, nil
 		}
 		if !errors.Is(err, ErrConnLost) {

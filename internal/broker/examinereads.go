@@ -14,12 +14,12 @@ func (x *examination) testReads() (d ReadDefects, err error) {
 	deadline, _ := x.ctx.Deadline()
 	ctx, cancel := context.WithTimeout(x.ctx, time.Until(deadline)/2)
 	defer cancel()
-	if d.WaitsPerPartition, err = x.testWaiting(ctx); err != nil && !conclusive(err) {
+	if d.WaitsPerPartition, err = x.testWaiting(ctx); err != nil && !IsPermanent(err) {
 		return d, err
 	}
 	// No record is of tomorrow, so the right answer is offset -1. listOffsets calls that malformed.
 	_, err = x.reader.listOffset(ctx, ScratchTopic, x.e.partition, time.Now().AddDate(0, 0, 1).UnixMilli())
-	if d.NoTimeSearch = err == nil; conclusive(err) {
+	if d.NoTimeSearch = err == nil; IsPermanent(err) {
 		return d, nil
 	}
 	return d, err

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,12 +27,11 @@ func (a *Admin) TopicOffsets(ctx context.Context, topic string, partitions int32
 	var out []GroupOffset
 	for _, g := range groups {
 		var offsets []GroupOffset
-		err := a.await(ctx, func() (done bool, err error) { // the broker may still be loading the group
+		err := await(ctx, func() (done bool, err error) { // the broker may still be loading the group
 			offsets, err = a.groupOffsets(ctx, g.Group, topic, partitions)
 			return err == nil, err
 		})
-		var code *CodeError
-		if errors.As(err, &code) && code.Code == kerr.GroupIDNotFound.Code {
+		if hasCode(err, kerr.GroupIDNotFound) {
 			continue
 		}
 		if err != nil {

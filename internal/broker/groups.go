@@ -18,7 +18,7 @@ const probeGroup = "lockstep-probe"
 // coordinator, but clients ask the proxy instead. Call PrepareGroups whenever the broker comes
 // up.
 func (a *Admin) PrepareGroups(ctx context.Context) error {
-	err := a.await(ctx, func() (bool, error) {
+	err := await(ctx, func() (bool, error) {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.CoordinatorKey = probeGroup
 		resp, err := req.RequestWith(ctx, a.caller)

@@ -43,7 +43,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if !stays || errors.Is(err, ErrNoTopic) { // Kafka may refuse to delete a topic that it lacks
 		info, err = a.CreateTopic(ctx, name, 1, map[string]string{"retention.ms": testRetention})
 	}
-	if conclusive(err) {
+	if IsPermanent(err) {
 		return []Limitation{{What: noTopicCreation + ": " + err.Error(), Effect: "topics that it refuses in the same way are not replicated to it"}}, nil
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 		found = append(found, noTopicIDs)
 	}
 	config, err := a.readSettings(ctx, kmsg.ConfigResourceTypeTopic, name, anySetting)
-	if err != nil && !conclusive(err) {
+	if err != nil && !IsPermanent(err) {
 		return nil, err
 	}
 	if config["retention.ms"] != testRetention {
@@ -73,7 +73,7 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if kept {
 		found = append(found, keptOffsetsLimitation)
 	}
-	if conclusive(err) {
+	if IsPermanent(err) {
 		return found, nil
 	}
 	return found, err
@@ -87,7 +87,7 @@ func (a *Admin) keepsDeleted(ctx context.Context, name string) (bool, error) {
 	within, cancel := context.WithTimeout(ctx, min(deletionTimeout, a.cfg.RequestTimeout))
 	defer cancel()
 	err := a.DeleteTopic(within, name)
-	if err == nil || conclusive(err) {
+	if err == nil || IsPermanent(err) {
 		return err != nil, nil
 	}
 	// Not within.Err(): the deadline of the connection may fire a moment before the context's.
@@ -99,10 +99,4 @@ func (a *Admin) keepsDeleted(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// conclusive reports whether the same request would fail again.
-func conclusive(err error) bool {
-	var code *CodeError
-	return errors.As(err, &code) && !code.Retriable() || errors.Is(err, ErrMalformed) || errors.Is(err, ErrUnsupported)
 }

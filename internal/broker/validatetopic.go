@@ -15,7 +15,7 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 		return errKeptOffsets
 	}
 	settings := topicSettings(clientConfig)
-	err := a.createTopic(ctx, name, partitions, firstValues(settings), true)
+	err := a.createTopic(ctx, changeValidate, name, partitions, firstValues(settings))
 	if !refusedConfig(err) {
 		return err
 	}
@@ -24,7 +24,7 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	accepted := make(map[string]string, len(settings))
 	for _, s := range settings {
 		for _, value := range s.values {
-			if err = a.createTopic(ctx, name, partitions, map[string]string{s.name: value}, true); err == nil {
+			if err = a.createTopic(ctx, changeValidate, name, partitions, map[string]string{s.name: value}); err == nil {
 				accepted[s.name] = value
 				break
 			}
@@ -33,21 +33,14 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 			return err
 		}
 	}
-	return a.createTopic(ctx, name, partitions, accepted, true)
+	return a.createTopic(ctx, changeValidate, name, partitions, accepted)
 }
 
 // RefusesTopic reports whether an answer to CreateTopics is a permanent refusal.
 // TOPIC_ALREADY_EXISTS is not: the topic may be the requested one, or about to be
 // deleted.
 func RefusesTopic(err error) (*CodeError, bool) {
-	var code *CodeError
-	if !errors.As(err, &code) {
-		return nil, false
-	}
-	switch code.Code {
-	case kerr.InvalidTopicException.Code, kerr.InvalidPartitions.Code, kerr.InvalidConfig.Code, kerr.InvalidRequest.Code,
-		kerr.PolicyViolation.Code, kerr.TopicAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
-		return code, true
-	}
-	return code, false
+	code, _ := errors.AsType[*CodeError](err)
+	return code, hasCode(err, kerr.InvalidTopicException, kerr.InvalidPartitions, kerr.InvalidConfig, kerr.InvalidRequest,
+		kerr.PolicyViolation, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed)
 }

@@ -156,9 +156,9 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 	if err != nil {
 		d.cfg.Logger.Debug("the broker does not return its settings", "error", err)
 		switch known := d.State().Own != nil; {
-		case !isPermanent(err) && !known:
+		case !broker.IsPermanent(err) && !known:
 			return askFirst
-		case !isPermanent(err):
+		case !broker.IsPermanent(err):
 			return askSoon
 		case known:
 			return askEvery
@@ -178,13 +178,6 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 // refusedCodecs is an entry among a broker's settings in the nodes' messages. Topics have no
 // such setting.
 const refusedCodecs = "lockstep.refused.codecs"
-
-// isPermanent says whether the broker will not answer later either: it refuses the request,
-// or does not support it.
-func isPermanent(err error) bool {
-	var refused *broker.CodeError
-	return errors.Is(err, broker.ErrUnsupported) || errors.Is(err, broker.ErrMalformed) || errors.As(err, &refused) && !refused.Retriable()
-}
 
 func (d *Defaults) tellLoop(ctx context.Context) {
 	for {
