@@ -194,21 +194,27 @@ func refusedConfig(err error) bool {
 func (a *Admin) acceptedSettings(ctx context.Context, name string, partitions int32, settings []setting) (map[string]string, error) {
 	accepted := make(map[string]string, len(settings))
 	for _, s := range settings {
-		var err error
-		for _, value := range s.values {
-			if err = a.createTopic(ctx, changeValidate, name, partitions, map[string]string{s.name: value}); err == nil {
-				accepted[s.name] = value
-				break
-			}
-			if !refusedConfig(err) {
-				return nil, err
-			}
-		}
-		if err != nil {
+		switch value, err := a.acceptedValue(ctx, name, partitions, s); {
+		case err == nil:
+			accepted[s.name] = value
+		case refusedConfig(err):
 			a.cfg.Logger.Warn("broker refused a topic setting", "topic", name, "setting", s.name, "error", err)
+		default:
+			return nil, err
 		}
 	}
 	return accepted, nil
+}
+
+// acceptedValue returns the first value of a setting that the broker accepts for a new topic.
+func (a *Admin) acceptedValue(ctx context.Context, name string, partitions int32, s setting) (value string, err error) {
+	for _, value = range s.values {
+		err = a.createTopic(ctx, changeValidate, name, partitions, map[string]string{s.name: value})
+		if !refusedConfig(err) {
+			break
+		}
+	}
+	return value, err
 }
 
 func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, partitions int32, config map[string]string) error {

@@ -23,13 +23,10 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	// for one of them, that would break the promise to the client.
 	accepted := make(map[string]string, len(settings))
 	for _, s := range settings {
-		for _, value := range s.values {
-			if err = a.createTopic(ctx, changeValidate, name, partitions, map[string]string{s.name: value}); err == nil {
-				accepted[s.name] = value
-				break
-			}
-		}
-		if err != nil && (passedOn[s.name] || !refusedConfig(err)) {
+		switch value, err := a.acceptedValue(ctx, name, partitions, s); {
+		case err == nil:
+			accepted[s.name] = value
+		case passedOn[s.name] || !refusedConfig(err):
 			return err
 		}
 	}
