@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -31,9 +30,8 @@ type Health struct {
 	prepare func(context.Context) error // may be nil
 	state   watch.Value[HealthState]    // only the goroutine of Open sets it
 
-	mu     sync.Mutex
-	cancel context.CancelFunc
-	done   chan struct{} // closed when the goroutine of Open has returned
+	cancel context.CancelFunc // nil before Open
+	wg     sync.WaitGroup
 }
 
 // NewHealth returns a Health that reports down until Open. Whenever the broker answers again,
@@ -47,30 +45,18 @@ func NewHealth(cfg Config, prepare func(context.Context) error) *Health {
 // Open starts the probes and returns at once. The broker need not run yet. The probes end with
 // ctx or Close. Call Open once.
 func (h *Health) Open(ctx context.Context) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.done != nil {
-		return errors.New("broker health is open already")
-	}
 	ctx, h.cancel = context.WithCancel(ctx)
-	h.done = make(chan struct{})
-	go func() {
-		defer close(h.done)
-		h.run(ctx)
-	}()
+	h.wg.Go(func() { h.run(ctx) })
 	return nil
 }
 
 // Close stops the probes and returns when the goroutine has ended. State keeps the last state.
 // Idempotent.
 func (h *Health) Close() error {
-	h.mu.Lock()
-	cancel, done := h.cancel, h.done
-	h.mu.Unlock()
-	if done != nil {
-		cancel()
-		<-done
+	if h.cancel != nil {
+		h.cancel()
 	}
+	h.wg.Wait()
 	return nil
 }
 

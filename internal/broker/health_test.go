@@ -93,5 +93,5 @@ func TestHealthNobodyListens(t *testing.T) {
 		t.Fatalf("state %+v does not name %s", s, addr)
 	}
 	cancel() // ends it as Close does
-	<-h.done
+	h.wg.Wait()
 }

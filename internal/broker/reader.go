@@ -72,10 +72,7 @@ func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (s
 
 func (r *Reader) listOffset(ctx context.Context, topic string, partition int32, timestamp int64) (int64, error) {
 	offsets, err := listOffsets(ctx, r.caller, topic, []int32{partition}, timestamp)
-	if err != nil {
-		return 0, err
-	}
-	return offsets[partition], nil
+	return offsets[partition], err
 }
 
 // listOffsets returns the offset at a timestamp for several partitions of a topic. If one
