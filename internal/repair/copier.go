@@ -88,8 +88,7 @@ var errRetry = errors.New("the copy begins again")
 func (c *Copier) Fill(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
 	whole := !p.Compacted()
 	err := c.fillFrom(ctx, p, from, last, want, push)
-	var d *QuarantineError
-	if whole && p.Compacted() && errors.As(err, &d) {
+	if _, wrong := errors.AsType[*QuarantineError](err); wrong && whole && p.Compacted() {
 		return fmt.Errorf("the topic is compacted since the copy began: %w", errRetry) // holes looked like faults
 	}
 	return err
@@ -156,21 +155,21 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		}
 		before := r.at.pos
 		err := r.copyFrom(ctx, node)
-		var d *QuarantineError
-		var w *badPeerLog
+		var quarantine *QuarantineError
+		var bad *badPeerLog
 		var pushed *pushError
 		switch {
 		case err == nil:
 			return "", nil
 		case errors.As(err, &pushed):
 			return "", pushed.err
-		case errors.As(err, &d):
+		case errors.As(err, &quarantine):
 			return "", err
 		case ctx.Err() != nil:
 			return "", nil
-		case errors.As(err, &w):
+		case errors.As(err, &bad):
 			r.c.log.Warn("a peer's broker does not hold what was committed: copying from another one",
-				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", w.reason)
+				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", bad.reason)
 		case errors.Is(err, errUndecided):
 			against++
 		}
@@ -226,7 +225,6 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 		return copyAnswer{}, err
 	}
 	switch answer.status {
-	case copyOK:
 	case copyHoles:
 		if err := r.p.AllowHoles(); err != nil {
 			return copyAnswer{}, err
@@ -235,8 +233,10 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 		if answer.start <= from {
 			return copyAnswer{}, fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, from, answer.start)
 		}
-	default:
-		return copyAnswer{}, fmt.Errorf("the partition is %s", answer.status)
+	case copyNotReady:
+		return copyAnswer{}, errors.New("the partition is not ready there")
+	case copyUnknown:
+		return copyAnswer{}, errors.New("the partition is unknown there")
 	}
 	return answer, nil
 }

@@ -35,22 +35,6 @@ const (
 	copyHoles                 // copyOK, of a compacted log; see answerStatus
 )
 
-func (s copyStatus) String() string {
-	switch s {
-	case copyOK:
-		return "ok"
-	case copyNotReady:
-		return "not ready there"
-	case copyBelowStart:
-		return "below the log start there"
-	case copyUnknown:
-		return "unknown there"
-	case copyHoles:
-		return "ok, with holes"
-	}
-	return fmt.Sprintf("status %d", uint8(s))
-}
-
 // copyRequest asks for batches from an offset on.
 type copyRequest struct {
 	tp   fsm.TP

@@ -40,7 +40,7 @@ type logPoint struct {
 // the local broker's batches after that.
 func (r *copyRun) anchor(ctx context.Context, from int64) error {
 	r.at = logPoint{pos: from}
-	if r.last != nil && stamp.LastOffset(r.last)+1 == from && r.last.Count() > 0 {
+	if r.last != nil && r.last.Count() > 0 {
 		r.at.next = stamp.Of(r.last).After(int64(r.last.LastOffsetDelta()) + 1)
 	}
 	if r.p.Compacted() {

@@ -9,11 +9,13 @@ import (
 	"lockstep/kafkawire"
 )
 
-// gap fills the offsets up to to, where a batch with stamp next follows. Fillers carry the
-// stamps that batches there would have, because the broker accepts no others.
+// gap fills any missing offsets below to, where a batch with stamp next follows. Fillers carry
+// the stamps that batches there would have, because the broker accepts no others.
 func (s *peerCopy) gap(ctx context.Context, to int64, next stamp.Stamp) error {
 	here, n := s.at.next, to-s.at.pos
 	switch {
+	case n <= 0:
+		return nil
 	case !here.Known:
 		here = next.After(-n)
 	case here.Epoch == next.Epoch:
@@ -48,10 +50,8 @@ func (s *peerCopy) fillers(ctx context.Context, to int64, here stamp.Stamp) erro
 		if err := s.r.c.limiter.take(ctx, int64(count)); err != nil {
 			return err
 		}
-		if s.bytes > heldBytes {
-			if err := s.flush(); err != nil {
-				return err
-			}
+		if err := s.flushIfLarge(); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -64,10 +64,7 @@ func (s *peerCopy) fillers(ctx context.Context, to int64, here stamp.Stamp) erro
 func (s *peerCopy) takeSurvivors(ctx context.Context, b kafkawire.Batch) error {
 	end := s.r.want.NextOffset
 	if stamp.IsComplete(b) && b.BaseOffset() >= s.at.pos && stamp.LastOffset(b) < end && !b.TimesMoved() {
-		if err := s.gapBefore(ctx, b.BaseOffset(), stamp.Of(b)); err != nil {
-			return err
-		}
-		if err := s.checkStamp(stamp.Of(b)); err != nil {
+		if err := s.advanceTo(ctx, b.BaseOffset(), stamp.Of(b)); err != nil {
 			return err
 		}
 		s.hold(b)
@@ -107,14 +104,6 @@ func (s *peerCopy) flushIfLarge() error {
 	return nil
 }
 
-// gapBefore fills up to an offset if anything is missing.
-func (s *peerCopy) gapBefore(ctx context.Context, to int64, next stamp.Stamp) error {
-	if s.at.pos == to {
-		return nil
-	}
-	return s.gap(ctx, to, next)
-}
-
 // survivors collects records with consecutive offsets.
 type survivors struct {
 	s       *peerCopy
@@ -145,10 +134,7 @@ func (v *survivors) close(ctx context.Context) error {
 		return nil
 	}
 	here := stamp.Of(v.b).After(v.base - v.b.BaseOffset())
-	if err := v.s.gapBefore(ctx, v.base, here); err != nil {
-		return err
-	}
-	if err := v.s.checkStamp(here); err != nil {
+	if err := v.s.advanceTo(ctx, v.base, here); err != nil {
 		return err
 	}
 	raw, err := kafkawire.AppendBatch(nil, v.b.Codec(), v.records, v.b.ProducerID(), here.Epoch, here.Sequence)

@@ -30,10 +30,7 @@ type heldBatch struct {
 // run takes batches from the peer until the copy is complete.
 func (s *peerCopy) run(ctx context.Context) error {
 	end := s.r.want.NextOffset
-	for s.at.pos < end {
-		if s.nextAsk >= end {
-			return s.finish(ctx)
-		}
+	for s.at.pos < end && s.nextAsk < end {
 		answer, err := s.r.ask(ctx, s.node, s.nextAsk, copyBytes)
 		if err != nil {
 			return err
@@ -99,13 +96,9 @@ func (s *peerCopy) take(ctx context.Context, b kafkawire.Batch) error {
 		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), s.r.want.NextOffset)
 	case base < s.at.pos || base > s.at.pos && !s.hole:
 		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.pos)
-	case base > s.at.pos:
-		if err := s.gap(ctx, base, stamp.Of(b)); err != nil {
-			return err
-		}
 	}
 	s.hole = false
-	if err := s.checkStamp(stamp.Of(b)); err != nil {
+	if err := s.advanceTo(ctx, b.BaseOffset(), stamp.Of(b)); err != nil {
 		return err
 	}
 	s.hold(b)
@@ -124,9 +117,12 @@ func (s *peerCopy) take(ctx context.Context, b kafkawire.Batch) error {
 	return nil
 }
 
-// checkStamp checks that a batch continues the sequence of the one before it, or begins a later
-// epoch.
-func (s *peerCopy) checkStamp(p stamp.Stamp) error {
+// advanceTo prepares for a batch with stamp p at offset base. It fills the gap before it, and
+// checks that the batch continues the sequence or begins a later epoch.
+func (s *peerCopy) advanceTo(ctx context.Context, base int64, p stamp.Stamp) error {
+	if err := s.gap(ctx, base, p); err != nil {
+		return err
+	}
 	was := s.at.next
 	switch {
 	case !was.Known, p == was, p.Epoch > was.Epoch && p.Sequence == 0:
@@ -179,10 +175,8 @@ func (s *peerCopy) flush() error {
 // finish compares the end of the copy with the committed log, and pushes the rest.
 func (s *peerCopy) finish(ctx context.Context) error {
 	w := s.r.want
-	if s.at.pos < w.NextOffset {
-		if err := s.gap(ctx, w.NextOffset, stamp.New(w.Epoch, w.Sequence)); err != nil {
-			return err
-		}
+	if err := s.gap(ctx, w.NextOffset, stamp.New(w.Epoch, w.Sequence)); err != nil {
+		return err
 	}
 	if s.r.p.Compacted() {
 		return s.flush()

@@ -3,7 +3,6 @@ package repair
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -45,9 +44,7 @@ type reading struct {
 	chain   uint64
 	anchor  int64 // below it the log has the committed hash; 0: unknown
 
-	ordered bool // seq and epoch are those that the next batch must continue
-	seq     int32
-	epoch   int16
+	next stamp.Stamp // what the next batch must continue
 }
 
 // newReading begins at a log's start. The hash begins with the empty log, or at the first hash
@@ -74,7 +71,7 @@ func (r *reading) proved() int64 {
 // checkBatch checks the broker's batch at pos and moves pos after it. Batches at or above
 // offset to are not checked yet.
 func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, compacted bool) *finding {
-	base, next := b.BaseOffset(), b.BaseOffset()+int64(b.LastOffsetDelta())+1
+	base, next := b.BaseOffset(), stamp.LastOffset(b)+1
 	switch {
 	case b.LastOffsetDelta() < 0 || next <= r.pos:
 		return newFinding(CauseCorrupt, r.pos, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
@@ -104,19 +101,19 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 func (r *reading) checkOrder(b kafkawire.Batch, want *fsm.Partition, base, next int64) *finding {
 	if b.IsFiller() {
 		// A copy filled offsets that its source had deleted.
-		r.chained, r.ordered = false, false
+		r.chained, r.next = false, stamp.Stamp{}
 		return r.compareHash(want, base, next)
 	}
 	seq, epoch := b.BaseSequence(), b.ProducerEpoch()
 	switch {
-	case !r.ordered || r.first:
-	case epoch == r.epoch && seq != r.seq:
-		return newFinding(CauseDivergent, base, "the batch there has sequence %d, the one before it ends at %d", seq, r.seq)
-	case epoch < r.epoch || epoch > r.epoch && seq != 0:
-		return newFinding(CauseDivergent, base, "the batch there has epoch %d and sequence %d, behind epoch %d", epoch, seq, r.epoch)
+	case !r.next.Known || r.first:
+	case epoch == r.next.Epoch && seq != r.next.Sequence:
+		return newFinding(CauseDivergent, base, "the batch there has sequence %d, the one before it ends at %d", seq, r.next.Sequence)
+	case epoch < r.next.Epoch || epoch > r.next.Epoch && seq != 0:
+		return newFinding(CauseDivergent, base, "the batch there has epoch %d and sequence %d, behind epoch %d", epoch, seq, r.next.Epoch)
 	}
 	count := b.LastOffsetDelta() + 1
-	r.ordered, r.epoch, r.seq = true, epoch, int32((int64(seq)+int64(count))&math.MaxInt32)
+	r.next = stamp.Of(b).After(int64(count))
 	r.chain = fsm.ChainHash(r.chain, base, len(b), b.CRC())
 	if next == want.NextOffset && want.LastBatch.Count > 0 {
 		if w := want.LastBatch; base != w.Base || count != w.Count || b.CRC() != w.CRC || seq != w.Sequence || epoch != w.Epoch {

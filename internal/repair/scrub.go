@@ -115,7 +115,7 @@ const (
 )
 
 // Scrubber compares the local broker's logs with the committed logs. Its goroutine does so in
-// the background, and Verified in the caller's.
+// the background, and Verify in the caller's.
 type Scrubber struct {
 	host    ScrubHost
 	cfg     ScrubConfig
@@ -261,11 +261,11 @@ func (s *Scrubber) due(all []*scrubbedLog) []*scrubbedLog {
 		default:
 			continue // another goroutine reads it
 		}
-		at, waits, under := sl.begun, time.Now().Before(sl.pause), sl.unfinished()
+		at, waits, unfinished := sl.begun, time.Now().Before(sl.pause), sl.unfinished()
 		<-sl.busy
 		switch {
 		case waits:
-		case under:
+		case unfinished:
 			began[sl] = time.Time{}
 			out = append(out, sl)
 		case time.Since(at) >= s.cfg.Interval:

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/stamp"
@@ -136,7 +138,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			return f, nil
 		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Compacted():
 			return newFinding(CauseDivergent, r.pos, "there is no batch, though the broker's log starts at %d and ends above", logStart), nil
-		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == 2: // CORRUPT_MESSAGE
+		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code:
 			return newFinding(CauseCorrupt, r.pos, "the batch there cannot be read: %v", err), nil
 		case code != nil && !code.Retriable() && !errors.Is(err, broker.ErrNoTopic):
 			f := newFinding(CauseCorrupt, r.pos, "the broker cannot read the batch there: %v", err)
@@ -160,7 +162,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			if err != nil {
 				return newFinding(CauseCorrupt, r.pos, "the bytes there are no batch: %v", err), nil
 			}
-			if b.BaseOffset()+int64(b.LastOffsetDelta()) < r.pos && b.LastOffsetDelta() >= 0 && r.first {
+			if stamp.LastOffset(b) < r.pos && b.LastOffsetDelta() >= 0 && r.first {
 				raw = rest // a whole batch below the log start
 				continue
 			}
