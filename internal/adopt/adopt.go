@@ -86,22 +86,15 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 // CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The
 // key of held is the node.
 func CompareForeign(held map[int32][]survey.ForeignTopic) []ForeignTopic {
-	by := make(map[string]*ForeignTopic)
+	copies := make(map[string][]ForeignCopy)
 	for _, id := range slices.Sorted(maps.Keys(held)) {
 		for _, t := range held[id] {
-			f := by[t.Name]
-			if f == nil {
-				f = &ForeignTopic{Name: t.Name}
-				by[t.Name] = f
-			}
-			f.Copies = append(f.Copies, copyOf(id, t))
+			copies[t.Name] = append(copies[t.Name], copyOf(id, t))
 		}
 	}
 	out := []ForeignTopic{}
-	for _, name := range slices.Sorted(maps.Keys(by)) {
-		f := by[name]
-		f.State = relation(f.Copies)
-		out = append(out, *f)
+	for _, name := range slices.Sorted(maps.Keys(copies)) {
+		out = append(out, ForeignTopic{Name: name, State: relation(copies[name]), Copies: copies[name]})
 	}
 	return out
 }

@@ -21,7 +21,7 @@ const (
 func (c *Adopter) adoptLoop(ctx context.Context) {
 	t := time.NewTicker(cmp.Or(c.cfg.AdoptEvery, adoptEvery))
 	defer t.Stop()
-	said, done := false, false
+	warned, done := false, false
 	auto := &autoAdopt{c: c, retryAt: make(map[string]time.Time)}
 	for {
 		select {
@@ -30,7 +30,7 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 			return
 		}
 		if !done && c.cfg.Broker().Up {
-			done = c.reportForeign(ctx, &said)
+			done = c.reportForeign(ctx, &warned)
 		}
 		switch {
 		case !c.cfg.AutoAdopt:
@@ -45,7 +45,7 @@ func (c *Adopter) adoptLoop(ctx context.Context) {
 // reportForeign stores which topics of the local broker an earlier cluster wrote, and logs once
 // that there are foreign topics. It returns false if it must be called again: the broker did
 // not answer, or it has topics of an earlier cluster.
-func (c *Adopter) reportForeign(ctx context.Context, said *bool) (done bool) {
+func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	topics, err := c.brokers.foreign.Foreign(ctx)
@@ -68,11 +68,11 @@ func (c *Adopter) reportForeign(ctx context.Context, said *bool) (done bool) {
 		}
 	}
 	c.view.SetFormerTopics(former)
-	if len(names) > 0 && !*said {
+	if len(names) > 0 && !*warned {
 		c.log.Warn("the broker holds topics that are not lockstep's: clients do not see them until they are adopted; `lockstep adopt` lists them",
 			"topics", len(names), "first", names[0])
 	}
-	*said = true
+	*warned = true
 	return len(former) == 0
 }
 

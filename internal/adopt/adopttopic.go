@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/survey"
@@ -108,10 +107,8 @@ func (p *adoptPlan) choose() error {
 		}
 		p.source = p.order.From
 	}
-	for _, id := range p.order.Discard {
-		if id == p.source {
-			return fmt.Errorf("adopt topic %s: node %d cannot be both the source and given up", p.order.Topic, id)
-		}
+	if slices.Contains(p.order.Discard, p.source) {
+		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and given up", p.order.Topic, p.source)
 	}
 	return nil
 }
@@ -129,37 +126,29 @@ func (p *adoptPlan) silence() string {
 
 // compareCopies reads the source, and every copy that may be equal to it.
 func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64) error {
-	type answer struct {
-		survey *survey.Content
-		err    error
-	}
-	answers := make(map[int32]*answer)
-	var wg sync.WaitGroup
+	var nodes []int32
 	for id, t := range p.copies {
-		if !slices.Equal(t.Partitions, p.copies[p.source].Partitions) {
-			continue
+		if slices.Equal(t.Partitions, p.copies[p.source].Partitions) {
+			nodes = append(nodes, id)
 		}
-		a := new(answer)
-		answers[id] = a
-		wg.Go(func() {
-			a.survey, a.err = c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true})
-		})
 	}
-	wg.Wait()
-	src := answers[p.source]
-	switch {
-	case src.err != nil:
-		return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, p.source, src.err)
-	case src.survey.Problem != "":
-		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(src.survey.Problem, "it "))
+	contents, errs := askEach(nodes, func(id int32) (*survey.Content, error) {
+		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true})
+	})
+	p.survey = contents[p.source]
+	switch err := errs[p.source]; {
+	case err != nil:
+		return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, p.source, err)
+	case p.survey.Problem != "":
+		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(p.survey.Problem, "it "))
 	}
-	p.survey, p.same = src.survey, make(map[int32]*survey.Content)
-	for id, a := range answers {
-		switch {
-		case a.err != nil:
-			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, a.err)
-		case a.survey.Problem == "" && survey.SameLog(a.survey.Partitions, p.survey.Partitions):
-			p.same[id] = a.survey
+	p.same = make(map[int32]*survey.Content)
+	for _, id := range nodes {
+		switch content, err := contents[id], errs[id]; {
+		case err != nil:
+			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, err)
+		case content.Problem == "" && survey.SameLog(content.Partitions, p.survey.Partitions):
+			p.same[id] = content
 		}
 	}
 	return nil

@@ -2,13 +2,11 @@ package adopt
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -64,21 +62,6 @@ func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*survey
 	return content, err
 }
 
-// answerJSON turns a function into a handler of peer calls, with JSON in both directions.
-func answerJSON[Q, A any](f func(context.Context, Q) (A, error)) transport.Handler {
-	return func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-		var q Q
-		if err := json.Unmarshal(payload, &q); err != nil {
-			return nil, fmt.Errorf("read a request about the broker's topics: %w", err)
-		}
-		out, err := f(ctx, q)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(out)
-	}
-}
-
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given
 // name.
 func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]survey.ForeignTopic, error) {
@@ -103,45 +86,22 @@ func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32]
 
 // askBrokers asks every node whose broker is up; here answers for this node.
 func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (answers map[int32]A, silent map[int32]string) {
-	answers, silent = make(map[int32]A), make(map[int32]string)
-	payload, err := json.Marshal(q)
-	if err != nil {
-		return answers, silent
-	}
 	announced := c.view.Announcements()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range c.node.Peers() {
-		if a := announced[id]; a == nil || !a.Broker.Up {
-			mu.Lock()
-			silent[id] = "the node is not heard of"
-			if a != nil {
-				silent[id] = "its broker is unreachable"
-			}
-			mu.Unlock()
-			continue
+	answers, errs := askEach(c.node.Peers(), func(id int32) (none A, err error) {
+		switch a := announced[id]; {
+		case a == nil:
+			return none, errors.New("the node is not heard of")
+		case !a.Broker.Up:
+			return none, errors.New("its broker is unreachable")
+		case id == c.self:
+			return here(ctx, q)
 		}
-		wg.Go(func() {
-			var out A
-			var err error
-			if id == c.self {
-				out, err = here(ctx, q)
-			} else {
-				var raw []byte
-				if raw, err = c.node.Call(ctx, id, method, payload); err == nil {
-					err = json.Unmarshal(raw, &out)
-				}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				silent[id] = err.Error()
-				return
-			}
-			answers[id] = out
-		})
+		return callJSON[A](ctx, c.node, id, method, q)
+	})
+	silent = make(map[int32]string)
+	for id, err := range errs {
+		silent[id] = err.Error()
 	}
-	wg.Wait()
 	return answers, silent
 }
 
@@ -150,19 +110,8 @@ func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*su
 	if id == c.self {
 		return c.foreign.Survey(ctx, q.Name, q.Topic)
 	}
-	payload, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	raw, err := c.node.Call(ctx, id, transport.MethodSurveyTopic, payload)
-	if err != nil {
-		return nil, err
-	}
-	out := new(survey.Content)
-	if err := json.Unmarshal(raw, out); err != nil {
-		return nil, fmt.Errorf("read what the node says: %w", err)
-	}
-	return out, nil
+	content, err := callJSON[survey.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
+	return &content, err
 }
 
 // newTopic is the request of transport.MethodCheckTopic.

@@ -1,14 +1,13 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"lockstep/fsm"
@@ -49,37 +48,20 @@ type LeaveReport struct {
 func (c *Adopter) Leave(ctx context.Context) map[int32]LeaveReport {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	out := make(map[int32]LeaveReport)
 	announced := c.view.Announcements()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range c.node.Peers() {
-		wg.Go(func() {
-			r := LeaveReport{Error: "the node is not heard of: start it"}
-			switch {
-			case id == c.cfg.Self:
-				r = c.leaveHere(ctx)
-			case announced[id] != nil:
-				r = c.leaveAt(ctx, id)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			out[id] = r
-		})
+	reports, errs := askEach(c.node.Peers(), func(id int32) (LeaveReport, error) {
+		switch {
+		case id == c.cfg.Self:
+			return c.leaveHere(ctx), nil
+		case announced[id] == nil:
+			return LeaveReport{}, errors.New("the node is not heard of: start it")
+		}
+		return callJSON[LeaveReport](ctx, c.node, id, transport.MethodLeave, nil)
+	})
+	for id, err := range errs {
+		reports[id] = LeaveReport{Error: err.Error()}
 	}
-	wg.Wait()
-	return out
-}
-
-func (c *Adopter) leaveAt(ctx context.Context, id int32) (r LeaveReport) {
-	raw, err := c.node.Call(ctx, id, transport.MethodLeave, nil)
-	if err == nil {
-		err = json.Unmarshal(raw, &r)
-	}
-	if err != nil {
-		return LeaveReport{Error: err.Error()}
-	}
-	return r
+	return reports
 }
 
 // handleLeave answers transport.MethodLeave.
@@ -148,10 +130,7 @@ func (c *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occup
 	})
 	for _, offsets := range out {
 		slices.SortFunc(offsets, func(a, b broker.TopicOffset) int {
-			if a.Topic != b.Topic {
-				return strings.Compare(a.Topic, b.Topic)
-			}
-			return int(a.Partition - b.Partition)
+			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 		})
 	}
 	return out, occupied

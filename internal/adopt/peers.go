@@ -1,0 +1,62 @@
+package adopt
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+
+	"lockstep/internal/raftnode"
+	"lockstep/transport"
+)
+
+// answerJSON turns a function into a handler of peer calls, with JSON in both directions.
+func answerJSON[Q, A any](f func(context.Context, Q) (A, error)) transport.Handler {
+	return func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+		var q Q
+		if err := json.Unmarshal(payload, &q); err != nil {
+			return nil, fmt.Errorf("read a request about the broker's topics: %w", err)
+		}
+		out, err := f(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(out)
+	}
+}
+
+// callJSON makes a peer call with JSON in both directions. If q is nil, the request is empty.
+func callJSON[A any](ctx context.Context, n *raftnode.Node, id int32, method uint8, q any) (answer A, err error) {
+	var payload []byte
+	if q != nil {
+		if payload, err = json.Marshal(q); err != nil {
+			return answer, err
+		}
+	}
+	raw, err := n.Call(ctx, id, method, payload)
+	if err == nil {
+		err = json.Unmarshal(raw, &answer)
+	}
+	return answer, err
+}
+
+// askEach asks all nodes at the same time. Each node is in answers or in errs.
+func askEach[A any](nodes []int32, ask func(id int32) (A, error)) (answers map[int32]A, errs map[int32]error) {
+	answers, errs = make(map[int32]A), make(map[int32]error)
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, id := range nodes {
+		wg.Go(func() {
+			answer, err := ask(id)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				errs[id] = err
+			} else {
+				answers[id] = answer
+			}
+		})
+	}
+	wg.Wait()
+	return answers, errs
+}
