@@ -2,6 +2,7 @@ package weakbroker
 
 import (
 	"bufio"
+	"context"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -21,13 +22,16 @@ const (
 // answers are always in order.
 type client struct {
 	f       *Front
+	ctx     context.Context // its end closes the connections to the client and to the broker
 	answers chan chan []byte
-	idle    chan *link // to the broker
+	idle    chan net.Conn // to the broker; each carries one request at a time
 }
 
 func (f *Front) serve(conn net.Conn) {
-	defer f.end(conn)
-	c := &client{f: f, answers: make(chan chan []byte, mostAtOnce), idle: make(chan *link, mostAtOnce)}
+	ctx, cancel := context.WithCancel(f.ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	c := &client{f: f, ctx: ctx, answers: make(chan chan []byte, mostAtOnce), idle: make(chan net.Conn, mostAtOnce)}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for answer := range c.answers {
@@ -60,10 +64,6 @@ func (f *Front) serve(conn net.Conn) {
 	}
 	close(c.answers)
 	wg.Wait()
-	close(c.idle)
-	for l := range c.idle {
-		f.end(l)
-	}
 }
 
 // request returns the answer frame, or nil to close the connection.
@@ -95,25 +95,24 @@ func (c *client) request(frame []byte) []byte {
 
 // pass forwards a frame to the broker and returns its answer.
 func (c *client) pass(frame []byte) []byte {
-	var l *link
+	var broker net.Conn
 	select {
-	case l = <-c.idle:
+	case broker = <-c.idle:
 	default:
 		var err error
-		if l, err = c.f.dial(); err != nil {
+		if broker, err = new(net.Dialer).DialContext(c.ctx, "tcp", c.f.upstream); err != nil {
 			return nil
 		}
+		context.AfterFunc(c.ctx, func() { _ = broker.Close() })
 	}
 	out := append(kafkawire.AppendFrameSize(nil, len(frame)), frame...)
-	if _, err := l.Write(out); err != nil {
-		c.f.end(l)
+	if _, err := broker.Write(out); err != nil {
 		return nil
 	}
-	answer, err := kafkawire.ReadResponseFrame(l.in, maxFrame)
+	answer, err := kafkawire.ReadResponseFrame(broker, maxFrame)
 	if err != nil {
-		c.f.end(l)
 		return nil
 	}
-	c.idle <- l
+	c.idle <- broker
 	return append(kafkawire.AppendFrameSize(nil, len(answer)), answer...)
 }

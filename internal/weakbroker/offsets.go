@@ -19,15 +19,12 @@ func (f *Front) noteBatch(at partitionOf, base, count int64, refused bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	o := f.offsets[at]
-	if o == nil {
-		o = new(offsets)
-		f.offsets[at] = o
-	}
 	if refused {
 		o.hidden += count
 	} else {
 		o.end, o.hidden = base+count, 0
 	}
+	f.offsets[at] = o
 }
 
 func (f *Front) noteDeleted(topic string) {
@@ -35,7 +32,7 @@ func (f *Front) noteDeleted(topic string) {
 	defer f.mu.Unlock()
 	for at, o := range f.offsets {
 		if at.topic == topic {
-			*o = offsets{kept: o.kept + o.end}
+			f.offsets[at] = offsets{kept: o.kept + o.end}
 		}
 	}
 }
@@ -58,7 +55,7 @@ func (f *Front) listOffsets(req *kmsg.ListOffsetsRequest) func(kmsg.Response) {
 				if f.weak[NoTimeSearch] && asked[at] >= 0 {
 					p.Offset = 500
 				}
-				if o := f.offsets[at]; o != nil && asked[at] == -1 && p.ErrorCode == 0 {
+				if o := f.offsets[at]; asked[at] == -1 && p.ErrorCode == 0 {
 					p.Offset -= o.hidden
 					if f.weak[KeepsOffsets] {
 						p.Offset += o.kept

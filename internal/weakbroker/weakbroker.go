@@ -3,8 +3,7 @@
 package weakbroker
 
 import (
-	"bufio"
-	"errors"
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -72,19 +71,20 @@ type Front struct {
 	ln       net.Listener
 	upstream string
 	weak     map[Weakness]bool
+	ctx      context.Context // ended by Close
+	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
 	mu        sync.Mutex
-	conns     map[net.Conn]bool
-	closed    bool
 	producers map[sequenceOf]int32 // the next sequence of each
-	offsets   map[partitionOf]*offsets
+	offsets   map[partitionOf]offsets
 }
 
 // Serve starts a Front for the broker at upstream.
 func Serve(ln net.Listener, upstream string, weak ...Weakness) *Front {
-	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool), conns: make(map[net.Conn]bool),
-		producers: make(map[sequenceOf]int32), offsets: make(map[partitionOf]*offsets)}
+	f := &Front{ln: ln, upstream: upstream, weak: make(map[Weakness]bool),
+		producers: make(map[sequenceOf]int32), offsets: make(map[partitionOf]offsets)}
+	f.ctx, f.cancel = context.WithCancel(context.Background())
 	for _, w := range weak {
 		f.weak[w] = true
 	}
@@ -95,32 +95,8 @@ func Serve(ln net.Listener, upstream string, weak ...Weakness) *Front {
 // Close ends every connection and returns when all goroutines have ended.
 func (f *Front) Close() {
 	_ = f.ln.Close()
-	f.mu.Lock()
-	f.closed = true
-	for c := range f.conns {
-		_ = c.Close()
-	}
-	f.mu.Unlock()
+	f.cancel()
 	f.wg.Wait()
-}
-
-// keep registers a connection for Close. It returns false after Close.
-func (f *Front) keep(c net.Conn) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.closed {
-		_ = c.Close()
-		return false
-	}
-	f.conns[c] = true
-	return true
-}
-
-func (f *Front) end(c net.Conn) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.conns, c)
-	_ = c.Close()
 }
 
 func (f *Front) accept() {
@@ -129,27 +105,6 @@ func (f *Front) accept() {
 		if err != nil {
 			return
 		}
-		if f.keep(c) {
-			f.wg.Go(func() { f.serve(c) })
-		}
+		f.wg.Go(func() { f.serve(c) })
 	}
-}
-
-// link is a connection to the broker. It carries one request at a time.
-type link struct {
-	net.Conn
-	in *bufio.Reader
-}
-
-var errClosed = errors.New("closed")
-
-func (f *Front) dial() (*link, error) {
-	c, err := net.Dial("tcp", f.upstream)
-	if err != nil {
-		return nil, err
-	}
-	if !f.keep(c) {
-		return nil, errClosed
-	}
-	return &link{c, bufio.NewReader(c)}, nil
 }
