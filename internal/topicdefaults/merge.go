@@ -13,15 +13,15 @@ import (
 // the node with the lowest id. min.insync.replicas is the exception: with the largest
 // value, a write is refused rather than less safe than one broker's settings demand.
 func merge(nodes map[int32]map[string]string) map[string]string {
-	said := make(map[string][]string)
+	byName := make(map[string][]string)
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		for name, value := range nodes[id] {
-			said[name] = append(said[name], value)
+			byName[name] = append(byName[name], value)
 		}
 	}
-	out := make(map[string]string, len(said))
-	delete(said, refusedCodecs)
-	for name, values := range said {
+	out := make(map[string]string, len(byName))
+	delete(byName, refusedCodecs)
+	for name, values := range byName {
 		out[name] = mergeValues(name, values)
 	}
 	return out

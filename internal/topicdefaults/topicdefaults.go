@@ -270,8 +270,8 @@ func (d *Defaults) read(from int32, payload []byte) (message, error) {
 		d.noteSettings(from, m.Settings)
 	}
 	for _, id := range d.cfg.Nodes() {
-		if said := m.Others[id]; said != nil && id != d.cfg.Self {
-			d.noteSecondHand(id, said)
+		if settings := m.Others[id]; settings != nil && id != d.cfg.Self {
+			d.noteSecondHand(id, settings)
 		}
 	}
 	return m, nil
@@ -321,9 +321,9 @@ func (d *Defaults) publish() {
 	defer d.mu.Unlock()
 	s := &State{Nodes: make(map[int32]map[string]string)}
 	for _, id := range members {
-		if said, ok := d.nodes[id]; ok {
-			s.Nodes[id] = said
-			s.RefusedCodecs |= kafkawire.ParseCodecs(said[refusedCodecs])
+		if settings, ok := d.nodes[id]; ok {
+			s.Nodes[id] = settings
+			s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
 		}
 	}
 	if own, ok := d.nodes[d.cfg.Self]; ok {
@@ -332,7 +332,7 @@ func (d *Defaults) publish() {
 	}
 	s.Merged = merge(s.Nodes)
 	s.Complete = s.Own != nil && (len(s.Nodes) == len(members) || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
-	if old := d.state.Get(); old.Complete != s.Complete || !maps.EqualFunc(old.Nodes, s.Nodes, func(a, b map[string]string) bool { return maps.Equal(a, b) }) {
+	if old := d.state.Get(); old.Complete != s.Complete || !maps.EqualFunc(old.Nodes, s.Nodes, maps.Equal) {
 		d.state.Set(s)
 	}
 }
@@ -353,8 +353,8 @@ func Differences(nodes map[int32]map[string]string) []Difference {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		d := Difference{Setting: name, Broker: broker.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: all[name]}
 		same := true
-		for id, said := range nodes {
-			value, ok := said[name]
+		for id, settings := range nodes {
+			value, ok := settings[name]
 			if !ok {
 				continue // a broker of another version may lack it
 			}
