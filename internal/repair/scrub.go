@@ -169,17 +169,21 @@ func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
 
 // Run scrubs until the context ends. It reads each log once per interval, the one that waited
 // longest first. In between it checks the ends of all logs, for new batches and foreign ones.
-// With very many logs that takes long, so the pause grows with it.
+// With very many logs that takes long, so the pause grows with it. It grows only after two slow
+// rounds, because one may be due to a broker that hung.
 func (s *Scrubber) Run(ctx context.Context) {
 	if s.cfg.Interval <= 0 {
 		return
 	}
 	pace := min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
+	var tookBefore time.Duration
 	for ctx.Err() == nil {
 		begin := time.Now()
 		all := s.all()
 		s.checkEnds(ctx, all)
-		next := time.Now().Add(max(pace-time.Since(begin), checkEndsRest*time.Since(begin)))
+		took := time.Since(begin)
+		next := time.Now().Add(max(pace, checkEndsRest*min(took, tookBefore)))
+		tookBefore = took
 		for queue := s.due(all); len(queue) > 0 && time.Now().Before(next); {
 			sl := queue[0]
 			s.scrubPart(ctx, sl, scrubBytes)

@@ -1,8 +1,11 @@
 package repair
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -49,5 +52,40 @@ func TestScrubConfirmsAFinding(t *testing.T) {
 	}
 	if len(w.p.findings) != 1 || !strings.HasPrefix(w.p.findings[0], string(CauseDivergent)) {
 		t.Errorf("findings %v", w.p.findings)
+	}
+}
+
+// slowHost has no partitions, and each of its rounds takes a given time.
+type slowHost struct {
+	ScrubHost
+	takes  func(round int) time.Duration
+	rounds int
+}
+
+func (h *slowHost) Partitions() []ScrubTarget { return nil }
+
+func (h *slowHost) ForgetDeletedTopics() {
+	time.Sleep(h.takes(h.rounds))
+	h.rounds++
+}
+
+// A broker that hangs once must not stop the scrub for long. Very many logs make every round
+// slow, and then the scrub rests.
+func TestScrubRestsOnlyIfRoundsStaySlow(t *testing.T) {
+	roundsInTenMinutes := func(takes func(round int) time.Duration) int {
+		host := &slowHost{takes: takes}
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			NewScrubber(host, ScrubConfig{Interval: time.Hour}, hclog.NewNullLogger()).Run(ctx)
+		})
+		return host.rounds
+	}
+	hangsOnce := func(round int) time.Duration { return map[int]time.Duration{2: 30 * time.Second}[round] }
+	if n := roundsInTenMinutes(hangsOnce); n < 50 {
+		t.Errorf("%d rounds if one takes 30 s, want one every 10 s", n)
+	}
+	if n := roundsInTenMinutes(func(int) time.Duration { return 4 * time.Second }); n > 5 {
+		t.Errorf("%d rounds if each takes 4 s, want one every 200 s", n)
 	}
 }
