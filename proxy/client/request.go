@@ -34,6 +34,8 @@ type Conn struct {
 	RightsTimeout time.Duration // for an answer about rights, if the client waits for nothing else from the broker
 	HasUsers      func() bool   // the broker may tell clients apart
 
+	BrokerVersion func(key, version int16) int16 // version, or the brokers' newest if that is older
+
 	Warn  func(host, reason, event string, args ...any) // logs a repeated warning once in a while
 	Guard func(what string, fn func())                  // a panic of fn closes this connection alone
 	Go    func(what string, fn func())                  // runs fn, guarded, on a goroutine that the connection's end waits for

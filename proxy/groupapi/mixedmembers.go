@@ -115,6 +115,8 @@ func (a *API) mixedOffsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest
 	if !t.asksToJoin(req.MemberID) {
 		t = nil
 	}
+	// Before it had read its catalog, this node may have offered a version that the broker lacks.
+	req.SetVersion(r.BrokerVersion(r.Key, r.Version))
 	got, err := client.Ask[*kmsg.OffsetCommitResponse](r, req)
 	if err != nil {
 		return client.AnswerCode(req, brokerFailed(r, req.Group, err)), nil

@@ -39,28 +39,29 @@ func (s *Server) offered() []kafkawire.API {
 	served := kafkawire.Served()
 	// A node that has just started does not know yet whether the consumer protocol is there.
 	// If it were missing, librdkafka would give up for good.
-	v := s.cluster.View()
-	if v.CatalogReady && !v.ConsumerProtocol {
+	if v := s.cluster.View(); v.CatalogReady && !v.ConsumerProtocol {
 		served = slices.DeleteFunc(served, func(a kafkawire.API) bool { return a.ConsumerProtocol })
-	}
-	if s.cfg.BrokerVersions == nil {
-		return served
-	}
-	brokers := s.cfg.BrokerVersions()
-	if len(brokers) == 0 {
-		return served
-	}
-	// Members of the consumer protocol need version 9 of these, which a broker may lack. By then
-	// the catalog answers both alone.
-	for i := range served {
-		if key := kmsg.Key(served[i].Key); v.ConsumerProtocol && (key == kmsg.OffsetCommit || key == kmsg.OffsetFetch) {
-			served[i].NeedsNoBroker = true
+	} else {
+		// Members of the consumer protocol need version 9 of these, which a broker may lack. By
+		// then the catalog answers both alone.
+		for i := range served {
+			if key := kmsg.Key(served[i].Key); key == kmsg.OffsetCommit || key == kmsg.OffsetFetch {
+				served[i].NeedsNoBroker = true
+			}
 		}
 	}
-	return kafkawire.Intersect(served, brokers)
+	if brokers := s.cfg.BrokerVersions(); len(brokers) > 0 {
+		return kafkawire.Intersect(served, brokers)
+	}
+	return served
 }
 
-// offers reports whether a version is served now.
-func (s *Server) offers(key, version int16) bool {
-	return slices.ContainsFunc(s.offered(), func(a kafkawire.API) bool { return a.Key == key && a.Accepts(version) })
+// brokerVersion returns version, or the newest that the brokers offer if that is older.
+func (s *Server) brokerVersion(key, version int16) int16 {
+	for _, api := range s.cfg.BrokerVersions() {
+		if api.ApiKey == key {
+			return min(version, api.MaxVersion)
+		}
+	}
+	return version
 }

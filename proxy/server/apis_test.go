@@ -104,12 +104,39 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 		t.Errorf("Metadata needs no broker: up to %d, %t", most, ok)
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch} {
-		for consumerProtocol, want := range map[bool]int16{false: 8, true: 9} {
-			f.cluster.update(func(v *proxy.View) { v.ConsumerProtocol = consumerProtocol })
-			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != want {
-				t.Errorf("%s, consumer protocol %t: up to %d, want %d", key.Name(), consumerProtocol, most, want)
+		for _, tc := range []struct {
+			catalogReady, consumerProtocol bool
+			want                           int16
+		}{
+			{true, false, 8},
+			{true, true, 9},
+			{false, true, 9},
+			{false, false, 9}, // the consumer protocol is offered, and the client keeps this answer
+		} {
+			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.ConsumerProtocol = tc.catalogReady, tc.consumerProtocol })
+			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {
+				t.Errorf("%s, %+v: up to %d", key.Name(), tc, most)
 			}
 		}
+	}
+}
+
+// TestCommitNewerThanTheBrokers: a node offered version 9 before it had read its catalog, and
+// then finds that brokers still manage the members. It asks its broker in a version that it has.
+func TestCommitNewerThanTheBrokers(t *testing.T) {
+	f := newFixture(t, func(c *Config) {
+		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey {
+			return []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.OffsetCommit), MaxVersion: 7}}
+		}
+	})
+	f.createTopic("orders", 1, nil)
+	f.broker.ControlKey(int16(kmsg.OffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		f.broker.KeepControl()
+		return nil, kerr.UnsupportedVersion, req.GetVersion() > 7 // closes the connection, as Kafka does
+	})
+	codes := commitCodes(do[*kmsg.OffsetCommitResponse](f.dial(), 9, commitOf("g", -1, "orders", 5)))
+	if !slices.Equal(codes, []int16{0}) || len(f.committedBy("g")) != 1 {
+		t.Errorf("codes %v, committed %v", codes, f.committedBy("g"))
 	}
 }
 

@@ -98,8 +98,8 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 // saslAuthenticate asks the broker in version 1 even if the client asks in version 0: its
 // session ends, though it is not told when.
 func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Response, error) {
-	if r.Version == 0 && r.c.srv.offers(r.Key, 1) {
-		req.SetVersion(1)
+	if r.Version == 0 {
+		req.SetVersion(r.BrokerVersion(r.Key, 1))
 	}
 	resp, err := client.Ask[*kmsg.SASLAuthenticateResponse](&r.Request, req)
 	if err != nil {

@@ -84,9 +84,7 @@ func (c *conn) passToken(token []byte, s *slot) (answer []byte, over bool, err e
 	r := c.newRequest(kafkawire.RequestHeader{Key: s.key}, kmsg.NameForKey(s.key), nil, nil, s)
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SASLAuthBytes = token
-	if c.srv.offers(s.key, 1) {
-		req.SetVersion(1)
-	}
+	req.SetVersion(c.BrokerVersion(s.key, 1))
 	resp, err := client.Question[*kmsg.SASLAuthenticateResponse](c.Context, &r.Request, req)
 	if err != nil {
 		return nil, false, r.Unanswered(err)

@@ -172,6 +172,9 @@ func (c *Config) complete() error {
 	if c.BrokerJudges == nil {
 		c.BrokerJudges = yes
 	}
+	if c.BrokerVersions == nil {
+		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey { return nil }
+	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

@@ -71,7 +71,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Conn = client.Conn{
 		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
 		BrokerTimeout: limits.UpstreamTimeout, RightsTimeout: limits.RightsTimeout,
-		HasUsers: s.cfg.BrokerJudges, Warn: s.notices.warn, Guard: c.guard,
+		HasUsers: s.cfg.BrokerJudges, BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard,
 		Go: func(what string, fn func()) { c.work.Go(func() { c.guard(what, fn) }) },
 	}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
