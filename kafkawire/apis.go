@@ -95,11 +95,7 @@ func Served() []API { return slices.Clone(served) }
 
 // Lookup returns the allow-list's row for a key, and false if there is none.
 func Lookup(key int16) (API, bool) {
-	return find(served, key)
-}
-
-func find(apis []API, key int16) (API, bool) {
-	for _, api := range apis {
+	for _, api := range served {
 		if api.Key == key {
 			return api, true
 		}

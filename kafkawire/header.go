@@ -12,50 +12,44 @@ type RequestHeader struct {
 	Key, Version  int16
 	CorrelationID int32
 	ClientID      *string // nil when the client sent null
-	Flexible      bool    // the request is of a flexible version
 }
 
-// shape has what the header's form depends on, for one API.
-type shape struct {
-	known            bool
-	maxVersion       int16
-	requestFlexible  int16 // first flexible version of the request
-	responseFlexible int16 // first flexible version of the response
+// headerForm has what the form of an API's headers depends on.
+type headerForm struct {
+	known         bool
+	maxVersion    int16
+	firstFlexible int16 // of requests and responses; above maxVersion if no version is flexible
 }
 
-// shapes is indexed by API key and never written after init.
-var shapes = buildShapes()
+// headerForms is indexed by API key and never written after init.
+var headerForms = buildHeaderForms()
 
-func buildShapes() (table [kmsg.MaxKey + 1]shape) {
+func buildHeaderForms() (table [kmsg.MaxKey + 1]headerForm) {
 	for key := range table {
 		req := kmsg.RequestForKey(int16(key))
 		if req == nil {
 			continue
 		}
-		s := shape{known: true, maxVersion: req.MaxVersion()}
-		resp := req.ResponseKind()
-		s.requestFlexible = firstFlexible(s.maxVersion, func(v int16) bool { req.SetVersion(v); return req.IsFlexible() })
-		s.responseFlexible = firstFlexible(s.maxVersion, func(v int16) bool { resp.SetVersion(v); return resp.IsFlexible() })
-		table[key] = s
+		form := headerForm{known: true, maxVersion: req.MaxVersion()}
+		for ; form.firstFlexible <= form.maxVersion; form.firstFlexible++ {
+			if req.SetVersion(form.firstFlexible); req.IsFlexible() {
+				break
+			}
+		}
+		table[key] = form
 	}
 	return table
 }
 
-func firstFlexible(last int16, is func(int16) bool) int16 {
-	for v := int16(0); v <= last; v++ {
-		if is(v) {
-			return v
-		}
+func formOf(key int16) headerForm {
+	if key < 0 || int(key) >= len(headerForms) {
+		return headerForm{}
 	}
-	return last + 1
+	return headerForms[key]
 }
 
-func shapeOf(key int16) shape {
-	if key < 0 || int(key) >= len(shapes) {
-		return shape{}
-	}
-	return shapes[key]
-}
+// flexible reports whether a version has compact lengths and tagged fields.
+func (f headerForm) flexible(version int16) bool { return f.known && version >= f.firstFlexible }
 
 // headerlessKey is ControlledShutdown, whose version 0 has no client id.
 const headerlessKey = 7
@@ -80,21 +74,20 @@ func ParseRequestHeader(frame []byte) (RequestHeader, []byte, error) {
 	if r.err != nil {
 		return RequestHeader{}, nil, fmt.Errorf("parse request header: %w", r.err)
 	}
-	s := shapeOf(h.Key)
-	if !s.known {
+	form := formOf(h.Key)
+	if !form.known {
 		return h, nil, fmt.Errorf("%w: %d", ErrUnknownAPI, h.Key)
 	}
-	if h.Version < 0 || h.Version > s.maxVersion {
+	if h.Version < 0 || h.Version > form.maxVersion {
 		return h, nil, fmt.Errorf("%w: %s version %d", ErrUnsupportedVersion, kmsg.NameForKey(h.Key), h.Version)
 	}
-	h.Flexible = h.Version >= s.requestFlexible
 	if h.Key != headerlessKey || h.Version > 0 {
 		// The client id is never compact, so that a broker of any version can read it.
 		if id := r.nullableString(false); id != nil {
 			text := string(id)
 			h.ClientID = &text
 		}
-		r.tags(h.Flexible)
+		r.tags(form.flexible(h.Version))
 	}
 	if r.err != nil {
 		return h, nil, fmt.Errorf("parse request header: %w", r.err)
@@ -102,8 +95,7 @@ func ParseRequestHeader(frame []byte) (RequestHeader, []byte, error) {
 	return h, frame[r.pos:], nil
 }
 
-// AppendRequestHeader appends h without a frame size. The form depends on key and version,
-// not on h.Flexible.
+// AppendRequestHeader appends h without a frame size.
 func AppendRequestHeader(dst []byte, h RequestHeader) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.Key))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(h.Version))
@@ -119,7 +111,7 @@ func AppendRequestHeader(dst []byte, h RequestHeader) []byte {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(id)))
 		dst = append(dst, id...)
 	}
-	if s := shapeOf(h.Key); s.known && h.Version >= s.requestFlexible {
+	if formOf(h.Key).flexible(h.Version) {
 		dst = append(dst, 0) // no tagged fields
 	}
 	return dst
@@ -139,18 +131,12 @@ func AppendRequest(dst []byte, h RequestHeader, req kmsg.Request) []byte {
 func AppendResponse(dst []byte, key, version int16, corr int32, resp kmsg.Response) []byte {
 	start := len(dst)
 	dst = AppendFrameSize(dst, 0)
-	dst = AppendResponseHeader(dst, key, version, corr)
-	resp.SetVersion(version)
-	return sealFrame(resp.AppendTo(dst), start)
-}
-
-// AppendResponseHeader appends a response header without a frame size.
-func AppendResponseHeader(dst []byte, key, version int16, corr int32) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(corr))
-	if ResponseHeaderLen(key, version) > minResponseLen {
+	if responseFlexible(key, version) {
 		dst = append(dst, 0) // no tagged fields
 	}
-	return dst
+	resp.SetVersion(version)
+	return sealFrame(resp.AppendTo(dst), start)
 }
 
 // sealFrame writes the size field of the frame that starts at start.
@@ -159,20 +145,10 @@ func sealFrame(dst []byte, start int) []byte {
 	return dst
 }
 
-// ResponseHeaderLen returns the length in bytes of the response header without tagged
-// fields.
-func ResponseHeaderLen(key, version int16) int {
-	if responseFlexible(key, version) {
-		return minResponseLen + 1
-	}
-	return minResponseLen
-}
-
 // responseFlexible reports whether a response header has tagged fields. An ApiVersions
 // response has none, because the client does not know the broker's versions yet (KIP-511).
 func responseFlexible(key, version int16) bool {
-	s := shapeOf(key)
-	return s.known && key != keyApiVersions && version >= s.responseFlexible
+	return key != keyApiVersions && formOf(key).flexible(version)
 }
 
 // ParseResponseHeader splits the response to a request of this key and version into

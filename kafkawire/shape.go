@@ -158,7 +158,7 @@ func checkRequestShape(key, version int16, body []byte) error {
 	if !ok || !api.Accepts(version) {
 		return ErrUnsupportedVersion
 	}
-	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: version >= shapeOf(key).requestFlexible}
+	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: formOf(key).flexible(version)}
 	w.fields(compiledShapes[key], true)
 	return w.err
 }
