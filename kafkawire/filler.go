@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"math"
+	"math/bits"
+	"sort"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -99,7 +101,7 @@ func HasFiller(records []byte) bool {
 		if err != nil {
 			return false
 		}
-		if b.mayBeFiller() && b.IsFiller() {
+		if b.IsFiller() {
 			return true
 		}
 		records = rest
@@ -246,15 +248,7 @@ func (f *fillerLayout) repeated(until, i, back int) {
 
 // record returns the record whose byte i is at pos, or count if there is none.
 func (f *fillerLayout) record(i int) int {
-	lo, hi := 0, f.count
-	for lo < hi {
-		if mid := (lo + hi) / 2; f.at(mid, i) < f.pos {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return lo
+	return sort.Search(f.count, func(record int) bool { return f.at(record, i) >= f.pos })
 }
 
 // sequences appends a block of n sequences of size bytes: a literal, and a match at
@@ -279,14 +273,13 @@ func (f *fillerLayout) sequences(n, size, distance int) {
 	// and 1 repeats the last one.
 	code, extra := 0, 0
 	if distance > 0 {
-		for code = 1; 2<<code <= distance+3; code++ {
-		}
+		code = bits.Len(uint(distance+3)) - 1
 		extra = distance + 3 - 1<<code
 	}
 	const repeatModes = 0x54 // all three codes by RLE
 	b = append(b, repeatModes, 1, byte(code), byte(size-1-3))
-	for bits := extra | 1<<code; bits > 0; bits >>= 8 { // the highest bit ends the stream
-		b = append(b, byte(bits))
+	for stream := extra | 1<<code; stream > 0; stream >>= 8 { // the highest bit ends it
+		b = append(b, byte(stream))
 	}
 	f.block(2, 0, b, len(b))
 	f.pos += n * size

@@ -17,9 +17,6 @@ const (
 	minRequestLen = 8
 	// minResponseLen is the shortest response: a correlation id.
 	minResponseLen = 4
-	// frameStep is how much memory is allocated for a body at once. Beyond it, memory grows
-	// only with bytes that have arrived.
-	frameStep = 64 << 10
 )
 
 // ReadFrame reads one request frame from r and returns its body without the size field.
@@ -27,25 +24,33 @@ const (
 // the frame, io.ErrUnexpectedEOF if r ends within it, or ErrFrameSize, ErrFrameTooLarge,
 // ErrTLSOnPlaintext or ErrHTTP.
 func ReadFrame(r io.Reader, limit int32) ([]byte, error) {
-	size, err := ReadFrameSize(r, limit)
-	if err != nil {
-		return nil, err
-	}
-	return ReadFrameBody(r, size)
+	return readFrame(r, limit, minRequestLen)
 }
 
 // ReadResponseFrame is ReadFrame for responses, which may be as short as their correlation
 // id.
 func ReadResponseFrame(r io.Reader, limit int32) ([]byte, error) {
-	size, err := readSize(r, limit, minResponseLen)
+	return readFrame(r, limit, minResponseLen)
+}
+
+// readFrame takes memory as bytes arrive, so a frame that only claims a size costs little.
+func readFrame(r io.Reader, limit, least int32) ([]byte, error) {
+	size, err := readSize(r, limit, least)
 	if err != nil {
 		return nil, err
 	}
-	return ReadFrameBody(r, size)
+	body, err := io.ReadAll(io.LimitReader(r, int64(size)))
+	if err != nil {
+		return nil, err
+	}
+	if len(body) < int(size) {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return body, nil
 }
 
 // ReadFrameSize reads the size field of a request frame and checks it, with the errors of
-// ReadFrame. Between it and ReadFrameBody the caller can reserve memory.
+// ReadFrame. The caller can then reserve memory for the body.
 func ReadFrameSize(r io.Reader, limit int32) (int32, error) {
 	return readSize(r, limit, minRequestLen)
 }
@@ -79,32 +84,6 @@ func foreignProtocol(head [frameSizeLen]byte) error {
 		return ErrHTTP
 	}
 	return nil
-}
-
-// ReadFrameBody reads the size bytes after a size field. Memory doubles as bytes arrive, so
-// that a frame that claims 100 MiB costs 64 KiB at first. It returns io.ErrUnexpectedEOF if
-// r ends early.
-func ReadFrameBody(r io.Reader, size int32) ([]byte, error) {
-	if size < 0 || size > MaxFrameSize {
-		return nil, fmt.Errorf("%w: %d bytes", ErrFrameSize, size)
-	}
-	total := int(size)
-	body := make([]byte, min(total, frameStep))
-	for have := 0; ; {
-		n, err := io.ReadFull(r, body[have:])
-		if err != nil {
-			if err == io.EOF {
-				err = io.ErrUnexpectedEOF
-			}
-			return nil, err
-		}
-		if have += n; have == total {
-			return body, nil
-		}
-		grown := make([]byte, min(total, 2*have))
-		copy(grown, body)
-		body = grown
-	}
 }
 
 // AppendFrameSize appends the size field of a frame whose body has size bytes.

@@ -11,6 +11,9 @@ import (
 	"testing/iotest"
 )
 
+// frameStep is a size beyond the first buffers of a frame.
+const frameStep = 64 << 10
+
 func sized(size int32, body ...byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(size)), body...)
 }
@@ -96,9 +99,9 @@ func TestReadResponseFrame(t *testing.T) {
 	}
 }
 
-func TestReadFrameBodyRefusesSize(t *testing.T) {
-	for _, size := range []int32{-1, math.MinInt32, MaxFrameSize + 1, math.MaxInt32} {
-		if _, err := ReadFrameBody(bytes.NewReader(nil), size); !errors.Is(err, ErrFrameSize) {
+func TestReadFrameRefusesSizeWithoutALimit(t *testing.T) {
+	for size, want := range map[int32]error{-1: ErrFrameSize, math.MinInt32: ErrFrameSize, MaxFrameSize + 1: ErrFrameTooLarge, math.MaxInt32: ErrFrameTooLarge} {
+		if _, err := ReadFrame(bytes.NewReader(sized(size)), math.MaxInt32); !errors.Is(err, want) {
 			t.Errorf("size %d: %v", size, err)
 		}
 	}

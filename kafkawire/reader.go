@@ -72,24 +72,13 @@ func (r *reader) uvarint() uint32 {
 	if r.err != nil {
 		return 0
 	}
-	var v uint64
-	for i := 0; i < 5; i++ {
-		if r.pos+i >= len(r.buf) {
-			r.fail("varint is cut off")
-			return 0
-		}
-		c := r.buf[r.pos+i]
-		v |= uint64(c&0x7f) << (7 * i)
-		if c < 0x80 {
-			if v > 1<<32-1 {
-				break
-			}
-			r.pos += i + 1
-			return uint32(v)
-		}
+	v, n := binary.Uvarint(r.buf[r.pos:min(len(r.buf), r.pos+binary.MaxVarintLen32)])
+	if n <= 0 || v > math.MaxUint32 {
+		r.fail("varint is cut off or too long")
+		return 0
 	}
-	r.fail("varint is too long")
-	return 0
+	r.pos += n
+	return uint32(v)
 }
 
 // compactLen reads a compact length: stored plus one, so that 0 is null (-1).
@@ -97,16 +86,19 @@ func (r *reader) compactLen() int {
 	return int(r.uvarint()) - 1
 }
 
+// length reads the length of an array or a byte field; null is −1.
+func (r *reader) length(flexible bool) int {
+	if flexible {
+		return r.compactLen()
+	}
+	return int(r.int32())
+}
+
 // arrayLen reads an array's length; null is −1. least is the smallest encoding of an
 // element in bytes. A length that the remaining bytes cannot hold is refused, before memory
 // is allocated for it.
 func (r *reader) arrayLen(flexible bool, least int) int {
-	n := 0
-	if flexible {
-		n = r.compactLen()
-	} else {
-		n = int(r.int32())
-	}
+	n := r.length(flexible)
 	if r.err == nil && (n < -1 || n > r.remaining()/least) {
 		r.fail("array length out of bounds")
 	}
@@ -153,12 +145,7 @@ func (r *reader) string(flexible bool) []byte {
 
 // nullableBytes returns a byte field, nil if it is null.
 func (r *reader) nullableBytes(flexible bool) []byte {
-	n := 0
-	if flexible {
-		n = r.compactLen()
-	} else {
-		n = int(r.int32())
-	}
+	n := r.length(flexible)
 	if n == -1 && r.err == nil {
 		return nil
 	}
@@ -167,6 +154,16 @@ func (r *reader) nullableBytes(flexible bool) []byte {
 
 // tags skips a section of tagged fields and returns how many there were.
 func (r *reader) tags(flexible bool) int {
+	n := r.tagCount(flexible)
+	for range n {
+		r.uvarint() // tag
+		r.span(int(r.uvarint()))
+	}
+	return n
+}
+
+// tagCount reads how many tagged fields follow.
+func (r *reader) tagCount(flexible bool) int {
 	if !flexible {
 		return 0
 	}
@@ -174,10 +171,6 @@ func (r *reader) tags(flexible bool) int {
 	if n > maxTags {
 		r.fail("too many tagged fields")
 		return 0
-	}
-	for range n {
-		r.uvarint() // tag
-		r.span(int(r.uvarint()))
 	}
 	return int(n)
 }

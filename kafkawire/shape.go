@@ -215,15 +215,7 @@ func (w *shapeWalk) fields(all []field, tagged bool) {
 // knownTags reads the tagged fields of a struct, including the content of those in its
 // shape.
 func (w *shapeWalk) knownTags(all []field) {
-	if !w.flexible {
-		return
-	}
-	n := w.uvarint()
-	if n > maxTags {
-		w.fail("too many tagged fields")
-		return
-	}
-	for range n {
+	for range w.tagCount(w.flexible) {
 		tag := w.uvarint()
 		value := w.span(int(w.uvarint()))
 		for i := range all {
