@@ -9,7 +9,6 @@ import (
 // partitions.
 type FetchRequest struct {
 	MaxWaitMs, MinBytes, MaxBytes int32
-	IsolationLevel                int8 // 1 is read_committed
 	// SessionID and SessionEpoch are the client's (KIP-227); 0 and −1 if the version has
 	// none. If a client names a session, answer error 70: Lockstep creates no sessions.
 	SessionID, SessionEpoch int32
@@ -24,7 +23,6 @@ type FetchPartition struct {
 	Topic       []byte
 	Partition   int32
 	FetchOffset int64
-	MaxBytes    int32
 }
 
 // The smallest encodings in bytes, over all served versions, by which array lengths are
@@ -43,39 +41,43 @@ const (
 // PatchFetchRequest changes the body of a Fetch request (versions 4 to 12) in place, so
 // that the local broker can answer it. The length stays. It removes the session (id 0,
 // epoch −1), the leader epoch and the last fetched epoch (−1), because the brokers' epochs
-// are unrelated. It calls visit, if not nil, for each partition in order. An error of visit
-// ends the call and is returned.
+// are unrelated. It calls visit for each partition in order.
 //
 // It returns ErrUnsupportedVersion, ErrMalformed, or ErrFollowerFetch if the request claims
 // to come from a replica. After an error the body may be partly changed and must not be
 // sent.
-func PatchFetchRequest(version int16, body []byte, visit func(FetchPartition) error) (FetchRequest, error) {
+func PatchFetchRequest(version int16, body []byte, visit func(FetchPartition)) (FetchRequest, error) {
 	if version < fetchMin || version > fetchMax {
 		return FetchRequest{}, fmt.Errorf("patch fetch request: %w: %d", ErrUnsupportedVersion, version)
 	}
-	w := fetchRequestWalk{reader: reader{buf: body}, version: version, flexible: version >= 12}
-	req, err := w.walk(visit)
+	w := newFetchWalk(version, body)
+	req, err := w.request(visit)
 	if err != nil {
 		return req, fmt.Errorf("patch fetch request: %w", err)
 	}
 	return req, nil
 }
 
-type fetchRequestWalk struct {
+// fetchWalk reads a Fetch request or response.
+type fetchWalk struct {
 	reader
 	version  int16
 	flexible bool
 	tagged   bool // there was a tagged field
 }
 
-func (w *fetchRequestWalk) skipTags() {
+func newFetchWalk(version int16, body []byte) fetchWalk {
+	return fetchWalk{reader: reader{buf: body}, version: version, flexible: version >= 12}
+}
+
+func (w *fetchWalk) skipTags() {
 	if w.tags(w.flexible) > 0 {
 		w.tagged = true
 	}
 }
 
 // replaceInt32 returns a field's value and replaces it by v.
-func (w *fetchRequestWalk) replaceInt32(v int32) int32 {
+func (w *fetchWalk) replaceInt32(v int32) int32 {
 	b := w.span(4)
 	if b == nil {
 		return 0
@@ -85,13 +87,13 @@ func (w *fetchRequestWalk) replaceInt32(v int32) int32 {
 	return old
 }
 
-func (w *fetchRequestWalk) walk(visit func(FetchPartition) error) (FetchRequest, error) {
+func (w *fetchWalk) request(visit func(FetchPartition)) (FetchRequest, error) {
 	req := FetchRequest{SessionEpoch: sessionlessEpoch}
 	if replica := w.int32(); replica != -1 && w.err == nil {
 		return req, fmt.Errorf("%w: %d", ErrFollowerFetch, replica)
 	}
 	req.MaxWaitMs, req.MinBytes, req.MaxBytes = w.int32(), w.int32(), w.int32()
-	req.IsolationLevel = w.int8()
+	w.span(1) // isolation level
 	if w.version >= 7 {
 		req.SessionID = w.replaceInt32(0)
 		req.SessionEpoch = w.replaceInt32(sessionlessEpoch)
@@ -99,16 +101,11 @@ func (w *fetchRequestWalk) walk(visit func(FetchPartition) error) (FetchRequest,
 	for range w.array(w.flexible, minFetchTopic) {
 		topic := w.string(w.flexible)
 		for range w.array(w.flexible, minFetchPartition) {
-			p := w.partition(topic)
+			p := w.requestPartition(topic)
 			if w.err != nil {
 				return req, w.err
 			}
-			if visit == nil {
-				continue
-			}
-			if err := visit(p); err != nil {
-				return req, err
-			}
+			visit(p)
 		}
 		w.skipTags()
 	}
@@ -123,7 +120,7 @@ func (w *fetchRequestWalk) walk(visit func(FetchPartition) error) (FetchRequest,
 	return req, w.err // like Kafka, ignore bytes after the known fields
 }
 
-func (w *fetchRequestWalk) partition(topic []byte) FetchPartition {
+func (w *fetchWalk) requestPartition(topic []byte) FetchPartition {
 	p := FetchPartition{Topic: topic, Partition: w.int32()}
 	if w.version >= 9 {
 		w.replaceInt32(-1) // current leader epoch
@@ -135,14 +132,14 @@ func (w *fetchRequestWalk) partition(topic []byte) FetchPartition {
 	if w.version >= 5 {
 		w.int64() // log start offset, from followers only
 	}
-	p.MaxBytes = w.int32()
+	w.int32() // max bytes
 	w.skipTags()
 	return p
 }
 
 // skipForgotten skips the partitions that the client removes from the session. They stay in
 // the request: without a session the broker ignores them.
-func (w *fetchRequestWalk) skipForgotten() {
+func (w *fetchWalk) skipForgotten() {
 	for range w.array(w.flexible, minForgottenTopic) {
 		w.string(w.flexible)
 		w.span(4 * w.array(w.flexible, 4))

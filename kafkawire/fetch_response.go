@@ -7,9 +7,8 @@ import (
 
 // FetchResponse has the fields of a Fetch response before its partitions.
 type FetchResponse struct {
-	ThrottleMs int32
-	ErrorCode  int16
-	SessionID  int32
+	ErrorCode int16
+	SessionID int32
 	// Tagged is set if there are tagged fields anywhere. In version 12 they include the
 	// current leader and the diverging epoch, which contain the broker's own node id and
 	// epochs. To remove them, decode the response with kmsg.
@@ -23,8 +22,6 @@ type FetchResponsePartition struct {
 	Topic     []byte
 	Partition int32
 	Records   []byte
-	// Tagged is set if the partition has tagged fields.
-	Tagged bool
 
 	// head has the partition's fixed-width fields, from the index to the log start offset.
 	head []byte
@@ -68,16 +65,16 @@ func (p *FetchResponsePartition) SetPreferredReadReplica(node int32) {
 // WalkFetchResponse calls visit for each partition in the body of a Fetch response
 // (versions 4 to 12), in order and without copying. Before that it calls ShowBatches for
 // the partition's records. visit may change fixed-width fields through the partition, which
-// is valid only during the call. An error of visit ends the walk and is returned.
+// is valid only during the call.
 //
 // It returns ErrUnsupportedVersion or ErrMalformed. After an error the body may be partly
 // changed and must not be sent.
-func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePartition) error) (FetchResponse, error) {
+func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePartition)) (FetchResponse, error) {
 	if version < fetchMin || version > fetchMax {
 		return FetchResponse{}, fmt.Errorf("walk fetch response: %w: %d", ErrUnsupportedVersion, version)
 	}
-	w := fetchResponseWalk{reader: reader{buf: body}, version: version, flexible: version >= 12}
-	resp, err := w.walk(visit)
+	w := newFetchWalk(version, body)
+	resp, err := w.response(visit)
 	if err != nil {
 		return resp, fmt.Errorf("walk fetch response: %w", err)
 	}
@@ -90,50 +87,51 @@ func ShowBatches(records []byte) {
 	clearEpochs(records)
 }
 
-type fetchResponseWalk struct {
-	reader
-	version  int16
-	flexible bool
-	part     FetchResponsePartition // reused, so that visit costs no allocation
-}
-
-func (w *fetchResponseWalk) walk(visit func(*FetchResponsePartition) error) (FetchResponse, error) {
-	resp := FetchResponse{ThrottleMs: w.int32()}
-	if w.version >= 7 {
-		resp.ErrorCode, resp.SessionID = w.int16(), w.int32()
-	}
+func (w *fetchWalk) response(visit func(*FetchResponsePartition)) (FetchResponse, error) {
+	resp := w.responseHead()
+	var p FetchResponsePartition // reused, so that a partition costs no allocation
 	for range w.array(w.flexible, minFetchRespTopic) {
 		topic := w.string(w.flexible)
 		for range w.array(w.flexible, minFetchRespPart) {
-			w.partition(topic)
-			if w.err != nil {
+			if p = w.responsePartition(topic); w.err != nil {
 				return resp, w.err
 			}
-			resp.Tagged = resp.Tagged || w.part.Tagged
-			if err := visit(&w.part); err != nil {
-				return resp, err
-			}
+			visit(&p)
 		}
-		resp.Tagged = w.tags(w.flexible) > 0 || resp.Tagged
+		w.skipTags()
 	}
-	resp.Tagged = w.tags(w.flexible) > 0 || resp.Tagged
+	w.skipTags()
+	resp.Tagged = w.tagged
 	return resp, w.end()
 }
 
-func (w *fetchResponseWalk) partition(topic []byte) {
-	fixed := respLogStartOffset
-	if w.version >= 5 {
-		fixed += 8
+// responseHead reads the fields before the topics.
+func (w *fetchWalk) responseHead() (resp FetchResponse) {
+	w.int32() // throttle time
+	if w.version >= 7 {
+		resp.ErrorCode, resp.SessionID = w.int16(), w.int32()
 	}
-	p := FetchResponsePartition{Topic: topic, head: w.span(fixed)}
+	return resp
+}
+
+// partitionHead reads the fixed-width fields of a response's partition.
+func (w *fetchWalk) partitionHead() []byte {
+	if w.version >= 5 {
+		return w.span(respLogStartOffset + 8)
+	}
+	return w.span(respLogStartOffset)
+}
+
+func (w *fetchWalk) responsePartition(topic []byte) FetchResponsePartition {
+	p := FetchResponsePartition{Topic: topic, head: w.partitionHead()}
 	if p.head != nil {
 		p.Partition = int32(binary.BigEndian.Uint32(p.head))
 	}
 	for range w.arrayLen(w.flexible, minAbortedTxn) { // null is −1: no iteration
 		w.span(minAbortedTxn)
-		p.Tagged = w.tags(w.flexible) > 0 || p.Tagged
+		w.skipTags()
 		if w.err != nil {
-			return
+			return p
 		}
 	}
 	if w.version >= 11 {
@@ -141,6 +139,6 @@ func (w *fetchResponseWalk) partition(topic []byte) {
 	}
 	p.Records = w.nullableBytes(w.flexible)
 	ShowBatches(p.Records)
-	p.Tagged = w.tags(w.flexible) > 0 || p.Tagged
-	w.part = p
+	w.skipTags()
+	return p
 }

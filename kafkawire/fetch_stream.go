@@ -1,7 +1,5 @@
 package kafkawire
 
-import "encoding/binary"
-
 // PatchFetchHead checks whether the body of a Fetch response (versions 4 to 12) can be
 // passed on before it has arrived completely. size is the body's length, and head its first
 // bytes. The response must have one partition, and no errors, session or aborted
@@ -16,9 +14,8 @@ func PatchFetchHead(version int16, size int, head []byte) *BatchEpochs {
 	if version < fetchMin || version > fetchMax || size < len(head) {
 		return nil
 	}
-	w := fetchResponseWalk{reader: reader{buf: head}, version: version, flexible: version >= 12}
-	w.int32() // throttle time
-	if version >= 7 && (w.int16() != 0 || w.int32() != 0) {
+	w := newFetchWalk(version, head)
+	if resp := w.responseHead(); resp.ErrorCode != 0 || resp.SessionID != 0 {
 		return nil
 	}
 	const one = 1
@@ -29,29 +26,21 @@ func PatchFetchHead(version int16, size int, head []byte) *BatchEpochs {
 	if w.array(w.flexible, one) != 1 {
 		return nil
 	}
-	fixed := respLogStartOffset
-	if version >= 5 {
-		fixed += 8
-	}
-	p := FetchResponsePartition{head: w.span(fixed)}
+	p := FetchResponsePartition{head: w.partitionHead()}
 	if w.err != nil || p.ErrorCode() != 0 || w.arrayLen(w.flexible, one) > 0 {
 		return nil
 	}
 	if version >= 11 {
 		p.preferred = w.span(4)
 	}
-	records, tags := 0, 0
+	records, tags := w.length(w.flexible), 0
 	if w.flexible {
-		records, tags = w.compactLen(), 3
-	} else {
-		records = int(w.int32())
+		tags = 3
 	}
 	if w.err != nil || records < 0 || w.pos+records+tags != size || len(head)-w.pos <= offMagic || stampedByLeader(head[w.pos:]) {
 		return nil
 	}
-	if p.preferred != nil {
-		binary.BigEndian.PutUint32(p.preferred, ^uint32(0))
-	}
+	p.SetPreferredReadReplica(-1)
 	epochs := clearEpochs(head[w.pos:min(len(head), w.pos+records)])
 	return &epochs
 }

@@ -95,7 +95,7 @@ func FuzzFetchHead(f *testing.F) {
 		}
 		epochs.Clear(body[cut:])
 		parts := 0
-		info, err := WalkFetchResponse(version, walked, func(p *FetchResponsePartition) error {
+		info, err := WalkFetchResponse(version, walked, func(p *FetchResponsePartition) {
 			parts++
 			// The head does not tell whether later batches have the leader's time.
 			end := len(body)
@@ -107,7 +107,6 @@ func FuzzFetchHead(f *testing.F) {
 				t.Errorf("code %d, %d bytes of records", p.ErrorCode(), len(p.Records))
 			}
 			p.SetPreferredReadReplica(-1)
-			return nil
 		})
 		if err != nil {
 			if version < 12 { // from version 12 on, the bytes after the records may be no tagged fields

@@ -26,9 +26,8 @@ func TestPatchFetchRequest(t *testing.T) {
 			req := randomFetch(rng, version)
 			body := req.AppendTo(nil)
 			var seen, want []string
-			info, err := PatchFetchRequest(version, body, func(p FetchPartition) error {
-				seen = append(seen, fmt.Sprintf("%s %d %d %d", p.Topic, p.Partition, p.FetchOffset, p.MaxBytes))
-				return nil
+			info, err := PatchFetchRequest(version, body, func(p FetchPartition) {
+				seen = append(seen, fmt.Sprintf("%s %d %d", p.Topic, p.Partition, p.FetchOffset))
 			})
 			if err != nil {
 				t.Fatalf("version %d: %v", version, err)
@@ -45,7 +44,7 @@ func TestPatchFetchRequest(t *testing.T) {
 				for j := range req.Topics[i].Partitions {
 					p := &req.Topics[i].Partitions[j]
 					p.CurrentLeaderEpoch, p.LastFetchedEpoch = -1, -1
-					want = append(want, fmt.Sprintf("%s %d %d %d", req.Topics[i].Topic, p.Partition, p.FetchOffset, p.PartitionMaxBytes))
+					want = append(want, fmt.Sprintf("%s %d %d", req.Topics[i].Topic, p.Partition, p.FetchOffset))
 				}
 			}
 			if !bytes.Equal(body, req.AppendTo(nil)) {
@@ -54,7 +53,7 @@ func TestPatchFetchRequest(t *testing.T) {
 			if !slices.Equal(seen, want) {
 				t.Errorf("version %d: visited %v, want %v", version, seen, want)
 			}
-			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel, session, epoch, []byte(rack), info.Tagged}
+			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, session, epoch, []byte(rack), info.Tagged}
 			if info.Tagged && version < 12 {
 				t.Errorf("version %d has no tagged fields", version)
 			}
@@ -71,7 +70,7 @@ func TestPatchFetchRequest(t *testing.T) {
 func TestPatchFetchRequestRefuses(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for _, version := range []int16{-1, 3, 13, 1<<15 - 1} {
-		if _, err := PatchFetchRequest(version, nil, nil); !errors.Is(err, ErrUnsupportedVersion) {
+		if _, err := PatchFetchRequest(version, nil, noVisit); !errors.Is(err, ErrUnsupportedVersion) {
 			t.Errorf("version %d: %v", version, err)
 		}
 	}
@@ -79,18 +78,18 @@ func TestPatchFetchRequestRefuses(t *testing.T) {
 		req := randomFetch(rng, version)
 		for _, replica := range []int32{0, 1, -2} {
 			req.ReplicaID = replica
-			if _, err := PatchFetchRequest(version, req.AppendTo(nil), nil); !errors.Is(err, ErrFollowerFetch) {
+			if _, err := PatchFetchRequest(version, req.AppendTo(nil), noVisit); !errors.Is(err, ErrFollowerFetch) {
 				t.Errorf("version %d, replica %d: %v", version, replica, err)
 			}
 		}
 		req.ReplicaID = -1
 		body := req.AppendTo(nil)
 		for cut := range body {
-			if _, err := PatchFetchRequest(version, body[:cut:cut], nil); !errors.Is(err, ErrMalformed) {
+			if _, err := PatchFetchRequest(version, body[:cut:cut], noVisit); !errors.Is(err, ErrMalformed) {
 				t.Fatalf("version %d cut at %d of %d: %v", version, cut, len(body), err)
 			}
 		}
-		if _, err := PatchFetchRequest(version, append(body, 0), nil); err != nil {
+		if _, err := PatchFetchRequest(version, append(body, 0), noVisit); err != nil {
 			t.Errorf("version %d with a byte after the end: %v", version, err)
 		}
 	}
@@ -98,25 +97,13 @@ func TestPatchFetchRequestRefuses(t *testing.T) {
 	head := make([]byte, 17)
 	copy(head, []byte{0xff, 0xff, 0xff, 0xff})
 	for _, n := range []string{"\xff\xff\xff\xff", "\xff\xff\xff\xfe", "\x7f\xff\xff\xff"} {
-		if _, err := PatchFetchRequest(4, append(slices.Clone(head), n...), nil); !errors.Is(err, ErrMalformed) {
+		if _, err := PatchFetchRequest(4, append(slices.Clone(head), n...), noVisit); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%x topics: %v", n, err)
 		}
 	}
 }
 
-var errVisit = errors.New("visitor's own")
-
-func TestPatchFetchRequestVisitError(t *testing.T) {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version = 11
-	req.ReplicaID = -1
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: make([]kmsg.FetchRequestTopicPartition, 3)}}
-	calls := 0
-	_, err := PatchFetchRequest(11, req.AppendTo(nil), func(FetchPartition) error { calls++; return errVisit })
-	if !errors.Is(err, errVisit) || calls != 1 {
-		t.Errorf("%d calls, %v", calls, err)
-	}
-}
+func noVisit(FetchPartition) {}
 
 func randomFetchResponse(rng *rand.Rand, version int16) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
@@ -148,7 +135,7 @@ func TestWalkFetchResponse(t *testing.T) {
 				}
 			}
 			next := 0
-			info, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) error {
+			info, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) {
 				w := parts[next]
 				if string(p.Topic) != topics[next] || p.Partition != w.Partition || p.ErrorCode() != w.ErrorCode ||
 					p.PreferredReadReplica() != w.PreferredReadReplica ||
@@ -159,12 +146,11 @@ func TestWalkFetchResponse(t *testing.T) {
 				p.SetPreferredReadReplica(3)
 				w.ErrorCode, w.PreferredReadReplica = 78, 3 // kmsg omits what the version does not have
 				next++
-				return nil
 			})
 			if err != nil || next != len(parts) {
 				t.Fatalf("version %d: %d of %d partitions, %v", version, next, len(parts), err)
 			}
-			if info.ThrottleMs != want.ThrottleMillis || info.ErrorCode != want.ErrorCode || info.SessionID != want.SessionID {
+			if info.ErrorCode != want.ErrorCode || info.SessionID != want.SessionID {
 				t.Errorf("version %d: got %+v", version, info)
 			}
 			if !bytes.Equal(body, want.AppendTo(nil)) {
@@ -199,7 +185,7 @@ func TestWalkFetchResponseTagged(t *testing.T) {
 			r.UnknownTags.Set(9, nil)
 		}),
 	} {
-		info, err := WalkFetchResponse(12, body, func(*FetchResponsePartition) error { return nil })
+		info, err := WalkFetchResponse(12, body, func(*FetchResponsePartition) {})
 		if err != nil || info.Tagged != (name != "none") {
 			t.Errorf("%s: tagged is %t, %v", name, info.Tagged, err)
 		}
@@ -208,7 +194,7 @@ func TestWalkFetchResponseTagged(t *testing.T) {
 
 func TestWalkFetchResponseRefuses(t *testing.T) {
 	rng := rand.New(rand.NewPCG(11, 12))
-	visit := func(p *FetchResponsePartition) error { return nil }
+	visit := func(p *FetchResponsePartition) {}
 	for _, version := range []int16{-1, 3, 13} {
 		if _, err := WalkFetchResponse(version, nil, visit); !errors.Is(err, ErrUnsupportedVersion) {
 			t.Errorf("version %d: %v", version, err)

@@ -250,7 +250,7 @@ func FuzzFetchRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {
 		visited := 0
 		size := len(body)
-		info, err := PatchFetchRequest(version, body, func(FetchPartition) error { visited++; return nil })
+		info, err := PatchFetchRequest(version, body, func(FetchPartition) { visited++ })
 		if err != nil {
 			return
 		}
@@ -280,7 +280,7 @@ func FuzzFetchRequest(f *testing.F) {
 			t.Errorf("%d partitions more visited than there are", visited)
 		}
 		once := bytes.Clone(body)
-		if _, err := PatchFetchRequest(version, body, nil); err != nil || !bytes.Equal(body, once) {
+		if _, err := PatchFetchRequest(version, body, noVisit); err != nil || !bytes.Equal(body, once) {
 			t.Errorf("patching again: %v", err)
 		}
 	})
@@ -295,12 +295,11 @@ func FuzzFetchResponse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, version int16, body []byte) {
 		visited := 0
-		info, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) error {
+		info, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) {
 			visited++
 			p.SetErrorCode(78)
 
 			p.SetPreferredReadReplica(-1)
-			return nil
 		})
 		if err != nil {
 			return

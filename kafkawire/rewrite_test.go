@@ -184,12 +184,11 @@ func stampedBatch(t *testing.T) Batch {
 func TestWalkShowsAppendTime(t *testing.T) {
 	for version := int16(fetchMin); version <= fetchMax; version++ {
 		body := plainFetchResponse(version, "t", append(stampedBatch(t), plainBatch(2)...)).AppendTo(nil)
-		_, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) error {
+		_, err := WalkFetchResponse(version, body, func(p *FetchResponsePartition) {
 			first, rest, err := ParseBatch(p.Records)
 			if err != nil || !first.TimestampTypeAppend() || !first.ChecksumOK() || !bytes.Equal(rest[offMagic:], plainBatch(2)[offMagic:]) {
 				t.Errorf("v%d: attributes %#x, %v", version, first.Attributes(), err)
 			}
-			return nil
 		})
 		if err != nil {
 			t.Errorf("v%d: %v", version, err)

@@ -96,14 +96,13 @@ func handleFetch(r *request) error {
 // readParts reads the request, and patches it for the broker.
 func (f *fetching) readParts() error {
 	name := ""
-	req, err := kafkawire.PatchFetchRequest(f.r.Version, f.r.Body, func(p kafkawire.FetchPartition) error {
+	req, err := kafkawire.PatchFetchRequest(f.r.Version, f.r.Body, func(p kafkawire.FetchPartition) {
 		if string(p.Topic) != name {
 			name = string(p.Topic)
 		}
 		t, code := f.view.Serves(name, p.Partition)
 		f.parts = append(f.parts, fetchPart{name: name, topic: t, partition: p.Partition, offset: p.FetchOffset, code: code})
 		f.compacted = f.compacted || t != nil && f.r.Settings.MayHaveFillers(t)
-		return nil
 	})
 	switch {
 	case errors.Is(err, kafkawire.ErrFollowerFetch):

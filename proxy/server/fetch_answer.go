@@ -98,7 +98,7 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 		return a, err
 	}
 	decode := f.ids != nil
-	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) error {
+	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) {
 		decode = decode || f.hasFiller(p)
 		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
@@ -115,7 +115,6 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 		if p.PreferredReadReplica() >= 0 {
 			p.SetPreferredReadReplica(-1)
 		}
-		return nil
 	})
 	if err != nil || !decode && !a.outOfRange && resp.ErrorCode == 0 && resp.SessionID == 0 && !resp.Tagged {
 		return a, err
