@@ -1,6 +1,9 @@
 package kafkawire
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Codecs is a set of compression codecs.
 type Codecs uint8
@@ -28,10 +31,8 @@ func (c Codecs) Names() (names []string) {
 // build may know more codecs.
 func ParseCodecs(names string) (c Codecs) {
 	for name := range strings.SplitSeq(names, ",") {
-		for _, codec := range Compressing() {
-			if name == codecName(codec) {
-				c = c.With(codec)
-			}
+		if codec := slices.Index(codecNames, name); codec > codecNone {
+			c = c.With(int8(codec))
 		}
 	}
 	return c

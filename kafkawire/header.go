@@ -182,7 +182,7 @@ func ParseRequest(h RequestHeader, body []byte) (kmsg.Request, error) {
 	if req == nil {
 		return nil, fmt.Errorf("%w: %d", ErrUnknownAPI, h.Key)
 	}
-	if err := checkRequest(h.Key, h.Version, body); err != nil {
+	if err := checkRequestShape(h.Key, h.Version, body); err != nil {
 		return nil, fmt.Errorf("parse %s version %d: %w", kmsg.NameForKey(h.Key), h.Version, err)
 	}
 	req.SetVersion(h.Version)

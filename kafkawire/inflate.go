@@ -27,20 +27,14 @@ const maxKeptWindow = 8 << 20
 // brokers accept such a stream, but other readers may not.
 var errTrailingBytes = errors.New("bytes after the end of the compressed stream")
 
+// codecNames are the values of compression.type, by codec.
+var codecNames = []string{"uncompressed", "gzip", "snappy", "lz4", "zstd"}
+
 func codecName(codec int8) string {
-	switch codec {
-	case codecNone:
-		return "uncompressed"
-	case codecGzip:
-		return "gzip"
-	case codecSnappy:
-		return "snappy"
-	case codecLZ4:
-		return "lz4"
-	case codecZstd:
-		return "zstd"
+	if codec < 0 || int(codec) >= len(codecNames) {
+		return "unknown"
 	}
-	return "unknown"
+	return codecNames[codec]
 }
 
 // openInflater returns a reader of the decompressed body. The caller reads to the end or to

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 
@@ -88,7 +87,7 @@ func (r *rewrite) rejection(err error) *Rejection {
 	if errors.Is(err, errBufferFull) {
 		return refuse(kerr.MessageTooLarge, "record batch has more than %d bytes when it is stored as the topic's settings ask (%s)", r.out.most, codecName(r.codec))
 	}
-	return refuse(kerr.UnknownServerError, "%s", fmt.Errorf("compress records (%s): %w", codecName(r.codec), err))
+	return refuse(kerr.UnknownServerError, "compress records (%s): %s", codecName(r.codec), err)
 }
 
 // rewriteHead writes a record's head with its place in the batch and, if the leader sets

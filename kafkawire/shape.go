@@ -60,7 +60,7 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.ListPartitionReassignments: "4 [s (4)]",
 	kmsg.DescribeQuorum:             "[s [4]]",
 	kmsg.ListConfigResources:        "(1)@1",
-	kmsg.DescribeTopicPartitions:    "[s] 4", // and a cursor: see checkRequest
+	kmsg.DescribeTopicPartitions:    "[s] 4", // and a cursor: see checkRequestShape
 }
 
 // field is one field of a shape.
@@ -133,23 +133,6 @@ func shapeVersion(text string) int16 {
 	return int16(v)
 }
 
-// checkRequest checks the lengths in a request's body. DescribeTopicPartitions ends with a
-// struct that may be null, its cursor, which the notation does not cover.
-func checkRequest(key, version int16, body []byte) error {
-	if key != int16(kmsg.DescribeTopicPartitions) || version != 0 {
-		return checkRequestShape(key, version, body)
-	}
-	w := shapeWalk{reader: reader{buf: body}, flexible: true}
-	w.fields(compiledShapes[key], false)
-	if there := w.span(1); w.err == nil && int8(there[0]) >= 0 {
-		w.nullableString(true)
-		w.span(4)
-		w.tags(true)
-	}
-	w.tags(true)
-	return w.err
-}
-
 // checkRequestShape returns ErrMalformed unless the body is complete. Like Kafka it ignores
 // bytes after the known fields: librdkafka 2.1 to 2.16 leaves a byte there when it asks for
 // all topics. It returns ErrUnsupportedVersion for a request that is not in the allow-list.
@@ -159,7 +142,19 @@ func checkRequestShape(key, version int16, body []byte) error {
 		return ErrUnsupportedVersion
 	}
 	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: formOf(key).flexible(version)}
-	w.fields(compiledShapes[key], true)
+	if key != int16(kmsg.DescribeTopicPartitions) {
+		w.fields(compiledShapes[key], true)
+		return w.err
+	}
+	// This request ends with a struct that may be null, its cursor, which the notation does
+	// not cover.
+	w.fields(compiledShapes[key], false)
+	if there := w.span(1); w.err == nil && int8(there[0]) >= 0 {
+		w.nullableString(true)
+		w.span(4)
+		w.tags(true)
+	}
+	w.tags(true)
 	return w.err
 }
 
