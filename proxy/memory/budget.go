@@ -92,10 +92,11 @@ func (b *Budget) InUse() int64 {
 // Hold is memory with one or more holders. It is given back when the last one releases it. A nil
 // Hold is valid and holds nothing.
 type Hold struct {
-	holders atomic.Int32
-	parts   []Part
-	request *RequestHold // nil, but for a request
-	buffer  []byte       // to be used again
+	holders   atomic.Int32
+	givenBack atomic.Bool // a holder that comes later gives nothing back
+	parts     []Part
+	request   *RequestHold // nil, but for a request
+	buffer    []byte       // to be used again
 }
 
 // Part is what a Hold has of one budget.
@@ -127,7 +128,7 @@ func (h *Hold) Recycle(b []byte) {
 
 // Release removes one holder.
 func (h *Hold) Release() {
-	if h == nil || h.holders.Add(-1) != 0 {
+	if h == nil || h.holders.Add(-1) != 0 || h.givenBack.Swap(true) {
 		return
 	}
 	if h.buffer != nil {
