@@ -49,14 +49,11 @@ func (e *KafkaError) Wire() (int16, *string) {
 
 // ReadError is the inverse of Wire.
 func ReadError(code int16, message *string) *KafkaError {
-	var typed *kerr.Error
 	switch {
 	case code == 0:
 		return nil
 	case message != nil:
 		return &KafkaError{Code: code, Message: *message}
-	case errors.As(kerr.ErrorForCode(code), &typed):
-		return &KafkaError{Code: code, Message: typed.Description}
 	}
-	return &KafkaError{Code: code}
+	return &KafkaError{Code: code, Message: kerr.TypedErrorForCode(code).Description}
 }

@@ -38,9 +38,6 @@ type creation struct {
 // nil if a topic is created or not known to be.
 func (a *autoCreator) ensure(ctx context.Context, names []string) map[string]error {
 	outcomes := make(map[string]error, len(names))
-	if len(names) == 0 {
-		return outcomes
-	}
 	started := make(map[string]*creation)
 	for _, name := range names {
 		outcomes[name] = nil

@@ -15,8 +15,8 @@ import (
 	"lockstep/proxy/topicsettings"
 )
 
-// Config is everything a Server is made of besides the Cluster and the Producer. Functions may
-// be called from any goroutine.
+// Config is everything a Server is made of besides the Cluster and the Producer. Its functions are
+// required, and may be called from any goroutine.
 type Config struct {
 	Listeners []Listener
 
@@ -28,27 +28,27 @@ type Config struct {
 	UpstreamTLS *tls.Config
 
 	// BrokerVersions returns the versions that every member's broker offers. Clients are
-	// offered no others. If it is nil or returns nothing, no broker is known yet, and clients
+	// offered no others. If it returns nothing, no broker is known yet, and clients
 	// are offered all that this build serves.
 	BrokerVersions func() []kmsg.ApiVersionsResponseApiKey
 
 	// BrokerAuthorizes reports whether the broker may have an authorizer, which is then asked
-	// what a client may do. Nil: it may.
+	// what a client may do.
 	BrokerAuthorizes func() bool
 
 	// BrokerJudges reports whether the broker may tell clients apart. If so, clients get
 	// nothing while the broker is down that it might refuse them; otherwise they are still
-	// shown the way to the other nodes. Nil: it may.
+	// shown the way to the other nodes.
 	BrokerJudges func() bool
 
 	// BrokerAuthenticates says that the broker's listener may require authentication. Until the
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.
 	BrokerAuthenticates bool
 
-	// BrokerDefects returns what the local broker does wrong for consumers. Nil: nothing.
+	// BrokerDefects returns what the local broker does wrong for consumers.
 	BrokerDefects func() ReadDefects
 
-	// Brokers are the brokers' own settings. Required.
+	// Brokers are the brokers' own settings.
 	Brokers proxy.BrokerSettings
 
 	// LinearizableReads has a majority confirm that this node leads, after the request, before
@@ -64,13 +64,6 @@ type Config struct {
 type ReadDefects struct {
 	WaitsPerPartition bool // a Fetch waits its whole time for one partition after the other
 	NoTimeSearch      bool // a search by timestamp gives a wrong offset
-}
-
-func (c *Config) readDefects() ReadDefects {
-	if c.BrokerDefects == nil {
-		return ReadDefects{}
-	}
-	return c.BrokerDefects()
 }
 
 // Listener is one Kafka port.
@@ -134,23 +127,16 @@ type Topics struct {
 	MaxMessageBytes int
 }
 
-var (
-	// ErrServerClosed is returned by Listen and Serve after Shutdown or Close.
-	ErrServerClosed = errors.New("proxy is closed")
-	// ErrNotListening is returned by Serve before Listen.
-	ErrNotListening = errors.New("proxy is not listening: call Listen first")
-
-	errConfigListeners = errors.New("no listener: at least one is needed")
-	errConfigUpstream  = errors.New("no upstream: the broker's host:port is needed")
-)
+// ErrServerClosed is returned by Listen and Serve after Shutdown or Close.
+var ErrServerClosed = errors.New("proxy is closed")
 
 // complete fills in the defaults, and refuses what cannot work.
 func (c *Config) complete() error {
 	if len(c.Listeners) == 0 {
-		return errConfigListeners
+		return errors.New("no listener: at least one is needed")
 	}
 	if c.Upstream == "" {
-		return errConfigUpstream
+		return errors.New("no upstream: the broker's host:port is needed")
 	}
 	c.Limits = c.Limits.withDefaults()
 	if c.Limits.MaxFrameBytes < 0 || c.Limits.MaxFrameBytes > kafkawire.MaxFrameSize {
@@ -164,19 +150,6 @@ func (c *Config) complete() error {
 	}
 	if c.Topics.MaxMessageBytes <= 0 {
 		c.Topics.MaxMessageBytes = topicsettings.MaxMessageBytes
-	}
-	yes := func() bool { return true }
-	if c.BrokerAuthorizes == nil {
-		c.BrokerAuthorizes = yes
-	}
-	if c.BrokerJudges == nil {
-		c.BrokerJudges = yes
-	}
-	if c.BrokerVersions == nil {
-		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey { return nil }
-	}
-	if c.Logger == nil {
-		c.Logger = hclog.NewNullLogger()
 	}
 	return nil
 }

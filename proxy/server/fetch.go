@@ -132,7 +132,7 @@ func (s *Server) fetchShare() int32 {
 // reads from the broker.
 func (f *fetching) forward() {
 	wait := time.Duration(max(f.req.MaxWaitMs, 0)) * time.Millisecond
-	if wait > 0 && f.req.MinBytes > 0 && f.r.c.srv.cfg.readDefects().WaitsPerPartition {
+	if wait > 0 && f.req.MinBytes > 0 && f.r.c.srv.cfg.BrokerDefects().WaitsPerPartition {
 		binary.BigEndian.PutUint32(f.r.Body[4:], 0) // max_wait_ms follows the replica id
 		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/proxy"
@@ -34,6 +35,21 @@ type fixture struct {
 	log      *logBuffer
 }
 
+// testConfig is that of a proxy whose broker may have an authorizer, has no defects, and has not
+// said its versions.
+func testConfig(upstream string) Config {
+	return Config{
+		Listeners:        []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
+		Upstream:         upstream,
+		Brokers:          noSettings{},
+		BrokerVersions:   func() []kmsg.ApiVersionsResponseApiKey { return nil },
+		BrokerAuthorizes: func() bool { return true },
+		BrokerJudges:     func() bool { return true },
+		BrokerDefects:    func() ReadDefects { return ReadDefects{} },
+		Logger:           hclog.NewNullLogger(),
+	}
+}
+
 // noAuthorizer is for newFixture: the broker is known to have none.
 func noAuthorizer(c *Config) { c.BrokerAuthorizes = func() bool { return false } }
 
@@ -49,13 +65,9 @@ func newFixture(t *testing.T, configure func(*Config)) *fixture {
 	f.cluster = newFakeCluster(f.upstream)
 	f.producer = newFakeProducer(t, f.upstream)
 	t.Cleanup(f.producer.close)
-	cfg := Config{
-		Brokers:   noSettings{},
-		Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
-		Upstream:  f.upstream,
-		Topics:    Topics{AutoCreate: true, NumPartitions: 2},
-		Logger:    hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: f.log}),
-	}
+	cfg := testConfig(f.upstream)
+	cfg.Topics = Topics{AutoCreate: true, NumPartitions: 2}
+	cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: f.log})
 	if configure != nil {
 		configure(&cfg)
 	}

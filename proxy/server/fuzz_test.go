@@ -114,14 +114,11 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	fx.cluster.update(func(v *proxy.View) {
 		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
 	})
-	srv, err := New(Config{
-		Brokers:   noSettings{},
-		Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
-		Upstream:  ln.Addr().String(),
-		Topics:    Topics{AutoCreate: true},
-		Limits:    Limits{PartialRequestTimeout: time.Second, UpstreamTimeout: time.Second},
-		Logger:    hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: fx.log}),
-	}, fuzzCluster{fx.cluster}, fx.producer)
+	cfg := testConfig(ln.Addr().String())
+	cfg.Topics.AutoCreate = true
+	cfg.Limits = Limits{PartialRequestTimeout: time.Second, UpstreamTimeout: time.Second}
+	cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: fx.log})
+	srv, err := New(cfg, fuzzCluster{fx.cluster}, fx.producer)
 	if err != nil {
 		f.Fatal(err)
 	}

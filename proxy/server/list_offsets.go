@@ -86,7 +86,7 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 				refused[key] = kerr.InvalidRequest.Code
 			case code != 0:
 				refused[key] = code
-			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.readDefects().NoTimeSearch:
+			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.BrokerDefects().NoTimeSearch:
 				refused[key] = kerr.UnsupportedForMessageFormat.Code // as Kafka answers for a log without timestamps
 			case s.cfg.LinearizableReads && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp:
 				led, ids = append(led, key), append(ids, topic.At(p.Partition))

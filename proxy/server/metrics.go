@@ -101,10 +101,7 @@ func errorName(code int16) string {
 	if code == 0 {
 		return "NONE"
 	}
-	if e := kerr.TypedErrorForCode(code); e != nil {
-		return e.Message
-	}
-	return "other"
+	return kerr.TypedErrorForCode(code).Message // UNKNOWN_SERVER_ERROR for a code without a name
 }
 
 // Collect and Describe of a Server: its connections, and what they asked.

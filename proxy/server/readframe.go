@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -70,7 +69,7 @@ func (c *conn) readFrame() ([]byte, *memory.Hold, error) {
 func (c *conn) awaitBody(size int32) error {
 	key, err := c.br.Peek(2)
 	if err != nil {
-		return noEOF(err)
+		return err
 	}
 	if size > maxToken && c.session.required {
 		return fmt.Errorf("%w: %d bytes, limit %d", errNotAuthenticated, size, maxToken)
@@ -153,19 +152,11 @@ func (p *progress) fill(b []byte) error {
 			continue
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) || !p.enough() {
-			return frameViolation(noEOF(err))
+			return frameViolation(err)
 		}
 		if err := p.restart(); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// noEOF returns the error for an end inside a request.
-func noEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
 }

@@ -4,9 +4,10 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/groupapi"
@@ -21,8 +23,8 @@ import (
 	"lockstep/proxy/topicsettings"
 )
 
-// Server is the client side of a node. Call New, Listen and Serve, in this order. Shutdown or
-// Close ends it, from any goroutine and more than once.
+// Server is the client side of a node. Call New, Listen and Serve, once each and in this order.
+// Shutdown or Close ends it, from any goroutine and more than once.
 type Server struct {
 	cfg      Config
 	cluster  proxy.Cluster
@@ -47,8 +49,7 @@ type Server struct {
 	mu        sync.Mutex
 	listeners []net.Listener
 	conns     map[*conn]struct{}
-	serving   bool
-	wg        sync.WaitGroup // accept loops, connections, watcher
+	wg        sync.WaitGroup // accept loops, connections, recheckCalls
 }
 
 // New makes a server. It opens nothing.
@@ -78,9 +79,6 @@ func (s *Server) Listen() error {
 	defer s.mu.Unlock()
 	if s.stopCtx.Err() != nil {
 		return ErrServerClosed
-	}
-	if len(s.listeners) > 0 {
-		return nil
 	}
 	for _, l := range s.cfg.Listeners {
 		ln, err := net.Listen("tcp", l.Addr)
@@ -112,20 +110,12 @@ func (s *Server) Addrs() []net.Addr {
 // then.
 func (s *Server) Serve() error {
 	s.mu.Lock()
-	switch {
-	case s.stopCtx.Err() != nil:
-		s.mu.Unlock()
-		return ErrServerClosed
-	case len(s.listeners) == 0:
-		s.mu.Unlock()
-		return ErrNotListening
-	case !s.serving:
-		s.serving = true
+	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {
 			s.wg.Go(func() { s.accept(ln, s.cfg.Listeners[i]) })
 			s.log.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
 		}
-		s.wg.Go(s.watch)
+		s.wg.Go(s.recheckCalls)
 	}
 	s.mu.Unlock()
 	<-s.stopCtx.Done()
@@ -148,12 +138,10 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 			return
 		}
 		s.notices.warn("", "accept", "accepting a client failed; check the limit of open files", "listener", l.Name, "error", err)
-		select {
-		case <-time.After(delay):
-			delay = min(2*delay, longest)
-		case <-s.stopCtx.Done():
+		if !watch.Pause(s.stopCtx, delay) {
 			return
 		}
+		delay = min(2*delay, longest)
 	}
 }
 
@@ -181,8 +169,8 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	})
 }
 
-// watch ends calls to the brokers that a new View makes pointless.
-func (s *Server) watch() {
+// recheckCalls ends calls to the brokers that a new View makes pointless.
+func (s *Server) recheckCalls() {
 	for {
 		_, changed := s.cluster.Changed()
 		for _, c := range s.snapshot() {
@@ -199,11 +187,7 @@ func (s *Server) watch() {
 func (s *Server) snapshot() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	conns := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		conns = append(conns, c)
-	}
-	return conns
+	return slices.Collect(maps.Keys(s.conns))
 }
 
 // Shutdown ends the server: it takes no new connection and no new request, ends long polls at
@@ -241,9 +225,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) Close() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := s.Shutdown(ctx); err != nil && !errors.Is(err, context.Canceled) {
-		return err
-	}
+	_ = s.Shutdown(ctx) // its only error is that of ctx
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -365,8 +364,7 @@ func benchFetch(b *testing.B) net.Conn {
 		}
 	}()
 	cluster := newFakeCluster(ln.Addr().String())
-	srv, err := New(Config{Listeners: []Listener{{Name: testListener, Addr: "127.0.0.1:0"}}, Upstream: ln.Addr().String(),
-		Brokers: noSettings{}, Logger: hclog.NewNullLogger()}, cluster, nil)
+	srv, err := New(testConfig(ln.Addr().String()), cluster, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
