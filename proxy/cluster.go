@@ -14,7 +14,6 @@ import (
 type Cluster interface {
 	ConsumerGroups
 	AccessRules
-	QuorumState
 
 	// View returns the newest picture of the cluster. It is immutable, never nil, and cheap to
 	// get. If it says that this node leads a partition, that is true now, also right after the
@@ -76,6 +75,9 @@ type Cluster interface {
 	// that this node leads (ReadIndex, Raft section 6.4), so that the answer may contradict a
 	// client.
 	EndOffset(ctx context.Context, topic *Topic, partition int32, verify bool) (int64, error)
+
+	// Quorum returns what this node knows of the catalog's Raft group.
+	Quorum() Quorum
 }
 
 // Producer commits batches. It may be used from any goroutine.

@@ -2,11 +2,6 @@ package proxy
 
 import "time"
 
-// QuorumState is what this node knows of the catalog's Raft group.
-type QuorumState interface {
-	Quorum() Quorum
-}
-
 // Quorum is the catalog's Raft group.
 type Quorum struct {
 	Leader    int32 // -1 if none is known

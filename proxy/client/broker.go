@@ -71,9 +71,8 @@ func Question[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request
 
 // Forward sends the broker a call whose answer is handled by its Done.
 func (r *Request) Forward(c *upstream.Call) {
-	lostBy := c.LostBy
 	r.Broker.Send(r.Context, c)
-	if lostBy != nil && lostBy(r.Cluster.View()) {
+	if c.LostBy != nil && c.LostBy(r.Cluster.View()) {
 		// The View changed before the call was queued, so the server's check of waiting
 		// calls missed it.
 		r.Broker.Abort(upstream.ErrLeadershipLost)
@@ -84,29 +83,23 @@ func (r *Request) frameOf(req kmsg.Request) []byte {
 	return kafkawire.AppendRequest(nil, kafkawire.RequestHeader{ClientID: r.ClientID}, req)[4:]
 }
 
+// decodeAnswer decodes the broker's answer to req, unless the call failed with err.
 func decodeAnswer[T kmsg.Response](req kmsg.Request, raw []byte, err error) answer[T] {
 	if err != nil {
 		return answer[T]{err: err}
 	}
-	resp, err := Decode[T](req, raw)
-	return answer[T]{resp: resp, err: err}
-}
-
-// Decode decodes the broker's answer to req.
-func Decode[T kmsg.Response](req kmsg.Request, raw []byte) (T, error) {
-	var none T
-	_, body, err := kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), raw)
-	if err != nil {
-		return none, fmt.Errorf("%w: %w", upstream.ErrGarbage, err)
-	}
 	resp, ok := req.ResponseKind().(T)
 	if !ok {
-		return none, fmt.Errorf("decode answer: %T", req.ResponseKind())
+		return answer[T]{err: fmt.Errorf("decode answer: %T", req.ResponseKind())}
 	}
-	if err := kafkawire.ReadResponse(resp, body); err != nil {
-		return none, fmt.Errorf("%w: %w", upstream.ErrGarbage, err)
+	_, body, err := kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), raw)
+	if err == nil {
+		err = kafkawire.ReadResponse(resp, body)
 	}
-	return resp, nil
+	if err != nil {
+		return answer[T]{err: fmt.Errorf("%w: %w", upstream.ErrGarbage, err)}
+	}
+	return answer[T]{resp: resp}
 }
 
 // NoteBroker logs, once in a while, that clients get errors because of the broker.

@@ -30,7 +30,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 // the range that is served (KIP-511).
 func (r *request) unsupportedAPIVersions() error {
 	frame := kafkawire.AppendResponse(nil, r.Key, 0, r.CorrelationID, kafkawire.UnsupportedApiVersionsResponse())
-	r.slot.finishAs(kerr.UnsupportedVersion.Code, frame[4:], nil, nil)
+	r.slot.finish(kerr.UnsupportedVersion.Code, frame[4:], nil, nil)
 	return nil
 }
 

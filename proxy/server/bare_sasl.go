@@ -50,7 +50,7 @@ func (c *conn) takeToken() (over bool, err error) {
 		return false, err
 	}
 	answer, over, err := c.passToken(token, s)
-	s.finish(answer, nil, err)
+	s.finish(0, answer, nil, err)
 	return over, err
 }
 

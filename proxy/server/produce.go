@@ -177,10 +177,10 @@ func (p *producing) answered() {
 	for _, t := range p.resp.Topics {
 		for _, part := range t.Partitions {
 			if part.ErrorCode != 0 {
-				p.r.abandon(&client.Violation{Reason: "a Produce with acks 0 failed", Err: fmt.Errorf("topic %q partition %d: %w", t.Topic, part.Partition, kerr.ErrorForCode(part.ErrorCode))})
+				p.r.slot.abandon(&client.Violation{Reason: "a Produce with acks 0 failed", Err: fmt.Errorf("topic %q partition %d: %w", t.Topic, part.Partition, kerr.ErrorForCode(part.ErrorCode))})
 				return
 			}
 		}
 	}
-	p.r.slot.finish(nil, nil, nil)
+	p.r.slot.finish(0, nil, nil, nil)
 }

@@ -47,7 +47,7 @@ func (c *conn) readLoop() error {
 			return err
 		}
 		if err := c.dispatch(frame, s); err != nil {
-			s.finish(nil, nil, err)
+			s.abandon(err)
 			return c.endOf(err)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
-	"lockstep/proxy/upstream"
 )
 
 // request is a client's request with its place in the order of answers.
@@ -81,20 +80,13 @@ func (r *request) finish(resp kmsg.Response, held *memory.Hold) {
 		size = metadataSize(m)
 	}
 	frame := kafkawire.AppendResponse(make([]byte, 0, size), r.Key, r.Version, r.CorrelationID, resp)
-	r.slot.finishAs(firstError(resp), frame[4:], held, nil)
+	r.slot.finish(firstError(resp), frame[4:], held, nil)
 }
-
-// abandon closes the connection in place of an answer, after the earlier ones.
-func (r *request) abandon(err error) { r.slot.finish(nil, nil, err) }
 
 // relay gives the client the broker's answer as it is; code is its first error. Its buffer
 // is used again once it is written.
 func (r *request) relay(code int16, resp []byte, held *memory.Hold) {
-	if err := kafkawire.SetCorrelationID(resp, r.CorrelationID); err != nil {
-		held.Release()
-		r.abandon(upstream.ErrGarbage)
-		return
-	}
+	_ = kafkawire.SetCorrelationID(resp, r.CorrelationID) // the answer was matched by its id, so it has one
 	held.Recycle(resp)
-	r.slot.finishAs(code, resp, held, nil)
+	r.slot.finish(code, resp, held, nil)
 }

@@ -31,13 +31,8 @@ type slot struct {
 	code         int16 // the first error in the answer
 }
 
-// finish gives the slot its outcome. Only the first call counts.
-func (s *slot) finish(resp []byte, held *memory.Hold, closeErr error) {
-	s.finishAs(0, resp, held, closeErr)
-}
-
-// finishAs is finish for an answer whose first error is code.
-func (s *slot) finishAs(code int16, resp []byte, held *memory.Hold, closeErr error) {
+// finish gives the slot its outcome; code is the answer's first error. Only the first call counts.
+func (s *slot) finish(code int16, resp []byte, held *memory.Hold, closeErr error) {
 	if !s.finished.CompareAndSwap(false, true) {
 		held.Release()
 		return
@@ -45,6 +40,9 @@ func (s *slot) finishAs(code int16, resp []byte, held *memory.Hold, closeErr err
 	s.resp, s.held, s.closeErr, s.code = resp, held, closeErr, code
 	close(s.doneCh)
 }
+
+// abandon closes the connection in place of an answer, after the earlier ones.
+func (s *slot) abandon(err error) { s.finish(0, nil, nil, err) }
 
 // finishStream is finish for an answer of which only the start has come. It reports
 // false, and has done nothing, if the slot was finished before. The writer must wait for it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,12 +41,17 @@ func (l *link) abort(cause error) {
 func (l *link) anyLostBy(v *proxy.View) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range l.pending {
-		if c.LostBy != nil && c.LostBy(v) {
-			return true
-		}
+	return slices.ContainsFunc(l.pending, func(c *Call) bool { return c.LostBy != nil && c.LostBy(v) })
+}
+
+// oldest returns the call that the next answer belongs to, nil if none waits.
+func (l *link) oldest() *Call {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.pending) == 0 {
+		return nil
 	}
-	return false
+	return l.pending[0]
 }
 
 // send queues the call and writes it. The reading goroutine then calls the call's Done. After an
@@ -150,12 +156,13 @@ func (l *link) readAnswer() ([]byte, *memory.Hold, error) {
 	if n < 4 || n > l.conn.MaxAnswer {
 		return nil, nil, fmt.Errorf("%w: response of %d bytes, limit %d", ErrGarbage, n, l.conn.MaxAnswer)
 	}
-	passed, head, err := l.tryStream(n)
+	c := l.oldest()
+	passed, head, err := l.tryStream(c, n)
 	if passed || err != nil {
 		return nil, nil, err
 	}
 	var held *memory.Hold
-	if !l.answersQuestion(n) {
+	if c == nil || !c.Question || n > maxQuestionAnswer {
 		if held, err = l.room(int64(n)); err != nil {
 			return nil, nil, err
 		}
@@ -166,13 +173,6 @@ func (l *link) readAnswer() ([]byte, *memory.Hold, error) {
 		return nil, nil, fmt.Errorf("%w: read: %w", ErrLost, err)
 	}
 	return resp, held, nil
-}
-
-// answersQuestion reports whether an answer of n bytes needs no memory of a budget.
-func (l *link) answersQuestion(n int) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return n <= maxQuestionAnswer && len(l.pending) > 0 && l.pending[0].Question
 }
 
 // room waits for the memory for an answer of n bytes.

@@ -44,19 +44,9 @@ func (s *Stream) End(err error) {
 	}
 }
 
-// offer gets the start of an answer, without its length, and its size. It reports whether the writer
-// takes the rest. If not, it has changed nothing.
-type offer func(head []byte, size int, rest *Stream) bool
-
-// tryStream offers an answer of n bytes to the oldest call, and waits until it is passed on. If the
-// answer is not taken, head is what was read of it.
-func (l *link) tryStream(n int) (passed bool, head []byte, err error) {
-	l.mu.Lock()
-	var c *Call
-	if len(l.pending) > 0 {
-		c = l.pending[0]
-	}
-	l.mu.Unlock()
+// tryStream offers an answer of n bytes to c, the oldest call, and waits until it is passed on. If
+// the answer is not taken, head is what was read of it.
+func (l *link) tryStream(c *Call, n int) (passed bool, head []byte, err error) {
 	if c == nil || c.Offer == nil || n < MinStream {
 		return false, nil, nil
 	}

@@ -61,8 +61,9 @@ type Call struct {
 	Question bool
 
 	// Offer, if not nil, may take a large answer in place of Done, while it comes. The goroutine
-	// that reads from the broker calls it.
-	Offer offer
+	// that reads from the broker calls it with the answer's start, without its length, and its size.
+	// It reports whether the writer takes the rest. If not, it has changed nothing.
+	Offer func(head []byte, size int, rest *Stream) bool
 
 	corr int32 // set by the link
 }
@@ -219,11 +220,8 @@ func (u *Conn) Close(cause error) {
 	if u.closedBy == nil {
 		u.closedBy = cause
 	}
-	l := u.current
 	u.mu.Unlock()
-	if l != nil {
-		l.abort(cause)
-	}
+	u.Abort(cause)
 }
 
 // Wait returns when no goroutine reads from the broker any more. Close has been called.
