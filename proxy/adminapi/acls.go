@@ -1,7 +1,9 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -32,9 +34,7 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	for i, c := range req.Creations {
 		acl := kafkawire.ACL{Resource: int8(c.ResourceType), Name: c.ResourceName, Pattern: int8(c.ResourcePatternType),
 			Principal: c.Principal, Host: c.Host, Operation: int8(c.Operation), Permission: int8(c.PermissionType)}
-		if problems[i] = denied; denied == nil {
-			problems[i] = aclProblem(&acl)
-		}
+		problems[i] = cmp.Or(denied, aclProblem(&acl))
 		if problems[i] == nil {
 			acls = append(acls, acl)
 		}
@@ -45,11 +45,8 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	}
 	resp := kmsg.NewPtrCreateACLsResponse()
 	for _, p := range problems {
-		if p == nil {
-			p = failed
-		}
 		result := kmsg.NewCreateACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = p.Wire()
+		result.ErrorCode, result.ErrorMessage = cmp.Or(p, failed).Wire()
 		resp.Results = append(resp.Results, result)
 	}
 	return resp, nil
@@ -66,10 +63,7 @@ func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, 
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
 	brokers := make([][]kafkawire.ACL, len(req.Filters))
 	for i := range req.Filters { // before any deletion: filters may match the same ACL
-		p := denied
-		if p == nil {
-			p = filterProblem(&req.Filters[i])
-		}
+		p := cmp.Or(denied, filterProblem(&req.Filters[i]))
 		if p == nil {
 			brokers[i], p = brokerACLs(ctx, r, &req.Filters[i])
 		}
@@ -104,12 +98,7 @@ func brokerACLs(ctx context.Context, r *client.Request, f *kmsg.DeleteACLsReques
 		r.NoteBroker(err)
 		return nil, client.ErrNotSaid
 	}
-	var acls []kafkawire.ACL
-	for _, acl := range kafkawire.DescribedACLs(resp) {
-		if matches(f, &acl) {
-			acls = append(acls, acl)
-		}
-	}
+	acls := slices.DeleteFunc(kafkawire.DescribedACLs(resp), func(acl kafkawire.ACL) bool { return !matches(f, &acl) })
 	return acls, proxy.ReadError(resp.ErrorCode, resp.ErrorMessage)
 }
 

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -30,15 +31,12 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 	var changes []kafkawire.QuotaChange
 	for i, e := range req.Entries {
 		entity, p := quotaEntity(e.Entity)
-		if theirs, ok := judged[entityKey(e.Entity)]; !ok {
-			p = client.ErrNotSaid
-		} else if theirs != nil {
-			p = theirs
+		theirs, answered := judged[entityKey(e.Entity)]
+		if !answered {
+			theirs = client.ErrNotSaid
 		}
-		if p == nil {
-			p = quotaProblem(entity, e.Ops)
-		}
-		if problems[i] = p; p != nil {
+		problems[i] = cmp.Or(theirs, p, quotaProblem(entity, e.Ops))
+		if problems[i] != nil {
 			continue
 		}
 		for _, op := range e.Ops {
@@ -58,11 +56,8 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 	}
 	resp := kmsg.NewPtrAlterClientQuotasResponse()
 	for i, p := range problems {
-		if p == nil {
-			p = failed
-		}
 		out := kmsg.NewAlterClientQuotasResponseEntry()
-		out.ErrorCode, out.ErrorMessage = p.Wire()
+		out.ErrorCode, out.ErrorMessage = cmp.Or(p, failed).Wire()
 		for _, part := range req.Entries[i].Entity {
 			out.Entity = append(out.Entity, kmsg.AlterClientQuotasResponseEntryEntity(part))
 		}
@@ -119,11 +114,11 @@ func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (q kafkawire.
 		default:
 			return q, proxy.Errorf(kerr.InvalidRequest, "Unhandled client quota entity type: %s", part.Type)
 		}
-		if *is != 0 {
+		if *is != kafkawire.NameAbsent {
 			return q, proxy.Errorf(kerr.InvalidRequest, "The entity has two parts of type %s", part.Type)
 		}
-		if *is = 1; part.Name != nil {
-			*is, *name = 2, *part.Name
+		if *is = kafkawire.NameDefault; part.Name != nil {
+			*is, *name = kafkawire.NameGiven, *part.Name
 		}
 	}
 	if len(parts) == 0 {

@@ -38,16 +38,11 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 		if t.given == nil && t.wrong == nil && hidden[t.name] == 0 { // else the name is a secret
 			rt.Topic = kmsg.StringPtr(t.name)
 		}
-		p := t.wrong
-		if p == nil {
-			p = client.DeniedProblem(hidden[t.name], nil)
-		}
+		p := cmp.Or(t.wrong, client.DeniedProblem(hidden[t.name], nil))
 		if p == nil && v.Topics[t.name] == nil { // before DELETE is checked (ControllerApis.deleteTopics)
 			p = v.MissingTopic()
 		}
-		if p == nil {
-			p = client.DeniedProblem(denied[t.name], nil)
-		}
+		p = cmp.Or(p, client.DeniedProblem(denied[t.name], nil))
 		if p == nil {
 			rt.TopicID = v.Topics[t.name].KafkaID
 			p = proxy.AsKafkaError(r.Cluster.DeleteTopic(ctx, v.Topics[t.name]))
@@ -105,9 +100,7 @@ func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelet
 		o.wrong = repeatedTopic
 		if (o.given == nil) != (t.given == nil) { // once by its name and once by its id
 			o.given = cmp.Or(o.given, t.given)
-			if o.id == proxy.NoTopicID {
-				o.id = t.id
-			}
+			o.id = cmp.Or(o.id, t.id)
 		}
 	}
 	return out

@@ -148,6 +148,24 @@ func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *pro
 	return r.Cluster.View()
 }
 
+// AwaitView reports whether a View satisfies fits within the timeout, and before the connection
+// ends.
+func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) bool {
+	ctx, cancel := context.WithTimeout(r.Context, timeout)
+	defer cancel()
+	for {
+		v, changed := r.Cluster.Changed()
+		if fits(v) {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
 // Each runs fn for 0 to n-1, several at a time, and returns when all have returned.
 func (r *Request) Each(n int, fn func(int)) {
 	const together = 32 // as many topics as the controller works on at once

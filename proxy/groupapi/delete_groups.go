@@ -1,6 +1,8 @@
 package groupapi
 
 import (
+	"sync"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
@@ -10,22 +12,19 @@ import (
 func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	client.Outline(resp, req)
-	deleted := make(chan struct{}, len(req.Groups))
-	waiting := 0
+	var deletions sync.WaitGroup
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
 		c, code := coordinatorFor(r, client.DeleteGroup, g.Group)
 		if g.ErrorCode = code; code != 0 {
 			continue
 		}
-		waiting++
+		deletions.Add(1)
 		c.Delete(g.Group, func(code int16) {
 			g.ErrorCode = code
-			deleted <- struct{}{}
+			deletions.Done()
 		})
 	}
-	for range waiting { // the coordinator answers also when it ends
-		<-deleted
-	}
+	deletions.Wait() // the coordinator answers also when it ends
 	return resp, nil
 }

@@ -1,7 +1,7 @@
 package groupapi
 
 import (
-	"context"
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -31,11 +31,9 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	switch req.CoordinatorType {
 	case coordinatorOfGroup:
 		denied, silent = hiddenGroups(r, req, keys)
+		awaitCoordinators(r, keys, denied)
 	case coordinatorOfTransaction:
 		denied = refusedTransactions(r, keys)
-	}
-	if req.CoordinatorType == coordinatorOfGroup {
-		awaitCoordinators(r, keys, denied)
 	}
 	v := r.Cluster.View()
 	nodes := reachableNodes(r, v)
@@ -44,9 +42,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Port = key, -1, -1
 		id, p := findCoordinator(v, nodes, req.CoordinatorType, key)
-		if denied[key] != nil {
-			p = denied[key]
-		}
+		p = cmp.Or(denied[key], p)
 		if c.ErrorCode, c.ErrorMessage = p.Wire(); p == nil {
 			c.NodeID, c.Host, c.Port = id, nodes[id].Host, nodes[id].Port
 		}
@@ -68,23 +64,13 @@ const electionWait = 1500 * time.Millisecond
 // awaitCoordinators waits until an election is over. If franz-go tries the dead node and then
 // hears that there is no coordinator, it gives its partitions up.
 func awaitCoordinators(r *client.Request, groups []string, denied map[string]*proxy.KafkaError) {
-	ctx, cancel := context.WithTimeout(r.Context, electionWait)
-	defer cancel()
-	for {
-		v, changed := r.Cluster.Changed()
+	r.AwaitView(electionWait, func(v *proxy.View) bool {
 		nodes := reachableNodes(r, v)
-		if !slices.ContainsFunc(groups, func(group string) bool {
+		return !slices.ContainsFunc(groups, func(group string) bool {
 			_, p := findCoordinator(v, nodes, coordinatorOfGroup, group)
 			return p != nil && denied[group] == nil
-		}) {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
-	}
+		})
+	})
 }
 
 // reachableNodes leaves out nodes that have just died. A client that is sent to one gives up

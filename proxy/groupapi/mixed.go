@@ -1,6 +1,7 @@
 package groupapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -42,10 +43,7 @@ func memberCode(v *proxy.View, group string) int16 {
 // that of memberCode if the consumer group has moved, else COORDINATOR_NOT_AVAILABLE.
 func brokerFailed(r *client.Request, group string, cause error) int16 {
 	r.NoteBroker(cause)
-	if code := memberCode(r.Cluster.View(), group); code != 0 {
-		return code
-	}
-	return kerr.CoordinatorNotAvailable.Code
+	return cmp.Or(memberCode(r.Cluster.View(), group), kerr.CoordinatorNotAvailable.Code)
 }
 
 // ownGroups returns the consumer groups that this node coordinates, and the errors of the
@@ -208,9 +206,7 @@ func mixedOffsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.R
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if code := refused[partition{t.Topic, p.Partition}]; code != 0 {
-				p.ErrorCode = code
-			}
+			p.ErrorCode = cmp.Or(refused[partition{t.Topic, p.Partition}], p.ErrorCode)
 			if p.ErrorCode == 0 {
 				offsets = append(offsets, v.Topics[t.Topic].At(p.Partition))
 			}

@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -78,11 +79,7 @@ func (ts *takeovers) sweep() {
 		return
 	}
 	ts.swept = time.Now()
-	for name, t := range ts.groups {
-		if time.Since(t.since) > takeoverLasts {
-			delete(ts.groups, name)
-		}
-	}
+	maps.DeleteFunc(ts.groups, func(_ string, t *takeover) bool { return time.Since(t.since) > takeoverLasts })
 }
 
 func (t *takeover) hasFormed() bool {
@@ -114,21 +111,7 @@ func (t *takeover) awaitMembers(r *client.Request, joins time.Duration, moved fu
 		from = t.met
 	}
 	t.mu.Unlock()
-	over := time.NewTimer(time.Until(from.Add(joins)))
-	defer over.Stop()
-	for {
-		v, changed := r.Cluster.Changed()
-		if moved(v) {
-			return false
-		}
-		select {
-		case <-over.C:
-			return true
-		case <-changed:
-		case <-r.Context.Done():
-			return false
-		}
-	}
+	return !r.AwaitView(time.Until(from.Add(joins)), moved) && r.Context.Err() == nil
 }
 
 // joined notes the broker's answer to a join.

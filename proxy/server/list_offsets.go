@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -105,10 +106,8 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 		names = append(names, key.topic)
 	}
 	denied := r.DeniedTopics(r.Context, client.OpDescribe, names, kerr.NotLeaderForPartition.Code)
-	for key := range refused {
-		if code := denied[key.topic]; code != 0 {
-			refused[key] = code
-		}
+	for key, code := range refused {
+		refused[key] = cmp.Or(denied[key.topic], code)
 	}
 	return refused
 }

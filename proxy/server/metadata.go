@@ -50,7 +50,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	created := map[string]error{}
 	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // version 3 has no way to refuse
 	if !asked.all && !asked.byID && v.CatalogReady && r.c.srv.cfg.Topics.AutoCreate && mayCreate {
-		created = r.autoCreate(slices.DeleteFunc(missingTopics(v, asked.names), func(name string) bool { return hidden[name] != 0 }))
+		created = r.autoCreate(missingTopics(v, asked.names, hidden))
 		v = r.Cluster.View()
 	}
 
@@ -135,10 +135,11 @@ func (r *request) autoCreate(names []string) map[string]error {
 	return created
 }
 
-func missingTopics(v *proxy.View, names []string) []string {
+// missingTopics returns the topics that do not exist, could exist, and are not hidden from the client.
+func missingTopics(v *proxy.View, names []string, hidden map[string]int16) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] == nil && adminapi.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
+		if v.Topics[name] == nil && hidden[name] == 0 && adminapi.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
 			missing = append(missing, name)
 		}
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -65,11 +66,7 @@ func (n *notices) makeRoomLocked(now time.Time) {
 	if len(n.seen) < maxNotices {
 		return
 	}
-	for k, st := range n.seen {
-		if now.Sub(st.at) >= noticeEvery {
-			delete(n.seen, k)
-		}
-	}
+	maps.DeleteFunc(n.seen, func(_ noticeKey, st *noticeState) bool { return now.Sub(st.at) >= noticeEvery })
 	if len(n.seen) >= maxNotices {
 		clear(n.seen)
 	}

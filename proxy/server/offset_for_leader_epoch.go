@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,9 +30,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 			if r.Version >= 3 && req.ReplicaID >= 0 {
 				code = kerr.InvalidRequest.Code
 			}
-			if denied[t.Topic] != 0 {
-				code = denied[t.Topic]
-			}
+			code = cmp.Or(denied[t.Topic], code)
 			if code == 0 {
 				end, err := r.Cluster.EndOffset(ctx, topic, asked.Partition, s.cfg.LinearizableReads)
 				if err != nil {
