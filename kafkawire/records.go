@@ -1,7 +1,6 @@
 package kafkawire
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -149,15 +148,22 @@ func (s *recordStream) skip(n int64) bool {
 	return true
 }
 
-// varint reads a zigzag varint of at most size bytes.
+// varint reads a zigzag varint of at most size bytes. With binary.Varint, checking small records
+// takes a sixth longer.
 func (s *recordStream) varint(size int) (int64, bool) {
 	s.fill(size) // at the end fewer bytes may be enough
-	v, n := binary.Varint(s.buf[s.pos:min(len(s.buf), s.pos+size)])
-	if n <= 0 {
-		return 0, false
+	var u uint64
+	for i, c := range s.buf[s.pos:min(len(s.buf), s.pos+size)] {
+		if i == 9 && c > 1 {
+			return 0, false // more than 64 bits
+		}
+		u |= uint64(c&0x7f) << (7 * i)
+		if c < 0x80 {
+			s.pos += i + 1
+			return int64(u>>1) ^ -int64(u&1), true
+		}
 	}
-	s.pos += n
-	return v, true
+	return 0, false
 }
 
 // recordCheck checks the records of one batch.
