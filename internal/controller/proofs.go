@@ -5,8 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"lockstep/fsm"
@@ -68,19 +69,7 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, held []heldPart
 			shared[id] = append(shared[id], p)
 		}
 	}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	failed := make(map[int32]error)
-	for id, partitions := range shared {
-		wg.Go(func() {
-			why := c.askProof(ctx, id, topic, partitions)
-			mu.Lock()
-			defer mu.Unlock()
-			failed[id] = why
-		})
-	}
-	wg.Wait()
-	return failed
+	return view.Gather(slices.Collect(maps.Keys(shared)), func(id int32) error { return c.askProof(ctx, id, topic, shared[id]) })
 }
 
 // errOnlyCopy is returned when no other node has a copy.

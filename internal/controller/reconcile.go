@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/fsm"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
@@ -205,21 +207,15 @@ func (c *Controller) closeTopic(ctx context.Context, version uint64, t *fsm.Cata
 func (c *Controller) inGroups(ctx context.Context, groups []uint32, cmd func(uint32) (fsm.Kind, any)) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	errs := make(chan error, len(groups))
+	var all errgroup.Group
 	for _, g := range groups {
-		go func() {
+		all.Go(func() error {
 			kind, body := cmd(g)
 			_, err := c.requests.Submit(ctx, g, kind, body)
-			errs <- err
-		}()
+			return err
+		})
 	}
-	var first error
-	for range groups {
-		if err := <-errs; err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
+	return all.Wait()
 }
 
 // assignCoordinators gives every slot without a coordinator to the fit node that has the

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/view"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -204,27 +205,19 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 		return 0, false
 	}
 	all = allowsTruncation(c.batchStatus(c.self, q))
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range c.replicaNodes(q.TP) {
-		if id == c.self {
-			continue
+	answers := view.Gather(view.WithoutSelf(c.replicaNodes(q.TP), c.self), func(id int32) (said string) {
+		raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
+		if err != nil || json.Unmarshal(raw, &said) != nil {
+			return apply.BatchUnknown
 		}
-		wg.Go(func() {
-			var said string
-			raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
-			if err == nil {
-				err = json.Unmarshal(raw, &said)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			all = all && err == nil && allowsTruncation(said)
-			if err == nil && said == apply.BatchHeld {
-				holder = id
-			}
-		})
+		return said
+	})
+	for id, said := range answers {
+		all = all && allowsTruncation(said)
+		if said == apply.BatchHeld {
+			holder = id
+		}
 	}
-	wg.Wait()
 	return holder, all
 }
 

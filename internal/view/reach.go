@@ -3,9 +3,9 @@ package view
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"maps"
 	"net"
-	"sync"
+	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -43,22 +43,9 @@ func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	announced := c.Announcements()
-	out := make(map[int32]PeerReach)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range c.node.Peers() {
-		if id == c.cfg.Self || announced[id] == nil { // the status shows that it is down
-			continue
-		}
-		wg.Go(func() {
-			r := c.reachFrom(ctx, id)
-			mu.Lock()
-			defer mu.Unlock()
-			out[id] = r
-		})
-	}
-	wg.Wait()
-	return out
+	// The status shows the nodes that are down.
+	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
+	return Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
 }
 
 func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
@@ -80,38 +67,20 @@ func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 
 // handleReach answers transport.MethodReach.
 func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ []byte) ([]byte, error) {
-	a := reachAnswer{Dialed: make(map[string]string), Received: c.suspension.now().UnixNano()}
+	a := reachAnswer{Received: c.suspension.now().UnixNano()}
 	addrs := []string{c.node.Address(from.NodeID)}
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		if n := g.Catalog.Nodes[from.NodeID]; n != nil {
-			for _, addr := range n.Listeners {
-				addrs = append(addrs, addr)
-			}
+			addrs = slices.AppendSeq(addrs, maps.Values(n.Listeners))
 			if n.Raft != "" && n.Raft != addrs[0] {
 				addrs = append(addrs, n.Raft)
 			}
 		}
 	})
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, addr := range addrs {
-		if addr == "" {
-			continue
-		}
-		wg.Go(func() {
-			why := dialOnce(ctx, addr)
-			mu.Lock()
-			defer mu.Unlock()
-			a.Dialed[addr] = why
-		})
-	}
-	wg.Wait()
+	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
+	a.Dialed = Gather(addrs, func(addr string) string { return dialOnce(ctx, addr) })
 	a.Sent = c.suspension.now().UnixNano()
-	raw, err := json.Marshal(a)
-	if err != nil {
-		return nil, fmt.Errorf("encode the reached addresses: %w", err)
-	}
-	return raw, nil
+	return json.Marshal(a)
 }
 
 // dialOnce connects and closes the connection without sending anything.

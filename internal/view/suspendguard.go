@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/internal/mutant"
 	"lockstep/proxy"
 )
@@ -119,18 +121,11 @@ func (a *suspendGuard) confirmAfter(ctx context.Context, which uint64, confirm f
 // confirmLeaderships returns when a majority has confirmed every group that this node leads, or
 // the leadership is lost.
 func (c *Monitor) confirmLeaderships(ctx context.Context) error {
-	groups := c.node.Groups()
-	errs := make(chan error, len(groups))
-	for _, g := range groups {
-		go func() { errs <- g.Confirm(ctx) }()
+	var all errgroup.Group
+	for _, g := range c.node.Groups() {
+		all.Go(func() error { return g.Confirm(ctx) })
 	}
-	var first error
-	for range groups {
-		if err := <-errs; err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
+	return all.Wait()
 }
 
 func (c *Monitor) watchSuspensions(ctx context.Context) {
