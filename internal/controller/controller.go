@@ -78,6 +78,14 @@ type links struct {
 	applier  Applier
 }
 
+// submit proposes a command to the catalog, and waits for at most submitTimeout.
+func (c *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	return err
+}
+
 // Controller brings topics, members and leaders to what the catalog says. Each part compares the
 // catalog with reality and makes the next change.
 type Controller struct {

@@ -132,9 +132,8 @@ func (c *Controller) checkLeave(id int32) error {
 	return nil
 }
 
+// proposeOrder is submit within the caller's orderTimeout, which is longer.
 func (c *Controller) proposeOrder(ctx context.Context, kind fsm.Kind, body any) error {
-	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
-	defer cancel()
 	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
 	return err
 }

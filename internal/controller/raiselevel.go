@@ -2,8 +2,7 @@ package controller
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
+	"math/rand/v2"
 	"time"
 
 	"lockstep/fsm"
@@ -35,12 +34,8 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 		}
 		return
 	}
-	var seed [8]byte
-	_, _ = rand.Read(seed[:]) // never fails
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	order := fsm.RaiseFeatureLevel{Level: level, Seed: fsm.TopicSeed(binary.BigEndian.Uint64(seed[:])>>1 | 1)}
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindRaiseFeatureLevel, order); err != nil {
+	order := fsm.RaiseFeatureLevel{Level: level, Seed: fsm.TopicSeed(rand.Uint64()>>1 | 1)}
+	if err := c.submit(ctx, fsm.KindRaiseFeatureLevel, order); err != nil {
 		c.log.Debug("cannot raise the feature level yet", "level", level, "error", err)
 		return
 	}

@@ -244,11 +244,8 @@ func (c *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
 }
 
 func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
 	failpoint.Hit(failpoint.RebuildLockReleased)
-	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.self})
-	return err == nil
+	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.self}) == nil
 }
 
 // rebuildDue says whether a damaged topic is to be tried now.
@@ -285,12 +282,8 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
 func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
-	take, cancel := context.WithTimeout(ctx, submitTimeout)
-	_, err := c.requests.Submit(take, fsm.CatalogGroup, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.self})
-	cancel()
-	if err != nil {
-		var ke *proxy.KafkaError
-		if errors.As(err, &ke) && ke.Code == fsm.CodeBusy {
+	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.self}); err != nil {
+		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
 			c.rebuilds.set(d.Topic, d.Name, view.StageLock, ke.Message)
 			if force {
 				return errors.Join(err, c.breakLock(ctx, d))
@@ -331,9 +324,7 @@ func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	if holder == 0 || holder == c.self || announced[holder] != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
+	if err := c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
 		return err
 	}
 	c.log.Warn("broke the rebuild lock of a silent node: its copy of the topic may be incomplete", "topic", d.Name, "node", holder)

@@ -155,63 +155,52 @@ func (c *Controller) openTopic(ctx context.Context, version uint64, t *fsm.Catal
 	for n := int(t.Opened); n < len(t.Groups); n++ {
 		byGroup[t.Groups[n]] = append(byGroup[t.Groups[n]], int32(n))
 	}
-	err := c.inGroups(ctx, slices.Collect(maps.Keys(byGroup)), func(group uint32) (fsm.Kind, any) {
-		kind := fsm.KindOpen
-		if t.Adopted != nil {
-			kind = fsm.KindOpenAdopted
-		}
-		return kind, fsm.Open{CatalogIndex: version, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
+	kind := fsm.KindOpen
+	if t.Adopted != nil {
+		kind = fsm.KindOpenAdopted
+	}
+	err := c.inGroups(ctx, t.Groups[t.Opened:], kind, func(group uint32) any {
+		return fsm.Open{CatalogIndex: version, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
 			Partitions: byGroup[group], Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
 	})
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	_, err = c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindTopicOpened, fsm.TopicOpened{Topic: t.ID, Partitions: int32(len(t.Groups))})
-	return err
+	return c.submit(ctx, fsm.KindTopicOpened, fsm.TopicOpened{Topic: t.ID, Partitions: int32(len(t.Groups))})
 }
 
 // configureTopic proposes a topic's settings to all of its groups and notes that in the
 // catalog.
 func (c *Controller) configureTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
-	groups := slices.Compact(slices.Sorted(slices.Values(t.Groups)))
-	err := c.inGroups(ctx, groups, func(uint32) (fsm.Kind, any) {
-		return fsm.KindConfig, fsm.Config{CatalogIndex: version, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
+	err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
+		return fsm.Config{CatalogIndex: version, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
 	})
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	_, err = c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindTopicConfigured, fsm.TopicConfigured{Topic: t.ID, Revision: t.Revision})
-	return err
+	return c.submit(ctx, fsm.KindTopicConfigured, fsm.TopicConfigured{Topic: t.ID, Revision: t.Revision})
 }
 
 // closeTopic closes a topic in all of its groups, then frees its name.
 func (c *Controller) closeTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
-	groups := slices.Compact(slices.Sorted(slices.Values(t.Groups)))
-	err := c.inGroups(ctx, groups, func(uint32) (fsm.Kind, any) {
-		return fsm.KindClose, fsm.Close{CatalogIndex: version, Topic: t.ID, Name: t.Name}
+	err := c.inGroups(ctx, t.Groups, fsm.KindClose, func(uint32) any {
+		return fsm.Close{CatalogIndex: version, Topic: t.ID, Name: t.Name}
 	})
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	_, err = c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID})
-	return err
+	return c.submit(ctx, fsm.KindTopicClosed, fsm.TopicClosed{Topic: t.ID})
 }
 
-// inGroups proposes one command to each group and returns the first error.
-func (c *Controller) inGroups(ctx context.Context, groups []uint32, cmd func(uint32) (fsm.Kind, any)) error {
+// inGroups proposes one command to each group, however often groups lists it. It returns the first
+// error.
+func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kind, body func(group uint32) any) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	var all errgroup.Group
-	for _, g := range groups {
+	for _, g := range slices.Compact(slices.Sorted(slices.Values(groups))) {
 		all.Go(func() error {
-			kind, body := cmd(g)
-			_, err := c.requests.Submit(ctx, g, kind, body)
+			_, err := c.requests.Submit(ctx, g, kind, body(g))
 			return err
 		})
 	}
@@ -263,9 +252,7 @@ func (c *Controller) assignCoordinators(ctx context.Context, absent map[int32]ti
 		load[to]++
 		cmd.Slots = append(cmd.Slots, fsm.SlotAssignment{Slot: i, Node: to, Epoch: slots[i].Epoch})
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAssignCoordinators, cmd); err != nil {
+	if err := c.submit(ctx, fsm.KindAssignCoordinators, cmd); err != nil {
 		c.log.Debug("cannot assign coordinators yet", "error", err)
 		return
 	}
@@ -280,14 +267,12 @@ func (c *Controller) advanceMembers(ctx context.Context) {
 		if n.State != fsm.NodeJoining && n.State != fsm.NodeLeaving || !c.reconciledSince(n.StateIndex) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 		var err error
 		if n.State == fsm.NodeJoining {
-			_, err = c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNodeJoined, fsm.NodeJoined{ID: n.ID, StateIndex: n.StateIndex})
+			err = c.submit(ctx, fsm.KindNodeJoined, fsm.NodeJoined{ID: n.ID, StateIndex: n.StateIndex})
 		} else {
-			_, err = c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNodeLeft, fsm.NodeLeft{ID: n.ID, StateIndex: n.StateIndex})
+			err = c.submit(ctx, fsm.KindNodeLeft, fsm.NodeLeft{ID: n.ID, StateIndex: n.StateIndex})
 		}
-		cancel()
 		if err != nil {
 			c.log.Debug("cannot change a node's state yet", "node", n.ID, "state", n.State, "error", err)
 			return
