@@ -29,9 +29,6 @@ const (
 // balancer hands groups over that another node should lead.
 type balancer struct {
 	links
-	broker           func() view.BrokerReport // reports on the local broker
-	unreachableAfter time.Duration            // it may be down for so long
-	rebalanceDelay   time.Duration            // the preferred leader must have been healthy for so long
 }
 
 func (c *balancer) balanceLoop(ctx context.Context) {
@@ -86,49 +83,43 @@ func (c *balancer) noteHealthy(since map[int32]time.Time) {
 func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	announced := c.view.Announcements()
 	if c.leaving() {
-		if to := c.bestFollower(g, announced); to != 0 {
-			return to, "node " + itoa(c.self) + " leaves the cluster"
-		}
-		return 0, ""
+		return c.bestFollower(g, announced), "node " + itoa(c.cfg.Self) + " leaves the cluster"
 	}
-	own := c.broker()
-	if !own.Up && time.Since(own.Since) > c.unreachableAfter {
-		if to := c.bestFollower(g, announced); to != 0 {
-			return to, "the broker of node " + itoa(c.self) + " is unreachable"
-		}
-		return 0, ""
+	own := c.cfg.Broker()
+	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
+		return c.bestFollower(g, announced), "the broker of node " + itoa(c.cfg.Self) + " is unreachable"
 	}
-	if mine := announced[c.self]; mine != nil && own.Up && mine.Groups[g.ID].Unsound > 0 {
+	if mine := announced[c.cfg.Self]; mine != nil && own.Up && mine.Groups[g.ID].Unsound > 0 {
 		return c.sounderFollower(g, &mine.Groups[g.ID], announced, healthySince)
 	}
-	if c.mustGiveUp(g) {
+	if place := view.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
 		to := c.bestFollower(g, announced)
-		if to != 0 && view.Placements(c.node)[g.ID].Includes(to) && view.CaughtUp(g, announced[to]) {
-			return to, "node " + itoa(c.self) + " gives the group up"
+		if to != 0 && place.Includes(to) && view.CaughtUp(g, announced[to]) {
+			return to, "node " + itoa(c.cfg.Self) + " gives the group up"
 		}
 		return 0, ""
 	}
-	home := c.preferredLeader(g)
-	delay := c.rebalanceDelay
+	preferred := c.preferredLeader(g)
+	delay := c.cfg.RebalanceDelay
 	g.Read(func(s *fsm.Group) {
 		if len(s.Partitions) == 0 {
 			delay = 0 // no partitions, so no client is disturbed
 		}
 	})
-	if home == c.self || time.Since(l.Since) < delay {
+	if preferred == c.cfg.Self || time.Since(l.Since) < delay {
 		return 0, ""
 	}
-	since, ok := healthySince[home]
-	if !ok || time.Since(since) < delay || !view.CaughtUp(g, announced[home]) || announced[home].Groups[g.ID].Unsound > 0 {
+	since, ok := healthySince[preferred]
+	if !ok || time.Since(since) < delay || !view.CaughtUp(g, announced[preferred]) || announced[preferred].Groups[g.ID].Unsound > 0 {
 		return 0, ""
 	}
-	return home, "node " + itoa(home) + " is the group's home and is well"
+	return preferred, "node " + itoa(preferred) + " is the group's home and is well"
 }
 
 // leaving says whether this node is leaving the cluster.
 func (c *balancer) leaving() bool {
 	_, nodes := view.CatalogNodes(c.node)
-	n := nodes[c.self]
+	n := nodes[c.cfg.Self]
 	return n != nil && n.State == fsm.NodeLeaving
 }
 
@@ -154,9 +145,9 @@ func (c *balancer) sounderFollower(g *raftnode.Group, mine *view.GroupReport, an
 	if since, ok := healthySince[to]; !ok || time.Since(since) < view.HealthyFor {
 		return 0, ""
 	}
-	why := "node " + itoa(c.self) + " has no sound copy of " + itoa(int32(mine.Unsound)) + " partitions of it"
+	why := "node " + itoa(c.cfg.Self) + " has no sound copy of " + itoa(int32(mine.Unsound)) + " partitions of it"
 	if len(mine.Quarantined) > 0 {
-		why = "node " + itoa(c.self) + " quarantines " + mine.Quarantined[0]
+		why = "node " + itoa(c.cfg.Self) + " quarantines " + mine.Quarantined[0]
 	}
 	return to, why
 }
@@ -166,7 +157,7 @@ func (c *balancer) sounderFollower(g *raftnode.Group, mine *view.GroupReport, an
 func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*view.Announcement) int32 {
 	var best int32
 	var its *view.GroupReport
-	for _, id := range c.onlyPlaced(g.ID, slices.DeleteFunc(view.Remaining(c.node, g.Voters()), func(id int32) bool { return id == c.self })) {
+	for _, id := range c.onlyPlaced(g.ID, view.Without(view.Remaining(c.node, g.Voters()), c.cfg.Self)) {
 		a := announced[id]
 		if !view.Healthy(a) || a.Groups[g.ID].Role != "follower" {
 			continue
@@ -192,7 +183,7 @@ func (c *balancer) HandOver(ctx context.Context) {
 			c.log.Warn("no other node is healthy: the group must elect a leader", "group", g.ID)
 			continue
 		}
-		if err := c.handOver(ctx, g, to, "node "+itoa(c.self)+" stops"); err != nil {
+		if err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" stops"); err != nil {
 			c.log.Warn("leadership was not handed over", "group", g.ID, "to", to, "error", err)
 		}
 	}
@@ -203,19 +194,9 @@ func (c *balancer) HandOver(ctx context.Context) {
 // it returns ids.
 func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
 	p := view.Placements(c.node)[group]
-	if p == nil {
-		return ids
-	}
 	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })
 	if len(out) == 0 {
 		return ids
 	}
 	return out
-}
-
-// mustGiveUp says whether this node leads or holds a group that the catalog places on other
-// nodes.
-func (c *balancer) mustGiveUp(g *raftnode.Group) bool {
-	p := view.Placements(c.node)[g.ID]
-	return p != nil && !p.Includes(c.self)
 }

@@ -4,7 +4,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"strconv"
 	"sync"
@@ -70,7 +69,7 @@ type Applier interface {
 
 // links are what every part of the controller works with.
 type links struct {
-	self     int32
+	cfg      Config
 	log      hclog.Logger
 	node     *raftnode.Node
 	view     View
@@ -90,7 +89,6 @@ func (c *links) submit(ctx context.Context, kind fsm.Kind, body any) error {
 // catalog with reality and makes the next change.
 type Controller struct {
 	links
-	cfg Config
 
 	*memberReconciler
 	*balancer
@@ -105,13 +103,12 @@ type Controller struct {
 // New returns a Controller that changes nothing until Open. It registers its peer
 // calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Controller {
-	cfg.ReplicationFactor = cmp.Or(cfg.ReplicationFactor, defaultFactor)
-	l := links{self: cfg.Self, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
-	c := &Controller{links: l, cfg: cfg,
+	l := links{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, applier: a}
+	c := &Controller{links: l,
 		memberReconciler: &memberReconciler{links: l, reconciled: reconciledIndexes{at: make(map[uint32]uint64), marks: make(map[uint32]voteMark)}},
-		balancer:         &balancer{links: l, broker: cfg.Broker, unreachableAfter: cfg.UnreachableAfter, rebalanceDelay: cfg.RebalanceDelay},
-		rebuilder:        &rebuilder{links: l, auto: cfg.AutoRebuild, rebuilds: newRebuilds()},
-		refusalResolver:  &refusalResolver{links: l}}
+		balancer:         &balancer{links: l},
+		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
+		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodBatchStatus, c.handleBatchStatus)
 	n.Handle(transport.MethodVerified, c.handleVerified)

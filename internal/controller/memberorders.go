@@ -110,26 +110,25 @@ func (c *Controller) checkLeave(id int32) error {
 		return nil // the catalog refuses the order with the right reason
 	}
 	announced := c.view.Announcements()
-	stay, sound := 0, 0
-	var bad []error
-	for _, other := range view.Remaining(c.node, c.node.Catalog().Voters()) {
-		if other == id {
-			continue
-		}
-		stay++
-		if why := view.UnhealthyReason(announced[other]); why != "" {
-			bad = append(bad, fmt.Errorf("node %d %s", other, why))
-			continue
-		}
-		sound++
-	}
+	stay := view.Without(view.Remaining(c.node, c.node.Catalog().Voters()), id)
+	bad := unhealthy(stay, announced)
 	if group, ok := c.soundWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold group %d would not be sound: %w; mend that first", id, group, errors.Join(bad...))
 	}
-	if 2*sound <= stay {
-		return fmt.Errorf("without node %d a majority of the other %d would not be sound: %w; mend that first", id, stay, errors.Join(bad...))
+	if 2*len(bad) >= len(stay) {
+		return fmt.Errorf("without node %d a majority of the other %d would not be sound: %w; mend that first", id, len(stay), errors.Join(bad...))
 	}
 	return nil
+}
+
+// unhealthy returns an error for each of the nodes that cannot take over anything.
+func unhealthy(ids []int32, announced map[int32]*view.Announcement) (bad []error) {
+	for _, id := range ids {
+		if why := view.UnhealthyReason(announced[id]); why != "" {
+			bad = append(bad, fmt.Errorf("node %d %s", id, why))
+		}
+	}
+	return bad
 }
 
 // proposeOrder is submit within the caller's orderTimeout, which is longer.
@@ -155,7 +154,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	switch leader {
 	case 0:
 		return fmt.Errorf("group %d has no leader now", group)
-	case c.self:
+	case c.cfg.Self:
 		return c.transferHere(ctx, transferOrder{group, to})
 	}
 	raw, err := json.Marshal(transferOrder{group, to})
@@ -171,7 +170,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 	g := c.node.Group(o.Group)
 	if g == nil || g.Leading.Get() == nil {
-		return fmt.Errorf("node %d does not lead group %d", c.self, o.Group)
+		return fmt.Errorf("node %d does not lead group %d", c.cfg.Self, o.Group)
 	}
 	announced := c.view.Announcements()
 	to := o.To
@@ -179,7 +178,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 		to = c.bestFollower(g, announced)
 	}
 	switch {
-	case to == c.self:
+	case to == c.cfg.Self:
 		return nil
 	case to == 0:
 		return fmt.Errorf("no other node is fit to lead group %d", o.Group)
@@ -205,16 +204,8 @@ func (c *Controller) soundWithout(id int32, announced map[int32]*view.Announceme
 	places := view.Placements(c.node)
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
-		if !p.Includes(id) || len(p.Nodes) == 1 {
-			continue
-		}
-		sound := 0
-		for _, other := range p.Nodes {
-			if other != id && view.UnhealthyReason(announced[other]) == "" {
-				sound++
-			}
-		}
-		if 2*sound <= len(p.Nodes)-1 {
+		others := view.Without(p.Nodes, id)
+		if p.Includes(id) && len(others) > 0 && 2*len(unhealthy(others, announced)) >= len(others) {
 			return group, false
 		}
 	}

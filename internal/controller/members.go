@@ -179,7 +179,7 @@ func (c *memberReconciler) freeAddress(g *raftnode.Group, servers []raftnode.Ser
 	return change
 }
 
-// readMembership is catalogNodes, with the placement of a group.
+// readMembership is view.CatalogNodes, with the placement of a group.
 func (c *memberReconciler) readMembership(group uint32) (index uint64, nodes map[int32]*fsm.CatalogNode, place *fsm.Placement) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		index, nodes, place = g.Index, maps.Clone(g.Catalog.Nodes), g.Catalog.Placements[group]

@@ -13,9 +13,6 @@ import (
 	"lockstep/internal/view"
 )
 
-// defaultFactor is the default of replication.factor.
-const defaultFactor = 3
-
 // PlacementReport is where the groups are, and where lockstep rebalance would place them.
 type PlacementReport struct {
 	Factor int              `json:"factor"` // replication.factor of the asked node
@@ -183,14 +180,7 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
-	announced := c.view.Announcements()
-	var bad []error
-	for _, id := range nodes {
-		if why := view.UnhealthyReason(announced[id]); why != "" {
-			bad = append(bad, fmt.Errorf("node %d %s", id, why))
-		}
-	}
-	if len(bad) > 0 {
+	if bad := unhealthy(nodes, c.view.Announcements()); len(bad) > 0 {
 		return fmt.Errorf("group %d cannot go there: %w; mend that first", group, errors.Join(bad...))
 	}
 	return c.proposeOrder(ctx, fsm.KindPlaceGroup, fsm.PlaceGroup{Group: group, Nodes: nodes, Factor: c.cfg.ReplicationFactor, SeenIndex: since})

@@ -147,7 +147,7 @@ func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := heldPartition{number: int32(n), others: view.WithoutSelf(g.Voters(), c.self)}
+		h := heldPartition{number: int32(n), others: view.Without(g.Voters(), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.end = p.NextOffset

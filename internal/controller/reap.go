@@ -150,7 +150,7 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 // may know better.
 func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*view.Announcement) string {
 	if refused := c.applier.Refusals(); len(refused) > 0 {
-		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.self)
+		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
 	}
 	groups := c.node.Groups()
 	if r.markedNode != dead {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,6 @@ var ErrNoDamage = errors.New("the topic has no quarantined partition on this nod
 // rebuilder rebuilds the topics that this node has in quarantine.
 type rebuilder struct {
 	links
-	auto     bool // without an order
 	rebuilds rebuilds
 }
 
@@ -101,9 +101,7 @@ func (r *rebuilds) order(topic uint64) (force, ordered bool) {
 func (c *rebuilder) Rebuilds() []view.RebuildStatus {
 	c.rebuilds.mu.Lock()
 	defer c.rebuilds.mu.Unlock()
-	out := slices.Collect(maps.Values(c.rebuilds.stages))
-	slices.SortFunc(out, func(a, b view.RebuildStatus) int { return int(int64(a.TopicID) - int64(b.TopicID)) })
-	return out
+	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b view.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
 // Rebuild orders the rebuild of a topic with quarantined partitions on this node, whatever
@@ -196,7 +194,7 @@ func (c *rebuilder) rebuildLocks() map[uint64]*fsm.CatalogTopic {
 	out := make(map[uint64]*fsm.CatalogTopic)
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		for id, node := range g.Catalog.Rebuilds {
-			if node == c.self {
+			if node == c.cfg.Self {
 				out[id] = g.Catalog.Topics[id]
 			}
 		}
@@ -245,13 +243,13 @@ func (c *rebuilder) incompletePartitions(t *fsm.CatalogTopic) int {
 
 func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 	failpoint.Hit(failpoint.RebuildLockReleased)
-	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.self}) == nil
+	return c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: topic, Node: c.cfg.Self}) == nil
 }
 
 // rebuildDue says whether a damaged topic is to be tried now.
 func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
 	force, ordered := c.rebuilds.order(d.Topic)
-	if !c.auto && !ordered && !d.Begun {
+	if !c.cfg.AutoRebuild && !ordered && !d.Begun {
 		if c.rebuilds.set(d.Topic, d.Name, view.StageOrder, "recovery.rebuild is manual") {
 			c.log.Warn("a topic with quarantined partitions waits for an order to rebuild it", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
@@ -282,7 +280,7 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 // The lock comes first: otherwise two nodes could delete their copies, each relying on the
 // other's. If an attempt fails before the old copy is deleted, the lock is released.
 func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
-	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.self}); err != nil {
+	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {
 		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
 			c.rebuilds.set(d.Topic, d.Name, view.StageLock, ke.Message)
 			if force {
@@ -321,7 +319,7 @@ func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	var holder int32
 	c.node.Catalog().Read(func(g *fsm.Group) { holder = g.Catalog.Rebuilds[d.Topic] })
 	announced := c.view.Announcements()
-	if holder == 0 || holder == c.self || announced[holder] != nil {
+	if holder == 0 || holder == c.cfg.Self || announced[holder] != nil {
 		return nil
 	}
 	if err := c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {

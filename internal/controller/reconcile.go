@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -31,29 +32,29 @@ const (
 func (c *Controller) reconcileLoop(ctx context.Context) {
 	t := time.NewTicker(retryEvery)
 	defer t.Stop()
-	tending := &topicWork{topics: make(map[uint64]struct{}), ended: make(chan struct{}, 1)}
-	defer tending.wg.Wait()
+	work := &topicWork{topics: make(map[uint64]struct{}), ended: make(chan struct{}, 1)}
+	defer work.wg.Wait()
 	absent := make(map[int32]time.Time) // by node: when it became unfit to coordinate
-	dead := newReaper(c.cfg.ReapAfter)
+	reaping := newReaper(c.cfg.ReapAfter)
 	var raise levelRaise
 	for {
 		g := c.node.Catalog()
 		_, changed := g.CatalogChanged().Changed()
 		_, leadershipChanged := g.Leading.Changed()
 		if g.Leading.Get() != nil {
-			c.reconcileTopics(ctx, tending)
+			c.reconcileTopics(ctx, work)
 			c.assignCoordinators(ctx, absent)
 			c.advanceMembers(ctx)
-			c.reap(ctx, dead)
+			c.reap(ctx, reaping)
 			c.raiseFeatureLevel(ctx, &raise)
 		} else {
 			clear(absent) // this node did not watch while another one led
-			dead.reset()
+			reaping.reset()
 		}
 		select {
 		case <-changed:
 		case <-leadershipChanged:
-		case <-tending.ended:
+		case <-work.ended:
 		case <-t.C:
 		case <-ctx.Done():
 			return
@@ -92,38 +93,31 @@ func (t *topicWork) end(id uint64, ok bool) {
 	}
 }
 
-// desiredState is what the catalog wants at one moment.
-type desiredState struct {
-	version uint64
-	topics  []*fsm.CatalogTopic // that their groups do not have as the catalog says
-	slots   []fsm.CoordinatorSlot
-}
-
-func (c *Controller) readDesired() desiredState {
-	var l desiredState
+// pendingTopics returns the topics that their groups do not have as the catalog says, and the index
+// at which they were read.
+func (c *Controller) pendingTopics() (index uint64, topics []*fsm.CatalogTopic) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		// Not the catalog's version: groups compare this number, and only the applied index
 		// grows with every entry.
-		l.version = g.Index
-		l.slots = g.Catalog.Coordinators
+		index = g.Index
 		for _, t := range g.Catalog.Topics {
 			if t.State != fsm.TopicLive || t.Configured < t.Revision {
-				l.topics = append(l.topics, t)
+				topics = append(topics, t)
 			}
 		}
 	})
-	slices.SortFunc(l.topics, func(a, b *fsm.CatalogTopic) int { return int(int64(a.ID) - int64(b.ID)) })
-	return l
+	slices.SortFunc(topics, func(a, b *fsm.CatalogTopic) int { return cmp.Compare(a.ID, b.ID) })
+	return index, topics
 }
 
 func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
-	l := c.readDesired()
-	for _, t := range l.topics {
+	index, topics := c.pendingTopics()
+	for _, t := range topics {
 		if !work.begin(t.ID) {
 			continue
 		}
 		work.wg.Go(func() {
-			err := c.reconcileTopic(ctx, l.version, t)
+			err := c.reconcileTopic(ctx, index, t)
 			var ke *proxy.KafkaError
 			stale := errors.As(err, &ke) && ke.Code == fsm.CodeStaleCatalog
 			work.end(t.ID, err == nil || stale)
@@ -134,23 +128,23 @@ func (c *Controller) reconcileTopics(ctx context.Context, work *topicWork) {
 	}
 }
 
-func (c *Controller) reconcileTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
+func (c *Controller) reconcileTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	if t.State == fsm.TopicDeleting {
-		return c.closeTopic(ctx, version, t)
+		return c.closeTopic(ctx, index, t)
 	}
 	if t.State == fsm.TopicOpening {
-		if err := c.openTopic(ctx, version, t); err != nil {
+		if err := c.openTopic(ctx, index, t); err != nil {
 			return err
 		}
 	}
 	if t.Configured < t.Revision {
-		return c.configureTopic(ctx, version, t)
+		return c.configureTopic(ctx, index, t)
 	}
 	return nil
 }
 
 // openTopic opens a topic's partitions in their groups and notes that in the catalog.
-func (c *Controller) openTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
+func (c *Controller) openTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	byGroup := make(map[uint32][]int32)
 	for n := int(t.Opened); n < len(t.Groups); n++ {
 		byGroup[t.Groups[n]] = append(byGroup[t.Groups[n]], int32(n))
@@ -160,7 +154,7 @@ func (c *Controller) openTopic(ctx context.Context, version uint64, t *fsm.Catal
 		kind = fsm.KindOpenAdopted
 	}
 	err := c.inGroups(ctx, t.Groups[t.Opened:], kind, func(group uint32) any {
-		return fsm.Open{CatalogIndex: version, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
+		return fsm.Open{CatalogIndex: index, Topic: t.ID, Name: t.Name, Total: int32(len(t.Groups)),
 			Partitions: byGroup[group], Config: t.Config, Revision: t.Revision, Adopted: t.Adopted, Recreated: t.Recreated}
 	})
 	if err != nil {
@@ -171,9 +165,9 @@ func (c *Controller) openTopic(ctx context.Context, version uint64, t *fsm.Catal
 
 // configureTopic proposes a topic's settings to all of its groups and notes that in the
 // catalog.
-func (c *Controller) configureTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
+func (c *Controller) configureTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	err := c.inGroups(ctx, t.Groups, fsm.KindConfig, func(uint32) any {
-		return fsm.Config{CatalogIndex: version, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
+		return fsm.Config{CatalogIndex: index, Topic: t.ID, Name: t.Name, Revision: t.Revision, Config: t.Config}
 	})
 	if err != nil {
 		return err
@@ -182,9 +176,9 @@ func (c *Controller) configureTopic(ctx context.Context, version uint64, t *fsm.
 }
 
 // closeTopic closes a topic in all of its groups, then frees its name.
-func (c *Controller) closeTopic(ctx context.Context, version uint64, t *fsm.CatalogTopic) error {
+func (c *Controller) closeTopic(ctx context.Context, index uint64, t *fsm.CatalogTopic) error {
 	err := c.inGroups(ctx, t.Groups, fsm.KindClose, func(uint32) any {
-		return fsm.Close{CatalogIndex: version, Topic: t.ID, Name: t.Name}
+		return fsm.Close{CatalogIndex: index, Topic: t.ID, Name: t.Name}
 	})
 	if err != nil {
 		return err
@@ -217,7 +211,7 @@ func (c *Controller) assignCoordinators(ctx context.Context, absent map[int32]ti
 	load := make(map[int32]int) // slots by node, only of fit nodes
 	members := view.Remaining(c.node, c.node.Catalog().Voters())
 	for _, id := range members {
-		if a := announced[id]; a != nil && a.Broker.Up && !a.Stopping && a.Problem == "" {
+		if view.Healthy(announced[id]) {
 			load[id] = 0
 			delete(absent, id)
 		} else if _, ok := absent[id]; !ok {
@@ -227,7 +221,7 @@ func (c *Controller) assignCoordinators(ctx context.Context, absent map[int32]ti
 	if len(load) == 0 {
 		return
 	}
-	slots := c.readDesired().slots
+	slots := view.CoordinatorSlots(c.node)
 	if len(slots) == 0 {
 		slots = make([]fsm.CoordinatorSlot, fsm.CoordinatorSlots)
 	}

@@ -84,9 +84,6 @@ func (c *refusalResolver) refusalLoop(ctx context.Context) {
 func (rs *refusals) notePeerRefusal(r apply.Refusal) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.byPeers == nil {
-		rs.byPeers = make(map[fsm.TP]peerRefusal)
-	}
 	rs.byPeers[r.TP] = peerRefusal{r, time.Now()}
 }
 
@@ -110,9 +107,6 @@ func (rs *refusals) peerRefusals(own []apply.Refusal) (out []apply.Refusal) {
 func (rs *refusals) noteTruncation(b apply.Batch) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.truncations == nil {
-		rs.truncations = make(map[fsm.TP]apply.Batch)
-	}
 	rs.truncations[b.TP] = b
 }
 
@@ -204,8 +198,8 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 	if err != nil {
 		return 0, false
 	}
-	all = allowsTruncation(c.batchStatus(c.self, q))
-	answers := view.Gather(view.WithoutSelf(c.replicaNodes(q.TP), c.self), func(id int32) (said string) {
+	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
+	answers := view.Gather(view.Without(c.replicaNodes(q.TP), c.cfg.Self), func(id int32) (said string) {
 		raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
 		if err != nil || json.Unmarshal(raw, &said) != nil {
 			return apply.BatchUnknown

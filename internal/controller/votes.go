@@ -65,8 +65,8 @@ func (s *reconciledIndexes) set(group uint32, index uint64) {
 // checkRemove refuses a removal that would leave the group without a reachable majority. The
 // leader does not remove itself: it first hands over (transferTarget).
 func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
-	if gone.Node == c.self {
-		return fmt.Errorf("node %d leads the group: it hands over first", c.self)
+	if gone.Node == c.cfg.Self {
+		return fmt.Errorf("node %d leads the group: it hands over first", c.cfg.Self)
 	}
 	announced := c.view.Announcements()
 	if err := c.checkCatalogLast(g, gone.Node, announced); err != nil {
@@ -81,7 +81,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 			continue
 		}
 		voters++
-		if s.Node == c.self || view.IsFollower(g, announced[s.Node]) {
+		if s.Node == c.cfg.Self || view.IsFollower(g, announced[s.Node]) {
 			here++
 		}
 	}

@@ -112,7 +112,7 @@ func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 
 func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
 	announced := c.Announcements()
-	others, trusted := WithoutSelf(voters, c.cfg.Self), 0
+	others, trusted := Without(voters, c.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
 		if !Healthy(a) || int(group) >= len(a.Groups) {
@@ -128,7 +128,7 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 // Gone implements proxy.ConsumerGroups.
 func (c *Monitor) Gone(node int32) bool { return c.node.DiedAt(node).After(c.Heard(node)) }
 
-// WithoutSelf returns the voters except this node, which may be a learner.
-func WithoutSelf(voters []int32, self int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(voters), func(id int32) bool { return id == self })
+// Without returns a copy of ids without one node, which need not be among them.
+func Without(ids []int32, node int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == node })
 }
