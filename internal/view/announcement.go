@@ -182,6 +182,12 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 	}
 }
 
+// troubled says whether the report lists a partition as in trouble.
+func (rep *GroupReport) troubled(tp fsm.TP) bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
+}
+
+// Healthy says whether a node is heard of, does not stop, has no problem, and has its broker.
 func Healthy(a *Announcement) bool {
 	return a != nil && a.Broker.Up && !a.Stopping && a.Problem == ""
 }
@@ -208,13 +214,10 @@ func UnhealthyReason(a *Announcement) string {
 
 // CaughtUp says whether a follower's broker has everything that is applied here, or nearly.
 func CaughtUp(g *raftnode.Group, a *Announcement) bool {
-	if a == nil {
-		return false
-	}
-	rep := a.Groups[g.ID]
-	return rep.Role == "follower" && rep.BrokerIndex+FarBehind >= g.Log().Applied().Get()
+	return IsFollower(g, a) && a.Groups[g.ID].BrokerIndex+FarBehind >= g.Log().Applied().Get()
 }
 
+// IsFollower says whether a node announces that it follows a group.
 func IsFollower(g *raftnode.Group, a *Announcement) bool {
 	return a != nil && int(g.ID) < len(a.Groups) && a.Groups[g.ID].Role == "follower"
 }

@@ -23,15 +23,17 @@ func CatalogNodes(n *raftnode.Node) (index uint64, nodes map[int32]*fsm.CatalogN
 	return index, nodes
 }
 
+// knownNodes returns the ids of the node's peers and of the catalog's nodes, ascending.
+func knownNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
+	ids := slices.AppendSeq(n.Peers(), maps.Keys(nodes))
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 // ListedNodes returns the nodes that a status lists: nodes except the gone ones, and founders that
 // have not registered yet.
 func ListedNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
-	ids := n.Peers()
-	for id := range nodes {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return slices.DeleteFunc(slices.Compact(ids), func(id int32) bool {
+	return slices.DeleteFunc(knownNodes(n, nodes), func(id int32) bool {
 		return nodes[id] != nil && nodes[id].State == fsm.NodeGone
 	})
 }

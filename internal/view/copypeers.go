@@ -1,8 +1,8 @@
 package view
 
 import (
-	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -17,30 +17,17 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 		return nil
 	}
 	announced := c.Announcements()
-	var ids []int32
-	for id, a := range announced {
-		if id == c.cfg.Self || !Healthy(a) || int(g.ID) >= len(a.Groups) || a.Groups[g.ID].Role == RoleAway || troubled(&a.Groups[g.ID], tp) {
-			continue
-		}
-		ids = append(ids, id)
-	}
-	leads := func(id int32) int {
-		if announced[id].Groups[g.ID].Leading {
-			return 1
-		}
-		return 0
-	}
-	slices.SortFunc(ids, func(a, b int32) int { return cmp.Or(cmp.Compare(leads(a), leads(b)), cmp.Compare(a, b)) })
-	return ids
-}
-
-func troubled(r *GroupReport, tp fsm.TP) bool {
-	for _, t := range r.Troubled {
-		if t.TopicID == tp.Topic && t.Partition == tp.Partition {
-			return true
+	var followers, leaders []int32
+	for _, id := range Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
+		switch rep := &announced[id].Groups[g.ID]; {
+		case !Healthy(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case rep.Leading:
+			leaders = append(leaders, id)
+		default:
+			followers = append(followers, id)
 		}
 	}
-	return slices.Contains(r.NotReady, tp)
+	return append(followers, leaders...)
 }
 
 // Call calls a peer; see raftnode.Node.Call.

@@ -47,19 +47,11 @@ func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
 	if int(group) >= len(a.caughtUp) || time.Since(a.caughtUp[group]) > maxFollowerLag {
 		return false
 	}
-	if a.Groups[group].Role == RoleAway {
-		return false
-	}
-	troubled := a.Groups[group].Troubled
-	if len(troubled) >= maxTroubled {
+	rep := &a.Groups[group]
+	if len(rep.Troubled) >= maxTroubled {
 		return false // the list is full, so the partition may be missing from it
 	}
-	for i := range troubled {
-		if troubled[i].TopicID == p.Topic && troubled[i].Partition == p.Partition {
-			return false
-		}
-	}
-	return true
+	return rep.Role != RoleAway && !rep.troubled(fsm.TP{Topic: p.Topic, Partition: p.Partition})
 }
 
 // appliedIndexes returns this node's applied index of every group.
@@ -112,17 +104,17 @@ func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 
 func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
 	announced := c.Announcements()
-	others, trusted := Without(voters, c.cfg.Self), 0
+	others, durable := Without(voters, c.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
 		if !Healthy(a) || int(group) >= len(a.Groups) {
 			continue
 		}
 		if rep := &a.Groups[group]; rep.Unsound == 0 && rep.DurableIndex >= index {
-			trusted++
+			durable++
 		}
 	}
-	return 2*trusted > len(others)
+	return 2*durable > len(others)
 }
 
 // Gone implements proxy.ConsumerGroups.

@@ -45,7 +45,7 @@ func TestReplicaProgress(t *testing.T) {
 // entry on disk. A node that lacks a partition does not count.
 func TestOthersDurable(t *testing.T) {
 	t.Parallel()
-	c := &Monitor{cfg: Config{Self: 1}, roster: roster{announcements: make(map[int32]*Announcement)}}
+	c := &Monitor{cfg: Config{Self: 1}, roster: newRoster()}
 	var number uint64
 	say := func(id int32, trusted uint64, edit func(*Announcement)) {
 		number++

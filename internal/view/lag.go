@@ -56,9 +56,6 @@ func (m *commitMarks) age(now time.Time, held uint64) time.Duration {
 // lagSeconds returns how far a broker with a group's entries up to held is behind the applied
 // index.
 func (c *Monitor) lagSeconds(group uint32, held, applied uint64) (seconds float64) {
-	if n := int(group) + 1; len(c.commitMarks) < n {
-		c.commitMarks = slices.Grow(c.commitMarks, n-len(c.commitMarks))[:n]
-	}
 	m, now := &c.commitMarks[group], time.Now()
 	m.note(now, applied)
 	return m.age(now, held).Seconds()

@@ -1,8 +1,7 @@
 package view
 
 import (
-	"maps"
-	"slices"
+	"cmp"
 
 	"lockstep/fsm"
 )
@@ -36,10 +35,8 @@ func (c *Monitor) Members() []MemberReport {
 		}
 	}
 	strangers := c.strangers(announced)
-	ids := append(c.node.Peers(), slices.Collect(maps.Keys(nodes))...)
-	slices.Sort(ids)
 	var out []MemberReport
-	for _, id := range slices.Compact(ids) {
+	for _, id := range knownNodes(c.node, nodes) {
 		m := MemberReport{ID: id, State: "member", Raft: c.node.Address(id), Problem: strangers[id]}
 		if n := nodes[id]; n != nil {
 			m.Raft, m.Incarnation = n.Raft, n.Incarnation
@@ -49,9 +46,7 @@ func (c *Monitor) Members() []MemberReport {
 		}
 		if a := announced[id]; a != nil {
 			m.Alive = true
-			if m.Problem == "" {
-				m.Problem = a.Problem
-			}
+			m.Problem = cmp.Or(m.Problem, a.Problem)
 		}
 		if m.State == string(fsm.NodeGone) {
 			m.Problem = ""

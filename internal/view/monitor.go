@@ -1,9 +1,9 @@
 package view
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +34,7 @@ type Config struct {
 	Recovery func() RecoveryReport
 
 	// Lease is raft.leader_lease_timeout. If this process stood still for half of it, its
-	// leaderships must be confirmed before it serves them (default 400ms).
+	// leaderships must be confirmed before it serves them.
 	Lease time.Duration
 
 	// UnreachableAfter is how long a node's broker may be down before clients no longer see
@@ -78,7 +78,7 @@ type Monitor struct {
 
 	announcer
 	publisher
-	roster     roster
+	roster     *roster
 	readiness  readiness
 	suspension suspendGuard
 	slots      ownedSlots
@@ -111,12 +111,14 @@ type publisher struct {
 // New returns a Monitor that does nothing until Open. It registers its peer calls, so
 // the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
+	host, _ := os.Hostname() // only shown to operators, and may be empty
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
-		announcer: announcer{host: hostname(), process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox)},
+		announcer: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
+			commitMarks: make([]commitMarks, len(n.Groups()))},
 		publisher: publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
-		roster:    roster{announcements: make(map[int32]*Announcement)},
+		roster:    newRoster(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
-	c.suspension.limit, c.suspension.now = cmp.Or(cfg.Lease, defaultLease)/2, cfg.Clock
+	c.suspension.limit, c.suspension.now = cfg.Lease/2, cfg.Clock
 	if cfg.Clock == nil {
 		c.suspension.now = time.Now
 	}
@@ -135,8 +137,8 @@ func (c *Monitor) Open(changes Changes) {
 	}
 	c.suspension.begin()
 	c.wg.Go(func() { c.watchSuspensions(c.ctx) })
-	c.wg.Go(func() { c.watchBroker(c.ctx) })
-	c.wg.Go(func() { c.watchApplier(c.ctx) })
+	c.wg.Go(func() { c.announceChanges(c.ctx, c.cfg.BrokerChanged) })
+	c.wg.Go(func() { c.announceChanges(c.ctx, c.applierChanged) })
 	c.wg.Go(func() { c.announceLoop(c.ctx) })
 	c.wg.Go(func() { c.publishLoop(c.ctx) })
 }
@@ -191,11 +193,11 @@ func (c *Monitor) announceWhenReady(l *raftnode.Leadership) {
 	}
 }
 
-// watchBroker announces every change of the broker's state. It takes the channel first, so it
-// misses no change.
-func (c *Monitor) watchBroker(ctx context.Context) {
+// announceChanges announces every change of the broker or the applier. It takes the channel first,
+// so it misses no change.
+func (c *Monitor) announceChanges(ctx context.Context, next func() <-chan struct{}) {
 	for {
-		changed := c.cfg.BrokerChanged()
+		changed := next()
 		c.Announce()
 		select {
 		case <-changed:
@@ -205,16 +207,9 @@ func (c *Monitor) watchBroker(ctx context.Context) {
 	}
 }
 
-func (c *Monitor) watchApplier(ctx context.Context) {
-	for {
-		_, changed := c.applier.Changes().Changed()
-		select {
-		case <-changed:
-			c.Announce()
-		case <-ctx.Done():
-			return
-		}
-	}
+func (c *Monitor) applierChanged() <-chan struct{} {
+	_, changed := c.applier.Changes().Changed()
+	return changed
 }
 
 // publishLoop builds a new view when its inputs may have changed, and when an announcement

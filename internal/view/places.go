@@ -51,14 +51,6 @@ func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader in
 	return leader, said
 }
 
-// awayGroupLeader is heldGroupLeader for a group that this node does not hold. It also tells
-// the node's group the leader, because proposals are forwarded there.
-func (c *Monitor) awayGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
-	leader, said := AnnouncedLeader(g.ID, announced)
-	g.NoteAnnouncedLeader(max(leader, 0))
-	return leader, said
-}
-
 // placedReplicas returns the nodes among shown that hold a group: the voters that its leader
 // reports or, without a report, the placed nodes.
 func placedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 {

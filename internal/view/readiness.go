@@ -40,10 +40,6 @@ func (r *groupReadiness) noteTruncations(g *raftnode.Group, tps []fsm.TP) {
 	g.Read(func(s *fsm.Group) {
 		for _, tp := range tps {
 			if p := s.Partitions[tp]; p != nil && p.NextOffset < r.required(tp) {
-				r.truncatedEnds = maps.Clone(r.truncatedEnds) // the previous groupReadiness may share the map
-				if r.truncatedEnds == nil {
-					r.truncatedEnds = make(map[fsm.TP]int64)
-				}
 				r.truncatedEnds[tp] = p.NextOffset
 			}
 		}
@@ -61,17 +57,14 @@ func (c *Monitor) ownNotReady(g *raftnode.Group, l *raftnode.Leadership) []fsm.T
 	if old != nil && old.leadership == l {
 		now.truncatedEnds = old.truncatedEnds
 		now.noteTruncations(g, old.notReady)
+	} else {
+		now.truncatedEnds = make(map[fsm.TP]int64)
 	}
 	var ask []fsm.TP
 	if old != nil && old.leadership == l && old.shape == now.shape && old.changes == now.changes {
 		ask = old.notReady
 	} else {
-		g.Read(func(s *fsm.Group) {
-			ask = make([]fsm.TP, 0, len(s.Partitions))
-			for tp := range s.Partitions {
-				ask = append(ask, tp)
-			}
-		})
+		g.Read(func(s *fsm.Group) { ask = slices.Collect(maps.Keys(s.Partitions)) })
 	}
 	for _, tp := range ask {
 		if !c.applier.Ready(tp, now.required(tp)) {

@@ -10,7 +10,11 @@ import (
 type roster struct {
 	mu            sync.Mutex
 	announcements map[int32]*Announcement
-	processes     processes
+	processes     map[int32]*nodeProcesses
+}
+
+func newRoster() *roster {
+	return &roster{announcements: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
 }
 
 // add stores an announcement. It returns false if it already has a newer one of the same
@@ -19,7 +23,7 @@ func (r *roster) add(a *Announcement) bool {
 	a.receivedAt = time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.processes.note(a)
+	r.noteProcess(a)
 	old := r.announcements[a.Node]
 	if old != nil && old.Process == a.Process && old.Number >= a.Number {
 		return false

@@ -3,7 +3,6 @@ package view
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -21,14 +20,7 @@ const (
 	duplicateWindow = 10 * time.Second
 )
 
-func hostname() string {
-	name, _ := os.Hostname() // only shown to operators, and may be empty
-	return name
-}
-
-// processes distinguishes a restarted node from one that runs twice. It belongs to the roster.
-type processes struct{ of map[int32]*nodeProcesses }
-
+// nodeProcesses distinguishes a restarted node from one that runs twice.
 type nodeProcesses struct {
 	newest      string // the process that appeared last
 	seen        map[string]lastSeen
@@ -41,15 +33,12 @@ type lastSeen struct {
 	at     time.Time
 }
 
-// note stores which process sent an announcement.
-func (p *processes) note(a *Announcement) {
-	if p.of == nil {
-		p.of = make(map[int32]*nodeProcesses)
-	}
-	n := p.of[a.Node]
+// noteProcess stores which process sent an announcement. The caller holds r.mu.
+func (r *roster) noteProcess(a *Announcement) {
+	n := r.processes[a.Node]
 	if n == nil {
 		n = &nodeProcesses{seen: make(map[string]lastSeen)}
-		p.of[a.Node] = n
+		r.processes[a.Node] = n
 	}
 	last, known := n.seen[a.Process]
 	switch {
@@ -65,8 +54,10 @@ func (p *processes) note(a *Announcement) {
 }
 
 // duplicate describes a node that runs twice, empty if it does not.
-func (p *processes) duplicate(id int32) string {
-	n := p.of[id]
+func (r *roster) duplicate(id int32) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	n := r.processes[id]
 	if n == nil || n.interleaved < duplicateAnnouncements {
 		return ""
 	}
@@ -81,13 +72,6 @@ func (p *processes) duplicate(id int32) string {
 	}
 	slices.Sort(hosts)
 	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes: stop both, empty the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
-}
-
-// duplicate is processes.duplicate.
-func (r *roster) duplicate(id int32) string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.processes.duplicate(id)
 }
 
 // sharedBrokers describes nodes that use the same broker. Two brokers never give the same id to

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,15 +107,12 @@ func (c *Monitor) Status() Status {
 	s := c.published.Get()
 	out := Status{ClusterID: c.cfg.ClusterID, NodeID: c.cfg.Self, Topics: len(s.View.Topics), FeatureLevel: FeatureLevel(c.node)}
 	announced := c.Announcements()
-	registered := make(map[int32]*fsm.CatalogNode)
-	c.node.Catalog().Read(func(g *fsm.Group) { maps.Copy(registered, g.Catalog.Nodes) })
+	_, registered := CatalogNodes(c.node)
 	strangers := c.strangers(announced)
 	listed, places := ListedNodes(c.node, registered), Placements(c.node)
 	for _, id := range listed {
 		n := c.nodeStatus(id, announced[id], registered[id])
-		if n.Problem == "" {
-			n.Problem = strangers[id]
-		}
+		n.Problem = cmp.Or(n.Problem, strangers[id])
 		c.addState(&n, announced[id], s.View.Coordinators)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
@@ -218,17 +216,10 @@ func (s *Status) addGroupProblems(g *GroupStatus) {
 }
 
 func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) GroupStatus {
-	out := GroupStatus{Group: id}
-	if leader > 0 {
-		out.Leader = leader
-	}
+	out := GroupStatus{Group: id, Leader: max(leader, 0)}
 	var newest uint64
 	for _, node := range slices.Sorted(maps.Keys(announced)) {
-		a := announced[node]
-		if int(id) >= len(a.Groups) {
-			continue
-		}
-		rep := a.Groups[id]
+		rep := announced[node].Groups[id]
 		if rep.Role == RoleAway {
 			continue
 		}
@@ -267,13 +258,9 @@ func (c *Monitor) Heard(node int32) time.Time {
 	return time.Time{}
 }
 
-// formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote,
-// empty if there are none. A node with a lost or wrong data_dir begins a new cluster beside
-// them.
+// formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote.
+// A node with a lost or wrong data_dir begins a new cluster beside them.
 func formerTopicsProblem(node int32, names []string) string {
-	if len(names) == 0 {
-		return ""
-	}
 	return fmt.Sprintf("the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and set it right; else lockstep adopt takes the topics over",
 		node, len(names), names[0])
 }

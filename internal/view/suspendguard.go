@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,12 +12,8 @@ import (
 	"lockstep/proxy"
 )
 
-const (
-	// defaultLease is used if the configuration has no lease.
-	defaultLease = 400 * time.Millisecond
-	// checksPerLimit is how often the clock is checked during the limit.
-	checksPerLimit = 4
-)
+// checksPerLimit is how often the clock is checked during the limit.
+const checksPerLimit = 4
 
 // suspendGuard detects that this process was suspended (SIGSTOP, a paused machine). Afterwards
 // the process would go on with its old state: Raft checks its leader lease some milliseconds
@@ -76,7 +73,7 @@ func (a *suspendGuard) leadershipConfirmed() bool {
 // confirmedCount is read before a view is built, and passed to notePublished afterwards.
 func (a *suspendGuard) confirmedCount() uint64 { return a.confirmed.Load() }
 
-func (a *suspendGuard) notePublished(settled uint64) { a.published.Store(settled) }
+func (a *suspendGuard) notePublished(confirmed uint64) { a.published.Store(confirmed) }
 
 // run checks the clock until the context ends. confirm returns when every leadership from
 // before the call is confirmed or lost; shown asks for a new view.
@@ -135,24 +132,20 @@ func (c *Monitor) watchSuspensions(ctx context.Context) {
 	}, c.refreshView)
 }
 
-// withoutOwnLeaders returns the view without this node's leaderships. It is used while they are
-// unconfirmed.
-func (s *Published) withoutOwnLeaders() *proxy.View {
-	s.unconfirmedOnce.Do(func() {
-		v := *s.View
-		v.Topics = make(map[string]*proxy.Topic, len(s.View.Topics))
-		for name, t := range s.View.Topics {
-			copied := *t
-			copied.Partitions = make([]proxy.Partition, len(t.Partitions))
-			for n, p := range t.Partitions {
-				if p.Leader == v.Self {
-					p.Leader = -1
-				}
-				copied.Partitions[n] = p
+// withoutOwnLeaders returns a copy of a view without this node's leaderships. It is used while they
+// are unconfirmed.
+func withoutOwnLeaders(full *proxy.View) *proxy.View {
+	v := *full
+	v.Topics = make(map[string]*proxy.Topic, len(full.Topics))
+	for name, t := range full.Topics {
+		copied := *t
+		copied.Partitions = slices.Clone(t.Partitions)
+		for n, p := range t.Partitions {
+			if p.Leader == v.Self {
+				copied.Partitions[n].Leader = -1
 			}
-			v.Topics[name] = &copied
 		}
-		s.unconfirmed = &v
-	})
-	return s.unconfirmed
+		v.Topics[name] = &copied
+	}
+	return &v
 }

@@ -24,8 +24,7 @@ type Published struct {
 	expires time.Time // when the first announcement that it was built from expires
 	heard   int       // valid announcements; those who wait for a view also read them
 
-	unconfirmedOnce sync.Once // guards unconfirmed
-	unconfirmed     *proxy.View
+	unconfirmed func() *proxy.View // withoutOwnLeaders of View, built at the first call
 }
 
 // same reports whether the new view changes nothing for its readers.
@@ -68,7 +67,7 @@ func (f *topicInputs) same(old *topicInputs) bool {
 func (c *Monitor) View() *proxy.View {
 	s := c.published.Get()
 	if !c.suspension.leadershipConfirmed() {
-		return s.withoutOwnLeaders()
+		return s.unconfirmed()
 	}
 	return s.View
 }
@@ -85,7 +84,7 @@ func (c *Monitor) buildView() *Published {
 	announced, expires := c.roster.unexpired()
 	s := &Published{expires: expires, heard: len(announced)}
 	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self}
-	s.View = v
+	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
@@ -196,16 +195,12 @@ func (c *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]
 // build builds the topics that clients see.
 func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
 	out := &publishedTopics{inputs: *f, topics: make(map[string]*proxy.Topic, len(f.catalog)), routes: make(map[uint64][]uint32, len(f.catalog))}
-	notReady := make(map[fsm.TP]struct{}, len(f.notReady))
-	for _, tp := range f.notReady {
-		notReady[tp] = struct{}{}
-	}
 	for _, t := range f.catalog {
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
 		}
 		out.routes[t.ID] = t.Groups
-		out.topics[t.Name] = f.buildTopic(t, notReady)
+		out.topics[t.Name] = f.buildTopic(t)
 		out.topics[t.Name].Before = before(t)
 	}
 	return out
@@ -245,7 +240,7 @@ func (m *catalogMark) reached(leader int32, said *GroupReport, applied uint64) b
 	return applied >= m.applied
 }
 
-func (f *topicInputs) buildTopic(t *fsm.CatalogTopic, notReady map[fsm.TP]struct{}) *proxy.Topic {
+func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 	out := &proxy.Topic{ID: t.ID, KafkaID: f.seed.ID(t.ID), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
 	for n := range out.Partitions {
 		p := proxy.Partition{Leader: -1, Replicas: f.replicas, ISR: f.isr}
@@ -259,7 +254,7 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic, notReady map[fsm.TP]struct
 		if len(p.Replicas) < len(f.replicas) {
 			p.ISR = intersect(f.isr, p.Replicas)
 		}
-		if _, bad := notReady[fsm.TP{Topic: t.ID, Partition: int32(n)}]; bad {
+		if _, bad := slices.BinarySearchFunc(f.notReady, fsm.TP{Topic: t.ID, Partition: int32(n)}, fsm.TP.Compare); bad {
 			p.Leader = -1
 		}
 		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
@@ -281,8 +276,8 @@ func preferredFirst(replicas []int32, group int) []int32 {
 	if len(replicas) == 0 {
 		return replicas
 	}
-	home := group % len(replicas)
-	return slices.Concat(replicas[home:], replicas[:home])
+	preferred := group % len(replicas)
+	return slices.Concat(replicas[preferred:], replicas[:preferred])
 }
 
 // limitReplicas picks as many of a partition's replicas as its topic was created with; 0 stands
@@ -304,7 +299,9 @@ func limitReplicas(replicas []int32, number int, leader int32) []int32 {
 // the group learns it nowhere else.
 func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map[int32]*Announcement) (int32, *GroupReport) {
 	if p != nil && c.awayFrom(g, announced) {
-		return c.awayGroupLeader(g, announced)
+		leader, said := AnnouncedLeader(g.ID, announced)
+		g.NoteAnnouncedLeader(max(leader, 0)) // proposals are forwarded there
+		return leader, said
 	}
 	g.NoteAnnouncedLeader(0)
 	return c.heldGroupLeader(g, announced)
@@ -337,8 +334,8 @@ func coordinators(slots []fsm.CoordinatorSlot) []int32 {
 
 func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
 	out := make(map[string]proxy.Endpoint, len(listeners))
-	for _, name := range slices.Sorted(maps.Keys(listeners)) {
-		host, port, err := net.SplitHostPort(listeners[name])
+	for name, address := range listeners {
+		host, port, err := net.SplitHostPort(address)
 		if err != nil {
 			continue
 		}
