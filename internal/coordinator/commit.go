@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -176,13 +178,8 @@ func (g *group) subscribes(topic string) bool {
 	}
 	for _, m := range g.order {
 		var s kmsg.ConsumerMemberMetadata
-		if err := s.ReadFrom(m.metadata(g.protocol)); err != nil {
+		if err := s.ReadFrom(m.metadata(g.protocol)); err != nil || slices.Contains(s.Topics, topic) {
 			return true
-		}
-		for _, t := range s.Topics {
-			if t == topic {
-				return true
-			}
 		}
 	}
 	return false

@@ -7,6 +7,7 @@
 package coordinator
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
@@ -78,14 +79,10 @@ func New(term uint64, committed map[string]Committed, settings func() Settings, 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, has := range committed {
-		load := func() (*group, error) { return c.load(name, has.Generation) }
-		if has.Members != nil {
-			load = func() (*group, error) { return c.loadEpochs(name, has.Members) }
-		}
-		g, err := load()
-		if err != nil {
+		g := c.newGroup(name)
+		if err := c.load(g, has); err != nil {
 			c.close()
-			return nil, err
+			return nil, fmt.Errorf("consumer group %q: %w", name, err)
 		}
 		c.groups[name] = g
 	}

@@ -24,9 +24,7 @@ func (c *Coordinator) Describe(name string) (d kmsg.DescribeGroupsResponseGroup,
 	for _, m := range g.order {
 		one := kmsg.NewDescribeGroupsResponseGroupMember()
 		one.MemberID, one.ClientID, one.ClientHost, one.MemberAssignment = m.ID, m.ClientID, m.ClientHost, m.assignment
-		if m.Instance != "" {
-			one.InstanceID = kmsg.StringPtr(m.Instance)
-		}
+		one.InstanceID = nullable(m.Instance)
 		if g.state == stable {
 			one.ProtocolMetadata = m.metadata(g.protocol)
 		}

@@ -31,14 +31,7 @@ func (c *Coordinator) DescribeEpochs(name string) (d kmsg.ConsumerGroupDescribeR
 		one := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		one.MemberID, one.MemberEpoch, one.ClientID, one.ClientHost, one.MemberType = m.ID, m.Epoch, m.ClientID, m.ClientHost, consumerMember
 		one.SubscribedTopics, one.SubscribedTopicRegex = m.Topics, kmsg.StringPtr(m.Pattern)
-		for _, field := range []struct {
-			to **string
-			s  string
-		}{{&one.InstanceID, m.Instance}, {&one.RackID, m.Rack}} {
-			if field.s != "" {
-				*field.to = kmsg.StringPtr(field.s)
-			}
-		}
+		one.InstanceID, one.RackID = nullable(m.Instance), nullable(m.Rack)
 		one.Assignment, one.TargetAssignment = topics.show(m.Assigned), topics.show(m.Target)
 		d.Members = append(d.Members, one)
 	}

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -59,20 +58,18 @@ func newEpochGroup(generation int32) *epochGroup {
 	}
 }
 
-// loadEpochs returns a consumer group with its committed members. Their timers start at
-// full length.
-func (c *Coordinator) loadEpochs(name string, committed *fsm.EpochMembers) (*group, error) {
+// loadEpochs is load for the consumer protocol. The members' timers start at full length.
+func (c *Coordinator) loadEpochs(g *group, committed *fsm.EpochMembers) error {
 	all, err := committed.All()
 	if err != nil {
-		return nil, fmt.Errorf("consumer group %q: %w", name, err)
+		return err
 	}
-	g := c.newGroup(name)
 	g.protocolType, g.epochs = consumerProtocol, newEpochGroup(0)
 	g.epochs.Epochs, g.epochs.committed = committed.Epochs, true
 	for i := range all {
 		c.putEpochMember(g, &all[i])
 	}
-	return g, nil
+	return nil
 }
 
 // applyUpdate applies a committed update.
@@ -107,7 +104,7 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 	if m.Instance != "" {
 		e.static[m.Instance] = id
 	}
-	for _, tp := range append(slices.Clone(m.Assigned), m.Revoking...) {
+	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		e.owners[tp] = id
 	}
 	switch {
@@ -128,7 +125,7 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 
 // release removes the member's ownership of its partitions.
 func (e *epochGroup) release(m *epochMember) {
-	for _, tp := range append(slices.Clone(m.Assigned), m.Revoking...) {
+	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		if e.owners[tp] == m.ID {
 			delete(e.owners, tp)
 		}
@@ -160,12 +157,9 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 		then()
 		return
 	}
-	update := &fsm.UpdateMembers{Term: c.term, Group: g.name, Epochs: g.epochs.Epochs, Removed: ids}
-	update.Epochs.Group++
-	c.proposeFor(g, update.Command(), func(fsm.Result) {
-		c.applyUpdate(g, update)
-		then()
-	}, ended)
+	u := &fsm.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
+	u.Epochs.Group++
+	c.update(g, u, then, ended)
 }
 
 // state returns the state's name in Kafka's tools.
@@ -200,7 +194,7 @@ func assignorOf(members []*fsm.EpochMember) string {
 
 // subscribed returns the existing topics that a member subscribes to.
 func (t *Topics) subscribed(m *fsm.EpochMember) []uint64 {
-	return t.numbers(append(slices.Clone(m.Topics), m.Matches...))
+	return t.numbers(slices.Concat(m.Topics, m.Matches))
 }
 
 // toClassic prepares a consumer group without members for the classic protocol. Its

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -76,22 +75,24 @@ func (c *Coordinator) newGroup(name string) *group {
 	return g
 }
 
-// load returns a consumer group with its committed generation.
-func (c *Coordinator) load(name string, committed *fsm.Generation) (*group, error) {
+// load gives a new consumer group its committed members.
+func (c *Coordinator) load(g *group, has Committed) error {
+	if has.Members != nil {
+		return c.loadEpochs(g, has.Members)
+	}
+	committed := has.Generation
 	if committed == nil {
-		g := c.newGroup(name)
 		g.protocolType, g.hadBrokerMembers = consumerProtocol, true
-		return g, nil
+		return nil
 	}
 	roster, err := committed.Roster()
 	if err != nil {
-		return nil, fmt.Errorf("consumer group %q: %w", name, err)
+		return err
 	}
 	assignments, err := committed.Assignments()
 	if err != nil {
-		return nil, fmt.Errorf("consumer group %q: %w", name, err)
+		return err
 	}
-	g := c.newGroup(name)
 	g.generation, g.protocolType, g.protocol = committed.Number, roster.ProtocolType, roster.Protocol
 	for i := range roster.Members {
 		m := &member{GroupMember: roster.Members[i], unsynced: !committed.Assigned}
@@ -111,10 +112,18 @@ func (c *Coordinator) load(name string, committed *fsm.Generation) (*group, erro
 		g.state = assigning
 		g.syncTimer.set(g.rebalanceTimeout())
 	}
-	return g, nil
+	return nil
 }
 
 func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// nullable returns nil for an empty string, as Kafka's optional fields have it.
+func nullable(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
 
 // end answers all waiting requests, because the coordinator has ended.
 func (g *group) end() {
@@ -139,10 +148,7 @@ func (g *group) end() {
 }
 
 func (c *Coordinator) add(g *group, m *member) {
-	if m.session == nil {
-		id := m.ID
-		m.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, id) })
-	}
+	m.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, m.ID) })
 	if g.leader == "" {
 		g.leader = m.ID
 	}

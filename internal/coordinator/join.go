@@ -130,10 +130,8 @@ func (c *Coordinator) joinNew(g *group, j *joinRequest) {
 			c.replace(g, old, id, j)
 			return
 		}
-		c.addMember(g, id, j)
-		return
 	}
-	if j.Version < 4 {
+	if j.InstanceID != nil || j.Version < 4 {
 		c.addMember(g, id, j)
 		return
 	}
@@ -270,9 +268,7 @@ func (g *group) answerTo(m *member) *kmsg.JoinGroupResponse {
 	for _, o := range g.order {
 		one := kmsg.NewJoinGroupResponseMember()
 		one.MemberID, one.ProtocolMetadata = o.ID, o.metadata(g.protocol)
-		if o.Instance != "" {
-			one.InstanceID = &o.Instance
-		}
+		one.InstanceID = nullable(o.Instance)
 		r.Members = append(r.Members, one)
 	}
 	return r
