@@ -3,12 +3,16 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/hashicorp/go-hclog"
+
 	"lockstep/fsm"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
@@ -24,6 +28,8 @@ const (
 // waiting commits together and sends one batch after the other, so that two commits of a
 // consumer group cannot overtake each other.
 type committer struct {
+	node *raftnode.Node
+	log  hclog.Logger
 	wake chan struct{} // capacity 1
 
 	mu             sync.Mutex // guards the fields below
@@ -41,11 +47,7 @@ type pendingCommit struct {
 }
 
 func (c *pendingCommit) answer(code int16) {
-	codes := make([]int16, len(c.commit.Offsets))
-	for i := range codes {
-		codes[i] = code
-	}
-	c.done(codes)
+	c.done(slices.Repeat([]int16{code}, len(c.commit.Offsets)))
 }
 
 // add queues a commit. If the node is closing, it answers it.
@@ -96,20 +98,20 @@ func (c *Requests) CommitOffsets(commit proxy.OffsetCommit, done func(codes []in
 	c.commits.add(waiting)
 }
 
-// commitLoop proposes commits until the context ends, then answers the remaining ones.
-func (c *Requests) commitLoop(ctx context.Context) {
+// run proposes commits until the context ends, then answers the remaining ones.
+func (q *committer) run(ctx context.Context) {
 	for {
-		for batch := c.commits.next(); len(batch) > 0; batch = c.commits.next() {
-			c.commit(ctx, batch)
+		for batch := q.next(); len(batch) > 0; batch = q.next() {
+			q.commit(ctx, batch)
 		}
 		select {
-		case <-c.commits.wake:
+		case <-q.wake:
 		case <-ctx.Done():
-			c.commits.mu.Lock()
-			c.commits.closed = true
-			left := c.commits.queue
-			c.commits.queue = nil
-			c.commits.mu.Unlock()
+			q.mu.Lock()
+			q.closed = true
+			left := q.queue
+			q.queue = nil
+			q.mu.Unlock()
 			for _, w := range left {
 				w.answer(kerr.CoordinatorNotAvailable.Code)
 			}
@@ -120,9 +122,9 @@ func (c *Requests) commitLoop(ctx context.Context) {
 
 // commit proposes a batch and answers it. If the outcome is unknown, the client gets
 // COORDINATOR_NOT_AVAILABLE and commits again.
-func (c *Requests) commit(ctx context.Context, batch []*pendingCommit) {
+func (q *committer) commit(ctx context.Context, batch []*pendingCommit) {
 	commits := make([]fsm.OffsetCommit, 0, len(batch))
-	number := c.nextProposalNumber()
+	number := q.nextProposalNumber()
 	for _, w := range batch {
 		if len(w.commit.Offsets) > 0 {
 			w.commit.ProposalNumber = number
@@ -135,13 +137,13 @@ func (c *Requests) commit(ctx context.Context, batch []*pendingCommit) {
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 		defer cancel()
 		var r fsm.Result
-		r, err = c.node.Submit(ctx, fsm.CatalogGroup, fsm.CommitCommand(commits))
+		r, err = q.node.Submit(ctx, fsm.CatalogGroup, fsm.CommitCommand(commits))
 		if codes = r.Codes; err == nil && r.Verdict == fsm.Rejected {
 			err = errors.New(r.Message)
 		}
 	}
 	if err != nil {
-		c.log.Debug("offsets were not committed", "commits", len(commits), "error", err)
+		q.log.Debug("offsets were not committed", "commits", len(commits), "error", err)
 	}
 	for _, w := range batch {
 		n := len(w.commit.Offsets)
@@ -160,20 +162,20 @@ func (c *Requests) commit(ctx context.Context, batch []*pendingCommit) {
 // nextProposalNumber returns a number above all that this node has used as coordinator. An
 // earlier process may have used higher ones than this node's clock gives, so the catalog's last
 // number counts, too.
-func (c *Requests) nextProposalNumber() int64 {
-	last := c.lastProposalNumber()
-	c.commits.mu.Lock()
-	defer c.commits.mu.Unlock()
-	return c.commits.nextProposalNumber(last)
+func (q *committer) nextProposalNumber() int64 {
+	last := q.lastProposalNumber()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.numberAbove(last)
 }
 
-func (c *Requests) lastProposalNumber() (last int64) {
-	c.node.Catalog().Read(func(g *fsm.Group) { last = g.Catalog.LastProposalNumber() })
+func (q *committer) lastProposalNumber() (last int64) {
+	q.node.Catalog().Read(func(g *fsm.Group) { last = g.Catalog.LastProposalNumber() })
 	return last
 }
 
-// nextProposalNumber returns a number above last and all earlier ones. The caller holds q.mu.
-func (q *committer) nextProposalNumber(last int64) int64 {
+// numberAbove returns a proposal number above last and all earlier ones. The caller holds q.mu.
+func (q *committer) numberAbove(last int64) int64 {
 	if q.proposalNumber == 0 {
 		q.proposalNumber = time.Now().UnixNano()
 	}
@@ -181,10 +183,10 @@ func (q *committer) nextProposalNumber(last int64) int64 {
 	return q.proposalNumber
 }
 
-// awaitCommits waits until every commit in the queue is answered.
-func (c *Requests) awaitCommits(ctx context.Context) error {
+// await waits until every commit in the queue is answered.
+func (q *committer) await(ctx context.Context) error {
 	through := make(chan struct{})
-	c.commits.add(&pendingCommit{done: func([]int16) { close(through) }})
+	q.add(&pendingCommit{done: func([]int16) { close(through) }})
 	select {
 	case <-through:
 		return nil

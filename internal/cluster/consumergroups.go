@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +33,6 @@ const (
 	idleAfter = 3 * touchEvery
 	// expireEvery is how often the catalog's leader lets offsets expire.
 	expireEvery = time.Minute
-	// defaultOffsetsRetention is Kafka's offsets.retention.minutes.
-	defaultOffsetsRetention = 7 * 24 * time.Hour
 	// evictTimeout bounds one attempt to take slots over.
 	evictTimeout = 30 * time.Second
 )
@@ -101,11 +100,7 @@ func (c *Requests) evict(ctx context.Context, b GroupBroker, due func(group stri
 	if err != nil {
 		return err
 	}
-	c.node.Catalog().Read(func(g *fsm.Group) {
-		for name := range g.Catalog.ConsumerGroups {
-			groups = append(groups, name)
-		}
-	})
+	c.node.Catalog().Read(func(g *fsm.Group) { groups = slices.AppendSeq(groups, maps.Keys(g.Catalog.ConsumerGroups)) })
 	groups = slices.DeleteFunc(groups, func(group string) bool { return !due(group) })
 	slices.Sort(groups)
 	evicted, err := b.EvictMembers(ctx, slices.Compact(groups))
@@ -176,11 +171,11 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
 	if co := c.GroupCoordinator(); co != nil {
-		c.expireUnread(co, cmp.Or(c.cfg.OffsetsRetention, defaultOffsetsRetention))
+		c.expireUnread(co, c.cfg.OffsetsRetention)
 	}
-	retention, quiet := cmp.Or(c.cfg.OffsetsRetention, defaultOffsetsRetention), cmp.Or(c.cfg.IdleAfter, idleAfter)
+	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
-		fsm.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
+		fsm.ExpireOffsets{RetentionMs: (c.cfg.OffsetsRetention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
 	if co := c.GroupCoordinator(); co != nil && err == nil {
 		co.DropDeleted(c.HasCommitted)
 	}
@@ -190,7 +185,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 // readConsumers calls f with a catalog that has every commit acknowledged before the call, and
 // every one in the committer's queue. f must neither keep nor change it.
 func (c *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
-	if err := c.awaitCommits(ctx); err != nil {
+	if err := c.commits.await(ctx); err != nil {
 		return err
 	}
 	if err := c.CatalogCurrent(ctx); err != nil {
@@ -237,11 +232,7 @@ func (c *Requests) HasCommitted(group string) (has bool) {
 // CommittedGroups implements proxy.ConsumerGroups.
 func (c *Requests) CommittedGroups(ctx context.Context) ([]string, error) {
 	var names []string
-	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
-		for name := range cat.ConsumerGroups {
-			names = append(names, name)
-		}
-	})
+	err := c.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.ConsumerGroups)) })
 	slices.Sort(names)
 	return names, err
 }

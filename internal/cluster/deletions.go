@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -33,12 +34,10 @@ func (q *committer) committedMeanwhile(group string, partitions []fsm.TP) bool {
 	if noted == nil {
 		return false
 	}
-	for _, tp := range partitions {
-		if noted.partitions[tp] {
-			return true
-		}
+	if partitions == nil {
+		return len(noted.partitions) > 0
 	}
-	return partitions == nil && len(noted.partitions) > 0
+	return slices.ContainsFunc(partitions, func(tp fsm.TP) bool { return noted.partitions[tp] })
 }
 
 // NoteCommits implements proxy.ConsumerGroups.
@@ -46,9 +45,6 @@ func (c *Requests) NoteCommits(group string) (done func()) {
 	q := &c.commits
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.noted == nil {
-		q.noted = make(map[string]*notedCommits)
-	}
 	noted := q.noted[group]
 	if noted == nil {
 		noted = &notedCommits{partitions: make(map[fsm.TP]bool)}
@@ -67,23 +63,22 @@ func (c *Requests) NoteCommits(group string) (done func()) {
 // deletionNumber waits for earlier commits and returns the proposal number of a deletion. It
 // refuses the deletion if the consumer group has committed since NoteCommits. A later commit
 // has a higher number, so the catalog refuses a deletion that arrives after it.
-func (c *Requests) deletionNumber(ctx context.Context, group string, partitions []fsm.TP) (int64, error) {
-	if err := c.awaitCommits(ctx); err != nil {
+func (q *committer) deletionNumber(ctx context.Context, group string, partitions []fsm.TP) (int64, error) {
+	if err := q.await(ctx); err != nil {
 		return 0, err
 	}
-	q := &c.commits
-	last := c.lastProposalNumber()
+	last := q.lastProposalNumber()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.committedMeanwhile(group, partitions) {
 		return 0, &proxy.KafkaError{Code: kerr.NotCoordinator.Code, Message: "the group has committed meanwhile"}
 	}
-	return q.nextProposalNumber(last), nil
+	return q.numberAbove(last), nil
 }
 
 // DeleteGroup implements proxy.ConsumerGroups.
 func (c *Requests) DeleteGroup(ctx context.Context, group string, epoch int64) error {
-	number, err := c.deletionNumber(ctx, group, nil)
+	number, err := c.commits.deletionNumber(ctx, group, nil)
 	if err != nil {
 		return err
 	}
@@ -100,7 +95,7 @@ func (c *Requests) DeleteOffsets(ctx context.Context, group string, epoch int64,
 		a.Partitions = append(a.Partitions, fsm.TP{Topic: tp.Topic, Partition: tp.Partition})
 	}
 	var err error
-	if a.ProposalNumber, err = c.deletionNumber(ctx, group, a.Partitions); err != nil {
+	if a.ProposalNumber, err = c.commits.deletionNumber(ctx, group, a.Partitions); err != nil {
 		return err
 	}
 	_, err = c.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteOffsets, a)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -34,12 +35,8 @@ func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) e
 	defer cancel()
 	refused := make(chan *proxy.KafkaError, 1)
 	go func() { refused <- c.topics.Obstacle(ctx, spec) }()
-	held, other := c.topics.CheckName(ctx, spec.Name), <-refused
-	switch {
-	case held != nil:
-		return held
-	case other != nil:
-		return other
+	if why := cmp.Or(c.topics.CheckName(ctx, spec.Name), <-refused); why != nil {
+		return why
 	}
 	return nil
 }

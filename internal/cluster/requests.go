@@ -36,7 +36,7 @@ type Config struct {
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings
 	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and
-	// its last member, on the replicated clock; 0: seven days.
+	// its last member, on the replicated clock.
 	OffsetsRetention time.Duration
 
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
@@ -110,10 +110,11 @@ var errClosing = errors.New("the node is stopping")
 // New returns Requests that answer nothing until Open. It registers its peer calls, so
 // the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
-	c := &Requests{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a, view: v, topics: topics,
+	log := cfg.Logger.Named("cluster")
+	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
 		brokerWaiters: brokerWaiters{waiting: make(map[uint32]map[*pendingAppend]struct{})},
-		commits:       committer{wake: make(chan struct{}, 1)},
+		commits:       committer{node: n, log: log, wake: make(chan struct{}, 1), noted: make(map[string]*notedCommits)},
 		catalogCheck:  newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
@@ -128,7 +129,7 @@ func (c *Requests) Open() {
 		c.wg.Go(func() { b.run(c.ctx, func(ctx context.Context) error { return c.confirmLeader(ctx, g) }) })
 		c.wg.Go(func() { c.watchStranded(c.ctx, g) })
 	}
-	c.wg.Go(func() { c.commitLoop(c.ctx) })
+	c.wg.Go(func() { c.commits.run(c.ctx) })
 	c.wg.Go(func() { c.catalogCheck.run(c.ctx, c.followCatalog) })
 	c.wg.Go(func() { c.slotLoop(c.ctx) })
 	c.wg.Go(func() { c.offsetsLoop(c.ctx) })

@@ -82,23 +82,20 @@ func (c *Requests) followCatalog(ctx context.Context) error {
 	defer cancel()
 	g := c.node.Catalog()
 	for {
-		leader, otherLeader := g.Leader.Changed()
-		leading, tookOffice := g.Leading.Changed()
+		leader, leaderChanged := g.Leader.Changed()
+		leading, leadershipChanged := g.Leading.Changed()
 		index, err := c.readIndex(ctx, g, leader, leading)
 		if err == nil {
 			_, err = g.Log().Applied().Wait(ctx, index)
 			return err
 		}
-		again := time.NewTimer(retryEvery)
 		select {
-		case <-otherLeader:
-		case <-tookOffice:
-		case <-again.C:
+		case <-leaderChanged:
+		case <-leadershipChanged:
+		case <-time.After(retryEvery):
 		case <-ctx.Done():
-			again.Stop()
 			return errors.Join(errNoReadIndex, err)
 		}
-		again.Stop()
 	}
 }
 
