@@ -113,12 +113,10 @@ func (r *Rig) Coordinates() (*Member, *coordinator.Coordinator) {
 			return s.View.CatalogCoordinates && s.View.Coordinator("billing") == leader.ID
 		})
 	}
-	for { // the coordinator starts a moment after the leadership
-		if c := leader.Cluster.GroupCoordinator(); c != nil {
-			return leader, c
-		}
-		if r.Ctx().Err() != nil {
-			r.T.Fatal("the catalog's leader has no coordinator")
-		}
-	}
+	var c *coordinator.Coordinator
+	r.Until("the catalog's leader has a coordinator", func() bool { // it starts a moment after the leadership
+		c = leader.Cluster.GroupCoordinator()
+		return c != nil
+	})
+	return leader, c
 }

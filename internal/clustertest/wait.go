@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/controller"
 	"lockstep/internal/view"
+	"lockstep/internal/watch"
 )
 
 // LevelIs waits until a node's catalog has a feature level.
@@ -61,49 +63,41 @@ func (l *LogLines) Has(parts ...string) bool {
 // Logs waits for a log line that contains all parts.
 func (r *Rig) Logs(l *LogLines, parts ...string) {
 	r.T.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for ctx := r.Ctx(); !l.Has(parts...); {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("nobody said %q", parts)
-		}
-	}
+	r.Until(fmt.Sprintf("a log line with %q", parts), func() bool { return l.Has(parts...) })
 }
 
 // MemberIs waits until a node reports another one in a state.
-func (r *Rig) MemberIs(m *Member, id int32, state string) (out view.MemberReport) {
+func (r *Rig) MemberIs(m *Member, id int32, state string) (got view.MemberReport) {
 	r.T.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	ctx := r.Ctx()
-	for {
-		for _, got := range m.Cluster.Members() {
-			if out = got; got.ID == id && got.State == state {
-				return got
+	is := func() bool {
+		for _, got = range m.Cluster.Members() {
+			if got.ID == id && got.State == state {
+				return true
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("node %d is not %s: %+v", id, state, m.Cluster.Members())
-		}
+		return false
 	}
+	if !r.Poll(is) {
+		r.T.Fatalf("node %d is not %s: %+v", id, state, m.Cluster.Members())
+	}
+	return got
 }
 
-// Until waits for something that has no channel.
+// Poll waits for something that has no channel. It returns false after Wait.
+func (r *Rig) Poll(ok func() bool) bool {
+	for ctx := r.Ctx(); !ok(); {
+		if !watch.Pause(ctx, 5*time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
+// Until is Poll, and fails the test after Wait.
 func (r *Rig) Until(what string, ok func() bool) {
 	r.T.Helper()
-	ctx := r.Ctx()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("not in time: %s", what)
-		}
+	if !r.Poll(ok) {
+		r.T.Fatalf("not in time: %s", what)
 	}
 }
 
@@ -156,64 +150,33 @@ func (r *Rig) Holds(m *Member, group uint32, what string, ok func(*fsm.Group) bo
 // Reports waits until ok accepts a node's status.
 func (r *Rig) Reports(m *Member, what string, ok func(view.Status) bool) {
 	r.T.Helper()
-	ctx := r.Ctx()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	if !r.Poll(func() bool { return ok(m.Cluster.Status()) }) {
 		s := m.Cluster.Status()
-		if ok(s) {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("node %d does not report %s: healthy %v, %q", m.ID, what, s.Healthy, s.Problems)
-		}
+		r.T.Fatalf("node %d does not report %s: healthy %v, %q", m.ID, what, s.Healthy, s.Problems)
 	}
 }
 
 // Move places a group on one node, and waits until it is only there.
 func (r *Rig) Move(m *Member, group uint32, to int32) {
 	r.T.Helper()
-	ctx := r.Ctx()
 	var since uint64
 	if p := view.Placements(m.Node)[group]; p != nil {
 		since = p.ChangeIndex
 	}
-	if err := m.Cluster.PlaceGroup(ctx, group, []int32{to}, since); err != nil {
+	if err := m.Cluster.PlaceGroup(r.Ctx(), group, []int32{to}, since); err != nil {
 		r.T.Fatal(err)
 	}
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		for _, g := range m.Cluster.Placement().Groups {
-			if g.Group == group && g.Since > since && !g.Moving {
-				return
-			}
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("group %d does not come to node %d: %+v", group, to, m.Cluster.Placement())
-		}
+	arrived := func(g controller.GroupPlacement) bool { return g.Group == group && g.Since > since && !g.Moving }
+	if !r.Poll(func() bool { return slices.ContainsFunc(m.Cluster.Placement().Groups, arrived) }) {
+		r.T.Fatalf("group %d does not come to node %d: %+v", group, to, m.Cluster.Placement())
 	}
 }
 
 // Votes waits until a node reports another one as a voter in every group.
 func (r *Rig) Votes(m *Member, id int32) {
 	r.T.Helper()
-	ctx := r.Ctx()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		got := r.MemberIs(m, id, "member")
-		if len(got.Votes) == Groups { // a group without a leader reports nothing
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			r.T.Fatalf("node %d does not vote in every group: %+v", id, got)
-		}
+	// A group without a leader reports nothing.
+	if !r.Poll(func() bool { return len(r.MemberIs(m, id, "member").Votes) == Groups }) {
+		r.T.Fatalf("node %d does not vote in every group: %+v", id, m.Cluster.Members())
 	}
 }
