@@ -22,11 +22,11 @@ func TestCommitsOutliveTheirCoordinator(t *testing.T) {
 	const group = "g"
 	first, epoch := r.CoordinatorOf(group, 0)
 	for offset := range int64(5) {
-		if code := r.Commit(first, clustertest.CommitOf(group, epoch, topic, offset)); code != 0 {
+		if code := commitAt(r, first, commitOf(group, epoch, topic, offset)); code != 0 {
 			t.Fatalf("commit %d: code %d", offset, code)
 		}
 		for _, m := range r.Members {
-			if got, want := r.Committed(m, group), fmt.Sprintf("[{orders 0 %d m}]", offset); got != want {
+			if got, want := committedAt(r, m, group), fmt.Sprintf("[{orders 0 %d m}]", offset); got != want {
 				t.Fatalf("node %d reads %s, want %s", m.ID, got, want)
 			}
 		}
@@ -36,27 +36,27 @@ func TestCommitsOutliveTheirCoordinator(t *testing.T) {
 	}
 	r.Stop(first.ID)
 	second, later := r.CoordinatorOf(group, first.ID)
-	if got := r.Committed(second, group); got != "[{orders 0 4 m}]" {
+	if got := committedAt(r, second, group); got != "[{orders 0 4 m}]" {
 		t.Errorf("the next coordinator reads %s", got)
 	}
-	if code := r.Commit(second, clustertest.CommitOf(group, later, topic, 9)); code != 0 {
+	if code := commitAt(r, second, commitOf(group, later, topic, 9)); code != 0 {
 		t.Fatalf("the next coordinator's commit: code %d", code)
 	}
 	// As if the first coordinator had been paused since it checked this commit.
-	if code := r.Commit(second, clustertest.CommitOf(group, epoch, topic, 5)); code != 16 {
+	if code := commitAt(r, second, commitOf(group, epoch, topic, 5)); code != 16 {
 		t.Errorf("the commit of the epoch before: code %d", code)
 	}
 	var refused *proxy.KafkaError
 	if err := second.Cluster.DeleteGroup(r.Ctx(), group, epoch); !errors.As(err, &refused) || refused.Code != 16 {
 		t.Errorf("a delete of the epoch before: %v", err)
 	}
-	if got := r.Committed(second, group); got != "[{orders 0 9 m}]" {
+	if got := committedAt(r, second, group); got != "[{orders 0 9 m}]" {
 		t.Errorf("it reads %s", got)
 	}
 	if err := second.Cluster.DeleteOffsets(r.Ctx(), group, later, []proxy.TopicPartition{{Topic: topic.ID, Partition: 0}}); err != nil {
 		t.Error(err)
 	}
-	if got := r.Committed(second, group); got != "[]" {
+	if got := committedAt(r, second, group); got != "[]" {
 		t.Errorf("after the delete it reads %s", got)
 	}
 }
@@ -81,7 +81,7 @@ func TestCommitsKeepTheirOrder(t *testing.T) {
 	entries := m.Node.Catalog().Log().Applied().Get()
 	for offset := range int64(count) {
 		wg.Add(1)
-		m.Cluster.CommitOffsets(clustertest.CommitOf(group, epoch, topic, offset), func(codes []int16) {
+		m.Cluster.CommitOffsets(commitOf(group, epoch, topic, offset), func(codes []int16) {
 			defer wg.Done()
 			if codes[0] != 0 {
 				mu.Lock()
@@ -90,7 +90,7 @@ func TestCommitsKeepTheirOrder(t *testing.T) {
 			}
 		})
 	}
-	if got, want := r.Committed(m, group), fmt.Sprintf("[{orders 0 %d m}]", count-1); got != want {
+	if got, want := committedAt(r, m, group), fmt.Sprintf("[{orders 0 %d m}]", count-1); got != want {
 		t.Errorf("read %s, want %s: a reader sees what its node has proposed before", got, want)
 	}
 	wg.Wait()
@@ -99,12 +99,12 @@ func TestCommitsKeepTheirOrder(t *testing.T) {
 	}
 	for offset := range int64(100) {
 		wg.Add(1)
-		m.Cluster.CommitOffsets(clustertest.CommitOf(group, epoch, topic, offset), func([]int16) { wg.Done() })
+		m.Cluster.CommitOffsets(commitOf(group, epoch, topic, offset), func([]int16) { wg.Done() })
 	}
 	r.Stop(m.ID)
 	wg.Wait()
 	wg.Add(1)
-	m.Cluster.CommitOffsets(clustertest.CommitOf(group, epoch, topic, 1), func([]int16) { wg.Done() })
+	m.Cluster.CommitOffsets(commitOf(group, epoch, topic, 1), func([]int16) { wg.Done() })
 	wg.Wait()
 }
 
@@ -145,9 +145,9 @@ func TestOffsetsExpire(t *testing.T) {
 	})
 	topic := r.Create(r.Members[1], "orders", 1)
 	m, epoch := r.CoordinatorOf("g", 0)
-	c := clustertest.CommitOf("g", epoch, topic, 5)
+	c := commitOf("g", epoch, topic, 5)
 	c.Member = false
-	if code := r.Commit(m, c); code != 0 {
+	if code := commitAt(r, m, c); code != 0 {
 		t.Fatalf("code %d", code)
 	}
 	live := func() (ms int64) {
@@ -169,7 +169,7 @@ func TestOffsetsExpire(t *testing.T) {
 		}
 	}
 	leader := r.LeaderOf(fsm.CatalogGroup)
-	for r.Committed(m, "g") != "[]" {
+	for committedAt(r, m, "g") != "[]" {
 		if err := leader.Cluster.ExpireOffsets(r.Ctx()); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ func TestDeletionSparesWhatWasCommittedMeanwhile(t *testing.T) {
 	m, epoch := r.CoordinatorOf("g", 0)
 	commit := func(group string, offset int64) {
 		t.Helper()
-		if code := r.Commit(m, clustertest.CommitOf(group, epoch, topic, offset)); code != 0 {
+		if code := commitAt(r, m, commitOf(group, epoch, topic, offset)); code != 0 {
 			t.Fatalf("commit: code %d", code)
 		}
 	}
@@ -36,7 +36,7 @@ func TestDeletionSparesWhatWasCommittedMeanwhile(t *testing.T) {
 	if err := m.Cluster.DeleteOffsets(r.Ctx(), "g", epoch, partition(0)); !refused(err) {
 		t.Errorf("its offset: %v", err)
 	}
-	if got := r.Committed(m, "g"); got != "[{orders 0 2 m}]" {
+	if got := committedAt(r, m, "g"); got != "[{orders 0 2 m}]" {
 		t.Errorf("committed %s", got)
 	}
 	if err := m.Cluster.DeleteOffsets(r.Ctx(), "g", epoch, partition(1)); err != nil {
@@ -52,7 +52,7 @@ func TestDeletionSparesWhatWasCommittedMeanwhile(t *testing.T) {
 		t.Errorf("what was committed before is deleted: %v", err)
 	}
 	done()
-	if got := r.Committed(m, "g"); got != "[]" {
+	if got := committedAt(r, m, "g"); got != "[]" {
 		t.Errorf("after the deletion: %s", got)
 	}
 	if n := m.Cluster.NotedGroups(); n != 0 {

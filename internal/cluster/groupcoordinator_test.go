@@ -66,7 +66,7 @@ func TestGroupCoordinatorFollowsTheCatalog(t *testing.T) {
 	r := clustertest.Running(t, nil)
 	topic := r.Create(r.Members[1], "orders", 1)
 	var m consumer
-	first, c := r.Coordinates()
+	first, c := awaitCoordinator(r)
 	m.join(t, c)
 	if has, code := m.sync(c, "all"); has != "all" || code != 0 {
 		t.Fatalf("SyncGroup: %q, code %d", has, code)
@@ -79,7 +79,7 @@ func TestGroupCoordinatorFollowsTheCatalog(t *testing.T) {
 	if code := m.heartbeat(c); code != kerr.NotCoordinator.Code {
 		t.Errorf("a heartbeat to the coordinator that has stopped: code %d", code)
 	}
-	second, next := r.Coordinates()
+	second, next := awaitCoordinator(r)
 	if code := m.heartbeat(next); code != 0 {
 		t.Errorf("a heartbeat to the next one: code %d", code)
 	}

@@ -11,20 +11,6 @@ import (
 	"lockstep/internal/watch"
 )
 
-func ProofsOf(ends ...int64) []apply.PartitionProof {
-	var out []apply.PartitionProof
-	for i, e := range ends {
-		out = append(out, apply.PartitionProof{Partition: int32(i), Ready: true, Verified: e})
-	}
-	return out
-}
-
-func (a *FakeApplier) Calls() (asked int, rebuilt []bool) {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	return a.Asked, slices.Clone(a.Rebuilt)
-}
-
 // FakeApplier is an applier whose broker has everything at once, unless a test says otherwise.
 type FakeApplier struct {
 	changes watch.Index

@@ -26,17 +26,6 @@ import (
 	"lockstep/proxy"
 )
 
-// Called returns the topic with that name, with id 0 if there is none.
-func (m *Member) Called(name string) *proxy.Topic {
-	out := &proxy.Topic{Name: name}
-	m.Node.Catalog().Read(func(g *fsm.Group) {
-		if t := g.Catalog.TopicByName(name); t != nil {
-			out.ID = t.ID
-		}
-	})
-	return out
-}
-
 // RefusePartitions makes all brokers refuse partitions of the first topic.
 func (r *Rig) RefusePartitions(partitions ...int32) {
 	for _, m := range r.Members {
@@ -253,14 +242,4 @@ func (r *Rig) Produce(m *Member, t *proxy.Topic, p int32, raw []byte) proxy.Appe
 		r.T.Fatal("Append was never answered")
 		return proxy.AppendResult{}
 	}
-}
-
-// Says sets the status of a batch on the member's broker. If that is refused, the applier reports it.
-func (m *Member) Says(group uint32, b apply.Batch, said string) {
-	m.Applier.Edit(func() {
-		m.Applier.BatchIs, m.Applier.Refused = said, nil
-		if said == apply.BatchRefused {
-			m.Applier.Refused = []apply.Refusal{{Group: group, TP: b.TP, Topic: "t", Index: b.Index, Offset: b.Offset, Code: 87}}
-		}
-	})
 }

@@ -79,7 +79,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 		}
 	}
 	r.Stop(3)
-	for r.MemberIs(r.Members[1], 3, "member").Alive || r.MemberIs(r.Members[2], 3, "member").Alive {
+	for awaitMember(r, r.Members[1], 3, "member").Alive || awaitMember(r, r.Members[2], 3, "member").Alive {
 	}
 	stays("is away")
 	older = 0

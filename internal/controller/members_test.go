@@ -28,7 +28,7 @@ func TestReplaceANode(t *testing.T) {
 	if _, err := order.RemoveNode(r.Ctx(), 3, true); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 3, "awaited")
+	awaitMember(r, r.Members[1], 3, "awaited")
 
 	m := r.Join(3, r.NewNode(3))
 	m.Applier.Edit(func() {
@@ -38,9 +38,9 @@ func TestReplaceANode(t *testing.T) {
 	if err := m.Node.Open(); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 3, "joining")
+	awaitMember(r, r.Members[1], 3, "joining")
 	var got view.MemberReport
-	for deadline := time.Now().Add(clustertest.Wait); len(got.Votes) != 2 || len(got.Learns) != 1; got = r.MemberIs(r.Members[1], 3, "joining") {
+	for deadline := time.Now().Add(clustertest.Wait); len(got.Votes) != 2 || len(got.Learns) != 1; got = awaitMember(r, r.Members[1], 3, "joining") {
 		if time.Now().After(deadline) {
 			t.Fatalf("it does not vote in the groups that it has, and only those: %+v", got)
 		}
@@ -51,7 +51,7 @@ func TestReplaceANode(t *testing.T) {
 	// Clients see a joining node only if it leads a group.
 	r.Sees(r.Members[1], "two nodes for clients", func(s *view.Published) bool { return len(s.View.Nodes) == 2 || slices.Contains(s.Leaders, 3) })
 	m.Applier.Edit(func() { delete(m.Applier.Trouble, 1) })
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitMember(r, r.Members[1], 3, "member")
 	r.Sees(r.Members[1], "three nodes again", func(s *view.Published) bool { return len(s.View.Nodes) == 3 })
 	for _, n := range r.Members[1].Node.Catalog().Servers() {
 		if n.Node == 3 && (!n.Voter || !strings.HasPrefix(n.ID, "3.")) {
@@ -74,7 +74,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 	if _, err := order.RemoveNode(r.Ctx(), 3, true); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 3, "awaited")
+	awaitMember(r, r.Members[1], 3, "awaited")
 	m := r.Join(3, r.NewNode(3))
 	m.Applier.Edit(func() {
 		m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateOpening)}}
@@ -104,9 +104,9 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 		}
 	}
 	m.Applier.Edit(func() { delete(m.Applier.Trouble, 1) })
-	r.MemberIs(r.Members[1], 3, "joining") // group 0 delays it
+	awaitMember(r, r.Members[1], 3, "joining") // group 0 delays it
 	m.Applier.Edit(func() { m.Applier.Stuck = nil })
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitMember(r, r.Members[1], 3, "member")
 }
 
 // Under load a broker is always a few entries behind. Its node becomes a voter all the same.
@@ -121,7 +121,7 @@ func TestANodeJoinsUnderLoad(t *testing.T) {
 	if _, err := one.Cluster.RemoveNode(r.Ctx(), 3, true); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(one, 3, "awaited")
+	awaitMember(r, one, 3, "awaited")
 	m := r.Join(3, r.NewNode(3))
 	m.Applier.Edit(func() { m.Applier.Behind = 2 })
 	m.Cluster.Open()
@@ -140,7 +140,7 @@ func TestANodeJoinsUnderLoad(t *testing.T) {
 	}
 	defer wg.Wait()
 	defer done()
-	r.MemberIs(one, 3, "member")
+	awaitMember(r, one, 3, "member")
 }
 
 // A leaving node first hands over what it leads. Afterwards it coordinates no consumer group,
@@ -151,7 +151,7 @@ func TestRemoveANode(t *testing.T) {
 	if _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 1, false); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[2], 1, "gone")
+	awaitMember(r, r.Members[2], 1, "gone")
 	r.Sees(r.Members[2], "two nodes, leading all", func(s *view.Published) bool {
 		for _, l := range s.Leaders {
 			if l != 2 && l != 3 {
@@ -193,7 +193,7 @@ func TestTheCatalogsGroupIsLeftLast(t *testing.T) {
 	if err := first.CheckCatalogLast(2, nil); err == nil || !strings.Contains(err.Error(), "no node announces that it leads") {
 		t.Errorf("node 2 may leave the catalog's group while group 1 is not heard of: %v", err)
 	}
-	r.MemberIs(r.Members[1], 2, "gone")
+	awaitMember(r, r.Members[1], 2, "gone")
 }
 
 // A removal waits if it would leave a group without a reachable majority.
@@ -201,7 +201,7 @@ func TestNobodyIsRemovedFromAMinority(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
 	r.Stop(2)
-	for r.MemberIs(r.Members[1], 2, "member").Alive {
+	for awaitMember(r, r.Members[1], 2, "member").Alive {
 	}
 	if _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, false); err == nil || !strings.Contains(err.Error(), "node 2 is not heard of") {
 		t.Fatalf("node 3 may leave node 1 alone: %v", err)

@@ -24,7 +24,7 @@ func TestPlaceAGroup(t *testing.T) {
 	}
 	end := int64(1)
 	for _, to := range []int32{3, 1, 2, 3} {
-		r.Move(r.Members[2], group, to)
+		moveGroup(r, r.Members[2], group, to)
 		for _, m := range r.Members {
 			r.Sees(m, "the partition where it went, and nowhere else", func(s *view.Published) bool {
 				p := s.View.Topics["t"].Partitions[part]

@@ -15,7 +15,7 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	r := clustertest.Running(t, func(c *clustertest.Config) { c.AutoRebuild = true })
 	topic := r.Create(r.Members[1], "t", 1).ID
 	one, two := r.Members[1].Applier, r.Members[2].Applier
-	one.Edit(func() { one.Proofs = clustertest.ProofsOf(0) })
+	one.Edit(func() { one.Proofs = proofsOf(0) })
 	two.Edit(func() { two.Proofs = []apply.PartitionProof{{Reason: "quarantined corrupt"}} })
 	r.Stop(3)
 	if err := os.RemoveAll(r.DataDir(3)); err != nil {
@@ -24,7 +24,7 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	if _, err := r.Members[2].Cluster.RemoveNode(r.Ctx(), 3, true); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 3, "awaited")
+	awaitMember(r, r.Members[1], 3, "awaited")
 	m := r.Join(3, r.NewNode(3))
 	m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{0: 1} }) // it stays a learner
 	m.Cluster.Open()
@@ -37,8 +37,8 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	m.Applier.Edit(func() {
 		m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 	})
-	r.Stage(m, view.StageFrozen)
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+	awaitStage(r, m, view.StageFrozen)
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Error("the copy was destroyed")
 	}
 }

@@ -20,12 +20,12 @@ const reapSoon = 5 * time.Second
 // again.
 func TestSilentMemberIsRemoved(t *testing.T) {
 	t.Parallel()
-	var said clustertest.LogLines
+	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
 		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
 	r.Stop(3)
-	r.MemberIs(r.Members[1], 3, "gone")
+	awaitMember(r, r.Members[1], 3, "gone")
 	if !said.Has("is taken out of the cluster", "node=3", "silent=", "members add 3") {
 		t.Error("nobody was told")
 	}
@@ -35,16 +35,16 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 // A silent member is not removed while that would leave the others without a healthy majority.
 func TestNobodyIsReapedFromAMinority(t *testing.T) {
 	t.Parallel()
-	var said clustertest.LogLines
+	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
 		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
 	r.Members[2].Broker.Set(view.BrokerReport{})
 	r.Stop(3)
-	r.Logs(&said, "cannot be taken out yet", "node 2 has no broker")
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitLog(r, &said, "cannot be taken out yet", "node 2 has no broker")
+	awaitMember(r, r.Members[1], 3, "member")
 	r.Members[2].Broker.Set(view.BrokerReport{Up: true, Since: time.Now()})
-	r.MemberIs(r.Members[1], 3, "gone")
+	awaitMember(r, r.Members[1], 3, "gone")
 }
 
 // Without raft.reap_after silent members stay.
@@ -54,16 +54,16 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 	r := clustertest.Running(t, nil)
 	one := r.Members[1].Cluster
 	r.Stop(3)
-	for r.MemberIs(r.Members[1], 3, "member").Alive {
+	for awaitMember(r, r.Members[1], 3, "member").Alive {
 	}
 	never.SetSilence(3, 1000*time.Hour)
 	one.Reap(r.Ctx(), never)
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitMember(r, r.Members[1], 3, "member")
 	// With a limit, the same call removes the member once it has been silent for long enough.
 	soon := controller.NewReaper(time.Hour)
 	soon.SetSilence(3, 59*time.Minute)
 	one.Reap(r.Ctx(), soon)
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitMember(r, r.Members[1], 3, "member")
 	r.Start(3)
 	r.Sees(r.Members[1], "node 3", func(*view.Published) bool { announced := one.Announcements(); return announced[3] != nil })
 	one.Reap(r.Ctx(), soon)
@@ -71,7 +71,7 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 		t.Errorf("a node that came back has been silent for %s", soon.Silence(3))
 	}
 	r.Stop(3)
-	for r.MemberIs(r.Members[1], 3, "member").Alive {
+	for awaitMember(r, r.Members[1], 3, "member").Alive {
 	}
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -138,17 +138,17 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var said clustertest.LogLines
+			var said logLines
 			r := clustertest.Running(t, func(cfg *clustertest.Config) {
 				cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 			})
 			r.Create(r.Members[1], "filler", 3)
 			c.begin(r)
 			r.Stop(3)
-			r.Logs(&said, "cannot be taken out yet", "node=3", c.why, "look at its broker", "members remove 3")
-			r.MemberIs(r.Members[1], 3, "member")
+			awaitLog(r, &said, "cannot be taken out yet", "node=3", c.why, "look at its broker", "members remove 3")
+			awaitMember(r, r.Members[1], 3, "member")
 			c.end(r)
-			r.MemberIs(r.Members[1], 3, "gone")
+			awaitMember(r, r.Members[1], 3, "gone")
 		})
 	}
 }
@@ -157,22 +157,22 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 // truncated until an operator removes the node, and the operator is warned.
 func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 	t.Parallel()
-	var said clustertest.LogLines
+	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
 		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
-	tp, group, index := clustertest.Refused(t, r, nil)
+	tp, group, index := refusedBatch(t, r, nil)
 	if err := r.LeaderOf(group).Cluster.Transfer(r.Ctx(), group, 3); err != nil {
 		t.Fatal(err)
 	}
 	r.Stop(3)
 	for _, m := range r.Members {
-		m.Says(group, apply.Batch{TP: tp, Index: index}, apply.BatchRefused)
+		setBatchStatus(m, group, apply.Batch{TP: tp, Index: index}, apply.BatchRefused)
 		m.Applier.Edit(func() {
 			m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: tp.Topic, State: string(apply.StateRefused)}}
 		})
 	}
-	r.Logs(&said, "cannot be taken out yet", "node=3", "t/0 is refused")
+	awaitLog(r, &said, "cannot be taken out yet", "node=3", "t/0 is refused")
 	for id, m := range r.Members {
 		m.Node.Group(group).Read(func(g *fsm.Group) {
 			if g.Partitions[tp].NextOffset != 1 {
@@ -187,6 +187,6 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "t/0") {
 		t.Errorf("the operator is told %q", warnings)
 	}
-	r.Logs(&said, "refused by the brokers of others", "node=3", "t/0")
+	awaitLog(r, &said, "refused by the brokers of others", "node=3", "t/0")
 	r.Holds(r.Members[1], group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 }

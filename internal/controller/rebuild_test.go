@@ -22,7 +22,7 @@ func lockOf(topic uint64, node int32) func(*fsm.Group) bool {
 // A node takes the lock before it asks the others, and holds it until its copy is complete.
 func TestRebuild(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		a := r.Members[3].Applier
 		tp := fsm.TP{Topic: topic}
 		a.Edit(func() {
@@ -34,14 +34,14 @@ func TestRebuild(t *testing.T) {
 		})
 	})
 	m := r.Members[3]
-	r.Stage(m, view.StageCopying)
+	awaitStage(r, m, view.StageCopying)
 	r.Holds(r.Members[1], 0, "the lock", lockOf(topic, 3))
 	for id := int32(1); id <= 2; id++ {
-		if asked, rebuilt := r.Members[id].Applier.Calls(); asked == 0 || len(rebuilt) > 0 {
+		if asked, rebuilt := rebuildCalls(r.Members[id].Applier); asked == 0 || len(rebuilt) > 0 {
 			t.Errorf("node %d was asked %d times, and rebuilt %v", id, asked, rebuilt)
 		}
 	}
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) != 1 || rebuilt[0] {
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) != 1 || rebuilt[0] {
 		t.Errorf("rebuilt %v", rebuilt)
 	}
 	m.Applier.Edit(func() { clear(m.Applier.Unready) })
@@ -62,18 +62,18 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 		},
 			view.StageFrozen, "node 2: partition 1: its copy is not complete: quarantined corrupt"},
 		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, view.StageVerifying, "node 1: partition 0: verified up to offset -1 of 0"},
-		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = clustertest.ProofsOf(0, 0) }, view.StageVerifying, "node 1: partition 2: it does not have it yet"},
+		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, view.StageVerifying, "node 1: partition 2: it does not have it yet"},
 		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, view.StageVerifying, "node 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
+			r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
 			m := r.Members[3]
 			r.Reports(m, name, func(s view.Status) bool {
 				return len(s.Rebuilds) == 1 && s.Rebuilds[0].Stage == c.stage && strings.Contains(s.Rebuilds[0].Reason, c.words)
 			})
 			r.Holds(m, 0, "the lock was given back", lockOf(topic, 0))
-			if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+			if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 				t.Fatalf("the copy was destroyed: %v", rebuilt)
 			}
 			if name == "one is away" {
@@ -83,7 +83,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 			if err := m.Cluster.Rebuild("t", true); err != nil {
 				t.Fatal(err)
 			}
-			r.Reports(m, "the rebuild by force", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 && rebuilt[0] })
+			r.Reports(m, "the rebuild by force", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 && rebuilt[0] })
 		})
 	}
 }
@@ -91,8 +91,8 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 // A node rebuilds the partitions that it holds, and does not wait for the others.
 func TestRebuildWithPlacements(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 }, func(r *clustertest.Rig, topic uint64) {
-		r.Move(r.Members[2], 1, 2)
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 }, func(r *clustertest.Rig, topic uint64) {
+		moveGroup(r, r.Members[2], 1, 2)
 		m := r.Members[3]
 		r.Until("node 3 has left group 1", func() bool { return m.Cluster.Away(m.Node.Group(1)) })
 		m.Applier.Edit(func() {
@@ -101,7 +101,7 @@ func TestRebuildWithPlacements(t *testing.T) {
 		})
 	})
 	m := r.Members[3]
-	r.Until("the rebuild", func() bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) > 0 })
+	r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) > 0 })
 	r.Holds(r.LeaderOf(0), 0, "no lock", lockOf(topic, 0)) // a follower may not have seen it yet
 	r.Reports(m, "no rebuild", func(s view.Status) bool { return len(s.Rebuilds) == 0 })
 }
@@ -109,12 +109,12 @@ func TestRebuildWithPlacements(t *testing.T) {
 // If a group is placed on one node, the operator hears that there is no other copy.
 func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 	t.Parallel()
-	r, _ := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 },
-		func(r *clustertest.Rig, _ uint64) { r.Move(r.Members[3], 1, 3) })
-	if s := r.Stage(r.Members[3], view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+	r, _ := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 },
+		func(r *clustertest.Rig, _ uint64) { moveGroup(r, r.Members[3], 1, 3) })
+	if s := awaitStage(r, r.Members[3], view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 		t.Errorf("%+v", s)
 	}
-	if _, rebuilt := r.Members[3].Applier.Calls(); len(rebuilt) > 0 {
+	if _, rebuilt := rebuildCalls(r.Members[3].Applier); len(rebuilt) > 0 {
 		t.Error("it was given up")
 	}
 }
@@ -122,7 +122,7 @@ func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 // Two nodes with bad copies never rebuild at the same time.
 func TestOneRebuildAtATime(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
 	})
 	// Node 2 keeps the lock: its topic stays damaged, and all of its rebuilds fail.
@@ -133,20 +133,20 @@ func TestOneRebuildAtATime(t *testing.T) {
 	})
 	m := r.Members[3]
 	r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
-	if s := r.Stage(m, view.StageLock); !strings.Contains(s.Reason, "node 2") {
+	if s := awaitStage(r, m, view.StageLock); !strings.Contains(s.Reason, "node 2") {
 		t.Errorf("%+v", s)
 	}
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Fatal("rebuilt without the lock")
 	}
 	two.Edit(func() { two.OnRebuild = nil })
-	r.Reports(m, "its own turn", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 })
+	r.Reports(m, "its own turn", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 }
 
 // The lock of a dead node is only broken by force, that of a live node never.
 func TestRebuildLockOfADeadNode(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
 		two := r.Members[2].Applier
 		two.Edit(func() {
@@ -155,7 +155,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		})
 	})
 	m := r.Members[3]
-	r.Stage(m, view.StageLock)
+	awaitStage(r, m, view.StageLock)
 	if err := m.Cluster.Rebuild("t", true); err != nil {
 		t.Fatal(err)
 	}
@@ -163,18 +163,18 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		<-time.After(controller.RebuildEvery)
 	}
 	r.Holds(m, 0, "the lock of a node that lives", lockOf(topic, 2))
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Fatal("a living node's lease was broken")
 	}
 	r.Stop(2)
-	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 })
+	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 }
 
 // A node that died during a rebuild goes on. It still has the lock, and if its old copy is
 // deleted, it need not ask the others.
 func TestRebuildGoesOn(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, nil, func(r *clustertest.Rig, topic uint64) { // no rebuild without an order
+	r, topic := damagedRig(t, nil, func(r *clustertest.Rig, topic uint64) { // no rebuild without an order
 		r.Submit(r.Members[3].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 3})
 		for _, m := range r.Members {
 			m.Applier.Edit(func() { m.Applier.Proofs = nil })
@@ -182,27 +182,27 @@ func TestRebuildGoesOn(t *testing.T) {
 	})
 	m := r.Members[3]
 	m.Applier.Edit(func() { m.Applier.Damage[0].Begun = true })
-	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := m.Applier.Calls(); return len(rebuilt) == 1 })
+	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 	r.Holds(m, 0, "no lock", lockOf(topic, 0))
 }
 
 // Without recovery.rebuild: auto an operator must order the rebuild.
 func TestRebuildByOrder(t *testing.T) {
 	t.Parallel()
-	r, _ := clustertest.Damaged(t, nil, nil)
+	r, _ := damagedRig(t, nil, nil)
 	m := r.Members[3]
-	r.Stage(m, view.StageOrder)
+	awaitStage(r, m, view.StageOrder)
 	if err := r.Members[1].Cluster.Rebuild("t", false); !errors.Is(err, controller.ErrNoDamage) {
 		t.Errorf("a node with nothing to rebuild: %v", err)
 	}
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Fatal("rebuilt without an order")
 	}
 	if err := m.Cluster.Rebuild("t", false); err != nil {
 		t.Fatal(err)
 	}
 	r.Reports(m, "the rebuild", func(s view.Status) bool {
-		_, rebuilt := m.Applier.Calls()
+		_, rebuilt := rebuildCalls(m.Applier)
 		return len(rebuilt) == 1 && len(s.Rebuilds) == 0
 	})
 }
@@ -210,17 +210,17 @@ func TestRebuildByOrder(t *testing.T) {
 // A topic that Lockstep did not write is not deleted, and the lock is released.
 func TestRebuildLeavesOthersTopics(t *testing.T) {
 	t.Parallel()
-	r, topic := clustertest.Damaged(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
 		r.Members[3].Applier.OnRebuild = func(uint64) error { return apply.ErrNotOurs }
 	})
-	r.Stage(r.Members[3], view.StageFrozen)
+	awaitStage(r, r.Members[3], view.StageFrozen)
 	r.Holds(r.Members[3], 0, "no lock", lockOf(topic, 0))
 }
 
 func TestRefusedByAllIsTruncated(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
-	tp, group, _ := clustertest.Refused(t, r, map[int32]string{1: apply.BatchRefused, 2: apply.BatchRefused, 3: apply.BatchRefused})
+	tp, group, _ := refusedBatch(t, r, map[int32]string{1: apply.BatchRefused, 2: apply.BatchRefused, 3: apply.BatchRefused})
 	for _, m := range r.Members {
 		r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 		m.Applier.Mu.Lock()
@@ -263,7 +263,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 	t.Run("one holds it", func(t *testing.T) {
 		t.Parallel()
 		r := clustertest.Running(t, nil)
-		tp, group, _ := clustertest.Refused(t, r, with(2, apply.BatchHeld))
+		tp, group, _ := refusedBatch(t, r, with(2, apply.BatchHeld))
 		for _, id := range []int32{1, 3} {
 			a := r.Members[id].Applier
 			r.Reports(r.Members[id], "its own fault", func(view.Status) bool {
@@ -277,7 +277,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 	t.Run("one holds it, the others fail without a reason", func(t *testing.T) {
 		t.Parallel()
 		r := clustertest.Running(t, nil)
-		tp, group, _ := clustertest.RefusedWith(t, r, -1, with(2, apply.BatchHeld))
+		tp, group, _ := refusedBatchWith(t, r, -1, with(2, apply.BatchHeld))
 		settled()
 		for id, m := range r.Members {
 			m.Applier.Edit(func() {
@@ -291,7 +291,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 	t.Run("one cannot say", func(t *testing.T) {
 		t.Parallel()
 		r := clustertest.Running(t, nil)
-		tp, group, _ := clustertest.Refused(t, r, with(2, apply.BatchUnknown))
+		tp, group, _ := refusedBatch(t, r, with(2, apply.BatchUnknown))
 		settled()
 		stays(t, r, tp, group)
 		for _, id := range []int32{1, 3} {
@@ -307,7 +307,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		t.Parallel()
 		r := clustertest.Running(t, nil)
 		r.Members[2].Applier.Edit(func() { r.Members[2].Applier.NoPledge = true })
-		tp, group, _ := clustertest.Refused(t, r, all)
+		tp, group, _ := refusedBatch(t, r, all)
 		lead := r.LeaderOf(group).Applier
 		r.Reports(r.LeaderOf(group), "pledges given back", func(view.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Released > 1 })
 		stays(t, r, tp, group)
@@ -327,10 +327,10 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 	m.Applier.Edit(func() {
 		m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 	})
-	if s := r.Stage(m, view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+	if s := awaitStage(r, m, view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 		t.Errorf("%+v", s)
 	}
-	if _, rebuilt := m.Applier.Calls(); len(rebuilt) > 0 {
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Error("it was given up")
 	}
 }
@@ -339,7 +339,7 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 // it rebuilds.
 func TestStatusTellsOfOtherNodes(t *testing.T) {
 	t.Parallel()
-	r, _ := clustertest.Damaged(t, nil, nil)
+	r, _ := damagedRig(t, nil, nil)
 	asked, other := r.Members[1], r.Members[3]
 	r.Reports(asked, "node 3 with its rebuild", func(s view.Status) bool {
 		n, slots := s.Nodes[2], 0

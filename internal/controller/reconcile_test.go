@@ -121,7 +121,7 @@ func TestCreateAndDeleteAtOnce(t *testing.T) {
 				name := fmt.Sprint("t", i%2)
 				var err error
 				if i%3 == 0 {
-					err = m.Cluster.DeleteTopic(r.Ctx(), m.Called(name))
+					err = m.Cluster.DeleteTopic(r.Ctx(), topicCalled(m, name))
 				} else {
 					err = m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 4})
 				}
@@ -197,7 +197,7 @@ func TestTopicsFromEveryNode(t *testing.T) {
 		if got := code(m.Cluster.CreatePartitions(r.Ctx(), name, 5)); got != 37 {
 			t.Errorf("extended to what it has: code %d", got)
 		}
-		if err := m.Cluster.DeleteTopic(r.Ctx(), m.Called(name)); err != nil {
+		if err := m.Cluster.DeleteTopic(r.Ctx(), topicCalled(m, name)); err != nil {
 			t.Fatal(err)
 		}
 		if m.Cluster.View().Topics[name] != nil {
@@ -207,7 +207,7 @@ func TestTopicsFromEveryNode(t *testing.T) {
 		if again.ID == topic.ID {
 			t.Error("a topic created again has the old id")
 		}
-		if got := code(m.Cluster.DeleteTopic(r.Ctx(), m.Called("none"))); got != kerr.UnknownTopicOrPartition.Code {
+		if got := code(m.Cluster.DeleteTopic(r.Ctx(), topicCalled(m, "none"))); got != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("deleted what is not there: code %d", got)
 		}
 	}

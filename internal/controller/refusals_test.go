@@ -25,7 +25,7 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := clustertest.Running(t, nil)
-			tp, group, index := clustertest.Refused(t, r, nil)
+			tp, group, index := refusedBatch(t, r, nil)
 			b := apply.Batch{TP: tp, Index: index}
 			lack := make(map[int32]bool)
 			for _, id := range lacking(r, group) {
@@ -36,7 +36,7 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 				if lack[id] {
 					said = apply.BatchMissing
 				}
-				m.Says(group, b, said)
+				setBatchStatus(m, group, b, said)
 			}
 			for _, m := range r.Members {
 				r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
@@ -55,7 +55,7 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
-	tp, group, index := clustertest.Refused(t, r, nil)
+	tp, group, index := refusedBatch(t, r, nil)
 	b := apply.Batch{TP: tp, Index: index}
 	lead := r.LeaderOf(group)
 	waverer := r.Members[lead.ID%3+1].Applier
@@ -63,7 +63,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 	rs := lead.Cluster
 	rs.NoteTruncation(b)
 	for _, m := range r.Members {
-		m.Says(group, b, apply.BatchRefused)
+		setBatchStatus(m, group, b, apply.BatchRefused)
 	}
 	asked := func(n int) func(view.Status) bool {
 		return func(view.Status) bool {
@@ -91,7 +91,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 func TestTruncationUnderALaterLeader(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
-	tp, group, index := clustertest.Refused(t, r, nil)
+	tp, group, index := refusedBatch(t, r, nil)
 	b := apply.Batch{TP: tp, Index: index}
 	for _, m := range r.Members {
 		m.Applier.Edit(func() { m.Applier.Ends = map[fsm.TP]int64{tp: 0} })
@@ -108,7 +108,7 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 	}
 	r.Sees(lead, "no leader of the partition", func(s *view.Published) bool { return clustertest.Leads(s, "t", 0) <= 0 })
 	for _, m := range r.Members {
-		m.Says(group, b, apply.BatchRefused)
+		setBatchStatus(m, group, b, apply.BatchRefused)
 	}
 	r.Holds(lead, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 	lead.Applier.Edit(func() { lead.Applier.Refused = nil })
@@ -123,13 +123,13 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 func TestTruncationAfterANodeIsRemoved(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
-	tp, group, index := clustertest.Refused(t, r, nil)
+	tp, group, index := refusedBatch(t, r, nil)
 	lead := r.LeaderOf(group)
 	out := lead.ID%3 + 1
 	b := apply.Batch{TP: tp, Index: index}
 	for id, m := range r.Members {
 		if id != out {
-			m.Says(group, b, apply.BatchRefused)
+			setBatchStatus(m, group, b, apply.BatchRefused)
 		}
 	}
 	if _, err := lead.Cluster.RemoveNode(r.Ctx(), out, false); err != nil {
@@ -147,7 +147,7 @@ func TestTruncationAfterANodeIsRemoved(t *testing.T) {
 func TestPeerRefusalsExpire(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
-	tp, group, index := clustertest.Refused(t, r, map[int32]string{1: apply.BatchMissing, 2: apply.BatchMissing, 3: apply.BatchUnknown})
+	tp, group, index := refusedBatch(t, r, map[int32]string{1: apply.BatchMissing, 2: apply.BatchMissing, 3: apply.BatchUnknown})
 	said := apply.Refusal{Group: group, TP: tp, Topic: "t", Index: index, Code: 87}
 	for id := int32(1); id <= 2; id++ {
 		r.Members[id].Cluster.NotePeerRefusal(said)

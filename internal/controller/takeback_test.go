@@ -24,11 +24,11 @@ func TestNodeIsLostWhileAnotherLeaves(t *testing.T) {
 		t.Errorf("a removal that nobody ordered is taken back: %v", err)
 	}
 	r.Stop(2)
-	for r.MemberIs(r.Members[1], 2, "member").Alive {
+	for awaitMember(r, r.Members[1], 2, "member").Alive {
 	}
 	// As if it was ordered a moment before node 2 was lost.
 	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
-	r.MemberIs(r.Members[1], 3, "leaving")
+	awaitMember(r, r.Members[1], 3, "leaving")
 	if _, err := order.RemoveNode(r.Ctx(), 2, true); err == nil {
 		t.Error("two nodes go at a time")
 	}
@@ -38,16 +38,16 @@ func TestNodeIsLostWhileAnotherLeaves(t *testing.T) {
 	if err := order.AddNode(r.Ctx(), 3, ""); err != nil {
 		t.Fatal(err)
 	}
-	r.Votes(r.Members[1], 3)
+	awaitVotes(r, r.Members[1], 3)
 	if err := os.RemoveAll(r.DataDir(2)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := order.RemoveNode(r.Ctx(), 2, true); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 2, "awaited")
+	awaitMember(r, r.Members[1], 2, "awaited")
 	r.Start(2)
-	r.MemberIs(r.Members[1], 2, "member")
+	awaitMember(r, r.Members[1], 2, "member")
 }
 
 // If a removal is taken back, the groups that have removed the node add it again, first without
@@ -81,11 +81,11 @@ func TestRemovalIsTakenBack(t *testing.T) {
 	if err := one.Cluster.AddNode(r.Ctx(), 3, ""); err != nil {
 		t.Fatal(err)
 	}
-	for len(r.MemberIs(one, 3, "joining").Learns) == 0 {
+	for len(awaitMember(r, one, 3, "joining").Learns) == 0 {
 	}
 	r.Sees(one, "node 3, which leads", func(s *view.Published) bool { return len(s.View.Nodes) == 3 && s.Leaders[2] == 3 })
 	three.Edit(func() { delete(three.Trouble, 1) })
-	r.Votes(one, 3)
+	awaitVotes(r, one, 3)
 }
 
 // A new node gets the address of a removed one, and of one that has moved, although the groups'
@@ -103,13 +103,13 @@ func TestAnAddressIsUsedAgain(t *testing.T) {
 	r.Peers[3] = r.Host.Free(t)
 	r.Start(3)
 	r.Holds(r.Members[1], fsm.CatalogGroup, "node 3's new address", func(g *fsm.Group) bool { return g.Catalog.Nodes[3].Raft == r.Peers[3] })
-	r.MemberIs(r.Members[1], 3, "member")
+	awaitMember(r, r.Members[1], 3, "member")
 	r.Peers[4] = old
 	if err := order.AddNode(r.Ctx(), 4, old); err != nil {
 		t.Fatal(err)
 	}
 	r.Start(4)
-	r.Votes(r.Members[1], 4)
+	awaitVotes(r, r.Members[1], 4)
 	for _, s := range r.Members[1].Node.Catalog().Servers() {
 		if s.Address != r.Peers[s.Node] {
 			t.Errorf("in the configuration is %+v", s)
@@ -119,7 +119,7 @@ func TestAnAddressIsUsedAgain(t *testing.T) {
 	if _, err := order.RemoveNode(r.Ctx(), 4, false); err != nil {
 		t.Fatal(err)
 	}
-	r.MemberIs(r.Members[1], 4, "gone")
+	awaitMember(r, r.Members[1], 4, "gone")
 	r.Stop(4)
 	r.Peers[5] = old
 	delete(r.Peers, 4)
@@ -127,5 +127,5 @@ func TestAnAddressIsUsedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Start(5)
-	r.Votes(r.Members[1], 5)
+	awaitVotes(r, r.Members[1], 5)
 }
