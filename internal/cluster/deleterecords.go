@@ -31,20 +31,21 @@ func (c *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partit
 	case err != nil:
 		return 0, err
 	}
+	start := max(r.BaseOffset, offset) // the result has no offset if another node leads by now
 	started := make(chan error, 1)
-	c.applier.WhenVisible(tp, r.BaseOffset, func(err error) { // the applier knows the partition by then
+	c.applier.WhenVisible(tp, start, func(err error) { // the applier knows the partition by then
 		if err != nil {
 			started <- err
 			return
 		}
-		c.applier.WhenStarted(tp, r.BaseOffset, func(err error) { started <- err })
+		c.applier.WhenStarted(tp, start, func(err error) { started <- err })
 	})
 	select {
 	case err := <-started:
 		if err != nil {
 			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
 		}
-		return r.BaseOffset, nil
+		return start, nil
 	case <-ctx.Done():
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the records are deleted, but not on this node's broker in time"}
 	case <-c.ctx.Done():

@@ -39,3 +39,22 @@ func TestDeleteRecords(t *testing.T) {
 		t.Error("a partition that does not exist")
 	}
 }
+
+// If leadership moves after the proxy has taken the request, the deletion is forwarded. The client
+// still gets the new log start offset.
+func TestDeleteRecordsAtAFormerLeader(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Running(t, nil)
+	topic := r.Create(r.Members[1], "a", 1)
+	leader := r.LeaderOf(clustertest.TopicGroup(topic, 0))
+	for range 3 {
+		if res := r.Produce(leader, topic, 0, clustertest.Batch(-1, -1, "v")); res.Code != 0 {
+			t.Fatalf("produce: %+v", res)
+		}
+	}
+	follower := r.Members[leader.ID%3+1]
+	r.Until("the follower has the topic", func() bool { return follower.Cluster.GroupOf(topic.ID, 0) != nil })
+	if low, err := follower.Cluster.DeleteRecords(r.Ctx(), topic, 0, 2); low != 2 || err != nil {
+		t.Errorf("delete up to 2: the log starts at %d, %v", low, err)
+	}
+}
