@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/controller"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/tlsfiles"
 	"lockstep/internal/topicdefaults"
 	"lockstep/internal/view"
@@ -80,9 +81,9 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		BrokerChanged: n.broker.health.Changed,
 		Current:       func(ctx context.Context) error { return n.requests.CatalogCurrent(ctx) }, Logger: log})
 	n.newClusterParts(nodeCfg.Groups)
-	n.applier.CopyFrom(apply.CopyConfig{Peers: n.view, Broker: n.broker, Method: transport.MethodCopyBatches,
+	n.applier.CopyFrom(repair.CopyConfig{Peers: n.view, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.view.KnowsHoles})
-	n.applier.ScrubWith(apply.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
+	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.node.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return n.applier.HandleCopy(ctx, payload)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 )
 
@@ -25,7 +25,7 @@ func sampleStatus() view.Status {
 			{ID: 3, Alive: true, Raft: "c:7400", Broker: view.BrokerStatus{State: "up"}, Recovery: &view.RecoveryReport{
 				Log:   view.LogReport{Bytes: 700 << 20, Held: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
 				Copy:  &view.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
-				Scrub: apply.ScrubStatus{Partitions: 9, Verified: 4}}},
+				Scrub: repair.ScrubStatus{Partitions: 9, Verified: 4}}},
 		},
 		Groups: []view.GroupStatus{
 			{Group: 0, Leader: 1, Term: 7, Members: []view.MemberStatus{

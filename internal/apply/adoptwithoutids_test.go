@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/survey"
 )
 
@@ -56,8 +57,8 @@ func TestCopyKeptAsideComesBack(t *testing.T) {
 	w.restart() // the weak broker's front keeps idle connections open
 	w.wantQuarantine(adoptedTP, "aside")
 	w.wantQuarantine(second, "aside")
-	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, ErrNotOurs) {
-		t.Errorf("a rebuild without force: %v, want %v", err, ErrNotOurs)
+	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, topics.ErrNotOurs) {
+		t.Errorf("a rebuild without force: %v, want %v", err, topics.ErrNotOurs)
 	}
 }
 

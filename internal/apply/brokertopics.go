@@ -7,14 +7,8 @@ import (
 
 // What the rest of the node asks about the broker's topics. Package topics describes the methods.
 
-// BoundTopic is a topic of the catalog with its id on the broker.
-type BoundTopic = topics.Bound
-
-// ErrNotOurs is returned when a rebuild would delete a topic with records that this node did not create.
-var ErrNotOurs = topics.ErrNotOurs
-
 // BoundTopics returns the newest topics that the broker has; nil before Open.
-func (a *Applier) BoundTopics(limit int) []BoundTopic {
+func (a *Applier) BoundTopics(limit int) []topics.Bound {
 	if a.topics == nil {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
@@ -180,7 +181,7 @@ func TestRebuildLeavesForeignTopics(t *testing.T) {
 	w.start()
 	w.wantQuarantine(tpB, "foreign-write: the broker already has a topic")
 	theirs := w.uuid("a")
-	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, ErrNotOurs) {
+	if err := w.applier.Rebuild(t.Context(), 1, false); !errors.Is(err, topics.ErrNotOurs) {
 		t.Fatalf("got %v", err)
 	}
 	if w.uuid("a") != theirs || w.applier.Damaged()[0].Begun {

@@ -9,20 +9,6 @@ import (
 	"lockstep/kafkawire"
 )
 
-// What callers of the applier need of package repair.
-type (
-	CopyConfig     = repair.CopyConfig
-	CopyProgress   = repair.CopyProgress
-	PartitionCopy  = repair.PartitionCopy
-	ScrubConfig    = repair.ScrubConfig
-	ScrubStatus    = repair.ScrubStatus
-	PartitionProof = repair.PartitionProof
-	Cause          = repair.Cause
-)
-
-// CauseBaseOffset is the cause of a quarantine because of a batch at the wrong offset.
-const CauseBaseOffset = repair.CauseBaseOffset
-
 // copier copies missing batches from a peer's broker. repair.Copier describes the methods.
 type copier interface {
 	Fill(ctx context.Context, p repair.CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error
@@ -33,12 +19,12 @@ type copier interface {
 }
 
 // CopyFrom sets up copying. It is called at most once, before Open.
-func (a *Applier) CopyFrom(cfg CopyConfig) {
+func (a *Applier) CopyFrom(cfg repair.CopyConfig) {
 	a.copier = repair.NewCopier(a.ctx, cfg, a.log.Named("copy"))
 }
 
 // ScrubWith sets up the scrub. It is called at most once, before Open.
-func (a *Applier) ScrubWith(cfg ScrubConfig) {
+func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
 	a.scrubber = repair.NewScrubber(scrubHost{a}, cfg, a.log.Named("scrub"))
 }
 
@@ -57,17 +43,17 @@ func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error
 }
 
 // CopyProgress reports on the copies to this node's broker. Any goroutine may call it after Open.
-func (a *Applier) CopyProgress() CopyProgress {
+func (a *Applier) CopyProgress() repair.CopyProgress {
 	if a.copier == nil {
-		return CopyProgress{Percent: 100}
+		return repair.CopyProgress{Percent: 100}
 	}
 	return a.copier.Progress()
 }
 
 // Scrub reports on the scrub. Any goroutine may call it.
-func (a *Applier) Scrub() ScrubStatus {
+func (a *Applier) Scrub() repair.ScrubStatus {
 	if a.scrubber == nil {
-		return ScrubStatus{}
+		return repair.ScrubStatus{}
 	}
 	return a.scrubber.Status()
 }
@@ -75,11 +61,11 @@ func (a *Applier) Scrub() ScrubStatus {
 // Verified reads the local broker's copy of a topic, unless a recent proof exists, and reports how
 // much of each partition is right. It returns when everything is read or the context ends. Another
 // call continues the read. Any goroutine may call it after Open.
-func (a *Applier) Verified(ctx context.Context, topic uint64) []PartitionProof {
-	var out []PartitionProof
+func (a *Applier) Verified(ctx context.Context, topic uint64) []repair.PartitionProof {
+	var out []repair.PartitionProof
 	for _, l := range a.lanesOf(topic) {
 		if a.scrubber == nil {
-			out = append(out, PartitionProof{Partition: l.tp.Partition, Reason: "the scrub is not set up"})
+			out = append(out, repair.PartitionProof{Partition: l.tp.Partition, Reason: "the scrub is not set up"})
 		} else {
 			out = append(out, a.scrubber.Verify(ctx, repairLane{l}))
 		}

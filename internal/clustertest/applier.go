@@ -7,7 +7,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
 
@@ -27,10 +29,10 @@ type FakeApplier struct {
 	Held          bool              // committed batches do not become visible
 	Waiters       []func(error)
 	LeaderApplied map[uint32]uint64 // by group, from NoteLeaderApplied
-	Bound         []apply.BoundTopic
+	Bound         []topics.Bound
 
 	Damage    []apply.Damage
-	Proofs    []apply.PartitionProof
+	Proofs    []repair.PartitionProof
 	Asked     int // calls of Verified
 	OnRebuild func(topic uint64) error
 	Rebuilt   []bool // calls of Rebuild; true: by force
@@ -105,7 +107,7 @@ func (a *FakeApplier) NoteLeaderApplied(group uint32, applied uint64) {
 	a.LeaderApplied[group] = applied
 }
 
-func (a *FakeApplier) BoundTopics(int) []apply.BoundTopic {
+func (a *FakeApplier) BoundTopics(int) []topics.Bound {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	return slices.Clone(a.Bound)
@@ -130,7 +132,7 @@ func (a *FakeApplier) Damaged() []apply.Damage {
 	return slices.Clone(a.Damage)
 }
 
-func (a *FakeApplier) Verified(_ context.Context, topic uint64) []apply.PartitionProof {
+func (a *FakeApplier) Verified(_ context.Context, topic uint64) []repair.PartitionProof {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	a.Asked++

@@ -14,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 	"lockstep/transport"
 )
@@ -58,7 +59,7 @@ type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 
 	Damaged() []apply.Damage
-	Verified(ctx context.Context, topic uint64) []apply.PartitionProof
+	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
 	Rebuild(ctx context.Context, topic uint64, force bool) error
 
 	Refusals() []apply.Refusal

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -69,7 +70,7 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, held []heldPart
 			shared[id] = append(shared[id], p)
 		}
 	}
-	return view.Gather(slices.Collect(maps.Keys(shared)), func(id int32) error { return c.askProof(ctx, id, topic, shared[id]) })
+	return watch.Gather(slices.Collect(maps.Keys(shared)), func(id int32) error { return c.askProof(ctx, id, topic, shared[id]) })
 }
 
 // errOnlyCopy is returned when no other node has a copy.
@@ -86,7 +87,7 @@ func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partit
 		if err != nil {
 			return err
 		}
-		var proofs []apply.PartitionProof
+		var proofs []repair.PartitionProof
 		if err := json.Unmarshal(raw, &proofs); err != nil {
 			return err
 		}
@@ -102,8 +103,8 @@ func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partit
 
 // checkProofs compares what a node has verified with the committed log ends. If final is true,
 // asking again soon would not help.
-func checkProofs(proofs []apply.PartitionProof, partitions []heldPartition) (why error, final bool) {
-	by := make(map[int32]apply.PartitionProof)
+func checkProofs(proofs []repair.PartitionProof, partitions []heldPartition) (why error, final bool) {
+	by := make(map[int32]repair.PartitionProof)
 	for _, p := range proofs {
 		by[p.Partition] = p
 	}

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 )
 
@@ -16,7 +17,7 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	topic := r.Create(r.Members[1], "t", 1).ID
 	one, two := r.Members[1].Applier, r.Members[2].Applier
 	one.Edit(func() { one.Proofs = proofsOf(0) })
-	two.Edit(func() { two.Proofs = []apply.PartitionProof{{Reason: "quarantined corrupt"}} })
+	two.Edit(func() { two.Proofs = []repair.PartitionProof{{Reason: "quarantined corrupt"}} })
 	r.Stop(3)
 	if err := os.RemoveAll(r.DataDir(3)); err != nil {
 		t.Fatal(err)

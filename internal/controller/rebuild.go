@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/failpoint"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
@@ -298,7 +299,7 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) err
 	}
 	c.rebuilds.set(d.Topic, d.Name, view.StageRemaking, "")
 	if err := c.applier.Rebuild(ctx, d.Topic, force); err != nil {
-		if errors.Is(err, apply.ErrNotOurs) {
+		if errors.Is(err, topics.ErrNotOurs) {
 			c.waitForOperator(d, err.Error())
 		} else {
 			c.rebuilds.set(d.Topic, d.Name, view.StageRemaking, err.Error())

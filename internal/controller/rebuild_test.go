@@ -9,9 +9,11 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 )
 
@@ -58,7 +60,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 		words string
 	}{
 		"one quarantines": {func(r *clustertest.Rig) {
-			r.Members[2].Applier.Proofs[1] = apply.PartitionProof{Partition: 1, Reason: "quarantined corrupt"}
+			r.Members[2].Applier.Proofs[1] = repair.PartitionProof{Partition: 1, Reason: "quarantined corrupt"}
 		},
 			view.StageFrozen, "node 2: partition 1: its copy is not complete: quarantined corrupt"},
 		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, view.StageVerifying, "node 1: partition 0: verified up to offset -1 of 0"},
@@ -211,7 +213,7 @@ func TestRebuildByOrder(t *testing.T) {
 func TestRebuildLeavesOthersTopics(t *testing.T) {
 	t.Parallel()
 	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
-		r.Members[3].Applier.OnRebuild = func(uint64) error { return apply.ErrNotOurs }
+		r.Members[3].Applier.OnRebuild = func(uint64) error { return topics.ErrNotOurs }
 	})
 	awaitStage(r, r.Members[3], view.StageFrozen)
 	r.Holds(r.Members[3], 0, "no lock", lockOf(topic, 0))

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 	"lockstep/proxy"
 )
@@ -123,10 +124,10 @@ func setBatchStatus(m *clustertest.Member, group uint32, b apply.Batch, said str
 	})
 }
 
-func proofsOf(ends ...int64) []apply.PartitionProof {
-	var out []apply.PartitionProof
+func proofsOf(ends ...int64) []repair.PartitionProof {
+	var out []repair.PartitionProof
 	for i, e := range ends {
-		out = append(out, apply.PartitionProof{Partition: int32(i), Ready: true, Verified: e})
+		out = append(out, repair.PartitionProof{Partition: int32(i), Ready: true, Verified: e})
 	}
 	return out
 }

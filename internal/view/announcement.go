@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/raftnode"
 )
@@ -24,7 +25,7 @@ type BrokerReport struct {
 	// APIs are the broker's API keys, each with its lowest and highest version.
 	APIs [][3]int16 `json:"apis,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
-	Topics []apply.BoundTopic `json:"topics,omitempty"`
+	Topics []topics.Bound `json:"topics,omitempty"`
 }
 
 // GroupReport is a node's report on its instance of a Raft group.

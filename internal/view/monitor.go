@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -54,7 +55,7 @@ type Applier interface {
 	NoteLeaderApplied(group uint32, applied uint64)
 	Status(group uint32) apply.GroupStatus
 	Changes() *watch.Index
-	BoundTopics(limit int) []apply.BoundTopic
+	BoundTopics(limit int) []topics.Bound
 }
 
 // Changes are the changes of the controller that the Monitor reports on.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -45,7 +46,7 @@ func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
 	announced := c.Announcements()
 	// The status shows the nodes that are down.
 	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
-	return Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
+	return watch.Gather(live, func(id int32) PeerReach { return c.reachFrom(ctx, id) })
 }
 
 func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
@@ -78,7 +79,7 @@ func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ []byt
 		}
 	})
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
-	a.Dialed = Gather(addrs, func(addr string) string { return dialOnce(ctx, addr) })
+	a.Dialed = watch.Gather(addrs, func(addr string) string { return dialOnce(ctx, addr) })
 	a.Sent = c.suspension.now().UnixNano()
 	return json.Marshal(a)
 }

@@ -1,6 +1,9 @@
 package view
 
-import "lockstep/internal/apply"
+import (
+	"lockstep/internal/apply"
+	"lockstep/internal/repair"
+)
 
 // RecoveryReport is a node's report on its Raft logs, on copies from peers and on damage that
 // it found. Counters begin with the process.
@@ -10,12 +13,12 @@ type RecoveryReport struct {
 
 	Copied int64 `json:"copied_bytes"` // received from peers
 
-	Scrub       apply.ScrubStatus      `json:"scrub"`
-	Paths       map[apply.Path]uint64  `json:"paths,omitempty"`       // how often each way of recovery was taken
-	Quarantines map[apply.Cause]uint64 `json:"quarantines,omitempty"` // by cause
-	Flushes     uint64                 `json:"flushes"`               // of the broker's log directories
-	FlushErrors uint64                 `json:"flush_errors"`
-	Unflushed   bool                   `json:"unflushed,omitempty"` // the newest flush failed
+	Scrub       repair.ScrubStatus      `json:"scrub"`
+	Paths       map[apply.Path]uint64   `json:"paths,omitempty"`       // how often each way of recovery was taken
+	Quarantines map[repair.Cause]uint64 `json:"quarantines,omitempty"` // by cause
+	Flushes     uint64                  `json:"flushes"`               // of the broker's log directories
+	FlushErrors uint64                  `json:"flush_errors"`
+	Unflushed   bool                    `json:"unflushed,omitempty"` // the newest flush failed
 }
 
 // LogReport is the size of all Raft logs of a node together, in bytes.
@@ -35,7 +38,7 @@ type CopyReport struct {
 	BytesPerSecond float64 `json:"bytes_per_second"`
 	Seconds        float64 `json:"seconds_left"` // at that rate; -1 if not known
 	// UnderWay are the partitions that are being copied. If there are many, some are missing.
-	UnderWay []apply.PartitionCopy `json:"under_way,omitempty"`
+	UnderWay []repair.PartitionCopy `json:"under_way,omitempty"`
 }
 
 // maxUnderWay bounds the copies that an announcement lists.

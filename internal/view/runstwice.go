@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 )
 
 // Two mistakes are found here. Either two machines run as the same node, from copies of one
@@ -90,9 +90,9 @@ func sharedBrokers(announced map[int32]*Announcement) (problems []string) {
 
 // commonTopic names a topic with the same id on both sides, unless another has different ones:
 // brokers that were copied from one disk share the ids of their older topics.
-func commonTopic(a, b []apply.BoundTopic) (name string) {
+func commonTopic(a, b []topics.Bound) (name string) {
 	for _, t := range a {
-		switch i := slices.IndexFunc(b, func(o apply.BoundTopic) bool { return o.ID == t.ID }); {
+		switch i := slices.IndexFunc(b, func(o topics.Bound) bool { return o.ID == t.ID }); {
 		case i < 0:
 		case b[i] != t:
 			return ""

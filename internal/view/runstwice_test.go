@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 )
 
 // A restarted node counts once, even if an announcement of its last process comes late. Two
@@ -48,11 +48,11 @@ func TestNodeRunsTwice(t *testing.T) {
 
 // Two nodes with one broker are distinguished from two brokers with the same topics.
 func TestNodesWithOneBroker(t *testing.T) {
-	with := func(topics ...apply.BoundTopic) *Announcement {
+	with := func(topics ...topics.Bound) *Announcement {
 		return &Announcement{Broker: BrokerReport{Topics: topics}}
 	}
-	a, b := apply.BoundTopic{ID: 1, Name: "orders", UUID: "aa"}, apply.BoundTopic{ID: 1, Name: "orders", UUID: "bb"}
-	other := apply.BoundTopic{ID: 2, Name: "other", UUID: "cc"}
+	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
+	other := topics.Bound{ID: 2, Name: "other", UUID: "cc"}
 	if got := sharedBrokers(map[int32]*Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
 		t.Errorf("three brokers: %q", got)
 	}

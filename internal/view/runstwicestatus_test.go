@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/view"
 	"lockstep/transport"
@@ -17,7 +17,7 @@ func TestStatusNamesNodesWithOneBroker(t *testing.T) {
 	r := clustertest.Running(t, nil)
 	for _, id := range []int32{2, 3} {
 		a := r.Members[id].Applier
-		a.Edit(func() { a.Bound = []apply.BoundTopic{{ID: 1, Name: "orders", UUID: "aa"}} })
+		a.Edit(func() { a.Bound = []topics.Bound{{ID: 1, Name: "orders", UUID: "aa"}} })
 	}
 	r.Reports(r.Members[1], "the shared broker", func(s view.Status) bool {
 		return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "nodes 2 and 3 have the same broker")

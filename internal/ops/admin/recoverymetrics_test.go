@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/apply"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 )
 
@@ -51,9 +52,9 @@ func TestRecoveryMetrics(t *testing.T) {
 		Log:         view.LogReport{Bytes: 1, Held: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
 		Copy:        &view.CopyReport{Partitions: 5, Percent: 41, Seconds: -1},
 		Copied:      6,
-		Scrub:       apply.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9},
+		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9},
 		Paths:       map[apply.Path]uint64{apply.PathCopy: 10},
-		Quarantines: map[apply.Cause]uint64{apply.CauseBaseOffset: 11},
+		Quarantines: map[repair.Cause]uint64{repair.CauseBaseOffset: 11},
 		Flushes:     12, FlushErrors: 13,
 	})
 	want := map[string]float64{"raft_log_bytes": 1, "raft_log_held_bytes": 2, "raft_log_limit_bytes": 3, "raft_disk_bytes": 4,

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/view"
 )
 
@@ -28,7 +29,7 @@ func troubledStatus() view.Status {
 			{ID: 2, Alive: true, State: view.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
 				Broker: view.BrokerStatus{State: "down", Error: "connection refused"},
 				Recovery: &view.RecoveryReport{Copy: &view.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
-					UnderWay: []apply.PartitionCopy{{Topic: "orders", Partition: 4, Peer: 1, From: 100, At: 300, To: 12500, Bytes: 2 << 20},
+					UnderWay: []repair.PartitionCopy{{Topic: "orders", Partition: 4, Peer: 1, From: 100, At: 300, To: 12500, Bytes: 2 << 20},
 						{Topic: "orders", Partition: 5, Peer: -1, To: 10, Reason: "no peer has it"}}}}},
 			{ID: 3, State: view.NodeDown, Raft: "node-3:7400", Silent: 90 * time.Second, Broker: view.BrokerStatus{State: "unknown"}},
 			{ID: 4, State: view.NodeSuspect, Raft: "node-4:7400", Silent: 2 * time.Second, Broker: view.BrokerStatus{State: "unknown"}},
