@@ -1,11 +1,16 @@
 package apply
 
 import (
+	"errors"
 	"path/filepath"
+	"reflect"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	bolt "go.etcd.io/bbolt"
 
+	"lockstep/internal/apply/store"
+	"lockstep/internal/apply/topics"
 	"lockstep/internal/watch"
 )
 
@@ -106,4 +111,50 @@ func (w *world) writes() (n int) {
 		w.t.Fatal(err)
 	}
 	return n
+}
+
+// A file as format version 1 has it. If a table or a field got another name, a node would forget
+// what it says.
+func TestNotesOfFormatVersion1(t *testing.T) {
+	const topic, partition = "\x00\x00\x00\x00\x00\x00\x00\x01", "\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00"
+	dir := t.TempDir()
+	db, err := bolt.Open(filepath.Join(dir, "bindings.db"), 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range [][3]string{
+		{"bindings", topic, `{"name":"a","uuid":[1,2,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"gone":true,"told":true}`},
+		{"compacted", partition, `true`},
+		{"cuts", partition, `[{"index":7,"offset":3}]`},
+		{"turned-away", partition, `{"offset":3,"index":6,"as":{"hash":1,"sequence":3,"code":87}}`},
+		{"wholes", partition, "\x00\x00\x00\x00\x00\x00\x00\x09"},
+		{"quarantine", partition, `{"reason":"divergent","from":8}`},
+		{"rebuild", topic, ""},
+	} {
+		if err := db.Update(func(tx *bolt.Tx) error {
+			b, err := tx.CreateBucket([]byte(row[0]))
+			if err != nil {
+				return err
+			}
+			return b.Put([]byte(row[1]), []byte(row[2]))
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a := New(Config{DataDir: dir, Logger: hclog.NewNullLogger()})
+	if err := errors.Join(db.Close(), a.Open(nil)); err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	binding, _ := a.topics.Binding(1)
+	cuts, _ := a.truncations.Get(tpA)
+	refused, _ := a.refusals.Get(tpA)
+	copied, _ := a.copied.Get(tpA)
+	quarantine, _ := a.quarantines.Get(tpA)
+	got := []any{binding, a.Compacted(1), cuts, refused, copied, quarantine, a.quarantines.Rebuilding(1)}
+	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, truncations{{Index: 7, Offset: 3}},
+		&storedRefusal{Batch{Offset: 3, Index: 6}, &refusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("read %+v, want %+v", got, want)
+	}
 }

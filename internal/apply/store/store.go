@@ -146,7 +146,7 @@ func (t *Table[K, V]) put(write func(func(*bolt.Tx) error) error, k K, v V) erro
 		err = write(func(tx *bolt.Tx) error { return tx.Bucket(t.bucket).Put(encodeKey(k), raw) })
 	}
 	if err != nil {
-		return fmt.Errorf("store %v in the table %q: %w", k, t.bucket, err)
+		return fmt.Errorf("write %v to the table %q of %s: %w", k, t.bucket, t.db.Path(), err)
 	}
 	t.show(k, v)
 	return nil

@@ -73,7 +73,7 @@ func (k *Keeper) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info b
 		return err
 	}
 	config, _, _ := k.configOf(want)
-	if err := k.bound.Put(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: known && setsCleanupPolicy(config)}); err != nil {
+	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: known && setsCleanupPolicy(config)}); err != nil {
 		return err
 	}
 	k.noteConfigSeen(want, defaults)

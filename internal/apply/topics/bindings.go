@@ -3,6 +3,7 @@ package topics
 import (
 	"cmp"
 	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"lockstep/internal/broker"
@@ -21,6 +22,14 @@ type Binding struct {
 
 // Binding returns the binding of a topic.
 func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get(id) }
+
+// bind stores the binding of a topic.
+func (k *Keeper) bind(id uint64, b Binding) error {
+	if err := k.bound.Put(id, b); err != nil {
+		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
+	}
+	return nil
+}
 
 // Bound is a topic of the catalog with its id on the broker.
 type Bound struct {

@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -39,7 +40,10 @@ func (k *Keeper) NoteCompacted(o *fsm.Open) error {
 	if k.marks.Has(fsm.TP{Topic: o.Topic}) {
 		return nil
 	}
-	return k.marks.Put(fsm.TP{Topic: o.Topic}, true)
+	if err := k.marks.Put(fsm.TP{Topic: o.Topic}, true); err != nil {
+		return fmt.Errorf("store that topic %s is compacted: %w", o.Name, err)
+	}
+	return nil
 }
 
 // compactedBefore reports whether the broker may have compacted its copy because of its own
@@ -64,7 +68,7 @@ func (k *Keeper) noteCleanupPolicy(id uint64, config map[string]string) error {
 		return nil
 	}
 	b.HasCleanupPolicy = !b.HasCleanupPolicy
-	return k.bound.Put(id, b)
+	return k.bind(id, b)
 }
 
 // Compacted reports whether the local broker's copy of a topic may have holes or fillers.

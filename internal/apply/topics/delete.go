@@ -76,7 +76,7 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 	case bound && b.Gone:
 		return nil
 	case !bound: // never created here, and it must not be when the log is read again
-		return k.bound.Put(id, Binding{Name: name, Gone: true})
+		return k.bind(id, Binding{Name: name, Gone: true})
 	}
 	if err := k.revoke(ctx, id); err != nil {
 		return err
@@ -98,5 +98,5 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 		k.log.Info("deleted topic on the broker", "topic", name, "topic-id", id)
 	}
 	b.Gone = true
-	return k.bound.Put(id, b)
+	return k.bind(id, b)
 }

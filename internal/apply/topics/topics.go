@@ -208,7 +208,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 		return fmt.Errorf("create the topic: %w", err)
 	}
 	failpoint.Hit(failpoint.TopicCreateAfter)
-	if err := k.bound.Put(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config)}); err != nil {
+	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config)}); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.TopicBindAfter)
