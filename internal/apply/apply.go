@@ -46,8 +46,7 @@ type Config struct {
 	// CheckpointSpacing is how many bytes of entries lie between two possible checkpoints
 	// (default 4 MiB).
 	CheckpointSpacing int64
-	// TopicDefaults says that SetTopicDefaults will be called. Topics without a cleanup policy
-	// wait for it.
+	// TopicDefaults says that SetTopicDefaults will be called. See topics.Config.AwaitDefaults.
 	TopicDefaults bool
 	// OthersDurable reports whether a majority of the other nodes' brokers holds a group's
 	// entries durably up to an index. Only then may this node give up entries that its own

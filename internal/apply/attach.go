@@ -14,15 +14,15 @@ import (
 	"lockstep/kafkawire"
 )
 
-// attachment is one connection of a pipe. It compares the broker's log end at its beginning with the
-// committed log. The pipe sends nothing until they agree.
+// attachment is one connection of a pipe. It reads the broker's log end once, and compares it with
+// the committed log. The pipe sends nothing until they agree.
 type attachment struct {
 	p       *pipe
 	sess    Session
 	revoked <-chan struct{}
 	results chan broker.Result // answers, in the order of the appends; nil before the first
 	end     int64
-	last    kafkawire.Batch // nil if the log is empty or retention deleted its end
+	last    kafkawire.Batch // nil if the log is empty, or retention or compaction removed its end
 	agreed  bool            // the broker's log end agrees with the committed log
 	moment  repair.Moment   // of the read
 	success bool            // an append succeeded
@@ -158,7 +158,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 	var target int64
 	if at.end < r.pos {
 		target = r.pos
-		prev, r.pos, r.last = at.lastCommitted(), at.end, at.last
+		prev, r.pos, r.last = at.lastAsPrevious(), at.end, at.last
 	}
 	p.restarting = false
 	l.mu.Lock()
@@ -182,7 +182,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 }
 
 // compareLast compares the broker's last batch with the committed batch that ends at the same
-// offset. If retention deleted the last batch, there is nothing to compare.
+// offset. If the broker removed that batch, there is nothing to compare.
 func (at *attachment) compareLast(topic uint64, want *committedBatch, compacted bool) error {
 	if at.last == nil {
 		return nil
@@ -193,8 +193,8 @@ func (at *attachment) compareLast(topic uint64, want *committedBatch, compacted 
 	return nil
 }
 
-// lastCommitted returns the broker's last batch as the one before the lane's first.
-func (at *attachment) lastCommitted() committedBatch {
+// lastAsPrevious returns the broker's last batch as the one before the lane's first.
+func (at *attachment) lastAsPrevious() committedBatch {
 	b := at.last
 	if b == nil || b.BaseOffset()+int64(b.LastOffsetDelta())+1 != at.end {
 		return committedBatch{base: at.end}

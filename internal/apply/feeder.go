@@ -23,8 +23,8 @@ type feeder struct {
 
 	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
 	// longer than what this node has read.
-	leaderApplied watch.Value[mark]
-	leaderMarks   atomic.Uint64
+	leaderApplied watch.Value[leaderReport]
+	leaderReports atomic.Uint64
 
 	dispatchedIndex watch.Index // the same as cursor, to wait for
 
@@ -40,8 +40,8 @@ type feeder struct {
 	closedPartitions []fsm.TP           // their notes are deleted after mu is released
 }
 
-// mark is a leader's applied index; n counts the reports.
-type mark struct{ n, index uint64 }
+// leaderReport is a leader's applied index; n counts the reports.
+type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
 	return &feeder{a: a, id: id, log: log, checkpointer: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
@@ -49,7 +49,7 @@ func newFeeder(a *Applier, id uint32, log Log) *feeder {
 }
 
 func (f *feeder) noteLeaderApplied(index uint64) {
-	f.leaderApplied.Set(mark{n: f.leaderMarks.Add(1), index: index})
+	f.leaderApplied.Set(leaderReport{n: f.leaderReports.Add(1), index: index})
 }
 
 // now returns the current moment, for hasReadUpTo.

@@ -7,7 +7,7 @@ import (
 )
 
 // inlet is the feeder's end of a lane: through it the lane learns what the log says about its
-// partition. Only the feeder has inlets, and it holds its mu when it calls them.
+// partition. Only the feeder's methods use inlets, with the feeder's mu held.
 type inlet struct{ *lane }
 
 // push queues a batch from the feeder. It reports whether the lane now holds more than it may.

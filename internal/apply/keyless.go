@@ -24,7 +24,7 @@ const keylessCheckCount = 1000
 // replaceKeyless replaces the first pending batch if the broker refuses it for records without
 // a key. If the topic is no longer compacted, it leaves the batch until the broker knows that.
 // It reports false if the refusal has another reason.
-func (p *pipe) replaceKeyless(ref *refusal, at *attachment) bool {
+func (p *pipe) replaceKeyless(ref *appendError, at *attachment) bool {
 	if ref.code != invalidRecord || !p.l.compacted.Load() {
 		return false
 	}

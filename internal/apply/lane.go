@@ -15,8 +15,8 @@ type State string
 
 // The states of a lane:
 //
-//	opening      the broker does not have the topic yet
-//	attaching    the broker's log is being compared with the committed log
+//	opening      the lane has not yet found or created its topic on the broker
+//	attaching    the lane waits for the broker, or compares its log with the committed log
 //	copying      the broker lacks batches that the Raft log no longer holds
 //	ready        the lane appends
 //	refused      the broker permanently rejects a committed batch
@@ -55,7 +55,7 @@ type lane struct {
 	tp   fsm.TP
 	name string
 
-	compacted *atomic.Bool // the broker's log may have holes; see compaction.go
+	compacted *atomic.Bool // the broker's log may have holes; see topics/compaction.go
 	adopted   adoptedLog
 
 	ctx    context.Context
@@ -166,14 +166,16 @@ func (l *lane) whyNoWait() error {
 	return nil
 }
 
+// ready reports whether the broker's copy may be shown to clients: it is not known to be wrong, it
+// reaches offset required, and it has all that it ever had or must copy.
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.serves() && l.progress.acked >= max(required, l.progress.required)
 }
 
-// serves reports whether clients may use the partition. A refusal or a pending quarantine
-// counts before the state shows it. l.mu is held.
+// serves reports whether the broker's copy is right as far as it goes. A refusal or a pending
+// quarantine counts before the state shows it. l.mu is held.
 func (l *lane) serves() bool {
 	return l.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
 }

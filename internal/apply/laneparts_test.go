@@ -195,7 +195,7 @@ func TestAttachmentComparesTheLastBatch(t *testing.T) {
 	if err := at.compareLast(1, &want, false); err != nil {
 		t.Errorf("the same batch: %v", err)
 	}
-	if got := at.lastCommitted(); got.end() != 3 || got.seq != 7 || got.crc != raw.CRC() {
+	if got := at.lastAsPrevious(); got.end() != 3 || got.seq != 7 || got.crc != raw.CRC() {
 		t.Errorf("%+v", got)
 	}
 	want.crc++

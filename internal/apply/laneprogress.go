@@ -5,7 +5,7 @@ import "fmt"
 // laneProgress says how much of the committed log the broker has. The lane's mu guards it.
 type laneProgress struct {
 	acked     int64          // the broker has every batch below it, compared
-	required  int64          // highest acked so far; below it the lane does not serve
+	required  int64          // highest acked so far, or the end of a copy; below it the lane is not ready
 	maxAcked  int64          // highest acked so far; a truncation lowers it
 	maxQueued int64          // highest offset ever queued for the broker; a truncation lowers it
 	prevBatch committedBatch // the batch before the lane's first one

@@ -13,36 +13,6 @@ func (p *pipe) take() []committedBatch {
 	return l.queue.take()
 }
 
-// drop removes the first pending batch, which the broker has. The broker's log was compared up
-// to end.
-func (p *pipe) drop(end int64) {
-	it := p.pending[0]
-	p.pending[0] = committedBatch{}
-	p.pending = p.pending[1:]
-	p.advance(end, it.load())
-}
-
-// advance notes that the broker holds everything below end. n has left the pipe.
-func (p *pipe) advance(end int64, n load) {
-	l := p.l
-	if err := p.forgetRefusal(end); err != nil {
-		l.a.cancel(err) // a node that cannot write its disk must stop
-		return
-	}
-	l.mu.Lock()
-	l.queue.release(n)
-	l.progress.ack(end)
-	if l.refusal.current != nil && l.progress.acked > l.refusal.current.Offset {
-		l.refusal.current = nil
-		l.requests.restart = true // the lane dropped what followed the refused batch
-	}
-	l.progress.oldest = p.oldest()
-	l.unblock()
-	served := l.takeServed()
-	l.mu.Unlock()
-	served.answer(nil)
-}
-
 // oldest returns the oldest entry of which the broker lacks a batch, 0 if none. The lane's mu is held.
 func (p *pipe) oldest() uint64 {
 	switch l := p.l; {

@@ -33,7 +33,8 @@ const (
 	refusedBackoff = 5 * time.Second
 )
 
-// pipe is the lane's connection to the broker. Only the lane's goroutine uses it.
+// pipe has a lane's batches on their way to the broker, through one attachment after the other.
+// Only the lane's goroutine uses it.
 type pipe struct {
 	l                *lane
 	pending          []committedBatch // batches without an answer, oldest first; pending[:sent] are in flight
@@ -46,7 +47,7 @@ type pipe struct {
 	restarting       bool // the next attach begins at the newest checkpoint; until then no batch is pushed
 	inCheckpoint     bool // the partition came with the checkpoint, not with an entry
 	attached         bool // the broker's log agreed with the committed log at least once
-	noLateAppends    bool // no unanswered batch can still reach the broker; false after a start, because of the last process
+	noLateAppends    bool // no unanswered batch can still reach the broker; false after a start, because the node's last process may have sent one
 }
 
 // serve attaches once and appends until an error. After it returns, nothing that it sent can
@@ -68,48 +69,19 @@ func (p *pipe) serve(ctx context.Context) error {
 	return p.flow(ctx, at)
 }
 
-// step does everything that needs no waiting. marks is one more channel to wait for.
-func (p *pipe) step(ctx context.Context, at *attachment) (marks <-chan struct{}, err error) {
-	if p.hasRequests() {
-		return nil, errReattach
-	}
-	if err := at.skipPresent(); err != nil {
-		return nil, err
-	}
-	if at.agreed {
-		if err := p.deleteRecords(ctx); err != nil {
-			return nil, err
-		}
-		if err := p.updateState(); err != nil {
-			return nil, err
-		}
-		if p.oldRefusal {
-			_, marks = p.l.f.leaderApplied.Changed()
-		}
-		p.send(at)
-	} else {
-		_, marks = p.l.f.leaderApplied.Changed()
-		if err := at.checkExcess(); err != nil {
-			return nil, err
-		}
-	}
-	startCatchUp(p.l) // last, because comparing frees memory that the catch-up may need
-	return marks, nil
-}
-
 // flow moves batches from the queue to the broker.
 func (p *pipe) flow(ctx context.Context, at *attachment) error {
 	if err := at.compareStart(); err != nil {
 		return err
 	}
 	for {
-		marks, err := p.step(ctx, at)
+		leaderReported, err := p.step(ctx, at)
 		if err != nil {
 			return err
 		}
 		select {
 		case <-p.l.requests.wake:
-		case <-marks:
+		case <-leaderReported:
 		case r := <-at.results:
 			if err := p.answered(&r, at); err != nil {
 				return err
@@ -124,8 +96,38 @@ func (p *pipe) flow(ctx context.Context, at *attachment) error {
 	}
 }
 
-// updateState marks the lane as ready, copying or refused. If a copy began with fillers, it
-// asks for another attach, which hides them.
+// step does what is due now. If the next step depends on a leader's applied index, leaderReported
+// is closed when a leader reports it.
+func (p *pipe) step(ctx context.Context, at *attachment) (leaderReported <-chan struct{}, err error) {
+	if p.hasRequests() {
+		return nil, errReattach
+	}
+	if err := at.skipPresent(); err != nil {
+		return nil, err
+	}
+	if at.agreed {
+		if err := p.deleteRecords(ctx); err != nil {
+			return nil, err
+		}
+		if err := p.updateState(); err != nil {
+			return nil, err
+		}
+		if p.oldRefusal {
+			_, leaderReported = p.l.f.leaderApplied.Changed()
+		}
+		p.send(at)
+	} else {
+		_, leaderReported = p.l.f.leaderApplied.Changed()
+		if err := at.checkExcess(); err != nil {
+			return nil, err
+		}
+	}
+	startCatchUp(p.l) // last, because comparing frees memory that the catch-up may need
+	return leaderReported, nil
+}
+
+// updateState shows the lane as ready, copying or refused. If a copy began with fillers, it
+// asks for another attach, which raises the broker's log start above them.
 func (p *pipe) updateState() error {
 	l := p.l
 	missing := l.f.log.Missing()
@@ -207,7 +209,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		return fmt.Errorf("%w: append: %w", errConnectionLost, r.Err)
 	}
 	if r.Code != 0 {
-		ref := &refusal{code: r.Code, message: r.Message}
+		ref := &appendError{code: r.Code, message: r.Message}
 		permanent := p.failures.isPermanent(ref, &p.pending[0])
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
@@ -272,4 +274,35 @@ func (p *pipe) noteCopied(missing uint64) error {
 	defer l.mu.Unlock()
 	l.copying.completeIndex = missing
 	return nil
+}
+
+// drop removes the first pending batch, which the broker has. The broker's log was compared up
+// to end; 0: not yet.
+func (p *pipe) drop(end int64) {
+	it := p.pending[0]
+	p.pending[0] = committedBatch{}
+	p.pending = p.pending[1:]
+	p.advance(end, it.load())
+}
+
+// advance notes that the broker holds everything below end, and answers those who wait for that.
+// n has left the pipe.
+func (p *pipe) advance(end int64, n load) {
+	l := p.l
+	if err := p.forgetRefusal(end); err != nil {
+		l.a.cancel(err) // a node that cannot write its disk must stop
+		return
+	}
+	l.mu.Lock()
+	l.queue.release(n)
+	l.progress.ack(end)
+	if l.refusal.current != nil && l.progress.acked > l.refusal.current.Offset {
+		l.refusal.current = nil
+		l.requests.restart = true // the lane dropped what followed the refused batch
+	}
+	l.progress.oldest = p.oldest()
+	l.unblock()
+	served := l.takeServed()
+	l.mu.Unlock()
+	served.answer(nil)
 }

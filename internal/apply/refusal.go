@@ -13,13 +13,13 @@ var (
 	errConnectionLost = errors.New("connection to the broker lost")
 )
 
-// refusal is an error code that the broker answered to an append.
-type refusal struct {
+// appendError is an error code that the broker answered to an append.
+type appendError struct {
 	code    int16
 	message string
 }
 
-func (r *refusal) Error() string {
+func (r *appendError) Error() string {
 	return fmt.Sprintf("the broker refused an append with error %d %s", r.code, r.message)
 }
 
@@ -30,7 +30,7 @@ const maxUnexplained = 10
 
 // permanent reports whether the refusal is about the batch or the topic's settings, not about
 // the moment.
-func (r *refusal) permanent() bool {
+func (r *appendError) permanent() bool {
 	switch r.code {
 	case 2, 10, 17, 18, 32, 43, 76, 87: // corrupt, too large, invalid topic, list too large, timestamp, format, codec, invalid record
 		return true
@@ -39,11 +39,11 @@ func (r *refusal) permanent() bool {
 }
 
 // unexplained reports whether the broker gave no reason.
-func (r *refusal) unexplained() bool { return r.code == codeUnknownServerError }
+func (r *appendError) unexplained() bool { return r.code == codeUnknownServerError }
 
 const codeUnknownServerError = -1 // UNKNOWN_SERVER_ERROR
 
-func (r *refusal) badSequence() bool { return r.code == 45 || r.code == 46 || r.code == 47 }
+func (r *appendError) badSequence() bool { return r.code == 45 || r.code == 46 || r.code == 47 }
 
 // failureStreak counts failures without a reason in a row, at one batch.
 type failureStreak struct {
@@ -53,7 +53,7 @@ type failureStreak struct {
 }
 
 // isPermanent counts the refusal of a batch, and reports whether it is permanent.
-func (s *failureStreak) isPermanent(ref *refusal, it *committedBatch) bool {
+func (s *failureStreak) isPermanent(ref *appendError, it *committedBatch) bool {
 	if !ref.unexplained() {
 		*s = failureStreak{}
 		return ref.permanent()

@@ -44,7 +44,7 @@ func (r *Refusal) Unexplained() bool { return r.Code == codeUnknownServerError }
 
 // holdRefused keeps only the refused batch, to try it again, and stops all input. A truncation
 // may remove what follows.
-func (p *pipe) holdRefused(ref *refusal) {
+func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
 	l.mu.Lock()

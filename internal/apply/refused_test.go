@@ -145,8 +145,8 @@ func TestRefusalWithoutAReason(t *testing.T) {
 // the row, and another batch begins a new one.
 func TestFailuresWithoutAReasonInARow(t *testing.T) {
 	t.Parallel()
-	other := &refusal{code: kerr.NotLeaderForPartition.Code}
-	mystery := &refusal{code: kerr.UnknownServerError.Code}
+	other := &appendError{code: kerr.NotLeaderForPartition.Code}
+	mystery := &appendError{code: kerr.UnknownServerError.Code}
 	for name, end := range map[string]func(*pipe){
 		"connection lost": func(p *pipe) {
 			p.sent = 1
@@ -317,7 +317,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	if _, why := l.truncate(truncation{Index: 12, Offset: 3}); why.Offset != 3 {
 		t.Fatal(why)
 	}
-	p.holdRefused(&refusal{code: kerr.InvalidRecord.Code})
+	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
 	if l.refusal.current != nil {
 		t.Errorf("refused: %s", l.refusal.current)
 	}
@@ -326,7 +326,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 		t.Errorf("%d batches that were cut are still to be sent", len(p.pending))
 	}
 	p.pending = []committedBatch{{index: 13, base: 3, count: 1, batch: first.batch}}
-	p.holdRefused(&refusal{code: kerr.InvalidRecord.Code})
+	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
 	if l.refusal.current == nil || l.refusal.current.Index != 13 {
 		t.Errorf("the batch that came to stand there: %+v", l.refusal.current)
 	}

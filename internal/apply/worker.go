@@ -66,7 +66,8 @@ func (w *worker) afterAttempt(err error) bool {
 	if refused { // holdRefused has logged it
 		w.backoff, w.warned = refusedBackoff, true
 	}
-	// After timeouts the pause would need many minutes to grow.
+	// The warning comes when the pause has its full length. If each attempt takes a whole timeout,
+	// that would be minutes later, so a timeout warns at once.
 	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if w.warned || w.backoff < maxBackoff && !timedOut {
 		l.a.log.Debug("attaching again", "topic", l.name, "partition", l.tp.Partition, "reason", err)

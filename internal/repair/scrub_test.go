@@ -65,7 +65,7 @@ type slowHost struct {
 func (h *slowHost) Partitions() []ScrubTarget { return nil }
 
 func (h *slowHost) ForgetDeletedTopics() {
-	time.Sleep(h.takes(h.rounds))
+	<-time.After(h.takes(h.rounds)) // in simulated time
 	h.rounds++
 }
 

@@ -20,8 +20,8 @@ type Quarantine struct {
 }
 
 // Quarantines keeps which partitions are quarantined. It also keeps which topics are being rebuilt,
-// from before the old copy is deleted until the new one is bound. In between, the rebuild lock has
-// nothing left to protect. Any goroutine may call its methods.
+// from before the old copy is deleted until the new one is bound. After a crash in between, the
+// rebuild must go on, because the old copy may be gone. Any goroutine may call its methods.
 type Quarantines struct {
 	mu         sync.Mutex // guards what follows, so that both tables change together
 	parts      *Table[fsm.TP, Quarantine]
@@ -57,7 +57,7 @@ func (q *Quarantines) Begin(tp fsm.TP, reason string, from uint64) (v Quarantine
 	}
 	v = Quarantine{Reason: reason, Since: time.Now().UTC(), From: from}
 	q.counts[repair.CauseOf(reason)]++
-	q.parts.show(tp, v)
+	q.parts.show(tp, v) // also if the write fails
 	return v, false, q.parts.Put(tp, v)
 }
 

@@ -62,7 +62,7 @@ func Binary[T uint64 | fsm.TP | struct{}]() Form[T] {
 // Key is a topic's id or a partition.
 type Key interface{ uint64 | fsm.TP }
 
-// Table has a value for some topics or partitions. It shows a value only when that is on disk, and
+// Table has a value for some topics or partitions. Put shows a value only when that is on disk, and
 // a read never waits for the disk. Values are never modified. Any goroutine may call its methods.
 type Table[K Key, V any] struct {
 	db     *bolt.DB

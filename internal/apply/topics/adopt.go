@@ -85,10 +85,11 @@ func (k *Keeper) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info b
 // keptAside is the reason of a quarantine because of a broker's own copy of an adopted topic.
 const keptAside = "the broker keeps a copy of its own of topic %q aside, with other records than the one that was adopted: nothing in it is touched; `lockstep rebuild %s --force` at this node deletes it and copies the adopted one"
 
-// isBound reports whether the broker's topic is the one of the binding. Without topic ids the name
+// matchesBinding reports whether the broker's topic is the one of the binding. Without topic ids the name
 // decides. But a copy that lost an adoption may come back from a backup, and its records would pass
-// for adopted ones. So a node that was no holder also checks who wrote last, from partition first on.
-func (k *Keeper) isBound(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
+// for adopted ones. So a node that was no holder also checks that an applier wrote the last batch.
+// It looks at partition first, or at the next one that has a batch.
+func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
 	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil
 	}

@@ -95,7 +95,7 @@ func (h *Held) MayDelete(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
 	case h.bound:
-		if ours, err := k.isBound(ctx, h.binding, want, info, 0); ours || err != nil {
+		if ours, err := k.matchesBinding(ctx, h.binding, want, info, 0); ours || err != nil {
 			return err
 		}
 	}

@@ -44,8 +44,8 @@ type Config struct {
 	Self   int32 // this node's id
 	Broker Broker
 	File   *store.File
-	// AwaitDefaults says that SetDefaults will be called. Topics without a cleanup policy wait
-	// for it.
+	// AwaitDefaults says that SetDefaults will be called. Until then no settings are changed, and a
+	// new topic without a cleanup policy deletes nothing.
 	AwaitDefaults bool
 	Logger        hclog.Logger
 }
@@ -152,7 +152,7 @@ func (k *Keeper) Ensure(ctx context.Context, tp fsm.TP) (*Permit, error) {
 	}
 	info, err := k.broker.Topic(ctx, want.Name)
 	if err == nil && bound {
-		bound, err = k.isBound(ctx, b, want, info, tp.Partition)
+		bound, err = k.matchesBinding(ctx, b, want, info, tp.Partition)
 	}
 	switch {
 	case errors.Is(err, broker.ErrNoTopic):
@@ -218,8 +218,8 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 	return nil
 }
 
-// takeOver handles a topic on the broker that is not bound. It replaces an empty one, and does
-// not touch one with records.
+// takeOver handles a topic on the broker that is not bound. It replaces an empty one. One with
+// records stays as it is, unless an adoption decided about it.
 func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error {
 	if err := k.revoke(ctx, id); err != nil {
 		return err
