@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync"
 
 	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
 	"lockstep/transport"
 )
 
@@ -42,21 +42,21 @@ func callJSON[A any](ctx context.Context, n *raftnode.Node, id int32, method uin
 
 // askEach asks all nodes at the same time. Each node is in answers or in errs.
 func askEach[A any](nodes []int32, ask func(id int32) (A, error)) (answers map[int32]A, errs map[int32]error) {
-	answers, errs = make(map[int32]A), make(map[int32]error)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range nodes {
-		wg.Go(func() {
-			answer, err := ask(id)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				errs[id] = err
-			} else {
-				answers[id] = answer
-			}
-		})
+	type outcome struct {
+		answer A
+		err    error
 	}
-	wg.Wait()
+	outcomes := watch.Gather(nodes, func(id int32) (o outcome) {
+		o.answer, o.err = ask(id)
+		return o
+	})
+	answers, errs = make(map[int32]A), make(map[int32]error)
+	for id, o := range outcomes {
+		if o.err != nil {
+			errs[id] = o.err
+		} else {
+			answers[id] = o.answer
+		}
+	}
 	return answers, errs
 }
