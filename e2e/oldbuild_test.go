@@ -118,7 +118,7 @@ func (n *node) stopsAtUnknown(t *testing.T, ctx context.Context, nth int) {
 // until all nodes are upgraded, and then one of them start with the older build
 // again. It stops, and says why; upgraded once more, it goes on.
 func TestOldBuildComesBackLater(t *testing.T) {
-	old := olderBinary(t, upgradeFrom)
+	old := olderBinary(t, firstRelease)
 	const behind = 3
 	c := newClusterWith(t, clusterOpts{program: old, prepare: func(t *testing.T, n *node) {
 		if n.id != behind {

@@ -19,18 +19,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// upgradeFrom is the oldest build whose clusters are upgraded node by node. It
-// knows no feature level.
-const upgradeFrom = "17789a795de204cfb78330a8d5be76b9fd1b7347"
+// The released builds.
+const (
+	firstRelease = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
+	lastRelease  = "5ecf3f428813275e8d307509ee8613b300963afd"
+)
 
-// TestRollingUpgrade begins with three nodes of an older build (upgradeFrom, or
+// TestRollingUpgrade begins with three nodes of an older build (lastRelease, or
 // UPGRADE_FROM) and puts this one in their place, one after the other, by planned
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
-// of a consumer group go on all the while: no offset goes back, and once every node knows
-// how to coordinate them they join one generation, and no other.
-func TestRollingUpgrade(t *testing.T) {
-	old := olderBinary(t, envOr("UPGRADE_FROM", upgradeFrom))
+// of a consumer group go on all the while: no offset goes back, and in the end they
+// stay in one generation.
+func TestRollingUpgrade(t *testing.T) { upgradeNodeByNode(t, envOr("UPGRADE_FROM", lastRelease)) }
+
+// TestRollingUpgradeOfTheFirstRelease also moves the members from the brokers to the catalog's leader.
+func TestRollingUpgradeOfTheFirstRelease(t *testing.T) { upgradeNodeByNode(t, firstRelease) }
+
+func upgradeNodeByNode(t *testing.T, from string) {
+	old := olderBinary(t, from)
 	c := newClusterWith(t, clusterOpts{program: old})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
@@ -47,7 +54,7 @@ func TestRollingUpgrade(t *testing.T) {
 	var gaps []time.Duration
 	for i, n := range c.nodes {
 		f.inService(ctx, t)
-		from := time.Now()
+		stopped := time.Now()
 		n.stopProxy(t)
 		n.bin = lockstepBinary(t)
 		n.startProxy(t)
@@ -55,7 +62,7 @@ func TestRollingUpgrade(t *testing.T) {
 		if err := w.h.waitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatalf("after the upgrade of node %d: %v", n.id, err)
 		}
-		gaps = append(gaps, w.h.worstGap(f.all(), from, time.Now()))
+		gaps = append(gaps, w.h.worstGap(f.all(), stopped, time.Now()))
 		if i == len(c.nodes)-1 {
 			break
 		}
@@ -89,8 +96,7 @@ func TestRollingUpgrade(t *testing.T) {
 	c.verify()
 }
 
-// joinOnce waits until all members are in the first generation that the catalog knows, and
-// makes sure that no other follows.
+// joinOnce waits until all members are in one generation, and makes sure that no other follows.
 func (g *consumers) joinOnce(ctx context.Context) {
 	g.t.Helper()
 	var last string
@@ -99,7 +105,8 @@ func (g *consumers) joinOnce(ctx context.Context) {
 		if now := g.generations(); now != last {
 			last, since = now, time.Now()
 		}
-		if n := strings.Count(last+",", " in 1,"); n != groupMembers || time.Since(since) < 15*time.Second {
+		_, generation := g.clients[0].GroupMetadata()
+		if n := strings.Count(last+",", fmt.Sprintf(" in %d,", generation)); generation < 1 || n != groupMembers || time.Since(since) < 15*time.Second {
 			return fmt.Errorf("since %s the members are %s", time.Since(since).Round(time.Second), last)
 		}
 		return nil
@@ -134,9 +141,9 @@ func olderBinary(t *testing.T, commit string) *program {
 }
 
 // TestCommitThatStoppedOlderBuilds: an OffsetCommit with the longest retention stops all nodes of
-// upgradeFrom, and again at every start. This build goes on from their data directories.
+// firstRelease, and again at every start. This build goes on from their data directories.
 func TestCommitThatStoppedOlderBuilds(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{program: olderBinary(t, upgradeFrom), begin: 1})
+	c := newClusterWith(t, clusterOpts{program: olderBinary(t, firstRelease), begin: 1})
 	const topic, group = "kept", "for-ever"
 	n := c.node(1)
 	if err := createTopic(t.Context(), n.kafkaAddr(), topic, 1, 1); err != nil {
