@@ -282,6 +282,7 @@ linters:
           list-mode: lax
           files: ["!${base-path}/internal/testaddr/**", "!${base-path}/internal/clustertest/**", "!$test"]
           deny:
+            - {pkg: lockstep/internal/testcert, desc: "testcert is for tests"}
             - {pkg: lockstep/internal/testaddr, desc: "testaddr is for tests"}
             - {pkg: lockstep/internal/clustertest, desc: "clustertest is for tests"}
     errcheck:

@@ -50,6 +50,16 @@ func (b Broker) AuthenticatesClients() bool {
 	return b.ClientServer != "" || Authenticated(b.SecurityProtocol)
 }
 
+// MayRefuseClients reports whether the broker may turn a client away that it does not know: it
+// authenticates clients, or its one listener asks for certificates.
+func (b Broker) MayRefuseClients() bool { return b.AuthenticatesClients() || b.SSL.CertFile != "" }
+
+// ClientsMustLogIn reports whether clients' connections to the broker show the node's certificate.
+// A client without a login would then be the node, if the broker's listener had no SASL after all.
+func (b Broker) ClientsMustLogIn() bool {
+	return b.ClientProtocol() == ProtocolSASLSSL && b.SSL.CertFile != ""
+}
+
 func (c Config) validateBrokerSecurity(p *problems) {
 	b := c.Broker
 	p.oneOf("broker.security_protocol", b.SecurityProtocol)

@@ -80,7 +80,8 @@ broker:
   # PEM files for connections to the broker, if their protocol has SSL. They are
   # read when the node starts.
   ssl:
-    # Lockstep's certificate, if the broker requires one.
+    # Lockstep's certificate, if the broker requires one. Clients' connections show
+    # it only with SASL_SSL, where the broker goes by the client's login.
     cert_file: ""
     # The private key of that certificate.
     key_file: ""

@@ -232,9 +232,9 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *local
 	out := server.Config{
 		Upstream: cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		// With a listener for clients, the broker authenticates them, or refuses them.
-		BrokerAuthorizes:    func() bool { return cfg.Broker.AuthenticatesClients() || b.MayAuthorize() },
-		BrokerJudges:        func() bool { return cfg.Broker.AuthenticatesClients() || b.AssumeAuthorizer() },
-		BrokerAuthenticates: cfg.Broker.AuthenticatesClients(),
+		BrokerAuthorizes:    func() bool { return cfg.Broker.MayRefuseClients() || b.MayAuthorize() },
+		BrokerJudges:        func() bool { return cfg.Broker.MayRefuseClients() || b.AssumeAuthorizer() },
+		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
 		LinearizableReads:   cfg.Reads == configs.ReadsLinearizable,

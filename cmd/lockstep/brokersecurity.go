@@ -46,10 +46,14 @@ func brokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 }
 
 // upstreamTLS returns the TLS configuration of clients' connections to the broker at addr,
-// or nil.
+// or nil. The node's certificate is a super user's, so they show it only where the broker takes
+// the client's SASL name instead (configs.Broker.ClientsMustLogIn).
 func upstreamTLS(b configs.Broker, addr string) (*tls.Config, error) {
 	if !configs.Encrypted(b.ClientProtocol()) {
 		return nil, nil
+	}
+	if !b.ClientsMustLogIn() {
+		b.SSL.CertFile, b.SSL.KeyFile = "", ""
 	}
 	return brokerTLS(b.SSL, addr)
 }

@@ -17,7 +17,7 @@ import (
 func secureListeners(cfg configs.Config, listeners []server.Listener, log hclog.Logger) error {
 	var files *tlsfiles.Server
 	for i, l := range cfg.Listeners {
-		listeners[i].SASL = l.Authenticated()
+		listeners[i].SASL = l.Authenticated() || cfg.Broker.ClientsMustLogIn()
 		if !l.Encrypted() {
 			continue
 		}
