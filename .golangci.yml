@@ -70,6 +70,12 @@ linters:
           deny:
             - {pkg: lockstep/proxy/, desc: "upstream carries requests to the broker and knows no API"}
             - {pkg: github.com/twmb/franz-go, desc: "upstream carries requests to the broker and knows no API"}
+        proxy-rights:
+          list-mode: lax
+          files: ["${base-path}/proxy/rights/**"]
+          allow: [lockstep/proxy/upstream]
+          deny:
+            - {pkg: lockstep/proxy/, desc: "rights asks the broker through an interface of its own, and knows no handler"}
         proxy-topicsettings:
           list-mode: lax
           files: ["${base-path}/proxy/topicsettings/**"]
@@ -312,6 +318,8 @@ linters:
           msg: wait on a channel, an index or a context; a sleep is too short on a busy machine and too long on any other
         - pattern: ^fmt\.Print(|f|ln)$
           msg: only cmd prints; log through hclog, or write to an io.Writer that was handed over
+        - pattern: ^kerr\.(\w+AuthorizationFailed|SecurityDisabled)$
+          msg: only proxy/rights reads a broker's answer for a permission
         - pattern: ^(print|println)$
           msg: left over from debugging
     # The default checks without the quick fixes, which are matters of taste.
@@ -325,6 +333,9 @@ linters:
       - path: ^cmd/
         linters: [forbidigo]
         text: fmt\.Print
+      - path: ^(proxy/rights|internal|cmd|kafkawire)/|_test\.go$
+        linters: [forbidigo]
+        text: only proxy/rights
       # A test ends before an error of Close could matter to it.
       - path: _test\.go$
         linters: [errcheck]

@@ -53,12 +53,13 @@ type Broker struct {
 
 	ClientSecurityProtocol string `yaml:"client_security_protocol"`
 
-	SSL              TLS           `yaml:"ssl"`
-	SASL             SASL          `yaml:"sasl"`
-	RequestTimeout   time.Duration `yaml:"request_timeout"`
-	UnreachableAfter time.Duration `yaml:"unreachable_after"`
-	LogDirs          []string      `yaml:"log_dirs"`
-	TrustAfter       time.Duration `yaml:"trust_after"`
+	SSL               TLS           `yaml:"ssl"`
+	SASL              SASL          `yaml:"sasl"`
+	AuthorizerHasACLs bool          `yaml:"authorizer_has_acls"`
+	RequestTimeout    time.Duration `yaml:"request_timeout"`
+	UnreachableAfter  time.Duration `yaml:"unreachable_after"`
+	LogDirs           []string      `yaml:"log_dirs"`
+	TrustAfter        time.Duration `yaml:"trust_after"`
 }
 
 // Raft has the addresses, the timing and the sizes of the Raft groups.
@@ -191,7 +192,8 @@ const (
 // its peers, its broker and its directory have no defaults.
 func Default() Config {
 	return Config{
-		Broker: Broker{SecurityProtocol: ProtocolPlaintext, ClientSecurityProtocol: ProtocolPlaintext, RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second},
+		Broker: Broker{SecurityProtocol: ProtocolPlaintext, ClientSecurityProtocol: ProtocolPlaintext, AuthorizerHasACLs: true,
+			RequestTimeout: 30 * time.Second, UnreachableAfter: time.Second},
 		Raft: Raft{
 			Groups:             3,
 			LogStore:           LogStoreWAL,

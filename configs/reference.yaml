@@ -99,6 +99,11 @@ broker:
     # A file that holds the password.
     password_file: ""
 
+  # The node reads the broker's ACLs to enforce those that name a host, and serves
+  # no client before it has. Set false for an authorizer that has no ACLs and
+  # fails DescribeAcls, such as one that asks a policy server.
+  authorizer_has_acls: true
+
   # How long one request of the node to its broker may take.
   request_timeout: 30s
 

@@ -1,6 +1,10 @@
 package kafkawire
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // ACL is one access control entry, in Kafka's codes (AclBinding).
 type ACL struct {
@@ -11,6 +15,12 @@ type ACL struct {
 	Host       string `json:"host"`
 	Operation  int8   `json:"operation"`
 	Permission int8   `json:"permission"`
+}
+
+// String describes the ACL for operators. Names are quoted and cut short, because users chose them.
+func (a ACL) String() string {
+	return fmt.Sprintf("%s %.100q from %.100q to %s %s %s %.100q", kmsg.ACLPermissionType(a.Permission), a.Principal, a.Host,
+		kmsg.ACLOperation(a.Operation), kmsg.ACLResourcePatternType(a.Pattern), kmsg.ACLResourceType(a.Resource), a.Name)
 }
 
 // DescribedACLs lists the ACLs in an answer to DescribeAcls.

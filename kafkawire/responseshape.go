@@ -39,11 +39,12 @@ var responseShapes = map[kmsg.Key]string{
 	kmsg.AlterClientQuotas:       "4 [2 s [s s]]",
 	kmsg.DescribeTransactions:    "4 [2 s s 4 8 8 2 [s (4)]]",
 	kmsg.EndTxn:                  "4 2",
+	kmsg.CreateDelegationToken:   "2 s s 8 8 8 s b 4",
 }
 
 // internalRequests are requests that clients may not send. Lockstep asks a broker in one
 // version to find out what a client may do.
-var internalRequests = map[kmsg.Key]int16{kmsg.DescribeTransactions: 0, kmsg.EndTxn: 0}
+var internalRequests = map[kmsg.Key]int16{kmsg.DescribeTransactions: 0, kmsg.EndTxn: 0, kmsg.CreateDelegationToken: 1}
 
 // askedVersions returns the versions in which brokers are asked.
 func askedVersions(key int16) API {

@@ -11,3 +11,24 @@ func IsScratchTopic(name string) bool { return strings.HasPrefix(name, ScratchTo
 
 // FoldTopicName maps names that are the same to Kafka to one name (Topic.unifyCollisionChars).
 func FoldTopicName(name string) string { return strings.ReplaceAll(name, ".", "_") }
+
+const (
+	maxTopicName   = 249 // Topic.MAX_NAME_LENGTH
+	topicNameChars = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
+)
+
+// TopicNameProblem says what is wrong with a topic's name by Kafka's rules
+// (org.apache.kafka.common.internals.Topic), "" if nothing.
+func TopicNameProblem(name string) string {
+	switch {
+	case name == "":
+		return "the topic name is empty"
+	case name == "." || name == "..":
+		return "the topic name cannot be \".\" or \"..\""
+	case len(name) > maxTopicName:
+		return "the topic name is longer than 249 characters"
+	case strings.Trim(name, topicNameChars) != "":
+		return "the topic name has a character other than ASCII letters, digits, '.', '_' and '-'"
+	}
+	return ""
+}

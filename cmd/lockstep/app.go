@@ -77,9 +77,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		OthersDurable: func(group uint32, index uint64) bool { return n.view.OthersDurable(group, index) },
 		Logger:        log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.node, log)
-	n.access = access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: cfg.Broker.SASL.Username,
-		BrokerChanged: n.broker.health.Changed,
-		Current:       func(ctx context.Context) error { return n.requests.CatalogCurrent(ctx) }, Logger: log})
+	n.access = n.newAccess()
 	n.newClusterParts(nodeCfg.Groups)
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.view, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.view.KnowsHoles})
@@ -99,6 +97,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 
 func (n *app) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.view, n.broker)
+	cfg.BrokerAuthorizes, cfg.HostRules = n.brokerAuthorizes, n.access.HostRules
 	cfg.Brokers = brokerSettings{n.topics, n.applier}
 	var err error
 	if cfg.UpstreamTLS, err = upstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
@@ -230,10 +229,7 @@ func adminHostPort(cfg configs.Config) string {
 
 func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *localBroker) server.Config {
 	out := server.Config{
-		Upstream: cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
-		// With a listener for clients, the broker authenticates them, or refuses them.
-		BrokerAuthorizes:    func() bool { return cfg.Broker.MayRefuseClients() || b.MayAuthorize() },
-		BrokerJudges:        func() bool { return cfg.Broker.MayRefuseClients() || b.AssumeAuthorizer() },
+		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },

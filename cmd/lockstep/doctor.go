@@ -172,7 +172,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*doctor.Running, error)
 	if err != nil {
 		return nil, err
 	}
-	out := &doctor.Running{Problems: st.Problems, Versions: make(map[int32]string)}
+	out := &doctor.Running{Problems: st.Problems, Warnings: st.Warnings, Versions: make(map[int32]string)}
 	for _, n := range st.Nodes {
 		if n.Alive {
 			out.Versions[n.ID] = n.Version

@@ -49,8 +49,8 @@ type localBroker struct {
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
 
-	noAuthorizer  atomic.Bool // since the broker came up it reported that it has none
-	hadAuthorizer atomic.Bool // its last report: it has one, or refuses to tell
+	noAuthorizer atomic.Bool          // since the broker came up it reported that it has none
+	authorizer   atomic.Pointer[bool] // its last report: it has one, or refuses to tell; nil before the first
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
@@ -183,11 +183,11 @@ func (b *localBroker) readFeatures(ctx context.Context) error {
 	var refused *broker.CodeError
 	switch { // other errors may be temporary
 	case err == nil:
-		b.hadAuthorizer.Store(name != "")
+		b.authorizer.Store(new(name != ""))
 		b.noAuthorizer.Store(name == "")
 	case errors.As(err, &refused) && refused.Code == kerr.ClusterAuthorizationFailed.Code:
 		b.log.Warn("the broker hides whether it has an authorizer, so it is asked about every client", "error", err)
-		b.hadAuthorizer.Store(true)
+		b.authorizer.Store(new(true))
 		b.noAuthorizer.Store(false)
 	default:
 		return fmt.Errorf("ask whether it has an authorizer: %w", err)
@@ -221,13 +221,18 @@ func (b *localBroker) setDefaults(ctx context.Context) {
 	}
 }
 
-// MayAuthorize reports whether the broker may have an authorizer.
-func (b *localBroker) MayAuthorize() bool { return !b.noAuthorizer.Load() }
-
-// AssumeAuthorizer reports whether clients must be refused while the broker does not
-// answer: it last reported an authorizer, or it is up and has not reported yet.
-func (b *localBroker) AssumeAuthorizer() bool {
-	return b.hadAuthorizer.Load() || !b.noAuthorizer.Load() && b.health.State().Up
+// MayAuthorize reports whether the broker may have an authorizer, which must then be asked. While
+// it is down, nobody can ask it. It counts as open only if it or another node's broker is known to
+// be, and none is known not to be: clients are then still shown the way to the other nodes.
+func (b *localBroker) MayAuthorize(peers func() (with, without bool)) bool {
+	if b.health.State().Up {
+		return !b.noAuthorizer.Load()
+	}
+	with, without := peers()
+	if own := b.authorizer.Load(); own != nil {
+		with, without = with || *own, without || b.noAuthorizer.Load()
+	}
+	return with || !without
 }
 
 // WaitUp implements apply.Broker.
@@ -245,7 +250,7 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node tells its peers about its broker.
 func (b *localBroker) Report() view.BrokerReport {
 	s := b.health.State()
-	r := view.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, APIs: b.apis.Get()}
+	r := view.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations = b.limitations.Get()

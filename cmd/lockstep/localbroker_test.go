@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,11 @@ func (g *greeted) await(what string, cond func() bool) {
 		}
 	}
 }
+
+func (g *greeted) hasAuthorizer() bool { return reflect.DeepEqual(g.Report().Authorizer, new(true)) }
+
+// alone is what a node knows of other brokers if it has no peers.
+func alone() (with, without bool) { return false, false }
 
 // gated is a listener that accepts no connection before it is open.
 type gated struct {
@@ -127,12 +133,11 @@ func TestBrokerMissingInItsMetadata(t *testing.T) {
 		t.Error("the broker is up, although it cannot be examined yet")
 	}
 	listed.Store(true)
-	b.await("the broker to be up, and open", func() bool { return b.health.State().Up && !b.MayAuthorize() })
+	b.await("the broker to be up, and open", func() bool { return b.health.State().Up && !b.MayAuthorize(alone) })
 }
 
 // A broker that answers before it knows its settings is asked again, though its
-// health does not change; until then it is asked about clients, and not taken for one
-// that is known to tell them apart.
+// health does not change; until then it is asked about clients.
 func TestBrokerWithoutSettingsYet(t *testing.T) {
 	first, known := make(chan struct{}), new(atomic.Bool)
 	tell := sync.OnceFunc(func() { close(first) })
@@ -146,13 +151,13 @@ func TestBrokerWithoutSettingsYet(t *testing.T) {
 	<-first
 	b.await("the broker to be up", func() bool { return b.health.State().Up })
 	up := b.health.State()
-	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
-		t.Errorf("before the first answer: may authorize %v, assume authorizer %v", b.MayAuthorize(), b.AssumeAuthorizer())
+	if !b.MayAuthorize(alone) {
+		t.Error("before its first answer the broker counts as one without authorizer")
 	}
 	known.Store(true)
-	b.await("the broker to be asked again", func() bool { return !b.MayAuthorize() })
-	if b.AssumeAuthorizer() || b.health.State() != up {
-		t.Errorf("assume authorizer %v; health was %+v, is %+v", b.AssumeAuthorizer(), up, b.health.State())
+	b.await("the broker to be asked again", func() bool { return !b.MayAuthorize(alone) })
+	if b.health.State() != up {
+		t.Errorf("health was %+v, is %+v", up, b.health.State())
 	}
 }
 
@@ -162,8 +167,8 @@ func TestBrokerHidesItsSettings(t *testing.T) {
 		says(k, func() (int16, string, bool) { return kerr.ClusterAuthorizationFailed.Code, "", true })
 	})
 	b := greet(t, k.ListenAddrs()[0])
-	b.await("the refusal to be taken for an authorizer", b.hadAuthorizer.Load)
-	if !b.MayAuthorize() {
+	b.await("the refusal to be taken for an authorizer", b.hasAuthorizer)
+	if !b.MayAuthorize(alone) {
 		t.Error("the broker counts as one without authorizer")
 	}
 }
@@ -174,10 +179,10 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 	k := startKfake(t, anyPort, func(*kfake.Cluster) {})
 	addr := k.ListenAddrs()[0]
 	b := greet(t, addr)
-	b.await("the broker to be open", func() bool { return !b.MayAuthorize() })
+	b.await("the broker to be open", func() bool { return !b.MayAuthorize(alone) })
 	k.Close()
 	b.await("the broker to be away", func() bool { return !b.health.State().Up })
-	if b.MayAuthorize() {
+	if b.MayAuthorize(alone) {
 		t.Error("clients are refused while the broker is down, although it had no authorizer")
 	}
 	var known atomic.Bool
@@ -192,13 +197,24 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 	if err := b.WaitUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
-		t.Errorf("before the first answer: may authorize %v, assume authorizer %v", b.MayAuthorize(), b.AssumeAuthorizer())
+	if !b.MayAuthorize(alone) {
+		t.Error("before its first answer the broker counts as one without authorizer")
 	}
 	known.Store(true)
-	b.await("the authorizer", b.hadAuthorizer.Load)
-	if !b.MayAuthorize() || !b.AssumeAuthorizer() {
+	b.await("the authorizer", b.hasAuthorizer)
+	if !b.MayAuthorize(alone) {
 		t.Error("the broker counts as one without authorizer")
+	}
+}
+
+// Silence is no permission. A broker that has never answered is open only if another one is, where
+// clients may do everything anyway.
+func TestBrokerThatNeverAnswered(t *testing.T) {
+	b := greet(t, loopback(testPorts(t, 1)[0]))
+	for _, c := range []struct{ with, without, asked bool }{{false, false, true}, {true, false, true}, {true, true, true}, {false, true, false}} {
+		if asked := b.MayAuthorize(func() (bool, bool) { return c.with, c.without }); asked != c.asked {
+			t.Errorf("%+v: the broker is asked: %t", c, asked)
+		}
 	}
 }
 

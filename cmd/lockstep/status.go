@@ -172,6 +172,9 @@ func printStatus(w io.Writer, st *view.Status) error {
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  ! %s\n", p)
 	}
+	for _, warning := range st.Warnings {
+		fmt.Fprintf(w, "  warning: %s\n", warning)
+	}
 	printProfiles(w, st)
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")

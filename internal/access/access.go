@@ -1,4 +1,5 @@
-// Package access gives the local broker the ACLs and quotas of the catalog.
+// Package access gives the local broker the ACLs, quotas and SCRAM users of the catalog, and reads
+// from it the rules that the node enforces itself.
 package access
 
 import (
@@ -14,7 +15,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -24,10 +24,9 @@ const (
 	maxBackoff = time.Second
 )
 
-// compareAgain is how often the broker's ACLs and quotas are compared with the catalog although
-// nothing changed. An operator may have changed them directly, or the broker may have executed
-// an earlier process's change late.
-const compareAgain = time.Minute
+// compareAgain is how often the broker is compared with the catalog although nothing changed. An
+// operator may have changed it directly, or it may have executed an earlier process's change late.
+const compareAgain = 5 * time.Second
 
 // Broker is the local broker's ACLs and quotas. Any goroutine may call its methods. They
 // pass changes that the broker permanently refuses to refused, and return every other error.
@@ -57,6 +56,12 @@ type Config struct {
 	// BrokerChanged returns a channel that is closed when the broker next becomes reachable or
 	// unreachable.
 	BrokerChanged func() <-chan struct{}
+	// BrokerUp reports whether the broker is reachable.
+	BrokerUp func() bool
+	// Authorizes reports whether the broker may have an authorizer. If not, its ACLs are not read.
+	Authorizes func() bool
+	// NoACLs says that the broker's authorizer has no ACLs, and cannot be asked for them.
+	NoACLs bool
 	// Current returns when this node's catalog has every change that was acknowledged before
 	// the call. It is called at the start: an older catalog could restore rights that were
 	// revoked.
@@ -75,6 +80,8 @@ type Enforcer struct {
 	applied watch.Index
 	cancel  context.CancelFunc // nil before Open
 	wg      sync.WaitGroup
+
+	acls watch.Value[*knownACLs] // nil before the first comparison
 
 	said map[string]bool // warnings logged; only run uses it
 }
@@ -125,7 +132,7 @@ func (a *Enforcer) run(ctx context.Context) {
 			wait := compareAgain
 			if err := a.enforce(ctx); err != nil {
 				a.log.Debug("cannot bring the broker's ACLs and quotas in line yet", "error", err)
-				wait, backoff = backoff, min(2*backoff, maxBackoff)
+				wait, backoff = backoff, min(2*backoff, compareAgain)
 			} else {
 				backoff = minBackoff
 			}
@@ -153,120 +160,23 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
+	run := a.cfg.BrokerChanged()
 	var want *fsm.Access
 	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
 	// Quotas do not depend on ACLs that cannot be set.
-	err := errors.Join(a.enforceACLs(ctx, want), a.enforceQuotas(ctx, want))
+	err := errors.Join(a.enforceACLs(ctx, want, run), a.enforceQuotas(ctx, want))
 	if err == nil {
 		a.applied.Set(want.Revision)
 	}
 	return err
 }
 
-// enforceACLs creates ACLs before it deletes any, in the order of the log. If one right
-// replaces another, the client always has one.
-func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access) error {
-	if len(want.ACLs) == 0 {
-		return nil
+// Findings returns what the operator must mend, and should.
+func (a *Enforcer) Findings() (problems, warnings []string) {
+	if k := a.acls.Get(); k != nil && !watch.Closed(k.run) {
+		problems, warnings = k.problems, k.warnings
 	}
-	acls, err := a.cfg.Broker.ACLs(ctx)
-	if errors.Is(err, broker.ErrNoAuthorizer) || errors.Is(err, broker.ErrUnsupported) {
-		a.warnOnce("this node's broker takes no ACLs, other brokers' do", "error", err,
-			"next", "give every broker the same authorizer (authorizer.class.name)")
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	has := make(map[kafkawire.ACL]bool, len(acls))
-	for _, acl := range acls {
-		has[acl] = true
-	}
-	var create, remove []kafkawire.ACL
-	for _, acl := range byRevision(want.ACLs) {
-		switch gone := want.ACLs[acl].Deleted; {
-		case gone && has[acl]:
-			remove = append(remove, acl)
-		case !gone && !has[acl]:
-			create = append(create, acl)
-		}
-	}
-	refused := func(acl kafkawire.ACL, err error) {
-		a.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
-			"next", "compare the brokers' releases")
-	}
-	if len(create) > 0 {
-		if err := a.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
-			return err
-		}
-	}
-	if len(remove) > 0 {
-		if err := a.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
-			return err
-		}
-	}
-	if len(create)+len(remove) > 0 {
-		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
-	}
-	return nil
-}
-
-// enforceQuotas first gives this node's own connections a very high quota. Otherwise a quota
-// for all clients could slow down the applier.
-func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
-	if len(want.Quotas) == 0 {
-		return nil
-	}
-	has, err := a.cfg.Broker.Quotas(ctx)
-	if errors.Is(err, broker.ErrUnsupported) {
-		a.warnOnce("this node's broker takes no quotas, other brokers' do", "error", err, "next", "compare the brokers' releases")
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	unlimited := a.ownQuotas()
-	var own, clients []kafkawire.QuotaChange
-	for _, q := range unlimited {
-		if v, ok := has[q]; !ok || v != broker.NoLimit {
-			own = append(own, kafkawire.QuotaChange{Quota: q, Value: broker.NoLimit})
-		}
-	}
-	for _, q := range byRevision(want.Quotas) {
-		rule := want.Quotas[q]
-		if slices.Contains(unlimited, q) {
-			continue
-		}
-		if v, ok := has[q]; ok == rule.Deleted || ok && v != rule.Value {
-			clients = append(clients, kafkawire.QuotaChange{Quota: q, Delete: rule.Deleted, Value: rule.Value})
-		}
-	}
-	refused := func(q kafkawire.Quota, err error) {
-		a.warnOnce("this node's broker refuses a quota that the others have", "user", q.User, "client-id", q.Client, "error", err,
-			"next", "compare the brokers' releases")
-	}
-	for _, changes := range [][]kafkawire.QuotaChange{own, clients} {
-		if len(changes) == 0 {
-			continue
-		}
-		if err := a.cfg.Broker.AlterQuotas(ctx, changes, refused); err != nil {
-			return err
-		}
-	}
-	if len(clients) > 0 {
-		a.log.Info("changed the broker's quotas", "changed", len(clients), "revision", want.Revision)
-	}
-	return nil
-}
-
-// ownQuotas returns the quotas of this node's own connections, set as soon as there is any quota.
-// The quota of a user and client id takes precedence over all others (ClientQuotaManager).
-func (a *Enforcer) ownQuotas() (own []kafkawire.Quota) {
-	user := cmp.Or(a.cfg.User, broker.Anonymous)
-	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"} {
-		own = append(own, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: user, ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
-	}
-	return own
+	return problems, warnings
 }
 
 // byRevision returns rules in the order in which they were made.

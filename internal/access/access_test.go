@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,11 @@ func (b *accessBroker) setUp(up bool) {
 		close(b.changed)
 		b.changed = make(chan struct{})
 	})
+}
+
+func (b *accessBroker) isUp() (up bool) {
+	b.edit(func() { up = b.up })
+	return up
 }
 
 func (b *accessBroker) Changed() <-chan struct{} {
@@ -185,11 +191,12 @@ func readACL(topics ...string) (acls []kafkawire.ACL) {
 }
 
 type accessWorld struct {
-	t       *testing.T
-	broker  *accessBroker
-	catalog *accessCatalog
-	access  *Enforcer
-	current chan struct{} // one token for each time that the catalog is current; nil: always
+	t          *testing.T
+	broker     *accessBroker
+	catalog    *accessCatalog
+	access     *Enforcer
+	authorizes atomic.Bool
+	current    chan struct{} // one token for each time that the catalog is current; nil: always
 }
 
 func newAccessWorld(t *testing.T) *accessWorld {
@@ -201,6 +208,7 @@ func newAccessWorld(t *testing.T) *accessWorld {
 
 func (w *accessWorld) start() {
 	w.access = New(Config{Catalog: w.catalog, Broker: w.broker, BrokerChanged: w.broker.Changed, Current: w.isCurrent, User: "node",
+		BrokerUp: w.broker.isUp, Authorizes: w.authorizes.Load,
 		Logger: hclog.New(&hclog.LoggerOptions{Output: w.t.Output(), Level: hclog.Debug})})
 	w.access.Open()
 }

@@ -46,6 +46,10 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		r := c.cfg.Recovery()
 		a.Recovery = &r
 	}
+	for _, find := range c.cfg.Findings {
+		problems, warnings := find()
+		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
+	}
 	a.Host = c.host
 	if former := c.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]

@@ -20,12 +20,20 @@ type BrokerReport struct {
 	Since time.Time `json:"since"`
 	Error string    `json:"error,omitempty"`
 	Kind  string    `json:"kind,omitempty"`
+	// Authorizer is what the broker last said of itself, nil if it has not.
+	Authorizer *bool `json:"authorizer,omitempty"`
 	// Profile is nil until the broker has been up once.
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.
 	APIs [][3]int16 `json:"apis,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
 	Topics []topics.Bound `json:"topics,omitempty"`
+}
+
+// Findings are what other parts of a node have found. They change nothing in who leads.
+type Findings struct {
+	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // GroupReport is a node's report on its instance of a Raft group.
@@ -118,7 +126,8 @@ type Announcement struct {
 	// maxFormerTopics.
 	FormerTopics []string `json:"former_topics,omitempty"`
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
-	FeatureLevel int `json:"feature_level,omitempty"`
+	FeatureLevel int      `json:"feature_level,omitempty"`
+	Findings     Findings `json:"findings,omitzero"`
 
 	receivedAt      time.Time // owned by the roster
 	replicaProgress           // of another node; owned by the roster

@@ -34,6 +34,9 @@ type Config struct {
 	// four times a second, from one goroutine.
 	Recovery func() RecoveryReport
 
+	// Findings are called as often, and must not wait.
+	Findings []func() (problems, warnings []string)
+
 	// Lease is raft.leader_lease_timeout. If this process stood still for half of it, its
 	// leaderships must be confirmed before it serves them.
 	Lease time.Duration

@@ -22,6 +22,7 @@ type Status struct {
 	NodeID    int32         `json:"node_id"` // the node that was asked
 	Healthy   bool          `json:"healthy"`
 	Problems  []string      `json:"problems,omitempty"`
+	Warnings  []string      `json:"warnings,omitempty"` // the cluster is healthy in spite of them
 	Nodes     []NodeStatus  `json:"nodes"`
 	Groups    []GroupStatus `json:"groups"`
 	Topics    int           `json:"topics"`
@@ -116,9 +117,7 @@ func (c *Monitor) Status() Status {
 		c.addState(&n, announced[id], s.View.Coordinators)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
-		if a := announced[id]; a != nil && len(a.FormerTopics) > 0 {
-			out.Problems = append(out.Problems, formerTopicsProblem(id, a.FormerTopics))
-		}
+		out.addFindings(announced[id])
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = append(out.Problems, sharedBrokers(announced)...)
@@ -195,6 +194,22 @@ func (s *Status) addProblems(n *NodeStatus) {
 	}
 }
 
+// addFindings adds what a node has found by itself. a is nil if the node is silent.
+func (s *Status) addFindings(a *Announcement) {
+	if a == nil {
+		return
+	}
+	if len(a.FormerTopics) > 0 {
+		s.Problems = append(s.Problems, formerTopicsProblem(a.Node, a.FormerTopics))
+	}
+	for _, p := range a.Findings.Problems {
+		s.Problems = append(s.Problems, "node "+itoa(a.Node)+": "+p)
+	}
+	for _, w := range a.Findings.Warnings {
+		s.Warnings = append(s.Warnings, "node "+itoa(a.Node)+": "+w)
+	}
+}
+
 func (s *Status) addGroupProblems(g *GroupStatus) {
 	if g.Leader == 0 {
 		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader")
@@ -248,6 +263,17 @@ func (c *Monitor) BrokerAPIs() [][][3]int16 {
 		}
 	}
 	return out
+}
+
+// Authorizers reports whether the broker of any other node has an authorizer, and whether any has
+// none, by the nodes that are heard of.
+func (c *Monitor) Authorizers() (with, without bool) {
+	for id, a := range c.Announcements() {
+		if has := a.Broker.Authorizer; has != nil && id != c.cfg.Self {
+			with, without = with || *has, without || !*has
+		}
+	}
+	return with, without
 }
 
 // Heard returns when a node's last announcement arrived; zero if there was none.

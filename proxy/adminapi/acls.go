@@ -10,22 +10,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // CreateAcls 1 to 3 and DeleteAcls 1 to 3. The broker answers DescribeAcls.
 //
 // The catalog holds the ACLs, and every broker enforces them. Deviation from Kafka: an ACL
 // that was set directly on this node's broker is deleted, too, if it matches, but one that
-// only another broker has is not seen.
+// only another broker has is not seen. ACLs that name a host are refused unless the node can
+// enforce them (package hostrules).
+
+func describeACLs(r *client.Request, req *kmsg.DescribeACLsRequest) (kmsg.Response, error) {
+	return client.PassThrough(r, req, rights.Describe)
+}
 
 // createACLs follows AclApis.handleCreateAcls and AclControlManager.validateNewAcl.
 func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
-	denied := r.MayAlterACLs(ctx)
+	denied := r.May().AlterACLs(ctx).Problem()
 	if err := r.NothingSaid(denied); err != nil {
 		return nil, err
 	}
@@ -55,7 +62,7 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
-	denied := r.MayAlterACLs(ctx)
+	denied := r.May().AlterACLs(ctx).Problem()
 	if err := r.NothingSaid(denied); err != nil {
 		return nil, err
 	}
@@ -96,7 +103,7 @@ func brokerACLs(ctx context.Context, r *client.Request, f *kmsg.DeleteACLsReques
 	resp, err := client.Question[*kmsg.DescribeACLsResponse](ctx, r, req)
 	if err != nil {
 		r.NoteBroker(err)
-		return nil, client.ErrNotSaid
+		return nil, rights.ErrNotSaid
 	}
 	acls := slices.DeleteFunc(kafkawire.DescribedACLs(resp), func(acl kafkawire.ACL) bool { return !matches(f, &acl) })
 	return acls, proxy.ReadError(resp.ErrorCode, resp.ErrorMessage)
@@ -108,9 +115,6 @@ const (
 	lastACLResource  = kmsg.ACLResourceTypeUser
 	lastACLOperation = kmsg.ACLOperationDescribeTokens
 )
-
-// clusterResource is the only name of a cluster in ACLs (Resource.CLUSTER_NAME).
-const clusterResource = "kafka-cluster"
 
 // aclProblem says what is wrong with an ACL to create, or returns nil.
 func aclProblem(acl *kafkawire.ACL) *proxy.KafkaError {
@@ -125,10 +129,13 @@ func aclProblem(acl *kafkawire.ACL) *proxy.KafkaError {
 		return proxy.Errorf(kerr.InvalidRequest, "Invalid permissionType %d", acl.Permission)
 	case acl.Name == "":
 		return proxy.Errorf(kerr.InvalidRequest, "Resource name should not be empty")
-	case resource == kmsg.ACLResourceTypeCluster && acl.Name != clusterResource:
-		return proxy.Errorf(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is %s", clusterResource)
+	case resource == kmsg.ACLResourceTypeCluster && acl.Name != rights.ClusterName:
+		return proxy.Errorf(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is %s", rights.ClusterName)
 	case !strings.Contains(acl.Principal, ":"):
 		return proxy.Errorf(kerr.InvalidRequest, "Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", acl.Principal)
+	}
+	if why := hostrules.Problem(*acl); why != "" {
+		return proxy.Errorf(kerr.InvalidRequest, "%s", why)
 	}
 	return namesProblem(acl.Name, acl.Principal, acl.Host)
 }

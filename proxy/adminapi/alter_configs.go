@@ -10,6 +10,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -21,8 +22,8 @@ import (
 // broker's own id, and one without a name, the default of all brokers, to every node's.
 // Deviation from Kafka: settings that the cluster cannot keep are refused with
 // INVALID_CONFIG (package topicsettings).
-func (a *API) incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
-	c := &configChange{api: a, r: r, validateOnly: req.ValidateOnly}
+func incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
+	c := &configChange{r: r, validateOnly: req.ValidateOnly}
 	for _, asked := range req.Resources {
 		res := &alteredResource{kind: asked.ResourceType, name: asked.ResourceName}
 		for _, s := range asked.Configs {
@@ -38,8 +39,8 @@ func (a *API) incrementalAlterConfigs(r *client.Request, req *kmsg.IncrementalAl
 }
 
 // alterConfigs resets what a resource has and the request does not name.
-func (a *API) alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (kmsg.Response, error) {
-	c := &configChange{api: a, r: r, validateOnly: req.ValidateOnly, replace: true}
+func alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (kmsg.Response, error) {
+	c := &configChange{r: r, validateOnly: req.ValidateOnly, replace: true}
 	for _, asked := range req.Resources {
 		res := &alteredResource{kind: asked.ResourceType, name: asked.ResourceName}
 		for _, s := range asked.Configs {
@@ -60,7 +61,6 @@ func (a *API) alterConfigs(r *client.Request, req *kmsg.AlterConfigsRequest) (km
 
 // configChange is one request of either API.
 type configChange struct {
-	api          *API
 	r            *client.Request
 	validateOnly bool
 	replace      bool // AlterConfigs
@@ -104,7 +104,7 @@ func (c *configChange) makeChanges() {
 		}
 	}
 	if own := c.open(func(res *alteredResource) bool { return isBroker(res.kind) && res.name != "" }); len(own) > 0 {
-		id, err := c.api.brokerNodeID(c.r)
+		id, err := brokerNodeID(c.r)
 		if err != nil {
 			c.fail(own, err)
 			return
@@ -136,8 +136,11 @@ func (c *configChange) refuse(ctx context.Context) {
 		count[resource{res.kind, res.name}]++
 	}
 	var others []*alteredResource
+	hosts := c.r.May().Hosts(ctx)
 	for _, res := range c.resources {
-		switch {
+		switch may := hosts.Settings(rights.AlterConfigs, res.kind, res.name); {
+		case !may.Yes():
+			res.problem = may.Problem()
 		case count[resource{res.kind, res.name}] > 1:
 			res.problem = proxy.Errorf(kerr.InvalidRequest, "Each resource must appear at most once.")
 		case isBroker(res.kind):
@@ -155,7 +158,7 @@ func (c *configChange) refuse(ctx context.Context) {
 		c.ask(ctx, asked, "", true)
 	}
 	for _, res := range others {
-		if res.problem == nil || !client.IsAuthorizationError(res.problem.Code) {
+		if res.problem == nil || !rights.IsRefusal(res.problem.Code) {
 			res.problem = proxy.Errorf(kerr.InvalidRequest, "only the settings of topics and brokers can be altered here")
 		}
 	}
@@ -202,7 +205,7 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		}
 	}
 	for _, res := range resources {
-		res.problem = client.ErrNotSaid
+		res.problem = rights.ErrNotSaid
 		for _, got := range answers {
 			if got.ResourceType == res.kind && got.ResourceName == nameOf(res) {
 				res.problem = proxy.ReadError(got.ErrorCode, got.ErrorMessage)
@@ -214,7 +217,7 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 func (c *configChange) fail(resources []*alteredResource, err error) {
 	c.r.NoteBroker(err)
 	for _, res := range resources {
-		res.problem = client.ErrNotSaid
+		res.problem = rights.ErrNotSaid
 	}
 }
 

@@ -6,8 +6,6 @@ package adminapi
 import (
 	"context"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,16 +15,11 @@ import (
 	"lockstep/proxy/client"
 )
 
-// API serves the administrators' requests that reach one node.
-type API struct {
-	brokerID atomic.Pointer[string] // the broker's own node id, once it is known
-}
-
 // Handlers returns the handler of each API by its key.
-func (a *API) Handlers() map[kmsg.Key]client.Handler {
+func Handlers() map[kmsg.Key]client.Handler {
 	return map[kmsg.Key]client.Handler{
 		kmsg.AlterClientQuotas:          client.Handle(alterClientQuotas),
-		kmsg.AlterConfigs:               client.Handle(a.alterConfigs),
+		kmsg.AlterConfigs:               client.Handle(alterConfigs),
 		kmsg.AlterPartitionAssignments:  client.Handle(alterPartitionReassignments),
 		kmsg.CreateACLs:                 client.Handle(createACLs),
 		kmsg.CreatePartitions:           client.Handle(createPartitions),
@@ -34,12 +27,14 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 		kmsg.DeleteACLs:                 client.Handle(deleteACLs),
 		kmsg.DeleteRecords:              client.Handle(deleteRecords),
 		kmsg.DeleteTopics:               client.Handle(deleteTopics),
+		kmsg.DescribeACLs:               client.Handle(describeACLs),
+		kmsg.DescribeClientQuotas:       client.Handle(describeClientQuotas),
 		kmsg.DescribeCluster:            client.Handle(describeCluster),
-		kmsg.DescribeConfigs:            client.Handle(a.describeConfigs),
+		kmsg.DescribeConfigs:            client.Handle(describeConfigs),
 		kmsg.DescribeLogDirs:            client.Handle(describeLogDirs),
 		kmsg.DescribeQuorum:             client.Handle(describeQuorum),
 		kmsg.ElectLeaders:               client.Handle(electLeaders),
-		kmsg.IncrementalAlterConfigs:    client.Handle(a.incrementalAlterConfigs),
+		kmsg.IncrementalAlterConfigs:    client.Handle(incrementalAlterConfigs),
 		kmsg.ListConfigResources:        client.Handle(listConfigResources),
 		kmsg.ListPartitionReassignments: client.Handle(listPartitionReassignments),
 	}
@@ -76,27 +71,6 @@ func hasTopics(names []string) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {
 		return !slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil })
 	}
-}
-
-const (
-	maxTopicName   = 249 // Topic.MAX_NAME_LENGTH
-	topicNameChars = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-)
-
-// TopicNameProblem says what is wrong with a topic's name by Kafka's rules
-// (org.apache.kafka.common.internals.Topic), "" if nothing.
-func TopicNameProblem(name string) string {
-	switch {
-	case name == "":
-		return "the topic name is empty"
-	case name == "." || name == "..":
-		return "the topic name cannot be \".\" or \"..\""
-	case len(name) > maxTopicName:
-		return "the topic name is longer than 249 characters"
-	case strings.Trim(name, topicNameChars) != "":
-		return "the topic name has a character other than ASCII letters, digits, '.', '_' and '-'"
-	}
-	return ""
 }
 
 // IsInternalTopic reports whether a topic belongs to a broker or its node alone. Such

@@ -14,6 +14,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // AlterClientQuotas 0 to 1. The broker answers DescribeClientQuotas.
@@ -27,15 +28,16 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
 	judged := judgeQuotas(ctx, r, req)
+	barred := r.May().Hosts(ctx).Cluster(rights.AlterConfigs).Problem()
 	problems := make([]*proxy.KafkaError, len(req.Entries))
 	var changes []kafkawire.QuotaChange
 	for i, e := range req.Entries {
 		entity, p := quotaEntity(e.Entity)
 		theirs, answered := judged[entityKey(e.Entity)]
 		if !answered {
-			theirs = client.ErrNotSaid
+			theirs = rights.ErrNotSaid
 		}
-		problems[i] = cmp.Or(theirs, p, quotaProblem(entity, e.Ops))
+		problems[i] = cmp.Or(barred, theirs, p, quotaProblem(entity, e.Ops))
 		if problems[i] != nil {
 			continue
 		}
@@ -64,6 +66,10 @@ func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (k
 		resp.Entries = append(resp.Entries, out)
 	}
 	return resp, nil
+}
+
+func describeClientQuotas(r *client.Request, req *kmsg.DescribeClientQuotasRequest) (kmsg.Response, error) {
+	return client.PassThrough(r, req, rights.DescribeConfigs)
 }
 
 // judgeQuotas returns by entity what the broker has against the changes, nil if nothing.

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -8,6 +9,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // CreatePartitions 0 to 3.
@@ -24,10 +26,10 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 	})
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	client.Outline(resp, req)
-	denied := r.DeniedTopics(ctx, client.OpAlter, client.TopicNames(req), kerr.NotController.Code)
+	allowed := r.May().Topics(ctx, client.TopicNames(req))
 	r.Each(len(topics), func(i int) {
 		t, rt := &topics[i], &resp.Topics[i]
-		p := client.DeniedProblem(denied[t.Topic], checkNewPartitions(v, t))
+		p := cmp.Or(allowed.May(rights.Alter, t.Topic).Problem(), checkNewPartitions(v, t))
 		if repeated[t.Topic] {
 			p = repeatedTopic
 		}

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -37,20 +39,22 @@ func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Respon
 		return !slices.ContainsFunc(names, func(name string) bool { return taken.check(name) != nil })
 	})
 	specs, problems := checkNewTopics(r.Settings, v, topics, repeated)
-	denied := r.MayCreate(ctx, names)
+	allowed := r.May().CreateTopics(ctx, names, r.BrokerTimeout)
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, len(topics))
 	r.Each(len(topics), func(i int) {
 		p := problems[i]
-		if denied[names[i]] != nil && !repeated[names[i]] {
-			p = denied[names[i]]
+		if !repeated[names[i]] {
+			p = cmp.Or(allowed.Of(names[i]).Problem(), p)
 		}
 		if p == nil && !req.ValidateOnly {
 			p = proxy.AsKafkaError(r.Cluster.CreateTopic(ctx, specs[i]))
 		}
 		resp.Topics[i] = createdTopic(r.Cluster.View(), specs[i], p)
 	})
-	hideSettings(ctx, r, resp)
+	if r.Version >= 5 {
+		hideSettings(ctx, r, resp)
+	}
 	return resp, nil
 }
 
@@ -59,14 +63,14 @@ func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Respon
 func hideSettings(ctx context.Context, r *client.Request, resp *kmsg.CreateTopicsResponse) {
 	var names []string
 	for i := range resp.Topics {
-		if r.Version >= 5 && resp.Topics[i].ErrorCode == 0 {
+		if resp.Topics[i].ErrorCode == 0 {
 			names = append(names, resp.Topics[i].Topic)
 		}
 	}
-	hidden := r.DeniedTopics(ctx, client.OpDescribeConfigs, names, kerr.TopicAuthorizationFailed.Code)
+	allowed := r.May().Topics(ctx, names)
 	for i := range resp.Topics {
-		if t := &resp.Topics[i]; hidden[t.Topic] != 0 {
-			t.ConfigErrorCode = hidden[t.Topic]
+		if t := &resp.Topics[i]; t.ErrorCode == 0 && !allowed.May(rights.DescribeConfigs, t.Topic).Yes() {
+			t.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code //nolint:forbidigo // the only code that clients expect here
 			t.NumPartitions, t.ReplicationFactor, t.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 		}
 	}
@@ -147,7 +151,7 @@ func newTopicNames(v *proxy.View) *topicNames {
 func (n *topicNames) add(name string) { n.folded[kafkawire.FoldTopicName(name)] = name }
 
 func (n *topicNames) check(name string) *proxy.KafkaError {
-	if p := TopicNameProblem(name); p != "" {
+	if p := kafkawire.TopicNameProblem(name); p != "" {
 		return proxy.Errorf(kerr.InvalidTopicException, "%s", p)
 	}
 	if IsInternalTopic(name) {

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // DeleteRecords 0 to 2.
@@ -21,7 +23,7 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 	// Kafka answers by partition: a topic without any is not in the answer.
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.DeleteRecordsRequestTopic) bool { return len(t.Partitions) == 0 })
 	v := r.Cluster.View()
-	denied := r.DeniedTopics(ctx, client.OpDelete, client.TopicNames(req), kerr.NotLeaderForPartition.Code)
+	allowed := r.May().Topics(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	client.Outline(resp, req)
 	var deletions []func()
@@ -29,7 +31,7 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 		for j, asked := range t.Partitions {
 			p := &resp.Topics[i].Partitions[j]
 			p.LowWatermark = -1 // DeleteRecordsResponse.INVALID_LOW_WATERMARK
-			p.ErrorCode = client.DeniedOr(denied[t.Topic], deletionCode(r, v, t.Topic, asked))
+			p.ErrorCode = cmp.Or(allowed.May(rights.Delete, t.Topic).Code(kerr.NotLeaderForPartition), deletionCode(r, v, t.Topic, asked))
 			if p.ErrorCode != 0 {
 				continue
 			}

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // DeleteTopics 1 to 6. From version 6 on a topic may be named by its id.
@@ -29,20 +30,20 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 	}
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, len(topics))
-	hidden := r.DeniedTopics(ctx, client.OpDescribe, names, kerr.NotController.Code)
-	denied := r.KnownDenied(client.OpDelete, names, kerr.NotController.Code)
+	allowed := r.May().Topics(ctx, names)
 	r.Each(len(topics), func(i int) {
 		t := topics[i]
 		rt := kmsg.NewDeleteTopicsResponseTopic()
 		rt.Topic, rt.TopicID = t.given, t.id
-		if t.given == nil && t.wrong == nil && hidden[t.name] == 0 { // else the name is a secret
+		hidden := allowed.May(rights.Describe, t.name).Problem()
+		if t.given == nil && t.wrong == nil && hidden == nil { // else the name is a secret
 			rt.Topic = kmsg.StringPtr(t.name)
 		}
-		p := cmp.Or(t.wrong, client.DeniedProblem(hidden[t.name], nil))
+		p := cmp.Or(t.wrong, hidden)
 		if p == nil && v.Topics[t.name] == nil { // before DELETE is checked (ControllerApis.deleteTopics)
 			p = v.MissingTopic()
 		}
-		p = cmp.Or(p, client.DeniedProblem(denied[t.name], nil))
+		p = cmp.Or(p, allowed.May(rights.Delete, t.name).Problem())
 		if p == nil {
 			rt.TopicID = v.Topics[t.name].KafkaID
 			p = proxy.AsKafkaError(r.Cluster.DeleteTopic(ctx, v.Topics[t.name]))

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.ControllerID, resp.ClusterAuthorizedOperations, resp.EndpointType = -1, client.NoOperations, endpointBrokers
+	resp.ControllerID, resp.ClusterAuthorizedOperations, resp.EndpointType = -1, rights.NoOperations, endpointBrokers
 	if r.Version >= 1 && req.EndpointType != endpointBrokers {
 		resp.ErrorCode = kerr.UnsupportedEndpointType.Code
 		if req.EndpointType == endpointControllers {
@@ -49,7 +50,7 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 	}
 	if req.IncludeClusterAuthorizedOperations {
 		var err error
-		if resp.ClusterAuthorizedOperations, err = r.ClusterOperations(r.Context); err != nil {
+		if resp.ClusterAuthorizedOperations, err = r.May().ClusterOperations(r.Context); err != nil {
 			return nil, r.Unanswered(err)
 		}
 	}

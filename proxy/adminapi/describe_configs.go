@@ -10,6 +10,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -20,20 +21,28 @@ import (
 // settings is replaced by the catalog's, and its defaults by the cluster's. The broker
 // has a node id of its own, so a resource that names this node is renamed on the way
 // there and back. One that names another node is refused.
-func (a *API) describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
+func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	question := *req
 	question.Resources = nil
 	question.IncludeSynonyms = true // they tell what is behind a topic's own setting
 	var topics []string
-	brokerID := ""
+	var barred []kmsg.DescribeConfigsResponseResource
+	brokerID, hosts := "", r.May().Hosts(r.Context)
 	for _, res := range req.Resources {
+		denied, err := r.Denied(hosts.Settings(rights.DescribeConfigs, res.ResourceType, res.ResourceName))
 		switch {
+		case err != nil:
+			return nil, err
+		case denied != nil:
+			barred = append(barred, undescribed(res.ResourceType, res.ResourceName, denied))
+			continue
 		case isBroker(res.ResourceType) && isSelf(v, res.ResourceName):
-			var err error
-			if brokerID, err = a.brokerNodeID(r); err != nil {
-				return nil, r.Unanswered(err)
+			if brokerID == "" {
+				if brokerID, err = brokerNodeID(r); err != nil {
+					return nil, r.Unanswered(err)
+				}
 			}
 			res.ResourceName = brokerID
 		case isBroker(res.ResourceType) && res.ResourceName != "":
@@ -48,6 +57,7 @@ func (a *API) describeConfigs(r *client.Request, req *kmsg.DescribeConfigsReques
 	if err := refuseOthers(r, resp); err != nil {
 		return nil, err
 	}
+	resp.Resources = append(resp.Resources, barred...)
 	if len(question.Resources) == 0 {
 		return resp, nil
 	}
@@ -56,22 +66,28 @@ func (a *API) describeConfigs(r *client.Request, req *kmsg.DescribeConfigsReques
 	if err != nil {
 		return nil, r.Unanswered(err)
 	}
-	v = r.Cluster.View()
-	for _, res := range got.Resources {
+	resp.Resources = append(resp.Resources, shownConfigs(r, got.Resources, brokerID, req.IncludeSynonyms)...)
+	return resp, nil
+}
+
+// shownConfigs makes the cluster's answer of the broker's.
+func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseResource, brokerID string, synonyms bool) []kmsg.DescribeConfigsResponseResource {
+	v := r.Cluster.View()
+	for i := range resources {
+		res := &resources[i]
 		switch {
 		case isBroker(res.ResourceType) && res.ResourceName == brokerID && brokerID != "":
 			res.ResourceName = strconv.Itoa(int(v.Self))
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
-			describeTopic(r.Settings, v, &res)
+			describeTopic(r.Settings, v, res)
 		}
-		if !req.IncludeSynonyms {
+		if !synonyms {
 			for i := range res.Configs {
 				res.Configs[i].ConfigSynonyms = nil
 			}
 		}
-		resp.Resources = append(resp.Resources, res)
 	}
-	return resp, nil
+	return resources
 }
 
 // refuseOthers tells a client that may not describe brokers so, in place of what is wrong with
@@ -80,9 +96,9 @@ func refuseOthers(r *client.Request, resp *kmsg.DescribeConfigsResponse) error {
 	if len(resp.Resources) == 0 {
 		return nil
 	}
-	denied, err := r.MayDescribeBrokers()
+	denied, err := r.Denied(r.May().DescribeBrokers(r.Context))
 	if err != nil {
-		return r.Unanswered(err)
+		return err
 	}
 	for i := range resp.Resources {
 		if denied != nil {
@@ -158,12 +174,8 @@ func isBroker(t kmsg.ConfigResourceType) bool {
 // isSelf reports whether a broker's resource names this node.
 func isSelf(v *proxy.View, name string) bool { return name == strconv.Itoa(int(v.Self)) }
 
-// brokerNodeID returns the local broker's own node id. It is learnt once, from the
-// broker's Metadata.
-func (a *API) brokerNodeID(r *client.Request) (string, error) {
-	if id := a.brokerID.Load(); id != nil {
-		return *id, nil
-	}
+// brokerNodeID asks for the local broker's own node id. A broker that replaces it may have another.
+func brokerNodeID(r *client.Request) (string, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(1)
 	req.Topics = []kmsg.MetadataRequestTopic{} // none; null would be all
@@ -176,7 +188,5 @@ func (a *API) brokerNodeID(r *client.Request) (string, error) {
 	if len(resp.Brokers) != 1 { // not a single-node broker: names stay as they are
 		return strconv.Itoa(int(r.Cluster.View().Self)), nil
 	}
-	id := strconv.Itoa(int(resp.Brokers[0].NodeID))
-	a.brokerID.Store(&id)
-	return id, nil
+	return strconv.Itoa(int(resp.Brokers[0].NodeID)), nil
 }

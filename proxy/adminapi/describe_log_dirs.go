@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // DescribeLogDirs 1 to 5.
@@ -15,10 +16,11 @@ import (
 // broker's internal ones, are left out. If the broker does not answer, the connection is
 // closed.
 func describeLogDirs(r *client.Request, req *kmsg.DescribeLogDirsRequest) (kmsg.Response, error) {
-	resp, err := client.Ask[*kmsg.DescribeLogDirsResponse](r, req)
+	got, err := client.PassThrough(r, req, rights.Describe)
 	if err != nil {
-		return nil, r.Unanswered(err)
+		return nil, err
 	}
+	resp := got.(*kmsg.DescribeLogDirsResponse)
 	v := r.Cluster.View()
 	for i := range resp.Dirs {
 		dir := &resp.Dirs[i]

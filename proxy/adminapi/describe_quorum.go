@@ -18,7 +18,7 @@ const metadataTopic = "__cluster_metadata"
 // entry for the high watermark. Deviation from Kafka: each node's progress is what it last
 // announced, so it may be a moment old; the nodes have no endpoints of a controller.
 func describeQuorum(r *client.Request, req *kmsg.DescribeQuorumRequest) (kmsg.Response, error) {
-	denied, err := r.MayDescribeCluster()
+	denied, err := r.Denied(r.May().DescribeCluster(r.Context))
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ const uncleanElection = 1
 // themselves, so no election is begun here. Deviation from Kafka: a partition that has a
 // leader needs no election, whichever node leads it.
 func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Response, error) {
-	denied, err := r.MayAlterCluster()
+	denied, err := r.Denied(r.May().AlterCluster(r.Context))
 	if err != nil {
 		return nil, err
 	}

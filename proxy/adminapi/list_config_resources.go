@@ -24,9 +24,9 @@ var listedResources = []int8{
 // asks for client metrics alone.
 func listConfigResources(r *client.Request, req *kmsg.ListConfigResourcesRequest) (kmsg.Response, error) {
 	// The settings of brokers need the same right: DESCRIBE_CONFIGS on the cluster.
-	denied, err := r.MayDescribeBrokers()
-	if err = r.Silence(err); err != nil {
-		return nil, r.Unanswered(err)
+	denied, err := r.Denied(r.May().DescribeBrokers(r.Context))
+	if err != nil {
+		return nil, err
 	}
 	resp := kmsg.NewPtrListConfigResourcesResponse()
 	asked := req.ResourceTypes

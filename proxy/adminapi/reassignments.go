@@ -16,7 +16,7 @@ import (
 // request for the replicas that are shown already succeeds at once, and every other one
 // is INVALID_REPLICA_ASSIGNMENT.
 func alterPartitionReassignments(r *client.Request, req *kmsg.AlterPartitionAssignmentsRequest) (kmsg.Response, error) {
-	denied, err := r.MayAlterCluster()
+	denied, err := r.Denied(r.May().AlterCluster(r.Context))
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func reassignmentProblem(v *proxy.View, topic string, want *kmsg.AlterPartitionA
 // Clients cannot begin a reassignment, so none is under way. `lockstep status` shows what
 // `lockstep rebalance` moves.
 func listPartitionReassignments(r *client.Request, req *kmsg.ListPartitionReassignmentsRequest) (kmsg.Response, error) {
-	denied, err := r.MayDescribeCluster()
+	denied, err := r.Denied(r.May().DescribeCluster(r.Context))
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,5 @@
 // Package client is a client's request as the handlers of Kafka's APIs know it: how
-// it is answered, how the local broker is asked on the client's own connection, and
-// what the client may do.
+// it is answered, and how the local broker is asked on the client's own connection.
 package client
 
 import (
@@ -15,6 +14,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/topicsettings"
 	"lockstep/proxy/upstream"
 )
@@ -32,7 +32,6 @@ type Conn struct {
 
 	BrokerTimeout time.Duration // for an answer of the broker
 	RightsTimeout time.Duration // for an answer about rights, if the client waits for nothing else from the broker
-	HasUsers      func() bool   // the broker may tell clients apart
 
 	BrokerVersion func(key, version int16) int16 // version, or the brokers' newest if that is older
 
@@ -40,7 +39,7 @@ type Conn struct {
 	Guard func(what string, fn func())                  // a panic of fn closes this connection alone
 	Go    func(what string, fn func())                  // runs fn, guarded, on a goroutine that the connection's end waits for
 
-	rights rights
+	Rights rights.Client
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader

@@ -21,6 +21,7 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // API serves the requests about consumer groups that reach one node.
@@ -43,25 +44,28 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 	return map[kmsg.Key]client.Handler{
 		kmsg.ConsumerGroupDescribe:  client.Handle(consumerGroupDescribe),
 		kmsg.ConsumerGroupHeartbeat: client.Handle(consumerGroupHeartbeat),
-		kmsg.DeleteGroups:           either(deleteGroups, mixedDeleteGroups),
-		kmsg.DescribeGroups:         either(describeGroups, mixedDescribeGroups),
+		kmsg.DeleteGroups:           either(rights.Delete, deleteGroups, mixedDeleteGroups),
+		kmsg.DescribeGroups:         either(rights.Describe, describeGroups, mixedDescribeGroups),
 		kmsg.FindCoordinator:        client.Handle(findCoordinators),
-		kmsg.Heartbeat:              either(a.heartbeat, a.mixedHeartbeat),
-		kmsg.JoinGroup:              either(joinGroup, a.mixedJoinGroup),
-		kmsg.LeaveGroup:             either(leaveGroup, mixedLeaveGroup),
+		kmsg.Heartbeat:              either(rights.Read, a.heartbeat, a.mixedHeartbeat),
+		kmsg.JoinGroup:              either(rights.Read, joinGroup, a.mixedJoinGroup),
+		kmsg.LeaveGroup:             either(rights.Read, leaveGroup, mixedLeaveGroup),
 		kmsg.ListGroups:             client.Handle(listGroups),
-		kmsg.OffsetCommit:           either(offsetCommit, a.mixedOffsetCommit),
-		kmsg.OffsetDelete:           either(offsetDelete, mixedOffsetDelete),
+		kmsg.OffsetCommit:           either(rights.Read, offsetCommit, a.mixedOffsetCommit),
+		kmsg.OffsetDelete:           either(rights.Delete, offsetDelete, mixedOffsetDelete),
 		kmsg.OffsetFetch:            client.Handle(offsetFetch),
-		kmsg.SyncGroup:              either(syncGroup, a.mixedSyncGroup),
+		kmsg.SyncGroup:              either(rights.Read, syncGroup, a.mixedSyncGroup),
 	}
 }
 
-// either returns the handler of an API that is served in two ways.
-func either[T kmsg.Request](catalog, brokers func(*client.Request, T) (kmsg.Response, error)) client.Handler {
+// either returns the handler of an API that is served in two ways, and needs op on its consumer groups.
+func either[T kmsg.Request](op rights.Operations, catalog, brokers func(*client.Request, T) (kmsg.Response, error)) client.Handler {
 	return client.Handle(func(r *client.Request, req T) (kmsg.Response, error) {
 		if r.Cluster.View().CatalogCoordinates {
 			return catalog(r, req)
+		}
+		if code := barredByHost(r, op, req); code != 0 {
+			return client.AnswerCode(req, code), nil
 		}
 		return brokers(r, req)
 	})
@@ -85,12 +89,30 @@ func coordinatorHere(r *client.Request) (*coordinator.Coordinator, int16) {
 }
 
 // coordinatorFor is coordinatorHere for a client that needs a right on a consumer group.
-func coordinatorFor(r *client.Request, op client.GroupOperation, group string) (*coordinator.Coordinator, int16) {
+func coordinatorFor(r *client.Request, op rights.Operations, group string) (*coordinator.Coordinator, int16) {
 	c, code := coordinatorHere(r)
 	if code == 0 {
-		code = r.GroupDenied(op, group)
+		code = r.May().Group(r.Context, op, group).Code(kerr.CoordinatorNotAvailable)
 	}
 	return c, code
+}
+
+// groupRights returns the error of each consumer group for a client that needs a right on it. If
+// there is an error code already, the broker is not asked.
+func groupRights(r *client.Request, code int16, op rights.Operations, groups []string) func(group string) int16 {
+	if code != 0 {
+		return func(string) int16 { return code }
+	}
+	allowed := r.May().Groups(r.Context, op, groups)
+	return func(group string) int16 { return allowed.Of(group).Code(kerr.CoordinatorNotAvailable) }
+}
+
+// groupOperations returns what the client may do with each consumer group, if it wants to know.
+func groupOperations(r *client.Request, wanted bool, groups []string) func(group string) int32 {
+	if !wanted || len(groups) == 0 {
+		return func(string) int32 { return rights.NoOperations }
+	}
+	return r.May().GroupOperations(r.Context, groups)
 }
 
 // sender describes the client as a member of consumer groups.

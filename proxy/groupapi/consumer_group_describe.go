@@ -6,39 +6,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/coordinator"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // ConsumerGroupDescribe 0 and 1, once every node knows the consumer protocol: the
 // members of the consumer groups that use it. DescribeGroups calls these Dead, as Kafka does.
 func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
+	c, code := epochCoordinator(r)
+	allowed := groupRights(r, code, rights.Describe, req.Groups)
+	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, name := range req.Groups {
-		g := describeEpochs(r, name)
-		g.AuthorizedOperations = client.NoOperations
-		resp.Groups = append(resp.Groups, g)
-	}
-	if !req.IncludeAuthorizedOperations {
-		return resp, nil
-	}
-	question := kmsg.NewPtrDescribeGroupsRequest()
-	question.Groups, question.IncludeAuthorizedOperations = req.Groups, true
-	rights, err := groupRights(r, question)
-	if err != nil {
-		r.NoteBroker(err)
-	}
-	for i := range resp.Groups {
-		if g := &resp.Groups[i]; g.ErrorCode == 0 && rights[g.Group] != nil {
-			g.AuthorizedOperations = rights[g.Group].AuthorizedOperations
+		g := describeEpochs(r, c, name, allowed(name))
+		if g.AuthorizedOperations = rights.NoOperations; g.ErrorCode == 0 {
+			g.AuthorizedOperations = operations(name)
 		}
+		resp.Groups = append(resp.Groups, g)
 	}
 	return resp, nil
 }
 
-func describeEpochs(r *client.Request, name string) kmsg.ConsumerGroupDescribeResponseGroup {
+// describeEpochs describes a consumer group, unless there is an error code for it.
+func describeEpochs(r *client.Request, c *coordinator.Coordinator, name string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
 	refused := kmsg.ConsumerGroupDescribeResponseGroup{Group: name}
-	c, code := epochCoordinator(r, client.DescribeGroup, name)
 	if code == 0 && name == "" {
 		code = kerr.InvalidGroupID.Code
 	}

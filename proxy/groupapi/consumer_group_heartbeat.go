@@ -9,12 +9,16 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // ConsumerGroupHeartbeat 0 and 1, once every node knows the consumer protocol
 // (KIP-848): its members join, leave and get partitions by it.
 func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatRequest) (kmsg.Response, error) {
-	c, code := epochCoordinator(r, client.ReadGroup, req.Group)
+	c, code := epochCoordinator(r)
+	if code == 0 {
+		code = r.May().Group(r.Context, rights.Read, req.Group).Code(kerr.CoordinatorNotAvailable)
+	}
 	if code == 0 {
 		code = topicsHidden(r, req.SubscribedTopicNames)
 	}
@@ -32,32 +36,25 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 		return nil, nil
 	}
 	if h.Matches != nil {
-		denied := r.DeniedTopics(r.Context, client.OpDescribe, h.Matches.Topics, kerr.CoordinatorNotAvailable.Code)
-		for _, code := range denied {
-			if code == kerr.CoordinatorNotAvailable.Code { // the broker does not say
-				return client.AnswerCode(req, code), nil
-			}
+		allowed := r.May().Topics(r.Context, h.Matches.Topics)
+		if allowed.Unknown() != nil {
+			return client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code), nil
 		}
-		h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return denied[name] != 0 })
+		h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return !allowed.May(rights.Describe, name).Yes() })
 	}
 	c.EpochHeartbeat(h)
 	return nil, nil
 }
 
-// epochCoordinator is coordinatorFor for the consumer protocol.
-func epochCoordinator(r *client.Request, op client.GroupOperation, group string) (*coordinator.Coordinator, int16) {
+// epochCoordinator is coordinatorHere for the consumer protocol.
+func epochCoordinator(r *client.Request) (*coordinator.Coordinator, int16) {
 	if !r.Cluster.View().ConsumerProtocol {
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
-	return coordinatorFor(r, op, group)
+	return coordinatorHere(r)
 }
 
 // topicsHidden returns 0 if the client may see all of the topics, else its error.
-func topicsHidden(r *client.Request, topics []string) (code int16) {
-	for _, denied := range r.DeniedTopics(r.Context, client.OpDescribe, topics, kerr.CoordinatorNotAvailable.Code) {
-		if code = denied; code == kerr.TopicAuthorizationFailed.Code {
-			break
-		}
-	}
-	return code
+func topicsHidden(r *client.Request, topics []string) int16 {
+	return r.May().Topics(r.Context, topics).MayAll(rights.Describe, topics).Code(kerr.CoordinatorNotAvailable)
 }

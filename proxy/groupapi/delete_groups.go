@@ -6,17 +6,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // DeleteGroups 0 to 2. A consumer group with members is not deleted.
 func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	client.Outline(resp, req)
+	c, code := coordinatorHere(r)
+	allowed := groupRights(r, code, rights.Delete, req.Groups)
 	var deletions sync.WaitGroup
 	for i := range resp.Groups {
 		g := &resp.Groups[i]
-		c, code := coordinatorFor(r, client.DeleteGroup, g.Group)
-		if g.ErrorCode = code; code != 0 {
+		if g.ErrorCode = allowed(g.Group); g.ErrorCode != 0 {
 			continue
 		}
 		deletions.Add(1)

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 const (
@@ -26,12 +27,13 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	if r.Version < 4 {
 		keys = []string{req.CoordinatorKey}
 	}
-	var denied map[string]*proxy.KafkaError
+	denied := func(string) *proxy.KafkaError { return nil }
 	var silent error
 	switch req.CoordinatorType {
 	case coordinatorOfGroup:
-		denied, silent = hiddenGroups(r, req, keys)
-		awaitCoordinators(r, keys, denied)
+		allowed := r.May().Groups(r.Context, rights.Describe, keys)
+		denied, silent = func(key string) *proxy.KafkaError { return hiddenCoordinator(allowed.Of(key)) }, allowed.Unknown(keys)
+		awaitCoordinators(r, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return denied(key) != nil }))
 	case coordinatorOfTransaction:
 		denied = refusedTransactions(r, keys)
 	}
@@ -42,7 +44,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Port = key, -1, -1
 		id, p := findCoordinator(v, nodes, req.CoordinatorType, key)
-		p = cmp.Or(denied[key], p)
+		p = cmp.Or(denied(key), p)
 		if c.ErrorCode, c.ErrorMessage = p.Wire(); p == nil {
 			c.NodeID, c.Host, c.Port = id, nodes[id].Host, nodes[id].Port
 		}
@@ -63,12 +65,12 @@ const electionWait = 1500 * time.Millisecond
 
 // awaitCoordinators waits until an election is over. If franz-go tries the dead node and then
 // hears that there is no coordinator, it gives its partitions up.
-func awaitCoordinators(r *client.Request, groups []string, denied map[string]*proxy.KafkaError) {
+func awaitCoordinators(r *client.Request, groups []string) {
 	r.AwaitView(electionWait, func(v *proxy.View) bool {
 		nodes := reachableNodes(r, v)
 		return !slices.ContainsFunc(groups, func(group string) bool {
 			_, p := findCoordinator(v, nodes, coordinatorOfGroup, group)
-			return p != nil && denied[group] == nil
+			return p != nil
 		})
 	})
 }
@@ -96,53 +98,28 @@ func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8, k
 	return id, nil
 }
 
-// hiddenGroups returns an error for each consumer group whose coordinator the client may
-// not know, and why the broker did not say.
-func hiddenGroups(r *client.Request, req *kmsg.FindCoordinatorRequest, keys []string) (map[string]*proxy.KafkaError, error) {
-	if !r.Authorizes || len(keys) == 0 {
-		return nil, nil
+// errHidden is the error while the broker does not say whether the client may know a coordinator.
+var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker does not say whether this is allowed; try another node")
+
+func hiddenCoordinator(may rights.Verdict) *proxy.KafkaError {
+	if may.Unknown() != nil {
+		return errHidden
 	}
-	denied := make(map[string]*proxy.KafkaError, len(keys))
-	for _, key := range keys {
-		denied[key] = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker does not say whether this is allowed; try another node")
-	}
-	question := kmsg.NewPtrFindCoordinatorRequest()
-	question.SetVersion(4) // which every broker has, and which can name several
-	question.CoordinatorType, question.CoordinatorKeys = req.CoordinatorType, keys
-	resp, err := client.AskRights[*kmsg.FindCoordinatorResponse](r.Context, r, question)
-	if err != nil {
-		if err = r.Silence(err); err == nil {
-			denied = nil
-		}
-		return denied, err
-	}
-	for _, c := range resp.Coordinators {
-		switch c.ErrorCode {
-		case 0, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code, kerr.NotCoordinator.Code, kerr.InvalidGroupID.Code:
-			delete(denied, c.Key)
-		case kerr.GroupAuthorizationFailed.Code:
-			denied[c.Key] = proxy.ReadError(c.ErrorCode, c.ErrorMessage)
-		}
-	}
-	return denied, nil
+	return may.Problem()
 }
 
-// refusedTransactions returns the errors of transactional ids. Before version 4 only a
-// client without the right gets one.
-func refusedTransactions(r *client.Request, keys []string) map[string]*proxy.KafkaError {
+// refusedTransactions returns the errors of transactional ids. Before version 4 a client that has
+// the right gets none.
+func refusedTransactions(r *client.Request, keys []string) func(key string) *proxy.KafkaError {
 	if r.Version >= 4 && len(keys) > 0 {
 		r.NoteTransaction()
 	}
-	denied := make(map[string]*proxy.KafkaError, len(keys))
-	for _, key := range keys {
-		question := kmsg.NewPtrDescribeTransactionsRequest()
-		question.TransactionalIDs = []string{key}
-		switch {
-		case r.TransactionDenied(question):
-			denied[key] = proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)
-		case r.Version >= 4:
-			denied[key] = proxy.Errorf(kerr.InvalidRequest, client.NoTransactions)
+	allowed := r.May().DescribeTransactions(r.Context, keys)
+	refused := proxy.Errorf(kerr.InvalidRequest, client.NoTransactions)
+	return func(key string) *proxy.KafkaError {
+		if may := allowed.Of(key); may.No() || r.Version < 4 {
+			return hiddenCoordinator(may)
 		}
+		return refused
 	}
-	return denied
 }

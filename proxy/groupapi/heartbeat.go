@@ -8,13 +8,14 @@ import (
 
 	"lockstep/internal/watch"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // Heartbeat 0 to 4.
 func (a *API) heartbeat(r *client.Request, req *kmsg.HeartbeatRequest) (kmsg.Response, error) {
 	now := time.Now()
 	a.lastHeartbeat.Store(&now)
-	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code == 0 {
 		code = c.Heartbeat(req)
 	}

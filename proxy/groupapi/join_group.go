@@ -5,12 +5,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // JoinGroup 0 to 9. It is answered when all members have joined, or at the end of the
 // rebalance timeout.
 func joinGroup(r *client.Request, req *kmsg.JoinGroupRequest) (kmsg.Response, error) {
-	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return joinRefused(r, req, code), nil
 	}
@@ -22,7 +23,7 @@ func joinGroup(r *client.Request, req *kmsg.JoinGroupRequest) (kmsg.Response, er
 func joinRefused(r *client.Request, req *kmsg.JoinGroupRequest, code int16) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.ErrorCode, resp.Generation = code, -1
-	if code != kerr.GroupAuthorizationFailed.Code {
+	if !rights.IsRefusal(code) {
 		resp.MemberID = req.MemberID
 	}
 	if r.Version < 7 {

@@ -4,11 +4,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // LeaveGroup 0 to 5.
 func leaveGroup(r *client.Request, req *kmsg.LeaveGroupRequest) (kmsg.Response, error) {
-	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return client.AnswerCode(req, code), nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // States and types of consumer groups, in Kafka's words.
@@ -31,31 +32,31 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	if resp.ErrorCode = code; code != 0 {
 		return resp, nil
 	}
-	rights, err := r.ClusterOperations(r.Context)
-	if err != nil {
-		r.NoteBroker(err)
-		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
-		return resp, nil
-	}
-	for _, g := range groups {
-		if !wanted(req.StatesFilter, g.GroupState) || !wanted(req.TypesFilter, g.GroupType) {
-			continue
-		}
-		// A client that may describe the cluster sees all consumer groups, any other those
-		// that it may describe (KafkaApis.handleListGroupsRequest).
-		var denied int16
-		if rights&client.OpDescribe == 0 {
-			denied = r.GroupDenied(client.DescribeGroup, g.Group)
-		}
-		switch denied {
-		case 0:
-			resp.Groups = append(resp.Groups, g)
-		case kerr.CoordinatorNotAvailable.Code: // a list without it would say that it does not exist
-			return &kmsg.ListGroupsResponse{ErrorCode: denied}, nil
-		}
+	groups = slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
+		return !wanted(req.StatesFilter, g.GroupState) || !wanted(req.TypesFilter, g.GroupType)
+	})
+	if resp.Groups, code = visibleGroups(r, groups); code != 0 {
+		return &kmsg.ListGroupsResponse{ErrorCode: code}, nil
 	}
 	slices.SortFunc(resp.Groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
 	return resp, nil
+}
+
+// visibleGroups returns all consumer groups to a client that may describe the cluster, and to any
+// other those that it may describe (KafkaApis.handleListGroupsRequest).
+func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]kmsg.ListGroupsResponseGroup, int16) {
+	if all := r.May().DescribeCluster(r.Context); !all.No() {
+		return groups, all.Code(kerr.CoordinatorNotAvailable)
+	}
+	names := make([]string, len(groups))
+	for i, g := range groups {
+		names[i] = g.Group
+	}
+	allowed := r.May().Groups(r.Context, rights.Describe, names)
+	if allowed.Unknown(names) != nil { // a list without one would say that it does not exist
+		return nil, kerr.CoordinatorNotAvailable.Code
+	}
+	return slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !allowed.Of(g.Group).Yes() }), 0
 }
 
 // coordinatedGroups returns the consumer groups that this node coordinates.

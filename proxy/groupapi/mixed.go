@@ -10,10 +10,26 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // In a cluster of mixed builds each consumer group belongs to a node, whose broker knows
 // its members. What they commit is in the catalog all the same.
+
+// barredByHost returns the error of a request that the broker would judge, if the client may not
+// send a part of it from its address.
+func barredByHost(r *client.Request, op rights.Operations, req kmsg.Request) (code int16) {
+	hosts := r.May().Hosts(r.Context)
+	for _, group := range client.GroupNames(req) {
+		code = cmp.Or(code, hosts.Group(op, group).Code(kerr.CoordinatorNotAvailable))
+	}
+	if r.Key == int16(kmsg.OffsetCommit) || r.Key == int16(kmsg.OffsetDelete) {
+		for _, topic := range client.TopicNames(req) {
+			code = cmp.Or(code, hosts.Topic(rights.Read, topic).Code(kerr.CoordinatorNotAvailable))
+		}
+	}
+	return code
+}
 
 // coordinatorCode returns 0 if this node coordinates the consumer group, else the error
 // for clients. A node that hears nothing of the catalog may have been replaced.
@@ -202,6 +218,9 @@ func mixedOffsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.R
 		}
 	}
 	resp := deletableOffsets(r, v, req)
+	if resp.ErrorCode != 0 {
+		return resp, nil
+	}
 	var offsets []proxy.TopicPartition
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {

@@ -11,18 +11,21 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // OffsetCommit 2 to 9 (10 carries topic ids). Deviation from Kafka: the committed leader
 // epoch becomes -1, because epochs of different brokers are unrelated. A consumer that
 // got it back would wait for Metadata to reach it.
 func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
-	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
-	denied := r.DeniedTopics(r.Context, client.OpRead, client.TopicNames(req), kerr.CoordinatorNotAvailable.Code)
-	resp := committing(req, func(topic string, _ int32) int16 { return denied[topic] })
+	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	resp := committing(req, func(topic string, _ int32) int16 {
+		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
+	})
 	offsets, codes := toCommit(r.Cluster.View(), req, resp)
 	if len(offsets) == 0 {
 		return resp, nil

@@ -8,11 +8,12 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // OffsetDelete 0.
 func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Response, error) {
-	c, code := coordinatorFor(r, client.DeleteGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Delete, req.Group)
 	if code != 0 {
 		return &kmsg.OffsetDeleteResponse{ErrorCode: code}, nil
 	}
@@ -49,17 +50,18 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 // deletableOffsets outlines the answer, with the errors of topics that the client may
 // not read and of partitions that do not exist.
 func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
-	denied := r.DeniedTopics(r.Context, client.OpRead, client.TopicNames(req), kerr.CoordinatorNotAvailable.Code)
+	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	if allowed.Unknown() != nil { // clients retry only the whole
+		return &kmsg.OffsetDeleteResponse{ErrorCode: kerr.CoordinatorNotAvailable.Code}
+	}
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	client.Outline(resp, req)
 	for _, t := range resp.Topics {
-		if code := denied[t.Topic]; code == kerr.CoordinatorNotAvailable.Code { // clients retry only the whole
-			return &kmsg.OffsetDeleteResponse{ErrorCode: code}
-		}
+		denied := allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		topic := v.Topics[t.Topic]
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if p.ErrorCode = denied[t.Topic]; p.ErrorCode == 0 && !topic.Has(p.Partition) {
+			if p.ErrorCode = denied; p.ErrorCode == 0 && !topic.Has(p.Partition) {
 				p.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			}
 		}

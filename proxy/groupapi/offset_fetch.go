@@ -6,8 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // OffsetFetch 1 to 9 (10 carries topic ids). Committed leader epochs are -1. Deviation
@@ -26,8 +28,8 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 	}
 	answers := make([]kmsg.OffsetFetchResponseGroup, len(asked))
 	var names []string
-	for i, g := range asked {
-		code := fetchDenied(r, &g)
+	for i, code := range fetchDenied(r, asked) {
+		g := &asked[i]
 		if answers[i].Group, answers[i].ErrorCode = g.Group, fetchCode(code); code == 0 {
 			names = append(names, g.Group)
 		}
@@ -54,21 +56,33 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 	return oneGroup(r, req, &answers[0]), nil
 }
 
-// fetchDenied returns why the client may not fetch a consumer group's offsets here.
-func fetchDenied(r *client.Request, g *kmsg.OffsetFetchRequestGroup) int16 {
-	v := r.Cluster.View()
-	if !v.CatalogCoordinates {
-		code := coordinatorCode(v, g.Group)
-		if code == 0 {
-			code = r.GroupDenied(client.DescribeGroup, g.Group)
+// fetchDenied returns for each consumer group why the client may not fetch its offsets here, or 0.
+func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int16 {
+	v, codes := r.Cluster.View(), make([]int16, len(asked))
+	var c *coordinator.Coordinator
+	var code int16
+	if v.CatalogCoordinates {
+		c, code = coordinatorHere(r)
+	}
+	var names []string
+	for i, g := range asked {
+		if codes[i] = code; !v.CatalogCoordinates {
+			codes[i] = coordinatorCode(v, g.Group)
 		}
-		return code
+		if codes[i] == 0 {
+			names = append(names, g.Group)
+		}
 	}
-	c, code := coordinatorFor(r, client.DescribeGroup, g.Group)
-	if code == 0 && g.MemberID != nil && g.MemberEpoch >= 0 {
-		code = c.MayFetch(g.Group, *g.MemberID, g.MemberEpoch)
+	allowed := groupRights(r, 0, rights.Describe, names)
+	for i, g := range asked {
+		if codes[i] == 0 {
+			codes[i] = allowed(g.Group)
+		}
+		if codes[i] == 0 && c != nil && g.MemberID != nil && g.MemberEpoch >= 0 {
+			codes[i] = c.MayFetch(g.Group, *g.MemberID, g.MemberEpoch)
+		}
 	}
-	return code
+	return codes
 }
 
 func fetchCode(code int16) int16 {
@@ -105,19 +119,20 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 	for i := range asked {
 		names[i] = asked[i].Topic
 	}
-	denied := r.DeniedTopics(r.Context, client.OpDescribe, names, kerr.NotCoordinator.Code)
+	allowed := r.May().Topics(r.Context, names)
+	if allowed.Unknown() != nil {
+		return nil, kerr.NotCoordinator.Code
+	}
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
 	for _, t := range asked {
-		if denied[t.Topic] == kerr.NotCoordinator.Code {
-			return nil, kerr.NotCoordinator.Code
-		}
-		if all && denied[t.Topic] != 0 {
+		denied := allowed.May(rights.Describe, t.Topic).Code(kerr.NotCoordinator)
+		if all && denied != 0 {
 			continue
 		}
 		shown := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
 		for _, n := range t.Partitions {
 			p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-			p.Partition, p.Offset, p.Metadata, p.ErrorCode = n, -1, kmsg.StringPtr(""), denied[t.Topic]
+			p.Partition, p.Offset, p.Metadata, p.ErrorCode = n, -1, kmsg.StringPtr(""), denied
 			if c := at[partition{t.Topic, n}]; c != nil && p.ErrorCode == 0 {
 				p.Offset, p.Metadata = c.Offset, kmsg.StringPtr(c.Metadata)
 			}

@@ -5,12 +5,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // SyncGroup 0 to 5. It is answered when the member that leads its consumer group has
 // sent the assignment.
 func syncGroup(r *client.Request, req *kmsg.SyncGroupRequest) (kmsg.Response, error) {
-	c, code := coordinatorFor(r, client.ReadGroup, req.Group)
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
 		return client.AnswerCode(req, code), nil
 	}

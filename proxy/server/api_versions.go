@@ -65,3 +65,8 @@ func (s *Server) brokerVersion(key, version int16) int16 {
 	}
 	return version
 }
+
+// brokerOffers reports whether all brokers are known to have an API.
+func (s *Server) brokerOffers(key kmsg.Key) bool {
+	return slices.ContainsFunc(s.cfg.BrokerVersions(), func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(key) })
+}

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/kafkawire"
 	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -148,7 +148,7 @@ func TestDescribeCluster(t *testing.T) {
 		req.IncludeClusterAuthorizedOperations = version == 1
 		req.EndpointType = 1
 		resp := do[*kmsg.DescribeClusterResponse](c, version, req)
-		wantOps := int32(client.NoOperations)
+		wantOps := int32(rights.NoOperations)
 		if version == 1 {
 			wantOps = 8096
 		}

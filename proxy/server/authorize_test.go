@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"lockstep/kafkawire"
+	"lockstep/proxy/rights"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/proxy/adminapi"
-	"lockstep/proxy/client"
 )
 
 // judge makes the fixture's broker give the client these rights, by topic; it
@@ -31,7 +31,7 @@ func (f *fixture) judge(rights map[string]int32) *atomic.Int32 {
 			switch rt.AuthorizedOperations = ops; {
 			case !known:
 				rt.ErrorCode = kerr.TopicAuthorizationFailed.Code
-			case adminapi.TopicNameProblem(*t.Topic) != "":
+			case kafkawire.TopicNameProblem(*t.Topic) != "":
 				rt.ErrorCode = kerr.InvalidTopicException.Code
 			}
 			resp.Topics = append(resp.Topics, rt)
@@ -64,7 +64,7 @@ func TestAuthorization(t *testing.T) {
 	for _, name := range []string{"all", "read", "hidden"} {
 		f.createTopic(name, 1, nil)
 	}
-	asked := f.judge(map[string]int32{"all": client.AllTopicOperations, "read": 1<<3 | client.OpDescribe, "new": 0, "bad$#!": client.NoOperations})
+	asked := f.judge(map[string]int32{"all": rights.AllOfTopic, "read": 1<<3 | rights.Describe, "new": 0, "bad$#!": rights.NoOperations})
 	c := f.dial()
 	denied := kerr.TopicAuthorizationFailed.Code
 	codes := map[string]func(topic string) int16{
@@ -118,7 +118,7 @@ func TestAuthorization(t *testing.T) {
 	for _, mt := range do[*kmsg.MetadataResponse](c, 9, req).Topics {
 		shown += fmt.Sprintf("%s:%d:%d ", *mt.Topic, mt.ErrorCode, mt.AuthorizedOperations)
 	}
-	if want := fmt.Sprintf("all:0:%d read:0:%d ", client.AllTopicOperations, 1<<3|client.OpDescribe); shown != want {
+	if want := fmt.Sprintf("all:0:%d read:0:%d ", rights.AllOfTopic, 1<<3|rights.Describe); shown != want {
 		t.Errorf("all topics: %q, want %q", shown, want)
 	}
 	if got := do[*kmsg.MetadataResponse](c, 9, metadataOf(true, "hidden", "other")).Topics; got[0].ErrorCode != denied || len(got[0].Partitions) != 0 || got[1].ErrorCode != denied {

@@ -29,7 +29,7 @@ func (r *request) bareHandshake(req *kmsg.SASLHandshakeRequest) error {
 		return r.Unanswered(err)
 	}
 	r.Reply(resp)
-	r.Broker.MarkAuthenticated()
+	r.c.handshake(req.Mechanism, resp.ErrorCode)
 	for over := resp.ErrorCode != 0; !over; {
 		if over, err = r.c.takeToken(); err != nil {
 			return err
@@ -97,14 +97,10 @@ func (c *conn) passToken(token []byte, s *slot) (answer []byte, over bool, err e
 		}
 		return nil, false, &client.Violation{Reason: "SASL authentication failed", Err: fmt.Errorf("%w: %s: %s", errNotToldWhy, mechanism, reason)}
 	}
-	over = exchangeOver(resp, mechanism)
-	if over {
-		c.session.begin(resp)
-	}
-	if mechanism == "GSSAPI" { // its last token is not answered (RFC 4752, section 3.2)
-		if over = len(resp.SASLAuthBytes) == 0; over {
-			return nil, true, nil
-		}
+	c.session.step(resp)
+	over = c.session.login == loginDone
+	if over && mechanism == "GSSAPI" { // its last token is not answered (RFC 4752, section 3.2)
+		return nil, true, nil
 	}
 	return append([]byte{}, resp.SASLAuthBytes...), over, nil
 }

@@ -156,7 +156,8 @@ func TestBareTokensThatAreRefused(t *testing.T) {
 	if resp := do[*kmsg.SASLHandshakeResponse](c, 0, req); resp.ErrorCode != kerr.UnsupportedSaslMechanism.Code {
 		t.Errorf("code %d", resp.ErrorCode)
 	}
-	c.alive()
+	c.send(kmsg.NewPtrApiVersionsRequest())
+	c.closed()
 }
 
 // TestBareTokensAsRecorded has what kafka-python 2.0.2 and sarama 1.38 send, byte by byte: the

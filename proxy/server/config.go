@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/topicsettings"
@@ -36,10 +38,8 @@ type Config struct {
 	// what a client may do.
 	BrokerAuthorizes func() bool
 
-	// BrokerJudges reports whether the broker may tell clients apart. If so, clients get
-	// nothing while the broker is down that it might refuse them; otherwise they are still
-	// shown the way to the other nodes.
-	BrokerJudges func() bool
+	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
+	HostRules func(ctx context.Context) *hostrules.Rules
 
 	// BrokerAuthenticates says that the broker's listener may require authentication. Until the
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -71,13 +73,17 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Conn = client.Conn{
 		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
 		BrokerTimeout: limits.UpstreamTimeout, RightsTimeout: limits.RightsTimeout,
-		HasUsers: s.cfg.BrokerJudges, BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard,
+		BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard,
 		Go: func(what string, fn func()) { c.work.Go(func() { c.guard(what, fn) }) },
 	}
+	from, _ := netip.ParseAddrPort(remote) // without an address every DENY applies
+	c.Rights = rights.Client{Addr: from.Addr(), HostRules: s.cfg.HostRules, Offered: s.brokerOffers}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: s.cfg.Upstream, TLS: s.cfg.UpstreamTLS, Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
 		Responses: s.responses, Own: memory.NewBudget(minFetchBytes), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
-	c.session.required = l.SASL
+	if !l.SASL {
+		c.session.login = loginOptional
+	}
 	return c
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
-	"lockstep/proxy/upstream"
+	"lockstep/proxy/rights"
 )
 
 // maxDescribedPartitions is Kafka's max.request.partition.size.limit.
@@ -35,25 +35,19 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 	if !all && !v.CatalogReady && slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil }) {
 		return nil, r.CloseAfterReply(errCatalogUnknown)
 	}
-	unsure := kerr.LeaderNotAvailable.Code
-	if err := r.LearnTopics(r.Context, names); err != nil {
-		if err = r.Silence(err); err != nil {
-			return nil, r.Unanswered(err)
-		}
-		unsure = 0 // the broker is down, and does not tell clients apart
+	allowed := r.May().Topics(r.Context, names)
+	if err := allowed.Unknown(); err != nil {
+		return nil, r.Unanswered(err)
 	}
-	hidden := r.KnownDenied(client.OpDescribe, names, unsure)
-	page := &topicPage{r: r, view: v, nodes: v.LiveNodes(r.Listener), cursor: req.Cursor,
+	page := &topicPage{allowed: allowed, view: v, nodes: v.LiveNodes(r.Listener), cursor: req.Cursor,
 		left: max(1, min(maxDescribedPartitions, int(req.ResponsePartitionLimit))), resp: kmsg.NewPtrDescribeTopicPartitionsResponse()}
 	var denied []kmsg.DescribeTopicPartitionsResponseTopic // they follow the others
 	for _, name := range names {
-		switch code := hidden[name]; {
+		switch code := allowed.May(rights.Describe, name).Code(kerr.LeaderNotAvailable); {
 		case code == 0:
 			page.add(name)
-		case code == unsure:
-			return nil, r.CloseAfterReply(upstream.ErrGarbage)
 		case !all:
-			denied = append(denied, kmsg.DescribeTopicPartitionsResponseTopic{Topic: kmsg.StringPtr(name), ErrorCode: code, AuthorizedOperations: client.NoOperations})
+			denied = append(denied, kmsg.DescribeTopicPartitionsResponseTopic{Topic: kmsg.StringPtr(name), ErrorCode: code, AuthorizedOperations: rights.NoOperations})
 		}
 	}
 	page.resp.Topics = append(page.resp.Topics, denied...)
@@ -91,12 +85,12 @@ func invalidCursor(req *kmsg.DescribeTopicPartitionsRequest) *kmsg.DescribeTopic
 
 // topicPage is an answer of a bounded number of partitions.
 type topicPage struct {
-	r      *request
-	view   *proxy.View
-	nodes  map[int32]proxy.Endpoint
-	cursor *kmsg.DescribeTopicPartitionsRequestCursor
-	left   int // partitions that there is room for
-	resp   *kmsg.DescribeTopicPartitionsResponse
+	allowed rights.Topics
+	view    *proxy.View
+	nodes   map[int32]proxy.Endpoint
+	cursor  *kmsg.DescribeTopicPartitionsRequestCursor
+	left    int // partitions that there is room for
+	resp    *kmsg.DescribeTopicPartitionsResponse
 }
 
 // add describes a topic as far as there is room. The next cursor says where to go on.
@@ -113,7 +107,7 @@ func (p *topicPage) add(name string) {
 	shown := metadataTopic(p.view, p.nodes, name, nil)
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	rt.Topic, rt.TopicID, rt.ErrorCode = shown.Topic, shown.TopicID, shown.ErrorCode
-	rt.AuthorizedOperations = p.r.TopicOperations(name)
+	rt.AuthorizedOperations = p.allowed.Operations(name)
 	from := 0
 	if p.cursor != nil && p.cursor.Topic == name {
 		from = min(int(p.cursor.Partition), len(shown.Partitions))

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // describeAll reads pages of so many partitions to the end, as clients do.
@@ -99,7 +99,7 @@ func TestDescribeTopicPartitionsNeedsDescribe(t *testing.T) {
 	f := newFixture(t, nil)
 	f.placed("seen", 1)
 	f.placed("unseen", 1)
-	f.judge(map[string]int32{"seen": client.OpDescribe})
+	f.judge(map[string]int32{"seen": rights.Describe})
 	c := f.dial()
 	if got, want := describeAll(c, 2000), [][]string{{"seen-0:1"}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("all topics: %v, want %v", got, want)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -74,6 +76,7 @@ func handleFetch(r *request) error {
 		return err
 	}
 	f.useFollowers()
+	f.judgeHosts()
 	f.confirmEnds()
 	served := 0
 	for i := range f.parts {
@@ -153,11 +156,23 @@ func (f *fetching) deny() {
 			names = append(names, f.parts[i].name)
 		}
 	}
-	denied := f.r.DeniedTopics(f.r.Context, client.OpRead, names, kerr.NotLeaderForPartition.Code)
+	allowed := f.r.May().Topics(f.r.Context, names)
 	for i := range f.parts {
-		if p := &f.parts[i]; p.code != 0 && denied[p.name] != 0 {
-			p.code = denied[p.name]
+		if p := &f.parts[i]; p.code != 0 {
+			p.code = cmp.Or(allowed.May(rights.Read, p.name).Code(kerr.NotLeaderForPartition), p.code)
 		}
+	}
+}
+
+// judgeHosts keeps from the broker what the client may not read from its address.
+func (f *fetching) judgeHosts() {
+	hosts := f.r.May().Hosts(f.r.Context)
+	if hosts.None() {
+		return
+	}
+	for i := range f.parts {
+		p := &f.parts[i]
+		p.code = cmp.Or(hosts.Topic(rights.Read, p.name).Code(kerr.NotLeaderForPartition), p.code)
 	}
 }
 

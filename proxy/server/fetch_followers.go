@@ -7,6 +7,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // Reads from followers, as Kafka has them (KIP-392, ReplicaManager). The leader sends a
@@ -92,9 +93,9 @@ func (f *fetching) redirectToRack(rack string) {
 		names = append(names, p.name)
 	}
 	// The broker refuses a client that may not read, which must not learn the log's end.
-	denied := f.r.DeniedTopics(f.r.Context, client.OpRead, names, kerr.NotLeaderForPartition.Code)
+	allowed := f.r.May().Topics(f.r.Context, names)
 	for i, p := range led {
-		if denied[p.name] != 0 {
+		if !allowed.May(rights.Read, p.name).Yes() {
 			p.replica = 0
 		}
 		if p.replica == 0 {

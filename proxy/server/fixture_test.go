@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"lockstep/internal/hostrules"
 	"lockstep/proxy"
 )
 
@@ -44,7 +45,7 @@ func testConfig(upstream string) Config {
 		Brokers:          noSettings{},
 		BrokerVersions:   func() []kmsg.ApiVersionsResponseApiKey { return nil },
 		BrokerAuthorizes: func() bool { return true },
-		BrokerJudges:     func() bool { return true },
+		HostRules:        func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
 		BrokerDefects:    func() ReadDefects { return ReadDefects{} },
 		Logger:           hclog.NewNullLogger(),
 	}

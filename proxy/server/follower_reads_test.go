@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // withRack is a Fetch of a client that names its rack.
@@ -105,7 +105,7 @@ func TestLeaderServesOtherClients(t *testing.T) {
 				f.broker.KeepControl()
 				resp := req.ResponseKind().(*kmsg.MetadataResponse)
 				mt := kmsg.NewMetadataResponseTopic()
-				mt.Topic, mt.AuthorizedOperations = kmsg.StringPtr("orders"), client.OpWrite|client.OpDescribe
+				mt.Topic, mt.AuthorizedOperations = kmsg.StringPtr("orders"), rights.Write|rights.Describe
 				resp.Topics = append(resp.Topics, mt)
 				return resp, nil, true
 			})

@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
+	"lockstep/proxy/client"
 )
 
 // silentBroker makes sure that the broker is not asked to coordinate anything.
 func (f *fixture) silentBroker() {
-	for _, key := range []kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.OffsetDelete, kmsg.ListGroups} {
+	for _, key := range []kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.DeleteGroups, kmsg.ListGroups} {
 		f.answer(key, func(req kmsg.Request) kmsg.Response {
 			f.t.Errorf("the broker was sent %s", kmsg.NameForKey(req.Key()))
 			return nil
@@ -178,11 +179,7 @@ func TestRightsOnGroupsAtTheCatalogsLeader(t *testing.T) {
 		resp.Groups = []kmsg.DescribeGroupsResponseGroup{{Group: "g", ErrorCode: denied}}
 		return resp
 	})
-	f.answer(kmsg.DeleteGroups, func(req kmsg.Request) kmsg.Response {
-		resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
-		resp.Groups = []kmsg.DeleteGroupsResponseGroup{{Group: "g", ErrorCode: denied}}
-		return resp
-	})
+	f.answer(kmsg.OffsetDelete, func(req kmsg.Request) kmsg.Response { return client.AnswerCode(req, denied) })
 	for key, row := range groupRequests("g") {
 		api := apiOf(t, key)
 		for version := api.Min; version <= api.Max; version++ {

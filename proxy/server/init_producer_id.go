@@ -2,14 +2,13 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy/client"
-	"lockstep/proxy/upstream"
+	"lockstep/proxy/rights"
 )
 
 const producerIDTimeout = 10 * time.Second
@@ -24,21 +23,20 @@ const producerIDTimeout = 10 * time.Second
 func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	transactional := req.TransactionalID != nil && *req.TransactionalID != ""
-	refused, silent := producerIDRefusal(r, req, transactional)
+	var may rights.Verdict
+	if req.TransactionalID != nil {
+		may = r.May().WriteTransaction(r.Context, *req.TransactionalID)
+	} else {
+		may = r.May().ProducerID(r.Context)
+	}
 	switch {
-	case silent != nil:
+	case may.No():
+		resp.ErrorCode = may.Problem().Code
+	case !may.Yes() && req.TransactionalID == nil:
 		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
-		return resp, r.CloseAfterReply(silent)
-	case refused != 0:
-		resp.ErrorCode = refused
-	case transactional:
-		question := kmsg.NewPtrEndTxnRequest() // of no producer, which the broker refuses
-		question.TransactionalID, question.ProducerID, question.ProducerEpoch = *req.TransactionalID, -1, -1
+		return resp, r.CloseAfterReply(may.Unknown())
+	case req.TransactionalID != nil && *req.TransactionalID != "": // refused whatever the broker might say
 		resp.ErrorCode = kerr.InvalidTransactionTimeout.Code
-		if r.TransactionDenied(question) {
-			resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
-		}
 		r.NoteTransaction()
 	case req.TransactionalID != nil, (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		// An empty name or half an identity is invalid (KafkaApis.handleInitProducerIdRequest,
@@ -59,28 +57,4 @@ func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Re
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0
 	return resp, nil
-}
-
-// producerIDRefusal returns the error with which the broker refuses the request, 0 if it does
-// not. Such a request needs IDEMPOTENT_WRITE on the cluster or WRITE on any topic, which no
-// other question covers; the broker's id is not used. The broker is not asked about
-// transactional ids, which are refused, but about the empty one.
-func producerIDRefusal(r *client.Request, req *kmsg.InitProducerIDRequest, transactional bool) (int16, error) {
-	if !r.Authorizes || transactional {
-		return 0, nil
-	}
-	question := kmsg.NewPtrInitProducerIDRequest()
-	question.SetVersion(1) // which every broker has
-	question.TransactionalID, question.TransactionTimeoutMillis = req.TransactionalID, req.TransactionTimeoutMillis
-	code, err := r.Refusal(question)
-	switch {
-	case err != nil:
-		return 0, r.Silence(err)
-	case client.IsAuthorizationError(code), code == kerr.TransactionalIDAuthorizationFailed.Code, code == kerr.InvalidRequest.Code:
-		return code, nil
-	case code == 0, kerr.IsRetriable(kerr.ErrorForCode(code)): // the broker may have no ids, but the client may
-		return 0, nil
-	}
-	// An authorizer that fails is UNKNOWN_SERVER_ERROR.
-	return 0, r.Silence(fmt.Errorf("%w: %w to a request for a producer id", upstream.ErrGarbage, kerr.ErrorForCode(code)))
 }

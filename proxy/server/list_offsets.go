@@ -9,6 +9,7 @@ import (
 
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // Timestamps that stand for an offset in ListOffsets.
@@ -78,11 +79,15 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 	refused := make(map[partitionKey]int16)
 	var led []partitionKey
 	var ids []proxy.TopicPartition
+	hosts := r.May().Hosts(r.Context)
 	for _, t := range req.Topics {
+		barred := hosts.Topic(rights.Describe, t.Topic).Code(kerr.NotLeaderForPartition)
 		for _, p := range t.Partitions {
 			key := partitionKey{t.Topic, p.Partition}
 			topic, code := v.Serves(t.Topic, p.Partition)
 			switch {
+			case barred != 0:
+				refused[key] = barred
 			case req.ReplicaID != -1:
 				refused[key] = kerr.InvalidRequest.Code
 			case code != 0:
@@ -105,9 +110,9 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 	for key := range refused {
 		names = append(names, key.topic)
 	}
-	denied := r.DeniedTopics(r.Context, client.OpDescribe, names, kerr.NotLeaderForPartition.Code)
+	allowed := r.May().Topics(r.Context, names)
 	for key, code := range refused {
-		refused[key] = cmp.Or(denied[key.topic], code)
+		refused[key] = cmp.Or(allowed.May(rights.Describe, key.topic).Code(kerr.NotLeaderForPartition), code)
 	}
 	return refused
 }

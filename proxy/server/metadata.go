@@ -2,16 +2,16 @@ package server
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
 
@@ -29,34 +29,27 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	}
 	v := r.Cluster.View()
 	asked := askedTopics(v, r.Version, req)
-	err := r.LearnTopics(r.Context, asked.names)
-	silent := r.Silence(err)
+	allowed := r.May().Topics(r.Context, asked.names)
+	silent := allowed.Unknown()
 	if silent != nil && (asked.all || r.c.knowsTopics || !upstream.IsFault(silent)) {
 		// A client keeps the leaders of topics that it knows if it gets no answer, and asks
-		// another node. LEADER_NOT_AVAILABLE would make it forget them. A client that knows
-		// nothing yet must get an answer: some take silence for a broker that is none.
+		// another node. LEADER_NOT_AVAILABLE would make it forget them, and a list without a
+		// topic would say that it does not exist. A client that knows nothing yet must get an
+		// answer: some take silence for a broker that is none.
 		return nil, r.Unanswered(silent)
 	}
 	r.c.knowsTopics = r.c.knowsTopics || silent == nil && len(asked.names) > 0
-	unsure := kerr.LeaderNotAvailable.Code
-	if silent == nil && err != nil {
-		unsure = 0 // the broker is down, and does not tell clients apart
-	}
-	hidden := r.KnownDenied(client.OpDescribe, asked.names, unsure)
-	if asked.all && unsure != 0 && slices.ContainsFunc(asked.names, func(name string) bool { return hidden[name] == unsure }) {
-		// A list without them would say that they do not exist.
-		return nil, r.Unanswered(fmt.Errorf("%w: not what the client may do with a topic", upstream.ErrGarbage))
-	}
 	created := map[string]error{}
 	mayCreate := r.Version < 4 || req.AllowAutoTopicCreation // version 3 has no way to refuse
 	if !asked.all && !asked.byID && v.CatalogReady && r.c.srv.cfg.Topics.AutoCreate && mayCreate {
-		created = r.autoCreate(missingTopics(v, asked.names, hidden))
+		created = r.autoCreate(missingTopics(v, asked.names, allowed))
 		v = r.Cluster.View()
 	}
 
 	resp := metadataOfCluster(v, r.Listener)
 	if req.IncludeClusterAuthorizedOperations {
-		if resp.AuthorizedOperations, err = r.ClusterOperations(r.Context); err != nil {
+		var err error
+		if resp.AuthorizedOperations, err = r.May().ClusterOperations(r.Context); err != nil {
 			return nil, r.Unanswered(err)
 		}
 	}
@@ -64,15 +57,15 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(asked.names)+len(asked.unknown))
 	resp.Topics = append(resp.Topics, asked.unknown...)
 	for _, name := range asked.names {
-		if hidden[name] != 0 {
+		if hidden := allowed.May(rights.Describe, name).Code(kerr.LeaderNotAvailable); hidden != 0 {
 			if !asked.all {
-				resp.Topics = append(resp.Topics, asked.unseen(v, name, hidden[name]))
+				resp.Topics = append(resp.Topics, asked.unseen(v, name, hidden))
 			}
 			continue
 		}
 		t := metadataTopic(v, nodes, name, created)
-		if req.IncludeTopicAuthorizedOperations && t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
-			t.AuthorizedOperations = r.TopicOperations(name)
+		if req.IncludeTopicAuthorizedOperations && !rights.IsRefusal(t.ErrorCode) {
+			t.AuthorizedOperations = allowed.Operations(name)
 		}
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -84,7 +77,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = kmsg.StringPtr(v.ClusterID), -1, client.NoOperations
+	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = kmsg.StringPtr(v.ClusterID), -1, rights.NoOperations
 	nodes := v.LiveNodes(listener)
 	for _, n := range v.Nodes {
 		ep, live := nodes[n.ID]
@@ -127,19 +120,21 @@ func (r *request) autoCreate(names []string) map[string]error {
 	if len(names) == 0 {
 		return nil
 	}
-	denied := r.MayCreate(r.Context, names)
-	created := r.c.srv.auto.ensure(r.Context, slices.DeleteFunc(names, func(name string) bool { return denied[name] != nil }))
-	for name, p := range denied {
-		created[name] = p
+	allowed := r.May().CreateTopics(r.Context, names, r.BrokerTimeout)
+	created := r.c.srv.auto.ensure(r.Context, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !allowed.Of(name).Yes() }))
+	for _, name := range names {
+		if p := allowed.Of(name).Problem(); p != nil {
+			created[name] = p
+		}
 	}
 	return created
 }
 
 // missingTopics returns the topics that do not exist, could exist, and are not hidden from the client.
-func missingTopics(v *proxy.View, names []string, hidden map[string]int16) []string {
+func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] == nil && hidden[name] == 0 && adminapi.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
+		if v.Topics[name] == nil && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
 			missing = append(missing, name)
 		}
 	}
@@ -149,7 +144,7 @@ func missingTopics(v *proxy.View, names []string, hidden map[string]int16) []str
 func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, created map[string]error) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.Topic = kmsg.StringPtr(name)
-	mt.AuthorizedOperations = client.NoOperations
+	mt.AuthorizedOperations = rights.NoOperations
 	t := v.Topics[name]
 	if t == nil {
 		mt.ErrorCode = missingTopicCode(v, name, created)
@@ -178,7 +173,7 @@ func missingTopicCode(v *proxy.View, name string, created map[string]error) int1
 	err, tried := created[name]
 	var ke *proxy.KafkaError
 	switch {
-	case adminapi.TopicNameProblem(name) != "":
+	case kafkawire.TopicNameProblem(name) != "":
 		return kerr.InvalidTopicException.Code
 	case errors.As(err, &ke) && ke.Code != kerr.TopicAlreadyExists.Code:
 		return ke.Code
@@ -227,7 +222,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 			a.names = append(a.names, topic.Name)
 		default:
 			mt := kmsg.NewMetadataResponseTopic()
-			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, client.NoOperations, kerr.UnknownTopicID.Code
+			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, rights.NoOperations, kerr.UnknownTopicID.Code
 			if !v.CatalogReady {
 				mt.ErrorCode = kerr.LeaderNotAvailable.Code
 			}
@@ -241,7 +236,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 // does not say whether it may. It has only what the request had.
 func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.MetadataResponseTopic {
 	mt := kmsg.NewMetadataResponseTopic()
-	mt.AuthorizedOperations, mt.ErrorCode = client.NoOperations, code
+	mt.AuthorizedOperations, mt.ErrorCode = rights.NoOperations, code
 	if a.byID {
 		mt.TopicID = v.Topics[name].KafkaID
 	} else {
@@ -261,10 +256,10 @@ func invalidNames(version int16, req *kmsg.MetadataRequest) bool {
 // invalidMetadata refuses a request as Kafka does (MetadataRequest.getErrorResponse).
 func invalidMetadata(req *kmsg.MetadataRequest) *kmsg.MetadataResponse {
 	resp := kmsg.NewPtrMetadataResponse()
-	resp.ControllerID, resp.AuthorizedOperations = -1, client.NoOperations
+	resp.ControllerID, resp.AuthorizedOperations = -1, rights.NoOperations
 	for _, t := range req.Topics {
 		mt := kmsg.NewMetadataResponseTopic()
-		mt.Topic, mt.TopicID, mt.ErrorCode, mt.AuthorizedOperations = t.Topic, t.TopicID, kerr.InvalidRequest.Code, client.NoOperations
+		mt.Topic, mt.TopicID, mt.ErrorCode, mt.AuthorizedOperations = t.Topic, t.TopicID, kerr.InvalidRequest.Code, rights.NoOperations
 		if mt.Topic == nil {
 			mt.Topic = kmsg.StringPtr("")
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // metadataOf asks for topics by name; none means none, not all.
@@ -83,7 +83,7 @@ func TestMetadataShowsTheView(t *testing.T) {
 		}
 	}
 	f.cluster.update(func(v *proxy.View) { v.Controller = 3 })
-	if got := do[*kmsg.MetadataResponse](c, 9, metadataOf(false)); got.ControllerID != -1 || len(got.Topics) != 0 || got.AuthorizedOperations != client.NoOperations {
+	if got := do[*kmsg.MetadataResponse](c, 9, metadataOf(false)); got.ControllerID != -1 || len(got.Topics) != 0 || got.AuthorizedOperations != rights.NoOperations {
 		t.Errorf("dead controller %d, %d topics, operations %d", got.ControllerID, len(got.Topics), got.AuthorizedOperations)
 	}
 }

@@ -20,7 +20,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	v := r.Cluster.View()
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
 	defer cancel()
-	denied := deniedEpochs(ctx, r, req)
+	allowed := r.May().LogEnds(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	client.Outline(resp, req)
 	for i, t := range req.Topics {
@@ -30,7 +30,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 			if r.Version >= 3 && req.ReplicaID >= 0 {
 				code = kerr.InvalidRequest.Code
 			}
-			code = cmp.Or(denied[t.Topic], code)
+			code = cmp.Or(allowed.Of(t.Topic).Code(kerr.NotLeaderForPartition), code)
 			if code == 0 {
 				end, err := r.Cluster.EndOffset(ctx, topic, asked.Partition, s.cfg.LinearizableReads)
 				if err != nil {
@@ -43,31 +43,4 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 		}
 	}
 	return resp, nil
-}
-
-// deniedEpochs returns the errors of the topics that the client may not ask about. The broker
-// is sent the request itself, because CLUSTER_ACTION on the cluster is enough, too.
-func deniedEpochs(ctx context.Context, r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) map[string]int16 {
-	if !r.Authorizes || len(req.Topics) == 0 {
-		return nil
-	}
-	question := *req
-	question.SetVersion(3) // which every broker has
-	question.ReplicaID = -1
-	got, err := client.AskRights[*kmsg.OffsetForLeaderEpochResponse](ctx, r, &question)
-	code := kerr.TopicAuthorizationFailed.Code
-	if err != nil {
-		r.NoteBroker(err)
-		got, code = kmsg.NewPtrOffsetForLeaderEpochResponse(), kerr.NotLeaderForPartition.Code
-	}
-	denied := make(map[string]int16)
-	for _, t := range req.Topics {
-		denied[t.Topic] = code
-	}
-	for _, t := range got.Topics {
-		if len(t.Partitions) > 0 && t.Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
-			delete(denied, t.Topic)
-		}
-	}
-	return denied
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // Produce 3 to 11 (12 is the second transaction protocol, 13 carries topic ids).
@@ -62,12 +63,13 @@ func handleProduce(r *request) error {
 	// of several pipelined requests, and so reorder their records. Changed hides nothing, and
 	// Raft checks leadership when the batch is proposed.
 	v, _ := r.Cluster.Changed()
-	denied := r.DeniedTopics(r.Context, client.OpWrite, client.TopicNames(req), kerr.NotLeaderForPartition.Code)
+	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	for i, t := range req.Topics {
+		may := allowed.May(rights.Write, t.Topic)
 		for j, part := range t.Partitions {
 			out := &p.resp.Topics[i].Partitions[j]
 			topic, code := v.Serves(t.Topic, part.Partition)
-			if refused := p.rejection(topic, part.Partition, client.DeniedOr(denied[t.Topic], code)); refused != nil {
+			if refused := p.rejection(topic, part.Partition, may, code); refused != nil {
 				setProduceError(out, refused.Code, refused.Message)
 				continue
 			}
@@ -113,10 +115,10 @@ func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, messag
 
 // rejection says why a partition takes no batch now, or returns nil; code is the error that the
 // client may be told of the partition.
-func (p *producing) rejection(topic *proxy.Topic, partition int32, code int16) *proxy.KafkaError {
+func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Verdict, code int16) *proxy.KafkaError {
 	switch {
-	case code == kerr.TopicAuthorizationFailed.Code:
-		return &proxy.KafkaError{Code: code}
+	case !may.Yes():
+		return &proxy.KafkaError{Code: may.Code(kerr.NotLeaderForPartition)}
 	case p.acks < -1 || p.acks > 1:
 		return proxy.Errorf(kerr.InvalidRequiredAcks, "acks must be -1, 0 or 1")
 	case code != 0:

@@ -152,7 +152,7 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 		}
 		return &client.Violation{Reason: "API version is not supported", Err: fmt.Errorf("%s version %d, served are %d to %d", api.Name, h.Version, api.Min, api.Max)}
 	}
-	if err := r.checkAccepted(); err != nil {
+	if err := r.checkAdmitted(); err != nil {
 		return err
 	}
 	if err := c.awaitOffsetWrites(s); err != nil {

@@ -71,7 +71,7 @@ func (c *conn) awaitBody(size int32) error {
 	if err != nil {
 		return err
 	}
-	if size > maxToken && c.session.required {
+	if size > maxToken && c.session.pending() {
 		return fmt.Errorf("%w: %d bytes, limit %d", errNotAuthenticated, size, maxToken)
 	}
 	if size > maxOtherRequest && binary.BigEndian.Uint16(key) != uint16(kmsg.Produce) {

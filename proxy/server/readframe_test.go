@@ -267,7 +267,8 @@ func FuzzReadFrame(f *testing.F) {
 				}
 			}
 		}()
-		c := &conn{srv: s, nc: near, br: bufio.NewReaderSize(near, 16<<10), Conn: client.Conn{Context: t.Context()}, budget: memory.NewBudget(1 << 20)}
+		c := &conn{srv: s, nc: near, br: bufio.NewReaderSize(near, 16<<10), Conn: client.Conn{Context: t.Context()}, budget: memory.NewBudget(1 << 20),
+			session: session{login: loginOptional}}
 		want, wantErr := kafkawire.ReadFrame(bytes.NewReader(all), 20<<20)
 		got, held, err := c.readFrame()
 		if errors.Is(err, errNotProduce) {

@@ -26,13 +26,11 @@ type handler func(*request) error
 // newHandlers returns the handler of every API that kafkawire.Served lists.
 func (s *Server) newHandlers() map[int16]handler {
 	all := map[kmsg.Key]client.Handler{
-		kmsg.DescribeACLs:         client.Handle(passThrough[*kmsg.DescribeACLsRequest]),
-		kmsg.DescribeClientQuotas: client.Handle(passThrough[*kmsg.DescribeClientQuotasRequest]),
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
 		kmsg.InitProducerID:       client.Handle(initProducerID),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
 	}
-	maps.Copy(all, new(adminapi.API).Handlers())
+	maps.Copy(all, adminapi.Handlers())
 	maps.Copy(all, s.groups.Handlers())
 	handlers := map[int16]handler{
 		int16(kmsg.ApiVersions):             handle(apiVersions),
@@ -54,16 +52,6 @@ func handle[T kmsg.Request](serve func(*request, T) (kmsg.Response, error)) hand
 	return func(r *request) error {
 		return r.Serve(client.Handle(func(_ *client.Request, req T) (kmsg.Response, error) { return serve(r, req) }))
 	}
-}
-
-// passThrough has the local broker answer. If it does not, the connection is closed,
-// because the answer has no place for the error.
-func passThrough[T kmsg.Request](r *client.Request, req T) (kmsg.Response, error) {
-	resp, err := client.Ask[kmsg.Response](r, req)
-	if err != nil {
-		return nil, r.Unanswered(err)
-	}
-	return resp, nil
 }
 
 func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []byte, s *slot) *request {

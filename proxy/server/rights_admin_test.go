@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // TestDeniedFirst: a client without the right to a topic does not learn whether it exists, which
@@ -63,7 +63,7 @@ func TestDeniedFirst(t *testing.T) {
 func TestDeleteTopicsOfMissingTopics(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("here", 1, nil)
-	f.judge(map[string]int32{"here": client.OpDescribe, "ghost": client.OpDescribe})
+	f.judge(map[string]int32{"here": rights.Describe, "ghost": rights.Describe})
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TopicNames = []string{"here", "ghost", "hidden"}
 	var got []int16
@@ -79,7 +79,7 @@ func TestDeleteTopicsOfMissingTopics(t *testing.T) {
 // TestCreatedTopicIsNotDescribed to a client that may create it, but not describe it.
 func TestCreatedTopicIsNotDescribed(t *testing.T) {
 	f := newFixture(t, nil)
-	f.judge(map[string]int32{"blind": 1 << 5, "sighted": client.OpDescribeConfigs})
+	f.judge(map[string]int32{"blind": 1 << 5, "sighted": rights.DescribeConfigs})
 	for name, want := range map[string]int16{"blind": kerr.TopicAuthorizationFailed.Code, "sighted": 0} {
 		got := do[*kmsg.CreateTopicsResponse](f.dial(), 6, newTopicOf(name, 1, 1, setting("retention.ms", "86400000"))).Topics[0]
 		if got.ErrorCode != 0 || got.ConfigErrorCode != want || (got.NumPartitions == 1) != (want == 0) || (len(got.Configs) == 1) != (want == 0) {
@@ -147,7 +147,7 @@ func TestSettingsOfOthersAreJudged(t *testing.T) {
 // TestGroupsOfTheCatalogAreListed to clients that may describe the cluster, or the consumer group,
 // although the broker does not know it.
 func TestGroupsOfTheCatalogAreListed(t *testing.T) {
-	for ops, want := range map[int32][]string{0: {"seen"}, client.OpDescribe: {"hidden", "seen"}} {
+	for ops, want := range map[int32][]string{0: {"seen"}, rights.Describe: {"hidden", "seen"}} {
 		f := newFixture(t, nil)
 		f.ofCluster(ops)
 		f.cluster.fakeGroups.edit(func(s *fakeGroupsState) {

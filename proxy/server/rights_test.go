@@ -4,10 +4,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/proxy/client"
 )
 
 // answer makes the fixture's broker answer an API; fn returns nil for what the
@@ -36,25 +37,12 @@ func (f *fixture) ofCluster(ops int32) {
 // its coordinator, in any version.
 func TestFindCoordinatorNeedsDescribe(t *testing.T) {
 	f := newFixture(t, nil)
-	words := "no such right"
-	code := func(group string) (int16, *string) {
-		if group == "hidden" {
-			return kerr.GroupAuthorizationFailed.Code, &words
-		}
-		return kerr.CoordinatorNotAvailable.Code, nil // the broker's own are of no account
-	}
-	f.answer(kmsg.FindCoordinator, func(kreq kmsg.Request) kmsg.Response {
-		req := kreq.(*kmsg.FindCoordinatorRequest)
-		resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
-		if req.Version < 4 {
-			resp.ErrorCode, resp.ErrorMessage = code(req.CoordinatorKey)
-			return resp
-		}
-		for _, key := range req.CoordinatorKeys {
-			c := kmsg.NewFindCoordinatorResponseCoordinator()
-			c.Key = key
-			c.ErrorCode, c.ErrorMessage = code(key)
-			resp.Coordinators = append(resp.Coordinators, c)
+	f.answer(kmsg.DescribeGroups, func(req kmsg.Request) kmsg.Response {
+		resp := client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code).(*kmsg.DescribeGroupsResponse) // the broker's own is of no account
+		for i := range resp.Groups {
+			if resp.Groups[i].Group == "hidden" {
+				resp.Groups[i].ErrorCode = kerr.GroupAuthorizationFailed.Code
+			}
 		}
 		return resp
 	})
@@ -70,7 +58,7 @@ func TestFindCoordinatorNeedsDescribe(t *testing.T) {
 	}
 	for version := int16(0); version <= 5; version++ {
 		if got := find(c, version, "hidden")[0]; got.ErrorCode != kerr.GroupAuthorizationFailed.Code || got.NodeID != -1 || got.Host != "" ||
-			version > 0 && (got.ErrorMessage == nil || *got.ErrorMessage != words) {
+			version > 0 && got.ErrorMessage == nil {
 			t.Errorf("v%d: %+v", version, got)
 		}
 		if got := find(c, version, "seen")[0]; got.ErrorCode != 0 || got.NodeID != 1 {
@@ -121,7 +109,7 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 	if f.cluster.nextPID != before {
 		t.Error("an id was taken from the catalog for a client that may not have one")
 	}
-	for _, fine := range []int16{0, kerr.CoordinatorLoadInProgress.Code, kerr.RequestTimedOut.Code} {
+	for _, fine := range []int16{0, kerr.CoordinatorLoadInProgress.Code} {
 		says.Store(int32(fine))
 		if got := ask(c, 4, nil); got.ErrorCode != 0 || got.ProducerID <= 1<<40 {
 			t.Errorf("the broker says %d: %+v", fine, got)
@@ -131,7 +119,9 @@ func TestInitProducerIDNeedsARight(t *testing.T) {
 		t.Errorf("half an identity of who may: %+v", got)
 	}
 	nameless := func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") }
-	says.Store(int32(kerr.TransactionalIDAuthorizationFailed.Code))
+	f.answer(kmsg.EndTxn, func(req kmsg.Request) kmsg.Response {
+		return client.AnswerCode(req, kerr.TransactionalIDAuthorizationFailed.Code)
+	})
 	if got := ask(c, 4, nameless); got.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code {
 		t.Errorf("an empty name of who may not: %+v", got)
 	}
@@ -205,7 +195,7 @@ func TestEpochsNeedDescribe(t *testing.T) {
 
 // TestRightsOnTheCluster are shown as the broker has them.
 func TestRightsOnTheCluster(t *testing.T) {
-	for _, ops := range []int32{0, client.OpDescribe | 1<<12} {
+	for _, ops := range []int32{0, rights.Describe | 1<<12} {
 		f := newFixture(t, nil)
 		f.ofCluster(ops)
 		c := f.dial()
@@ -231,7 +221,7 @@ func TestRightsOnTheCluster(t *testing.T) {
 func TestMetadataWhileTheBrokerIsSilent(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.judge(map[string]int32{"orders": client.OpDescribe})
+	f.judge(map[string]int32{"orders": rights.Describe})
 	known := f.dial()
 	if got := do[*kmsg.MetadataResponse](known, 9, metadataOf(false, "orders")).Topics[0]; got.ErrorCode != 0 {
 		t.Fatalf("with the broker: %+v", got)
@@ -263,41 +253,10 @@ func TestMetadataWhileTheBrokerIsSilent(t *testing.T) {
 	}
 }
 
-// TestSilentBrokerThatMayHaveNoAuthorizer: while a node does not know whether its broker tells
-// clients apart, it shows them the other nodes, and writes nothing for them.
-func TestSilentBrokerThatMayHaveNoAuthorizer(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.BrokerJudges = func() bool { return false } })
-	f.createTopic("orders", 1, nil)
-	f.broker.Close()
-	c := f.dial()
-	for _, req := range []*kmsg.MetadataRequest{metadataOf(false, "orders"), kmsg.NewPtrMetadataRequest()} {
-		req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations = true, true
-		got := do[*kmsg.MetadataResponse](c, 9, req)
-		if len(got.Topics) != 1 || got.Topics[0].ErrorCode != 0 || len(got.Topics[0].Partitions) != 1 ||
-			got.Topics[0].AuthorizedOperations != client.AllTopicOperations || got.AuthorizedOperations != client.AllClusterOperations {
-			t.Errorf("Metadata: %+v", got)
-		}
-	}
-	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey = "g"
-	if got := do[*kmsg.FindCoordinatorResponse](c, 3, find); got.ErrorCode != 0 || got.NodeID != 1 {
-		t.Errorf("FindCoordinator: %+v", got)
-	}
-	if got := do[*kmsg.InitProducerIDResponse](c, 4, kmsg.NewPtrInitProducerIDRequest()); got.ErrorCode != 0 {
-		t.Errorf("InitProducerId: %+v", got)
-	}
-	if got := do[*kmsg.ProduceResponse](c, 9, produceTo("orders", 0, batchOf("a"))).Topics[0].Partitions[0].ErrorCode; got != kerr.NotLeaderForPartition.Code {
-		t.Errorf("Produce: code %d", got)
-	}
-	if got := do[*kmsg.CreateTopicsResponse](c, 5, newTopicOf("new", 1, 1)).Topics[0].ErrorCode; got != kerr.NotController.Code {
-		t.Errorf("CreateTopics: code %d", got)
-	}
-}
-
 // TestAutoCreateNeedsDescribe: to create a topic by Metadata needs DESCRIBE, too.
 func TestAutoCreateNeedsDescribe(t *testing.T) {
 	f := newFixture(t, nil)
-	f.judge(map[string]int32{"blind": 1 << 5, "sighted": 1<<5 | client.OpDescribe})
+	f.judge(map[string]int32{"blind": 1 << 5, "sighted": 1<<5 | rights.Describe})
 	got := do[*kmsg.MetadataResponse](f.dial(), 9, metadataOf(true, "blind", "sighted")).Topics
 	if got[0].ErrorCode != kerr.TopicAuthorizationFailed.Code || f.cluster.View().Topics["blind"] != nil {
 		t.Errorf("without DESCRIBE: %+v", got[0])

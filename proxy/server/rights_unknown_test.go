@@ -11,7 +11,7 @@ import (
 // If the broker does not say which topics a client may see, the whole request fails. Clients
 // take the error of one partition as final: franz-go never reads that partition again.
 func TestOffsetsWhileRightsAreUnknown(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.BrokerJudges = func() bool { return false } })
+	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
 	f.coordinateThere()
 	rows := groupRequests("g")

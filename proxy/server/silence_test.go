@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/proxy/rights"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"lockstep/proxy/client"
 )
 
 // hangs makes the fixture's broker leave Metadata unanswered while it is true. It
@@ -28,7 +28,7 @@ func (f *fixture) hangs() *atomic.Bool {
 func TestQuestionBehindAPollThatLostItsLeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 2, nil)
-	f.judge(map[string]int32{"orders": client.OpDescribe})
+	f.judge(map[string]int32{"orders": rights.Describe})
 	c := f.dial()
 	poll := fetchOf(longPoll, fetchPart{name: "orders"})
 	polled := c.send(poll)
@@ -53,7 +53,7 @@ func TestQuestionIsGivenUpThoughProducesWait(t *testing.T) {
 	f.createTopic("orders", 1, nil)
 	f.createTopic("payments", 1, nil)
 	hung := f.hangs()
-	f.judge(map[string]int32{"orders": client.AllTopicOperations, "payments": client.AllTopicOperations})
+	f.judge(map[string]int32{"orders": rights.AllOfTopic, "payments": rights.AllOfTopic})
 	held := make(chan func(), 4)
 	f.producer.setHold(func(_ appendCall, complete func()) { held <- complete })
 	c := f.dial()
@@ -88,7 +88,7 @@ func TestMetadataForClientsThatKnowTopics(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Limits.RightsTimeout = 50 * time.Millisecond })
 	f.createTopic("orders", 1, nil)
 	hung := f.hangs()
-	f.judge(map[string]int32{"orders": client.OpDescribe})
+	f.judge(map[string]int32{"orders": rights.Describe})
 	known, fresh := f.dial(), f.dial()
 	if got := do[*kmsg.MetadataResponse](known, 9, metadataOf(false, "orders")).Topics[0]; got.ErrorCode != 0 {
 		t.Fatalf("with the broker: %+v", got)
@@ -108,7 +108,7 @@ func TestMetadataForClientsThatKnowTopics(t *testing.T) {
 // They know topics, too.
 func TestMetadataForClientsThatWereShownTopics(t *testing.T) {
 	judges := new(atomic.Bool)
-	f := newFixture(t, func(c *Config) { c.BrokerJudges = judges.Load })
+	f := newFixture(t, func(c *Config) { c.BrokerAuthorizes = judges.Load })
 	f.createTopic("orders", 1, nil)
 	f.broker.Close()
 	c := f.dial()

@@ -84,6 +84,7 @@ type Conn struct {
 
 	mu            sync.Mutex
 	current       *link
+	dialled       int  // counts the links
 	authenticated bool // never dial again
 	closedBy      error
 	wg            sync.WaitGroup
@@ -121,6 +122,16 @@ func (u *Conn) Busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.passing || slices.ContainsFunc(l.pending, func(c *Call) bool { return !c.Question })
+}
+
+// Link returns the number of the live TCP connection, counted from 1, or 0 if there is none.
+func (u *Conn) Link() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.current == nil || u.current.isDead() {
+		return 0
+	}
+	return u.dialled
 }
 
 // newest returns the newest connection to the broker, which may be dead, or nil.
@@ -171,6 +182,7 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 		return nil, err
 	}
 	u.current = l
+	u.dialled++
 	u.wg.Go(func() {
 		l.readLoop()
 		u.mu.Lock()

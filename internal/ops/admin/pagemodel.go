@@ -107,7 +107,11 @@ type pageChange struct {
 
 func newPage(st view.Status, now time.Time) *page {
 	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
-	p.Problems, p.MoreProblems = atMost(st.Problems, maxPageProblems)
+	lines := slices.Clone(st.Problems)
+	for _, w := range st.Warnings {
+		lines = append(lines, "warning: "+w)
+	}
+	p.Problems, p.MoreProblems = atMost(lines, maxPageProblems)
 	leads := make(map[int32]int)
 	for _, g := range st.Groups {
 		leads[g.Leader]++

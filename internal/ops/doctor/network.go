@@ -76,6 +76,7 @@ func ReadableTokenCheck(listen string) Check {
 // Running is what a running node reports.
 type Running struct {
 	Problems   []string
+	Warnings   []string
 	Versions   map[int32]string         // of the nodes that are alive
 	Peers      map[int32]view.PeerReach // how other nodes see this one
 	ReachError string                   // why the node did not ask its peers
@@ -94,6 +95,9 @@ func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 		var out []Finding
 		for _, p := range st.Problems {
 			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operations.md, and lockstep status"})
+		}
+		for _, w := range st.Warnings {
+			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see docs/security.md"})
 		}
 		seen := make(map[string]int32)
 		for id, v := range st.Versions {

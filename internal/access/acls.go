@@ -1,0 +1,162 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/hostrules"
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+)
+
+const (
+	// aclsValid is how long the node judges by ACLs that it cannot read again.
+	aclsValid = time.Minute
+	// aclsWait is how long a client waits for the first comparison with a broker that has come up.
+	aclsWait = 2 * time.Second
+	// maxNamed is how many ACLs or users a finding names.
+	maxNamed = 5
+)
+
+// knownACLs is the result of a comparison. It is immutable.
+type knownACLs struct {
+	hosts *hostrules.Rules // nil if the broker's ACLs are not known
+	read  time.Time
+	run   <-chan struct{} // closed when the broker goes down: it may come back from a backup
+
+	problems, warnings []string
+}
+
+func (k *knownACLs) valid() bool {
+	return k != nil && k.hosts != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
+}
+
+// HostRules returns the broker's ACLs once it has those of the catalog, and nil otherwise. Until
+// then its yes may rest on an ACL that was deleted, or on the lack of one.
+func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
+	if k := a.acls.Get(); k.valid() {
+		return k.hosts
+	}
+	ctx, cancel := context.WithTimeout(ctx, aclsWait)
+	defer cancel()
+	for {
+		k, changed := a.acls.Changed()
+		switch {
+		case k.valid():
+			return k.hosts
+		case !a.cfg.BrokerUp():
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
+func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, run <-chan struct{}) error {
+	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
+		return nil
+	}
+	known := &knownACLs{read: time.Now(), run: run}
+	acls, err := []kafkawire.ACL(nil), broker.ErrNoAuthorizer
+	if !a.cfg.NoACLs {
+		acls, err = a.cfg.Broker.ACLs(ctx)
+	}
+	switch {
+	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
+		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
+			a.warnOnce("this node's broker takes no ACLs, other brokers' do", "error", err,
+				"next", "give every broker the same authorizer (authorizer.class.name)")
+			known.warnings = []string{"its broker takes no ACLs, and the cluster has some: give every broker the same authorizer (authorizer.class.name)"}
+		}
+		err = nil
+	case err == nil:
+		acls, err = a.changeACLs(ctx, want, acls)
+	}
+	if err == nil {
+		known.hosts, known.warnings = hostrules.New(acls), append(known.warnings, hostWarnings(acls)...)
+	} else if broker.IsPermanent(err) && !a.acls.Get().valid() {
+		known.problems = []string{fmt.Sprintf("it serves no client, because it cannot read its broker's ACLs (%v): "+
+			"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)}
+	} else {
+		return err
+	}
+	a.acls.Set(known)
+	return err
+}
+
+// changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
+// another, the client always has one. It returns the broker's ACLs afterwards.
+func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL) ([]kafkawire.ACL, error) {
+	has := make(map[kafkawire.ACL]bool, len(acls))
+	for _, acl := range acls {
+		has[acl] = true
+	}
+	var create, remove []kafkawire.ACL
+	for _, acl := range byRevision(want.ACLs) {
+		switch gone := want.ACLs[acl].Deleted; {
+		case gone && has[acl]:
+			remove = append(remove, acl)
+			delete(has, acl)
+		case !gone && !has[acl]:
+			create = append(create, acl)
+			has[acl] = true
+		}
+	}
+	refused := func(acl kafkawire.ACL, err error) {
+		if delete(has, acl); want.ACLs[acl].Deleted {
+			has[acl] = true
+		}
+		a.warnOnce("this node's broker refuses an ACL that the others have", "resource", acl.Name, "principal", acl.Principal, "error", err,
+			"next", "compare the brokers' releases")
+	}
+	if len(create) > 0 {
+		if err := a.cfg.Broker.CreateACLs(ctx, create, refused); err != nil {
+			return nil, err
+		}
+	}
+	if len(remove) > 0 {
+		if err := a.cfg.Broker.DeleteACLs(ctx, remove, refused); err != nil {
+			return nil, err
+		}
+	}
+	if len(create)+len(remove) > 0 {
+		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
+	}
+	return slices.Collect(maps.Keys(has)), nil
+}
+
+// hostWarnings names the ACLs that do not mean behind a node what they mean to Kafka.
+func hostWarnings(acls []kafkawire.ACL) []string {
+	var named []string
+	for _, acl := range acls {
+		if hostrules.Problem(acl) != "" {
+			named = append(named, acl.String())
+		}
+	}
+	if len(named) == 0 {
+		return nil
+	}
+	return []string{"its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: " +
+		some(named) + "; replace them with ACLs for host *"}
+}
+
+// some lists the first of names.
+func some(names []string) string {
+	slices.Sort(names)
+	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
+	if more := len(names) - maxNamed; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

@@ -1,0 +1,70 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// enforceQuotas first gives this node's own connections a very high quota. Otherwise a quota
+// for all clients could slow down the applier.
+func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
+	if len(want.Quotas) == 0 {
+		return nil
+	}
+	has, err := a.cfg.Broker.Quotas(ctx)
+	if errors.Is(err, broker.ErrUnsupported) {
+		a.warnOnce("this node's broker takes no quotas, other brokers' do", "error", err, "next", "compare the brokers' releases")
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	unlimited := a.ownQuotas()
+	var own, clients []kafkawire.QuotaChange
+	for _, q := range unlimited {
+		if v, ok := has[q]; !ok || v != broker.NoLimit {
+			own = append(own, kafkawire.QuotaChange{Quota: q, Value: broker.NoLimit})
+		}
+	}
+	for _, q := range byRevision(want.Quotas) {
+		rule := want.Quotas[q]
+		if slices.Contains(unlimited, q) {
+			continue
+		}
+		if v, ok := has[q]; ok == rule.Deleted || ok && v != rule.Value {
+			clients = append(clients, kafkawire.QuotaChange{Quota: q, Delete: rule.Deleted, Value: rule.Value})
+		}
+	}
+	refused := func(q kafkawire.Quota, err error) {
+		a.warnOnce("this node's broker refuses a quota that the others have", "user", q.User, "client-id", q.Client, "error", err,
+			"next", "compare the brokers' releases")
+	}
+	for _, changes := range [][]kafkawire.QuotaChange{own, clients} {
+		if len(changes) == 0 {
+			continue
+		}
+		if err := a.cfg.Broker.AlterQuotas(ctx, changes, refused); err != nil {
+			return err
+		}
+	}
+	if len(clients) > 0 {
+		a.log.Info("changed the broker's quotas", "changed", len(clients), "revision", want.Revision)
+	}
+	return nil
+}
+
+// ownQuotas returns the quotas of this node's own connections, set as soon as there is any quota.
+// The quota of a user and client id takes precedence over all others (ClientQuotaManager).
+func (a *Enforcer) ownQuotas() (own []kafkawire.Quota) {
+	user := cmp.Or(a.cfg.User, broker.Anonymous)
+	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"} {
+		own = append(own, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: user, ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
+	}
+	return own
+}

@@ -1,0 +1,219 @@
+// Package hostrules judges the ACLs that name a host. A broker sees every client at its node's
+// address, so it applies these ACLs to all clients or to none. The rules here only take away from
+// what the broker allows:
+//
+//   - A DENY applies to the clients at its host, as in Kafka.
+//   - An ALLOW for another host may be the reason for the broker's yes, because the address at
+//     which the broker sees the node is not known. That yes counts only if an ALLOW that does
+//     apply to the client covers the same.
+//
+// No broker tells who its super users are, so the rules bind them too.
+package hostrules
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+const (
+	anyHost      = "*"
+	anyName      = "*"
+	anyPrincipal = "User:*"
+)
+
+// Client is who asks.
+type Client struct {
+	Addr      netip.Addr
+	Principal string // such as User:alice; empty if the broker does not tell, and then it may be any
+}
+
+// Rules are a broker's ACLs. They are immutable. The zero value has none that names a host.
+type Rules struct {
+	byResource map[resource][]rule
+	prefixes   []int // the lengths of prefixed names, ascending
+	writers    []rule
+}
+
+type resource struct {
+	kind     kmsg.ACLResourceType
+	name     string
+	prefixed bool
+}
+
+type rule struct {
+	resource
+	principal string
+	host      string
+	denies    netip.Prefix // the hosts of a DENY; not valid if its host is no address
+	allow     bool
+	ops       int32 // as bits of Kafka's authorized operations
+}
+
+// NamesHost reports whether an ACL is for some hosts only.
+func NamesHost(acl kafkawire.ACL) bool { return acl.Host != anyHost }
+
+// New returns the rules of a broker that has these ACLs.
+func New(acls []kafkawire.ACL) *Rules {
+	r := new(Rules)
+	if !slices.ContainsFunc(acls, NamesHost) {
+		return r
+	}
+	r.byResource = make(map[resource][]rule)
+	for _, acl := range acls {
+		u := newRule(acl)
+		if !u.allow && !u.denies.IsValid() {
+			continue // the broker judges it for every client, or it matches none
+		}
+		r.byResource[u.resource] = append(r.byResource[u.resource], u)
+		if u.prefixed {
+			r.prefixes = append(r.prefixes, len(u.name))
+		}
+		if u.allow && u.ops&producing(u.kind) != 0 {
+			r.writers = append(r.writers, u)
+		}
+	}
+	slices.Sort(r.prefixes)
+	r.prefixes = slices.Compact(r.prefixes)
+	return r
+}
+
+func newRule(acl kafkawire.ACL) rule {
+	u := rule{principal: acl.Principal, host: acl.Host, denies: hostsOf(acl.Host), allow: acl.Permission == int8(kmsg.ACLPermissionTypeAllow),
+		resource: resource{kmsg.ACLResourceType(acl.Resource), acl.Name, acl.Pattern == int8(kmsg.ACLResourcePatternTypePrefixed)}}
+	op := kmsg.ACLOperation(acl.Operation)
+	u.ops = bit(op)
+	switch { // StandardAuthorizerData.findResult
+	case op == kmsg.ACLOperationAll:
+		u.ops = -1
+	case !u.allow:
+	case op == kmsg.ACLOperationRead, op == kmsg.ACLOperationWrite, op == kmsg.ACLOperationDelete, op == kmsg.ACLOperationAlter:
+		u.ops |= bit(kmsg.ACLOperationDescribe)
+	case op == kmsg.ACLOperationAlterConfigs:
+		u.ops |= bit(kmsg.ACLOperationDescribeConfigs)
+	}
+	return u
+}
+
+func bit(op kmsg.ACLOperation) int32 { return 1 << (uint8(op) & 31) }
+
+// hostsOf reads an address or a network, in any notation: a DENY that matches too much is safe.
+func hostsOf(host string) netip.Prefix {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		addr = plain(addr)
+		return netip.PrefixFrom(addr, addr.BitLen())
+	}
+	network, _ := netip.ParsePrefix(host) // not valid if it is a name
+	return network
+}
+
+func plain(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }
+
+// javaText writes an address as InetAddress.getHostAddress does. Kafka compares hosts as text.
+func javaText(addr netip.Addr) string {
+	if !addr.Is6() {
+		return addr.String()
+	}
+	b, groups := addr.As16(), make([]string, 8)
+	for i := range groups {
+		groups[i] = fmt.Sprintf("%x", int(b[2*i])<<8|int(b[2*i+1]))
+	}
+	return strings.Join(groups, ":")
+}
+
+// None reports whether no ACL names a host.
+func (r *Rules) None() bool { return r.byResource == nil }
+
+// Barred returns the operations on a resource for which the broker's yes does not count, as bits
+// of Kafka's authorized operations.
+func (r *Rules) Barred(c Client, kind kmsg.ACLResourceType, name string) (barred int32) {
+	addr := plain(c.Addr)
+	host := javaText(addr)
+	var elsewhere []*rule
+	granted := make(map[string]int32) // by principal
+	r.each(kind, name, func(u *rule) {
+		switch {
+		case !c.mayBe(u.principal):
+		case !u.allow:
+			if !addr.IsValid() || u.denies.Contains(addr) {
+				barred |= u.ops
+			}
+		case u.host == anyHost || u.host == host:
+			granted[u.principal] |= u.ops
+		default:
+			elsewhere = append(elsewhere, u)
+		}
+	})
+	for _, u := range elsewhere {
+		barred |= u.ops &^ (granted[u.principal] | granted[c.Principal] | granted[anyPrincipal])
+	}
+	return barred
+}
+
+func (c Client) mayBe(principal string) bool {
+	return c.Principal == "" || principal == c.Principal || principal == anyPrincipal
+}
+
+// each calls f for the rules that apply to a resource.
+func (r *Rules) each(kind kmsg.ACLResourceType, name string, f func(*rule)) {
+	visit := func(res resource) {
+		rules := r.byResource[res]
+		for i := range rules {
+			f(&rules[i])
+		}
+	}
+	visit(resource{kind, name, false})
+	visit(resource{kind, anyName, false})
+	for _, n := range r.prefixes {
+		if n > len(name) {
+			return
+		}
+		visit(resource{kind, name[:n], true})
+	}
+}
+
+// producing returns the operation by which a kind of resource grants a producer id.
+func producing(kind kmsg.ACLResourceType) int32 {
+	switch kind {
+	case kmsg.ACLResourceTypeTopic:
+		return bit(kmsg.ACLOperationWrite)
+	case kmsg.ACLResourceTypeCluster:
+		return bit(kmsg.ACLOperationIdempotentWrite)
+	}
+	return 0
+}
+
+// BarsProducerID reports whether the broker's yes to a producer id does not count. That needs
+// IDEMPOTENT_WRITE on the cluster, or WRITE on any topic.
+func (r *Rules) BarsProducerID(c Client) bool {
+	granted := false
+	for _, u := range r.writers {
+		if c.mayBe(u.principal) {
+			if r.Barred(c, u.kind, u.name)&producing(u.kind) == 0 {
+				return false
+			}
+			granted = true
+		}
+	}
+	// Without any grant the client is a super user, or the broker allows what has no ACL.
+	return granted || r.Barred(c, kmsg.ACLResourceTypeTopic, anyName)&bit(kmsg.ACLOperationWrite) != 0
+}
+
+// Problem says why an ACL cannot have its meaning behind a node, "" if it can.
+func Problem(acl kafkawire.ACL) string {
+	const why = "the broker sees every client at its node's address"
+	hosts := hostsOf(acl.Host)
+	switch {
+	case !NamesHost(acl):
+	case acl.Permission == int8(kmsg.ACLPermissionTypeAllow):
+		return "an ACL that allows one host cannot be enforced: " + why + ". Allow host *, and deny hosts or use a firewall"
+	case hosts.Contains(netip.AddrFrom4([4]byte{127, 0, 0, 1})), hosts.Contains(netip.IPv6Loopback()):
+		return "an ACL that denies the loopback address would deny every host: " + why + ". Deny host *, or another address"
+	}
+	return ""
+}

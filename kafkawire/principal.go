@@ -1,0 +1,24 @@
+package kafkawire
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// WhoAmI returns a request whose answer names the connection's principal, and that changes nothing.
+// It asks for a delegation token with a renewer that is no user. Kafka refuses that before it
+// looks whether it has tokens at all, and names the owner (KafkaApis.handleCreateTokenRequest).
+func WhoAmI() *kmsg.CreateDelegationTokenRequest {
+	return &kmsg.CreateDelegationTokenRequest{Version: 1, MaxLifetimeMillis: 1,
+		Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Nobody", PrincipalName: "nobody"}}}
+}
+
+// YouAre reads the answer to WhoAmI: a principal such as User:alice, or "". Other errors than
+// these two name User:ANONYMOUS, whoever asks.
+func YouAre(resp *kmsg.CreateDelegationTokenResponse) string {
+	told := resp.ErrorCode == kerr.InvalidPrincipalType.Code || resp.ErrorCode == kerr.DelegationTokenRequestNotAllowed.Code
+	if !told || resp.PrincipalType == "" {
+		return ""
+	}
+	return resp.PrincipalType + ":" + resp.PrincipalName
+}

@@ -1,0 +1,128 @@
+package rights
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+)
+
+// noTopics is a Metadata request about nothing, which needs no right. Null would be all topics.
+func noTopics() *kmsg.MetadataRequest {
+	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+}
+
+// errNotLoggedIn is the cause when the broker refuses a client that has begun to authenticate.
+var errNotLoggedIn = errors.New("authentication is not finished")
+
+// Admitted returns why the broker does not answer this client at all, or nil.
+func (j Judge) Admitted(ctx context.Context) error {
+	resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
+	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
+		// An empty answer is Kafka's ILLEGAL_SASL_STATE, for which Metadata has no place.
+		return errNotLoggedIn
+	}
+	return err
+}
+
+// ClusterOperations returns what the client may do with the cluster: nothing without DESCRIBE, and
+// NoOperations if the broker's answer does not tell.
+func (j Judge) ClusterOperations(ctx context.Context) (Operations, error) {
+	if !j.Authorizes {
+		return AllOfCluster, nil
+	}
+	now := time.Now()
+	allowed, ok := j.cluster.get(struct{}{}, now)
+	if !ok {
+		req := noTopics()
+		req.IncludeClusterAuthorizedOperations = true
+		resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, req)
+		if err != nil {
+			return NoOperations, j.unknown(err).cause
+		}
+		if allowed = resp.AuthorizedOperations; allowed == NoOperations {
+			return NoOperations, nil
+		}
+		j.cluster.put(struct{}{}, allowed, now)
+	}
+	hosts := j.Hosts(ctx)
+	if hosts.cause != nil {
+		return NoOperations, hosts.cause
+	}
+	if allowed &^= hosts.barred(kmsg.ACLResourceTypeCluster, ClusterName); allowed&Describe == 0 {
+		return 0, nil
+	}
+	return allowed, nil
+}
+
+// DescribeCluster asks for DESCRIBE on the cluster.
+func (j Judge) DescribeCluster(ctx context.Context) Verdict {
+	switch allowed, err := j.ClusterOperations(ctx); {
+	case err != nil:
+		return Verdict{cause: err}
+	case allowed == NoOperations:
+		return j.unknown(errLeftOut)
+	case allowed&Describe == 0:
+		return noCluster
+	}
+	return yes
+}
+
+// AlterCluster asks for ALTER on the cluster. Clients that may not DESCRIBE it are not told its
+// operations, so the question is that of AlterACLs, which needs the same right.
+func (j Judge) AlterCluster(ctx context.Context) Verdict {
+	if !j.Authorizes {
+		return yes
+	}
+	v := j.AlterACLs(ctx)
+	if v.No() && v.refusal.Code == kerr.SecurityDisabled.Code { // there is no authorizer
+		return j.Hosts(ctx).Cluster(Alter)
+	}
+	return v
+}
+
+// noSuchName is a name that no topic, principal or host can have.
+const noSuchName = "\x00lockstep"
+
+// AlterACLs asks whether the client may alter ACLs. No such request only validates, so the broker
+// is asked to delete an ACL that does not exist: it first checks the right to ALTER the cluster,
+// and says whether it has ACLs at all.
+func (j Judge) AlterACLs(ctx context.Context) Verdict {
+	name := noSuchName
+	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, 1, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: &name, Host: &name, Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny}}})
+	switch {
+	case err != nil:
+		return j.unknown(err)
+	case len(resp.Results) != 1:
+		return j.unknown(errLeftOut)
+	}
+	r := resp.Results[0]
+	if r.ErrorCode == kerr.SecurityDisabled.Code {
+		return Verdict{refusal: proxy.ReadError(r.ErrorCode, r.ErrorMessage)}
+	}
+	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(Alter))
+}
+
+// DescribeBrokers asks for DESCRIBE_CONFIGS on the cluster. The broker is asked for none of the
+// settings that all brokers have in common.
+func (j Judge) DescribeBrokers(ctx context.Context) Verdict {
+	if !j.Authorizes {
+		return yes
+	}
+	resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, j, 1, &kmsg.DescribeConfigsRequest{
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: []string{}}}})
+	switch {
+	case err != nil:
+		return j.unknown(err)
+	case len(resp.Resources) != 1:
+		return j.unknown(errLeftOut)
+	}
+	r := resp.Resources[0]
+	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(DescribeConfigs))
+}

@@ -1,0 +1,112 @@
+package rights
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+type groupRight struct {
+	op    Operations
+	group string
+}
+
+// The broker checks the right first, also if its own coordinator is not ready (KafkaApis,
+// GroupCoordinatorService). It may have a consumer group of that name, from before the adoption.
+var (
+	afterGroup     = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.InvalidGroupID, kerr.GroupIDNotFound}
+	afterHeartbeat = append([]*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress}, afterGroup...)
+	afterDelete    = append([]*kerr.Error{kerr.NonEmptyGroup}, afterGroup...)
+)
+
+// Group asks whether the client may Read, Describe or Delete a consumer group.
+func (j Judge) Group(ctx context.Context, op Operations, name string) Verdict {
+	if !j.Authorizes {
+		return yes
+	}
+	return j.Groups(ctx, op, []string{name}).Of(name)
+}
+
+// Groups is Group for several. It stops asking when the broker is silent.
+func (j Judge) Groups(ctx context.Context, op Operations, names []string) Verdicts {
+	if !j.Authorizes {
+		return allYes
+	}
+	now := time.Now()
+	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	var missing []string
+	for _, name := range distinct(names) {
+		if _, ok := j.groups.get(groupRight{op, name}, now); ok {
+			vs.each[name] = yes
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	if err := j.askGroups(ctx, op, missing, vs.each); err != nil {
+		vs.rest = j.unknown(err)
+	}
+	for _, name := range missing {
+		if vs.each[name].yes && len(name) <= maxNameBytes {
+			j.groups.put(groupRight{op, name}, struct{}{}, now)
+		}
+	}
+	if len(vs.each) > 0 {
+		hosts := j.Hosts(ctx)
+		for name, v := range vs.each {
+			vs.each[name] = v.and(hosts.Group(op, name))
+		}
+	}
+	return vs
+}
+
+// askGroups fills in the broker's verdicts, as far as it answers.
+func (j Judge) askGroups(ctx context.Context, op Operations, names []string, verdicts map[string]Verdict) error {
+	if op == Describe && len(names) > 0 {
+		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names})
+		if err != nil {
+			return err
+		}
+		for _, g := range resp.Groups {
+			verdicts[g.Group] = j.read(g.ErrorCode, nil, afterGroup)
+		}
+		return nil
+	}
+	for _, name := range names {
+		if op == Delete { // of no topic, so that nothing is deleted
+			resp, err := ask[*kmsg.OffsetDeleteResponse](ctx, j, 0, &kmsg.OffsetDeleteRequest{Group: name})
+			if err != nil {
+				return err
+			}
+			verdicts[name] = j.read(resp.ErrorCode, nil, afterDelete)
+			continue
+		}
+		resp, err := ask[*kmsg.HeartbeatResponse](ctx, j, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
+		if err != nil {
+			return err
+		}
+		verdicts[name] = j.read(resp.ErrorCode, nil, afterHeartbeat)
+	}
+	return nil
+}
+
+// GroupOperations returns all that the client may do with consumer groups, to show it. It grants
+// nothing. A consumer group is NoOperations if the broker does not say.
+func (j Judge) GroupOperations(ctx context.Context, names []string) func(name string) Operations {
+	allowed := make(map[string]Operations, len(names))
+	resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names, IncludeAuthorizedOperations: true})
+	if hosts := j.Hosts(ctx); err != nil {
+		j.Broker.NoteBroker(err)
+	} else if hosts.cause == nil {
+		for _, g := range resp.Groups {
+			allowed[g.Group] = g.AuthorizedOperations &^ (hosts.barred(kmsg.ACLResourceTypeGroup, g.Group) &^ NoOperations)
+		}
+	}
+	return func(name string) Operations {
+		if ops, ok := allowed[name]; ok {
+			return ops
+		}
+		return NoOperations
+	}
+}

@@ -1,0 +1,137 @@
+package rights
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/hostrules"
+	"lockstep/kafkawire"
+	"lockstep/proxy/upstream"
+)
+
+// ClusterName is the only name of a cluster in ACLs (Resource.CLUSTER_NAME).
+const ClusterName = "kafka-cluster"
+
+// errACLsUnknown is the cause while the broker may lack ACLs of the cluster, or have some that name
+// hosts.
+var errACLsUnknown = fmt.Errorf("%w: the node has not compared the broker's ACLs with the cluster's yet", upstream.ErrLost)
+
+// Hosts judges a client by its address, which the broker does not see. The questions of a Judge
+// include it. It is enough by itself for requests that the broker is sent and answers.
+type Hosts struct {
+	rules  *hostrules.Rules // nil if no ACL names a host
+	client hostrules.Client
+	cause  error // why nothing can be said
+}
+
+// Ready returns an error until the broker has the cluster's ACLs and users.
+func (j Judge) Ready(ctx context.Context) error {
+	if j.Authorizes && j.HostRules(ctx) == nil {
+		return errACLsUnknown
+	}
+	return nil
+}
+
+// Hosts returns the verdicts of the ACLs that name hosts.
+func (j Judge) Hosts(ctx context.Context) Hosts {
+	if !j.Authorizes {
+		return Hosts{}
+	}
+	rules := j.HostRules(ctx)
+	switch {
+	case rules == nil:
+		return Hosts{cause: j.unknown(errACLsUnknown).cause}
+	case rules.None():
+		return Hosts{}
+	}
+	principal, err := j.Principal(ctx)
+	if err != nil {
+		return Hosts{cause: j.unknown(err).cause}
+	}
+	return Hosts{rules: rules, client: hostrules.Client{Addr: j.Addr, Principal: principal}}
+}
+
+// Principal returns who the client is to the broker's authorizer, such as User:alice, by the
+// broker's own mapping rules. It is empty if the broker has no way to tell.
+func (j Judge) Principal(ctx context.Context) (string, error) {
+	if j.principal != nil {
+		return *j.principal, nil
+	}
+	if !j.Offered(kmsg.CreateDelegationToken) {
+		return "", nil
+	}
+	req := kafkawire.WhoAmI()
+	resp, err := ask[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
+	if err != nil {
+		return "", err
+	}
+	principal := kafkawire.YouAre(resp)
+	j.principal = &principal
+	return principal, nil
+}
+
+// None reports whether every verdict is yes.
+func (h Hosts) None() bool { return h.rules == nil && h.cause == nil }
+
+// Topic returns the verdict about operations on a topic.
+func (h Hosts) Topic(ops Operations, name string) Verdict {
+	return h.verdict(h.barred(kmsg.ACLResourceTypeTopic, name)&ops != 0, noTopic)
+}
+
+// Group returns the verdict about operations on a consumer group.
+func (h Hosts) Group(ops Operations, name string) Verdict {
+	return h.verdict(h.barred(kmsg.ACLResourceTypeGroup, name)&ops != 0, noGroup)
+}
+
+// Cluster returns the verdict about operations on the cluster.
+func (h Hosts) Cluster(ops Operations) Verdict {
+	return h.verdict(h.barred(kmsg.ACLResourceTypeCluster, ClusterName)&ops != 0, noCluster)
+}
+
+// Settings returns the verdict about DescribeConfigs or AlterConfigs on a resource.
+func (h Hosts) Settings(op Operations, kind kmsg.ConfigResourceType, name string) Verdict {
+	switch {
+	case kind == kmsg.ConfigResourceTypeTopic:
+		return h.Topic(op, name)
+	case kind == kmsg.ConfigResourceTypeGroupConfig:
+		return h.Group(op, name)
+	case kind == kmsg.ConfigResourceTypeBrokerLogger && op == AlterConfigs: // releases differ in which they require
+		return h.Cluster(op | ClusterAction)
+	}
+	return h.Cluster(op)
+}
+
+func (h Hosts) transaction(op Operations, id string) Verdict {
+	return h.verdict(h.barred(kmsg.ACLResourceTypeTransactionalId, id)&op != 0, noTransaction)
+}
+
+func (h Hosts) producerID() Verdict {
+	return h.verdict(h.rules != nil && h.rules.BarsProducerID(h.client), noCluster)
+}
+
+func (h Hosts) barred(kind kmsg.ACLResourceType, name string) Operations {
+	if h.rules == nil {
+		return 0
+	}
+	return h.rules.Barred(h.client, kind, name)
+}
+
+func (h Hosts) verdict(barred bool, refusal Verdict) Verdict {
+	switch {
+	case h.cause != nil:
+		return Verdict{cause: h.cause}
+	case barred:
+		return refusal
+	}
+	return yes
+}
+
+// and is yes if both are. A no comes before an unknown.
+func (v Verdict) and(o Verdict) Verdict {
+	if v.yes || !v.No() && o.No() {
+		return o
+	}
+	return v
+}

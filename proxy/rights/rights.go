@@ -1,0 +1,244 @@
+// Package rights decides what a client may do. Nothing else in the node reads a broker's answer for
+// a permission.
+//
+// The node changes and answers with its own rights, so it first asks the broker. It asks on the
+// client's own connection, where the authorizer knows the client, by requests that change nothing.
+// Each question lists the codes that Kafka gives only after it has granted the right. Those are a
+// yes, and the authorization error is a no. Silence and every other code grant nothing.
+package rights
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/hostrules"
+	"lockstep/proxy"
+	"lockstep/proxy/upstream"
+)
+
+// Operations are bits of Kafka's authorized operations.
+type Operations = int32
+
+// The operations.
+const (
+	Read            Operations = 1 << 3
+	Write           Operations = 1 << 4
+	Create          Operations = 1 << 5
+	Delete          Operations = 1 << 6
+	Alter           Operations = 1 << 7
+	Describe        Operations = 1 << 8
+	ClusterAction   Operations = 1 << 9
+	DescribeConfigs Operations = 1 << 10
+	AlterConfigs    Operations = 1 << 11
+	IdempotentWrite Operations = 1 << 12
+
+	// NoOperations stands in answers that were not asked for operations.
+	NoOperations Operations = -1 << 31
+
+	// AllOfTopic and AllOfCluster are what Kafka answers without an authorizer
+	// (AclEntry.supportedOperations).
+	AllOfTopic   = Read | Write | Create | Delete | Alter | Describe | DescribeConfigs | AlterConfigs
+	AllOfCluster = Create | Alter | Describe | ClusterAction | DescribeConfigs | AlterConfigs | IdempotentWrite
+)
+
+// Broker is the client's own connection to the broker.
+type Broker interface {
+	// AskRights sends a request that has its version, and returns the answer.
+	AskRights(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
+	// NoteBroker is told why a question has no answer.
+	NoteBroker(err error)
+}
+
+// Client is a client's connection, with what the broker has said about it. The connection's reader
+// owns it.
+type Client struct {
+	Addr netip.Addr
+
+	// HostRules returns the broker's ACLs, nil if the node does not know them before ctx ends.
+	HostRules func(ctx context.Context) *hostrules.Rules
+	// Offered reports whether the broker has an API.
+	Offered func(kmsg.Key) bool
+
+	memory
+}
+
+// Judge decides about one request.
+type Judge struct {
+	*Client
+	Broker Broker
+
+	// Authorizes says that the broker may have an authorizer. Without one, every client may do
+	// everything.
+	Authorizes bool
+}
+
+// A Verdict is yes, no or unknown. The zero value is unknown.
+type Verdict struct {
+	yes     bool
+	refusal *proxy.KafkaError
+	cause   error
+}
+
+var yes = Verdict{yes: true}
+
+// The refusals of the node's own, in Kafka's words.
+var (
+	noTopic       = Verdict{refusal: proxy.ReadError(kerr.TopicAuthorizationFailed.Code, nil)}
+	noGroup       = Verdict{refusal: proxy.ReadError(kerr.GroupAuthorizationFailed.Code, nil)}
+	noCluster     = Verdict{refusal: proxy.ReadError(kerr.ClusterAuthorizationFailed.Code, nil)}
+	noTransaction = Verdict{refusal: proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)}
+)
+
+// errLeftOut is the cause when the broker's answer lacks what it was asked about.
+var errLeftOut = fmt.Errorf("%w: it does not say what the client may do", upstream.ErrGarbage)
+
+// ErrNotSaid is a client's error when the broker does not say what the client may do. Another
+// node's broker may.
+var ErrNotSaid = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker cannot be asked whether this is allowed; try another node"}
+
+// Yes reports whether the client has the right.
+func (v Verdict) Yes() bool { return v.yes }
+
+// No reports whether the client is known to lack the right.
+func (v Verdict) No() bool { return v.refusal != nil }
+
+// Unknown returns why the verdict is neither yes nor no, or nil.
+func (v Verdict) Unknown() error {
+	if v.yes || v.refusal != nil || v.cause != nil {
+		return v.cause
+	}
+	return errLeftOut
+}
+
+// Code returns 0 for yes, Kafka's error for no, and else unsure. It comes before every other error:
+// those tell what exists.
+func (v Verdict) Code(unsure *kerr.Error) int16 {
+	switch {
+	case v.yes:
+		return 0
+	case v.No():
+		return v.refusal.Code
+	}
+	return unsure.Code
+}
+
+// Problem is Code with a text, and with ErrNotSaid.
+func (v Verdict) Problem() *proxy.KafkaError {
+	if v.yes || v.No() {
+		return v.refusal
+	}
+	return ErrNotSaid
+}
+
+// Verdicts are about several names. A name that was not asked about is unknown.
+type Verdicts struct {
+	each map[string]Verdict
+	rest Verdict
+}
+
+var allYes = Verdicts{rest: yes}
+
+// Of returns the verdict about a name.
+func (vs Verdicts) Of(name string) Verdict {
+	if v, ok := vs.each[name]; ok {
+		return v
+	}
+	return vs.rest
+}
+
+// Unknown returns why the verdict about one of the names is unknown, or nil.
+func (vs Verdicts) Unknown(names []string) error {
+	for _, name := range names {
+		if err := vs.Of(name).Unknown(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsRefusal reports whether an error code tells a client that it lacks a right.
+func IsRefusal(code int16) bool {
+	return has(code, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed)
+}
+
+func has(code int16, codes ...*kerr.Error) bool {
+	return slices.ContainsFunc(codes, func(e *kerr.Error) bool { return e.Code == code })
+}
+
+// read turns the code of an answer into a verdict. granted are the errors that Kafka gives only
+// after it has checked the right.
+func (j Judge) read(code int16, message *string, granted []*kerr.Error) Verdict {
+	switch {
+	case code == 0 || has(code, granted...):
+		return yes
+	case IsRefusal(code):
+		return Verdict{refusal: proxy.ReadError(code, message)}
+	}
+	return j.unknown(unclear(code))
+}
+
+// unclear is the cause when a code says nothing of rights. An authorizer that throws is
+// UNKNOWN_SERVER_ERROR, a login that is not finished ILLEGAL_SASL_STATE.
+func unclear(code int16) error {
+	return fmt.Errorf("%w: error code %d to the question what the client may do", upstream.ErrGarbage, code)
+}
+
+func (j Judge) unknown(cause error) Verdict {
+	j.Broker.NoteBroker(cause)
+	return Verdict{cause: cause}
+}
+
+func ask[T kmsg.Response](ctx context.Context, j Judge, version int16, req kmsg.Request) (T, error) {
+	req.SetVersion(version)
+	got, err := j.Broker.AskRights(ctx, req)
+	resp, ok := got.(T)
+	if err == nil && !ok {
+		err = errLeftOut
+	}
+	return resp, err
+}
+
+const (
+	// Lifetime is how long a connection remembers an answer: a right that is withdrawn ends
+	// within that time.
+	Lifetime = 5 * time.Second
+
+	maxRemembered = 4096 // answers of each kind
+	maxNameBytes  = 255  // of a name that is remembered
+)
+
+// memory is what the broker has said about a client.
+type memory struct {
+	topics    remembered[string, operations]
+	groups    remembered[groupRight, struct{}] // rights that the client has
+	cluster   remembered[struct{}, Operations]
+	principal *string // nil until the broker was asked
+}
+
+// Forget is called when the client may have become another one.
+func (c *Client) Forget() { c.memory = memory{} }
+
+type remembered[K comparable, V any] map[K]timed[V]
+
+type timed[V any] struct {
+	value V
+	asked time.Time
+}
+
+func (m remembered[K, V]) get(k K, now time.Time) (V, bool) {
+	t, ok := m[k]
+	return t.value, ok && now.Sub(t.asked) < Lifetime
+}
+
+func (m *remembered[K, V]) put(k K, v V, asked time.Time) {
+	if _, known := (*m)[k]; *m == nil || !known && len(*m) >= maxRemembered {
+		*m = make(remembered[K, V])
+	}
+	(*m)[k] = timed[V]{v, asked}
+}

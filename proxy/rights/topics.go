@@ -1,0 +1,224 @@
+package rights
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+// operations is what a client may do with a topic.
+type operations struct {
+	allowed Operations
+	code    int16 // the error that came with them
+}
+
+// known reports whether the broker has told the rights. Kafka tells those on missing topics, too.
+func (o operations) known() bool {
+	return o.code == kerr.TopicAuthorizationFailed.Code ||
+		o.allowed != NoOperations && (o.code == 0 || has(o.code, kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable, kerr.InvalidTopicException))
+}
+
+// Topics is what a client may do with some topics.
+type Topics struct {
+	open    bool // there is no authorizer
+	allowed map[string]Operations
+	cause   error // why topics are missing from allowed
+}
+
+// May returns the verdict about an operation on one of the topics.
+func (t Topics) May(op Operations, name string) Verdict {
+	switch allowed, known := t.allowed[name]; {
+	case t.open, known && allowed&op != 0:
+		return yes
+	case known:
+		return noTopic
+	}
+	return Verdict{cause: t.cause}
+}
+
+// MayAll is May for several topics together: no if one is refused, yes if all are granted.
+func (t Topics) MayAll(op Operations, names []string) Verdict {
+	all := yes
+	for _, name := range names {
+		all = all.and(t.May(op, name))
+	}
+	return all
+}
+
+// Unknown returns why the rights on one of the topics are not known, or nil.
+func (t Topics) Unknown() error { return t.cause }
+
+// Operations returns all that the client may do with one of the topics.
+func (t Topics) Operations(name string) Operations {
+	if t.open {
+		return AllOfTopic
+	}
+	return t.allowed[name]
+}
+
+// Topics finds out what the client may do with topics (KIP-430).
+func (j Judge) Topics(ctx context.Context, names []string) Topics {
+	if !j.Authorizes {
+		return Topics{open: true}
+	}
+	t := Topics{allowed: make(map[string]Operations, len(names))}
+	if t.cause = j.learnTopics(ctx, names, t.allowed); t.cause != nil {
+		j.Broker.NoteBroker(t.cause)
+	}
+	if len(t.allowed) == 0 {
+		return t
+	}
+	hosts := j.Hosts(ctx)
+	if hosts.cause != nil {
+		return Topics{cause: hosts.cause}
+	}
+	if !hosts.None() {
+		for name := range t.allowed {
+			t.allowed[name] &^= hosts.barred(kmsg.ACLResourceTypeTopic, name)
+		}
+	}
+	return t
+}
+
+// learnTopics fills allowed. It asks about the topics that the connection does not remember.
+func (j Judge) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
+	now := time.Now()
+	var missing map[string]bool
+	var asked []kmsg.MetadataRequestTopic
+	for i, name := range names {
+		if o, ok := j.topics.get(name, now); ok {
+			allowed[name] = o.allowed
+		} else if !missing[name] {
+			if missing == nil {
+				missing = make(map[string]bool, len(names)-i)
+			}
+			missing[name], asked = true, append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})
+		}
+	}
+	if len(asked) == 0 {
+		return nil
+	}
+	resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, &kmsg.MetadataRequest{Topics: asked, IncludeTopicAuthorizedOperations: true})
+	if err != nil {
+		return err
+	}
+	err = errLeftOut
+	for _, t := range resp.Topics {
+		if t.Topic == nil || !missing[*t.Topic] {
+			continue
+		}
+		name, o := *t.Topic, readOperations(&t)
+		if !o.known() {
+			err = unclear(o.code)
+			continue
+		}
+		allowed[name] = o.allowed
+		delete(missing, name)
+		if len(name) <= maxNameBytes {
+			j.topics.put(name, o, now)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return err
+}
+
+// metadataVersion is the first with authorized operations. Its requests create no topic.
+const metadataVersion = 8
+
+func readOperations(t *kmsg.MetadataResponseTopic) operations {
+	o := operations{t.AuthorizedOperations, t.ErrorCode}
+	switch {
+	case o.code == kerr.TopicAuthorizationFailed.Code:
+		o.allowed = 0
+	case o.code == kerr.InvalidTopicException.Code && o.allowed == NoOperations && kafkawire.TopicNameProblem(*t.Topic) != "":
+		o.allowed = AllOfTopic // no such topic can exist, and the client is told so
+	}
+	return o
+}
+
+// CreateTopics asks whether the client may create topics. The broker only validates: it checks the
+// rights on the cluster and on the topic, and create.topic.policy.
+func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Verdicts {
+	if !j.Authorizes || len(names) == 0 {
+		return allYes
+	}
+	req := &kmsg.CreateTopicsRequest{TimeoutMillis: int32(timeout.Milliseconds()), ValidateOnly: true}
+	for _, name := range distinct(names) {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1})
+	}
+	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, j, 2, req)
+	if err != nil {
+		return Verdicts{rest: j.unknown(err)}
+	}
+	hosts := j.Hosts(ctx)
+	ofCluster := hosts.Cluster(Create)
+	if ofCluster.No() {
+		ofCluster = noTopic
+	}
+	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	for _, t := range resp.Topics {
+		if t.ErrorCode == kerr.PolicyViolation.Code || t.ErrorCode == kerr.InvalidRequest.Code {
+			vs.each[t.Topic] = Verdict{refusal: proxy.ReadError(t.ErrorCode, t.ErrorMessage)}
+			continue
+		}
+		// Either right is enough for the broker, and it does not say which the client has.
+		vs.each[t.Topic] = j.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(hosts.Topic(Create, t.Topic)).and(ofCluster)
+	}
+	return vs
+}
+
+// afterCreate follows ControllerApis.createTopics and ReplicationControlManager. NOT_CONTROLLER, of
+// a broker that has not joined yet, comes before the check.
+var afterCreate = []*kerr.Error{kerr.TopicAlreadyExists, kerr.InvalidTopicException, kerr.InvalidPartitions,
+	kerr.InvalidReplicationFactor, kerr.InvalidReplicaAssignment, kerr.InvalidConfig, kerr.ThrottlingQuotaExceeded}
+
+// LogEnds asks whether the client may learn where the logs of topics end. CLUSTER_ACTION on the
+// cluster is enough for that, and so is DESCRIBE on the topic.
+func (j Judge) LogEnds(ctx context.Context, names []string) Verdicts {
+	if !j.Authorizes || len(names) == 0 {
+		return allYes
+	}
+	req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1}
+	first := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}}
+	for _, name := range distinct(names) {
+		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name, Partitions: first})
+	}
+	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](ctx, j, 3, req)
+	if err != nil {
+		return Verdicts{rest: j.unknown(err)}
+	}
+	hosts := j.Hosts(ctx)
+	ofCluster := hosts.Cluster(ClusterAction)
+	if ofCluster.No() { // the broker's yes may rest on it
+		ofCluster = noTopic
+	}
+	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	for _, t := range resp.Topics {
+		if len(t.Partitions) > 0 {
+			vs.each[t.Topic] = j.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(hosts.Topic(Describe, t.Topic)).and(ofCluster)
+		}
+	}
+	return vs
+}
+
+// afterLogEnd follows ReplicaManager.lastOffsetForLeaderEpoch.
+var afterLogEnd = []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.KafkaStorageError}
+
+// distinct returns names, each once.
+func distinct(names []string) []string {
+	seen := make(map[string]bool, len(names))
+	once := make([]string, 0, len(names))
+	for _, name := range names {
+		if !seen[name] {
+			seen[name], once = true, append(once, name)
+		}
+	}
+	return once
+}

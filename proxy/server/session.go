@@ -1,0 +1,173 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy/client"
+	"lockstep/proxy/upstream"
+)
+
+// session is the state of a client's authentication, which the broker judges. The
+// connection's reader owns it.
+type session struct {
+	login     login
+	mechanism string    // of SASL, as the broker accepted it last; "" if it has not
+	end       time.Time // when the client must have authenticated again; zero: never
+	admitted  int       // the connection to the broker on which it answered this client; 0: none
+}
+
+// login is how far a client is with SASL.
+type login int8
+
+const (
+	loginDue      login = iota // it must begin an exchange
+	loginOptional              // it has begun none, and its listener requires none
+	loginUnderWay              // an exchange has begun, the first or a later one
+	loginDone                  // by all that the node can see of the exchange
+)
+
+// pending reports whether the client must authenticate before anything else.
+func (s *session) pending() bool { return s.login == loginDue || s.login == loginUnderWay }
+
+// maxSession is the longest session that differs from one without an end.
+const maxSession = 10 * 365 * 24 * time.Hour
+
+// handshake notes the broker's answer to SaslHandshake. With ILLEGAL_SASL_STATE a broker that has no
+// SASL, or lets nobody authenticate twice, goes on as before. After any other error the client is
+// nobody.
+func (c *conn) handshake(mechanism string, code int16) {
+	c.Broker.MarkAuthenticated()
+	if code == kerr.IllegalSaslState.Code {
+		return
+	}
+	s := &c.session
+	s.login, s.mechanism, s.admitted = loginUnderWay, mechanism, 0
+	if code != 0 {
+		s.login = loginDue
+	}
+	c.Rights.Forget()
+}
+
+// step notes the broker's answer to SaslAuthenticate. An earlier end stays until the broker names
+// another: mechanisms of several steps name it only in the last.
+func (s *session) step(resp *kmsg.SASLAuthenticateResponse) {
+	switch {
+	case s.login != loginUnderWay: // the broker has refused it, and goes on as before
+	case resp.ErrorCode != 0:
+		s.login = loginDue
+	case exchangeOver(resp.SASLAuthBytes, s.mechanism):
+		s.login = loginDone
+	}
+	if lifetime := min(resp.SessionLifetimeMillis, maxSession.Milliseconds()); resp.ErrorCode == 0 && lifetime > 0 {
+		s.end = time.Now().Add(time.Duration(lifetime) * time.Millisecond)
+	}
+}
+
+// exchangeOver reports whether an answer without an error may be the last. Only SCRAM's last has the
+// server's signature (RFC 5802, section 5.1). Those of GSSAPI and OAUTHBEARER are empty: a refused
+// token gets a challenge first (RFC 7628, section 3.2.2). Of other mechanisms any may be the last,
+// and checkAdmitted asks the broker.
+func exchangeOver(answer []byte, mechanism string) bool {
+	switch {
+	case strings.HasPrefix(mechanism, "SCRAM-"):
+		return bytes.HasPrefix(answer, []byte("v="))
+	case mechanism == "GSSAPI", mechanism == "OAUTHBEARER":
+		return len(answer) == 0
+	}
+	return true
+}
+
+func isSASL(key int16) bool {
+	return key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)
+}
+
+// allows reports whether a request may come now (SaslServerAuthenticator). After the end of
+// the session only a new authentication may (KIP-368, SocketServer): the broker would
+// close its connection, but does not see the requests that the node answers itself.
+func (s *session) allows(api kafkawire.API) error {
+	switch {
+	case isSASL(api.Key):
+	case s.pending() && s.mechanism != "":
+		return &client.Violation{Reason: "request during authentication", Err: fmt.Errorf("%s while the login with %.20q is not finished, or was refused", api.Name, s.mechanism)}
+	case s.pending() && api.Key != int16(kmsg.ApiVersions):
+		return &client.Violation{Reason: "request before authentication", Err: fmt.Errorf("%s on a SASL listener; set security.protocol to SASL_PLAINTEXT or SASL_SSL and a mechanism in the client", api.Name)}
+	case !s.end.IsZero() && time.Now().After(s.end):
+		return &client.Violation{Reason: "request after the end of the session", Err: fmt.Errorf("%s; the broker's connections.max.reauth.ms ended it: use a client that authenticates again (KIP-368)", api.Name)}
+	}
+	return nil
+}
+
+// SaslHandshake 0 to 1 and SaslAuthenticate 0 to 1.
+//
+// The broker authenticates the client on the client's own connection. That connection is
+// never replaced afterwards, because another one would not know who the client is.
+func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, error) {
+	// A broker that was replaced or restored may lack users, or have deleted ones. Clients take a
+	// refused login as final, and try another node after a closed connection.
+	if err := r.May().Ready(r.Context); err != nil {
+		return nil, r.Unanswered(err)
+	}
+	if r.Version == 0 {
+		return nil, r.bareHandshake(req)
+	}
+	resp, err := client.Ask[*kmsg.SASLHandshakeResponse](&r.Request, req)
+	if err != nil {
+		return nil, r.Unanswered(err)
+	}
+	r.c.handshake(req.Mechanism, resp.ErrorCode)
+	return resp, nil
+}
+
+// saslAuthenticate asks the broker in version 1 even if the client asks in version 0: its
+// session ends, though it is not told when.
+func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Response, error) {
+	if r.Version == 0 {
+		req.SetVersion(r.BrokerVersion(r.Key, 1))
+	}
+	resp, err := client.Ask[*kmsg.SASLAuthenticateResponse](&r.Request, req)
+	if err != nil {
+		return nil, r.Unanswered(err)
+	}
+	r.c.session.step(resp)
+	return resp, nil
+}
+
+// checkAdmitted asks the broker whether it answers this client at all: its listener may require
+// a login or a certificate. It asks before the first request, after each login, and when the
+// connection to the broker is another one. If the broker does not answer, the client's
+// connection is closed.
+func (r *request) checkAdmitted() error {
+	s, srv := &r.c.session, r.c.srv
+	anonymous := s.mechanism == ""
+	switch {
+	case isSASL(r.Key), anonymous && (r.Key == int16(kmsg.ApiVersions) || !srv.cfg.BrokerAuthenticates):
+		return nil
+	case s.admitted != 0 && s.admitted == r.Broker.Link():
+		return nil
+	}
+	err := r.May().Admitted(r.Context)
+	switch {
+	case err == nil:
+		s.admitted = r.Broker.Link()
+	case r.Context.Err() != nil:
+		return err
+	case anonymous && errors.Is(err, upstream.ErrUnreachable) && srv.openListener.Load():
+		return nil // it is down, and required no authentication while it was up
+	}
+	if anonymous {
+		srv.openListener.Store(err == nil)
+	}
+	if err != nil {
+		return &client.Violation{Reason: "the broker does not answer this client", Err: fmt.Errorf("%s: %w; "+
+			"a client that has not authenticated must set security.protocol to SASL_PLAINTEXT or SASL_SSL and a mechanism, unless the broker at %s is down", r.API, err, r.Broker.Addr)}
+	}
+	return nil
+}

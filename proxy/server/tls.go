@@ -1,0 +1,41 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"lockstep/proxy/client"
+)
+
+// secure makes the TLS handshake, if the listener has one, within the time of one request.
+func (c *conn) secure() error {
+	secured, ok := c.nc.(*tls.Conn)
+	if !ok {
+		return nil
+	}
+	c.nc.SetDeadline(time.Now().Add(c.srv.cfg.Limits.PartialRequestTimeout))
+	err := secured.HandshakeContext(c.Context)
+	c.nc.SetDeadline(time.Time{})
+	if err != nil {
+		return c.endOf(handshakeViolation(err))
+	}
+	return nil
+}
+
+// handshakeViolation names why there is no TLS with a client, and what to do.
+func handshakeViolation(err error) error {
+	var plain tls.RecordHeaderError
+	switch {
+	case errors.As(err, &plain):
+		return &client.Violation{Reason: "plaintext on a TLS listener", Err: fmt.Errorf("%w; set security.protocol to SSL or SASL_SSL in the client, or use a plaintext listener", err)}
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return &client.Violation{Reason: "TLS handshake was not finished in time"}
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("%w: %w", errClientGone, err)
+	}
+	return &client.Violation{Reason: "TLS handshake failed", Err: fmt.Errorf("%w; check the authority that the client trusts and, with ssl.client_auth, the client's certificate", err)}
+}
