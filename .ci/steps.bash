@@ -62,8 +62,13 @@ command -v node >/dev/null || packages+=(nodejs)
 command -v npm >/dev/null || packages+=(npm)
 # systemd-analyze reads deploy/systemd.
 command -v systemd-analyze >/dev/null || packages+=(systemd)
+# TestKerberos needs a KDC, kadmin.local to fill it, and kinit and a SASL module for kcat.
+[[ -x /usr/sbin/krb5kdc ]] || packages+=(krb5-kdc)
+[[ -x /usr/sbin/kadmin.local ]] || packages+=(krb5-admin-server)
+command -v kinit >/dev/null || packages+=(krb5-user)
+compgen -G '/usr/lib/*/sasl2/libgssapiv2.so*' >/dev/null || packages+=(libsasl2-modules-gssapi-mit)
 # Debian starts a service that it installs, unless this file says no. The tests
-# run their own Prometheus.
+# run their own Prometheus and their own KDC.
 policy=/usr/sbin/policy-rc.d
 if ((${#packages[@]})); then
   root=()
