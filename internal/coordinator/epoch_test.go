@@ -21,6 +21,7 @@ type epochClient struct {
 	instance string
 	topics   []string
 	pattern  string
+	denied   []string // topics that it may not see
 	epoch    int32
 	has      []fsm.TP
 }
@@ -48,6 +49,9 @@ func (m *epochClient) beat(full bool) *kmsg.ConsumerGroupHeartbeatResponse {
 	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) { answers <- r }}
 	c := m.w.coordinator()
 	if c.Match(h) {
+		if h.Matches != nil { // as the proxy does
+			h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return slices.Contains(m.denied, name) })
+		}
 		c.EpochHeartbeat(h)
 	}
 	resp := <-answers

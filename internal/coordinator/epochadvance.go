@@ -39,7 +39,8 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	e.reconcile(&next, u.Epochs.Target, c.topics.subscribed(&next), changed, owned)
 	answer := func() {
 		if h.Matches != nil {
-			e.members[next.ID].matched = h.Matches.version
+			stored := e.members[next.ID]
+			stored.matched, stored.matchedAt = h.Matches.version, time.Now()
 		}
 		h.answerWith(c, &next, h.full() || !slices.Equal(next.Assigned, before.Assigned))
 	}
@@ -189,37 +190,4 @@ func (h *EpochHeartbeat) answerWith(c *Coordinator, m *fsm.EpochMember, assignme
 		resp.Assignment = &a
 	}
 	h.Answer(resp)
-}
-
-// Match finds the topics that the member's pattern matches, if that is necessary. If the
-// pattern is invalid, it answers the heartbeat and returns false.
-func (c *Coordinator) Match(h *EpochHeartbeat) bool {
-	topics, pattern := c.patternToMatch(h)
-	if pattern == "" {
-		return true
-	}
-	var err error
-	if h.Matches, err = topics.matches(pattern); err != nil {
-		h.refuse(refused(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", pattern, err))
-		return false
-	}
-	return true
-}
-
-// patternToMatch returns a pattern that the member sends now. Otherwise it returns the
-// member's stored pattern if the catalog's topics have changed. It returns "" if nothing is
-// to be matched.
-func (c *Coordinator) patternToMatch(h *EpochHeartbeat) (*Topics, string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	topics := c.latestTopics()
-	if h.SubscribedTopicRegex != nil {
-		return topics, *h.SubscribedTopicRegex
-	}
-	if g := c.groups[h.Group]; g != nil && g.epochs.size() > 0 {
-		if m := g.epochs.members[h.MemberID]; m != nil && m.matched != topics.Version {
-			return topics, m.Pattern
-		}
-	}
-	return topics, ""
 }

@@ -32,7 +32,9 @@ type epochMember struct {
 	fsm.EpochMember
 	session *alarm
 	revoke  *alarm // removes the member if it does not give up its partitions in time
-	matched uint64 // version of the topics that its pattern was matched against
+
+	matched   uint64 // version of the topics that its pattern was matched against
+	matchedAt time.Time
 }
 
 // size returns the number of members; e may be nil.

@@ -4,19 +4,19 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"io"
-	"regexp"
 	"slices"
 
 	"lockstep/fsm"
 )
 
-// Topics holds the catalog's topics. It is never modified.
+// Topics holds the catalog's topics. The exported fields are never modified.
 type Topics struct {
 	Version uint64 // grows with every change
 	Seed    fsm.TopicSeed
 	ByName  map[string]Topic
 
-	names map[uint64]string
+	names    map[uint64]string
+	patterns patternCache
 }
 
 // Topic is what the consumer protocol needs of a topic.
@@ -75,30 +75,4 @@ func (t *Topics) hash(numbers []uint64) uint64 {
 		_, _ = io.WriteString(h, name)
 	}
 	return h.Sum64()
-}
-
-// Matches are the topics that a member's pattern matches. The caller removes those that the
-// member may not read.
-type Matches struct {
-	Topics  []string // sorted
-	version uint64   // of the catalog's topics
-}
-
-// matches returns the topics whose whole names match.
-func (t *Topics) matches(pattern string) (*Matches, error) {
-	if _, err := regexp.Compile(pattern); err != nil {
-		return nil, err
-	}
-	re, err := regexp.Compile(`^(?:` + pattern + `)$`)
-	if err != nil {
-		return nil, err
-	}
-	m := &Matches{version: t.Version}
-	for name := range t.ByName {
-		if re.MatchString(name) {
-			m.Topics = append(m.Topics, name)
-		}
-	}
-	slices.Sort(m.Topics)
-	return m, nil
 }

@@ -1,0 +1,145 @@
+package coordinator
+
+import (
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+const (
+	// matchAgainAfter is how long a member keeps its matches while no topic changes. They
+	// depend on its rights, and nothing tells the coordinator when those change.
+	matchAgainAfter = 10 * time.Second
+	// maxPatternBytes bounds the cost of parsing a pattern.
+	maxPatternBytes = 8 << 10
+	// maxPatternSize bounds the cost of matching: each character of each topic's name may
+	// visit every instruction.
+	maxPatternSize = 5000
+	// rememberedPatterns is for how many patterns the matches are kept.
+	rememberedPatterns = 128
+)
+
+// Matches are the topics that a member's pattern matches. The caller removes those that the
+// member may not read.
+type Matches struct {
+	Topics  []string // sorted
+	version uint64   // of the catalog's topics
+}
+
+// Match finds the topics that the member's pattern matches, if that is necessary. If the
+// pattern is invalid, it answers the heartbeat and returns false.
+func (c *Coordinator) Match(h *EpochHeartbeat) bool {
+	topics, pattern := c.patternToMatch(h)
+	if pattern == "" {
+		return true
+	}
+	var err error
+	if h.Matches, err = topics.matches(pattern); err != nil {
+		// A long pattern must not push the reason out of the message.
+		h.refuse(refused(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %v.", pattern, err))
+		return false
+	}
+	return true
+}
+
+// patternToMatch returns a pattern that the member sends now. Otherwise it returns the stored
+// pattern of a member that stays, if the catalog's topics have changed or its matches are old.
+// It returns "" if nothing is to be matched.
+func (c *Coordinator) patternToMatch(h *EpochHeartbeat) (*Topics, string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	topics := c.latestTopics()
+	if h.SubscribedTopicRegex != nil {
+		return topics, *h.SubscribedTopicRegex
+	}
+	if g := c.groups[h.Group]; g != nil && g.epochs.size() > 0 && h.MemberEpoch >= epochJoins {
+		if m := g.epochs.members[h.MemberID]; m != nil && (m.matched != topics.Version || time.Since(m.matchedAt) > matchAgainAfter) {
+			return topics, m.Pattern
+		}
+	}
+	return topics, ""
+}
+
+// matches returns the topics whose whole names match. The caller may change the result.
+func (t *Topics) matches(pattern string) (*Matches, error) {
+	names, known := t.patterns.get(pattern)
+	if !known {
+		re, err := compilePattern(pattern)
+		if err != nil {
+			return nil, err
+		}
+		for name := range t.ByName {
+			if re.MatchString(name) {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		t.patterns.put(pattern, names)
+	}
+	return &Matches{Topics: slices.Clone(names), version: t.Version}, nil
+}
+
+// compilePattern compiles a pattern for whole names, unless it would cost too much.
+func compilePattern(pattern string) (*regexp.Regexp, error) {
+	if len(pattern) > maxPatternBytes {
+		return nil, fmt.Errorf("it has %d bytes, and at most %d are allowed", len(pattern), maxPatternBytes)
+	}
+	parsed, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return nil, err
+	}
+	if size := programSize(parsed); size > maxPatternSize {
+		return nil, fmt.Errorf("with its repetitions written out it has %d elements, and at most %d are allowed", size, maxPatternSize)
+	}
+	return regexp.Compile(`^(?:` + pattern + `)$`)
+}
+
+// programSize estimates the instructions of a compiled expression. To count them, one would
+// have to build them all first.
+func programSize(re *syntax.Regexp) int {
+	if re.Op == syntax.OpLiteral {
+		return len(re.Rune)
+	}
+	size := 1
+	for _, sub := range re.Sub {
+		size += programSize(sub)
+	}
+	if re.Op == syntax.OpRepeat {
+		size *= max(re.Min, re.Max, 1)
+	}
+	return size
+}
+
+// patternCache remembers what patterns match, whatever a member may see. It has its own lock,
+// because patterns are matched without the coordinator's.
+type patternCache struct {
+	mu      sync.Mutex
+	matches map[string][]string
+}
+
+func (p *patternCache) get(pattern string) (names []string, known bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	names, known = p.matches[pattern]
+	return names, known
+}
+
+func (p *patternCache) put(pattern string, names []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.matches == nil {
+		p.matches = make(map[string][]string)
+	}
+	for other := range p.matches { // any one makes room
+		if len(p.matches) < rememberedPatterns {
+			break
+		}
+		delete(p.matches, other)
+	}
+	p.matches[pattern] = names
+}
