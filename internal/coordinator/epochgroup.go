@@ -155,6 +155,8 @@ func (e *epochGroup) end() {
 // heartbeats.
 func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended func()) {
 	ids = slices.DeleteFunc(ids, func(id string) bool { return g.epochs.size() == 0 || g.epochs.members[id] == nil })
+	slices.Sort(ids)
+	ids = slices.Compact(ids) // each member fits into the entry only once
 	if len(ids) == 0 {
 		then()
 		return
