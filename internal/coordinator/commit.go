@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -119,6 +120,18 @@ type TopicOffsets struct {
 	Partitions []fsm.TP
 }
 
+// byTopicName merges what names the same topic, with each partition once. It needs no lock.
+func byTopicName(offsets []TopicOffsets) map[string][]fsm.TP {
+	merged := make(map[string][]fsm.TP)
+	for _, o := range offsets {
+		merged[o.Topic] = append(merged[o.Topic], o.Partitions...)
+	}
+	for topic, partitions := range merged {
+		merged[topic] = union(partitions, nil)
+	}
+	return merged
+}
+
 // DeleteOffsets deletes committed offsets of topics that no member subscribes to. It passes
 // the topics with subscribers to done.
 func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done func(code int16, subscribed map[string]bool)) {
@@ -126,39 +139,50 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []TopicOffsets, done fu
 		done(kerr.InvalidGroupID.Code, nil)
 		return
 	}
+	topics := byTopicName(offsets)
 	c.withGroup(name, func(g *group) {
 		if g != nil && g.state != empty && g.protocolType != consumerProtocol {
 			done(kerr.NonEmptyGroup.Code, nil)
 			return
 		}
-		a, subscribed := c.deletionOf(g, name, offsets)
-		c.commitDeletion(fsm.Control(fsm.KindDeleteOffsets, a), func(code int16) { done(code, subscribed) })
+		a, subscribed := c.deletionOf(g, name, topics)
+		cmd := fsm.Control(fsm.KindDeleteOffsets, a)
+		if !c.fits(cmd) {
+			done(kerr.InvalidRequest.Code, nil)
+			return
+		}
+		c.commitDeletion(cmd, func(code int16) { done(code, subscribed) })
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }
 
 // Expire deletes a consumer group's offsets of topics that it no longer reads, if they were
 // committed before a time of the replicated clock. As in Kafka the group must be stable:
-// otherwise its subscriptions are unknown.
+// otherwise its subscriptions are unknown. What does not fit into one entry is left for the
+// next call.
 func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) {
+	topics := byTopicName(offsets)
 	c.withGroup(name, func(g *group) {
 		if g == nil || !g.isStable() || g.protocolType != consumerProtocol {
 			return
 		}
-		a, _ := c.deletionOf(g, name, offsets)
-		if a.Before = before; len(a.Partitions) > 0 {
-			c.commitDeletion(fsm.Control(fsm.KindDeleteOffsets, a), func(int16) {})
+		a, _ := c.deletionOf(g, name, topics)
+		for a.Before = before; len(a.Partitions) > 0; a.Partitions = a.Partitions[:len(a.Partitions)/2] {
+			if cmd := fsm.Control(fsm.KindDeleteOffsets, a); c.fits(cmd) {
+				c.commitDeletion(cmd, func(int16) {})
+				return
+			}
 		}
 	}, func() {})
 }
 
 // deletionOf returns the deletion without the topics that a member subscribes to, and these
 // topics.
-func (c *Coordinator) deletionOf(g *group, name string, offsets []TopicOffsets) (fsm.DeleteOffsets, map[string]bool) {
+func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.TP) (fsm.DeleteOffsets, map[string]bool) {
 	a := fsm.DeleteOffsets{Group: []byte(name), Epoch: int64(c.term)}
-	subscribed := make(map[string]bool)
-	for _, o := range offsets {
-		if subscribed[o.Topic] = g.subscribes(o.Topic); !subscribed[o.Topic] {
-			a.Partitions = append(a.Partitions, o.Partitions...)
+	subscribed := g.subscribedAmong(topics)
+	for topic, partitions := range topics {
+		if !subscribed[topic] {
+			a.Partitions = append(a.Partitions, partitions...)
 		}
 	}
 	return a, subscribed
@@ -167,20 +191,33 @@ func (c *Coordinator) deletionOf(g *group, name string, offsets []TopicOffsets) 
 // consumerProtocol is the protocol type whose metadata contain the members' subscriptions.
 const consumerProtocol = "consumer"
 
-// subscribes says whether a member subscribes to a topic. It returns true if a member's
-// metadata cannot be parsed. g may be nil.
-func (g *group) subscribes(topic string) bool {
+// subscribedAmong returns those of the topics that a member subscribes to. It returns all if a
+// member's metadata cannot be parsed. g may be nil.
+func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
+	subscribed := make(map[string]bool)
 	if g == nil || g.protocolType != consumerProtocol {
-		return false
+		return subscribed
 	}
-	if g.epochs.size() > 0 {
-		return g.epochs.subscribes(topic)
+	note := func(names []string) {
+		for _, name := range names {
+			if _, asked := topics[name]; asked {
+				subscribed[name] = true
+			}
+		}
+	}
+	if g.epochs != nil {
+		for _, m := range g.epochs.members {
+			note(m.Topics)
+			note(m.Matches)
+		}
 	}
 	for _, m := range g.order {
 		var s kmsg.ConsumerMemberMetadata
-		if err := s.ReadFrom(m.metadata(g.protocol)); err != nil || slices.Contains(s.Topics, topic) {
-			return true
+		if err := s.ReadFrom(m.metadata(g.protocol)); err != nil {
+			note(slices.Collect(maps.Keys(topics)))
+			break
 		}
+		note(s.Topics)
 	}
-	return false
+	return subscribed
 }

@@ -1,10 +1,14 @@
 package coordinator
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
 )
 
 // The world fails a test whose commands are too large.
@@ -20,6 +24,60 @@ func TestStaticMemberNamedManyTimes(t *testing.T) {
 		}
 		if d, _ := w.coordinator().DescribeEpochs("g"); d.State != "Empty" {
 			t.Errorf("the consumer group is %s", d.State)
+		}
+	})
+}
+
+func (w *world) deleteOffsets(offsets []TopicOffsets) (code int16, subscribed map[string]bool) {
+	done := make(chan struct{})
+	w.coordinator().DeleteOffsets("g", offsets, func(c int16, s map[string]bool) { code, subscribed = c, s; close(done) })
+	<-done
+	return code, subscribed
+}
+
+func TestSubscriptionsAreReadOnceForADeletion(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.consumer("")
+		for i := range 1000 {
+			a.topics = append(a.topics, fmt.Sprint("read-", i))
+		}
+		w.settle(a)
+		offsets := []TopicOffsets{{Topic: "orders"}}
+		for i := range 100 {
+			offsets = append(offsets, TopicOffsets{Topic: fmt.Sprint("unread-", i)})
+		}
+		allocs := testing.AllocsPerRun(1, func() {
+			if code, subscribed := w.deleteOffsets(offsets); code != codeNone || !subscribed["orders"] || subscribed["unread-1"] {
+				t.Errorf("code %d, subscribed: %v", code, subscribed)
+			}
+		})
+		if allocs > 5*float64(len(a.topics)) {
+			t.Errorf("%v allocations for %d subscriptions", allocs, len(a.topics))
+		}
+	})
+}
+
+func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.consumer("")
+		a.topics = []string{"bills"}
+		w.settle(a)
+		a.commit(7)
+		many := []TopicOffsets{{Topic: "orders"}}
+		for p := range int32(20_000) {
+			many[0].Partitions = append(many[0].Partitions, fsm.TP{Topic: 1, Partition: p})
+		}
+		left := func() int { return len(w.coordinator().log.Committed("g")) }
+		if code, _ := w.deleteOffsets(many); code != kerr.InvalidRequest.Code || left() != 1 {
+			t.Errorf("too many partitions: code %d, %d offsets are left", code, left())
+		}
+		if w.coordinator().Expire("g", many, 1); left() != 0 {
+			t.Error("of too many offsets none expires")
+		}
+		a.commit(8)
+		repeated := slices.Repeat([]TopicOffsets{{Topic: "orders", Partitions: []fsm.TP{{Topic: 1}, {Topic: 1}}}}, 20_000)
+		if code, _ := w.deleteOffsets(repeated); code != codeNone || left() != 0 {
+			t.Errorf("one partition many times: code %d, %d offsets are left", code, left())
 		}
 	})
 }

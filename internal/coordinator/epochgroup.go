@@ -280,16 +280,6 @@ func (c *Coordinator) removeStatic(g *group, req *kmsg.LeaveGroupRequest, answer
 	c.removeEpochMembers(g, ids, func() { answer(r) }, ended)
 }
 
-// subscribes says whether a member subscribes to a topic.
-func (e *epochGroup) subscribes(topic string) bool {
-	for _, m := range e.members {
-		if slices.Contains(m.Topics, topic) || slices.Contains(m.Matches, topic) {
-			return true
-		}
-	}
-	return false
-}
-
 // isStable says whether all members have their assignments.
 func (g *group) isStable() bool {
 	return g.state == stable || g.epochs.size() > 0 && g.epochs.state() == "Stable"
