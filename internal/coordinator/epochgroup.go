@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -162,7 +163,9 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 		return
 	}
 	u := &fsm.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
-	u.Epochs.Group++
+	if u.Epochs.Group < math.MaxInt32 { // members can be removed even then
+		u.Epochs.Group++
+	}
 	c.update(g, u, then, ended)
 }
 

@@ -120,6 +120,8 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	switch {
 	case r != nil:
 		return r
+	case h.MemberEpoch >= epochJoins && g.epochs.Group >= lastEpoch:
+		return refused(kerr.InvalidGroupID, "Group %s has used up its epochs: delete it, or use another name.", h.Group)
 	case m == nil && g.epochs.size() >= c.settings().ConsumerMaxSize:
 		return refused(kerr.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.settings().ConsumerMaxSize)
 	case h.MemberEpoch < epochJoins:

@@ -83,6 +83,8 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		j.JoinGroupRequest = &again
 	}
 	switch {
+	case g.generation >= lastEpoch:
+		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
 	case !c.hasRoom(g, j.MemberID):
 		g.dropID(j.MemberID)
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")

@@ -22,6 +22,12 @@ func newMemberID(prefix string) string {
 // fits says whether a command may be proposed.
 func (c *Coordinator) fits(cmd fsm.Command) bool { return cmd.Size() <= c.settings().MaxBytes }
 
+// lastEpoch is the generation or epoch in which a consumer group begins to refuse its members.
+// The state machine rejects a counter that has wrapped, and that would end the coordinator of
+// all consumer groups. The numbers above are for removing the members, so that the consumer
+// group can be deleted.
+const lastEpoch = math.MaxInt32 - 1<<20
+
 // Upper bounds of what the encodings add to the strings.
 const (
 	memberOverhead = 128

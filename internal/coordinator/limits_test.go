@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -56,4 +57,59 @@ func TestSettingsArriveLater(t *testing.T) {
 			t.Errorf("code %d", code)
 		}
 	})
+}
+
+// nearEnd are a generation or epoch that is nearly the last, and the last.
+var nearEnd = []int32{math.MaxInt32 - 1, math.MaxInt32}
+
+// expectDeletable checks that the members are removed, and that the name can then be used again.
+func (w *world) expectDeletable() {
+	w.t.Helper()
+	pass(time.Minute)
+	w.expectUsable()
+	if code := w.delete("g"); code != codeNone {
+		w.t.Fatalf("DeleteGroups: code %d", code)
+	}
+	w.settle(w.consumer(""))
+}
+
+func (w *world) delete(group string) int16 {
+	done := make(chan int16, 1)
+	w.coordinator().Delete(group, func(code int16) { done <- code })
+	return <-done
+}
+
+func TestLastGeneration(t *testing.T) {
+	for _, number := range nearEnd {
+		inWorld(t, func(w *world) {
+			a := w.consumer("")
+			w.settle(a)
+			w.catalog.Catalog.ConsumerGroups["g"].Generation.Number = number
+			w.takeOver()
+			a.join()
+			if code := a.joined(); code != kerr.InvalidGroupID.Code {
+				t.Errorf("a join in generation %d: code %d", number, code)
+			}
+			w.expectDeletable()
+		})
+	}
+}
+
+func TestLastEpoch(t *testing.T) {
+	for _, number := range nearEnd {
+		inWorld(t, func(w *world) {
+			a, b, c := &epochClient{w: w, id: "a"}, &epochClient{w: w, id: "b"}, &epochClient{w: w, id: "c"}
+			a.beat(true)
+			b.beat(true)
+			w.catalog.Catalog.ConsumerGroups["g"].Members.Group = number
+			w.takeOver()
+			if code := c.beat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
+				t.Errorf("a join in epoch %d: code %d", number, code)
+			}
+			if code := a.leave(epochLeaves); code != codeNone {
+				t.Errorf("a member leaves in epoch %d: code %d", number, code)
+			}
+			w.expectDeletable()
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -75,6 +76,10 @@ func (c *Coordinator) endJoinPhase(g *group) {
 	}
 	if !g.chooseLeader() {
 		g.joinTimer.set(g.rebalanceTimeout()) // until the static members' sessions expire
+		return
+	}
+	if g.generation == math.MaxInt32 { // nobody could join, and no generation can say so
+		g.state = empty
 		return
 	}
 	roster := fsm.Roster{ProtocolType: g.protocolType, Protocol: g.choose(), Leader: g.leader}
