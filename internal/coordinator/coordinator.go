@@ -61,6 +61,7 @@ type Coordinator struct {
 	mu     sync.Mutex // guards the following fields and every group
 	groups map[string]*group
 	topics *Topics // as last read
+	recent recentIDs
 	closed bool
 }
 

@@ -142,6 +142,7 @@ func (c *Coordinator) joinNew(g *group, j *joinRequest) {
 	a := c.newAlarm(g.name, func(g *group) { c.dropPendingID(g, id) })
 	a.set(ms(j.SessionTimeoutMillis))
 	g.pendingIDs[id] = a
+	c.notePendingID(recentID{g.name, id})
 	j.refuse(kerr.MemberIDRequired.Code, id)
 }
 

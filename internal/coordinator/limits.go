@@ -87,3 +87,38 @@ func epochMemberBytes(m *fsm.EpochMember) int {
 	}
 	return size
 }
+
+const (
+	// maxPendingBytes bounds the ids that were handed out and not used yet, of all consumer groups.
+	maxPendingBytes = 32 << 20
+	// pendingOverhead stands for an id's timer, and a consumer group that exists only for it.
+	pendingOverhead = 1 << 10
+)
+
+// recentIDs are the ids that were handed out last, the oldest first. Only these may be pending.
+type recentIDs struct {
+	ids   []recentID
+	bytes int
+}
+
+type recentID struct{ group, id string }
+
+func (r recentID) bytes() int { return pendingOverhead + len(r.group) + len(r.id) }
+
+// notePendingID makes room for a new id by dropping the oldest. A member uses its id at once, or
+// asks for another. To refuse new ids would let one client keep all others out.
+func (c *Coordinator) notePendingID(next recentID) {
+	r := &c.recent
+	r.ids, r.bytes = append(r.ids, next), r.bytes+next.bytes()
+	for r.bytes > maxPendingBytes {
+		old := r.ids[0]
+		r.ids[0] = recentID{}
+		r.ids, r.bytes = r.ids[1:], r.bytes-old.bytes()
+		c.whenIdle(old.group, func(g *group) {
+			if g != nil && g.pendingIDs[old.id] != nil {
+				c.dropPendingID(g, old.id)
+				c.dropUnused(g)
+			}
+		}, func() {})
+	}
+}

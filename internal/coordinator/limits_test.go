@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -110,6 +111,30 @@ func TestLastEpoch(t *testing.T) {
 				t.Errorf("a member leaves in epoch %d: code %d", number, code)
 			}
 			w.expectDeletable()
+		})
+	}
+}
+
+// Ids that nobody uses are forgotten, whichever consumer groups they are for.
+func TestPendingIDsAreBounded(t *testing.T) {
+	for _, groups := range []int{1, 3000} {
+		inWorld(t, func(w *world) {
+			c := w.coordinator()
+			for i := range 3000 {
+				req := w.consumer("").request()
+				req.Group = fmt.Sprint(i % groups)
+				c.Join(req, Client{ID: longestText}, func(*kmsg.JoinGroupResponse) {})
+			}
+			ids := 0
+			c.mu.Lock()
+			for _, g := range c.groups {
+				ids += len(g.pendingIDs)
+			}
+			c.mu.Unlock()
+			if kept := len(c.List()); ids > 1024 || kept > 1024 {
+				t.Errorf("%d ids in %d consumer groups are kept", ids, kept)
+			}
+			w.settle(w.consumer(""))
 		})
 	}
 }
