@@ -22,6 +22,7 @@ type subscriber struct {
 	topics       []uint64 // subscriptions, sorted
 	has          []fsm.TP // its last target
 	gets         []fsm.TP // its new target
+	load         int      // how many partitions assignEvenly has given it so far
 }
 
 func sortSubscribers(members []*subscriber) {
@@ -69,33 +70,31 @@ func assignEvenly(members []*subscriber, partitions map[uint64]int32) {
 	topics := byTopic(members, partitions)
 	owner := make(map[fsm.TP]*subscriber)
 	for _, m := range members {
+		m.load = 0
 		for _, tp := range m.has {
 			if _, subscribed := slices.BinarySearch(m.topics, tp.Topic); subscribed && tp.Partition < partitions[tp.Topic] && owner[tp] == nil {
 				owner[tp] = m
+				m.load++
 			}
 		}
 	}
-	load := make(map[*subscriber]int, len(members))
-	for _, m := range owner {
-		load[m]++
-	}
 	least := func(tp fsm.TP) *subscriber {
-		return slices.MinFunc(topics[tp.Topic], func(a, b *subscriber) int { return cmp.Compare(load[a], load[b]) })
+		return slices.MinFunc(topics[tp.Topic], func(a, b *subscriber) int { return cmp.Compare(a.load, b.load) })
 	}
 	all := inOrder(topics, partitions)
 	for _, tp := range all {
 		if owner[tp] == nil {
 			owner[tp] = least(tp)
-			load[owner[tp]]++
+			owner[tp].load++
 		}
 	}
 	for moved := true; moved; { // each move makes the loads more even, so the loop ends
 		moved = false
 		for _, tp := range all {
-			if from, to := owner[tp], least(tp); load[from] > load[to]+1 {
+			if from, to := owner[tp], least(tp); from.load > to.load+1 {
 				owner[tp], moved = to, true
-				load[from]--
-				load[to]++
+				from.load--
+				to.load++
 			}
 		}
 	}

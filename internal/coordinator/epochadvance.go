@@ -30,13 +30,14 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	}
 	next.Away = false
 	h.describe(&next)
-	if !c.membersFit(g, &before, &next) {
+	// The names of topics are compared once. A heartbeat without them must not pay for them.
+	changed := m == nil || !sameNames(next.Topics, before.Topics) || next.Pattern != before.Pattern || !sameNames(next.Matches, before.Matches)
+	if (changed || epochMemberBytes(withoutNames(next)) > epochMemberBytes(withoutNames(before))) && !c.membersFit(g, &before, &next) {
 		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes).", c.settings().MaxBytes))
 		return
 	}
-	changed := m == nil || !slices.Equal(next.Topics, before.Topics) || next.Pattern != before.Pattern || !slices.Equal(next.Matches, before.Matches)
 	c.updateTargets(e, &next, u, changed)
-	e.reconcile(&next, u.Epochs.Target, c.topics.subscribed(&next), changed, owned)
+	e.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
 	answer := func() {
 		if h.Matches != nil {
 			stored := e.members[next.ID]
@@ -44,7 +45,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 		}
 		h.answerWith(c, &next, h.full() || !slices.Equal(next.Assigned, before.Assigned))
 	}
-	if !next.Equal(&before) {
+	if changed || !withoutNames(next).Equal(withoutNames(before)) {
 		u.Changed = append(u.Changed, next)
 	}
 	switch {
@@ -57,10 +58,26 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	}
 }
 
+// sameNames is slices.Equal, at no cost if a and b are the same slice.
+func sameNames(a, b []string) bool {
+	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+}
+
+// withoutNames returns a member without the names of its topics.
+func withoutNames(m fsm.EpochMember) *fsm.EpochMember {
+	m.Topics, m.Matches = nil, nil
+	return &m
+}
+
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
 func (c *Coordinator) updateTargets(e *epochGroup, next *fsm.EpochMember, u *fsm.UpdateMembers, changed bool) {
-	if !changed && e.topics == c.topics.Version && u.Epochs.Group <= u.Epochs.Target {
+	// If several members join at the same time, compute the targets only once: each
+	// computation writes all members.
+	due := func() bool {
+		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= c.settings().ConsumerInterval
+	}
+	if !changed && e.topics == c.topics.Version && !due() {
 		return // the usual heartbeat, whose cost must not grow with the number of members
 	}
 	topics, all := c.topics, e.membersAfter(next, u.Removed)
@@ -70,13 +87,12 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *fsm.EpochMember, u *fsm
 		}
 		e.topics = topics.Version
 	}
-	// If several members join at the same time, compute the targets only once: each
-	// computation writes all members.
-	if u.Epochs.Group <= u.Epochs.Target || time.Since(e.assigned) < c.settings().ConsumerInterval {
+	if !due() {
 		return
 	}
-	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
 	topics.assign(all)
+	// The interval begins after the work, so that long work leaves time for other consumer groups.
+	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
 	for _, m := range all {
 		if m.ID != next.ID && !slices.Equal(m.Target, e.members[m.ID].Target) {
 			u.Changed = append(u.Changed, *m)

@@ -8,9 +8,9 @@ import (
 
 // reconcile moves a member towards its target, and notes in which epoch it got each
 // partition.
-func (e *epochGroup) reconcile(m *fsm.EpochMember, target int32, subscribed []uint64, changed bool, owned []fsm.TP) {
+func (e *epochGroup) reconcile(m *fsm.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
-	e.moveMember(m, target, subscribed, changed, owned)
+	e.moveMember(m, target, topics, changed, owned)
 	m.SinceEpoch = nil
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		epoch, had := before.Holds(tp)
@@ -24,10 +24,12 @@ func (e *epochGroup) reconcile(m *fsm.EpochMember, target int32, subscribed []ui
 // moveMember moves a member towards its target. First the member gives up partitions that
 // it shall not keep; until then it stays in its epoch. Then it gets those that no other
 // member has. owned is what the member reports; nil if it reports nothing.
-func (e *epochGroup) moveMember(m *fsm.EpochMember, target int32, subscribed []uint64, changed bool, owned []fsm.TP) {
+func (e *epochGroup) moveMember(m *fsm.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	reads := func(tp fsm.TP) bool {
-		_, ok := slices.BinarySearch(subscribed, tp.Topic)
-		return ok
+		name, exists := topics.names[tp.Topic]
+		_, named := slices.BinarySearch(m.Topics, name)
+		_, matched := slices.BinarySearch(m.Matches, name)
+		return exists && (named || matched)
 	}
 	released := func(partitions []fsm.TP) bool {
 		return len(partitions) == 0 || owned != nil && !overlap(owned, partitions)
