@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -42,6 +43,34 @@ func TestHeartbeatBeforeNewTargetsDoesNotCostTheMembers(t *testing.T) {
 		}
 		if n := allocated(func() { last.beat(false) }); n > 20_000 {
 			t.Errorf("%d bytes", n)
+		}
+	})
+}
+
+// Every member joins in a rebalance, so a join must not visit the others. They are hidden here.
+func TestJoinDoesNotVisitOtherMembers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		roomy := testSettings
+		roomy.MaxSize = 10
+		w.settings.Store(&roomy)
+		a, b, c := w.consumer(""), w.consumer("static"), w.consumer("")
+		w.settle(a, b, c)
+		a.join()
+		synctest.Wait()
+		g := w.coordinator().groups["g"]
+		func() {
+			order := g.order
+			defer func() {
+				if g.order = order; recover() != nil {
+					t.Error("the join visited other members")
+				}
+			}()
+			g.order = make([]*member, len(order))
+			b.join()
+		}()
+		c.join()
+		if code := b.joined(); code != codeNone {
+			t.Errorf("code %d", code)
 		}
 	})
 }

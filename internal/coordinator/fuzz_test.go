@@ -31,6 +31,7 @@ func FuzzRequests(f *testing.F) {
 				oneOf(s, s.join, s.join, s.join, s.sync, s.beat, s.beat, s.commit, s.leave, s.delete, s.wait, s.wait, w.takeOver)()
 				synctest.Wait()
 				w.expectUsable()
+				w.expectSums()
 			}
 			w.coordinator().Close()
 			if n := s.unanswered.Load(); n != 0 {
@@ -52,6 +53,25 @@ func (w *world) expectUsable() {
 	defer w.mu.Unlock()
 	if _, err := fsm.DecodeGroup(w.catalog.Encode()); err != nil {
 		w.t.Error(err)
+	}
+}
+
+// expectSums checks what the consumer groups keep up to date about their members.
+func (w *world) expectSums() {
+	w.t.Helper()
+	c := w.coordinator()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, g := range c.groups {
+		bytes, joined := 0, 0
+		for _, m := range g.order {
+			if bytes += memberBytes(&m.GroupMember); m.join != nil {
+				joined++
+			}
+		}
+		if bytes != g.sums.bytes || joined != g.sums.joined || len(g.order) != len(g.members) {
+			w.t.Errorf("%d of %d members have %d bytes and %d joins, but the sums are %d and %d", len(g.order), len(g.members), bytes, joined, g.sums.bytes, g.sums.joined)
+		}
 	}
 }
 

@@ -38,7 +38,7 @@ type group struct {
 	order      []*member // in the order in which they joined
 	members    map[string]*member
 	static     map[string]string // member ids by group.instance.id
-	supporters map[string]int    // how many members support a protocol
+	sums       *memberSums
 	pendingIDs map[string]*alarm // ids that were handed out and not used yet
 
 	epochs *epochGroup // members of the consumer protocol; nil if the classic one is used
@@ -55,13 +55,22 @@ type group struct {
 	waiting   []func() // functions to call after it
 }
 
+// memberSums are kept up to date, so that a join need not visit all members.
+type memberSums struct {
+	supporters map[string]int // how many members support a protocol
+	bytes      int            // see memberBytes
+	joined     int            // how many members have a waiting JoinGroup
+}
+
 // member is a member of a consumer group.
 type member struct {
 	fsm.GroupMember
 	assignment []byte
 	session    *alarm
-	isNew      bool // it does not know its id yet, and sends no heartbeats
-	unsynced   bool // it has not fetched its assignment of this generation
+	sums       *memberSums // of its consumer group
+	removed    bool        // closeRanks has yet to take it out of the order
+	isNew      bool        // it does not know its id yet, and sends no heartbeats
+	unsynced   bool        // it has not fetched its assignment of this generation
 
 	join func(*kmsg.JoinGroupResponse) // nil: no JoinGroup is waiting
 	sync func(*kmsg.SyncGroupResponse) // nil: no SyncGroup is waiting
@@ -69,7 +78,7 @@ type member struct {
 
 func (c *Coordinator) newGroup(name string) *group {
 	g := &group{name: name, members: make(map[string]*member), static: make(map[string]string),
-		supporters: make(map[string]int), pendingIDs: make(map[string]*alarm)}
+		sums: &memberSums{supporters: make(map[string]int)}, pendingIDs: make(map[string]*alarm)}
 	g.joinTimer = c.newAlarm(name, c.joinTimeout)
 	g.syncTimer = c.newAlarm(name, c.dropUnsynced)
 	return g
@@ -149,6 +158,7 @@ func (g *group) end() {
 
 func (c *Coordinator) add(g *group, m *member) {
 	m.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, m.ID) })
+	m.sums = g.sums
 	if g.leader == "" {
 		g.leader = m.ID
 	}
@@ -160,33 +170,43 @@ func (c *Coordinator) add(g *group, m *member) {
 	g.count(m, 1)
 }
 
-// count adds n to the supporters of each of a member's protocols, however often it names one.
+// count adds a member n times to the bytes, and to the supporters of each of its protocols,
+// however often it names one.
 func (g *group) count(m *member, n int) {
+	g.sums.bytes += n * memberBytes(&m.GroupMember)
 	counted := make(map[string]bool)
 	for _, p := range m.Protocols {
 		if counted[p.Name] {
 			continue
 		}
 		counted[p.Name] = true
-		if g.supporters[p.Name] += n; g.supporters[p.Name] == 0 {
-			delete(g.supporters, p.Name)
+		if g.sums.supporters[p.Name] += n; g.sums.supporters[p.Name] == 0 {
+			delete(g.sums.supporters, p.Name)
 		}
 	}
 }
 
 // remove removes a member. If the member still exists, the answer to its waiting request
-// makes it join again.
+// makes it join again. closeRanks must follow.
 func (g *group) remove(m *member) {
 	m.session.stop()
 	m.answerJoin(kerr.UnknownMemberID.Code)
 	m.answerSync(kerr.UnknownMemberID.Code)
-	g.order = slices.DeleteFunc(g.order, func(o *member) bool { return o == m })
+	m.removed = true
 	delete(g.members, m.ID)
 	g.count(m, -1)
 	if m.Instance != "" {
 		delete(g.static, m.Instance)
 	}
-	if g.leader == m.ID {
+}
+
+// closeRanks completes any number of removals in one pass over the members.
+func (g *group) closeRanks() {
+	if len(g.order) == len(g.members) {
+		return
+	}
+	g.order = slices.DeleteFunc(g.order, func(m *member) bool { return m.removed })
+	if g.members[g.leader] == nil {
 		g.leader = ""
 		if len(g.order) > 0 {
 			g.leader = g.order[0].ID
@@ -226,7 +246,7 @@ func (g *group) supports(protocolType string, offered []kmsg.JoinGroupRequestPro
 		return protocolType != "" && len(offered) > 0
 	}
 	return g.protocolType == protocolType &&
-		slices.ContainsFunc(offered, func(p kmsg.JoinGroupRequestProtocol) bool { return g.supporters[p.Name] == len(g.order) })
+		slices.ContainsFunc(offered, func(p kmsg.JoinGroupRequestProtocol) bool { return g.sums.supporters[p.Name] == len(g.order) })
 }
 
 // choose returns the protocol that most members prefer among those that all support.
@@ -235,7 +255,7 @@ func (g *group) choose() string {
 	best := ""
 	for _, m := range g.order {
 		for _, p := range m.Protocols {
-			if g.supporters[p.Name] < len(g.order) {
+			if g.sums.supporters[p.Name] < len(g.order) {
 				continue
 			}
 			if votes[p.Name]++; best == "" || votes[p.Name] > votes[best] {
@@ -270,6 +290,7 @@ func (m *member) joined(r *kmsg.JoinGroupResponse) {
 	if m.join != nil {
 		m.join(r)
 		m.join = nil
+		m.sums.joined--
 	}
 }
 

@@ -69,6 +69,7 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.Leave
 			left = left || one.ErrorCode == codeNone
 			r.Members = append(r.Members, one)
 		}
+		g.closeRanks()
 		answer(r)
 		if left && g.state != empty {
 			c.rebalance(g)

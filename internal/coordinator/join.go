@@ -87,6 +87,7 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
 	case !c.hasRoom(g, j.MemberID):
 		g.dropID(j.MemberID)
+		g.closeRanks()
 		j.refuse(kerr.GroupMaxSizeReached.Code, "")
 	case !c.rosterFits(g, j):
 		j.refuse(kerr.GroupMaxSizeReached.Code, j.MemberID)
@@ -110,18 +111,9 @@ func (c *Coordinator) hasRoom(g *group, id string) bool {
 	case empty:
 		return true
 	case joining:
-		return m != nil && m.join != nil || g.joined() < c.settings().MaxSize
+		return m != nil && m.join != nil || g.sums.joined < c.settings().MaxSize
 	}
 	return m != nil || len(g.order) < c.settings().MaxSize
-}
-
-func (g *group) joined() (n int) {
-	for _, m := range g.order {
-		if m.join != nil {
-			n++
-		}
-	}
-	return n
 }
 
 // joinNew handles a member without an id.
@@ -154,7 +146,7 @@ func (c *Coordinator) dropPendingID(g *group, id string) {
 	}
 }
 
-// dropID drops an id, with its member if there is one.
+// dropID drops an id, with its member if there is one. Then closeRanks must follow.
 func (g *group) dropID(id string) {
 	if a := g.pendingIDs[id]; a != nil {
 		a.stop()
@@ -221,13 +213,14 @@ func (g *group) update(m *member, j *joinRequest) {
 	g.count(m, 1)
 	m.answerJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone
 	m.join = j.answer
+	g.sums.joined++
 }
 
 // replace replaces a static member by its next process.
 func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) {
 	old.answerJoin(kerr.FencedInstanceID.Code)
 	old.answerSync(kerr.FencedInstanceID.Code)
-	next := &member{GroupMember: old.GroupMember, assignment: old.assignment}
+	next := &member{GroupMember: old.GroupMember, assignment: old.assignment, sums: g.sums}
 	next.ID = id
 	g.swap(c, old, next)
 	g.update(next, j)
@@ -253,6 +246,8 @@ func (g *group) swap(c *Coordinator, old, next *member) {
 	old.session.stop()
 	next.session = c.newAlarm(g.name, func(g *group) { c.sessionTimeout(g, next.ID) })
 	g.order[slices.Index(g.order, old)] = next
+	g.count(old, -1)
+	g.count(next, 1)
 	delete(g.members, old.ID)
 	g.members[next.ID], g.static[next.Instance] = next, next.ID
 	if g.leader == old.ID {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"math"
+	"slices"
 
 	"lockstep/fsm"
 )
@@ -43,12 +44,10 @@ func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
 	if joins.ID == "" {
 		joins.ID = newMemberID(j.idPrefix())
 	}
-	size := len(g.name) + len(j.ProtocolType) + memberBytes(&joins)
-	for _, m := range g.order {
-		if m.ID != j.MemberID && (m.Instance == "" || m.Instance != joins.Instance) {
-			size += memberBytes(&m.GroupMember)
-		} else { // these may stay as they are
-			size += len(m.ClientID) + len(m.ClientHost) + len(m.Instance)
+	size := len(g.name) + len(j.ProtocolType) + memberBytes(&joins) + g.sums.bytes
+	for _, id := range slices.Compact([]string{j.MemberID, g.static[joins.Instance]}) {
+		if m := g.members[id]; m != nil { // it is replaced, but these strings may stay as they are
+			size += len(m.ClientID) + len(m.ClientHost) + len(m.Instance) - memberBytes(&m.GroupMember)
 		}
 	}
 	return size <= c.settings().MaxBytes

@@ -18,7 +18,7 @@ func (c *Coordinator) rebalance(g *group) {
 	}
 }
 
-func (g *group) allJoined() bool { return len(g.pendingIDs) == 0 && g.joined() == len(g.order) }
+func (g *group) allJoined() bool { return len(g.pendingIDs) == 0 && g.sums.joined == len(g.order) }
 
 func (c *Coordinator) startJoining(g *group) {
 	for _, m := range g.order {
@@ -74,6 +74,7 @@ func (c *Coordinator) endJoinPhase(g *group) {
 			g.remove(m)
 		}
 	}
+	g.closeRanks()
 	if !g.chooseLeader() {
 		g.joinTimer.set(g.rebalanceTimeout()) // until the static members' sessions expire
 		return
@@ -138,6 +139,7 @@ func (c *Coordinator) dropUnsynced(g *group) {
 		}
 	}
 	if dropped {
+		g.closeRanks()
 		c.startJoining(g)
 	}
 }
@@ -152,6 +154,7 @@ func (c *Coordinator) sessionTimeout(g *group, id string) {
 	}
 	c.logRemoval(g, id, sessionExpired)
 	g.remove(m)
+	g.closeRanks()
 	if g.state != joining {
 		c.startJoining(g)
 	} else if g.allJoined() {
