@@ -23,12 +23,42 @@ type Binding struct {
 // Binding returns the binding of a topic.
 func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get(id) }
 
-// bind stores the binding of a topic.
+// bind stores the binding of a topic. The name is locked.
 func (k *Keeper) bind(id uint64, b Binding) error {
+	old, bound := k.bound.Get(id)
 	if err := k.bound.Put(id, b); err != nil {
 		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
 	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if bound {
+		k.unindex(id, old)
+	}
+	k.index(id, b)
+	if b.Gone {
+		k.forget(id)
+	}
 	return nil
+}
+
+// index notes a stored binding, so that nothing walks the bindings of deleted topics. k.mu is
+// held, or no other goroutine knows k yet.
+func (k *Keeper) index(id uint64, b Binding) {
+	k.uuids[b.UUID]++
+	o := k.owner(b.Name, id)
+	if !b.Gone {
+		k.live[id], o.live = b, append(o.live, id)
+	}
+}
+
+// unindex is the inverse of index. k.mu is held.
+func (k *Keeper) unindex(id uint64, b Binding) {
+	if k.uuids[b.UUID]--; k.uuids[b.UUID] == 0 {
+		delete(k.uuids, b.UUID)
+	}
+	o := k.names[b.Name]
+	o.live = slices.DeleteFunc(o.live, func(other uint64) bool { return other == id })
+	delete(k.live, id)
 }
 
 // Bound is a topic of the catalog with its id on the broker.
@@ -40,8 +70,10 @@ type Bound struct {
 
 // Newest returns the newest topics that have an id on the broker, at most limit, the newest first.
 func (k *Keeper) Newest(limit int) (out []Bound) {
-	for id, b := range k.bound.All() {
-		if b.Gone || b.UUID == [16]byte{} || len(out) == limit && id < out[limit-1].ID {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, b := range k.live {
+		if b.UUID == [16]byte{} || len(out) == limit && id < out[limit-1].ID {
 			continue
 		}
 		at, _ := slices.BinarySearchFunc(out, id, func(t Bound, id uint64) int { return cmp.Compare(id, t.ID) })
@@ -54,12 +86,13 @@ func (k *Keeper) Newest(limit int) (out []Bound) {
 // IsBound reports whether the broker's topic belongs, or belonged, to the catalog. If topics
 // have no ids, it compares names.
 func (k *Keeper) IsBound(info broker.TopicInfo) bool {
-	for _, b := range k.bound.All() {
-		if b.UUID == info.UUID && (info.UUID != [16]byte{} || b.Name == info.Name && !b.Gone) {
-			return true
-		}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if info.UUID != [16]byte{} {
+		return k.uuids[info.UUID] > 0
 	}
-	return false
+	o := k.names[info.Name]
+	return o != nil && slices.ContainsFunc(o.live, func(id uint64) bool { return k.live[id].UUID == info.UUID })
 }
 
 // HadName reports whether a topic of the catalog has or had that name on this node.

@@ -20,6 +20,9 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 		if ct.State == fsm.TopicDeleting || ct.Opened == 0 {
 			continue
 		}
+		if b, _ := k.bound.Get(ct.ID); b.Gone { // the catalog's log is behind, and nothing would close it again
+			continue
+		}
 		o := &fsm.Open{Topic: ct.ID, Name: ct.Name, Total: int32(len(ct.Groups)), Config: ct.Config, Revision: ct.Revision, Adopted: ct.Adopted}
 		k.NoteOpened(o)
 		k.mu.Lock()

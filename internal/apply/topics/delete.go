@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -16,8 +17,12 @@ import (
 func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	k.mu.Lock()
 	delete(k.want, c.Topic)
+	b, _ := k.bound.Get(c.Topic)
+	if b.Gone { // a log that is read again has opened it again
+		k.forget(c.Topic)
+	}
 	k.mu.Unlock()
-	if b, _ := k.bound.Get(c.Topic); b.Gone {
+	if b.Gone {
 		return false
 	}
 	k.wg.Go(func() {
@@ -29,16 +34,28 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 	return true
 }
 
+// forget drops what only a topic on the broker needs. The binding and the name stay: a log that
+// is read again must not create the topic, and the survey must not call it foreign. k.mu is held.
+func (k *Keeper) forget(id uint64) {
+	delete(k.seenConfigs, id)
+	delete(k.catalogTopics, id)
+	if !k.marks.Has(fsm.TP{Topic: id}) {
+		delete(k.compacted, id)
+	}
+}
+
 // RemoveDeleted deletes bound topics that the catalog has deleted. After a leader's snapshot,
 // this node may have skipped the entries that closed them. The feeder of the catalog's group
 // calls it.
 func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
 	var gone []*fsm.Close
-	for id, b := range k.bound.All() {
-		if !b.Gone && over(id) {
+	k.mu.Lock()
+	for id, b := range k.live {
+		if over(id) {
 			gone = append(gone, &fsm.Close{Topic: id, Name: b.Name})
 		}
 	}
+	k.mu.Unlock()
 	for _, c := range gone {
 		k.Remove(c, func() {})
 	}
@@ -46,12 +63,9 @@ func (k *Keeper) RemoveDeleted(over func(topic uint64) bool) {
 
 // deleteOlder deletes earlier topics of the same name. The name is locked.
 func (k *Keeper) deleteOlder(ctx context.Context, name string, id uint64) error {
-	var older []uint64
-	for o, b := range k.bound.All() {
-		if o < id && b.Name == name && !b.Gone {
-			older = append(older, o)
-		}
-	}
+	k.mu.Lock()
+	older := slices.DeleteFunc(slices.Clone(k.names[name].live), func(other uint64) bool { return other >= id })
+	k.mu.Unlock()
 	for _, o := range older {
 		if err := k.deleteLocked(ctx, name, o); err != nil {
 			return err

@@ -21,6 +21,7 @@ var ErrNotOurs = errors.New("the broker's topic of that name was not made by loc
 type nameOwner struct {
 	busy   chan struct{} // capacity 1: has a token while a goroutine works
 	newest uint64        // newest topic that ever had the name
+	live   []uint64      // topics of that name in Keeper.live; guarded by Keeper.mu
 }
 
 // owner returns the owner of a name, and notes that topic id has or had it. k.mu is held, or no

@@ -68,6 +68,8 @@ type Keeper struct {
 	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
 	names     map[string]*nameOwner
 	permits   map[uint64]*topicPermits
+	live      map[uint64]Binding // the bindings that are not Gone; the table keeps the others for ever
+	uuids     map[[16]byte]int   // how many bindings have an id of the broker, Gone or not
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
 
@@ -81,6 +83,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
+		live: make(map[uint64]Binding), uuids: make(map[[16]byte]int),
 		seenConfigs: make(map[uint64]seenConfig), configuring: make(map[uint64]bool), catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
@@ -89,7 +92,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		return nil, err
 	}
 	for id, b := range k.bound.All() {
-		k.owner(b.Name, id)
+		k.index(id, b)
 	}
 	for tp := range k.marks.All() {
 		k.compacted[tp.Topic] = new(atomic.Bool)

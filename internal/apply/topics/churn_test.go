@@ -1,0 +1,95 @@
+package topics
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// catalogWith returns a catalog with places and with topics of these ids.
+func catalogWith(ids ...uint64) *fsm.Catalog {
+	c := fsm.NewGroup(fsm.CatalogGroup).Catalog
+	c.Placements = map[uint32]*fsm.Placement{0: {}}
+	for _, id := range ids {
+		c.Topics[id] = &fsm.CatalogTopic{ID: id, Name: fmt.Sprint("t", id), Groups: make([]uint32, 1), Opened: 1}
+	}
+	return c
+}
+
+// churned returns a keeper that has created topics 1 to 3, and deleted all but the last.
+func churned(t *testing.T) (*Keeper, Config) {
+	k, _, cfg := newKeeper(t)
+	for id := range uint64(3) {
+		k.CreateCatalogTopics(catalogWith(id + 1))
+		k.Wait()
+	}
+	k.RemoveDeleted(func(id uint64) bool { return id < 3 })
+	k.Wait()
+	return k, cfg
+}
+
+func TestDeletedTopicsAreForgotten(t *testing.T) {
+	k, _ := churned(t)
+	expectOne := func(when string) {
+		k.Wait()
+		if got := []int{len(k.want), len(k.compacted), len(k.seenConfigs), len(k.catalogTopics)}; slices.Max(got) != 1 {
+			t.Errorf("%s: %v entries for one topic", when, got)
+		}
+	}
+	expectOne("after the deletion")
+	k.NoteOpened(&fsm.Open{Topic: 1, Name: "t1", Total: 1})
+	k.Remove(&fsm.Close{Topic: 1, Name: "t1"}, func() {})
+	k.CreateCatalogTopics(catalogWith(2, 3))
+	expectOne("when the logs are read again")
+}
+
+// The table has every topic that ever was. It is taken away here, so that nothing can walk it.
+func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
+	running, cfg := churned(t)
+	restarted, err := Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, k := range []*Keeper{running, restarted} {
+		k.bound = nil
+		if got := k.Newest(5); len(got) != 1 || got[0].ID != 3 {
+			t.Errorf("the newest are %v", got)
+		}
+		for uuid, want := range []bool{false, true, true, true, false} {
+			if got := k.IsBound(broker.TopicInfo{Name: "t3", UUID: [16]byte{byte(uuid)}}); got != want {
+				t.Errorf("the broker's id %d is bound: %t", uuid, got)
+			}
+		}
+		k.RemoveDeleted(func(id uint64) bool { return id < 3 })
+		if err := k.deleteOlder(t.Context(), "t1", 4); err != nil || !k.HadName("t1") {
+			t.Errorf("%v; the name is known: %t", err, k.HadName("t1"))
+		}
+	}
+}
+
+// A topic that is created again on the broker has another id there. Without ids, the name is bound
+// until the topic is deleted.
+func TestIsBoundFollowsTheBinding(t *testing.T) {
+	k, _, _ := newKeeper(t)
+	for _, step := range []struct {
+		binding Binding
+		want    []bool // by the first byte of the broker's id
+	}{
+		{Binding{Name: "a", UUID: [16]byte{1}}, []bool{false, true, false}},
+		{Binding{Name: "a", UUID: [16]byte{2}}, []bool{false, false, true}},
+		{Binding{Name: "a"}, []bool{true, false, false}},
+		{Binding{Name: "a", Gone: true}, []bool{false, false, false}},
+	} {
+		if err := k.bind(1, step.binding); err != nil {
+			t.Fatal(err)
+		}
+		for uuid, want := range step.want {
+			if got := k.IsBound(broker.TopicInfo{Name: "a", UUID: [16]byte{byte(uuid)}}); got != want {
+				t.Errorf("%+v: the broker's id %d is bound: %t", step.binding, uuid, got)
+			}
+		}
+	}
+}
