@@ -15,7 +15,9 @@ import (
 func (c *Copier) noteLogStart(tp fsm.TP, start int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.logStarts[tp] = max(c.logStarts[tp], start)
+	if start > c.logStarts[tp] { // most logs begin at 0, and need no entry
+		c.logStarts[tp] = start
+	}
 }
 
 // StartsAboveZero reports whether the partition was copied, since the start, from a log that began
