@@ -2,6 +2,7 @@ package topicsettings
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,16 +85,30 @@ func (e *Effective) Edit(config map[string]string, edit proxy.SettingEdit) *prox
 	items, given := splitList(e.Get(&proxy.Topic{Config: config}, name)), splitList(*edit.Value)
 	switch edit.Op {
 	case kmsg.IncrementalAlterConfigOpAppend:
+		has := setOf(items)
 		for _, item := range given {
-			if !slices.Contains(items, item) {
-				items = append(items, item)
+			if !has[item] {
+				items, has[item] = append(items, item), true
 			}
 		}
 	case kmsg.IncrementalAlterConfigOpSubtract:
-		items = slices.DeleteFunc(items, func(item string) bool { return slices.Contains(given, item) })
+		drop := setOf(given)
+		items = slices.DeleteFunc(items, func(item string) bool { return drop[item] })
 	default:
 		return proxy.Errorf(kerr.InvalidRequest, "Unknown operation type %d", edit.Op)
 	}
-	config[name] = strings.Join(items, ",")
+	value := strings.Join(items, ",")
+	if len(value) > math.MaxInt16 { // the limit of Kafka's strings
+		return proxy.Errorf(kerr.InvalidConfig, "The value of %s would have %d bytes, and at most %d are allowed.", name, len(value), math.MaxInt16)
+	}
+	config[name] = value
 	return nil
+}
+
+func setOf(items []string) map[string]bool {
+	set := make(map[string]bool)
+	for _, item := range items {
+		set[item] = true
+	}
+	return set
 }
