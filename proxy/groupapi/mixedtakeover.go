@@ -57,13 +57,13 @@ func (a *API) takeover(c proxy.Cluster, v *proxy.View, group string) *takeover {
 	ts := &a.takeovers
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+	ts.sweep()
 	if epoch == 0 || time.Since(since) > takeoverLasts {
 		delete(ts.groups, group)
 		return nil
 	}
 	t := ts.groups[group]
 	if t == nil || t.epoch != epoch {
-		ts.sweep()
 		t = &takeover{group: group, epoch: epoch, since: since, isNew: !c.HasCommitted(group), issued: make(map[string]bool)}
 		ts.groups[group] = t
 	}
