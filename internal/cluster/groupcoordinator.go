@@ -119,6 +119,11 @@ func (l *groupsLog) Committed(group string) map[fsm.TP]int64 {
 	return offsets
 }
 
+var _ coordinator.GroupFinder = (*groupsLog)(nil)
+
+// HasGroup implements coordinator.GroupFinder.
+func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
+
 // Topics implements coordinator.Log.
 func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {
 	l.g.Read(func(s *fsm.Group) { topics = coordinator.TopicsOf(s.Catalog, known) })

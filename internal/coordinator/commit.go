@@ -45,7 +45,13 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 			done(code, nil)
 			return
 		}
+		if !commit.Member {
+			c.toolCommits.Add(1)
+		}
 		c.log.Propose(cmd, func(r fsm.Result, err error) {
+			if !commit.Member {
+				c.toolCommits.Add(-1)
+			}
 			if err != nil {
 				done(kerr.NotCoordinator.Code, nil)
 				return
@@ -88,6 +94,10 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 	c.withGroup(name, func(g *group) {
 		if g != nil && g.hasMembers() {
 			done(kerr.NonEmptyGroup.Code)
+			return
+		}
+		if g == nil && c.isUnknown(name) {
+			c.answerUnknown(done)
 			return
 		}
 		answer := done

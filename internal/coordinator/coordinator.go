@@ -9,6 +9,7 @@ package coordinator
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -58,11 +59,14 @@ type Coordinator struct {
 	logger   hclog.Logger
 	ended    chan struct{}
 
-	mu     sync.Mutex // guards the following fields and every group
-	groups map[string]*group
-	topics *Topics // as last read
-	recent recentIDs
-	closed bool
+	toolCommits atomic.Int64 // commits in flight that are no member's: each may create a consumer group
+
+	mu      sync.Mutex // guards the following fields and every group
+	groups  map[string]*group
+	topics  *Topics // as last read
+	recent  recentIDs
+	unknown []func(code int16) // deletions that wait in answerUnknown
+	closed  bool
 }
 
 // Committed holds a consumer group's committed members, of one protocol or the other. If

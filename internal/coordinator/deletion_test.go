@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -78,6 +79,50 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 		repeated := slices.Repeat([]TopicOffsets{{Topic: "orders", Partitions: []fsm.TP{{Topic: 1}, {Topic: 1}}}}, 20_000)
 		if code, _ := w.deleteOffsets(repeated); code != codeNone || left() != 0 {
 			t.Errorf("one partition many times: code %d, %d offsets are left", code, left())
+		}
+	})
+}
+
+func TestUnknownGroupsAreDeletedWithoutEntries(t *testing.T) {
+	inWorld(t, func(w *world) {
+		before, codes := w.written(), make(chan int16, 100)
+		for i := range cap(codes) {
+			w.coordinator().Delete(fmt.Sprint(i), func(code int16) { codes <- code })
+		}
+		for range cap(codes) {
+			if code := <-codes; code != kerr.GroupIDNotFound.Code {
+				t.Fatalf("code %d", code)
+			}
+		}
+		if n := w.written() - before; n != 0 {
+			t.Errorf("%d entries", n)
+		}
+		w.mu.Lock()
+		w.term++ // the next leader may know it
+		w.mu.Unlock()
+		if code := w.delete("g"); code != kerr.NotCoordinator.Code {
+			t.Errorf("at a replaced coordinator: code %d", code)
+		}
+	})
+}
+
+// A consumer group that only has offsets is deleted, even if they are still on their way.
+func TestDeletionFollowsACommit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		tool := w.consumer("")
+		tool.generation = -1
+		tool.commit(7)
+		if code := w.delete("g"); code != codeNone {
+			t.Errorf("after the commit: code %d", code)
+		}
+		w.holdLog()
+		go tool.commit(8)
+		synctest.Wait()
+		codes := make(chan int16, 1)
+		w.coordinator().Delete("g", func(code int16) { codes <- code })
+		w.release()
+		if code := <-codes; code != codeNone {
+			t.Errorf("behind the commit: code %d", code)
 		}
 	})
 }

@@ -130,6 +130,12 @@ func (l *testLog) Committed(group string) map[fsm.TP]int64 {
 	return offsets
 }
 
+func (l *testLog) HasGroup(group string) bool {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	return l.w.catalog.Catalog.ConsumerGroups[group] != nil
+}
+
 func (l *testLog) Confirm(done func(error)) {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()

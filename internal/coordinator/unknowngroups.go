@@ -1,0 +1,50 @@
+package coordinator
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// One DeleteGroups may name any number of consumer groups that do not exist. They are answered
+// without entries in the log.
+
+// GroupFinder is a Log that can say whether the catalog has a consumer group, with all commands
+// whose done was called. With any other Log every deletion is proposed.
+type GroupFinder interface {
+	HasGroup(group string) bool
+}
+
+// isUnknown says whether the catalog neither has nor is about to get a consumer group that the
+// coordinator does not have.
+func (c *Coordinator) isUnknown(name string) bool {
+	finder, ok := c.log.(GroupFinder)
+	return ok && c.toolCommits.Load() == 0 && !finder.HasGroup(name)
+}
+
+// answerUnknown says that there is no such consumer group. First it asks a majority, because a
+// replaced coordinator does not know of new ones.
+func (c *Coordinator) answerUnknown(done func(code int16)) {
+	if c.unknown = append(c.unknown, done); len(c.unknown) == 1 {
+		c.confirmUnknown()
+	}
+}
+
+// confirmUnknown asks one question for all that wait now. Those that come later need the next.
+func (c *Coordinator) confirmUnknown() {
+	n := len(c.unknown)
+	c.log.Confirm(func(err error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		code := kerr.GroupIDNotFound.Code
+		if err != nil {
+			code = kerr.NotCoordinator.Code
+		}
+		for _, done := range c.unknown[:n] {
+			done(code)
+		}
+		if c.unknown = slices.Clone(c.unknown[n:]); len(c.unknown) > 0 {
+			c.confirmUnknown()
+		}
+	})
+}
