@@ -201,7 +201,7 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
 		for _, name := range groups {
 			g := cat.ConsumerGroups[name]
-			if g == nil {
+			if g == nil || out[name] != nil { // a request may repeat a name
 				continue
 			}
 			offsets := make([]proxy.CommittedOffset, 0, len(g.Offsets))

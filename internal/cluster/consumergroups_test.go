@@ -179,3 +179,22 @@ func TestOffsetsExpire(t *testing.T) {
 		t.Errorf("an entry for nothing that could expire: %v", err)
 	}
 }
+
+// The catalog's lock is held while offsets are copied.
+func TestGroupNamedManyTimesIsReadOnce(t *testing.T) {
+	r := clustertest.Running(t, clustertest.BrokersCoordinate)
+	topic := r.Create(r.Members[1], "orders", 1)
+	m, epoch := r.CoordinatorOf("g", 0)
+	if code := commitAt(r, m, commitOf("g", epoch, topic, 5)); code != 0 {
+		t.Fatalf("code %d", code)
+	}
+	names := slices.Repeat([]string{"g"}, 1<<20)
+	allocs := testing.AllocsPerRun(1, func() {
+		if committed, err := m.Cluster.Committed(r.Ctx(), names); err != nil || len(committed["g"]) != 1 {
+			t.Errorf("committed is %v, %v", committed, err)
+		}
+	})
+	if allocs > float64(len(names))/2 { // the nodes allocate meanwhile, too
+		t.Errorf("%v allocations for %d names", allocs, len(names))
+	}
+}
