@@ -142,6 +142,13 @@ func (s *lockstepSide) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 // Committed implements coordinator.Log. There are no members from before.
 func (s *lockstepSide) Committed(string) map[fsm.TP]int64 { return nil }
 
+// HasGroup implements coordinator.Log.
+func (s *lockstepSide) HasGroup(group string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.catalog.Catalog.ConsumerGroups[group] != nil
+}
+
 // Topics implements coordinator.Log.
 func (s *lockstepSide) Topics(known uint64) *coordinator.Topics {
 	s.mu.Lock()

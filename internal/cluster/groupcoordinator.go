@@ -119,9 +119,7 @@ func (l *groupsLog) Committed(group string) map[fsm.TP]int64 {
 	return offsets
 }
 
-var _ coordinator.GroupFinder = (*groupsLog)(nil)
-
-// HasGroup implements coordinator.GroupFinder.
+// HasGroup implements coordinator.Log.
 func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
 
 // Topics implements coordinator.Log.

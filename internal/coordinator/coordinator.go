@@ -47,6 +47,8 @@ type Log interface {
 	// Committed returns a consumer group's committed offsets, with all commands whose done
 	// was called.
 	Committed(group string) map[fsm.TP]int64
+	// HasGroup says whether the catalog has a consumer group, with the same commands.
+	HasGroup(group string) bool
 	// Topics returns the catalog's topics, nil if they still have the known version.
 	Topics(known uint64) *Topics
 }

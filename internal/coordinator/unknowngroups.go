@@ -9,17 +9,10 @@ import (
 // One DeleteGroups may name any number of consumer groups that do not exist. They are answered
 // without entries in the log.
 
-// GroupFinder is a Log that can say whether the catalog has a consumer group, with all commands
-// whose done was called. With any other Log every deletion is proposed.
-type GroupFinder interface {
-	HasGroup(group string) bool
-}
-
 // isUnknown says whether the catalog neither has nor is about to get a consumer group that the
 // coordinator does not have.
 func (c *Coordinator) isUnknown(name string) bool {
-	finder, ok := c.log.(GroupFinder)
-	return ok && c.toolCommits.Load() == 0 && !finder.HasGroup(name)
+	return c.toolCommits.Load() == 0 && !c.log.HasGroup(name)
 }
 
 // answerUnknown says that there is no such consumer group. First it asks a majority, because a

@@ -85,6 +85,12 @@ func (c *fakeCatalog) Committed(group string) map[fsm.TP]int64 {
 	return offsets
 }
 
+// HasGroup implements coordinator.Log.
+func (c *fakeCatalog) HasGroup(group string) bool {
+	_, known := c.committed(group)
+	return known
+}
+
 // Topics implements coordinator.Log.
 func (c *fakeCatalog) Topics(known uint64) *coordinator.Topics {
 	c.mu.Lock()
