@@ -20,7 +20,8 @@ import (
 //	1  topic ids; the replicas that clients see; names of deleted topics
 //	2  the catalog's leader coordinates consumer groups
 //	3  members of consumer groups may use the consumer protocol
-const FeatureLevel = 3
+//	4  SCRAM users; idle producers are dropped
+const FeatureLevel = 4
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

@@ -167,6 +167,8 @@ func (g *Group) apply(args any) Result {
 		return g.recover(a)
 	case *Config:
 		return g.config(a)
+	case *ExpireProducers:
+		return g.expireProducers()
 	}
 	if g.onlyPartition != nil {
 		return Result{}

@@ -8,14 +8,15 @@ type Kind byte
 // The commands of every group. The numbers of all commands are part of the Raft log's
 // format and are never reused.
 const (
-	KindAppend      Kind = 1  // append one record batch to a partition
-	KindOpen        Kind = 2  // create partitions of a topic in this group
-	KindClose       Kind = 3  // delete all partitions of a topic in this group
-	KindLogStart    Kind = 4  // raise a partition's log start offset
-	KindTruncate    Kind = 5  // remove the end of a partition's log
-	KindRecover     Kind = 6  // continue after the group lost its quorum
-	KindConfig      Kind = 7  // change a topic's settings in this group
-	KindOpenAdopted Kind = 33 // as KindOpen, for an adopted topic
+	KindAppend          Kind = 1  // append one record batch to a partition
+	KindOpen            Kind = 2  // create partitions of a topic in this group
+	KindClose           Kind = 3  // delete all partitions of a topic in this group
+	KindLogStart        Kind = 4  // raise a partition's log start offset
+	KindTruncate        Kind = 5  // remove the end of a partition's log
+	KindRecover         Kind = 6  // continue after the group lost its quorum
+	KindConfig          Kind = 7  // change a topic's settings in this group
+	KindExpireProducers Kind = 8  // drop idle producers
+	KindOpenAdopted     Kind = 33 // as KindOpen, for an adopted topic
 )
 
 // The commands of the catalog, in group 0 only.
@@ -67,14 +68,15 @@ func (k Kind) OfConsumerGroup() bool {
 
 // decoders read the body of each command.
 var decoders = map[Kind]func(body []byte) (any, error){
-	KindAppend:      decodeAppend,
-	KindOpen:        decodeJSON[Open],
-	KindClose:       decodeJSON[Close],
-	KindLogStart:    decodeJSON[LogStart],
-	KindTruncate:    decodeJSON[Truncate],
-	KindRecover:     decodeJSON[Recover],
-	KindConfig:      decodeJSON[Config],
-	KindOpenAdopted: decodeJSON[Open],
+	KindAppend:          decodeAppend,
+	KindOpen:            decodeJSON[Open],
+	KindClose:           decodeJSON[Close],
+	KindLogStart:        decodeJSON[LogStart],
+	KindTruncate:        decodeJSON[Truncate],
+	KindRecover:         decodeJSON[Recover],
+	KindConfig:          decodeJSON[Config],
+	KindOpenAdopted:     decodeJSON[Open],
+	KindExpireProducers: decodeJSON[ExpireProducers],
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],

@@ -52,6 +52,7 @@ type Partition struct {
 	producers       map[int64]*list.Element // of *producer
 	recent          *list.List              // most recently used first
 	forgotProducers bool                    // an unknown producer may have written before
+	expiredBelow    uint64                  // so may one with a lower id than this: see ExpireProducers
 }
 
 type producer struct {
@@ -162,7 +163,7 @@ func (p *Partition) checkProducer(b kafkawire.Batch, nowMs int64) (dup *keptBatc
 		// first could never follow (KAFKA-15591). An unknown producer may start with any
 		// sequence, as in Kafka, only if it may have written before: the partition has
 		// forgotten producers, or a deleted topic had the same name.
-		if b.BaseSequence() != 0 && !p.forgotProducers {
+		if b.BaseSequence() != 0 && !p.mayHaveForgotten(b.ProducerID()) {
 			return nil, kerr.OutOfOrderSequenceNumber.Code
 		}
 		return nil, 0

@@ -14,7 +14,7 @@ import (
 // their length before them.
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
-//	          feature level if the catalog has one
+//	          feature level if the catalog has one; at least 8 if producers have expired
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
 //	count     topics, sorted by id: the newest Open as JSON
 //	count     partitions, sorted: see statepartition.go
@@ -32,10 +32,11 @@ const StateVersion = placesStateVersion + FeatureLevel
 
 // The format versions that added something.
 const (
-	oldestStateVersion  = 1
-	offsetsStateVersion = 2 // consumer groups
-	accessStateVersion  = 3 // ACLs and quotas
-	placesStateVersion  = 4 // placements
+	oldestStateVersion   = 1
+	offsetsStateVersion  = 2                                  // consumer groups
+	accessStateVersion   = 3                                  // ACLs and quotas
+	placesStateVersion   = 4                                  // placements
+	identityStateVersion = placesStateVersion + IdentityLevel // SCRAM users, expired producers
 )
 
 const stateMagic = "LSG"
@@ -86,6 +87,8 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < IdentityLevel) && g.hasExpiredProducers():
+		return identityStateVersion
 	case g.Catalog != nil && g.Catalog.FeatureLevel > 0:
 		return byte(placesStateVersion + g.Catalog.FeatureLevel)
 	case g.Catalog != nil && len(g.Catalog.Placements) > 0:

@@ -13,7 +13,8 @@ import (
 //	doublings and bytes of the hash points' spacing, Raft index of the last truncation
 //	last batch: count; if not 0: base, 4 bytes CRC, sequence, epoch
 //	count of hash points; each: offset minus the last one's, 8 bytes hash, sequence
-//	1 if a producer was forgotten, else 0
+//	flags: 1 if a producer was forgotten; 2 if producers have expired (from version 8 on),
+//	  followed by their highest id plus 1
 //	count of producers, the most recent first; each:
 //	  id, epoch, last sequence, clock minus last use, highest dropped offset plus 1
 //	  count of kept batches, the newest first; each:
@@ -49,7 +50,10 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		b = appendNumbers(b, int64(c.Sequence))
 		before = c.Offset
 	}
-	b = appendNumbers(append(b, flag(p.forgotProducers)), int64(p.recent.Len()))
+	if b = append(b, flag(p.forgotProducers)|flag(p.expiredBelow > 0)<<1); p.expiredBelow > 0 {
+		b = binary.AppendUvarint(b, p.expiredBelow)
+	}
+	b = appendNumbers(b, int64(p.recent.Len()))
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		b = e.Value.(*producer).appendTo(b, p.NextOffset, nowMs)
 	}
@@ -118,7 +122,12 @@ func (r *stateReader) lastBatch(l *StoredBatch) bool {
 }
 
 func (r *stateReader) producers(p *Partition, nowMs int64) {
-	p.forgotProducers = r.flag("forgotten producers")
+	flags := r.number("forgotten producers", 3)
+	if p.forgotProducers = flags&1 != 0; flags&2 != 0 {
+		if p.expiredBelow = r.number("expired producers", 1<<63); p.expiredBelow == 0 {
+			r.fail("%s has expired producers without an id", p.TP)
+		}
+	}
 	n := r.count("producers", minProducerSize)
 	if n > MaxProducers {
 		r.fail("%s has %d producers", p.TP, n)

@@ -135,6 +135,7 @@ func (c *Controller) Open() {
 	c.wg.Go(func() { c.balanceLoop(c.ctx) })
 	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
 	c.wg.Go(func() { c.refusalLoop(c.ctx) })
+	c.wg.Go(func() { c.producerLoop(c.ctx) })
 }
 
 // Close returns when all goroutines have ended.

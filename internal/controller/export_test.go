@@ -81,3 +81,5 @@ func (r Reaper) SetSilence(id int32, silence time.Duration) {
 func (r Reaper) Silence(id int32) time.Duration { return r.r.silent[id] }
 
 func (c *Controller) Reap(ctx context.Context, r Reaper) { c.reap(ctx, r.r) }
+
+func (c *Controller) ExpireProducers(ctx context.Context) { c.expireProducers(ctx) }
