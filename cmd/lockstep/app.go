@@ -97,7 +97,7 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 
 func (n *app) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.view, n.broker)
-	cfg.BrokerAuthorizes, cfg.HostRules = n.brokerAuthorizes, n.access.HostRules
+	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
 	cfg.Brokers = brokerSettings{n.topics, n.applier}
 	var err error
 	if cfg.UpstreamTLS, err = upstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {

@@ -10,11 +10,13 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/quota"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -81,7 +83,8 @@ type Enforcer struct {
 	cancel  context.CancelFunc // nil before Open
 	wg      sync.WaitGroup
 
-	acls watch.Value[*knownACLs] // nil before the first comparison
+	acls   watch.Value[*knownACLs] // nil before the first comparison
+	quotas atomic.Pointer[quota.Table]
 
 	said map[string]bool // warnings logged; only run uses it
 }

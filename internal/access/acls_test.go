@@ -4,11 +4,15 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 	"lockstep/internal/hostrules"
+	"lockstep/internal/quota"
+	"lockstep/kafkawire"
 )
 
 // Clients are judged only by a broker that has been compared since it came up, and by its ACLs
@@ -39,5 +43,21 @@ func TestHostRules(t *testing.T) {
 	w.broker.setUp(true)
 	if w.access.HostRules(t.Context()) == nil || len(w.broker.topics()) != 2 {
 		t.Errorf("clients are judged by a broker with ACLs on %v", w.broker.topics())
+	}
+}
+
+// Producers are limited by the quotas of the catalog and by those that were set on the broker, but
+// do not escape by the node's own.
+func TestProducersQuotas(t *testing.T) {
+	w := newAccessWorld(t)
+	const key = "producer_byte_rate"
+	direct := kafkawire.Quota{ClientIs: kafkawire.NameGiven, Client: "direct", Key: key}
+	w.broker.edit(func() { w.broker.quotas[direct] = 10 })
+	w.has("a quota", w.catalog.commit(fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: []kafkawire.QuotaChange{
+		{Quota: kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "node", Key: key}, Value: 10}}}))
+	for c, limited := range map[quota.Client]bool{{ID: "direct"}: true, {User: "node", ID: broker.ClientID}: true, {User: "other"}: false} {
+		if wait := quota.NewMeter().Record(w.access.Quotas(), c, 1000, time.Now()); (wait > 0) != limited {
+			t.Errorf("%+v waits %s", c, wait)
+		}
 	}
 }

@@ -8,23 +8,43 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/quota"
 	"lockstep/kafkawire"
 )
 
-// enforceQuotas first gives this node's own connections a very high quota. Otherwise a quota
-// for all clients could slow down the applier.
+// Quotas returns the producers' quotas that the broker had when it was last asked.
+func (a *Enforcer) Quotas() *quota.Table { return a.quotas.Load() }
+
+// enforceQuotas gives the broker the catalog's quotas, and publishes all that it has then.
 func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
-	if len(want.Quotas) == 0 {
-		return nil
-	}
 	has, err := a.cfg.Broker.Quotas(ctx)
-	if errors.Is(err, broker.ErrUnsupported) {
+	switch {
+	case err != nil && len(want.Quotas) == 0: // the broker may have none at all
+		return nil
+	case errors.Is(err, broker.ErrUnsupported):
 		a.warnOnce("this node's broker takes no quotas, other brokers' do", "error", err, "next", "compare the brokers' releases")
 		return nil
+	case err == nil && len(want.Quotas) > 0:
+		err = a.changeQuotas(ctx, want, has)
 	}
 	if err != nil {
 		return err
 	}
+	for q, rule := range want.Quotas {
+		if has[q] = rule.Value; rule.Deleted {
+			delete(has, q)
+		}
+	}
+	for _, q := range a.ownQuotas() { // a client may call itself as the node does
+		delete(has, q)
+	}
+	a.quotas.Store(quota.NewTable(has))
+	return nil
+}
+
+// changeQuotas first gives this node's own connections a very high quota. Otherwise a quota
+// for all clients could slow down the applier.
+func (a *Enforcer) changeQuotas(ctx context.Context, want *fsm.Access, has map[kafkawire.Quota]float64) error {
 	unlimited := a.ownQuotas()
 	var own, clients []kafkawire.QuotaChange
 	for _, q := range unlimited {

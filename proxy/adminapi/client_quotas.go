@@ -22,8 +22,7 @@ import (
 // The local broker validates the request, so that rights and errors are Kafka's own. What
 // it accepts changes in the catalog, and every broker enforces it. Deviations from Kafka:
 // quotas of addresses are refused, because all clients of a node reach its broker from the
-// node's own; producer_byte_rate is kept and shown, but not enforced, because the node
-// writes to the broker.
+// node's own. The node enforces producer_byte_rate itself (package quota).
 func alterClientQuotas(r *client.Request, req *kmsg.AlterClientQuotasRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/hostrules"
+	"lockstep/internal/quota"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/topicsettings"
@@ -40,6 +41,9 @@ type Config struct {
 
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
+
+	// Quotas returns the producers' quotas. It is called for every Produce.
+	Quotas func() *quota.Table
 
 	// BrokerAuthenticates says that the broker's listener may require authentication. Until the
 	// broker has answered a client, that client gets nothing but ApiVersions and SASL.

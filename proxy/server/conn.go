@@ -47,6 +47,7 @@ type conn struct {
 
 	// Owned by the reader.
 	session      session
+	mutedUntil   time.Time                      // by a quota; zero: not muted
 	sentAway     map[proxy.TopicPartition]int64 // fetch offset at which the client was sent to a follower
 	knowsTopics  bool                           // from Metadata
 	offsetWrites []<-chan struct{}              // doneCh of requests that change committed offsets; see awaitOffsetWrites

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/internal/hostrules"
+	"lockstep/internal/quota"
 	"lockstep/proxy"
 )
 
@@ -46,6 +47,7 @@ func testConfig(upstream string) Config {
 		BrokerVersions:   func() []kmsg.ApiVersionsResponseApiKey { return nil },
 		BrokerAuthorizes: func() bool { return true },
 		HostRules:        func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
+		Quotas:           func() *quota.Table { return nil },
 		BrokerDefects:    func() ReadDefects { return ReadDefects{} },
 		Logger:           hclog.NewNullLogger(),
 	}

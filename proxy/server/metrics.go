@@ -20,9 +20,10 @@ import (
 // counts an answer once it is written. After the first of its kind that takes no lock and
 // allocates nothing.
 type metrics struct {
-	requests *prometheus.CounterVec
-	in, out  *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
+	requests  *prometheus.CounterVec
+	in, out   *prometheus.CounterVec
+	seconds   *prometheus.HistogramVec
+	throttled prometheus.Counter
 
 	mu   sync.Mutex // taken to add to seen
 	seen atomic.Pointer[map[kindOfAnswer]*answered]
@@ -53,6 +54,8 @@ func newMetrics() *metrics {
 		requests: counter("requests_total", "Requests of clients, by the first error in the answer: Kafka's name, NONE, or closed if the connection was closed in place of an answer.", "api", "version", "error"),
 		in:       counter("request_bytes_total", "Bytes of clients' requests.", "api"),
 		out:      counter("response_bytes_total", "Bytes of answers to clients.", "api"),
+		throttled: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "produce_throttle_seconds_total",
+			Help: "Throttle times that producers were given for exceeding producer_byte_rate."}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: "lockstep", Name: "request_seconds",
 			Help:    "From the last byte of a request to the answer's being written; a Fetch may wait for records.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
@@ -134,7 +137,7 @@ func (s *Server) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds}
+	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled}
 }
 
 // firstError returns the first error code in an answer, 0 if there is none.

@@ -58,6 +58,7 @@ func handleProduce(r *request) error {
 	keepLast(req)
 	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
 	p.open.Store(1)
+	p.resp.ThrottleMillis = r.throttle()
 
 	// After a suspension, View hides this node's leaderships for a moment. That could reject one
 	// of several pipelined requests, and so reorder their records. Changed hides nothing, and

@@ -37,6 +37,9 @@ func (c *conn) readLoop() error {
 		if err := c.awaitRequest(); err != nil {
 			return c.endOf(err)
 		}
+		if err := c.awaitUnmuted(); err != nil {
+			return c.endOf(err)
+		}
 		frame, held, err := c.readFrame()
 		if err != nil {
 			return c.endOf(err)

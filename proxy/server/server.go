@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/quota"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
@@ -36,6 +37,7 @@ type Server struct {
 	requests  *memory.Requests // request bytes of all connections
 	responses *memory.Budget   // bytes of the broker's answers on their way to clients
 	auto      *autoCreator
+	produced  *quota.Meter
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
@@ -66,6 +68,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		conns:     make(map[*conn]struct{}),
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(),
+		produced:  quota.NewMeter(),
 	}
 	s.handlers = s.newHandlers()
 	s.stopCtx, s.stop = context.WithCancelCause(context.Background())

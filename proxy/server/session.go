@@ -37,6 +37,9 @@ const (
 // pending reports whether the client must authenticate before anything else.
 func (s *session) pending() bool { return s.login == loginDue || s.login == loginUnderWay }
 
+// anonymous reports whether the broker knows the client by nothing.
+func (s *session) anonymous() bool { return s.mechanism == "" }
+
 // maxSession is the longest session that differs from one without an end.
 const maxSession = 10 * 365 * 24 * time.Hour
 
@@ -146,7 +149,7 @@ func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Respo
 // connection is closed.
 func (r *request) checkAdmitted() error {
 	s, srv := &r.c.session, r.c.srv
-	anonymous := s.mechanism == ""
+	anonymous := s.anonymous()
 	switch {
 	case isSASL(r.Key), anonymous && (r.Key == int16(kmsg.ApiVersions) || !srv.cfg.BrokerAuthenticates):
 		return nil
