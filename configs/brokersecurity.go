@@ -13,6 +13,11 @@ type SASL struct {
 	PasswordFile string `yaml:"password_file"`
 }
 
+// SCRAM has the file with the keys that seal users' passwords in the Raft log.
+type SCRAM struct {
+	KeyFile string `yaml:"key_file"`
+}
+
 // Values of broker.security_protocol, as Kafka's security.protocol.
 const (
 	ProtocolPlaintext     = "PLAINTEXT"

@@ -20,6 +20,7 @@ type Config struct {
 	Listeners           []Listener  `yaml:"listeners"`
 	AdvertisedListeners []Listener  `yaml:"advertised_listeners"`
 	SSL                 SSL         `yaml:"ssl"`
+	SCRAM               SCRAM       `yaml:"scram"`
 	Broker              Broker      `yaml:"broker"`
 	Raft                Raft        `yaml:"raft"`
 	Replication         Replication `yaml:"replication"`

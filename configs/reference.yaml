@@ -58,6 +58,13 @@ ssl:
   # clients by SASL only.
   client_auth: none
 
+scram:
+  # A file with the key that seals the passwords of SCRAM users in the Raft log:
+  # the same on every node, and not below data_dir. `openssl rand -hex 32` makes a
+  # key. Of several, one on each line, the first seals and any opens. The node
+  # reads the file when it starts. Without it no password can be set through a node.
+  key_file: ""
+
 broker:
   # The Kafka broker beside this node, as host:port. Required. It belongs to this
   # node alone: no client and no other node may write to it.

@@ -12,12 +12,12 @@ import (
 	"lockstep/kafkawire"
 )
 
-// ACLs and client quotas that were set through Lockstep. Every node gives its broker the
+// ACLs, client quotas and SCRAM users that were set through Lockstep. Every node gives its broker the
 // same ones, and leaves those alone that the catalog does not know. The catalog therefore
 // keeps deleted rules, marked as deleted: a broker that was down, or was restored from a
 // backup, still has them.
 
-// MaxRules is the most ACLs and quotas that the catalog holds. MaxDeletedRules is the most
+// MaxRules is the most ACLs, quotas and users that the catalog holds. MaxDeletedRules is the most
 // deleted ones that it remembers; the oldest are forgotten first. A broker that was down
 // for more deletions than that keeps some deleted rules.
 const (
@@ -25,30 +25,35 @@ const (
 	MaxDeletedRules = 10_000
 )
 
-// Rule is the catalog's record of one ACL or quota.
+// Rule is the catalog's record of one ACL, quota or user.
 type Rule struct {
 	Revision uint64  // Access.Revision at the rule's last change
 	Deleted  bool    // no broker may have it
 	Value    float64 // the quota's value, if it is not deleted
+	Sealed   string  // the user's credential, if it is not deleted
 }
 
-// Access holds all ACLs and quotas of the catalog. It is modified in place: readers copy
+// Access holds all ACLs, quotas and users of the catalog. It is modified in place: readers copy
 // what they need.
 type Access struct {
 	Revision uint64 // counts changes
 	ACLs     map[kafkawire.ACL]Rule
 	Quotas   map[kafkawire.Quota]Rule
+	Users    map[kafkawire.User]Rule
 	deleted  int // how many rules are marked as deleted
 }
 
 func newAccess() *Access {
-	return &Access{ACLs: make(map[kafkawire.ACL]Rule), Quotas: make(map[kafkawire.Quota]Rule)}
+	return &Access{ACLs: make(map[kafkawire.ACL]Rule), Quotas: make(map[kafkawire.Quota]Rule), Users: make(map[kafkawire.User]Rule)}
 }
 
 // Clone returns a copy that the caller may keep.
 func (a *Access) Clone() *Access {
-	return &Access{Revision: a.Revision, ACLs: maps.Clone(a.ACLs), Quotas: maps.Clone(a.Quotas), deleted: a.deleted}
+	return &Access{Revision: a.Revision, ACLs: maps.Clone(a.ACLs), Quotas: maps.Clone(a.Quotas), Users: maps.Clone(a.Users), deleted: a.deleted}
 }
+
+// live counts the rules that are not deleted.
+func (a *Access) live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
 
 // CreateACLs adds ACLs. Existing ones stay as they are.
 type CreateACLs struct {
@@ -80,6 +85,8 @@ func (c *Catalog) applyAccess(index uint64, args any) (Result, bool) {
 		}
 	case *AlterQuotas:
 		r = a.alterQuotas(cmd.Changes)
+	case *AlterUsers:
+		r = c.alterUsers(cmd.Changes)
 	default:
 		return Result{}, false
 	}
@@ -94,7 +101,7 @@ func (c *Catalog) applyAccess(index uint64, args any) (Result, bool) {
 // setRule stores a rule and counts the change, if there is one.
 func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
 	old, known := rules[k]
-	if known && old.Deleted == r.Deleted && old.Value == r.Value {
+	if known && old.Deleted == r.Deleted && old.Value == r.Value && old.Sealed == r.Sealed {
 		return
 	}
 	if known && old.Deleted {
@@ -110,10 +117,10 @@ func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
 
 // checkSize refuses a command that adds rules beyond MaxRules.
 func (a *Access) checkSize(added int) (Result, bool) {
-	if added == 0 || len(a.ACLs)+len(a.Quotas)-a.deleted+added <= MaxRules {
+	if added == 0 || a.live()+added <= MaxRules {
 		return Result{}, false
 	}
-	return rejected(kerr.PolicyViolation.Code, "the catalog holds at most %d ACLs and quotas", MaxRules), true
+	return rejected(kerr.PolicyViolation.Code, "the catalog holds at most %d ACLs, quotas and SCRAM users", MaxRules), true
 }
 
 func (a *Access) create(acls []kafkawire.ACL) Result {
@@ -164,22 +171,26 @@ func (a *Access) dropOldestDeleted() {
 	if excess <= 0 {
 		return
 	}
-	var revisions []uint64
-	for _, r := range a.ACLs {
-		if r.Deleted {
-			revisions = append(revisions, r.Revision)
-		}
-	}
-	for _, r := range a.Quotas {
-		if r.Deleted {
-			revisions = append(revisions, r.Revision)
-		}
-	}
+	revisions := slices.Concat(deletedAt(a.ACLs), deletedAt(a.Quotas), deletedAt(a.Users))
 	slices.Sort(revisions)
 	last := revisions[excess-1]
-	maps.DeleteFunc(a.ACLs, func(_ kafkawire.ACL, r Rule) bool { return r.Deleted && r.Revision <= last })
-	maps.DeleteFunc(a.Quotas, func(_ kafkawire.Quota, r Rule) bool { return r.Deleted && r.Revision <= last })
+	dropDeleted(a.ACLs, last)
+	dropDeleted(a.Quotas, last)
+	dropDeleted(a.Users, last)
 	a.deleted -= excess
+}
+
+func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
+	for _, r := range rules {
+		if r.Deleted {
+			revisions = append(revisions, r.Revision)
+		}
+	}
+	return revisions
+}
+
+func dropDeleted[K comparable](rules map[K]Rule, upTo uint64) {
+	maps.DeleteFunc(rules, func(_ K, r Rule) bool { return r.Deleted && r.Revision <= upTo })
 }
 
 func compareACL(a, b kafkawire.ACL) int {

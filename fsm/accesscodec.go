@@ -16,6 +16,8 @@ import (
 //	           principal, host, rule
 //	count      quotas, sorted: kind of the user, user, kind of the client id, client id,
 //	           key, rule
+//	count      from feature level 4 on: users, sorted: name, mechanism (a byte), rule, and the
+//	           sealed credential if the user is not deleted
 //
 // A rule is its revision and a byte, which is 1 if the rule is deleted. A quota that is not
 // deleted also has 8 bytes with its value, little-endian.
@@ -26,7 +28,7 @@ const (
 	minQuotaSize = 2 + 3 + 2
 )
 
-func (a *Access) appendTo(b []byte) []byte {
+func (a *Access) appendTo(b []byte, level int) []byte {
 	b = binary.AppendUvarint(b, a.Revision)
 	b = binary.AppendUvarint(b, uint64(len(a.ACLs)))
 	for _, acl := range slices.SortedFunc(maps.Keys(a.ACLs), compareACL) {
@@ -44,6 +46,9 @@ func (a *Access) appendTo(b []byte) []byte {
 			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(r.Value))
 		}
 	}
+	if level >= IdentityLevel {
+		b = a.appendUsers(b)
+	}
 	return b
 }
 
@@ -52,14 +57,17 @@ func appendRule(b []byte, r Rule) []byte {
 }
 
 // access reads what appendTo wrote.
-func (r *stateReader) access() *Access {
+func (r *stateReader) access(level int) *Access {
 	a := newAccess()
 	a.Revision = r.number("revision of the ACLs", math.MaxUint64)
 	seen := make(map[uint64]bool)
 	r.acls(a, seen)
 	r.quotas(a, seen)
-	if a.deleted > MaxDeletedRules || len(a.ACLs)+len(a.Quotas)-a.deleted > MaxRules {
-		r.fail("%d ACLs and quotas, %d of them gone", len(a.ACLs)+len(a.Quotas), a.deleted)
+	if level >= IdentityLevel {
+		r.users(a, seen)
+	}
+	if a.deleted > MaxDeletedRules || a.live() > MaxRules {
+		r.fail("%d ACLs, quotas and users, and %d that are gone", a.live(), a.deleted)
 	}
 	return a
 }

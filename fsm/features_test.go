@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"lockstep/kafkawire"
 )
 
 const seedA = TopicSeed(0x1122334455667788)
@@ -67,6 +69,16 @@ func TestLeveledStateFormat(t *testing.T) {
 		}
 	}
 	compareWithFile(t, g, "testdata/state-v7.hex")
+
+	g.Catalog.FeatureLevel = IdentityLevel
+	users := AlterUsers{Changes: []SealedUser{{kafkawire.User{Name: "a", Mechanism: 2}, []byte{1, 2, 3}}, {User: kafkawire.User{Name: "b", Mechanism: 1}}}}
+	if r, err := g.ApplyInTerm(3, g.Index+1, EncodeEntry(0, []Command{Control(KindAlterUsers, users)})); err != nil || r[0].Verdict != Done {
+		t.Fatalf("%+v %v", r, err)
+	}
+	for _, p := range g.Partitions {
+		p.expiredBelow = uint64(ClientProducerBase)
+	}
+	compareWithFile(t, g, "testdata/state-v8.hex")
 }
 
 func compareWithFile(t *testing.T, g *Group, file string) {

@@ -51,7 +51,7 @@ type Result struct {
 	Topic           uint64 // KindCreateTopic, KindReserveTopic, KindAdoptTopic: the new topic's id
 	FirstProducerID int64  // KindAllocateProducers: the block's first id
 
-	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas: Access.Revision afterwards
+	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas, KindAlterUsers: Access.Revision afterwards
 
 	Codes []int16 // KindCommitOffsets: Kafka's error code for each partition of each commit; nil if all are 0
 }

@@ -54,10 +54,11 @@ const (
 	KindReplaceMember    Kind = 47
 	KindUpdateMembers    Kind = 51
 
-	// ACLs and quotas.
+	// ACLs, quotas and SCRAM users.
 	KindCreateACLs  Kind = 60
 	KindDeleteACLs  Kind = 61
 	KindAlterQuotas Kind = 62
+	KindAlterUsers  Kind = 63
 )
 
 // OfConsumerGroup says whether a command concerns the members or the offsets of consumer
@@ -113,6 +114,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindCreateACLs:  decodeJSON[CreateACLs],
 	KindDeleteACLs:  decodeJSON[DeleteACLs],
 	KindAlterQuotas: decodeJSON[AlterQuotas],
+	KindAlterUsers:  decodeJSON[AlterUsers],
 }
 
 // CheckReadable returns an error if this build cannot apply the command. A leader must not

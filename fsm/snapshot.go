@@ -20,7 +20,7 @@ import (
 //	count     partitions, sorted: see statepartition.go
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
 //	          consumer groups: see offsetscodec.go (from version 2 on)
-//	          ACLs and quotas: see accesscodec.go (from version 3 on)
+//	          ACLs, quotas and users: see accesscodec.go (from version 3 on)
 //	4 bytes   CRC-32C of everything before, little-endian
 //
 // A state has one encoding. It contains no records: its size depends on the number of
@@ -77,7 +77,7 @@ func (g *Group) Encode() []byte {
 	} else {
 		b = appendBytes(append(b, 1), mustJSON(g.Catalog.state()))
 		b = g.Catalog.appendConsumers(b)
-		b = g.Catalog.Access.appendTo(b)
+		b = g.Catalog.Access.appendTo(b, g.Catalog.FeatureLevel)
 	}
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
@@ -202,7 +202,7 @@ func (g *Group) decodeCatalog(r *stateReader, version byte) {
 			r.consumers(g.Catalog, g.ClockMs)
 		}
 		if r.err == nil && version >= accessStateVersion {
-			g.Catalog.Access = r.access()
+			g.Catalog.Access = r.access(g.Catalog.FeatureLevel)
 		}
 	}
 }

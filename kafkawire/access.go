@@ -60,3 +60,50 @@ type QuotaChange struct {
 	Delete bool    `json:"gone,omitempty"`
 	Value  float64 `json:"value"`
 }
+
+// String describes the quota's entity and key for operators.
+func (q Quota) String() string {
+	text := q.Key + " of"
+	for _, part := range []struct {
+		kind, name string
+		is         NameKind
+	}{{"user", q.User, q.UserIs}, {"client id", q.Client, q.ClientIs}} {
+		switch part.is {
+		case NameDefault:
+			text += " the default " + part.kind
+		case NameGiven:
+			text += fmt.Sprintf(" %s %.100q", part.kind, part.name)
+		}
+	}
+	return text
+}
+
+// User names one SCRAM credential (KIP-554).
+type User struct {
+	Name      string `json:"name"`
+	Mechanism int8   `json:"mechanism"`
+}
+
+// The SCRAM mechanisms, by Kafka's codes.
+const (
+	ScramSHA256 = 1
+	ScramSHA512 = 2
+)
+
+// String describes the user for operators.
+func (u User) String() string {
+	return fmt.Sprintf("%.100q (SCRAM-SHA-%d)", u.Name, 256*int(u.Mechanism))
+}
+
+// UserChange sets a user's password, or deletes the user.
+type UserChange struct {
+	User
+	Delete     bool
+	Credential Credential
+}
+
+// Credential is enough to log in. It must reach no log and no disk.
+type Credential struct {
+	Iterations           int32
+	Salt, SaltedPassword []byte
+}

@@ -76,6 +76,8 @@ var served = []API{
 	{Key: int16(kmsg.OffsetDelete), Min: 0, Max: 0},
 	{Key: int16(kmsg.DescribeClientQuotas), Min: 0, Max: 1},
 	{Key: int16(kmsg.AlterClientQuotas), Min: 0, Max: 1},
+	{Key: int16(kmsg.DescribeUserSCRAMCredentials), Min: 0, Max: 0},
+	{Key: int16(kmsg.AlterUserSCRAMCredentials), Min: 0, Max: 0},
 	{Key: int16(kmsg.DescribeQuorum), Min: 0, Max: 2, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeCluster), Min: 0, Max: 2, NeedsNoBroker: true},
 	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},

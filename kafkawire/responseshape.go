@@ -40,6 +40,8 @@ var responseShapes = map[kmsg.Key]string{
 	kmsg.DescribeTransactions:    "4 [2 s s 4 8 8 2 [s (4)]]",
 	kmsg.EndTxn:                  "4 2",
 	kmsg.CreateDelegationToken:   "2 s s 8 8 8 s b 4",
+
+	kmsg.DescribeUserSCRAMCredentials: "4 2 s [s 2 s [1 4]]",
 }
 
 // internalRequests are requests that clients may not send. Lockstep asks a broker in one

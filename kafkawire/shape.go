@@ -55,6 +55,9 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.AlterClientQuotas:       "[[s s] [s 8 1]] 1",
 	kmsg.DescribeCluster:         "1 1@1 1@2",
 
+	kmsg.DescribeUserSCRAMCredentials: "[s]",
+	kmsg.AlterUserSCRAMCredentials:    "[s 1] [s 1 4 b b]",
+
 	kmsg.ElectLeaders:               "1@1 [s (4)] 4",
 	kmsg.AlterPartitionAssignments:  "4 1@1 [s [4 (4)]]",
 	kmsg.ListPartitionReassignments: "4 [s (4)]",

@@ -6,7 +6,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// AccessRules are the ACLs and quotas that clients set through any node. Every broker enforces
+// AccessRules are the ACLs, quotas and SCRAM users that clients set through any node. Every broker enforces
 // them.
 type AccessRules interface {
 	// CreateACLs adds ACLs and returns when this node's broker has them.
@@ -19,4 +19,8 @@ type AccessRules interface {
 
 	// AlterQuotas makes changes, in order, and returns when this node's broker has them.
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error
+
+	// AlterUsers makes changes, each of another user. It returns the outcome of each when this
+	// node's broker has them.
+	AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*KafkaError
 }

@@ -20,4 +20,5 @@ const (
 	MethodReach         uint8 = 56 // whether a node can connect to the caller
 	MethodLeave         uint8 = 57 // write committed offsets to the broker before the proxies stop for good
 	MethodTopicDefaults uint8 = 76 // the settings that a node's broker gives to topics
+	MethodHoldings      uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
 )

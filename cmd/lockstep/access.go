@@ -2,16 +2,47 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
+	"lockstep/configs"
 	"lockstep/internal/access"
+	"lockstep/transport"
 )
 
 // newAccess returns the part that gives the broker ACLs, quotas and users.
-func (n *app) newAccess() *access.Enforcer {
-	return access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
+func (n *app) newAccess() (*access.Enforcer, error) {
+	keys, err := scramKeys(n.cfg)
+	if err != nil {
+		return nil, err
+	}
+	a := access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
 		BrokerChanged: n.broker.health.Changed, BrokerUp: func() bool { return n.broker.health.State().Up },
 		Authorizes: n.brokerAuthorizes, NoACLs: !n.cfg.Broker.AuthorizerHasACLs,
+		Authenticates: n.cfg.Broker.AuthenticatesClients(), Keys: keys,
+		Peers: func() []int32 {
+			return slices.DeleteFunc(slices.Clone(n.node.Peers()), func(id int32) bool { return id == n.cfg.Node.ID })
+		},
+		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
+			return n.node.Call(ctx, node, transport.MethodHoldings, payload)
+		},
 		Current: func(ctx context.Context) error { return n.requests.CatalogCurrent(ctx) }, Logger: n.log})
+	n.node.Handle(transport.MethodHoldings, func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+		return a.HandleCall(payload)
+	})
+	return a, nil
+}
+
+// scramKeys returns the keys of scram.key_file, none if it is not set.
+func scramKeys(cfg configs.Config) (access.Keys, error) {
+	if cfg.SCRAM.KeyFile == "" {
+		return nil, nil
+	}
+	keys, err := access.ReadKeys(cfg.SCRAM.KeyFile)
+	if err != nil {
+		return nil, fmt.Errorf("scram.key_file: %w", err)
+	}
+	return keys, nil
 }
 
 // brokerAuthorizes reports whether the broker is asked what clients may do.

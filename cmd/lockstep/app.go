@@ -77,7 +77,9 @@ func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, err
 		OthersDurable: func(group uint32, index uint64) bool { return n.view.OthersDurable(group, index) },
 		Logger:        log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.node, log)
-	n.access = n.newAccess()
+	if n.access, err = n.newAccess(); err != nil {
+		return nil, err
+	}
 	n.newClusterParts(nodeCfg.Groups)
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.view, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.view.KnowsHoles})

@@ -22,7 +22,7 @@ func (n *app) newClusterParts(groups uint32) {
 	n.requests = cluster.New(cluster.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
 		GroupBroker: n.broker, GroupSettings: func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
-		OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), Logger: n.log}, n.node, n.applier, n.view, brokers)
+		OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log}, n.node, n.applier, n.view, brokers)
 	n.controller = controller.New(controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
 		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
 		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log}, n.node, n.applier, n.view, n.requests)

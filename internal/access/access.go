@@ -30,7 +30,7 @@ const (
 // operator may have changed it directly, or it may have executed an earlier process's change late.
 const compareAgain = 5 * time.Second
 
-// Broker is the local broker's ACLs and quotas. Any goroutine may call its methods. They
+// Broker is the local broker's ACLs, quotas and users. Any goroutine may call its methods. They
 // pass changes that the broker permanently refuses to refused, and return every other error.
 type Broker interface {
 	// WaitUp returns when the broker is reachable.
@@ -41,6 +41,8 @@ type Broker interface {
 	DeleteACLs(ctx context.Context, acls []kafkawire.ACL, refused func(kafkawire.ACL, error)) error
 	Quotas(ctx context.Context) (map[kafkawire.Quota]float64, error)
 	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange, refused func(kafkawire.Quota, error)) error
+	Users(ctx context.Context) ([]kafkawire.User, error)
+	AlterUsers(ctx context.Context, changes []kafkawire.UserChange, refused func(kafkawire.User, error)) error
 }
 
 // Catalog is the Raft group with the catalog.
@@ -69,11 +71,22 @@ type Config struct {
 	// revoked.
 	Current func(ctx context.Context) error
 	// User is the name by which this node authenticates to its broker, if it does.
-	User   string
-	Logger hclog.Logger
+	User string
+	// Authenticates says that clients may log in. If not, and the catalog has no users, the
+	// broker's are not read.
+	Authenticates bool
+	// Keys are those of scram.key_file.
+	Keys Keys
+
+	// Peers returns the other nodes, and Call runs HandleCall on one.
+	Peers func() []int32
+	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
+
+	Interval time.Duration // 0: compareAgain; shorter in tests
+	Logger   hclog.Logger
 }
 
-// Enforcer gives the local broker the catalog's ACLs and quotas, and removes those that the
+// Enforcer gives the local broker the catalog's ACLs, quotas and users, and removes those that the
 // catalog has deleted. It compares the actual state with the desired one, so it may be
 // interrupted anywhere and repeat any step. It leaves rules that the catalog does not know.
 type Enforcer struct {
@@ -86,11 +99,18 @@ type Enforcer struct {
 	acls   watch.Value[*knownACLs] // nil before the first comparison
 	quotas atomic.Pointer[quota.Table]
 
-	said map[string]bool // warnings logged; only run uses it
+	surveyed atomic.Pointer[survey]
+	peers    watch.Value[map[int32]*Holdings]
+	lacking  atomic.Pointer[findings]
+
+	// Only run uses these.
+	said    map[string]bool // warnings logged
+	written written
 }
 
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
+	cfg.Interval = cmp.Or(cfg.Interval, compareAgain)
 	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("access"), said: make(map[string]bool)}
 }
 
@@ -99,6 +119,7 @@ func (a *Enforcer) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
 	a.wg.Go(func() { a.run(ctx) })
+	a.wg.Go(func() { a.compareWithPeers(ctx) })
 }
 
 // Close returns when no change is in flight. It may be called more than once.
@@ -124,7 +145,7 @@ func (a *Enforcer) run(ctx context.Context) {
 			return
 		}
 	}
-	timer := time.NewTimer(compareAgain)
+	timer := time.NewTimer(a.cfg.Interval)
 	defer timer.Stop()
 	backoff := minBackoff
 	due := true
@@ -132,10 +153,10 @@ func (a *Enforcer) run(ctx context.Context) {
 		brokerChanged := a.cfg.BrokerChanged()
 		_, changed := a.cfg.Catalog.CatalogChanged().Changed()
 		if due || a.revision() > a.applied.Get() {
-			wait := compareAgain
+			wait := a.cfg.Interval
 			if err := a.enforce(ctx); err != nil {
 				a.log.Debug("cannot bring the broker's ACLs and quotas in line yet", "error", err)
-				wait, backoff = backoff, min(2*backoff, compareAgain)
+				wait, backoff = backoff, min(2*backoff, a.cfg.Interval)
 			} else {
 				backoff = minBackoff
 			}
@@ -163,23 +184,20 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	run := a.cfg.BrokerChanged()
+	s := &survey{run: a.cfg.BrokerChanged()}
 	var want *fsm.Access
 	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
-	// Quotas do not depend on ACLs that cannot be set.
-	err := errors.Join(a.enforceACLs(ctx, want, run), a.enforceQuotas(ctx, want))
+	err := a.enforceUsers(ctx, want, s)
+	if err != nil && !a.acls.Get().valid() { // clients are let in once the ACLs are known
+		return err
+	}
+	// None of the three depends on another that cannot be set.
+	err = errors.Join(err, a.enforceACLs(ctx, want, s), a.enforceQuotas(ctx, want, s))
+	a.surveyed.Store(s)
 	if err == nil {
 		a.applied.Set(want.Revision)
 	}
 	return err
-}
-
-// Findings returns what the operator must mend, and should.
-func (a *Enforcer) Findings() (problems, warnings []string) {
-	if k := a.acls.Get(); k != nil && !watch.Closed(k.run) {
-		problems, warnings = k.problems, k.warnings
-	}
-	return problems, warnings
 }
 
 // byRevision returns rules in the order in which they were made.

@@ -29,13 +29,15 @@ type accessBroker struct {
 	failures int    // how many more changes fail
 	acls     map[kafkawire.ACL]bool
 	quotas   map[kafkawire.Quota]float64
-	log      []string // changes in order
+	users    map[kafkawire.User]string // their salted passwords
+	log      []string                  // changes in order
 	asked    int
 	did      watch.Index // counts log
 }
 
 func newAccessBroker() *accessBroker {
-	return &accessBroker{up: true, changed: make(chan struct{}), acls: make(map[kafkawire.ACL]bool), quotas: make(map[kafkawire.Quota]float64)}
+	return &accessBroker{up: true, changed: make(chan struct{}), acls: make(map[kafkawire.ACL]bool), quotas: make(map[kafkawire.Quota]float64),
+		users: make(map[kafkawire.User]string)}
 }
 
 // edit changes the broker directly.
@@ -196,6 +198,9 @@ type accessWorld struct {
 	catalog    *accessCatalog
 	access     *Enforcer
 	authorizes atomic.Bool
+	keys       Keys
+	peers      map[int32]*Enforcer
+	interval   time.Duration
 	current    chan struct{} // one token for each time that the catalog is current; nil: always
 }
 
@@ -208,7 +213,11 @@ func newAccessWorld(t *testing.T) *accessWorld {
 
 func (w *accessWorld) start() {
 	w.access = New(Config{Catalog: w.catalog, Broker: w.broker, BrokerChanged: w.broker.Changed, Current: w.isCurrent, User: "node",
-		BrokerUp: w.broker.isUp, Authorizes: w.authorizes.Load,
+		BrokerUp: w.broker.isUp, Authorizes: w.authorizes.Load, Authenticates: true, Keys: w.keys, Interval: w.interval,
+		Peers: func() []int32 { return slices.Collect(maps.Keys(w.peers)) },
+		Call: func(_ context.Context, node int32, payload []byte) ([]byte, error) {
+			return w.peers[node].HandleCall(payload)
+		},
 		Logger: hclog.New(&hclog.LoggerOptions{Output: w.t.Output(), Level: hclog.Debug})})
 	w.access.Open()
 }

@@ -3,10 +3,8 @@ package access
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"lockstep/fsm"
@@ -21,21 +19,17 @@ const (
 	aclsValid = time.Minute
 	// aclsWait is how long a client waits for the first comparison with a broker that has come up.
 	aclsWait = 2 * time.Second
-	// maxNamed is how many ACLs or users a finding names.
-	maxNamed = 5
 )
 
 // knownACLs is the result of a comparison. It is immutable.
 type knownACLs struct {
-	hosts *hostrules.Rules // nil if the broker's ACLs are not known
+	hosts *hostrules.Rules
 	read  time.Time
 	run   <-chan struct{} // closed when the broker goes down: it may come back from a backup
-
-	problems, warnings []string
 }
 
 func (k *knownACLs) valid() bool {
-	return k != nil && k.hosts != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
+	return k != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
 }
 
 // HostRules returns the broker's ACLs once it has those of the catalog, and nil otherwise. Until
@@ -63,11 +57,11 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 }
 
 // enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
-func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, run <-chan struct{}) error {
+func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey) error {
 	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
 		return nil
 	}
-	known := &knownACLs{read: time.Now(), run: run}
+	read := time.Now()
 	acls, err := []kafkawire.ACL(nil), broker.ErrNoAuthorizer
 	if !a.cfg.NoACLs {
 		acls, err = a.cfg.Broker.ACLs(ctx)
@@ -75,24 +69,27 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, run <-chan
 	switch {
 	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
 		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
-			a.warnOnce("this node's broker takes no ACLs, other brokers' do", "error", err,
-				"next", "give every broker the same authorizer (authorizer.class.name)")
-			known.warnings = []string{"its broker takes no ACLs, and the cluster has some: give every broker the same authorizer (authorizer.class.name)"}
+			const next = "give every broker the same authorizer (authorizer.class.name)"
+			a.warnOnce("this node's broker takes no ACLs, other brokers' do", "error", err, "next", next)
+			s.warn("its broker takes no ACLs, and the cluster has some: %s", next)
 		}
-		err = nil
-	case err == nil:
-		acls, err = a.changeACLs(ctx, want, acls)
-	}
-	if err == nil {
-		known.hosts, known.warnings = hostrules.New(acls), append(known.warnings, hostWarnings(acls)...)
-	} else if broker.IsPermanent(err) && !a.acls.Get().valid() {
-		known.problems = []string{fmt.Sprintf("it serves no client, because it cannot read its broker's ACLs (%v): "+
-			"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)}
-	} else {
+	case err != nil:
+		if broker.IsPermanent(err) && !a.acls.Get().valid() {
+			s.problem("it serves no client, because it cannot read its broker's ACLs (%v): "+
+				"make Lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false", err)
+		}
 		return err
+	default:
+		if acls, err = a.changeACLs(ctx, want, acls); err != nil {
+			return err
+		}
+		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
 	}
-	a.acls.Set(known)
-	return err
+	if named := Unenforceable(acls); named != "" {
+		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
+	}
+	a.acls.Set(&knownACLs{hosts: hostrules.New(acls), read: read, run: s.run})
+	return nil
 }
 
 // changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
@@ -136,27 +133,14 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	return slices.Collect(maps.Keys(has)), nil
 }
 
-// hostWarnings names the ACLs that do not mean behind a node what they mean to Kafka.
-func hostWarnings(acls []kafkawire.ACL) []string {
+// Unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there
+// are none.
+func Unenforceable(acls []kafkawire.ACL) string {
 	var named []string
 	for _, acl := range acls {
 		if hostrules.Problem(acl) != "" {
 			named = append(named, acl.String())
 		}
 	}
-	if len(named) == 0 {
-		return nil
-	}
-	return []string{"its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: " +
-		some(named) + "; replace them with ACLs for host *"}
-}
-
-// some lists the first of names.
-func some(names []string) string {
-	slices.Sort(names)
-	text := strings.Join(names[:min(len(names), maxNamed)], ", ")
-	if more := len(names) - maxNamed; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return some(named)
 }

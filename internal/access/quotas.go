@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -16,7 +18,7 @@ import (
 func (a *Enforcer) Quotas() *quota.Table { return a.quotas.Load() }
 
 // enforceQuotas gives the broker the catalog's quotas, and publishes all that it has then.
-func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
+func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *survey) error {
 	has, err := a.cfg.Broker.Quotas(ctx)
 	switch {
 	case err != nil && len(want.Quotas) == 0: // the broker may have none at all
@@ -38,6 +40,7 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access) error {
 	for _, q := range a.ownQuotas() { // a client may call itself as the node does
 		delete(has, q)
 	}
+	s.Quotas = direct(maps.Keys(has), want.Quotas, func(q kafkawire.Quota) string { return fmt.Sprintf("%s = %g", q, has[q]) })
 	a.quotas.Store(quota.NewTable(has))
 	return nil
 }

@@ -8,32 +8,34 @@ import (
 
 // usable are the lowest and highest version of each API that this package can use.
 var usable = map[kmsg.Key][2]int16{
-	kmsg.AlterClientQuotas:       {0, 1},
-	kmsg.AlterConfigs:            {0, 2},
-	kmsg.ApiVersions:             {0, 3},
-	kmsg.CreateACLs:              {1, 3}, // v1 is the first with pattern types (KIP-290)
-	kmsg.CreatePartitions:        {0, 2},
-	kmsg.CreateTopics:            {1, 6}, // v1 is the first with validate_only
-	kmsg.DeleteACLs:              {1, 3},
-	kmsg.DeleteRecords:           {0, 2},
-	kmsg.DeleteTopics:            {0, 5}, // v6 names topics in another field
-	kmsg.DescribeACLs:            {1, 3},
-	kmsg.DescribeClientQuotas:    {0, 1},
-	kmsg.DescribeConfigs:         {0, 4},
-	kmsg.DescribeGroups:          {0, 5}, // v6 answers unknown groups with an error
-	kmsg.DescribeLogDirs:         {1, 4},
-	kmsg.Fetch:                   {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
-	kmsg.FindCoordinator:         {0, 3},  // v4 has several keys
-	kmsg.IncrementalAlterConfigs: {0, 1},
-	kmsg.LeaveGroup:              {3, 5}, // v3 is the first with several members
-	kmsg.ListGroups:              {0, 4},
-	kmsg.ListOffsets:             {2, 7},  // v2 is the first with an isolation level
-	kmsg.Metadata:                {4, 12}, // v4 is the first that can forbid the creation of topics
-	kmsg.OffsetCommit:            {2, 7},  // v2 is the first with a retention
-	kmsg.OffsetFetch:             {1, 7},  // v8 has several groups
-	kmsg.Produce:                 {3, 11}, // v3 is the first with v2 batches, v12 brings KIP-890, v13 topic ids
-	kmsg.SASLAuthenticate:        {0, 2},
-	kmsg.SASLHandshake:           {1, 1},
+	kmsg.AlterClientQuotas:            {0, 1},
+	kmsg.AlterConfigs:                 {0, 2},
+	kmsg.AlterUserSCRAMCredentials:    {0, 0},
+	kmsg.DescribeUserSCRAMCredentials: {0, 0},
+	kmsg.ApiVersions:                  {0, 3},
+	kmsg.CreateACLs:                   {1, 3}, // v1 is the first with pattern types (KIP-290)
+	kmsg.CreatePartitions:             {0, 2},
+	kmsg.CreateTopics:                 {1, 6}, // v1 is the first with validate_only
+	kmsg.DeleteACLs:                   {1, 3},
+	kmsg.DeleteRecords:                {0, 2},
+	kmsg.DeleteTopics:                 {0, 5}, // v6 names topics in another field
+	kmsg.DescribeACLs:                 {1, 3},
+	kmsg.DescribeClientQuotas:         {0, 1},
+	kmsg.DescribeConfigs:              {0, 4},
+	kmsg.DescribeGroups:               {0, 5}, // v6 answers unknown groups with an error
+	kmsg.DescribeLogDirs:              {1, 4},
+	kmsg.Fetch:                        {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
+	kmsg.FindCoordinator:              {0, 3},  // v4 has several keys
+	kmsg.IncrementalAlterConfigs:      {0, 1},
+	kmsg.LeaveGroup:                   {3, 5}, // v3 is the first with several members
+	kmsg.ListGroups:                   {0, 4},
+	kmsg.ListOffsets:                  {2, 7},  // v2 is the first with an isolation level
+	kmsg.Metadata:                     {4, 12}, // v4 is the first that can forbid the creation of topics
+	kmsg.OffsetCommit:                 {2, 7},  // v2 is the first with a retention
+	kmsg.OffsetFetch:                  {1, 7},  // v8 has several groups
+	kmsg.Produce:                      {3, 11}, // v3 is the first with v2 batches, v12 brings KIP-890, v13 topic ids
+	kmsg.SASLAuthenticate:             {0, 2},
+	kmsg.SASLHandshake:                {1, 1},
 }
 
 // versions are the versions that a broker offers, by API key. Immutable.

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/access"
+	"lockstep/internal/hostrules"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -17,6 +19,9 @@ const accessAtOnce = 100
 
 // CreateACLs implements proxy.AccessRules.
 func (c *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
+	if slices.ContainsFunc(acls, hostrules.NamesHost) && !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+		return errOlderNodes("ACLs that name a host")
+	}
 	return changeAccess(ctx, c, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
 		return fsm.KindCreateACLs, fsm.CreateACLs{ACLs: part}
 	})
@@ -53,6 +58,38 @@ func (c *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) boo
 func (c *Requests) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error {
 	return changeAccess(ctx, c, changes, func(part []kafkawire.QuotaChange) (fsm.Kind, any) {
 		return fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: part}
+	})
+}
+
+func errOlderNodes(what string) *proxy.KafkaError {
+	return proxy.Errorf(kerr.UnsupportedVersion, "%s need every node to be upgraded; lockstep status names their versions", what)
+}
+
+// AlterUsers implements proxy.AccessRules.
+func (c *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
+	refusals, err := c.alterUsers(ctx, changes)
+	outcomes := slices.Repeat([]*proxy.KafkaError{proxy.AsKafkaError(err)}, len(changes))
+	for i, r := range refusals {
+		if r != nil {
+			outcomes[i] = &proxy.KafkaError{Code: r.Code, Message: r.Message}
+		}
+	}
+	return outcomes
+}
+
+func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChange) ([]*access.Refusal, error) {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return nil, proxy.Errorf(kerr.NotController, "%v", err)
+	}
+	if !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+		return nil, errOlderNodes("SCRAM users")
+	}
+	sealed, refusals, err := c.cfg.SealUsers(ctx, changes)
+	if err != nil {
+		return nil, proxy.Errorf(kerr.NotController, "%v", err)
+	}
+	return refusals, changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
+		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
 	})
 }
 

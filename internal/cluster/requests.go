@@ -11,10 +11,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/access"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -42,6 +44,8 @@ type Config struct {
 	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
 	// nil: changes do not wait for it.
 	AccessApplied *watch.Index
+	// SealUsers is access.Enforcer.Seal.
+	SealUsers func(context.Context, []kafkawire.UserChange) ([]fsm.SealedUser, []*access.Refusal, error)
 
 	Logger hclog.Logger
 

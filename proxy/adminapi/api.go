@@ -1,5 +1,5 @@
 // Package adminapi serves the requests of administrators: topics and their settings, the
-// cluster, ACLs and quotas. What is replicated changes in the catalog, after the local
+// cluster, ACLs, quotas and users. What is replicated changes in the catalog, after the local
 // broker has said, on the client's own connection, whether the client may change it.
 package adminapi
 
@@ -18,25 +18,27 @@ import (
 // Handlers returns the handler of each API by its key.
 func Handlers() map[kmsg.Key]client.Handler {
 	return map[kmsg.Key]client.Handler{
-		kmsg.AlterClientQuotas:          client.Handle(alterClientQuotas),
-		kmsg.AlterConfigs:               client.Handle(alterConfigs),
-		kmsg.AlterPartitionAssignments:  client.Handle(alterPartitionReassignments),
-		kmsg.CreateACLs:                 client.Handle(createACLs),
-		kmsg.CreatePartitions:           client.Handle(createPartitions),
-		kmsg.CreateTopics:               client.Handle(createTopics),
-		kmsg.DeleteACLs:                 client.Handle(deleteACLs),
-		kmsg.DeleteRecords:              client.Handle(deleteRecords),
-		kmsg.DeleteTopics:               client.Handle(deleteTopics),
-		kmsg.DescribeACLs:               client.Handle(describeACLs),
-		kmsg.DescribeClientQuotas:       client.Handle(describeClientQuotas),
-		kmsg.DescribeCluster:            client.Handle(describeCluster),
-		kmsg.DescribeConfigs:            client.Handle(describeConfigs),
-		kmsg.DescribeLogDirs:            client.Handle(describeLogDirs),
-		kmsg.DescribeQuorum:             client.Handle(describeQuorum),
-		kmsg.ElectLeaders:               client.Handle(electLeaders),
-		kmsg.IncrementalAlterConfigs:    client.Handle(incrementalAlterConfigs),
-		kmsg.ListConfigResources:        client.Handle(listConfigResources),
-		kmsg.ListPartitionReassignments: client.Handle(listPartitionReassignments),
+		kmsg.AlterClientQuotas:            client.Handle(alterClientQuotas),
+		kmsg.AlterConfigs:                 client.Handle(alterConfigs),
+		kmsg.AlterPartitionAssignments:    client.Handle(alterPartitionReassignments),
+		kmsg.AlterUserSCRAMCredentials:    client.Handle(alterUsers),
+		kmsg.CreateACLs:                   client.Handle(createACLs),
+		kmsg.CreatePartitions:             client.Handle(createPartitions),
+		kmsg.CreateTopics:                 client.Handle(createTopics),
+		kmsg.DeleteACLs:                   client.Handle(deleteACLs),
+		kmsg.DeleteRecords:                client.Handle(deleteRecords),
+		kmsg.DeleteTopics:                 client.Handle(deleteTopics),
+		kmsg.DescribeACLs:                 client.Handle(describeACLs),
+		kmsg.DescribeClientQuotas:         client.Handle(describeClientQuotas),
+		kmsg.DescribeCluster:              client.Handle(describeCluster),
+		kmsg.DescribeConfigs:              client.Handle(describeConfigs),
+		kmsg.DescribeLogDirs:              client.Handle(describeLogDirs),
+		kmsg.DescribeQuorum:               client.Handle(describeQuorum),
+		kmsg.DescribeUserSCRAMCredentials: client.Handle(describeUsers),
+		kmsg.ElectLeaders:                 client.Handle(electLeaders),
+		kmsg.IncrementalAlterConfigs:      client.Handle(incrementalAlterConfigs),
+		kmsg.ListConfigResources:          client.Handle(listConfigResources),
+		kmsg.ListPartitionReassignments:   client.Handle(listPartitionReassignments),
 	}
 }
 

@@ -22,6 +22,7 @@ type fakeAccess struct {
 	accessMu sync.Mutex
 	acls     []kafkawire.ACL
 	quotas   []kafkawire.QuotaChange
+	users    []kafkawire.UserChange
 	refusal  error // in place of a change
 }
 
@@ -56,6 +57,13 @@ func (a *fakeAccess) AlterQuotas(_ context.Context, changes []kafkawire.QuotaCha
 		a.quotas = append(a.quotas, changes...)
 	}
 	return a.refusal
+}
+
+func (a *fakeAccess) AlterUsers(_ context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
+	a.accessMu.Lock()
+	defer a.accessMu.Unlock()
+	a.users = append(a.users, changes...)
+	return make([]*proxy.KafkaError, len(changes))
 }
 
 // has returns the ACLs' resources and the quotas.

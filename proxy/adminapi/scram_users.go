@@ -1,0 +1,89 @@
+package adminapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
+)
+
+// Kafka's bounds of iterations (ScramMechanism), and the node's of a salt and a salted password.
+const (
+	minIterations, maxIterations = 4096, 16384
+	maxCredentialBytes           = 1024
+)
+
+// DescribeUserScramCredentials 0. The broker answers it.
+func describeUsers(r *client.Request, req *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
+	return client.PassThrough(r, req, rights.Describe)
+}
+
+// AlterUserScramCredentials 0 (ScramControlManager.alterCredentials).
+//
+// The catalog holds the users, sealed, and every broker gets them. Deviation from Kafka: the users
+// by which nodes log in to their brokers are refused, because that would lock a node out.
+func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
+	defer cancel()
+	denied, err := r.Denied(r.May().AlterCluster(ctx))
+	if err != nil {
+		return nil, err
+	}
+	asked, repeated := onceEach(userChanges(req), func(c *kafkawire.UserChange) string { return c.Name })
+	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Results: make([]kmsg.AlterUserSCRAMCredentialsResponseResult, len(asked))}
+	var changes []kafkawire.UserChange
+	var results []*kmsg.AlterUserSCRAMCredentialsResponseResult
+	for i, c := range asked {
+		result, p := &resp.Results[i], cmp.Or(denied, userProblem(&c))
+		if p == nil && repeated[c.Name] {
+			p = proxy.Errorf(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
+		}
+		result.User = c.Name
+		if result.ErrorCode, result.ErrorMessage = p.Wire(); p == nil {
+			changes, results = append(changes, c), append(results, result)
+		}
+	}
+	if len(changes) > 0 {
+		for i, p := range r.Cluster.AlterUsers(ctx, changes) {
+			results[i].ErrorCode, results[i].ErrorMessage = p.Wire()
+		}
+	}
+	return resp, nil
+}
+
+func userChanges(req *kmsg.AlterUserSCRAMCredentialsRequest) []kafkawire.UserChange {
+	changes := make([]kafkawire.UserChange, 0, len(req.Deletions)+len(req.Upsertions))
+	for _, d := range req.Deletions {
+		changes = append(changes, kafkawire.UserChange{User: kafkawire.User{Name: d.Name, Mechanism: d.Mechanism}, Delete: true})
+	}
+	for _, u := range req.Upsertions {
+		changes = append(changes, kafkawire.UserChange{User: kafkawire.User{Name: u.Name, Mechanism: u.Mechanism},
+			Credential: kafkawire.Credential{Iterations: u.Iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword}})
+	}
+	return changes
+}
+
+// userProblem says what is wrong with a change, or returns nil. What a broker would refuse must not
+// reach the catalog.
+func userProblem(c *kafkawire.UserChange) *proxy.KafkaError {
+	switch given := c.Credential; {
+	case c.Name == "":
+		return proxy.Errorf(kerr.UnacceptableCredential, "Username must not be empty")
+	case c.Mechanism != kafkawire.ScramSHA256 && c.Mechanism != kafkawire.ScramSHA512:
+		return proxy.Errorf(kerr.UnsupportedSaslMechanism, "Unknown SCRAM mechanism")
+	case c.Delete:
+	case given.Iterations < minIterations:
+		return proxy.Errorf(kerr.UnacceptableCredential, "Too few iterations")
+	case given.Iterations > maxIterations:
+		return proxy.Errorf(kerr.UnacceptableCredential, "Too many iterations")
+	case len(given.SaltedPassword) == 0 || max(len(given.Salt), len(given.SaltedPassword)) > maxCredentialBytes:
+		return proxy.Errorf(kerr.UnacceptableCredential, "The salted password must not be empty. It and the salt have at most %d bytes each", maxCredentialBytes)
+	}
+	return namesProblem(c.Name)
+}
