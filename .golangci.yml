@@ -240,7 +240,8 @@ linters:
         doctor:
           list-mode: lax
           files: ["${base-path}/internal/ops/doctor/**"]
-          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/view, lockstep/internal/topicdefaults, lockstep/internal/testaddr]
+          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/view, lockstep/internal/topicdefaults, lockstep/internal/testaddr,
+            lockstep/internal/access, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "doctor shares types with other rooms; cmd/lockstep gives it what to look at"}
         drill:

@@ -2,6 +2,7 @@ package configs
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +13,17 @@ type SASL struct {
 	Username     string `yaml:"username"`
 	PasswordFile string `yaml:"password_file"`
 }
+
+// ClientCertificates says how the broker learns of clients that show the node a certificate: at a
+// listener that trusts only a CA of this node, which issues each such certificate again.
+type ClientCertificates struct {
+	Server     string `yaml:"server"`
+	CACertFile string `yaml:"ca_cert_file"`
+	CAKeyFile  string `yaml:"ca_key_file"`
+}
+
+// Enabled reports whether any key is set. Validate refuses an incomplete set.
+func (c ClientCertificates) Enabled() bool { return c != ClientCertificates{} }
 
 // SCRAM has the file with the keys that seal users' passwords in the Raft log.
 type SCRAM struct {
@@ -56,8 +68,10 @@ func (b Broker) AuthenticatesClients() bool {
 }
 
 // MayRefuseClients reports whether the broker may turn a client away that it does not know: it
-// authenticates clients, or its one listener asks for certificates.
-func (b Broker) MayRefuseClients() bool { return b.AuthenticatesClients() || b.SSL.CertFile != "" }
+// authenticates clients, or a listener asks for certificates.
+func (b Broker) MayRefuseClients() bool {
+	return b.AuthenticatesClients() || b.SSL.CertFile != "" || b.ClientCertificates.Enabled()
+}
 
 // ClientsMustLogIn reports whether clients' connections to the broker show the node's certificate.
 // A client without a login would then be the node, if the broker's listener had no SASL after all.
@@ -72,12 +86,13 @@ func (c Config) validateBrokerSecurity(p *problems) {
 	if b.ClientServer == "" && b.ClientSecurityProtocol != ProtocolPlaintext {
 		p.add("broker.client_security_protocol", b.ClientSecurityProtocol, "broker.client_server is not set", "set it, or remove this key")
 	}
-	if b.SSL.Enabled() && !Encrypted(b.SecurityProtocol) && !Encrypted(b.ClientSecurityProtocol) {
+	if b.SSL.Enabled() && !Encrypted(b.SecurityProtocol) && !Encrypted(b.ClientSecurityProtocol) && !b.ClientCertificates.Enabled() {
 		p.add("broker.ssl", b.SSL.CAFile, "neither protocol towards the broker is encrypted", "set broker.security_protocol or broker.client_security_protocol to SSL or SASL_SSL, or remove broker.ssl")
 	}
 	if (b.SSL.CertFile == "") != (b.SSL.KeyFile == "") {
 		p.add("broker.ssl", fmt.Sprintf("cert_file %s, key_file %s", b.SSL.CertFile, b.SSL.KeyFile), "one without the other", "set both or none")
 	}
+	c.validateClientCertificates(p)
 	switch {
 	case !Authenticated(b.SecurityProtocol) && b.SASL != (SASL{}):
 		p.add("broker.sasl", b.SASL.Mechanism, "broker.security_protocol has no SASL", "set it to SASL_SSL or SASL_PLAINTEXT, or remove broker.sasl")
@@ -87,5 +102,21 @@ func (c Config) validateBrokerSecurity(p *problems) {
 		p.missing("broker.sasl.username", "name the broker's user for Lockstep, one of its super.users")
 	case b.SASL.PasswordFile == "":
 		p.missing("broker.sasl.password_file", "name a file that holds the password of broker.sasl.username")
+	}
+}
+
+func (c Config) validateClientCertificates(p *problems) {
+	const key = "broker.client_certificates"
+	cc := c.Broker.ClientCertificates
+	_, _, err := splitAddress(cc.Server)
+	switch {
+	case !cc.Enabled():
+	case err != nil:
+		p.add(key+".server", cc.Server, "not an address", "write host:port of the broker's SSL listener that trusts "+key+".ca_cert_file")
+	case cc.CACertFile == "" || cc.CAKeyFile == "":
+		p.add(key, fmt.Sprintf("ca_cert_file %s, ca_key_file %s", cc.CACertFile, cc.CAKeyFile), "the node needs a CA of its own, with its key", "set both")
+	case c.SSL.ClientAuth == ClientAuthNone || !slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == ProtocolSSL }):
+		p.add(key+".server", cc.Server, "no listener takes a client's certificate for its name",
+			"add a listener called SSL, and set ssl.client_auth to required or requested")
 	}
 }

@@ -54,6 +54,8 @@ type Broker struct {
 
 	ClientSecurityProtocol string `yaml:"client_security_protocol"`
 
+	ClientCertificates ClientCertificates `yaml:"client_certificates"`
+
 	SSL               TLS           `yaml:"ssl"`
 	SASL              SASL          `yaml:"sasl"`
 	AuthorizerHasACLs bool          `yaml:"authorizer_has_acls"`

@@ -53,9 +53,9 @@ ssl:
   # The authorities that sign clients' certificates. Needed by client_auth.
   ca_file: ""
   # Whether clients must present a certificate: none, requested (a client may
-  # connect without one, but not with an invalid one) or required. It only decides
-  # whether a client may connect. The broker does not see it: its authorizer knows
-  # clients by SASL only.
+  # connect without one, but not with an invalid one) or required. It decides
+  # whether a client may connect. For the broker's ACLs to know a client by its
+  # certificate, set broker.client_certificates as well.
   client_auth: none
 
 scram:
@@ -83,6 +83,19 @@ broker:
   # The protocol of the clients' connections to client_server. With SASL, the
   # clients authenticate there.
   client_security_protocol: PLAINTEXT
+
+  # Makes a client's certificate its principal, on the listener called SSL. The
+  # node issues a certificate with the same subject and names, and shows the broker
+  # that one. Clients without a certificate go to client_server.
+  client_certificates:
+    # An SSL listener of the broker, as host:port, with ssl.client.auth=required
+    # and ca_cert_file as its only trusted certificate.
+    server: ""
+    # A CA of this node alone, as a PEM file. If the files are replaced, new
+    # connections use the new ones.
+    ca_cert_file: ""
+    # The private key of that CA. Whoever has it can be any user of this broker.
+    ca_key_file: ""
 
   # PEM files for connections to the broker, if their protocol has SSL. They are
   # read when the node starts.

@@ -40,6 +40,7 @@ type app struct {
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
 	admin   *admin.Server
+	certs   certificates
 
 	view       *view.Monitor          // knows the other nodes
 	requests   *cluster.Requests      // carries out what clients ask for
@@ -53,14 +54,16 @@ type app struct {
 
 // newNode creates the parts of a node. recent holds the newest lines of log.
 func newNode(cfg configs.Config, log hclog.Logger, recent *recentLog) (*app, error) {
-	n := &app{cfg: cfg, log: log, stopPassing: func() {}}
+	n := &app{cfg: cfg, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}}
 	brokerTLS, brokerSASL, err := brokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
 	}
+	n.certs.watchBroker(cfg.Broker.SSL)
+	n.certs.watchShown("broker.bootstrap_server", brokerTLS)
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
-	nodeCfg, err := nodeConfig(cfg, log)
+	nodeCfg, err := nodeConfig(cfg, n.certs, log)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +108,13 @@ func (n *app) newProxy() (*server.Server, error) {
 	if cfg.UpstreamTLS, err = upstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err
 	}
-	if err := secureListeners(n.cfg, cfg.Listeners, n.log.Named("kafka")); err != nil {
+	if n.cfg.Broker.ClientServer != "" {
+		n.certs.watchShown("broker.client_server", cfg.UpstreamTLS)
+	}
+	if cfg.Certified, err = n.certs.certified(n.cfg.Broker); err != nil {
+		return nil, err
+	}
+	if err := n.certs.secureListeners(n.cfg, cfg.Listeners); err != nil {
 		return nil, err
 	}
 	forClients := struct {
@@ -129,7 +138,7 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 		n.log.Warn("the admin token crosses the network in plain HTTP, where others can read it and change the cluster", "admin", cfg.Listen,
 			"next", "set admin.tls, or let admin.listen be on loopback")
 	}
-	secure, err := adminTLS(cfg.TLS, n.log.Named("admin"))
+	secure, err := n.certs.adminTLS(cfg.TLS)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +150,7 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 		Self: n.cfg.Node.ID, Version: version, Logger: n.log.Named("admin"), Log: recent.lines,
 		Compacted:   n.applier.Compacted,
 		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
-		Metrics:     append(n.requests.Metrics(), n.proxy, n.node.Metrics(), ofRaft)},
+		Metrics:     append(n.requests.Metrics(), n.proxy, n.node.Metrics(), ofRaft, n.certs)},
 		&admin.Cluster{Monitor: n.view, Controller: n.controller, Adopter: n.adopter}, n.node, n.broker), nil
 }
 
@@ -170,7 +179,7 @@ func (n *app) recovery() view.RecoveryReport {
 	return view.Report(n.applier, l)
 }
 
-func nodeConfig(cfg configs.Config, log hclog.Logger) (raftnode.Config, error) {
+func nodeConfig(cfg configs.Config, certs certificates, log hclog.Logger) (raftnode.Config, error) {
 	peers := make(map[int32]string, len(cfg.Raft.Peers))
 	for _, p := range cfg.Raft.Peers {
 		peers[p.ID] = p.Address
@@ -182,7 +191,7 @@ func nodeConfig(cfg configs.Config, log hclog.Logger) (raftnode.Config, error) {
 	var secure *tlsfiles.Server
 	if t := cfg.Raft.TLS; t.Enabled() {
 		var err error
-		secure, err = loadTLS("raft.tls", t, tlsfiles.ClientAuthRequired, log)
+		secure, err = certs.load("raft.tls", t, tlsfiles.ClientAuthRequired)
 		if err != nil {
 			return raftnode.Config{}, err
 		}
@@ -232,6 +241,7 @@ func adminHostPort(cfg configs.Config) string {
 func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *localBroker) server.Config {
 	out := server.Config{
 		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
+		UpstreamLogin:       cfg.Broker.ClientsMustLogIn(),
 		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
 		BrokerDefects:       b.readDefects,
 		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
@@ -266,6 +276,7 @@ func (n *app) open() error {
 	if err := n.applier.Open(logs); err != nil {
 		return err
 	}
+	n.certs.Open()
 	n.access.Open()
 	n.topics.Open()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -319,6 +330,7 @@ func (n *app) close() error {
 	n.controller.Close()
 	n.requests.Close()
 	n.view.Close()
+	n.certs.Close()
 	errs = append(errs, n.access.Close(), n.applier.Close(), n.node.Close(), n.broker.Close())
 	return errors.Join(errs...)
 }

@@ -16,7 +16,7 @@ func (n *app) newClusterParts(groups uint32) {
 	cfg, self := n.cfg, n.cfg.Node.ID
 	n.view = view.New(view.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: version,
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery,
-		Findings: []func() (problems, warnings []string){n.access.Findings},
+		Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings},
 		Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log}, n.node, n.applier)
 	brokers := adopt.NewBrokerTopics(self, survey.New(self, n.applier, n.broker), n.node, n.view)
 	n.requests = cluster.New(cluster.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),

@@ -34,7 +34,8 @@ func doctorCommand() *cobra.Command {
 		Short: "Check a node's surroundings, before it starts and while it runs",
 		Long: `Check a node's surroundings, before it starts and while it runs: settings that are probably
 mistakes, the broker with its settings and quotas, topics from before lockstep, ways to bypass
-the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates.
+the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates,
+what a client without a login may do, ACLs that name a host, and SCRAM users.
 While the node runs, the doctor also checks whether the other nodes reach its advertised
 addresses, clocks, versions, and the node's own status. It changes nothing, but before the
 first start it tests the broker with two topics, lockstep-scratch and lockstep-scratch-doctor,
@@ -121,19 +122,8 @@ func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	checks = append(checks, flushCheck(cfg.Broker, l.own.Admin))
 	checks = append(checks, doctor.LimitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
 	checks = append(checks, doctor.AddressChecks(advertised, peers)...)
-	if cfg.Raft.TLS.Enabled() {
-		checks = append(checks, doctor.CertificateCheck("raft.tls", cfg.Raft.TLS.CertFile))
-	}
-	if cfg.SSL.CertFile != "" {
-		checks = append(checks, doctor.CertificateCheck("ssl", cfg.SSL.CertFile))
-	}
-	if t := cfg.Admin.TLS; t.Enabled() {
-		checks = append(checks, doctor.CertificateCheck("admin.tls", t.CertFile))
-		if t.CAFile != "" {
-			checks = append(checks, doctor.CertificateCheck("admin.tls.ca_file", t.CAFile),
-				doctor.SharedAuthorityCheck(t.CAFile, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
-		}
-	}
+	checks = append(checks, certificateChecks(cfg)...)
+	checks = append(checks, accessChecks(cfg, l)...)
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, doctor.ReadableTokenCheck(cfg.Admin.Listen))
 	}

@@ -61,7 +61,8 @@ The node must be stopped. Start it afterwards with the same configuration.`,
 }
 
 func recoverNode(cfg configs.Config, output string, w io.Writer) error {
-	nodeCfg, err := nodeConfig(cfg, newLogger(cfg.Log, os.Stderr))
+	log := newLogger(cfg.Log, os.Stderr)
+	nodeCfg, err := nodeConfig(cfg, newCertificates(log), log)
 	if err != nil {
 		return err
 	}

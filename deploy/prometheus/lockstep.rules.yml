@@ -92,3 +92,9 @@ groups:
         annotations:
           summary: "flushing the broker's log directories fails on {{ $labels.instance }}"
           description: "Check broker.log_dirs and that disk. Until it works, entries are trusted by age (broker.trust_after)."
+      - alert: LockstepCertificateExpires
+        expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Open connections outlive it, and every new one fails. lockstep status says how it is renewed."

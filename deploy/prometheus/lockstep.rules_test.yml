@@ -21,6 +21,7 @@ tests:
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '1x80'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '2x80'}
+      - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2678400x80'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 15m, exp_samples: [{labels: '{}', value: 0}]}
   - interval: 15s
@@ -42,6 +43,7 @@ tests:
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '0x20 1x60'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '0x20 3x60'}
+      - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2505600x80'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 15m
@@ -59,3 +61,4 @@ tests:
           - {labels: '{alertname="LockstepCopyStandsStill"}', value: 1}
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
           - {labels: '{alertname="LockstepBrokerFlushFails"}', value: 1}
+          - {labels: '{alertname="LockstepCertificateExpires"}', value: 1}

@@ -85,7 +85,7 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 		}
 		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
 	}
-	if named := Unenforceable(acls); named != "" {
+	if named := unenforceable(acls); named != "" {
 		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
 	}
 	a.acls.Set(&knownACLs{hosts: hostrules.New(acls), read: read, run: s.run})
@@ -133,9 +133,9 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 	return slices.Collect(maps.Keys(has)), nil
 }
 
-// Unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there
+// unenforceable names the ACLs that do not mean behind a node what they mean to Kafka, "" if there
 // are none.
-func Unenforceable(acls []kafkawire.ACL) string {
+func unenforceable(acls []kafkawire.ACL) string {
 	var named []string
 	for _, acl := range acls {
 		if hostrules.Problem(acl) != "" {

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/watch"
+	"lockstep/kafkawire"
 )
 
 // What was set on a broker directly is not in the catalog, and a replaced broker lacks it. So the
@@ -45,6 +46,11 @@ func direct[K comparable](has iter.Seq[K], catalog map[K]fsm.Rule, describe func
 	}
 	slices.Sort(names)
 	return names
+}
+
+// HoldingUsers returns the Holdings of a broker with these users, before there is a catalog.
+func HoldingUsers(own string, users []kafkawire.User) *Holdings {
+	return &Holdings{User: own, Users: direct(slices.Values(users), nil, kafkawire.User.String)}
 }
 
 // Lacks names the users, ACLs and quotas that another broker has and this one does not, each ""

@@ -14,6 +14,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeUserSCRAMCredentials: {0, 0},
 	kmsg.ApiVersions:                  {0, 3},
 	kmsg.CreateACLs:                   {1, 3}, // v1 is the first with pattern types (KIP-290)
+	kmsg.CreateDelegationToken:        {1, 1}, // only for kafkawire.WhoAmI
 	kmsg.CreatePartitions:             {0, 2},
 	kmsg.CreateTopics:                 {1, 6}, // v1 is the first with validate_only
 	kmsg.DeleteACLs:                   {1, 3},

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 )
 
@@ -40,7 +41,13 @@ type Server struct {
 	mu       sync.Mutex
 	seen     []os.FileInfo // of the files in loaded
 	reported string        // the last reported error, "" if there is none
-	loaded   *tls.Config
+	loaded   *content
+}
+
+// content is what the files held. It is immutable.
+type content struct {
+	config     *tls.Config
+	chain, cas []*x509.Certificate
 }
 
 // Load reads the files. When changed files are invalid, the server calls report with the
@@ -78,7 +85,9 @@ func (s *Server) Config() *tls.Config {
 
 // Current is the configuration for one connection, with the newest usable files. It is
 // not to be changed.
-func (s *Server) Current() *tls.Config {
+func (s *Server) Current() *tls.Config { return s.current().config }
+
+func (s *Server) current() *content {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen, err := s.stat()
@@ -87,7 +96,7 @@ func (s *Server) Current() *tls.Config {
 			s.reported = "" // the previous files may have been restored
 			return s.loaded
 		}
-		var next *tls.Config
+		var next *content
 		if next, err = s.read(); err == nil {
 			s.seen, s.loaded, s.reported = seen, next, ""
 			s.report(nil)
@@ -131,30 +140,27 @@ func (s *Server) same(now []os.FileInfo) bool {
 	return true
 }
 
-func (s *Server) read() (*tls.Config, error) {
+func (s *Server) read() (*content, error) {
 	cert, err := tls.LoadX509KeyPair(s.files.CertFile, s.files.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", s.files.CertFile, s.files.KeyFile, err)
 	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}, ClientAuth: s.auth,
-		SessionTicketsDisabled: true} // a resumed session would not check the certificate again
+	c := &content{config: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}, ClientAuth: s.auth,
+		SessionTicketsDisabled: true}} // a resumed session would not check the certificate again
+	if c.chain, err = x509.ParseCertificates(slices.Concat(cert.Certificate...)); err != nil {
+		return nil, fmt.Errorf("certificate %s: %w", s.files.CertFile, err)
+	}
 	if s.auth != tls.NoClientCert {
-		if c.ClientCAs, err = ReadAuthorities(s.files.CAFile); err != nil {
+		if c.cas, err = ReadCertificates(s.files.CAFile); err != nil {
 			return nil, err
 		}
+		c.config.ClientCAs = Pool(c.cas)
 	}
 	return c, nil
 }
 
 // ReadAuthorities reads the certificates of trusted authorities.
 func ReadAuthorities(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s holds no PEM certificate", file)
-	}
-	return pool, nil
+	cas, err := ReadCertificates(file)
+	return Pool(cas), err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -85,17 +86,10 @@ func (j Judge) AlterCluster(ctx context.Context) Verdict {
 	return v
 }
 
-// noSuchName is a name that no topic, principal or host can have.
-const noSuchName = "\x00lockstep"
-
-// AlterACLs asks whether the client may alter ACLs. No such request only validates, so the broker
-// is asked to delete an ACL that does not exist: it first checks the right to ALTER the cluster,
-// and says whether it has ACLs at all.
+// AlterACLs asks whether the client may alter ACLs. A broker without an authorizer says no.
 func (j Judge) AlterACLs(ctx context.Context) Verdict {
-	name := noSuchName
-	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, 1, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
-		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
-		Principal: &name, Host: &name, Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny}}})
+	req := kafkawire.MayIAlterACLs()
+	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, req.Version, req)
 	switch {
 	case err != nil:
 		return j.unknown(err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
@@ -29,6 +30,14 @@ type Config struct {
 
 	// UpstreamTLS, if not nil, is spoken with the broker. Its ServerName must be set.
 	UpstreamTLS *tls.Config
+
+	// UpstreamLogin says that no client may use Upstream before it has authenticated, whatever its
+	// listener.
+	UpstreamLogin bool
+
+	// Certified, if not nil, returns the way to the broker for a client that has shown a certificate
+	// at a listener without SASL. The broker knows the client there by that certificate's names.
+	Certified func(client *x509.Certificate) (addr string, secure *tls.Config)
 
 	// BrokerVersions returns the versions that every member's broker offers. Clients are
 	// offered no others. If it returns nothing, no broker is known yet, and clients

@@ -82,17 +82,17 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: s.cfg.Upstream, TLS: s.cfg.UpstreamTLS, Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
 		Responses: s.responses, Own: memory.NewBudget(minFetchBytes), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
-	if !l.SASL {
+	if !l.SASL && !s.cfg.UpstreamLogin {
 		c.session.login = loginOptional
 	}
 	return c
 }
 
 // serve runs the connection to its end.
-func (c *conn) serve() {
+func (c *conn) serve(l Listener) {
 	var writer sync.WaitGroup
 	writer.Go(c.writeLoop)
-	err := c.secure()
+	err := c.secure(l)
 	if err == nil {
 		err = c.readLoop()
 	}

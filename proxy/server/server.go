@@ -165,7 +165,7 @@ func (s *Server) admit(nc net.Conn, l Listener) {
 	c := newConn(s, nc, l)
 	s.conns[c] = struct{}{}
 	s.wg.Go(func() {
-		c.serve()
+		c.serve(l)
 		s.mu.Lock()
 		delete(s.conns, c)
 		s.mu.Unlock()

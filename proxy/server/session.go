@@ -19,6 +19,7 @@ import (
 // connection's reader owns it.
 type session struct {
 	login     login
+	certified bool      // the broker is shown a certificate in the client's name
 	mechanism string    // of SASL, as the broker accepted it last; "" if it has not
 	end       time.Time // when the client must have authenticated again; zero: never
 	admitted  int       // the connection to the broker on which it answered this client; 0: none
@@ -38,7 +39,7 @@ const (
 func (s *session) pending() bool { return s.login == loginDue || s.login == loginUnderWay }
 
 // anonymous reports whether the broker knows the client by nothing.
-func (s *session) anonymous() bool { return s.mechanism == "" }
+func (s *session) anonymous() bool { return s.mechanism == "" && !s.certified }
 
 // maxSession is the longest session that differs from one without an end.
 const maxSession = 10 * 365 * 24 * time.Hour
@@ -151,7 +152,7 @@ func (r *request) checkAdmitted() error {
 	s, srv := &r.c.session, r.c.srv
 	anonymous := s.anonymous()
 	switch {
-	case isSASL(r.Key), anonymous && (r.Key == int16(kmsg.ApiVersions) || !srv.cfg.BrokerAuthenticates):
+	case isSASL(r.Key), r.Key == int16(kmsg.ApiVersions) && s.mechanism == "", anonymous && !srv.cfg.BrokerAuthenticates:
 		return nil
 	case s.admitted != 0 && s.admitted == r.Broker.Link():
 		return nil
@@ -169,8 +170,12 @@ func (r *request) checkAdmitted() error {
 		srv.openListener.Store(err == nil)
 	}
 	if err != nil {
-		return &client.Violation{Reason: "the broker does not answer this client", Err: fmt.Errorf("%s: %w; "+
-			"a client that has not authenticated must set security.protocol to SASL_PLAINTEXT or SASL_SSL and a mechanism, unless the broker at %s is down", r.API, err, r.Broker.Addr)}
+		next := "a client that has not authenticated must set security.protocol to SASL_PLAINTEXT or SASL_SSL and a mechanism, " +
+			"or show a certificate if the broker requires one (broker.client_certificates)"
+		if s.certified {
+			next = "that listener of the broker must trust broker.client_certificates.ca_cert_file"
+		}
+		return &client.Violation{Reason: "the broker does not answer this client", Err: fmt.Errorf("%s: %w; %s, unless the broker at %s is down", r.API, err, next, r.Broker.Addr)}
 	}
 	return nil
 }

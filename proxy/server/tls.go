@@ -12,7 +12,7 @@ import (
 )
 
 // secure makes the TLS handshake, if the listener has one, within the time of one request.
-func (c *conn) secure() error {
+func (c *conn) secure(l Listener) error {
 	secured, ok := c.nc.(*tls.Conn)
 	if !ok {
 		return nil
@@ -22,6 +22,11 @@ func (c *conn) secure() error {
 	c.nc.SetDeadline(time.Time{})
 	if err != nil {
 		return c.endOf(handshakeViolation(err))
+	}
+	// With SASL the login names the client, as in Kafka.
+	if chains := secured.ConnectionState().VerifiedChains; len(chains) > 0 && !l.SASL && c.srv.cfg.Certified != nil {
+		c.Broker.Addr, c.Broker.TLS = c.srv.cfg.Certified(chains[0][0])
+		c.session.login, c.session.certified = loginOptional, true
 	}
 	return nil
 }

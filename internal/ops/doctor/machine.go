@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"maps"
@@ -18,7 +17,6 @@ const (
 	syncBytes = 4 << 10
 	slowSync  = 20 * time.Millisecond
 	fullWarn  = 0.90
-	certSoon  = 30 * 24 * time.Hour
 )
 
 // DiskChecks check data_dir and the broker's log directories. storeTimeout is
@@ -162,30 +160,4 @@ func certificatesIn(file string) (out []string) {
 			out = append(out, string(block.Bytes))
 		}
 	}
-}
-
-// CertificateCheck checks the first certificate of a PEM file.
-func CertificateCheck(name, file string) Check {
-	return Check{"certificate of " + name, func(context.Context) []Finding {
-		raw, err := os.ReadFile(file)
-		if err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it", Next: "put the file there, readable for the user who runs lockstep"}}
-		}
-		block, _ := pem.Decode(raw)
-		if block == nil {
-			return []Finding{{Severity: Error, What: file + " holds no PEM block", Why: "the node does not start with it", Next: "write the certificate in PEM"}}
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return []Finding{{Severity: Error, What: file + ": " + err.Error(), Why: "the node does not start with it", Next: "write a certificate, not a key"}}
-		}
-		what := fmt.Sprintf("%s holds until %s", file, cert.NotAfter.UTC().Format(time.DateTime))
-		switch left := time.Until(cert.NotAfter); {
-		case left < 0:
-			return []Finding{{Severity: Error, What: what, Why: "it is refused", Next: "renew it"}}
-		case left < certSoon:
-			return []Finding{{Severity: Warning, What: what, Why: "it will be refused after that", Next: "renew it"}}
-		}
-		return ok("%s", what)
-	}}
 }

@@ -22,3 +22,13 @@ func YouAre(resp *kmsg.CreateDelegationTokenResponse) string {
 	}
 	return resp.PrincipalType + ":" + resp.PrincipalName
 }
+
+// MayIAlterACLs returns a request that needs ALTER on the cluster, and that changes nothing. No such
+// request only validates, so it deletes an ACL that cannot exist. The broker first checks the right,
+// and then says whether it has ACLs at all.
+func MayIAlterACLs() *kmsg.DeleteACLsRequest {
+	name := "\x00lockstep"
+	return &kmsg.DeleteACLsRequest{Version: 1, Filters: []kmsg.DeleteACLsRequestFilter{{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: &name, Host: &name, Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny}}}
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/certwatch"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/tlsfiles"
+	"lockstep/proxy/server"
+)
+
+// certificates loads a node's TLS files, and has each of them watched.
+type certificates struct {
+	*certwatch.Watch
+	log hclog.Logger
+}
+
+func newCertificates(log hclog.Logger) certificates { return certificates{certwatch.New(log), log} }
+
+// secureListeners adds TLS and SASL to the listeners, which are in the order of the
+// configuration.
+func (c certificates) secureListeners(cfg configs.Config, listeners []server.Listener) error {
+	var files *tlsfiles.Server
+	for i, l := range cfg.Listeners {
+		listeners[i].SASL = l.Authenticated()
+		if !l.Encrypted() {
+			continue
+		}
+		if files == nil {
+			var err error
+			files, err = c.load("ssl", cfg.SSL.TLS, cfg.SSL.ClientAuth)
+			if err != nil {
+				return err
+			}
+		}
+		listeners[i].TLS = files.Config()
+	}
+	return nil
+}
+
+// load reads the TLS files of a section of the configuration. It logs when new files
+// replace them.
+func (c certificates) load(section string, t configs.TLS, clientAuth string) (*tlsfiles.Server, error) {
+	f := tlsfiles.Files{CertFile: t.CertFile, KeyFile: t.KeyFile, CAFile: t.CAFile, ClientAuth: clientAuth}
+	s, err := tlsfiles.Load(f, func(err error) {
+		if err != nil {
+			c.log.Error("new TLS files cannot be used; the previous certificate stays in use", "of", section, "error", err,
+				"next", "mend the files of "+section+"; the next connection takes them")
+			return
+		}
+		c.log.Info("took new TLS files", "of", section, "certificate", f.CertFile)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", section, err)
+	}
+	c.Add(certwatch.Source{Name: section, Next: "replace " + t.CertFile + " and its key; no restart is needed",
+		InUse: func(now time.Time) *x509.Certificate { own, _ := s.Ends(now); return own }})
+	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "bring in a new CA as docs/security.md says, and remove this one from " + t.CAFile,
+		InUse: func(now time.Time) *x509.Certificate { _, ca := s.Ends(now); return ca }})
+	return s, nil
+}
+
+// watchBroker watches the files of broker.ssl as they are now: they are read once.
+func (c certificates) watchBroker(files configs.TLS) {
+	// The files were read before, so an error means that they are not set.
+	own, _ := tlsfiles.ReadCertificates(files.CertFile)
+	cas, _ := tlsfiles.ReadCertificates(files.CAFile)
+	c.Add(certwatch.Source{Name: "broker.ssl", Next: "replace " + files.CertFile + " and its key, and restart the node",
+		InUse: func(time.Time) *x509.Certificate { return tlsfiles.FirstToEnd(own) }})
+	c.Add(certwatch.Source{Name: "broker.ssl.ca_file", Next: "replace it in " + files.CAFile + ", and restart the node",
+		InUse: func(now time.Time) *x509.Certificate { return tlsfiles.NextCAToEnd(cas, own, now) }})
+}
+
+// watchShown watches the certificate that the broker last showed at the address of a setting.
+// secure is nil for plaintext.
+func (c certificates) watchShown(setting string, secure *tls.Config) {
+	if secure == nil {
+		return
+	}
+	shown := new(atomic.Pointer[x509.Certificate])
+	secure.VerifyConnection = func(s tls.ConnectionState) error {
+		shown.Store(tlsfiles.FirstToEnd(s.PeerCertificates))
+		return nil
+	}
+	c.Add(certwatch.Source{Name: setting, Next: "renew it in the broker's keystore", InUse: func(time.Time) *x509.Certificate { return shown.Load() }})
+}
+
+// certified returns server.Config.Certified, nil without broker.client_certificates.
+func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (string, *tls.Config), error) {
+	const section = "broker.client_certificates"
+	cc := b.ClientCertificates
+	if !cc.Enabled() {
+		return nil, nil
+	}
+	ca, err := c.load(section, configs.TLS{CertFile: cc.CACertFile, KeyFile: cc.CAKeyFile}, tlsfiles.ClientAuthNone)
+	if err != nil {
+		return nil, err
+	}
+	issuer, err := tlsfiles.NewIssuer(ca)
+	if err != nil {
+		return nil, fmt.Errorf("%s.ca_cert_file: %w", section, err)
+	}
+	base, err := brokerTLS(configs.TLS{CAFile: b.SSL.CAFile}, cc.Server)
+	if err != nil {
+		return nil, err
+	}
+	c.watchShown(section+".server", base)
+	return func(client *x509.Certificate) (string, *tls.Config) {
+		secure := base.Clone()
+		secure.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return issuer.For(client, time.Now()) }
+		return cc.Server, secure
+	}, nil
+}
+
+// adminTLS returns the TLS configuration of the admin port, nil for plain HTTP. If a
+// client authority is configured, the port asks for a certificate but does not require
+// one, because reading needs none.
+func (c certificates) adminTLS(cfg configs.TLS) (*tls.Config, error) {
+	if !cfg.Enabled() {
+		return nil, nil
+	}
+	clientAuth := tlsfiles.ClientAuthNone
+	if cfg.CAFile != "" {
+		clientAuth = tlsfiles.ClientAuthRequested
+	}
+	files, err := c.load("admin.tls", cfg, clientAuth)
+	if err != nil {
+		return nil, err
+	}
+	return files.Config(), nil
+}
+
+// adminToken returns the token that the node's admin port requires for changes, "" if none.
+func adminToken(cfg configs.Admin) (string, error) {
+	if cfg.TokenFile == "" {
+		return "", nil
+	}
+	return admin.ReadToken(cfg.TokenFile)
+}

@@ -1,0 +1,30 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Standing is what a broker makes of a connection.
+type Standing struct {
+	Principal     string // such as User:alice; "" if the broker does not tell
+	AltersCluster bool   // it may set ACLs, and so give itself every right
+}
+
+// Standing asks the broker about this client's own connection, and changes nothing.
+func (a *Admin) Standing(ctx context.Context) (s Standing, err error) {
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, a.caller)
+	if err != nil || len(resp.Brokers) == 0 {
+		return s, cmp.Or(err, ErrMalformed)
+	}
+	if who, err := kafkawire.WhoAmI().RequestWith(ctx, a.caller); err == nil {
+		s.Principal = kafkawire.YouAre(who)
+	}
+	deleted, err := kafkawire.MayIAlterACLs().RequestWith(ctx, a.caller)
+	s.AltersCluster = err == nil && len(deleted.Results) == 1 && deleted.Results[0].ErrorCode == 0
+	return s, nil
+}

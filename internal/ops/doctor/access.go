@@ -1,0 +1,157 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/internal/access"
+	"lockstep/internal/broker"
+	"lockstep/internal/hostrules"
+	"lockstep/kafkawire"
+)
+
+// Authorizer are the questions about the local broker's authorizer.
+type Authorizer interface {
+	// Authorizer returns its class, "" if there is none.
+	Authorizer(ctx context.Context) (string, error)
+	ACLs(ctx context.Context) ([]kafkawire.ACL, error)
+}
+
+// maxListed is how many ACLs get a finding of their own.
+const maxListed = 20
+
+// HostACLCheck names the broker's ACLs that name a host.
+func HostACLCheck(b Authorizer) Check {
+	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
+		if class, err := b.Authorizer(ctx); err == nil && class == "" {
+			return ok("the broker has no authorizer")
+		}
+		acls, err := b.ACLs(ctx)
+		if code, refused := errors.AsType[*broker.CodeError](err); refused && !code.Retriable() {
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node serves no client before it has read them",
+				Next: "make lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false"}}
+		} else if err != nil && !errors.Is(err, broker.ErrNoAuthorizer) {
+			return unknown("start the broker, then ask again", "the broker does not tell its ACLs: %v", err)
+		}
+		for _, acl := range acls {
+			if why := hostrules.Problem(acl); why != "" {
+				out = append(out, Finding{Severity: Warning, What: acl.String(), Why: "it may lock clients out; " + why, Next: "replace it, with kafka-acls.sh"})
+			} else if hostrules.NamesHost(acl) {
+				out = append(out, ok("the node enforces %s, also for super users", acl)...)
+			}
+		}
+		slices.SortFunc(out, func(a, b Finding) int {
+			return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.What, b.What))
+		})
+		if more := len(out) - maxListed; more > 0 {
+			out = append(out[:maxListed], Finding{Severity: out[maxListed].Severity, What: fmt.Sprintf("and %d more; kafka-acls.sh --list shows them", more)})
+		}
+		if out == nil {
+			return ok("no ACL names a host")
+		}
+		return out
+	}}
+}
+
+// AnonymousCheck reports what a client of a listener may do that has neither a login nor a
+// certificate. connect asks the broker as such a client.
+func AnonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.Standing, error)) Check {
+	return Check{"clients without a login", func(ctx context.Context) []Finding {
+		class, err := b.Authorizer(ctx)
+		if err != nil {
+			return unknown("start the broker, then ask again", "the broker cannot be asked: %v", err)
+		}
+		s, err := connect(ctx)
+		switch {
+		case err != nil:
+			return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker refuses them: %v", err),
+				Why:  "clients of the listener " + listener + " are served only after a SASL login; they are never given the node's certificate",
+				Next: "set broker.client_certificates for clients with certificates, or point broker.client_server to a listener that requires none"}}
+		case class == "":
+			return ok("the broker has no authorizer: they may do everything")
+		case s.AltersCluster:
+			return []Finding{{Severity: Error, What: fmt.Sprintf("they are %s, and may alter the cluster", cmp.Or(s.Principal, "anonymous")),
+				Why:  "whoever reaches the listener " + listener + " can give itself every right, although the broker has an authorizer",
+				Next: "take that principal out of super.users and its ACLs, or call the listener SASL_PLAINTEXT or SASL_SSL; see docs/security.md"}}
+		}
+		return ok("they are %s, and may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
+	}}
+}
+
+// ClientCertificateCheck reports whether the broker knows clients by the certificates that the node
+// issues. connect asks the broker with one.
+func ClientCertificateCheck(connect func(context.Context) (broker.Standing, error)) Check {
+	return Check{"clients with a certificate", func(ctx context.Context) []Finding {
+		const next = "give the broker's listener at broker.client_certificates.server ssl.client.auth=required, and ca_cert_file as its truststore"
+		switch s, err := connect(ctx); {
+		case err != nil:
+			return []Finding{{Severity: Error, What: fmt.Sprintf("the broker refuses a certificate of the node's CA for CN=lockstep-doctor: %v", err),
+				Why: "no such client is served, unless only ssl.principal.mapping.rules refuse this name", Next: next}}
+		case s.Principal == "User:"+broker.Anonymous:
+			return []Finding{{Severity: Error, What: "the broker does not ask for the certificate", Why: "all such clients are " + s.Principal, Next: next}}
+		case s.Principal == "":
+			return unknown("try a client", "the broker takes the certificate, and does not tell the principal")
+		default:
+			return ok("the broker knows CN=lockstep-doctor as %s", s.Principal)
+		}
+	}}
+}
+
+// UserLister returns a broker's SCRAM users.
+type UserLister interface {
+	Users(ctx context.Context) ([]kafkawire.User, error)
+}
+
+// UsersCheck names the SCRAM users that only some of the brokers have, by the ids of their nodes.
+// own is the user of the nodes themselves. A running node compares them by itself.
+func UsersCheck(brokers map[int32]UserLister, own string) Check {
+	return Check{"SCRAM users", func(ctx context.Context) (out []Finding) {
+		if len(brokers) < 2 {
+			return ok("a running node compares them; before the first start name the other brokers with --brokers")
+		}
+		ids, has := slices.Sorted(maps.Keys(brokers)), make(map[int32]*access.Holdings)
+		for _, id := range ids {
+			users, err := brokers[id].Users(ctx)
+			if err != nil {
+				return unknown("compare them with kafka-configs.sh --describe --entity-type users", "the broker of node %d does not tell them: %v", id, err)
+			}
+			has[id] = access.HoldingUsers(own, users)
+		}
+		for _, id := range ids {
+			for _, other := range ids {
+				if users, _, _ := has[id].Lacks(has[other]); users != "" {
+					out = append(out, Finding{Severity: Error, What: fmt.Sprintf("the broker of node %d lacks users of node %d's: %s", id, other, users),
+						Why: "their logins fail as soon as that node leads", Next: "set their passwords through a node, with scram.key_file, or on that broker"})
+					break
+				}
+			}
+		}
+		if out == nil {
+			return ok("all brokers have the same; no broker tells whether their passwords are")
+		}
+		return out
+	}}
+}
+
+// KeyFileCheck checks scram.key_file. err is that of reading it.
+func KeyFileCheck(file, dataDir string, err error) Check {
+	return Check{"scram.key_file", func(context.Context) []Finding {
+		abs, _ := filepath.Abs(file)
+		dir, _ := filepath.Abs(dataDir)
+		switch {
+		case file == "":
+			return ok("it is not set: SCRAM users must be set on each broker")
+		case err != nil:
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start without it", Next: "copy the file of another node"}}
+		case strings.HasPrefix(abs, dir+string(filepath.Separator)):
+			return []Finding{{Severity: Warning, What: file + " is below data_dir", Why: "whoever gets a copy of data_dir can log in as every user", Next: "move it, such as to /etc/lockstep"}}
+		}
+		return ok("%s holds a key", file)
+	}}
+}

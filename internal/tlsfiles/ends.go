@@ -1,0 +1,67 @@
+package tlsfiles
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+)
+
+// ReadCertificates reads all certificates of a PEM file. It has at least one.
+func ReadCertificates(file string) ([]*x509.Certificate, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var certs []*x509.Certificate
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" { // as x509.CertPool reads them
+			certs = append(certs, cert)
+		}
+	}
+	if len(certs) == 0 {
+		return nil, fmt.Errorf("%s holds no PEM certificate", file)
+	}
+	return certs, nil
+}
+
+// Pool returns a pool that trusts the CAs.
+func Pool(cas []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, ca := range cas {
+		pool.AddCert(ca)
+	}
+	return pool
+}
+
+// FirstToEnd returns the certificate of a chain that expires first, nil if there is none.
+func FirstToEnd(chain []*x509.Certificate) *x509.Certificate {
+	if len(chain) == 0 {
+		return nil
+	}
+	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+}
+
+// NextCAToEnd returns the CA of a file that expires next. One that has expired counts only if the
+// node's own chain needs it, or if all have: such files often keep old ones.
+func NextCAToEnd(cas, own []*x509.Certificate, now time.Time) *x509.Certificate {
+	valid := slices.DeleteFunc(slices.Clone(cas), func(ca *x509.Certificate) bool { return now.After(ca.NotAfter) })
+	if len(own) > 0 {
+		signs := func(ca *x509.Certificate) bool { return own[len(own)-1].CheckSignatureFrom(ca) == nil }
+		if i := slices.IndexFunc(cas, signs); i >= 0 && !slices.ContainsFunc(valid, signs) {
+			return cas[i]
+		}
+	}
+	if len(valid) == 0 {
+		return FirstToEnd(cas)
+	}
+	return FirstToEnd(valid)
+}
+
+// Ends returns what expires first of the certificate and of the CAs in use. ca is nil without any.
+func (s *Server) Ends(now time.Time) (own, ca *x509.Certificate) {
+	l := s.current()
+	return FirstToEnd(l.chain), NextCAToEnd(l.cas, l.chain, now)
+}

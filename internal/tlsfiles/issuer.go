@@ -1,0 +1,77 @@
+package tlsfiles
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+const (
+	issuedFor = time.Hour       // how long a certificate is valid
+	backdated = 5 * time.Minute // the broker's clock may be behind
+	maxIssued = 4096            // certificates that are kept
+)
+
+var subjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}
+
+// Issuer makes a certificate in the name of a client that has shown its own. The node cannot pass
+// that one on, because it lacks the key. The broker trusts the Issuer's CA, and makes the same
+// principal of both. Safe for use by many goroutines.
+type Issuer struct {
+	ca  *Server
+	key *ecdsa.PrivateKey // of all certificates; it never leaves the process
+
+	mu     sync.Mutex
+	by     *tls.Config // the files that signed issued
+	issued map[[sha256.Size]byte]*tls.Certificate
+}
+
+// NewIssuer returns the Issuer of a CA, whose certificate and key are the files of ca.
+func NewIssuer(ca *Server) (*Issuer, error) {
+	if leaf := ca.current().chain[0]; !leaf.IsCA {
+		return nil, errors.New("the certificate is not that of a CA (basicConstraints CA:TRUE)")
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	return &Issuer{ca: ca, key: key}, err
+}
+
+// For returns a certificate with the subject and the other names of a verified one, byte for byte:
+// a subject's text does not tell its bytes.
+func (i *Issuer) For(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
+	template := &x509.Certificate{RawSubject: client.RawSubject, NotBefore: now.Add(-backdated), NotAfter: now.Add(issuedFor),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	names := append([]byte{}, client.RawSubject...) // DER, which tells where it ends
+	for _, e := range client.Extensions {
+		if e.Id.Equal(subjectAltName) {
+			template.ExtraExtensions, names = append(template.ExtraExtensions, e), append(names, e.Value...)
+		}
+	}
+	id, ca := sha256.Sum256(names), i.ca.current()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.by != ca.config || len(i.issued) >= maxIssued {
+		i.by, i.issued = ca.config, make(map[[sha256.Size]byte]*tls.Certificate)
+	}
+	if c := i.issued[id]; c != nil && now.After(c.Leaf.NotBefore) && c.Leaf.NotAfter.Sub(now) > issuedFor/2 {
+		return c, nil
+	}
+	signer := ca.config.Certificates[0]
+	der, err := x509.CreateCertificate(rand.Reader, template, ca.chain[0], &i.key.PublicKey, signer.PrivateKey)
+	if err != nil {
+		return nil, fmt.Errorf("issue a certificate for the client: %w", err)
+	}
+	c := &tls.Certificate{Certificate: append([][]byte{der}, signer.Certificate...), PrivateKey: i.key}
+	if c.Leaf, err = x509.ParseCertificate(der); err != nil {
+		return nil, fmt.Errorf("issue a certificate for the client: %w", err)
+	}
+	i.issued[id] = c
+	return c, nil
+}
