@@ -22,9 +22,12 @@ func (j Judge) ProducerID(ctx context.Context) Verdict {
 	return v.and(j.Hosts(ctx).producerID())
 }
 
-// afterTransaction follows TransactionCoordinator, for ids that the broker does not know.
-var afterTransaction = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator,
-	kerr.InvalidRequest, kerr.InvalidProducerIDMapping, kerr.TransactionalIDNotFound}
+// These follow TransactionCoordinator, for ids that the broker does not know.
+var (
+	afterTransaction = []*kerr.Error{kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.NotCoordinator, kerr.InvalidRequest}
+	afterEndTxn      = append([]*kerr.Error{kerr.InvalidProducerIDMapping}, afterTransaction...)
+	afterDescribeTxn = append([]*kerr.Error{kerr.TransactionalIDNotFound}, afterTransaction...)
+)
 
 // WriteTransaction asks for WRITE on a transactional id, by ending the transaction of no producer.
 func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {
@@ -35,7 +38,7 @@ func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {
 	if err != nil {
 		return j.unknown(err)
 	}
-	return j.read(resp.ErrorCode, nil, afterTransaction).and(j.Hosts(ctx).transaction(Write, id))
+	return j.read(resp.ErrorCode, nil, afterEndTxn).and(j.Hosts(ctx).transaction(Write, id))
 }
 
 // DescribeTransactions asks for DESCRIBE on transactional ids.
@@ -50,7 +53,7 @@ func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Verdicts 
 	hosts := j.Hosts(ctx)
 	vs := Verdicts{each: make(map[string]Verdict, len(ids))}
 	for _, s := range resp.TransactionStates {
-		vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterTransaction).and(hosts.transaction(Describe, s.TransactionalID))
+		vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
 	}
 	return vs
 }

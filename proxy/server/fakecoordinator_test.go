@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -28,16 +29,20 @@ type fakeCatalog struct {
 // coordinateThere makes the fixture's node the catalog's leader, which coordinates all
 // consumer groups. The topics are there already.
 func (f *fixture) coordinateThere() *fakeCatalog {
-	f.t.Helper()
+	return coordinateAt(f.t, f.cluster)
+}
+
+func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
+	tb.Helper()
 	c := &fakeCatalog{state: fsm.NewGroup(fsm.CatalogGroup), names: make(map[uint64]string)}
-	topics := f.cluster.View().Topics
+	topics := cluster.View().Topics
 	for id := uint64(1); id <= uint64(len(topics)); id++ {
 		for name, t := range topics {
 			if t.ID == id {
 				c.names[id] = name
 				c.Propose(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: name, Partitions: int32(len(t.Partitions)), Groups: 1}), func(r fsm.Result, err error) {
 					if err != nil || r.Topic != id {
-						f.t.Errorf("topic %s has the id %d, not %d: %v", name, r.Topic, id, err)
+						tb.Errorf("topic %s has the id %d, not %d: %v", name, r.Topic, id, err)
 					}
 				})
 			}
@@ -49,11 +54,11 @@ func (f *fixture) coordinateThere() *fakeCatalog {
 	var err error
 	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c, hclog.NewNullLogger())
 	if err != nil {
-		f.t.Fatal(err)
+		tb.Fatal(err)
 	}
-	f.t.Cleanup(c.Close)
-	f.cluster.update(func(v *proxy.View) { v.CatalogCoordinates, v.ConsumerProtocol = true, true })
-	f.cluster.behave(func() { f.cluster.catalog = c })
+	tb.Cleanup(c.Close)
+	cluster.update(func(v *proxy.View) { v.CatalogCoordinates, v.ConsumerProtocol = true, true })
+	cluster.behave(func() { cluster.catalog = c })
 	return c
 }
 

@@ -80,25 +80,31 @@ func newFixture(t *testing.T, configure func(*Config)) *fixture {
 
 func (f *fixture) start(cfg Config) {
 	f.t.Helper()
-	srv, err := New(cfg, f.cluster, f.producer)
+	f.srv, f.addr = serve(f.t, cfg, f.cluster, f.producer)
+	f.cluster.setEndpoint(f.addr)
+}
+
+// serve runs a server until the test ends, and returns its address.
+func serve(t testing.TB, cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, string) {
+	t.Helper()
+	srv, err := New(cfg, cluster, producer)
 	if err != nil {
-		f.t.Fatalf("new: %v", err)
+		t.Fatalf("new: %v", err)
 	}
 	if err := srv.Listen(); err != nil {
-		f.t.Fatalf("listen: %v", err)
+		t.Fatalf("listen: %v", err)
 	}
-	f.srv, f.addr = srv, srv.Addrs()[0].String()
-	f.cluster.setEndpoint(f.addr)
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve() }()
-	f.t.Cleanup(func() {
+	t.Cleanup(func() {
 		if err := srv.Close(); err != nil {
-			f.t.Errorf("close: %v", err)
+			t.Errorf("close: %v", err)
 		}
 		if err := <-served; !errors.Is(err, ErrServerClosed) {
-			f.t.Errorf("serve returned %v, want ErrServerClosed", err)
+			t.Errorf("serve returned %v, want ErrServerClosed", err)
 		}
 	})
+	return srv, srv.Addrs()[0].String()
 }
 
 // createTopic makes a topic in the catalog and on the broker.
