@@ -78,9 +78,9 @@ type BadRecord struct {
 	Reason string
 }
 
-// maxBadRecords limits how many records a rejection names: a small batch may contain
+// MaxBadRecords limits how many records an answer names: a small batch may contain
 // millions.
-const maxBadRecords = 10_000
+const MaxBadRecords = 10_000
 
 // Error returns Kafka's error and the reason.
 func (r *Rejection) Error() string {

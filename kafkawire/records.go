@@ -226,7 +226,7 @@ func (c *recordCheck) reject(err *kerr.Error, format string, args ...any) {
 	if n > 0 && c.bad[n-1].Index == c.index {
 		n--
 	}
-	if n == maxBadRecords {
+	if n == MaxBadRecords {
 		return
 	}
 	if n == 0 {

@@ -59,6 +59,12 @@ func createACLs(r *client.Request, req *kmsg.CreateACLsRequest) (kmsg.Response, 
 	return resp, nil
 }
 
+// Each filter costs a question to the broker and a search of the catalog, and its matches are in the
+// answer.
+const maxFilters, maxMatches = 10_000, 100_000
+
+var tooManyFilters = proxy.Errorf(kerr.PolicyViolation, "one request may have %d filters, which match %d ACLs together", maxFilters, maxMatches)
+
 func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context, client.ChangeTimeout)
 	defer cancel()
@@ -69,10 +75,15 @@ func deleteACLs(r *client.Request, req *kmsg.DeleteACLsRequest) (kmsg.Response, 
 	resp := kmsg.NewPtrDeleteACLsResponse()
 	resp.Results = make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
 	brokers := make([][]kafkawire.ACL, len(req.Filters))
+	matched := 0
 	for i := range req.Filters { // before any deletion: filters may match the same ACL
 		p := cmp.Or(denied, filterProblem(&req.Filters[i]))
+		if p == nil && (i >= maxFilters || matched > maxMatches) {
+			p = tooManyFilters
+		}
 		if p == nil {
 			brokers[i], p = brokerACLs(ctx, r, &req.Filters[i])
+			matched += len(brokers[i])
 		}
 		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = p.Wire()
 	}

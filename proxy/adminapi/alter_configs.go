@@ -67,6 +67,11 @@ type configChange struct {
 	resources    []*alteredResource
 }
 
+type resource struct {
+	kind kmsg.ConfigResourceType
+	name string
+}
+
 type alteredResource struct {
 	kind    kmsg.ConfigResourceType
 	name    string
@@ -127,10 +132,6 @@ func (c *configChange) open(is func(*alteredResource) bool) (open []*alteredReso
 // refuse gives an error to the resources that cannot be altered here. If the client may
 // not alter them anyway, it is told that.
 func (c *configChange) refuse(ctx context.Context) {
-	type resource struct {
-		kind kmsg.ConfigResourceType
-		name string
-	}
 	v, count := c.r.Cluster.View(), make(map[resource]int)
 	for _, res := range c.resources {
 		count[resource{res.kind, res.name}]++
@@ -195,23 +196,29 @@ func (c *configChange) ask(ctx context.Context, resources []*alteredResource, br
 		c.fail(resources, err)
 		return
 	}
-	var answers []kmsg.IncrementalAlterConfigsResponseResource
+	judged := judgedResources(resp)
+	for _, res := range resources {
+		var answered bool
+		if res.problem, answered = judged[resource{res.kind, nameOf(res)}]; !answered {
+			res.problem = rights.ErrNotSaid
+		}
+	}
+}
+
+// judgedResources returns the errors in an answer of either API, nil for success.
+func judgedResources(resp kmsg.Response) map[resource]*proxy.KafkaError {
+	judged := make(map[resource]*proxy.KafkaError)
 	switch resp := resp.(type) {
 	case *kmsg.IncrementalAlterConfigsResponse:
-		answers = resp.Resources
+		for _, res := range resp.Resources {
+			judged[resource{res.ResourceType, res.ResourceName}] = proxy.ReadError(res.ErrorCode, res.ErrorMessage)
+		}
 	case *kmsg.AlterConfigsResponse:
 		for _, res := range resp.Resources {
-			answers = append(answers, kmsg.IncrementalAlterConfigsResponseResource(res))
+			judged[resource{res.ResourceType, res.ResourceName}] = proxy.ReadError(res.ErrorCode, res.ErrorMessage)
 		}
 	}
-	for _, res := range resources {
-		res.problem = rights.ErrNotSaid
-		for _, got := range answers {
-			if got.ResourceType == res.kind && got.ResourceName == nameOf(res) {
-				res.problem = proxy.ReadError(got.ErrorCode, got.ErrorMessage)
-			}
-		}
-	}
+	return judged
 }
 
 func (c *configChange) fail(resources []*alteredResource, err error) {

@@ -53,21 +53,6 @@ func withTimeout(r *client.Request, millis int32) (context.Context, context.Canc
 	return context.WithTimeout(r.Context, min(max(time.Duration(millis)*time.Millisecond, minTimeout), maxTimeout))
 }
 
-// onceEach keeps the first of the elements of each name. As Kafka does, a request is
-// answered once about a name that it repeats.
-func onceEach[T any](all []T, name func(*T) string) (once []T, repeated map[string]bool) {
-	seen := make(map[string]bool, len(all))
-	repeated = make(map[string]bool)
-	for i := range all {
-		n := name(&all[i])
-		if repeated[n] = seen[n]; !seen[n] {
-			once = append(once, all[i])
-		}
-		seen[n] = true
-	}
-	return once, repeated
-}
-
 // hasTopics reports whether a View has all of the topics.
 func hasTopics(names []string) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {

@@ -19,7 +19,7 @@ import (
 func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
-	topics, repeated := onceEach(req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
+	topics, repeated := client.OnceEach(req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
 	req.Topics = topics
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
 		return !slices.ContainsFunc(topics, func(t kmsg.CreatePartitionsRequestTopic) bool { return checkNewPartitions(v, &t) != nil })
@@ -27,16 +27,27 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 	resp := kmsg.NewPtrCreatePartitionsResponse()
 	client.Outline(resp, req)
 	allowed := r.May().Topics(ctx, client.TopicNames(req))
+	problems, total := make([]*proxy.KafkaError, len(topics)), 0
+	for i := range topics {
+		t := &topics[i]
+		if problems[i] = cmp.Or(allowed.May(rights.Alter, t.Topic).Problem(), checkNewPartitions(v, t)); repeated[t.Topic] {
+			problems[i] = repeatedTopic
+		}
+		if problems[i] != nil {
+			continue
+		}
+		if added := int(t.Count) - len(v.Topics[t.Topic].Partitions); total+added > MaxNewPartitions {
+			problems[i] = tooManyPartitions
+		} else {
+			total += added
+		}
+	}
 	r.Each(len(topics), func(i int) {
-		t, rt := &topics[i], &resp.Topics[i]
-		p := cmp.Or(allowed.May(rights.Alter, t.Topic).Problem(), checkNewPartitions(v, t))
-		if repeated[t.Topic] {
-			p = repeatedTopic
-		}
+		p := problems[i]
 		if p == nil && !req.ValidateOnly {
-			p = proxy.AsKafkaError(r.Cluster.CreatePartitions(ctx, t.Topic, t.Count))
+			p = proxy.AsKafkaError(r.Cluster.CreatePartitions(ctx, topics[i].Topic, topics[i].Count))
 		}
-		rt.ErrorCode, rt.ErrorMessage = p.Wire()
+		resp.Topics[i].ErrorCode, resp.Topics[i].ErrorMessage = p.Wire()
 	})
 	return resp, nil
 }
@@ -55,7 +66,7 @@ func checkNewPartitions(v *proxy.View, t *kmsg.CreatePartitionsRequestTopic) *pr
 	case t.Count == have:
 		return proxy.Errorf(kerr.InvalidPartitions, "the topic already has %d partitions", have)
 	case t.Count-have > MaxNewPartitions:
-		return proxy.Errorf(kerr.PolicyViolation, "one request may create %d partitions", MaxNewPartitions)
+		return tooManyPartitions
 	}
 	if t.Assignment != nil && int32(len(t.Assignment)) != t.Count-have {
 		return proxy.Errorf(kerr.InvalidReplicaAssignment, "the assignment has %d entries for %d new partitions", len(t.Assignment), t.Count-have)

@@ -21,6 +21,8 @@ import (
 // on records per operation is of this size.
 const MaxNewPartitions = 10_000
 
+var tooManyPartitions = proxy.Errorf(kerr.PolicyViolation, "one request may create %d partitions", MaxNewPartitions)
+
 // CreateTopics 2 to 7.
 //
 // The answer comes when every Raft group has opened its partitions. `lockstep rebalance`
@@ -31,7 +33,7 @@ const MaxNewPartitions = 10_000
 func createTopics(r *client.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := withTimeout(r, req.TimeoutMillis)
 	defer cancel()
-	topics, repeated := onceEach(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
+	topics, repeated := client.OnceEach(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	req.Topics = topics
 	names := client.TopicNames(req)
 	v := r.ViewFor(ctx, func(v *proxy.View) bool {
@@ -120,7 +122,7 @@ func checkNewTopics(s *topicsettings.Effective, v *proxy.View, topics []kmsg.Cre
 			spec, p = NewTopic(s, v, t)
 		}
 		if p == nil && total+int(spec.Partitions) > MaxNewPartitions {
-			p = proxy.Errorf(kerr.PolicyViolation, "one request may create %d partitions", MaxNewPartitions)
+			p = tooManyPartitions
 		}
 		if problems[i] = p; p == nil {
 			specs[i] = spec

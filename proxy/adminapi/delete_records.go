@@ -36,7 +36,10 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 				continue
 			}
 			deletions = append(deletions, func() {
-				low, err := r.Cluster.DeleteRecords(ctx, v.Topics[t.Topic], asked.Partition, asked.Offset)
+				low, err := int64(0), ctx.Err() // nothing more is proposed after the deadline
+				if err == nil {
+					low, err = r.Cluster.DeleteRecords(ctx, v.Topics[t.Topic], asked.Partition, asked.Offset)
+				}
 				if p.ErrorCode, _ = proxy.AsKafkaError(err).Wire(); err == nil {
 					p.LowWatermark = low
 				}

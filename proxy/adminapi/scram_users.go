@@ -35,7 +35,7 @@ func alterUsers(r *client.Request, req *kmsg.AlterUserSCRAMCredentialsRequest) (
 	if err != nil {
 		return nil, err
 	}
-	asked, repeated := onceEach(userChanges(req), func(c *kafkawire.UserChange) string { return c.Name })
+	asked, repeated := client.OnceEach(userChanges(req), func(c *kafkawire.UserChange) string { return c.Name })
 	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Results: make([]kmsg.AlterUserSCRAMCredentialsResponseResult, len(asked))}
 	var changes []kafkawire.UserChange
 	var results []*kmsg.AlterUserSCRAMCredentialsResponseResult

@@ -113,3 +113,24 @@ func firstError(v reflect.Value) *proxy.KafkaError {
 	}
 	return nil
 }
+
+// OnceEach keeps the first of the elements of each name, and says which names were repeated. An
+// answer about each repeat could be many times the request's size.
+func OnceEach[T any, K comparable](all []T, name func(*T) K) (once []T, repeated map[K]bool) {
+	seen := make(map[K]bool, len(all))
+	repeated = make(map[K]bool)
+	for i := range all {
+		if n := name(&all[i]); seen[n] {
+			repeated[n] = true
+		} else {
+			seen[n], once = true, append(once, all[i])
+		}
+	}
+	return once, repeated
+}
+
+// Distinct is OnceEach for a list of names.
+func Distinct[K comparable](names []K) []K {
+	once, _ := OnceEach(names, func(name *K) K { return *name })
+	return once
+}

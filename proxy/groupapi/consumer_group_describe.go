@@ -15,6 +15,7 @@ import (
 // ConsumerGroupDescribe 0 and 1, once every node knows the consumer protocol: the
 // members of the consumer groups that use it. DescribeGroups calls these Dead, as Kafka does.
 func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
+	req.Groups = client.Distinct(req.Groups)
 	c, code := epochCoordinator(r)
 	allowed := groupRights(r, code, rights.Describe, req.Groups)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)

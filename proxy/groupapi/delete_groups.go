@@ -11,6 +11,7 @@ import (
 
 // DeleteGroups 0 to 2. A consumer group with members is not deleted.
 func deleteGroups(r *client.Request, req *kmsg.DeleteGroupsRequest) (kmsg.Response, error) {
+	req.Groups = client.Distinct(req.Groups) // as Kafka does
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	client.Outline(resp, req)
 	c, code := coordinatorHere(r)

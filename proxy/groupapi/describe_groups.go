@@ -16,6 +16,7 @@ import (
 // DescribeGroups 0 to 6. A consumer group without members is Empty if it has committed
 // something, else Dead.
 func describeGroups(r *client.Request, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
+	req.Groups = client.Distinct(req.Groups)
 	c, code := coordinatorHere(r)
 	allowed := groupRights(r, code, rights.Describe, req.Groups)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)

@@ -32,9 +32,8 @@ func listGroups(r *client.Request, req *kmsg.ListGroupsRequest) (kmsg.Response, 
 	if resp.ErrorCode = code; code != 0 {
 		return resp, nil
 	}
-	groups = slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool {
-		return !wanted(req.StatesFilter, g.GroupState) || !wanted(req.TypesFilter, g.GroupType)
-	})
+	state, kind := wanted(req.StatesFilter), wanted(req.TypesFilter)
+	groups = slices.DeleteFunc(groups, func(g kmsg.ListGroupsResponseGroup) bool { return !state(g.GroupState) || !kind(g.GroupType) })
 	if resp.Groups, code = visibleGroups(r, groups); code != 0 {
 		return &kmsg.ListGroupsResponse{ErrorCode: code}, nil
 	}
@@ -95,7 +94,11 @@ func coordinatedGroups(ctx context.Context, r *client.Request) ([]kmsg.ListGroup
 	return groups, 0
 }
 
-// wanted reports whether a filter is empty or names the value.
-func wanted(filter []string, value string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
+// wanted returns the test whether a filter is empty or names a value, in any case.
+func wanted(filter []string) func(value string) bool {
+	named := make(map[string]bool, len(filter))
+	for _, s := range filter {
+		named[strings.ToLower(s)] = true
+	}
+	return func(value string) bool { return len(filter) == 0 || named[strings.ToLower(value)] }
 }

@@ -100,6 +100,7 @@ func mixedGroups(r *client.Request, committed map[string]bool) ([]kmsg.ListGroup
 }
 
 func mixedDescribeGroups(r *client.Request, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
+	req.Groups = client.Distinct(req.Groups)
 	own, codes := ownGroups(r.Cluster.View(), req.Groups)
 	described := make(map[string]kmsg.DescribeGroupsResponseGroup)
 	if len(own) > 0 {

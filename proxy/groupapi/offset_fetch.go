@@ -16,7 +16,7 @@ import (
 // from Kafka: a coordinator that is not available is answered as NOT_COORDINATOR, the
 // one code after which every client looks for another.
 func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
-	asked := req.Groups
+	asked, _ := client.OnceEach(req.Groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group })
 	if r.Version < 8 { // it names one consumer group
 		asked = []kmsg.OffsetFetchRequestGroup{{Group: req.Group, MemberEpoch: -1}}
 		if req.Topics != nil {
@@ -124,6 +124,7 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 		return nil, kerr.NotCoordinator.Code
 	}
 	topics := []kmsg.OffsetFetchResponseGroupTopic{}
+	seen := make(map[partition]bool) // an offset may have 4 KiB of metadata
 	for _, t := range asked {
 		denied := allowed.May(rights.Describe, t.Topic).Code(kerr.NotCoordinator)
 		if all && denied != 0 {
@@ -131,6 +132,10 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 		}
 		shown := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
 		for _, n := range t.Partitions {
+			if seen[partition{t.Topic, n}] {
+				continue
+			}
+			seen[partition{t.Topic, n}] = true
 			p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 			p.Partition, p.Offset, p.Metadata, p.ErrorCode = n, -1, kmsg.StringPtr(""), denied
 			if c := at[partition{t.Topic, n}]; c != nil && p.ErrorCode == 0 {
@@ -138,7 +143,9 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 			}
 			shown.Partitions = append(shown.Partitions, p)
 		}
-		topics = append(topics, shown)
+		if len(shown.Partitions) > 0 || len(t.Partitions) == 0 {
+			topics = append(topics, shown)
+		}
 	}
 	return topics, 0
 }

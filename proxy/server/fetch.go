@@ -42,9 +42,10 @@ type fetching struct {
 	parts []fetchPart       // in the request's order
 	ids   map[string]string // by name, the text of the topic's id that the client wrote in place of the name
 
-	followed  bool // a partition is served as a follower
-	compacted bool // a topic may hold fillers
-	next      int  // index in parts at which find begins to search
+	followed  bool                 // a partition is served as a follower
+	compacted bool                 // a topic may hold fillers
+	next      int                  // index in parts at which find looks first
+	places    map[partitionKey]int // indexes in parts; nil until find needs them
 
 	emptyPause time.Duration // how long an answer without records is held back, if the broker was not asked to wait
 }

@@ -168,14 +168,24 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 
 // find returns the requested partition, nil if the broker answers what was not asked.
 func (f *fetching) find(topic string, partition int32) *fetchPart {
-	for n := range f.parts { // brokers mostly answer in the order in which they were asked
-		p := &f.parts[(f.next+n)%len(f.parts)]
-		if p.partition == partition && p.name == topic {
-			f.next = (f.next + n + 1) % len(f.parts)
+	if f.next < len(f.parts) { // brokers mostly answer in the order in which they were asked
+		if p := &f.parts[f.next]; p.partition == partition && p.name == topic {
+			f.next++
 			return p
 		}
 	}
-	return nil
+	if f.places == nil {
+		f.places = make(map[partitionKey]int, len(f.parts))
+		for i := range f.parts {
+			f.places[partitionKey{f.parts[i].name, f.parts[i].partition}] = i
+		}
+	}
+	i, asked := f.places[partitionKey{topic, partition}]
+	if !asked {
+		return nil
+	}
+	f.next = i + 1
+	return &f.parts[i]
 }
 
 // mayHaveFillers reports whether the local broker's log of a partition may have batches that
@@ -191,19 +201,26 @@ func (f *fetching) hasFiller(p *kafkawire.FetchResponsePartition) bool {
 
 // addOthers adds the partitions that this node does not serve to an answer.
 func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+	a := fetchReply{FetchResponse: resp}
 	for i := range f.parts {
 		switch p := &f.parts[i]; {
 		case p.code != 0:
-			add(resp, p, p.code, -1)
+			a.add(p, p.code, -1)
 		case p.replica != 0:
-			add(resp, p, 0, p.end)
+			a.add(p, 0, p.end)
 		}
 	}
 	return resp
 }
 
-// add appends a partition without records to an answer.
-func add(resp *kmsg.FetchResponse, p *fetchPart, code int16, end int64) {
+// fetchReply names each topic once.
+type fetchReply struct {
+	*kmsg.FetchResponse
+	at map[string]int // in Topics; nil until add needs it
+}
+
+// add appends a partition without records.
+func (a *fetchReply) add(p *fetchPart, code int16, end int64) {
 	fp := kmsg.NewFetchResponseTopicPartition()
 	fp.Partition, fp.ErrorCode = p.partition, code
 	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = end, end, -1, -1
@@ -213,13 +230,18 @@ func add(resp *kmsg.FetchResponse, p *fetchPart, code int16, end int64) {
 	// Empty as Kafka's: some clients do not expect null.
 	fp.RecordBatches = []byte{}
 	fp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
-	for i := range resp.Topics {
-		if resp.Topics[i].Topic == p.name {
-			resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, fp)
-			return
+	if a.at == nil {
+		a.at = make(map[string]int)
+		for i := range a.Topics {
+			a.at[a.Topics[i].Topic] = i
 		}
 	}
-	resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: p.name, Partitions: []kmsg.FetchResponseTopicPartition{fp}})
+	i, ok := a.at[p.name]
+	if !ok {
+		i = len(a.Topics)
+		a.at[p.name], a.Topics = i, append(a.Topics, kmsg.FetchResponseTopic{Topic: p.name})
+	}
+	a.Topics[i].Partitions = append(a.Topics[i].Partitions, fp)
 }
 
 // failed is the answer when the broker gave none. If a poll ended because some partitions are
@@ -227,7 +249,7 @@ func add(resp *kmsg.FetchResponse, p *fetchPart, code int16, end int64) {
 // client to look for the leaders again.
 func (f *fetching) failed(cause error) *kmsg.FetchResponse {
 	f.r.NoteBroker(cause)
-	resp := kmsg.NewPtrFetchResponse()
+	a := fetchReply{FetchResponse: kmsg.NewPtrFetchResponse()}
 	v := f.r.Cluster.View()
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -244,9 +266,9 @@ func (f *fetching) failed(cause error) *kmsg.FetchResponse {
 			}
 			cancel()
 		}
-		add(resp, p, code, end)
+		a.add(p, code, end)
 	}
-	return f.addOthers(resp)
+	return f.addOthers(a.FetchResponse)
 }
 
 const endOffsetTimeout = 5 * time.Second

@@ -28,7 +28,7 @@ const (
 // a request with a replica id other than -1, of a follower or the debugger, is refused with
 // INVALID_REQUEST, because followers see more than clients.
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrListOffsetsResponse()
+	resp := &offsetsAnswer{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	refused := s.refusedOffsets(r, req)
 	question := *req
 	question.Topics = nil
@@ -37,7 +37,7 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 		var parts []kmsg.ListOffsetsRequestTopicPartition
 		for _, p := range t.Partitions {
 			if code := refused[partitionKey{t.Topic, p.Partition}]; code != 0 {
-				addOffset(resp, t.Topic, unknownOffset(p.Partition, code))
+				resp.add(t.Topic, unknownOffset(p.Partition, code))
 				continue
 			}
 			if p.Timestamp == pendingUploadTimestamp {
@@ -51,25 +51,25 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 		}
 	}
 	if len(question.Topics) == 0 {
-		return resp, nil
+		return resp.ListOffsetsResponse, nil
 	}
 	got, err := client.Ask[*kmsg.ListOffsetsResponse](r, &question)
 	if err != nil {
 		r.NoteBroker(err)
 		for _, t := range question.Topics {
 			for _, p := range t.Partitions {
-				addOffset(resp, t.Topic, unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code))
+				resp.add(t.Topic, unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code))
 			}
 		}
-		return resp, nil
+		return resp.ListOffsetsResponse, nil
 	}
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}
-			addOffset(resp, t.Topic, p)
+			resp.add(t.Topic, p)
 		}
 	}
-	return resp, nil
+	return resp.ListOffsetsResponse, nil
 }
 
 // refusedOffsets returns the errors of the partitions for which the broker is not asked. A
@@ -123,12 +123,17 @@ func unknownOffset(partition int32, code int16) kmsg.ListOffsetsResponseTopicPar
 	return p
 }
 
-func addOffset(resp *kmsg.ListOffsetsResponse, topic string, p kmsg.ListOffsetsResponseTopicPartition) {
-	for i := range resp.Topics {
-		if resp.Topics[i].Topic == topic {
-			resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, p)
-			return
-		}
+// offsetsAnswer names each topic once.
+type offsetsAnswer struct {
+	*kmsg.ListOffsetsResponse
+	at map[string]int // in Topics
+}
+
+func (a *offsetsAnswer) add(topic string, p kmsg.ListOffsetsResponseTopicPartition) {
+	i, ok := a.at[topic]
+	if !ok {
+		i = len(a.Topics)
+		a.at[topic], a.Topics = i, append(a.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic})
 	}
-	resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{p}})
+	a.Topics[i].Partitions = append(a.Topics[i].Partitions, p)
 }

@@ -23,6 +23,7 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	allowed := r.May().LogEnds(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	client.Outline(resp, req)
+	ends := make(map[partitionKey]int64) // each may cost a question to a majority
 	for i, t := range req.Topics {
 		for j, asked := range t.Partitions {
 			p := &resp.Topics[i].Partitions[j]
@@ -32,8 +33,16 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 			}
 			code = cmp.Or(allowed.Of(t.Topic).Code(kerr.NotLeaderForPartition), code)
 			if code == 0 {
-				end, err := r.Cluster.EndOffset(ctx, topic, asked.Partition, s.cfg.LinearizableReads)
-				if err != nil {
+				key := partitionKey{t.Topic, asked.Partition}
+				end, known := ends[key]
+				if !known {
+					var err error
+					if end, err = r.Cluster.EndOffset(ctx, topic, asked.Partition, s.cfg.LinearizableReads); err != nil {
+						end = -1
+					}
+					ends[key] = end
+				}
+				if end < 0 {
 					code = kerr.NotLeaderForPartition.Code
 				} else {
 					p.LeaderEpoch, p.EndOffset = asked.LeaderEpoch, end

@@ -39,6 +39,7 @@ type producing struct {
 	deadline time.Time
 	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that has its outcome
 	open     atomic.Int32          // partitions without an outcome, and one until all are checked
+	named    int                   // bad records in the answer
 	held     int64                 // of checkMemory, for the batch that is being checked
 }
 
@@ -136,6 +137,9 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Ve
 func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic string, refused *kafkawire.Rejection) {
 	setProduceError(out, refused.Code, refused.Reason)
 	for _, bad := range refused.Records {
+		if p.named++; p.named > kafkawire.MaxBadRecords && len(out.ErrorRecords) > 0 {
+			break
+		}
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		record.RelativeOffset, record.ErrorMessage = bad.Index, kmsg.StringPtr(bad.Reason)
 		out.ErrorRecords = append(out.ErrorRecords, record)
