@@ -170,7 +170,7 @@ func (n *topicNames) check(name string) *proxy.KafkaError {
 
 // NewTopic reads what a client asks of a new topic, or says what is wrong with it.
 func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsRequestTopic) (proxy.TopicSpec, *proxy.KafkaError) {
-	spec := proxy.TopicSpec{Name: t.Topic, Partitions: t.NumPartitions, Config: make(map[string]string, len(t.Configs))}
+	spec := proxy.TopicSpec{Name: t.Topic, Partitions: t.NumPartitions, Config: make(map[string]string)}
 	if len(t.ReplicaAssignment) > 0 {
 		if t.NumPartitions != -1 || t.ReplicationFactor != -1 {
 			return spec, proxy.Errorf(kerr.InvalidRequest, "a manual assignment excludes a number of partitions and a replication factor")

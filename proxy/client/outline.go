@@ -117,7 +117,7 @@ func firstError(v reflect.Value) *proxy.KafkaError {
 // OnceEach keeps the first of the elements of each name, and says which names were repeated. An
 // answer about each repeat could be many times the request's size.
 func OnceEach[T any, K comparable](all []T, name func(*T) K) (once []T, repeated map[K]bool) {
-	seen := make(map[K]bool, len(all))
+	seen := make(map[K]bool)
 	repeated = make(map[K]bool)
 	for i := range all {
 		if n := name(&all[i]); seen[n] {

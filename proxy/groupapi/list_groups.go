@@ -94,11 +94,14 @@ func coordinatedGroups(ctx context.Context, r *client.Request) ([]kmsg.ListGroup
 	return groups, 0
 }
 
-// wanted returns the test whether a filter is empty or names a value, in any case.
+// wanted returns the test whether a filter is empty or names a value, in any case. There are few
+// values, and the filter is read once for each.
 func wanted(filter []string) func(value string) bool {
-	named := make(map[string]bool, len(filter))
-	for _, s := range filter {
-		named[strings.ToLower(s)] = true
+	known := make(map[string]bool)
+	return func(value string) bool {
+		if _, ok := known[value]; !ok {
+			known[value] = len(filter) == 0 || slices.ContainsFunc(filter, func(s string) bool { return strings.EqualFold(s, value) })
+		}
+		return known[value]
 	}
-	return func(value string) bool { return len(filter) == 0 || named[strings.ToLower(value)] }
 }

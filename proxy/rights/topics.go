@@ -66,7 +66,7 @@ func (j Judge) Topics(ctx context.Context, names []string) Topics {
 	if !j.Authorizes {
 		return Topics{open: true}
 	}
-	t := Topics{allowed: make(map[string]Operations, len(names))}
+	t := Topics{allowed: make(map[string]Operations, min(len(names), 1024))}
 	if t.cause = j.learnTopics(ctx, names, t.allowed); t.cause != nil {
 		j.Broker.NoteBroker(t.cause)
 	}
@@ -88,15 +88,12 @@ func (j Judge) Topics(ctx context.Context, names []string) Topics {
 // learnTopics fills allowed. It asks about the topics that the connection does not remember.
 func (j Judge) learnTopics(ctx context.Context, names []string, allowed map[string]Operations) error {
 	now := time.Now()
-	var missing map[string]bool
+	missing := make(map[string]bool)
 	var asked []kmsg.MetadataRequestTopic
 	for i, name := range names {
 		if o, ok := j.topics.get(name, now); ok {
 			allowed[name] = o.allowed
 		} else if !missing[name] {
-			if missing == nil {
-				missing = make(map[string]bool, len(names)-i)
-			}
 			missing[name], asked = true, append(asked, kmsg.MetadataRequestTopic{Topic: &names[i]})
 		}
 	}
@@ -157,21 +154,29 @@ func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Du
 	if err != nil {
 		return Verdicts{rest: j.unknown(err)}
 	}
-	hosts := j.Hosts(ctx)
-	ofCluster := hosts.Cluster(Create)
-	if ofCluster.No() {
-		ofCluster = noTopic
-	}
+	counts := j.eitherCounts(ctx, Create, Create, names)
 	vs := Verdicts{each: make(map[string]Verdict, len(names))}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.PolicyViolation.Code || t.ErrorCode == kerr.InvalidRequest.Code {
 			vs.each[t.Topic] = Verdict{refusal: proxy.ReadError(t.ErrorCode, t.ErrorMessage)}
 			continue
 		}
-		// Either right is enough for the broker, and it does not say which the client has.
-		vs.each[t.Topic] = j.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(hosts.Topic(Create, t.Topic)).and(ofCluster)
+		vs.each[t.Topic] = j.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(counts(t.Topic))
 	}
 	return vs
+}
+
+// eitherCounts judges by hosts a yes that rests on a right on the cluster or on one on the topic.
+// The broker does not say on which. So if the first does not count, the client must be known to
+// have the second.
+func (j Judge) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Verdict {
+	hosts := j.Hosts(ctx)
+	ofCluster := hosts.Cluster(onCluster)
+	if !ofCluster.No() {
+		return func(topic string) Verdict { return ofCluster.and(hosts.Topic(onTopic, topic)) }
+	}
+	ofTopics := j.Topics(ctx, names)
+	return func(topic string) Verdict { return ofTopics.May(onTopic, topic) }
 }
 
 // afterCreate follows ControllerApis.createTopics and ReplicationControlManager. NOT_CONTROLLER, of
@@ -194,15 +199,11 @@ func (j Judge) LogEnds(ctx context.Context, names []string) Verdicts {
 	if err != nil {
 		return Verdicts{rest: j.unknown(err)}
 	}
-	hosts := j.Hosts(ctx)
-	ofCluster := hosts.Cluster(ClusterAction)
-	if ofCluster.No() { // the broker's yes may rest on it
-		ofCluster = noTopic
-	}
+	counts := j.eitherCounts(ctx, ClusterAction, Describe, names)
 	vs := Verdicts{each: make(map[string]Verdict, len(names))}
 	for _, t := range resp.Topics {
 		if len(t.Partitions) > 0 {
-			vs.each[t.Topic] = j.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(hosts.Topic(Describe, t.Topic)).and(ofCluster)
+			vs.each[t.Topic] = j.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(counts(t.Topic))
 		}
 	}
 	return vs
@@ -213,8 +214,8 @@ var afterLogEnd = []*kerr.Error{kerr.UnknownTopicOrPartition, kerr.NotLeaderForP
 
 // distinct returns names, each once.
 func distinct(names []string) []string {
-	seen := make(map[string]bool, len(names))
-	once := make([]string, 0, len(names))
+	seen := make(map[string]bool)
+	var once []string
 	for _, name := range names {
 		if !seen[name] {
 			seen[name], once = true, append(once, name)

@@ -105,15 +105,13 @@ func (s swollen) largest() int {
 	if s.base.Key() == int16(kmsg.Produce) {
 		limit = kafkawire.MaxFrameSize
 	}
-	n := min(1<<20, (limit-1000)*sample/(len(s.frame(2*sample))-len(s.frame(sample))))
+	n := min(1<<20-16, (limit-1000)*sample/(len(s.frame(2*sample))-len(s.frame(sample))))
 	for {
 		h, body, _ := kafkawire.ParseRequestHeader(s.frame(n)[4:])
 		if _, err := kafkawire.ParseRequest(h, body); err == nil { // else it has too many elements in all
 			return n
 		}
-		if n -= 16; n%(1<<20) < 1<<20-16 {
-			n = n / 4 * 3
-		}
+		n = n / 4 * 3
 	}
 }
 
