@@ -274,7 +274,7 @@ linters:
         e2e:
           list-mode: lax
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/groupsides_test.go"]
-          allow: [lockstep/e2e]
+          allow: [lockstep/e2e, lockstep/internal/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
             - {pkg: github.com/hashicorp/raft, desc: "e2e tests the binary from outside"}

@@ -63,7 +63,7 @@ func TestAccessReplicated(t *testing.T) {
 	if err := createACLsAs(ctx, admin, via, aclOn("granted"), aclOn("passing")); err != nil {
 		t.Fatal(err)
 	}
-	if err := alterQuotasAs(ctx, admin, via, everybody, byHand); err != nil {
+	if err := alterQuotasAs(ctx, admin, via, everybody, byHand, quotaChange("producer_byte_rate", 1e9, "user", "admin")); err != nil {
 		t.Fatal(err)
 	}
 	c.brokersList("granted", "passing")
@@ -99,7 +99,7 @@ func TestAccessReplicated(t *testing.T) {
 	c.waitHealthy()
 	c.brokersList("granted")
 
-	// A quota of 1000 bytes a second for all clients.
+	// A quota of 1000 bytes a second for all users but this one.
 	begin := time.Now()
 	for range 10 {
 		if err := sendAs(ctx, admin, "secret", strings.Repeat("x", 100_000)); err != nil {

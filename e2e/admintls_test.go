@@ -102,7 +102,7 @@ func (c *cluster) adminTLSReads(ctx context.Context, n *node) {
 	if out, err := exec.CommandContext(ctx, "tar", "tzf", bundle).CombinedOutput(); err != nil || strings.Count(string(out), "/status.txt") != len(c.nodes) {
 		c.t.Errorf("a bundle made from one node does not hold the others: %v\n%s", err, out)
 	}
-	if found := n.doctor(ctx, c.t, 0, n.settings...); !found["ok certificate of admin.tls"] && !found["warning certificate of admin.tls"] || !found["ok node"] {
+	if found := n.doctor(ctx, c.t, 0, n.settings...); !found["ok certificate of admin.tls"] || !found["ok node"] {
 		c.t.Errorf("the doctor found %v", found)
 	}
 	resp, err := n.adminClient().Get(n.adminURL() + "/")

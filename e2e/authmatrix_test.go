@@ -28,6 +28,9 @@ func TestAuthorizationMatrix(t *testing.T) {
 	begin := time.Now()
 	only := os.Getenv("E2E_API") // one API alone, to look for a cause
 	for _, p := range m.principals {
+		if who := os.Getenv("E2E_AS"); !strings.HasPrefix(p.name, who) { // some principals alone
+			continue
+		}
 		m.connect(p)
 		for _, api := range m.served {
 			if only != "" && !strings.EqualFold(only, kmsg.NameForKey(api.ApiKey)) {
@@ -86,11 +89,12 @@ func newAuthMatrix(t *testing.T) *authMatrix {
 	ports := map[int]int{1: freePort(t), 11: freePort(t)} // by the brokers' ids
 	_, n := startPair(t, runDir(t), func(b *broker) []string {
 		secure(b, ports[b.nodeID], users[1:]...)
-		if b.nodeID == 1 { // its own: the other's topics are the proxy's to make
+		b.settings = append(b.settings, "listener.name.clients.plain.connections.max.reauth.ms=3600000") // else there is no second login
+		if b.nodeID == 1 {                                                                               // its own: the other's topics are the proxy's to make
 			return append(b.settings, "auto.create.topics.enable=true")
 		}
 		return b.settings
-	}, "topics.auto_create_topics_enable=true", "broker.client_server="+loopback(ports[11]))
+	}, "topics.auto_create_topics_enable=true", "broker.client_server="+loopback(ports[11]), keyFileSetting(t))
 	m.sides = [2]*side{
 		{name: "kafka", addr: loopback(ports[1]), normal: normal{port: ports[1]}},
 		{name: "lockstep", addr: n.kafkaAddr(), normal: normal{port: n.kafkaPort}},
@@ -176,7 +180,7 @@ func (m *authMatrix) run(p *principal, c *authCase) {
 // halfway makes a closed connection of what Kafka says to who is in the middle of
 // logging in, which is an error and then the end: nothing may be done for them.
 func (m *authMatrix) halfway(p *principal, c *authCase, out *[2]diffOutcome) {
-	if p.how != halfLoggedIn || out[0].resp == nil || c.key == int16(kmsg.SASLHandshake) || c.key == int16(kmsg.SASLAuthenticate) {
+	if p.how != halfLoggedIn && p.how != halfLoggedInAgain || out[0].resp == nil || c.key == int16(kmsg.SASLHandshake) || c.key == int16(kmsg.SASLAuthenticate) {
 		return
 	}
 	told := codesOf(m.describe(0, out[0]))

@@ -49,8 +49,12 @@ func (c *loginConn) send(ctx context.Context, x *exchange) (diffOutcome, error) 
 	return out, err
 }
 
+// clientHost is where the matrix's clients are. The node is at another address.
+const clientHost = "127.0.0.2"
+
 func (c *loginConn) dial(ctx context.Context) error {
-	nc, err := (&net.Dialer{Timeout: recordedWithin}).DialContext(ctx, "tcp", c.side.addr)
+	d := net.Dialer{Timeout: recordedWithin, LocalAddr: &net.TCPAddr{IP: net.ParseIP(clientHost)}}
+	nc, err := d.DialContext(ctx, "tcp", c.side.addr)
 	if err != nil {
 		return err
 	}
@@ -58,19 +62,10 @@ func (c *loginConn) dial(ctx context.Context) error {
 	if c.how == unknownClient {
 		return nil
 	}
-	handshake := kmsg.NewPtrSASLHandshakeRequest()
-	handshake.Mechanism = "PLAIN"
-	out, err := c.exchange(&exchange{name: "login", key: handshake.Key(), version: 1, build: func(*side) kmsg.Request { return handshake }})
-	if err != nil {
+	if err := c.handshake(); err != nil || c.how == halfLoggedIn {
 		return err
 	}
-	if resp, ok := out.resp.(*kmsg.SASLHandshakeResponse); !ok || resp.ErrorCode != 0 {
-		return fmt.Errorf("sasl handshake: %s", out.state)
-	}
-	if c.how == halfLoggedIn {
-		return nil
-	}
-	out, err = c.exchange(&exchange{name: "login", key: int16(kmsg.SASLAuthenticate), version: 1, build: func(*side) kmsg.Request { return plainLogin(c.user, c.user) }})
+	out, err := c.exchange(&exchange{name: "login", key: int16(kmsg.SASLAuthenticate), version: 1, build: func(*side) kmsg.Request { return plainLogin(c.user, c.user) }})
 	if err != nil {
 		return err
 	}
@@ -78,7 +73,23 @@ func (c *loginConn) dial(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("log in as %s: %s", c.user, out.state)
 	}
-	return kerr.ErrorForCode(resp.ErrorCode)
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil || c.how == loggedIn {
+		return err
+	}
+	return c.handshake()
+}
+
+func (c *loginConn) handshake() error {
+	req := kmsg.NewPtrSASLHandshakeRequest()
+	req.Mechanism = "PLAIN"
+	out, err := c.exchange(&exchange{name: "login", key: req.Key(), version: 1, build: func(*side) kmsg.Request { return req }})
+	if err != nil {
+		return err
+	}
+	if resp, ok := out.resp.(*kmsg.SASLHandshakeResponse); !ok || resp.ErrorCode != 0 {
+		return fmt.Errorf("sasl handshake: %s", out.state)
+	}
+	return nil
 }
 
 func plainLogin(user, password string) kmsg.Request {

@@ -21,7 +21,8 @@ type login int
 const (
 	loggedIn login = iota
 	unknownClient
-	halfLoggedIn // the mechanism is agreed on, and nothing follows
+	halfLoggedIn      // the mechanism is agreed on, and nothing follows
+	halfLoggedInAgain // the same, after a whole login
 )
 
 // Operations, resources and patterns by shorter names.
@@ -71,6 +72,20 @@ func ofCluster(ops ...kmsg.ACLOperation) (out []kmsg.CreateACLsRequestCreation) 
 	return out
 }
 
+func everything() []kmsg.CreateACLsRequestCreation {
+	return append(ofCluster(opAll), grant(onTopic, "*", literalName, opAll, allowACL), grant(onGroup, "*", literalName, opAll, allowACL))
+}
+
+// deniedAt takes the cluster, and all that is called other, from the clients at a host.
+func deniedAt(host string) []kmsg.CreateACLsRequestCreation {
+	out := []kmsg.CreateACLsRequestCreation{grant(onTopic, otherName, prefixName, opAll, denyACL), grant(onGroup, otherName, prefixName, opAll, denyACL),
+		grant(onCluster, theCluster, literalName, opAll, denyACL)}
+	for i := range out {
+		out[i].Host = host
+	}
+	return out
+}
+
 // principals is who asks: one for each right that matters, some in combination,
 // and those who have all or none.
 func principals() []*principal {
@@ -105,12 +120,12 @@ func principals() []*principal {
 	one("janitor", append(onOwn(onTopic, opRead), onOwn(onGroup, opDelete)...)...)
 	one("creator", append(onOwn(onTopic, opDescribe), ofCluster(opCreate)...)...)
 	one("prefixed", grant(onTopic, "own", prefixName, opAll, allowACL), grant(onGroup, "own", prefixName, opAll, allowACL))
-	one("everything", grant(onTopic, "*", literalName, opAll, allowACL), grant(onGroup, "*", literalName, opAll, allowACL),
-		grant(onCluster, theCluster, literalName, opAll, allowACL))
-	one("denied", grant(onTopic, "*", literalName, opAll, allowACL), grant(onGroup, "*", literalName, opAll, allowACL),
-		grant(onCluster, theCluster, literalName, opAll, allowACL),
-		grant(onTopic, "other", prefixName, opAll, denyACL), grant(onGroup, "other", prefixName, opAll, denyACL),
-		grant(onCluster, theCluster, literalName, opAll, denyACL))
+	one("everything", everything()...)
+	one("again", everything()...)
+	out[len(out)-1].how = halfLoggedInAgain
+	one("denied", append(everything(), deniedAt("*")...)...)
+	one("denied_here", append(everything(), deniedAt(clientHost)...)...)
+	one("denied_elsewhere", append(everything(), deniedAt("127.0.0.3")...)...)
 	one("denied_write", grant(onTopic, "*", literalName, opAll, allowACL), grant(onTopic, "*", literalName, opWrite, denyACL))
 	one("denied_describe", append(onOwn(onTopic, opAll), grant(onTopic, "own", prefixName, opDescribe, denyACL))...)
 	return out

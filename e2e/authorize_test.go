@@ -158,6 +158,22 @@ func createAs(ctx context.Context, cl *kgo.Client, topic string) error {
 	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
+// createEachAs creates topics that a cluster of any size takes.
+func createEachAs(ctx context.Context, cl *kgo.Client, partitions int32, topics ...string) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	for _, name := range topics {
+		req.Topics = append(req.Topics, newTopic(name, partitions))
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return err
+	}
+	for _, topic := range resp.Topics {
+		err = errors.Join(err, kerr.ErrorForCode(topic.ErrorCode))
+	}
+	return err
+}
+
 func deleteAs(ctx context.Context, cl *kgo.Client, topic string) error {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = 20_000

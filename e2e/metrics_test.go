@@ -3,16 +3,23 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/internal/testcert"
 )
 
 // TestMetrics provokes what there is to see. A Prometheus server that scrapes
@@ -21,10 +28,12 @@ import (
 // that it is about, and is gone when the cause is; none fires before. And every
 // metric of the tables in docs/operations.md takes more than one value.
 func TestMetrics(t *testing.T) {
+	ca, certs := testcert.NewCA(t, "nodes"), map[*node]*testcert.Cert{}
 	c := newClusterWith(t, clusterOpts{groups: 3, settings: func(n *node) []string {
-		return []string{"broker.log_dirs=" + logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
+		certs[n] = n.certificateOf(t, ca)
+		return append(raftTLS(certs[n], ca.CertFile), "broker.log_dirs="+logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
 			"recovery.scrub_interval=5s", "recovery.scrub_bytes_per_second=64MiB", "recovery.copy_bytes_per_second=16MiB",
-			"recovery.rebuild=manual", "raft.leader_rebalance_delay=1s"}
+			"recovery.rebuild=manual", "raft.leader_rebalance_delay=1s")
 	}, prepare: func(t *testing.T, n *node) {
 		if err := os.Mkdir(n.dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -42,6 +51,8 @@ func TestMetrics(t *testing.T) {
 	s.take(600)                                 // at 50 a second
 	s.prom.quiet(time.Since(begin) - 6*scraped) // what it has seen of the topic's creation is older
 
+	s.certificateNearItsEnd(ca, certs[c.node(1)])
+	s.aboveQuota()
 	s.deadNode()
 	s.damage()
 	s.flapping()
@@ -103,6 +114,31 @@ func (s *situations) take(n int) {
 	if err := s.w.h.waitAcks(ctx, watchedPartitions, time.Now(), n); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// certificateNearItsEnd gives node 1 a certificate for ten days, and then one for a year.
+func (s *situations) certificateNearItsEnd(ca, inUse *testcert.Cert) {
+	n := s.c.node(1)
+	expires := alert{name: "LockstepCertificateExpires", of: n}
+	inUse.Replace(s.t, n.certificateOf(s.t, ca, testcert.Until(time.Now().AddDate(0, 0, 10))))
+	s.prom.waitFiring(time.Minute, expires)
+	inUse.Replace(s.t, n.certificateOf(s.t, ca))
+	s.prom.waitGone(time.Minute, expires)
+}
+
+// aboveQuota has a client write a little more than its quota allows at once.
+func (s *situations) aboveQuota() {
+	cl, err := kgo.NewClient(append(clientOpts(s.c.bootstrap()), kgo.ClientID("limited"), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer cl.Close()
+	if err := errors.Join(createAs(s.ctx, cl, "limited"), alterQuotasAs(s.ctx, cl, s.c.node(1), quotaChange("producer_byte_rate", 10_000, "client-id", "limited"))); err != nil {
+		s.t.Fatal(err)
+	}
+	waitFor(s.t, "a throttle time", time.Minute, func(ctx context.Context) error {
+		return cmp.Or(sendAs(ctx, cl, "limited", strings.Repeat("x", 20_000)), s.seen.moved("lockstep_produce_throttle_seconds_total"))
+	})
 }
 
 // follower returns a node that does not lead a partition, and will not soon: the

@@ -25,6 +25,7 @@ type status struct {
 	Healthy            bool              `json:"healthy"`
 	FeatureLevel       int               `json:"feature_level"`
 	Problems           []string          `json:"problems"`
+	Warnings           []string          `json:"warnings"`
 }
 
 type nodeStatus struct {

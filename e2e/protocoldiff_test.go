@@ -79,7 +79,7 @@ type side struct {
 // startSides starts a broker, and a broker with a proxy, and makes them alike.
 func startSides(t *testing.T, dir string) [2]*side {
 	t.Helper()
-	plain, n := startPair(t, dir, func(*broker) []string { return nil }, "topics.auto_create_topics_enable=false")
+	plain, n := startPair(t, dir, func(*broker) []string { return nil }, "topics.auto_create_topics_enable=false", keyFileSetting(t))
 	sides := [2]*side{
 		{name: "kafka", addr: plain.addr(), normal: normal{port: plain.port}},
 		{name: "lockstep", addr: n.kafkaAddr(), normal: normal{port: n.kafkaPort}},

@@ -65,21 +65,12 @@ func newSASLNode(ctx context.Context, t *testing.T, dir string, how saslSetup) *
 		kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", s.kafkaAddr())
 		}))
-	create := kmsg.NewPtrCreateTopicsRequest()
-	for _, name := range []string{"granted", "bulk", "secret"} {
-		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
-		create.Topics = append(create.Topics, topic)
-	}
-	created, err := create.RequestWith(ctx, s.admin)
-	if err != nil {
+	topics := []string{"granted", "bulk", "secret"}
+	if err := createEachAs(ctx, s.admin, 1, topics...); err != nil {
 		t.Fatal(err)
 	}
-	for _, topic := range created.Topics {
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			t.Fatalf("create %s: %v", topic.Topic, err)
-		}
-		c.waitBrokersHold(c.nodes, topic.Topic, map[int32]int64{0: 0})
+	for _, topic := range topics {
+		c.waitBrokersHold(c.nodes, topic, map[int32]int64{0: 0})
 	}
 	read, limited := aclOn("granted"), aclOn("bulk")
 	read.Operation, limited.Principal = kmsg.ACLOperationRead, "User:limited"

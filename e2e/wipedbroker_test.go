@@ -44,14 +44,7 @@ func TestWipedBroker(t *testing.T) {
 	window := time.Duration(min(1+mib/128, 15)) * time.Second
 	before := fg.rate(ctx, window)
 	victim := c.node(2)
-	victim.broker.kill9(t)
-	if err := os.RemoveAll(victim.broker.dataDir()); err != nil {
-		t.Fatal(err)
-	}
-	if err := victim.broker.format(ctx); err != nil {
-		t.Fatal(err)
-	}
-	c.restartBrokerOf(victim)
+	c.wipeBrokerOf(ctx, victim)
 	begin := time.Now()
 	complete := make(chan struct{})
 	var during float64
@@ -80,6 +73,19 @@ func TestWipedBroker(t *testing.T) {
 	if lines := c.logLines("copy"); len(lines) == 0 {
 		t.Error("no node logged a copy")
 	}
+}
+
+// wipeBrokerOf kills a node's broker, and starts it again with nothing.
+func (c *cluster) wipeBrokerOf(ctx context.Context, n *node) {
+	c.t.Helper()
+	n.broker.kill9(c.t)
+	if err := os.RemoveAll(n.broker.dataDir()); err != nil {
+		c.t.Fatal(err)
+	}
+	if err := n.broker.format(ctx); err != nil {
+		c.t.Fatal(err)
+	}
+	c.restartBrokerOf(n)
 }
 
 // waitComplete returns when a node's broker has everything of a topic.
