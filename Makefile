@@ -56,7 +56,7 @@ OLD      ?=
 LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
-CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestStatusPage)$$
+CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
 
 # lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
 # nodes; RUN is a command that runs once for each node, with NODE, BROKER, ALL,
@@ -78,7 +78,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: rules build demo test simulate core e2e nightly coordinators chaos failpoints mutants bench compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
+.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators chaos failpoints mutants bench compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -92,6 +92,12 @@ ifeq ($(RACE),)
 endif
 	$(GO) test $(RACE) -timeout $(TEST_TIMEOUT) ./...
 	$(GO) test -run '^TestIdleLaneStack$$' ./internal/apply
+
+matrix: ## every API, login, listener and error code of the broker, in every combination
+	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix' ./proxy/server -matrix
+
+largest: ## ten times the request costs at most twelve times the statements; then time and memory
+	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$' -bench LargestRequests -benchtime 1x ./proxy/server -largest
 
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
