@@ -35,14 +35,10 @@ func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	lead := r.LeaderOf(1)
 	r.RefusePartitions(0, 1, 2)
-	ended := make(chan error, 1)
-	go func() {
-		ended <- r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
-	}()
-	r.Holds(lead, fsm.CatalogGroup, "the topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") != nil })
-	held[lead.ID].Refuse("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	held[lead.ID].RefuseLater("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 	var ke *proxy.KafkaError
-	if err := <-ended; !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
+	if !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
 		t.Errorf("the client is told %v", err)
 	}
 	r.Holds(lead, fsm.CatalogGroup, "no topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") == nil })
@@ -54,13 +50,9 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	lead := r.LeaderOf(1)
 	r.RefusePartitions(1)
-	ended := make(chan error, 1)
-	go func() {
-		ended <- r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
-	}()
-	r.Holds(lead, fsm.CatalogGroup, "the topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") != nil })
-	held[lead.ID].Refuse("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
+	held[lead.ID].RefuseLater("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
+	if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
 		t.Errorf("the client is told %v", err)
 	}
 	r.Holds(lead, fsm.CatalogGroup, "the topic still", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late").State == fsm.TopicLive })

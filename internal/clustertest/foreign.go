@@ -20,12 +20,24 @@ type ForeignBroker struct {
 	Asked  []uint64          // topic ids in calls of Survey
 
 	obstacles map[string]*survey.Obstacle // by name of the new topic
+	later     map[string]*survey.Obstacle // from the second question on
 }
 
 func (b *ForeignBroker) Judge(_ context.Context, name string, _ int32, _ map[string]string) (*survey.Obstacle, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.obstacles[name], nil
+	o := b.obstacles[name]
+	if b.later[name] != nil {
+		b.obstacles, b.later = b.later, nil
+	}
+	return o, nil
+}
+
+// RefuseLater is Refuse once the broker has said that it would take the topic.
+func (b *ForeignBroker) RefuseLater(name string, o *survey.Obstacle) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.later = map[string]*survey.Obstacle{name: o}
 }
 
 func (b *ForeignBroker) Refuse(name string, o *survey.Obstacle) {
