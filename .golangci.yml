@@ -155,16 +155,15 @@ linters:
         survey:
           list-mode: lax
           files: ["${base-path}/internal/survey/**"]
-          allow: [lockstep/internal/survey, lockstep/internal/broker, lockstep/internal/stamp, lockstep/fsm, lockstep/kafkawire]
+          allow: [lockstep/internal/survey, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "survey reads the broker, and asks the applier through an interface of its own"}
-        stamp:
+        partlog:
           list-mode: lax
-          files: ["${base-path}/internal/stamp/**"]
-          allow: [lockstep/internal/stamp, lockstep/fsm, lockstep/kafkawire]
+          files: ["${base-path}/fsm/partlog/**"]
+          allow: [lockstep/kafkawire]
           deny:
-            - {pkg: lockstep/, desc: "stamp describes batches and knows nobody who writes or reads them"}
-            - {pkg: net, desc: "stamp works on byte slices"}
+            - {pkg: lockstep/, desc: "partlog is a leaf: it describes a log and knows nobody who writes or reads it"}
         access:
           list-mode: lax
           files: ["${base-path}/internal/access/**"]

@@ -2,12 +2,11 @@ package fsm
 
 import (
 	"maps"
-	"math"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"lockstep/fsm/partlog"
 
-	"lockstep/kafkawire"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // A topic that brokers held before Lockstep is adopted: its partitions start with the
@@ -48,11 +47,11 @@ func (a *Adopted) String() string {
 
 // AdoptedPartition describes one partition's log at the time of the adoption.
 type AdoptedPartition struct {
-	Start      int64       `json:"start"`
-	End        int64       `json:"end"`
-	Hash       uint64      `json:"hash"` // ChainHash over [Start, End), with the applier's identity
-	Last       StoredBatch `json:"last"` // Count is 0 if the last batch is not known
-	HashPoints []HashPoint `json:"checkpoints,omitempty"`
+	Start      int64               `json:"start"`
+	End        int64               `json:"end"`
+	Hash       uint64              `json:"hash"` // of [Start, End), with the applier's identity
+	Last       partlog.Header      `json:"last"` // Count is 0 if the last batch is not known
+	HashPoints []partlog.HashPoint `json:"checkpoints,omitempty"`
 }
 
 // ReserveTopic reserves the id of a topic before its adoption. The hash of the topic's logs
@@ -82,23 +81,19 @@ type AdoptedOffset struct {
 	Metadata  []byte `json:"metadata,omitempty"`
 }
 
-// AdoptedSequence is the sequence of an adopted record.
-func AdoptedSequence(offset int64) int32 { return int32(offset & math.MaxInt32) }
-
 // problem says why a log cannot be as described, or returns "".
 func (a *AdoptedPartition) problem() string {
 	switch {
 	case a.Start < 0 || a.End < a.Start || a.End > 1<<62:
 		return "its offsets are not in order"
-	case a.Last.Count < 0 || a.Last.Count > 0 && (a.Last.Base < 0 || a.Last.Base+int64(a.Last.Count) != a.End ||
-		a.Last.Epoch != 0 || a.Last.Sequence != AdoptedSequence(a.Last.Base)):
+	case a.Last.Count < 0 || a.Last.Count > 0 && (a.Last.Base < 0 || a.Last.End() != a.End || a.Last.Stamp() != partlog.Adopted(a.Last.Base)):
 		return "its last batch is not where it ends"
 	case len(a.HashPoints) > MaxAdoptedHashPoints:
 		return "it has too many hash points"
 	}
 	before := a.Start - 1
 	for _, c := range a.HashPoints {
-		if c.Offset <= before || c.Offset > a.End || c.Sequence != AdoptedSequence(c.Offset) || c.Offset == a.End && c.Hash != a.Hash {
+		if c.Offset <= before || c.Offset > a.End || c.Sequence != partlog.Adopted(c.Offset).Sequence || c.Offset == a.End && c.Hash != a.Hash {
 			return "its hash points are not in order"
 		}
 		before = c.Offset
@@ -195,9 +190,8 @@ func openPartition(o *Open, tp TP, recovery int16) *Partition {
 	if a == nil {
 		return p
 	}
-	p.Epoch = 0
-	p.NextOffset, p.LogStart, p.Sequence = a.End, a.Start, AdoptedSequence(a.End)
-	p.Hash, p.LastBatch, p.HashPoints = a.Hash, a.Last, slices.Clone(a.HashPoints)
+	p.setEnd(partlog.Position{Offset: a.End, Next: partlog.Adopted(a.End), Hash: a.Hash})
+	p.LogStart, p.LastBatch, p.HashPoints = a.Start, a.Last, slices.Clone(a.HashPoints)
 	p.forgotProducers = true // earlier producers are unknown: as in Kafka, they may continue with any sequence
 	if recovery > 0 {
 		p.recover(recovery)
@@ -212,39 +206,4 @@ func (o *Open) AdoptedEnd(partition int32) int64 {
 		return a.End
 	}
 	return 0
-}
-
-// AsCommitted returns batches of a broker's log as nodes compare them. Other producers
-// wrote the batches below end, before the topic was adopted: these get the applier's
-// identity, and the leader's mark if the broker set their timestamps. AsCommitted does not
-// change a batch that already has that identity, a batch with a wrong checksum, or anything
-// after a batch that cannot be parsed. It does not write to raw, but the result may alias
-// it.
-func AsCommitted(topic uint64, end int64, raw []byte) []byte {
-	copied := false
-	for at := 0; at < len(raw); {
-		b, _, err := kafkawire.ParseBatch(raw[at:])
-		if err != nil || b.BaseOffset() >= end {
-			break
-		}
-		if needsStamp(topic, end, b) {
-			if !copied {
-				raw, copied = slices.Clone(raw), true
-				b = kafkawire.Batch(raw[at : at+len(b)])
-			}
-			if !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
-				kafkawire.StampInPlace(b, ApplierProducerID(topic), 0, AdoptedSequence(b.BaseOffset()))
-			}
-		}
-		at += len(b)
-	}
-	return raw
-}
-
-func needsStamp(topic uint64, end int64, b kafkawire.Batch) bool {
-	if b.BaseOffset() < 0 || b.BaseOffset()+int64(b.LastOffsetDelta()) >= end || b.IsControl() || b.IsTransactional() {
-		return false
-	}
-	same := b.ProducerID() == ApplierProducerID(topic) && b.ProducerEpoch() == 0 && b.BaseSequence() == AdoptedSequence(b.BaseOffset())
-	return !same && b.ChecksumOK()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -21,11 +22,11 @@ func adoptedLog(topic uint64, start int64) ([]byte, AdoptedPartition) {
 		copy(b[:8], appendOffset(nil, p.End))
 		raw = append(raw, b...)
 		stamped := kafkawire.Batch(slices.Clone(b))
-		kafkawire.StampInPlace(stamped, ApplierProducerID(topic), 0, AdoptedSequence(p.End))
-		p.Hash = ChainHash(p.Hash, p.End, len(stamped), stamped.CRC())
-		p.Last = StoredBatch{Base: p.End, Count: b.Count(), CRC: stamped.CRC(), Sequence: AdoptedSequence(p.End)}
+		kafkawire.StampInPlace(stamped, partlog.ProducerID(topic), 0, partlog.Adopted(p.End).Sequence)
+		p.Hash = partlog.Position{Hash: p.Hash}.Advance(partlog.Item{Header: partlog.Header{Base: p.End, CRC: stamped.CRC()}, Length: len(stamped)}).Hash
+		p.Last = partlog.Header{Base: p.End, Count: b.Count(), CRC: stamped.CRC(), Sequence: partlog.Adopted(p.End).Sequence}
 		p.End += int64(b.Count())
-		p.HashPoints = append(p.HashPoints, HashPoint{Offset: p.End, Hash: p.Hash, Sequence: AdoptedSequence(p.End)})
+		p.HashPoints = append(p.HashPoints, partlog.HashPoint{Offset: p.End, Hash: p.Hash, Sequence: partlog.Adopted(p.End).Sequence})
 	}
 	return raw, p
 }
@@ -59,7 +60,7 @@ func TestAdoptedPartitionContinuesAtItsLogEnd(t *testing.T) {
 		}
 		// An earlier producer may continue with any sequence.
 		r := m.send(batchSpec{pid: 1 << 41, seq: 77, size: 9})
-		if r.Verdict != Appended || r.BaseOffset != p.End || r.HashBefore != p.Hash {
+		if r.Verdict != Appended || r.BaseOffset != p.End || m.item(r).HashBefore != p.Hash {
 			t.Errorf("the next batch: %+v", r)
 		}
 		reload(t, m.Group)
@@ -76,15 +77,15 @@ func TestAdoptedSequencesContinueWithoutRecovery(t *testing.T) {
 	m := newMachine(t, 1)
 	m.applyOne(Control(KindOpenAdopted, Open{CatalogIndex: 1, Topic: testTP.Topic, Name: "t", Total: 4, Partitions: []int32{3},
 		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{{}, {}, {}, p}}}))
-	if r := m.send(batchSpec{size: 5}); r.Epoch != 0 || r.Sequence != AdoptedSequence(p.End) || r.Sequence != 2 {
-		t.Errorf("the next batch has epoch %d sequence %d at offset %d", r.Epoch, r.Sequence, r.BaseOffset)
+	if r := m.send(batchSpec{size: 5}); m.item(r).Epoch != 0 || m.item(r).Sequence != partlog.Adopted(p.End).Sequence || m.item(r).Sequence != 2 {
+		t.Errorf("the next batch has epoch %d sequence %d at offset %d", m.item(r).Epoch, m.item(r).Sequence, r.BaseOffset)
 	}
 }
 
 func TestAsCommittedStampsAdoptedBatches(t *testing.T) {
 	raw, p := adoptedLog(7, 100)
 	before := bytes.Clone(raw)
-	got := AsCommitted(7, p.End, raw)
+	got := partlog.AsCommitted(7, p.End, raw)
 	if !bytes.Equal(raw, before) {
 		t.Error("it wrote to what it was given")
 	}
@@ -94,31 +95,31 @@ func TestAsCommittedStampsAdoptedBatches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !b.ChecksumOK() || b.ProducerID() != ApplierProducerID(7) || b.ProducerEpoch() != 0 || b.BaseSequence() != AdoptedSequence(b.BaseOffset()) {
+		if !b.ChecksumOK() || b.ProducerID() != partlog.ProducerID(7) || b.ProducerEpoch() != 0 || b.BaseSequence() != partlog.Adopted(b.BaseOffset()).Sequence {
 			t.Errorf("the batch at %d has producer %d epoch %d sequence %d, checksum right: %t", b.BaseOffset(), b.ProducerID(), b.ProducerEpoch(), b.BaseSequence(), b.ChecksumOK())
 		}
-		hash = ChainHash(hash, b.BaseOffset(), len(b), b.CRC())
+		hash = partlog.Position{Hash: hash}.Advance(partlog.Of(b)).Hash
 		rest = next
 	}
 	if hash != p.Hash {
 		t.Errorf("its hash is %016x, want %016x", hash, p.Hash)
 	}
-	if again := AsCommitted(7, p.End, got); &again[0] != &got[0] {
+	if again := partlog.AsCommitted(7, p.End, got); &again[0] != &got[0] {
 		t.Error("what has the identity was copied once more")
 	}
-	if above := AsCommitted(7, 100, raw); !bytes.Equal(above, before) {
+	if above := partlog.AsCommitted(7, 100, raw); !bytes.Equal(above, before) {
 		t.Error("a batch above the end was stamped: a stranger's write would go unnoticed")
 	}
-	inside := AsCommitted(7, p.End-1, raw)
+	inside := partlog.AsCommitted(7, p.End-1, raw)
 	if last := inside[len(inside)-61-30:]; !bytes.Equal(last, before[len(before)-61-30:]) {
 		t.Error("a batch that passes over the end was stamped")
 	}
 	damaged := bytes.Clone(raw)
 	damaged[70]++
-	if got := AsCommitted(7, p.End, damaged); !bytes.Equal(got[:81], damaged[:81]) {
+	if got := partlog.AsCommitted(7, p.End, damaged); !bytes.Equal(got[:81], damaged[:81]) {
 		t.Error("a damaged batch got a checksum that fits")
 	}
-	if got := AsCommitted(7, p.End, raw[:len(raw)-5]); !bytes.Equal(got[81:], raw[81:len(raw)-5]) {
+	if got := partlog.AsCommitted(7, p.End, raw[:len(raw)-5]); !bytes.Equal(got[81:], raw[81:len(raw)-5]) {
 		t.Error("half a batch was changed")
 	}
 }
@@ -184,14 +185,14 @@ func FuzzAsCommitted(f *testing.F) {
 	f.Add(raw[:len(raw)-3], int64(103))
 	f.Fuzz(func(t *testing.T, raw []byte, end int64) {
 		before := bytes.Clone(raw)
-		got := AsCommitted(7, end, raw)
+		got := partlog.AsCommitted(7, end, raw)
 		if !bytes.Equal(raw, before) || len(got) != len(raw) {
 			t.Fatal("it changed what it was given, or the length")
 		}
-		if again := AsCommitted(7, end, got); !bytes.Equal(again, got) {
+		if again := partlog.AsCommitted(7, end, got); !bytes.Equal(again, got) {
 			t.Fatal("done twice it is something else")
 		}
-		if !bytes.Equal(AsCommitted(7, 0, raw), raw) {
+		if !bytes.Equal(partlog.AsCommitted(7, 0, raw), raw) {
 			t.Fatal("it stamped something of a topic that was not adopted")
 		}
 	})

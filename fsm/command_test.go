@@ -87,7 +87,7 @@ func TestEveryKindIsReadable(t *testing.T) {
 		if err != nil {
 			t.Fatalf("entry %d: %v", i, err)
 		}
-		for _, r := range results {
+		for _, r := range results.Answers {
 			if r.Code == kerr.InvalidRequest.Code {
 				t.Errorf("entry %d: kind %d was not understood: %s", i, r.Kind, r.Message)
 			}
@@ -142,7 +142,7 @@ func TestApplyRefusesUnreadableEntries(t *testing.T) {
 			m := openMachine(t)
 			index, clock, before := m.Index, m.ClockMs, dump(m.Group)
 			results, err := m.Apply(m.Index+1, c.data)
-			if !errors.Is(err, c.want) || results != nil {
+			if !errors.Is(err, c.want) || results.Answers != nil || results.Items != nil {
 				t.Errorf("got %v, %v; want %v", results, err, c.want)
 			}
 			if m.Index != index || m.ClockMs != clock || dump(m.Group) != before {
@@ -180,7 +180,7 @@ func TestOldEntriesAreRead(t *testing.T) {
 			t.Errorf("after an append: %s", dump(g))
 		}
 		results, err := g.Apply(uint64(i+1), raw)
-		if err != nil || len(results) != 1 || results[0].Verdict == Rejected {
+		if err != nil || len(results.Answers) != 1 || results.Answers[0].Verdict == Rejected {
 			t.Errorf("entry %d: %+v, %v", i, results, err)
 		}
 		g = reload(t, g)
@@ -245,9 +245,9 @@ func FuzzApply(f *testing.F) {
 		if _, onlyErr := only.Apply(2, raw); (onlyErr == nil) != (err == nil) {
 			t.Fatalf("%v, and for one partition alone: %v", err, onlyErr)
 		}
-		for _, r := range results {
-			if r.Verdict == Appended && (r.BaseOffset < 0 || r.Count < 1 || r.Sequence < 0) {
-				t.Fatalf("%+v", r)
+		for _, it := range results.Items {
+			if it.Base < 0 || it.Count < 1 || it.Sequence < 0 {
+				t.Fatalf("%+v", it)
 			}
 		}
 		p, q := g.Partitions[testTP], only.Partitions[testTP]

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"lockstep/fsm/partlog"
 
-	"lockstep/kafkawire"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // CatalogGroup is the Raft group that also holds the catalog.
@@ -27,7 +27,8 @@ const (
 	Rejected                 // nothing changed; Code has Kafka's error
 )
 
-// Result is the outcome of one command. It is the same on every node.
+// Result is the answer to one command. It is the same on every node. What the command adds to a
+// partition's log is an Item.
 type Result struct {
 	At      LogPosition // the command's position
 	Kind    Kind
@@ -35,14 +36,10 @@ type Result struct {
 	Code    int16  // Kafka error code if Rejected
 	Message string // why, if Rejected
 
-	TP         TP              // KindAppend, KindLogStart, KindTruncate
-	Batch      kafkawire.Batch // KindAppend: the committed batch; aliases the entry
-	BaseOffset int64           // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
-	Count      int32           // Appended, Duplicate: how many offsets the batch takes
-	Sequence   int32           // Appended: the applier's sequence; KindTruncate: that of the next batch
-	Epoch      int16           // as Sequence: the applier's epoch, which is the recovery number
-	CRC        uint32          // Appended: the batch's CRC with the applier's identity
-	HashBefore uint64          // Appended, and Done of KindTruncate: Partition.Hash of the log below BaseOffset
+	TP         TP     // KindAppend, KindLogStart, KindTruncate
+	BaseOffset int64  // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
+	Count      int32  // Appended, Duplicate: how many offsets the batch takes
+	Hash       uint64 // Done of KindTruncate: Partition.Hash of the log below BaseOffset
 
 	Open       *Open  // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
 	Close      *Close // KindClose
@@ -54,6 +51,20 @@ type Result struct {
 	Revision uint64 // KindCreateACLs, KindDeleteACLs, KindAlterQuotas, KindAlterUsers: Access.Revision afterwards
 
 	Codes []int16 // KindCommitOffsets: Kafka's error code for each partition of each commit; nil if all are 0
+}
+
+// Item is what a partition's log gained. A command may add none, or several.
+type Item struct {
+	partlog.Item // its Batch aliases the entry
+	TP           TP
+	Command      LogPosition
+	HashBefore   uint64 // of the log below it
+}
+
+// Applied is what came of an entry: an answer for each command, and the items in their order.
+type Applied struct {
+	Answers []Result
+	Items   []Item
 }
 
 // LogPosition is a command's position in a group's log: the Nth command, from 0, of the
@@ -115,15 +126,34 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 	return c
 }
 
-// Apply is ApplyInTerm for callers that need only the partitions. From CoordinatorLevel on
+// Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on
 // it ignores consumer groups.
-func (g *Group) Apply(index uint64, data []byte) ([]Result, error) {
-	return g.ApplyInTerm(0, index, data)
+func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
+	a.Answers, err = g.applyEntry(0, index, data, &a.Items)
+	return a, err
 }
 
-// ApplyInTerm applies the commands of an entry in order, and returns their verdicts. If it
+// ApplyInTerm applies the commands of an entry in order, and returns their answers. If it
 // returns an error, the entry has changed nothing, and the node must stop before it.
 func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
+	return g.applyEntry(term, index, data, nil)
+}
+
+// gains collects the items of one command, if anybody wants them.
+type gains struct {
+	at    LogPosition
+	items *[]Item
+}
+
+// append is the only way by which a log grows.
+func (g gains) append(p *Partition, it partlog.Item) {
+	if g.items != nil {
+		*g.items = append(*g.items, Item{Item: it, TP: p.TP, Command: g.at, HashBefore: p.Hash})
+	}
+	p.append(it)
+}
+
+func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Result, error) {
 	if index <= g.Index {
 		return nil, fmt.Errorf("group %d index %d after %d: %w", g.ID, index, g.Index, ErrOutOfOrder)
 	}
@@ -144,17 +174,18 @@ func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
 	}
 	results := make([]Result, 0, len(cmds))
 	for i, c := range cmds {
-		r := g.apply(decoded[i])
-		r.At, r.Kind = LogPosition{Index: index, Nth: i}, c.Kind
+		at := LogPosition{Index: index, Nth: i}
+		r := g.apply(decoded[i], gains{at, items})
+		r.At, r.Kind = at, c.Kind
 		results = append(results, r)
 	}
 	return results, nil
 }
 
-func (g *Group) apply(args any) Result {
+func (g *Group) apply(args any, log gains) Result {
 	switch a := args.(type) {
 	case appendArgs:
-		return g.append(a)
+		return g.append(a, log)
 	case *Open:
 		return g.open(a)
 	case *Close:
@@ -188,14 +219,16 @@ func (g *Group) apply(args any) Result {
 	return g.Catalog.apply(g.Index, g.ClockMs, args)
 }
 
-func (g *Group) append(a appendArgs) Result {
+func (g *Group) append(a appendArgs, log gains) Result {
 	p, ok := g.Partitions[a.tp]
 	if !ok {
-		r := g.notOpen(a.tp)
-		r.Batch = a.batch
-		return r
+		return g.notOpen(a.tp)
 	}
-	return p.append(a.batch, g.ClockMs)
+	r := p.admit(a.batch, g.ClockMs)
+	if r.Verdict == Appended {
+		log.append(p, p.End().Place(p.TP.Topic, a.batch))
+	}
+	return r
 }
 
 // open and close change nothing if the partitions are open or closed already. If the

@@ -9,23 +9,6 @@ const (
 	MaxHashPoints  = 128
 )
 
-// StoredBatch identifies a batch in a partition's log. Every broker must have the same one.
-type StoredBatch struct {
-	Base     int64
-	Count    int32 // how many offsets it takes
-	CRC      uint32
-	Sequence int32 // the applier's
-	Epoch    int16 // the applier's
-}
-
-// HashPoint is an offset between two batches, with the hash of the log below it. With the
-// next batch's sequence, a reader can check a broker's log from there on.
-type HashPoint struct {
-	Offset   int64  // of the next batch
-	Hash     uint64 // ChainHash over everything below Offset
-	Sequence int32  // the applier's sequence of the next batch
-}
-
 // maxDoublings keeps the distance of hash points within 63 bits.
 const maxDoublings = 40
 
@@ -57,7 +40,7 @@ func (p *Partition) addHashPoint() {
 		p.HashPoints = kept
 		p.spacing.doublings = min(p.spacing.doublings+1, maxDoublings)
 	}
-	p.HashPoints = append(p.HashPoints, HashPoint{Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence})
+	p.HashPoints = append(p.HashPoints, p.End().Point())
 }
 
 // dropHashPointsBelow drops the hash points below the log start, except the last one at or

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -14,17 +15,17 @@ func bigBatch() kafkawire.Batch { return makeBatch(batchSpec{count: 7, size: 300
 // logOf is the test's own record of a log: the hash and sequence at each offset between two
 // batches, and the bytes before it.
 type logOf struct {
-	at    map[int64]HashPoint
+	at    map[int64]partlog.HashPoint
 	bytes map[int64]int64
 }
 
 func (l *logOf) append(p *Partition, b kafkawire.Batch) {
 	if l.at == nil {
-		l.at, l.bytes = make(map[int64]HashPoint), map[int64]int64{p.NextOffset: 0}
+		l.at, l.bytes = make(map[int64]partlog.HashPoint), map[int64]int64{p.NextOffset: 0}
 	}
 	before := l.bytes[p.NextOffset]
-	p.append(b, 0)
-	l.at[p.NextOffset] = HashPoint{Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence}
+	p.take(b, 0)
+	l.at[p.NextOffset] = partlog.HashPoint{Offset: p.NextOffset, Hash: p.Hash, Sequence: p.Sequence}
 	l.bytes[p.NextOffset] = before + int64(len(b))
 }
 
@@ -150,8 +151,8 @@ func TestRecoveryChangesTheLastHashPointsSequence(t *testing.T) {
 	m.applyOne(Control(KindRecover, Recover{Number: 1}))
 	r := m.applyOne(AppendCommand(testTP, b))
 	c := m.Partitions[testTP].HashPoints
-	if len(c) != 3 || c[0].Sequence != 3 || c[1].Sequence != r.Sequence || c[2].Sequence != 3 {
-		t.Errorf("checkpoints %+v, the batch at the second has sequence %d", c, r.Sequence)
+	if len(c) != 3 || c[0].Sequence != 3 || c[1].Sequence != m.item(r).Sequence || c[2].Sequence != 3 {
+		t.Errorf("checkpoints %+v, the batch at the second has sequence %d", c, m.item(r).Sequence)
 	}
 }
 

@@ -51,9 +51,10 @@ var testTP = TP{Topic: 7, Partition: 3}
 type machine struct {
 	t testing.TB
 	*Group
+	items map[LogPosition]Item // the last of each command
 }
 
-func newMachine(t testing.TB, id uint32) *machine { return &machine{t, NewGroup(id)} }
+func newMachine(t testing.TB, id uint32) *machine { return &machine{t: t, Group: NewGroup(id)} }
 
 // openMachine returns a group without a catalog in which testTP is open.
 func openMachine(t testing.TB) *machine {
@@ -65,15 +66,25 @@ func openMachine(t testing.TB) *machine {
 // entry applies commands as the next entry, elapsed milliseconds after the last one.
 func (m *machine) entry(elapsed uint32, cmds ...Command) []Result {
 	m.t.Helper()
-	results, err := m.Apply(m.Index+1, EncodeEntry(elapsed, cmds))
+	a, err := m.Apply(m.Index+1, EncodeEntry(elapsed, cmds))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	if len(results) != len(cmds) {
-		m.t.Fatalf("%d results for %d commands", len(results), len(cmds))
+	if len(a.Answers) != len(cmds) {
+		m.t.Fatalf("%d answers to %d commands", len(a.Answers), len(cmds))
 	}
-	return results
+	if m.items == nil {
+		m.items = make(map[LogPosition]Item)
+	}
+	for _, it := range a.Items {
+		it.Batch = nil
+		m.items[it.Command] = it
+	}
+	return a.Answers
 }
+
+// item returns what the command of an answer added to the log.
+func (m *machine) item(r Result) Item { return m.items[r.At] }
 
 func (m *machine) applyOne(cmd Command) Result {
 	m.t.Helper()
@@ -83,4 +94,11 @@ func (m *machine) applyOne(cmd Command) Result {
 func (m *machine) send(s batchSpec) Result {
 	m.t.Helper()
 	return m.applyOne(AppendCommand(testTP, makeBatch(s)))
+}
+
+// take appends a batch without an entry around it.
+func (p *Partition) take(b kafkawire.Batch, nowMs int64) {
+	if p.admit(b, nowMs).Verdict == Appended {
+		p.append(p.End().Place(p.TP.Topic, b))
+	}
 }

@@ -67,6 +67,10 @@ func (k Kind) OfConsumerGroup() bool {
 	return k >= KindCommitOffsets && k <= KindReplaceMember || k == KindUpdateMembers
 }
 
+// OfPartition says whether a command may add items to a partition's log. Those of one partition
+// are committed in the order in which they were proposed, and wait while the Raft log is full.
+func (k Kind) OfPartition() bool { return k == KindAppend }
+
 // decoders read the body of each command.
 var decoders = map[Kind]func(body []byte) (any, error){
 	KindAppend:          decodeAppend,

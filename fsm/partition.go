@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -22,13 +23,8 @@ const ProducerExpiryMs = 24 * 60 * 60 * 1000
 // (in Kafka ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
 const keptBatches = 5
 
-// ApplierProducerBase is the lowest producer id of appliers. A topic's applier has the base
-// plus the topic id, so that a topic that is created again gets another producer id.
-// Clients' ids start at ClientProducerBase and never reach ApplierProducerBase.
-const (
-	ApplierProducerBase = int64(1) << 61
-	ClientProducerBase  = int64(1) << 40
-)
+// ClientProducerBase is the lowest producer id of clients. Appliers have theirs far above it.
+const ClientProducerBase = int64(1) << 40
 
 // Partition is the state of one partition. It depends on the commands alone, and belongs to
 // its Group.
@@ -37,15 +33,15 @@ type Partition struct {
 	Name       string // of the topic
 	NextOffset int64  // the log end offset
 	Sequence   int32  // the applier's sequence of the next batch, modulo 2^31
-	Hash       uint64 // hash of the whole log, see ChainHash
+	Hash       uint64 // hash of the whole log, see partlog.Position
 	LogStart   int64  // the log start offset
 
 	Epoch      int16 // the recovery number: the applier's epoch of the next batch
 	EpochStart int64 // the first offset that may have Epoch
 
-	LastBatch  StoredBatch      // ends at NextOffset; Count is 0 if it is not known
-	HashPoints []HashPoint      // ascending, at most MaxHashPoints
-	spacing    hashPointSpacing // when the next hash point is due
+	LastBatch  partlog.Header      // ends at NextOffset; Count is 0 if it is not known
+	HashPoints []partlog.HashPoint // ascending, at most MaxHashPoints
+	spacing    hashPointSpacing    // when the next hash point is due
 
 	truncateIndex uint64 // Raft index of the last truncation: requests that name an earlier entry are void
 
@@ -88,25 +84,18 @@ func (p *Partition) clone() *Partition {
 	return &c
 }
 
-// ChainHash extends the hash of a partition's log by one batch: its base offset, its length
-// in bytes with the header, and its CRC on a broker, which includes the applier's identity.
-// Every node that compares a broker's log computes the same hash from it.
-func ChainHash(h uint64, base int64, length int, crc uint32) uint64 {
-	for _, v := range [3]uint64{uint64(base), uint64(length), uint64(crc)} {
-		h ^= v
-		h ^= h >> 33
-		h *= 0xff51afd7ed558ccd
-		h ^= h >> 29
-		h *= 0xc4ceb9fe1a85ec53
-		h ^= h >> 32
-		h += 0x9e3779b97f4a7c15
-	}
-	return h
+// End returns the position at the log end.
+func (p *Partition) End() partlog.Position {
+	return partlog.Position{Offset: p.NextOffset, Next: partlog.Stamp{Epoch: p.Epoch, Sequence: p.Sequence, Known: true}, Hash: p.Hash}
 }
 
-// append decides about a batch. If the batch is appended, it gets its offset.
-func (p *Partition) append(b kafkawire.Batch, nowMs int64) Result {
-	r := Result{Kind: KindAppend, TP: p.TP, Batch: b}
+func (p *Partition) setEnd(end partlog.Position) {
+	p.NextOffset, p.Epoch, p.Sequence, p.Hash = end.Offset, end.Next.Epoch, end.Next.Sequence, end.Hash
+}
+
+// admit decides about a client's batch. If the verdict is Appended, the caller must append it.
+func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
+	r := Result{Kind: KindAppend, TP: p.TP}
 	if why := invalidReason(b); why != "" {
 		r.Verdict, r.Code, r.Message = Rejected, kerr.InvalidRecord.Code, why
 		return r
@@ -123,16 +112,15 @@ func (p *Partition) append(b kafkawire.Batch, nowMs int64) Result {
 		}
 		p.noteBatch(b, nowMs)
 	}
-	r.Verdict = Appended
-	r.BaseOffset, r.Count = p.NextOffset, b.Count()
-	r.Sequence, r.Epoch, r.HashBefore = p.Sequence, p.Epoch, p.Hash
-	r.CRC = kafkawire.StampedCRC(b, ApplierProducerID(p.TP.Topic), r.Epoch, r.Sequence)
-	p.Hash = ChainHash(p.Hash, r.BaseOffset, len(b), r.CRC)
-	p.NextOffset += int64(r.Count)
-	p.Sequence = addSequence(p.Sequence, r.Count)
-	p.LastBatch = StoredBatch{Base: r.BaseOffset, Count: r.Count, CRC: r.CRC, Sequence: r.Sequence, Epoch: r.Epoch}
-	p.countBytes(len(b))
+	r.Verdict, r.BaseOffset, r.Count = Appended, p.NextOffset, b.Count()
 	return r
+}
+
+// append adds an item that was placed at the log end.
+func (p *Partition) append(it partlog.Item) {
+	p.setEnd(p.End().Advance(it))
+	p.LastBatch = it.Header
+	p.countBytes(it.Length)
 }
 
 // invalidReason says why a batch cannot be in a log, or returns "". Batches are checked in
@@ -141,17 +129,13 @@ func invalidReason(b kafkawire.Batch) string {
 	switch {
 	case b.Count() < 1 || b.LastOffsetDelta() != b.Count()-1:
 		return "the batch's record count and last offset delta do not agree"
-	case b.IsTransactional() || b.IsControl():
+	case partlog.OfTransaction(b):
 		return "transactional and control batches are not appended"
 	case b.ProducerID() >= 0 && (b.BaseSequence() < 0 || b.ProducerEpoch() < 0):
 		return "the batch has a producer id, but no sequence"
 	}
 	return ""
 }
-
-// ApplierProducerID returns the producer id that every node's applier uses for a topic's
-// batches.
-func ApplierProducerID(topic uint64) int64 { return ApplierProducerBase + int64(topic) }
 
 // checkProducer follows Kafka's ProducerAppendInfo.checkSequence and
 // ProducerStateEntry.findDuplicateBatch.
@@ -232,7 +216,7 @@ func (p *Partition) noteBatch(b kafkawire.Batch, nowMs int64) {
 	pr.lastSeq, pr.usedMs = last, nowMs
 }
 
-// addSequence adds n to a sequence number modulo 2^31
+// addSequence adds n to a client's sequence number modulo 2^31
 // (DefaultRecordBatch.incrementSequence).
 func addSequence(seq, n int32) int32 {
 	return int32((int64(seq) + int64(n)) & math.MaxInt32)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -17,11 +18,11 @@ func TestAppendAssignsOffsetsSequencesAndTheHash(t *testing.T) {
 	for i, count := range []int32{1, 5, 1, 300} {
 		b := makeBatch(batchSpec{count: count, size: 10 + i, fill: byte(i)})
 		r := m.applyOne(AppendCommand(testTP, b))
-		crc := kafkawire.Batch(kafkawire.Stamp(nil, b, ApplierProducerBase+7, 0, seq)).CRC()
-		if r.Verdict != Appended || r.TP != testTP || r.BaseOffset != int64(offset) || r.Count != count || r.Sequence != seq || r.CRC != crc || r.HashBefore != hash {
+		crc := kafkawire.Batch(kafkawire.Stamp(nil, b, 1<<61+7, 0, seq)).CRC()
+		if r.Verdict != Appended || r.TP != testTP || r.BaseOffset != int64(offset) || r.Count != count || m.item(r).Sequence != seq || m.item(r).CRC != crc || m.item(r).HashBefore != hash {
 			t.Fatalf("batch %d: %+v, want offset %d, sequence %d, crc %x", i, r, offset, seq, crc)
 		}
-		hash = ChainHash(hash, int64(offset), len(b), crc)
+		hash = partlog.Position{Hash: hash}.Advance(partlog.Item{Header: partlog.Header{Base: int64(offset), CRC: crc}, Length: len(b)}).Hash
 		offset += uint64(count)
 		seq += count
 	}
@@ -29,24 +30,6 @@ func TestAppendAssignsOffsetsSequencesAndTheHash(t *testing.T) {
 	if p.NextOffset != int64(offset) || p.Sequence != seq || p.Hash != hash {
 		t.Errorf("partition ends at offset %d, sequence %d, hash %x; want %d, %d, %x", p.NextOffset, p.Sequence, p.Hash, offset, seq, hash)
 	}
-}
-
-func TestChainHashDependsOnOrderAndEveryField(t *testing.T) {
-	seen := map[uint64]string{0: "the empty log"}
-	note := func(what string, h uint64) {
-		t.Helper()
-		if old, ok := seen[h]; ok {
-			t.Errorf("%s hashes like %s", what, old)
-		}
-		seen[h] = what
-	}
-	a := ChainHash(0, 0, 100, 1)
-	note("one batch", a)
-	note("another offset", ChainHash(0, 1, 100, 1))
-	note("another length", ChainHash(0, 0, 101, 1))
-	note("another crc", ChainHash(0, 0, 100, 2))
-	note("two", ChainHash(a, 1, 100, 2))
-	note("two in the other order", ChainHash(ChainHash(0, 1, 100, 2), 0, 100, 1))
 }
 
 // As in Kafka: ProducerAppendInfo.checkProducerEpoch and checkSequence,

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand"
+	"reflect"
+	"slices"
 	"testing"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -44,8 +47,11 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 			continue
 		}
 		data := gen.entry(index)
-		ra := applyTo(t, a, index, data)
-		rb := applyTo(t, b, index, append([]byte(nil), data...))
+		inA, inB := applyTo(t, a, index, data), applyTo(t, b, index, append([]byte(nil), data...))
+		if !reflect.DeepEqual(inA.Items, inB.Items) {
+			t.Fatalf("index %d: the logs gain other items", index)
+		}
+		ra, rb := inA.Answers, inB.Answers
 		for i := range ra {
 			if x, y := show(&ra[i]), show(&rb[i]); x != y {
 				t.Fatalf("index %d command %d:\n%s\n%s", index, i, x, y)
@@ -54,10 +60,14 @@ func replicasAgree(t *testing.T, rnd *rand.Rand, done map[Kind]int) map[Verdict]
 			if ra[i].Verdict == Done {
 				done[ra[i].Kind]++
 			}
-			gen.record(index, &ra[i])
+			gen.record(&ra[i], inA.Items)
 		}
 		for tp, g := range only {
-			for i, ro := range applyTo(t, g, index, data) {
+			alone, its := applyTo(t, g, index, data), slices.DeleteFunc(slices.Clone(inA.Items), func(it Item) bool { return it.TP != tp })
+			if len(its)+len(alone.Items) > 0 && !reflect.DeepEqual(its, alone.Items) {
+				t.Fatalf("index %d: %s alone gains other items", index, tp)
+			}
+			for i, ro := range alone.Answers {
 				if concernsPartition(&ra[i]) && ra[i].TP == tp && show(&ro) != show(&ra[i]) {
 					t.Fatalf("index %d command %d, %s alone:\n%s\n%s", index, i, tp, show(&ro), show(&ra[i]))
 				}
@@ -96,7 +106,7 @@ func concernsPartition(r *Result) bool {
 	return r.Kind == KindAppend || r.Kind == KindLogStart || r.Kind == KindTruncate
 }
 
-func applyTo(t *testing.T, g *Group, index uint64, data []byte) []Result {
+func applyTo(t *testing.T, g *Group, index uint64, data []byte) Applied {
 	t.Helper()
 	results, err := g.Apply(index, data)
 	if err != nil {
@@ -107,7 +117,7 @@ func applyTo(t *testing.T, g *Group, index uint64, data []byte) []Result {
 
 // show formats a result without its pointers.
 func show(r *Result) string {
-	return fmt.Sprint(r.Kind, r.Verdict, r.Code, r.Message, r.TP, len(r.Batch), r.BaseOffset, r.Count, r.Sequence, r.Epoch, r.CRC, r.HashBefore,
+	return fmt.Sprint(r.Kind, r.Verdict, r.Code, r.Message, r.TP, r.BaseOffset, r.Count, r.Hash,
 		r.Partitions, r.Topic, r.FirstProducerID)
 }
 
@@ -129,16 +139,14 @@ type placedAt struct {
 }
 
 // record updates the log of the partitions.
-func (g *generator) record(index uint64, r *Result) {
-	switch {
-	case r.Verdict == Appended:
-		log := g.log[r.TP]
-		var before uint64
-		if len(log) > 0 {
-			before = log[len(log)-1].hash
+func (g *generator) record(r *Result, items []Item) {
+	for _, it := range items {
+		if it.Command == r.At {
+			hash := partlog.Position{Hash: it.HashBefore}.Advance(it.Item).Hash
+			g.log[it.TP] = append(g.log[it.TP], placedAt{r.At.Index, it.Base, it.Sequence, it.HashBefore, hash})
 		}
-		hash := ChainHash(before, r.BaseOffset, len(r.Batch), r.CRC)
-		g.log[r.TP] = append(log, placedAt{index, r.BaseOffset, r.Sequence, before, hash})
+	}
+	switch {
 	case r.Kind == KindTruncate && r.Verdict == Done:
 		log := g.log[r.TP]
 		for len(log) > 0 && log[len(log)-1].base >= r.BaseOffset {
@@ -326,7 +334,7 @@ func TestOnlyPartitionSharesNothing(t *testing.T) {
 	}
 	m.send(batchSpec{size: HashPointBytes})
 	before := dump(m.Group)
-	only := &machine{t, m.OnlyPartition(testTP)}
+	only := &machine{t: t, Group: m.OnlyPartition(testTP)}
 	if dumpPartition(only.Partitions[testTP]) != dumpPartition(m.Partitions[testTP]) {
 		t.Fatal("the copy is another")
 	}

@@ -25,13 +25,13 @@ func producersState(t testing.TB, partitions int32) *Group {
 		for round := range int32(keptBatches) {
 			for _, i := range rnd.Perm(MaxProducers) {
 				clock += int64(rnd.Intn(200))
-				p.append(makeBatch(batchSpec{pid: ClientProducerBase + int64(i), seq: round * 50, count: 50}), clock)
+				p.take(makeBatch(batchSpec{pid: ClientProducerBase + int64(i), seq: round * 50, count: 50}), clock)
 			}
 		}
 		g.ClockMs = max(g.ClockMs, clock)
 		for len(p.HashPoints) < MaxHashPoints {
 			p.countBytes(HashPointBytes)
-			p.append(makeBatch(batchSpec{}), clock)
+			p.take(makeBatch(batchSpec{}), clock)
 		}
 	}
 	return g

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/quick"
 
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -197,9 +198,9 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 			p.HashPoints = nil
 			for i := range int64(MaxHashPoints + 1) {
 				p.NextOffset = i + 1
-				p.HashPoints = append(p.HashPoints, HashPoint{Offset: i})
+				p.HashPoints = append(p.HashPoints, partlog.HashPoint{Offset: i})
 			}
-			p.LastBatch, p.producers, p.recent = StoredBatch{}, nil, list.New()
+			p.LastBatch, p.producers, p.recent = partlog.Header{}, nil, list.New()
 		},
 		"two hash points at one offset": func(_ *Group, p *Partition) {
 			p.HashPoints = append(p.HashPoints, p.HashPoints[len(p.HashPoints)-1])

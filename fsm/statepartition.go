@@ -3,6 +3,8 @@ package fsm
 import (
 	"encoding/binary"
 	"math"
+
+	"lockstep/fsm/partlog"
 )
 
 // The encoding of a partition. Many numbers are written as the difference from a similar
@@ -90,8 +92,8 @@ func (r *stateReader) partition(nowMs int64) *Partition {
 	p.spacing.doublings = byte(r.number("doublings", maxDoublings))
 	p.spacing.bytesSince = r.int62("bytes since the last hash point")
 	p.truncateIndex = r.number("last truncation", math.MaxUint64)
-	if l := &p.LastBatch; r.lastBatch(l) && l.Base+int64(l.Count) != p.NextOffset {
-		r.fail("last batch of %s ends at %d, the log at %d", tp, l.Base+int64(l.Count), p.NextOffset)
+	if l := &p.LastBatch; r.lastBatch(l) && l.End() != p.NextOffset {
+		r.fail("last batch of %s ends at %d, the log at %d", tp, l.End(), p.NextOffset)
 	}
 	before := int64(0)
 	n := r.count("hash points", minHashPointSize)
@@ -100,7 +102,7 @@ func (r *stateReader) partition(nowMs int64) *Partition {
 	}
 	for i := 0; i < n && r.err == nil; i++ {
 		before += int64(r.number("hash point", uint64(p.NextOffset-before)))
-		c := HashPoint{Offset: before, Hash: r.uint64("hash of a hash point"), Sequence: r.int31("sequence of a hash point")}
+		c := partlog.HashPoint{Offset: before, Hash: r.uint64("hash of a hash point"), Sequence: r.int31("sequence of a hash point")}
 		if i > 0 && p.HashPoints[i-1].Offset == before {
 			r.fail("%s has two hash points at %d", tp, before)
 		}
@@ -110,7 +112,7 @@ func (r *stateReader) partition(nowMs int64) *Partition {
 	return p
 }
 
-func (r *stateReader) lastBatch(l *StoredBatch) bool {
+func (r *stateReader) lastBatch(l *partlog.Header) bool {
 	if l.Count = r.int31("last batch"); l.Count == 0 {
 		return false
 	}

@@ -2,8 +2,9 @@ package fsm
 
 import (
 	"cmp"
-	"math"
 	"slices"
+
+	"lockstep/fsm/partlog"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -18,8 +19,7 @@ type LogStart struct {
 // Truncate removes a partition's log from Offset on. It is proposed if the broker of every
 // member refuses the batch at Offset permanently, and no broker holds anything from there
 // on. Nothing of that was acknowledged. The verdict is Done only if the log was truncated.
-// Then the result has TP, Offset as BaseOffset, and the Sequence and Epoch of the next
-// batch.
+// Then the result has TP, Offset as BaseOffset, and Hash.
 type Truncate struct {
 	TP TP `json:"tp"`
 	// Index is the Raft entry of the refused batch. Two nodes may propose the same
@@ -29,7 +29,7 @@ type Truncate struct {
 	Index    uint64 `json:"index"`
 	Offset   int64  `json:"offset"`   // of the refused batch
 	Hash     uint64 `json:"hash"`     // Partition.Hash just before it
-	Sequence int32  `json:"sequence"` // the refused batch's Result.Sequence
+	Sequence int32  `json:"sequence"` // the applier's, on the refused batch
 }
 
 // Recover continues a group that lost its quorum, with a higher recovery number. A number
@@ -77,13 +77,12 @@ func (g *Group) recover(a *Recover) Result {
 	return Result{}
 }
 
-// recover starts the applier's next epoch. A broker accepts a producer's new epoch only
-// from sequence 0 on (ProducerAppendInfo.checkSequence), and refuses the old epoch from
-// then on.
+// recover starts the applier's next epoch.
 func (p *Partition) recover(number int16) {
-	p.Epoch, p.EpochStart, p.Sequence = number, p.NextOffset, 0
+	p.EpochStart = p.NextOffset
+	p.setEnd(partlog.Position{Offset: p.NextOffset, Next: partlog.EpochStart(number), Hash: p.Hash})
 	if n := len(p.HashPoints); n > 0 && p.HashPoints[n-1].Offset == p.NextOffset {
-		p.HashPoints[n-1].Sequence = 0
+		p.HashPoints[n-1].Sequence = p.Sequence
 	}
 }
 
@@ -95,7 +94,7 @@ func (g *Group) truncate(a *Truncate) Result {
 	r := p.checkTruncate(a, g.Index)
 	if r.Verdict != Rejected {
 		p.truncate(a, g.Index)
-		r.BaseOffset, r.Sequence, r.Epoch, r.HashBefore = p.NextOffset, p.Sequence, p.Epoch, p.Hash
+		r.BaseOffset, r.Hash = p.NextOffset, p.Hash
 	}
 	r.TP = a.TP
 	return r
@@ -115,7 +114,8 @@ func (p *Partition) TruncatedAfter(index uint64) bool { return p.truncateIndex >
 // checkTruncate refuses a truncation that no longer fits the partition. The log may have
 // changed since the decision.
 func (p *Partition) checkTruncate(a *Truncate, index uint64) Result {
-	switch seq, _ := p.sequenceAt(a.Offset); {
+	there, _ := p.End().Rewind(a.Offset, p.EpochStart)
+	switch seq := there.Next.Sequence; {
 	case a.Index == 0 || a.Index >= index:
 		return rejected(kerr.InvalidRequest.Code, "a truncation names the Raft entry of the refused batch, not %d", a.Index)
 	case a.Index < p.truncateIndex: // a batch in the truncation's own entry follows it
@@ -149,17 +149,7 @@ func (p *Partition) isBatchBoundary(offset int64) bool {
 	return true
 }
 
-func compareOffset(c HashPoint, offset int64) int { return cmp.Compare(c.Offset, offset) }
-
-// sequenceAt returns the applier's sequence and the start of its epoch, if the log
-// continues at an offset. Sequences count offsets. If the offset lies before the epoch, the
-// epoch starts again there with sequence 0.
-func (p *Partition) sequenceAt(offset int64) (seq int32, epochStart int64) {
-	if offset <= p.EpochStart {
-		return 0, offset
-	}
-	return int32((int64(p.Sequence) - (p.NextOffset - offset)) & math.MaxInt32), p.EpochStart
-}
+func compareOffset(c partlog.HashPoint, offset int64) int { return cmp.Compare(c.Offset, offset) }
 
 // truncate removes the partition's log from an offset on.
 //
@@ -179,9 +169,10 @@ func (p *Partition) sequenceAt(offset int64) (seq int32, epochStart int64) {
 // Two things are not restored: the order in which producers are forgotten, and those that
 // were forgotten because of a removed batch's producer.
 func (p *Partition) truncate(a *Truncate, index uint64) {
-	p.Sequence, p.EpochStart = p.sequenceAt(a.Offset)
-	p.NextOffset, p.Hash = a.Offset, a.Hash
-	p.LastBatch = StoredBatch{}
+	end, epochStart := p.End().Rewind(a.Offset, p.EpochStart)
+	end.Hash, p.EpochStart = a.Hash, epochStart
+	p.setEnd(end)
+	p.LastBatch = partlog.Header{}
 	p.truncateIndex = index
 	for e := p.recent.Front(); e != nil; {
 		next := e.Next()

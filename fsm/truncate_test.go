@@ -6,13 +6,15 @@ import (
 	"slices"
 	"testing"
 
+	"lockstep/fsm/partlog"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // truncateAt returns the command that removes the batch of a result, and everything after
 // it.
 func (m *machine) truncateAt(index uint64, r Result, before uint64) Command {
-	return Control(KindTruncate, Truncate{TP: r.TP, Index: index, Offset: r.BaseOffset, Hash: before, Sequence: r.Sequence})
+	return Control(KindTruncate, Truncate{TP: r.TP, Index: index, Offset: r.BaseOffset, Hash: before, Sequence: m.item(r).Sequence})
 }
 
 // expectRejected applies a command that must change nothing.
@@ -59,18 +61,18 @@ func TestTruncateRestoresThePartition(t *testing.T) {
 	m.expectRejected("another partition", Control(KindTruncate, c), kerr.UnknownTopicOrPartition.Code)
 
 	r := m.applyOne(m.truncateAt(index, refused, want.Hash))
-	if r.Verdict != Done || r.TP != testTP || r.BaseOffset != 5 || r.Sequence != 5 || r.Epoch != 0 {
+	if r.Verdict != Done || r.TP != testTP || r.BaseOffset != 5 || r.Hash != want.Hash {
 		t.Fatalf("%+v", r)
 	}
 	p := m.Partitions[testTP]
-	if p.NextOffset != 5 || p.Sequence != 5 || p.Hash != want.Hash || p.LastBatch != (StoredBatch{}) {
+	if p.NextOffset != 5 || p.Sequence != 5 || p.Hash != want.Hash || p.LastBatch != (partlog.Header{}) {
 		t.Errorf("the partition is now %s", dumpPartition(p))
 	}
-	if want := []HashPoint{{Offset: 5, Hash: want.Hash, Sequence: 5}}; !slices.Equal(p.HashPoints, want) {
+	if want := []partlog.HashPoint{{Offset: 5, Hash: want.Hash, Sequence: 5}}; !slices.Equal(p.HashPoints, want) {
 		t.Errorf("checkpoints %v, want %v", p.HashPoints, want)
 	}
 	m.expectRejected("the cut again", m.truncateAt(index, refused, want.Hash), kerr.InvalidRequest.Code)
-	if r := m.send(batchSpec{pid: 100, seq: 2, count: 4}); r.Verdict != Appended || r.BaseOffset != 5 || r.Sequence != 5 {
+	if r := m.send(batchSpec{pid: 100, seq: 2, count: 4}); r.Verdict != Appended || r.BaseOffset != 5 || m.item(r).Sequence != 5 {
 		t.Errorf("the refused batch, sent again: %+v", r)
 	}
 	m.expectRejected("the cut again, after an append there", m.truncateAt(index, refused, want.Hash), kerr.InvalidRequest.Code)
@@ -253,7 +255,7 @@ func truncateAndResend(t *testing.T, rnd *rand.Rand) {
 	for range rnd.Intn(40) {
 		a.send(load.batch())
 	}
-	b := &machine{t, reload(t, a.Group)}
+	b := &machine{t: t, Group: reload(t, a.Group)}
 
 	// At most five batches of each producer are truncated.
 	var cut []batchSpec
@@ -338,14 +340,14 @@ func TestRecoverStartsAnEpoch(t *testing.T) {
 	}
 	// A recovery does not concern the client's producer: it continues.
 	r := m.send(batchSpec{pid: 100, seq: 4})
-	if r.Verdict != Appended || r.Epoch != 2 || r.Sequence != 0 || r.BaseOffset != 4 {
+	if r.Verdict != Appended || m.item(r).Epoch != 2 || m.item(r).Sequence != 0 || r.BaseOffset != 4 {
 		t.Fatalf("%+v", r)
 	}
-	if l := m.Partitions[testTP].LastBatch; l != (StoredBatch{Base: 4, Count: 1, CRC: r.CRC, Sequence: 0, Epoch: 2}) {
+	if l := m.Partitions[testTP].LastBatch; l != (partlog.Header{Base: 4, Count: 1, CRC: m.item(r).CRC, Sequence: 0, Epoch: 2}) {
 		t.Errorf("last batch %+v", l)
 	}
 	m.applyOne(Control(KindOpen, Open{CatalogIndex: 2, Topic: 7, Name: "t", Total: 4, Partitions: []int32{0}}))
-	if r := m.applyOne(AppendCommand(TP{7, 0}, makeBatch(batchSpec{}))); r.Epoch != 2 {
+	if r := m.applyOne(AppendCommand(TP{7, 0}, makeBatch(batchSpec{}))); m.item(r).Epoch != 2 {
 		t.Errorf("a partition opened after the recovery: %+v", r)
 	}
 	if _, err := other.Apply(other.Index+1, EncodeEntry(0, []Command{Control(KindRecover, Recover{Number: 2})})); err != nil || other.Partitions[testTP].Epoch != 2 {
@@ -363,10 +365,10 @@ func TestTruncateBeforeARecovery(t *testing.T) {
 	index := m.Index
 	m.applyOne(Control(KindRecover, Recover{Number: 1}))
 	m.send(batchSpec{count: 3})
-	if r := m.applyOne(m.truncateAt(index, refused, before)); r.Verdict != Done || r.BaseOffset != 4 || r.Sequence != 0 || r.Epoch != 1 {
+	if r := m.applyOne(m.truncateAt(index, refused, before)); r.Verdict != Done || r.BaseOffset != 4 {
 		t.Fatalf("%+v", r)
 	}
-	if r := m.send(batchSpec{}); r.BaseOffset != 4 || r.Sequence != 0 || r.Epoch != 1 {
+	if r := m.send(batchSpec{}); r.BaseOffset != 4 || m.item(r).Sequence != 0 || m.item(r).Epoch != 1 {
 		t.Errorf("%+v", r)
 	}
 	if p := m.Partitions[testTP]; p.EpochStart != 4 || p.HashPoints[0].Sequence != 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/survey"
 	"lockstep/internal/weakbroker"
 	"lockstep/kafkawire"
@@ -65,11 +66,11 @@ func (w *world) chained(name string, end int64) uint64 {
 	w.t.Helper()
 	hash := uint64(0)
 	for _, b := range w.local.brokerLog(w.t, name, 0) {
-		c, _, err := kafkawire.ParseBatch(fsm.AsCommitted(1, end, b))
+		c, _, err := kafkawire.ParseBatch(partlog.AsCommitted(1, end, b))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		hash = fsm.ChainHash(hash, c.BaseOffset(), len(c), c.CRC())
+		hash = partlog.Position{Hash: hash}.Advance(partlog.Of(c)).Hash
 	}
 	return hash
 }

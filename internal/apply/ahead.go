@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/internal/survey"
 )
 
@@ -78,11 +77,7 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 			return nil, err
 		}
 		// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
-		if last == nil || stamp.Foreign(p.TP.Topic, last) != "" || last.ProducerEpoch() < p.Epoch {
-			continue
-		}
-		// A foreign or repeated batch moves the offsets, but not the applier's sequence.
-		if last.ProducerEpoch() == p.Epoch && (last.BaseSequence()-p.Sequence)&math.MaxInt32 > math.MaxInt32/2 {
+		if last == nil || partlog.Foreign(p.TP.Topic, last) != "" || !p.End().Precedes(partlog.Of(last).Stamp()) {
 			continue
 		}
 		ahead = append(ahead, fmt.Sprintf("%s-%d ends at offset %d on the broker, and at %d in the raft log", o.Name, n, end, p.NextOffset))
@@ -108,10 +103,13 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 			if err != nil {
 				return "", err
 			}
-			if last == nil || last.ProducerID() < fsm.ApplierProducerBase {
+			if last == nil {
 				continue
 			}
-			id := uint64(last.ProducerID() - fsm.ApplierProducerBase)
+			id, ours := partlog.TopicOf(last)
+			if !ours {
+				continue
+			}
 			if total, ok := known.partitions[id]; id > known.newest || ok && n >= total {
 				return fmt.Sprintf("lockstep wrote %s-%d on the broker, and the raft log does not know it (if an earlier cluster wrote it, adopt or delete the topic before data_dir is moved)", t.Name, n), nil
 			}

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/failpoint"
 	"lockstep/internal/mutant"
 	"lockstep/internal/repair"
-	"lockstep/internal/stamp"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -83,7 +83,7 @@ func (at *attachment) readBroker(ctx context.Context) error {
 	if at.last, _, err = kafkawire.ParseBatch(l.adopted.asCommitted(l.tp.Topic, raw)); err != nil {
 		return repair.CauseCorrupt.Errorf("the broker's last batch before offset %d is unreadable: %v", end, err)
 	}
-	if diff := stamp.Foreign(l.tp.Topic, at.last); diff != "" {
+	if diff := partlog.Foreign(l.tp.Topic, at.last); diff != "" {
 		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", at.last.BaseOffset(), diff)
 	}
 	return nil
@@ -98,7 +98,7 @@ func (at *attachment) compareStart() error {
 		return nil
 	}
 	acked := l.progress.acked // only this goroutine changes it
-	known := max(acked, l.progress.prevBatch.end())
+	known := max(acked, l.progress.prevBatch.End())
 	if !p.restarting && at.end < known {
 		p.startOver()
 	}
@@ -106,15 +106,15 @@ func (at *attachment) compareStart() error {
 		if err := at.startFromCheckpoint(acked); err != nil {
 			return err
 		}
-		known = l.progress.prevBatch.end()
+		known = l.progress.prevBatch.End()
 	}
 	if at.end > known {
 		return nil // the next batches tell what must be there
 	}
-	if p.last == nil && l.progress.prevBatch.count > 0 {
+	if p.last == nil && l.progress.prevBatch.Count > 0 {
 		p.last = l.progress.prevBatch.withoutBytes()
 	}
-	if p.last != nil && p.last.end() == at.end {
+	if p.last != nil && p.last.End() == at.end {
 		if err := at.compareLast(l.tp.Topic, p.last, l.compacted.Load()); err != nil {
 			return err
 		}
@@ -196,10 +196,11 @@ func (at *attachment) compareLast(topic uint64, want *committedBatch, compacted 
 // lastAsPrevious returns the broker's last batch as the one before the lane's first.
 func (at *attachment) lastAsPrevious() committedBatch {
 	b := at.last
-	if b == nil || b.BaseOffset()+int64(b.LastOffsetDelta())+1 != at.end {
-		return committedBatch{base: at.end}
+	if b == nil || partlog.LastOffset(b)+1 != at.end {
+		return knownBatch(partlog.Header{Base: at.end})
 	}
-	return committedBatch{base: b.BaseOffset(), count: b.LastOffsetDelta() + 1, seq: b.BaseSequence(), epoch: b.ProducerEpoch(), crc: b.CRC()}
+	last := partlog.Of(b)
+	return committedBatch{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
 }
 
 // skipPresent drops batches that the broker already has, and compares the last of them.
@@ -217,9 +218,9 @@ func (at *attachment) skipPresent() error {
 		}
 		it := p.pending[0]
 		switch {
-		case it.end() < at.end:
+		case it.End() < at.end:
 			p.drop(0)
-		case it.end() == at.end:
+		case it.End() == at.end:
 			if err := at.compareLast(p.l.tp.Topic, &it, p.l.compacted.Load()); err != nil {
 				return err
 			}
@@ -227,10 +228,10 @@ func (at *attachment) skipPresent() error {
 			p.drop(at.end)
 			at.noteAgreed()
 			return nil
-		case it.base < at.end && p.l.compacted.Load() && it.mayContinue(at):
+		case it.Base < at.end && p.l.compacted.Load() && it.mayContinue(at):
 			return at.appendRest()
-		case it.base < at.end:
-			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.base, it.count)
+		case it.Base < at.end:
+			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.Base, it.Count)
 		default:
 			// The broker lost batches since this input began. Read them again.
 			p.startOver()

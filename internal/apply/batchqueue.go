@@ -44,7 +44,7 @@ func (q *batchQueue) take() []committedBatch {
 // drop removes the waiting batches from an offset on.
 func (q *batchQueue) drop(from int64) {
 	n := len(q.waiting)
-	for n > 0 && q.waiting[n-1].base >= from {
+	for n > 0 && q.waiting[n-1].Base >= from {
 		n--
 		q.release(q.waiting[n].load())
 	}

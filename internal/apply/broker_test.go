@@ -271,13 +271,20 @@ func makeBatchAt(count int32, size int, fill byte, at int64) kafkawire.Batch {
 // rawAppend writes to the broker directly.
 func (b *local) rawAppend(t *testing.T, topic string, partition int32, batch []byte) broker.Result {
 	t.Helper()
-	s, err := b.appender.Session(t.Context())
-	if err != nil {
-		t.Fatal(err)
+	// After a restart of the broker the session may not know yet that its connection is gone.
+	for try := 1; ; try++ {
+		s, err := b.appender.Session(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ch := make(chan broker.Result, 1)
+		s.Append(broker.Append{Topic: topic, Partition: partition, Head: [kafkawire.BatchHeaderLen]byte(batch), Body: batch[kafkawire.BatchHeaderLen:]}, func(r broker.Result) { ch <- r })
+		if r := <-ch; r.Err == nil {
+			return r
+		} else if try == 3 {
+			t.Fatal(r.Err)
+		}
 	}
-	ch := make(chan broker.Result, 1)
-	s.Append(broker.Append{Topic: topic, Partition: partition, Head: [kafkawire.BatchHeaderLen]byte(batch), Body: batch[kafkawire.BatchHeaderLen:]}, func(r broker.Result) { ch <- r })
-	return <-ch
 }
 
 // brokerLog reads a whole partition from the broker.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/failpoint"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
@@ -109,15 +110,15 @@ func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
 		if data == nil {
 			continue
 		}
-		results, err := from.Apply(index, data)
+		applied, err := from.Apply(index, data)
 		if err != nil {
 			return err
 		}
-		for i, r := range results {
-			if r.TP != l.tp || r.Verdict != fsm.Appended || truncatedInEntry(results[i+1:], &r) {
+		for _, item := range applied.Items {
+			if item.TP != l.tp || truncatedInEntry(applied.Answers[item.Command.Nth+1:], &item) {
 				continue
 			}
-			it := newCommittedBatch(index, &r)
+			it := newCommittedBatch(&item)
 			it.detach(len(data))
 			if err := c.push(ctx, it); err != nil {
 				return err
@@ -127,9 +128,9 @@ func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
 }
 
 // truncatedInEntry reports whether a later command of the same entry truncated the batch.
-func truncatedInEntry(rest []fsm.Result, r *fsm.Result) bool {
+func truncatedInEntry(rest []fsm.Result, it *fsm.Item) bool {
 	for i := range rest {
-		if c := &rest[i]; c.Kind == fsm.KindTruncate && c.Verdict == fsm.Done && c.TP == r.TP && c.BaseOffset <= r.BaseOffset {
+		if c := &rest[i]; c.Kind == fsm.KindTruncate && c.Verdict == fsm.Done && c.TP == it.TP && c.BaseOffset <= it.Base {
 			return true
 		}
 	}
@@ -178,11 +179,12 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 			if base != r.pos {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
-			it := storedBatch(max(r.from.Index, 1), base, b)
+			it := copiedBatch(max(r.from.Index, 1), partlog.Of(b))
+			it.Base = base
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}
-			r.pos, r.last = it.end(), it.raw
+			r.pos, r.last = it.End(), it.Batch
 			failpoint.Hit(failpoint.CopyPushed)
 			return nil
 		})

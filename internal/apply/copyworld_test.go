@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/repair"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -35,13 +35,13 @@ func (p *twin) Call(_ context.Context, _ int32, _ uint8, payload []byte) ([]byte
 	a := copyAnswer{start: p.start[req.tp]}
 	limit, short := p.ends[req.tp]
 	for _, it := range p.w.want[req.tp] {
-		if short && it.base >= limit {
+		if short && it.Base >= limit {
 			break
 		}
-		a.end = it.end()
-		if it.end() > max(req.from, a.start) && len(a.batches) < int(req.max) {
+		a.end = it.End()
+		if it.End() > max(req.from, a.start) && len(a.batches) < int(req.max) {
 			raw := it.stampedCopy(req.tp.Topic)
-			binary.BigEndian.PutUint64(raw, uint64(it.base))
+			binary.BigEndian.PutUint64(raw, uint64(it.Base))
 			a.batches = append(a.batches, raw...)
 		}
 	}
@@ -114,7 +114,7 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 	w.settled()
 	w.based(1)
 	p.mu.Lock()
-	p.start[tpB] = w.want[tpB][7].base
+	p.start[tpB] = w.want[tpB][7].Base
 	p.mu.Unlock()
 	w.stop()
 	w.broker.stop()
@@ -134,8 +134,8 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 	}
 	for tp, from := range map[fsm.TP]int{tpA: 0, tpB: 7} {
 		start, end, err := w.local.LogEnd(t.Context(), "a", tp.Partition)
-		if err != nil || start != w.want[tp][from].base || end != w.end(tp) {
-			t.Errorf("%s: log %d to %d, %v, want %d to %d", tp, start, end, err, w.want[tp][from].base, w.end(tp))
+		if err != nil || start != w.want[tp][from].Base || end != w.end(tp) {
+			t.Errorf("%s: log %d to %d, %v, want %d to %d", tp, start, end, err, w.want[tp][from].Base, w.end(tp))
 		}
 		log := w.local.brokerLog(t, "a", tp.Partition)
 		if len(log) != len(w.want[tp])-from {
@@ -157,7 +157,7 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	answer := w.askCopy(copyRequest{tpB, 0, 1 << 20})
-	if answer.status != copyBelowStart || answer.start != w.want[tpB][7].base {
+	if answer.status != copyBelowStart || answer.start != w.want[tpB][7].Base {
 		t.Errorf("a request below the log start: %+v", answer)
 	}
 }
@@ -187,7 +187,7 @@ func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, raw, next = append(got, b), rest, stamp.LastOffset(b)+1
+			got, raw, next = append(got, b), rest, partlog.LastOffset(b)+1
 		}
 	}
 	for i, b := range got {
@@ -256,7 +256,8 @@ func TestCompactedCopyThatEndsInsideABatch(t *testing.T) {
 		w.send(tpA, 4)
 		w.settled()
 		w.stop()
-		it := newCommittedBatch(0, &w.commit(1, w.appendCmd(tpA, 9, 20))[0])
+		w.commit(1, w.appendCmd(tpA, 9, 20))
+		it := w.want[tpA][len(w.want[tpA])-1]
 		w.commit(1, w.appendCmd(tpA, 2, 30))
 		stored, _, err := kafkawire.ParseBatch(it.stampedCopy(1))
 		if err != nil {
@@ -267,9 +268,9 @@ func TestCompactedCopyThatEndsInsideABatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range int32(4) {
-			epoch, seq := it.epoch, it.seq+i
+			epoch, seq := it.Epoch, it.Sequence+i
 			if !mine { // another cluster wrote it
-				epoch, seq = it.epoch+1, i
+				epoch, seq = it.Epoch+1, i
 			}
 			raw, err := kafkawire.AppendBatch(nil, 0, all[i:i+1], stored.ProducerID(), epoch, seq)
 			if err != nil {
@@ -290,7 +291,7 @@ func TestCompactedCopyThatEndsInsideABatch(t *testing.T) {
 		w.await("it is ready", func() bool { return w.applier.Ready(tpA, w.end(tpA)) })
 		var got []kafkawire.Record
 		for _, b := range w.local.brokerLog(t, "a", 0) {
-			if b.BaseOffset() >= it.base && b.BaseOffset() < it.end() {
+			if b.BaseOffset() >= it.Base && b.BaseOffset() < it.End() {
 				if err := kafkawire.VisitRecords(b, 1<<20, func(r kafkawire.Record) bool { got = append(got, r); return true }); err != nil {
 					t.Fatal(err)
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
@@ -288,9 +289,9 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 
 func TestCompareFindsEveryDifference(t *testing.T) {
 	batch := makeBatch(3, 10, 1)
-	it := committedBatch{base: 10, count: 3, seq: 77}
-	it.crc = kafkawire.StampedCRC(batch, fsm.ApplierProducerID(5), 0, 77)
-	it.batch = batch
+	it := committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
+	it.CRC = kafkawire.StampedCRC(batch, partlog.ProducerID(5), 0, 77)
+	it.Batch = batch
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {
 		b := it.stampedCopy(5)
 		b[7] = base
@@ -326,14 +327,14 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 // A small batch must not keep a large entry in memory.
 func TestBatchesDoNotKeepTheirEntryInMemory(t *testing.T) {
 	entry := make([]byte, 1000)
-	small, large := committedBatch{batch: entry[:100]}, committedBatch{batch: entry[:900]}
+	small, large := committedBatch{Item: partlog.Item{Batch: entry[:100]}}, committedBatch{Item: partlog.Item{Batch: entry[:900]}}
 	small.detach(len(entry))
 	large.detach(len(entry))
 	entry[99], entry[0] = 1, 1
-	if len(small.batch) != 100 || small.batch[99] != 0 {
+	if len(small.Batch) != 100 || small.Batch[99] != 0 {
 		t.Error("a small batch still aliases its entry")
 	}
-	if large.batch[0] != 1 {
+	if large.Batch[0] != 1 {
 		t.Error("a batch that is its entry was copied for nothing")
 	}
 }

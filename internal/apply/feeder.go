@@ -141,7 +141,7 @@ func (f *feeder) stopLanes() {
 	}
 }
 
-// dispatchEntry applies the entry at index and hands its results to the lanes. Only this method
+// dispatchEntry applies the entry at index and hands its items to the lanes. Only this method
 // and loadCheckpoint change cursor.
 func (f *feeder) dispatchEntry(index uint64) error {
 	failpoint.Hit(failpoint.DispatchBefore)
@@ -152,14 +152,12 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	f.mu.Lock()
 	if data != nil {
 		f.dropOverfull()
-		var results []fsm.Result
-		if results, err = f.machine.Apply(index, data); err != nil {
+		applied, err := f.machine.Apply(index, data)
+		if err != nil {
 			f.mu.Unlock()
 			return err
 		}
-		for i := range results {
-			f.dispatch(index, len(data), &results[i])
-		}
+		f.dispatch(applied, len(data))
 	}
 	f.cursor = index
 	f.unlock()
@@ -208,14 +206,24 @@ func (f *feeder) dropOverfull() {
 	}
 }
 
-// dispatch hands one result to its lane or topic. f.mu is held.
-func (f *feeder) dispatch(index uint64, entryBytes int, r *fsm.Result) {
-	switch {
-	case r.Verdict == fsm.Appended:
-		l := f.lanes[r.TP]
-		if l.push(newCommittedBatch(index, r), entryBytes) {
-			f.overfull[l] = struct{}{}
+// dispatch hands items to their lanes, in order with the commands that open, truncate and close
+// partitions. f.mu is held.
+func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
+	items := a.Items
+	for i := range a.Answers {
+		r := &a.Answers[i]
+		f.dispatchCommand(r.At.Index, r)
+		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
+			if l := f.lanes[items[0].TP]; l.push(newCommittedBatch(&items[0]), entryBytes) {
+				f.overfull[l] = struct{}{}
+			}
 		}
+	}
+}
+
+// dispatchCommand does what a command means for topics and lanes. f.mu is held.
+func (f *feeder) dispatchCommand(index uint64, r *fsm.Result) {
+	switch {
 	case (r.Kind == fsm.KindOpen || r.Kind == fsm.KindOpenAdopted) && r.Verdict == fsm.Done:
 		f.a.topics.NoteOpened(r.Open)
 		for _, tp := range r.Partitions {
@@ -260,7 +268,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	if !ok {
 		return
 	}
-	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.HashBefore, Known: true}
+	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
 	stored, _ := f.a.truncations.Get(r.TP)

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/fsm"
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -70,10 +69,10 @@ func (p *pipe) dropKeyless(i int) bool {
 func (it *committedBatch) keyed(topic uint64) ([]committedBatch, error) {
 	b, _, err := kafkawire.ParseBatch(it.stampedCopy(topic))
 	if err != nil {
-		return nil, fmt.Errorf("read the batch at offset %d: %w", it.base, err)
+		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
 	}
 	c := keyedParts{it: it, topic: topic, codec: b.Codec()}
-	err = kafkawire.VisitRecords(b, stamp.MaxRecordBytes, func(r kafkawire.Record) bool {
+	err = kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
 		c.err = c.add(r)
 		return c.err == nil
 	})
@@ -119,22 +118,18 @@ func (c *keyedParts) close() error {
 	if c.count == 0 {
 		return nil
 	}
-	here := c.it.stamp().After(int64(c.from))
-	var raw []byte
+	here := c.it.At(c.it.Base + int64(c.from))
+	var part partlog.Item
 	var err error
 	if len(c.records) > 0 {
-		raw, err = kafkawire.AppendBatch(nil, c.codec, c.records, fsm.ApplierProducerID(c.topic), here.Epoch, here.Sequence)
+		part, err = here.NewRecords(c.topic, c.codec, c.records)
 	} else {
-		raw = kafkawire.AppendFiller(nil, c.count, fsm.ApplierProducerID(c.topic), here.Epoch, here.Sequence)
+		part, err = here.NewFiller(c.topic, c.count)
 	}
 	if err != nil {
 		return err
 	}
-	part, err := c.it.part(raw, c.it.base+int64(c.from))
-	if err != nil {
-		return err
-	}
-	c.parts = append(c.parts, part)
+	c.parts = append(c.parts, copiedBatch(c.it.index, part))
 	c.from, c.count, c.records = c.from+c.count, 0, nil
 	return nil
 }

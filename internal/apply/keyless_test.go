@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -39,7 +39,7 @@ func TestSplitByKeys(t *testing.T) {
 				k, p := payload(key)
 				records = append(records, kafkawire.Record{TimestampMs: 1_700_000_000_000, Key: k, Payload: p})
 			}
-			raw, err := kafkawire.AppendBatch(nil, codec, records, fsm.ApplierProducerID(5), 3, 1<<31-3)
+			raw, err := kafkawire.AppendBatch(nil, codec, records, partlog.ProducerID(5), 3, 1<<31-3)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -47,24 +47,24 @@ func TestSplitByKeys(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			it := committedBatch{index: 9, base: 100, count: b.Count(), seq: b.BaseSequence(), epoch: 3, crc: b.CRC(), raw: b}
+			it := committedBatch{index: 9, copied: true, Item: partlog.Item{Header: partlog.Header{Base: 100, Count: b.Count(), Sequence: b.BaseSequence(), Epoch: 3, CRC: b.CRC()}, Batch: b}}
 			parts, err := it.keyed(5)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, at, next := "", it.base, it.stamp()
+			got, at, next := "", it.Base, it.Stamp()
 			for _, part := range parts {
 				filler := ""
-				if part.raw.IsFiller() {
+				if part.Batch.IsFiller() {
 					filler = "f"
 				}
-				got += fmt.Sprintf("%d+%d%s ", part.base, part.count, filler)
-				if part.base != at || part.stamp() != next || part.index != it.index || !part.raw.ChecksumOK() || stamp.Foreign(5, part.raw) != "" {
+				got += fmt.Sprintf("%d+%d%s ", part.Base, part.Count, filler)
+				if part.Base != at || part.Stamp() != next || part.index != it.index || !part.Batch.ChecksumOK() || partlog.Foreign(5, part.Batch) != "" {
 					t.Errorf("%q: %+v at offset %d, want %+v", tc.keys, part, at, next)
 				}
-				at, next = part.end(), next.After(int64(part.count))
+				at, next = part.End(), part.After().Next
 			}
-			if got != tc.parts || len(parts) > 0 && at != it.end() {
+			if got != tc.parts || len(parts) > 0 && at != it.End() {
 				t.Errorf("%q with codec %d: %q, want %q", tc.keys, codec, got, tc.parts)
 			}
 		}
@@ -123,7 +123,7 @@ func TestKeylessRecordsOfACompactedTopic(t *testing.T) {
 		if b.BaseOffset() != at {
 			t.Fatalf("a batch at offset %d, want %d", b.BaseOffset(), at)
 		}
-		at = stamp.LastOffset(b) + 1
+		at = partlog.LastOffset(b) + 1
 		if err := kafkawire.VisitRecords(b, 1<<20, func(r kafkawire.Record) bool {
 			if string(r.Key) == "k" {
 				keyed++

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/watch"
 )
 
@@ -111,9 +112,9 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 // offset.
 func lastBatchOf(p *fsm.Partition) committedBatch {
 	if b := p.LastBatch; b.Count > 0 {
-		return committedBatch{base: b.Base, count: b.Count, seq: b.Sequence, epoch: b.Epoch, crc: b.CRC}
+		return knownBatch(b)
 	}
-	return committedBatch{base: p.NextOffset}
+	return knownBatch(partlog.Header{Base: p.NextOffset})
 }
 
 // takeServed removes the waiters that the lane now serves. l.mu is held; the caller answers them

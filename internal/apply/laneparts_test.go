@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/repair"
 	"lockstep/kafkawire"
 )
@@ -18,7 +19,7 @@ import (
 
 func batchesAt(bases ...int64) (out []committedBatch) {
 	for i, base := range bases {
-		out = append(out, committedBatch{index: uint64(10 + i), base: base, count: 1, raw: make([]byte, 100)})
+		out = append(out, committedBatch{index: uint64(10 + i), copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
 	}
 	return out
 }
@@ -93,8 +94,8 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 func TestProgressAfterATruncation(t *testing.T) {
 	p := laneProgress{compared: true}
 	p.ack(9)
-	p.queue(&committedBatch{index: 4, base: 9, count: 3})
-	p.queue(&committedBatch{index: 5, base: 12, count: 1})
+	p.queue(&committedBatch{index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
+	p.queue(&committedBatch{index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
 	if p.maxQueued != 13 || p.blocks(3) || !p.blocks(4) {
 		t.Errorf("%+v", p)
 	}
@@ -120,7 +121,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 		base    int64
 		removed bool
 	}{{10, 4, false}, {10, 5, true}, {25, 5, false}, {25, 8, true}, {31, 8, false}} {
-		if got := all.removed(&committedBatch{index: c.index, base: c.base}); got != c.removed {
+		if got := all.removed(&committedBatch{index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
 			t.Errorf("batch of entry %d at offset %d: removed %t", c.index, c.base, got)
 		}
 	}
@@ -139,7 +140,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 
 func TestPledgesForbidAppends(t *testing.T) {
 	var p pledges
-	old, next := &committedBatch{base: 4, count: 1}, &committedBatch{base: 5, count: 1}
+	old, next := &committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
 	p.add(2, Batch{Offset: 5, Index: 30}, false)
 	if p.pause() || p.forbid(old) || !p.forbid(next) {
 		t.Error("a pledge for a copy forbids the batch and later ones, and nothing else")
@@ -189,16 +190,16 @@ func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
 }
 
 func TestAttachmentComparesTheLastBatch(t *testing.T) {
-	raw := kafkawire.Batch(kafkawire.Stamp(nil, makeBatch(3, 10, 1), fsm.ApplierProducerID(1), 0, 7))
-	want := storedBatch(9, 0, raw)
+	raw := kafkawire.Batch(kafkawire.Stamp(nil, makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
+	want := copiedBatch(9, partlog.Of(raw))
 	at := &attachment{end: 3, last: raw}
 	if err := at.compareLast(1, &want, false); err != nil {
 		t.Errorf("the same batch: %v", err)
 	}
-	if got := at.lastAsPrevious(); got.end() != 3 || got.seq != 7 || got.crc != raw.CRC() {
+	if got := at.lastAsPrevious(); got.End() != 3 || got.Sequence != 7 || got.CRC != raw.CRC() {
 		t.Errorf("%+v", got)
 	}
-	want.crc++
+	want.CRC++
 	var fault *repair.QuarantineError
 	if err := at.compareLast(1, &want, false); !errors.As(err, &fault) {
 		t.Errorf("another batch: %v", err)

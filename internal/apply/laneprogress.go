@@ -21,7 +21,7 @@ func (p *laneProgress) ack(end int64) {
 
 // queue notes that a batch was queued for the broker.
 func (p *laneProgress) queue(it *committedBatch) {
-	p.maxQueued = max(p.maxQueued, it.end())
+	p.maxQueued = max(p.maxQueued, it.End())
 	if p.oldest == 0 {
 		p.oldest = it.index
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/kafkawire"
@@ -122,7 +123,7 @@ func TestLogStartMoved(t *testing.T) {
 
 func TestForeignRecords(t *testing.T) {
 	stamped := func(topic uint64, seq int32) kafkawire.Batch {
-		return kafkawire.Stamp(nil, makeBatch(1, 9, 200), fsm.ApplierProducerID(topic), 0, seq)
+		return kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(topic), 0, seq)
 	}
 	t.Run("while the proxy is down", func(t *testing.T) {
 		w := newWorld(t, 1, nil)
@@ -182,15 +183,15 @@ func TestSameLengthOtherBytes(t *testing.T) {
 	w.stop() // its lane is now this test's
 	it := w.want[tpA][2]
 	stored := kafkawire.Batch(it.stampedCopy(tpA.Topic))
-	stored[7] = byte(it.base)
+	stored[7] = byte(it.Base)
 	p := &pipe{l: w.applier.lane(tpA), last: it.withoutBytes()}
-	at := &attachment{p: p, end: it.end(), last: stored}
+	at := &attachment{p: p, end: it.End(), last: stored}
 	if err := at.compareStart(); err != nil || !at.agreed {
 		t.Fatalf("the batch it wrote: agreed %t, %v", at.agreed, err)
 	}
 	stored[20] ^= 1 // the checksum
 	var d *repair.QuarantineError
-	if err := (&attachment{p: p, end: it.end(), last: stored}).compareStart(); !errors.As(err, &d) {
+	if err := (&attachment{p: p, end: it.End(), last: stored}).compareStart(); !errors.As(err, &d) {
 		t.Fatalf("another batch: %v", err)
 	}
 }
@@ -205,7 +206,7 @@ func TestBrokerLogLongerThanTheCommittedLog(t *testing.T) {
 		w.send(tpA, 3)
 		w.settled()
 		w.stop()
-		w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, extra, fsm.ApplierProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
+		w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, extra, partlog.ProducerID(1), 0, w.heads[1].Partitions[tpA].Sequence))
 		w.start()
 		w.applier.excessAfter = patience
 		w.dealt(1)

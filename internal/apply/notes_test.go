@@ -30,7 +30,7 @@ func TestBatchStatusAfterASecondQuarantine(t *testing.T) {
 	w.settled()
 	w.send(tpA, 2)
 	w.settled()
-	served := Batch{TP: tpA, Offset: w.want[tpA][len(w.want[tpA])-1].base, Index: w.heads[1].Index}
+	served := Batch{TP: tpA, Offset: w.want[tpA][len(w.want[tpA])-1].Base, Index: w.heads[1].Index}
 	w.local.rawAppend(t, "a", 0, makeBatch(2, 5, 1)) // directly
 	said := make(chan string, 1)
 	w.commitSilently(1, w.appendCmd(tpA, 1, 20))

@@ -87,7 +87,7 @@ func TestCatchUpAfterAllHeldBatchesWereAppended(t *testing.T) {
 	w.await("the lane knows", idle)
 	w.await("the broker executed it", func() bool {
 		_, end, err := w.local.Reader.LogEnd(t.Context(), "a", 0)
-		return err == nil && end == w.want[tpA][1].end()
+		return err == nil && end == w.want[tpA][1].End()
 	})
 	w.local.setFate(nil)
 	w.local.mu.Lock()

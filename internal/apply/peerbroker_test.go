@@ -40,12 +40,12 @@ func (p *peerBroker) Fill(ctx context.Context, part repair.CopyTarget, from int6
 	all := slices.Clone(p.w.want[tp])
 	p.w.mu.Unlock()
 	for _, it := range all {
-		if it.end() == from && last != nil {
+		if it.End() == from && last != nil {
 			if diff := it.compare(tp.Topic, last, false); diff != "" {
 				return repair.Quarantinef("the broker's last batch %s", diff)
 			}
 		}
-		if it.base < from || it.end() > want.NextOffset {
+		if it.Base < from || it.End() > want.NextOffset {
 			continue
 		}
 		if gate != nil {
@@ -56,8 +56,8 @@ func (p *peerBroker) Fill(ctx context.Context, part repair.CopyTarget, from int6
 			}
 		}
 		raw := kafkawire.Batch(it.stampedCopy(tp.Topic))
-		raw[7], raw[6] = byte(it.base), byte(it.base>>8) // the base offset, as a broker has it, below 65536
-		if err := push(it.base, raw); err != nil {
+		raw[7], raw[6] = byte(it.Base), byte(it.Base>>8) // the base offset, as a broker has it, below 65536
+		if err := push(it.Base, raw); err != nil {
 			return err
 		}
 		if fail {

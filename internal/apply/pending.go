@@ -43,7 +43,7 @@ func (p *pipe) handleRequests() bool {
 	restart, due := l.requests.restart, l.requests.due()
 	if from := l.requests.truncateFrom; from != nil {
 		n := len(p.pending)
-		for n > 0 && p.pending[n-1].base >= *from {
+		for n > 0 && p.pending[n-1].Base >= *from {
 			n--
 			l.queue.release(p.pending[n].load())
 		}

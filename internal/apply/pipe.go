@@ -188,7 +188,7 @@ func (p *pipe) send(at *attachment) {
 			at.results = make(chan broker.Result, maxInFlight)
 		}
 		results := at.results
-		head, body := it.stamped(l.tp.Topic)
+		head, body := it.Wire(l.tp.Topic)
 		at.sess.Append(broker.Append{Topic: l.name, Partition: l.tp.Partition, Head: head, Body: body},
 			func(r broker.Result) { results <- r })
 	}
@@ -214,32 +214,32 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
 			return fmt.Errorf("%w: the broker takes no records without a key into a topic that it compacts", errReattach)
-		case permanent && p.pending[0].raw != nil:
-			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].base)
+		case permanent && p.pending[0].copied:
+			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].Base)
 		case permanent:
 			p.holdRefused(ref)
 		case ref.badSequence():
 			if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
-				return repair.CauseRefused.Errorf("%v at offset %d, %d times in a row", ref, p.pending[0].base, p.sequenceRefusals)
+				return repair.CauseRefused.Errorf("%v at offset %d, %d times in a row", ref, p.pending[0].Base, p.sequenceRefusals)
 			}
 		}
 		return ref
 	}
 	it := p.pending[0]
 	switch {
-	case r.BaseOffset == it.base, mutant.On(mutant.IgnoreBaseOffset), mutant.On(mutant.StartOverOnEmptyBroker):
+	case r.BaseOffset == it.Base, mutant.On(mutant.IgnoreBaseOffset), mutant.On(mutant.StartOverOnEmptyBroker):
 	case r.BaseOffset < 0: // unknown offset: the next attach reads the log end
 		if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
-			return repair.CauseBaseOffset.Errorf("the broker does not say where it put the batch committed at offset %d, %d times in a row", it.base, p.sequenceRefusals)
+			return repair.CauseBaseOffset.Errorf("the broker does not say where it put the batch committed at offset %d, %d times in a row", it.Base, p.sequenceRefusals)
 		}
 		return fmt.Errorf("append answered without an offset: %w", errReattach)
 	default:
-		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.base, r.BaseOffset)
+		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.Base, r.BaseOffset)
 	}
 	p.sequenceRefusals, p.failures = 0, failureStreak{}
 	at.success = true
 	p.last = it.withoutBytes()
-	p.drop(it.end())
+	p.drop(it.End())
 	failpoint.Hit(failpoint.AppendProcessed)
 	return nil
 }

@@ -55,7 +55,7 @@ func (p pledges) pause() bool {
 func (p pledges) forbid(it *committedBatch) bool {
 	p.dropExpired()
 	for _, v := range p {
-		if it.end() > v.Offset {
+		if it.End() > v.Offset {
 			return true
 		}
 	}

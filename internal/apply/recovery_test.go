@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -197,7 +197,7 @@ func TestOtherBatchAtTheCheckpoint(t *testing.T) {
 			w.broker.stop()
 			restore()
 			w.broker.start()
-			w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, makeBatch(1, 9, 200), fsm.ApplierProducerID(1), 0, 1))
+			w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
 			w.start()
 			w.wantQuarantine(tpA, "has CRC")
 			w.paths(map[Path]uint64{PathQuarantine: 1})
@@ -228,7 +228,7 @@ func TestCopyIsInterrupted(t *testing.T) {
 	holds := func(w *world, n int) {
 		w.await("the broker holds what was copied", func() bool {
 			_, end, err := w.local.Reader.LogEnd(t.Context(), "a", 0)
-			return err == nil && end == w.want[tpA][n-1].end()
+			return err == nil && end == w.want[tpA][n-1].End()
 		})
 		if w.applier.Ready(tpA, 0) {
 			t.Error("an incomplete partition is served")

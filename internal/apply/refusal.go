@@ -58,8 +58,8 @@ func (s *failureStreak) isPermanent(ref *appendError, it *committedBatch) bool {
 		*s = failureStreak{}
 		return ref.permanent()
 	}
-	if s.index != it.index || s.base != it.base {
-		*s = failureStreak{index: it.index, base: it.base}
+	if s.index != it.index || s.base != it.Base {
+		*s = failureStreak{index: it.index, base: it.Base}
 	}
 	s.times++
 	return s.times >= maxUnexplained

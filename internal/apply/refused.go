@@ -54,16 +54,16 @@ func (p *pipe) holdRefused(ref *appendError) {
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
-	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.base, Index: it.index},
-		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.seq, Code: ref.code, Message: ref.message}}
+	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.index},
+		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.Sequence, Code: ref.code, Message: ref.message}}
 	if first {
-		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.base, Sequence: it.seq,
+		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.Base, Sequence: it.Sequence,
 			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
 	l.queue.release(load{l.queue.load.bytes - it.size(), l.queue.load.batches - 1})
-	l.progress.maxQueued = min(l.progress.maxQueued, it.base) // the broker has neither this batch nor a later one
+	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
 		if err := l.a.refusals.Put(l.tp, &away); err != nil {
@@ -71,7 +71,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		}
 		l.a.bump()
 		l.a.log.Error("the broker refuses a committed batch for good: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
-			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.base, "code", ref.code, "message", ref.message)
+			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message)
 	}
 }
 
@@ -132,7 +132,7 @@ func (p *pipe) forgetRefusal(end int64) error {
 // broker must not get it now.
 func (p *pipe) mayBeTruncated(it *committedBatch) bool {
 	l := p.l
-	if !p.oldRefusal || l.refusal.saved == nil || it.index != l.refusal.saved.Index || it.base != l.refusal.saved.Offset {
+	if !p.oldRefusal || l.refusal.saved == nil || it.index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
 		return false
 	}
 	m := l.f.leaderApplied.Get()

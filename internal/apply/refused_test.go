@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 )
@@ -155,9 +156,9 @@ func TestFailuresWithoutAReasonInARow(t *testing.T) {
 			}
 		},
 		"a reason":      func(p *pipe) { p.failures.isPermanent(other, &p.pending[0]) },
-		"another batch": func(p *pipe) { p.pending[0].base++ },
+		"another batch": func(p *pipe) { p.pending[0].Base++ },
 	} {
-		p := &pipe{pending: []committedBatch{{index: 1, base: 7}}}
+		p := &pipe{pending: []committedBatch{{index: 1, Item: partlog.Item{Header: partlog.Header{Base: 7}}}}}
 		for i := range 2*maxUnexplained - 2 {
 			if i == maxUnexplained-1 {
 				end(p)
@@ -312,7 +313,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	w.stop() // its lane is now this test's
 	l := w.applier.feeders[1].lanes[tpA]
 	l.state = StateReady
-	first := committedBatch{index: 9, base: 3, count: 1, batch: makeBatch(1, 10, 1)}
+	first := committedBatch{index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
 	p := &pipe{l: l.lane, pending: []committedBatch{first}}
 	if _, why := l.truncate(truncation{Index: 12, Offset: 3}); why.Offset != 3 {
 		t.Fatal(why)
@@ -325,7 +326,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	if len(p.pending) != 0 {
 		t.Errorf("%d batches that were cut are still to be sent", len(p.pending))
 	}
-	p.pending = []committedBatch{{index: 13, base: 3, count: 1, batch: first.batch}}
+	p.pending = []committedBatch{{index: 13, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: first.Batch}}}
 	p.holdRefused(&appendError{code: kerr.InvalidRecord.Code})
 	if l.refusal.current == nil || l.refusal.current.Index != 13 {
 		t.Errorf("the batch that came to stand there: %+v", l.refusal.current)

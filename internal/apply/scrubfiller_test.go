@@ -3,7 +3,7 @@ package apply
 import (
 	"testing"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -20,7 +20,7 @@ func TestScrubPassesFillers(t *testing.T) {
 		if b.BaseOffset() != 3 {
 			return b
 		}
-		f := kafkawire.Batch(kafkawire.AppendFiller(nil, 3, fsm.ApplierProducerID(1), 0, 3))
+		f := kafkawire.Batch(kafkawire.AppendFiller(nil, 3, partlog.ProducerID(1), 0, 3))
 		f[7] = 3
 		return f
 	}

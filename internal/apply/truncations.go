@@ -59,7 +59,7 @@ func (ts truncations) after(p *fsm.Partition, index uint64) *fsm.Partition {
 
 // removed reports whether a later entry truncated the batch.
 func (ts truncations) removed(it *committedBatch) bool {
-	return slices.ContainsFunc(ts, func(c truncation) bool { return it.index < c.Index && it.base >= c.Offset })
+	return slices.ContainsFunc(ts, func(c truncation) bool { return it.index < c.Index && it.Base >= c.Offset })
 }
 
 // below reports whether an entry after index truncated the log below an offset.

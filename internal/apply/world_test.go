@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/weakbroker"
 )
 
@@ -138,22 +139,23 @@ func (w *world) commitSilently(group uint32, cmds ...fsm.Command) []fsm.Result {
 	w.t.Helper()
 	data := fsm.EncodeEntry(1, cmds)
 	index := w.logs[group].add(data)
-	results, err := w.heads[group].Apply(index, data)
+	applied, err := w.heads[group].Apply(index, data)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := range results {
-		r := &results[i]
-		switch {
-		case r.Verdict == fsm.Appended:
-			w.want[r.TP] = append(w.want[r.TP], newCommittedBatch(index, r))
-		case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done:
-			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it committedBatch) bool { return it.base >= r.BaseOffset })
+	for _, r := range applied.Answers {
+		for _, it := range applied.Items {
+			if it.Command == r.At {
+				w.want[it.TP] = append(w.want[it.TP], newCommittedBatch(&it))
+			}
+		}
+		if r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done {
+			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it committedBatch) bool { return it.Base >= r.BaseOffset })
 		}
 	}
-	return results
+	return applied.Answers
 }
 
 // open opens partitions of a topic in a group.
@@ -289,10 +291,10 @@ func (w *world) compare(tp fsm.TP) {
 	for i, b := range got {
 		it := w.want[tp][i]
 		want := it.stampedCopy(tp.Topic)
-		if b.BaseOffset() != it.base || b.CRC() != it.crc || !bytes.Equal(b[8:12], want[8:12]) || !bytes.Equal(b[16:], want[16:]) {
-			w.t.Fatalf("%s: batch %d at offset %d is not what was committed at %d", tp, i, b.BaseOffset(), it.base)
+		if b.BaseOffset() != it.Base || b.CRC() != it.CRC || !bytes.Equal(b[8:12], want[8:12]) || !bytes.Equal(b[16:], want[16:]) {
+			w.t.Fatalf("%s: batch %d at offset %d is not what was committed at %d", tp, i, b.BaseOffset(), it.Base)
 		}
-		hash = fsm.ChainHash(hash, b.BaseOffset(), len(b), b.CRC())
+		hash = partlog.Position{Hash: hash}.Advance(partlog.Of(b)).Hash
 	}
 	if p := w.heads[w.groups[tp]].Partitions[tp]; p.Hash != hash {
 		w.t.Fatalf("%s: the broker's hash is %x, the state machine's %x", tp, hash, p.Hash)

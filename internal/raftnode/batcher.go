@@ -218,7 +218,7 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 	cmds := make([]fsm.Command, len(proposals))
 	for i, p := range proposals {
 		cmds[i] = p.cmd
-		if p.cmd.Kind == fsm.KindAppend {
+		if p.cmd.Kind.OfPartition() {
 			b.observeWait(now.Sub(p.queuedAt))
 		}
 	}

@@ -79,16 +79,6 @@ func (t *outcomeTracker) outcomeOf(index, term uint64) (<-chan entryOutcome, fun
 	return ch, func() { t.forget(ch) }
 }
 
-// withoutBatches returns a copy without the batches of records. Under load some proposal is
-// always in flight, so their memory would never be released.
-func (a appliedEntry) withoutBatches() appliedEntry {
-	a.results = slices.Clone(a.results)
-	for i := range a.results {
-		a.results[i].Batch = nil
-	}
-	return a
-}
-
 func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 	if a.term != term {
 		return entryOutcome{err: ErrNotLeader}
@@ -108,7 +98,7 @@ func (t *outcomeTracker) noteApplied(a appliedEntry) {
 	defer t.mu.Unlock()
 	t.lastIndex = a.index
 	if t.inFlight > 0 {
-		t.recent = append(t.recent, a.withoutBatches())
+		t.recent = append(t.recent, a)
 		t.resultCount += len(a.results) + 1
 		for t.resultCount > recentResults && len(t.recent) > 1 {
 			t.unknownUpTo = t.recent[0].index

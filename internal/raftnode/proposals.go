@@ -36,7 +36,7 @@ func (q *proposals) bytes() int { return q.small.bytes + q.large.bytes }
 
 func (q *proposals) add(p *proposal) {
 	p.queued = true
-	if p.cmd.Kind == fsm.KindAppend {
+	if p.cmd.Kind.OfPartition() {
 		if q.partitions == nil {
 			q.partitions = make(map[fsm.TP]queuedBatches)
 		}
@@ -84,7 +84,7 @@ func (q *proposalQueue) compact() {
 // noteRemoved marks a proposal as no longer queued.
 func (q *proposals) noteRemoved(p *proposal) {
 	p.queued = false
-	if p.cmd.Kind != fsm.KindAppend {
+	if !p.cmd.Kind.OfPartition() {
 		return
 	}
 	if same := q.partitions[p.tp]; same.count > 1 {
@@ -143,7 +143,7 @@ func (q *proposals) nextControl(entryBytes int) []*proposal {
 	size := 0
 	q.small.items = slices.DeleteFunc(q.small.items, func(p *proposal) bool {
 		s := p.cmd.Size()
-		if p.cmd.Kind == fsm.KindAppend || p.cmd.Kind.OfConsumerGroup() || len(batch) > 0 && size+s > entryBytes {
+		if p.cmd.Kind.OfPartition() || p.cmd.Kind.OfConsumerGroup() || len(batch) > 0 && size+s > entryBytes {
 			return false
 		}
 		size += s

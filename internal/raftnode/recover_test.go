@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 )
 
 // wantStopAfterRecovery waits until a node of the old cluster stops, and a recovered one names it.
@@ -62,9 +63,14 @@ func TestRecoverFromLostQuorum(t *testing.T) {
 			}
 			results <- r
 		})
-		if r := <-results; r.Verdict != fsm.Appended || r.Epoch != 1 || r.Sequence != 0 || r.BaseOffset != end {
+		if r := <-results; r.Verdict != fsm.Appended || r.BaseOffset != end {
 			t.Fatalf("the first batch after the recovery: %+v", r)
 		}
+		g.Read(func(s *fsm.Group) {
+			if last := s.Partitions[loadTP].LastBatch; last.Base != end || last.Stamp() != partlog.EpochStart(1) {
+				t.Errorf("it is stored as %+v", last)
+			}
+		})
 		newLogReader(t, g).compareState()
 
 		// an old node comes back

@@ -102,15 +102,13 @@ func (b *simBroker) replay(ctx context.Context, log *machine, state *fsm.Group) 
 		if data == nil {
 			continue // an entry of Raft's own
 		}
-		results, err := state.Apply(next, data)
+		entry, err := state.Apply(next, data)
 		if err != nil {
 			b.w.faultf("node %d: %v", b.id, err)
 			return false
 		}
-		for _, r := range results {
-			if r.Kind == fsm.KindAppend && r.Verdict == fsm.Appended {
-				b.put(r.BaseOffset, simNumber(r.Batch))
-			}
+		for _, it := range entry.Items {
+			b.put(it.Base, simNumber(it.Batch))
 		}
 		b.maybeTrust(log, next, state)
 	}

@@ -127,7 +127,7 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 		return nil, errors.New("no such group")
 	}
 	_, cmds, err := fsm.DecodeEntry(payload[4:])
-	if err != nil || len(cmds) != 1 || cmds[0].Kind == fsm.KindAppend {
+	if err != nil || len(cmds) != 1 || cmds[0].Kind.OfPartition() {
 		return nil, errors.New("a submit carries one control command")
 	}
 	r, err := g.proposeAndWait(ctx, cmds[0])

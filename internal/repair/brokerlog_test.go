@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -49,7 +50,7 @@ func (p *partLog) append(raw []byte) error {
 		return errors.Join(fmt.Errorf("%d of %d records in their place", n, b.Count()), err)
 	}
 	binary.BigEndian.PutUint64(b, uint64(p.end))
-	p.pid, p.epoch, p.seq = b.ProducerID(), b.ProducerEpoch(), stamp.Of(b).After(int64(n)).Sequence
+	p.pid, p.epoch, p.seq = b.ProducerID(), b.ProducerEpoch(), (b.BaseSequence()+n)&math.MaxInt32
 	p.batches = append(p.batches, b)
 	p.end += int64(n)
 	return nil
@@ -64,7 +65,7 @@ func (p *partLog) Range(_ context.Context, _ string, _ int32, from, to int64, ma
 	}
 	var out []byte
 	for _, b := range p.batches {
-		if stamp.LastOffset(b) < from || b.BaseOffset() >= to {
+		if partlog.LastOffset(b) < from || b.BaseOffset() >= to {
 			continue
 		}
 		if len(out) > 0 && len(out)+len(b) > int(maxBytes) {
@@ -91,7 +92,7 @@ func (p *partLog) DeleteRecords(_ context.Context, _ string, _ int32, offset int
 		return 0, broker.ErrPolicy
 	}
 	p.start = max(p.start, offset)
-	p.batches = slices.DeleteFunc(p.batches, func(b kafkawire.Batch) bool { return stamp.LastOffset(b) < p.start })
+	p.batches = slices.DeleteFunc(p.batches, func(b kafkawire.Batch) bool { return partlog.LastOffset(b) < p.start })
 	return p.start, nil
 }
 
@@ -106,9 +107,9 @@ func (p *partLog) last() kafkawire.Batch {
 func (p *partLog) copyOf(end int64) *partLog {
 	c := &partLog{start: p.start}
 	for _, b := range p.batches {
-		if stamp.LastOffset(b) < end {
+		if partlog.LastOffset(b) < end {
 			c.batches = append(c.batches, b)
-			c.end, c.pid, c.epoch, c.seq = stamp.LastOffset(b)+1, b.ProducerID(), b.ProducerEpoch(), stamp.Of(b).After(int64(b.LastOffsetDelta())+1).Sequence
+			c.end, c.pid, c.epoch, c.seq = partlog.LastOffset(b)+1, b.ProducerID(), b.ProducerEpoch(), partlog.Of(b).After().Next.Sequence
 		}
 	}
 	return c
@@ -186,7 +187,7 @@ func (p *partLog) records(t *testing.T) map[int64]string {
 		if b.BaseOffset() < next {
 			t.Fatalf("the batch at %d comes below %d", b.BaseOffset(), next)
 		}
-		next = stamp.LastOffset(b) + 1
+		next = partlog.LastOffset(b) + 1
 		if b.IsFiller() {
 			continue
 		}

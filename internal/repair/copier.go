@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -95,7 +95,7 @@ func (c *Copier) Fill(ctx context.Context, p CopyTarget, from int64, last kafkaw
 }
 
 func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
-	if last != nil && stamp.LastOffset(last)+1 != from {
+	if last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // a batch made here, without its offset
 	}
 	r := &copyRun{c: c, p: p, want: want, push: push, last: last}
@@ -105,17 +105,17 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 		return err
 	}
 	backoff := minCopyPause
-	for r.at.pos < want.NextOffset {
-		before := r.at.pos
+	for r.at.Offset < want.NextOffset {
+		before := r.at.Offset
 		problem, err := r.tryPeers(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil:
 			return err
-		case r.at.pos >= want.NextOffset:
+		case r.at.Offset >= want.NextOffset:
 			return nil
-		case r.at.pos > before:
+		case r.at.Offset > before:
 			backoff = minCopyPause
 		}
 		r.showPeer(-1, problem)
@@ -150,10 +150,10 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = "no other node says that it holds all of the partition"
 	asked, against := 0, 0
 	for _, node := range r.c.cfg.Peers.Complete(r.p.TP()) {
-		if ctx.Err() != nil || r.at.pos >= r.want.NextOffset {
+		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
 		}
-		before := r.at.pos
+		before := r.at.Offset
 		err := r.copyFrom(ctx, node)
 		var quarantine *QuarantineError
 		var bad *badPeerLog
@@ -175,12 +175,12 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		}
 		asked++
 		problem = fmt.Sprintf("node %d: %v", node, err)
-		if r.at.pos > before {
+		if r.at.Offset > before {
 			against = -1 // the peer's log continued the local one
 		}
 	}
 	if asked > 0 && against == asked {
-		return "", Quarantinef("no other node's broker holds what this one holds below offset %d", r.at.pos)
+		return "", Quarantinef("no other node's broker holds what this one holds below offset %d", r.at.Offset)
 	}
 	return problem, nil
 }
@@ -203,7 +203,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
 	}
-	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.pos}
+	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.Offset}
 	return s.run(ctx)
 }
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -58,7 +58,7 @@ func TestCopyContinuesTheBrokersLog(t *testing.T) {
 	w.many(50)
 	w.peer(2)
 	for _, i := range []int{1, 17, 44, 49} {
-		w.local.become(w.full, stamp.LastOffset(w.full.batches[i])+1)
+		w.local.become(w.full, partlog.LastOffset(w.full.batches[i])+1)
 		if err := w.fill(copyContext(t)); err != nil {
 			t.Fatalf("from batch %d: %v", i, err)
 		}

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -21,27 +20,25 @@ type copyRun struct {
 	push func(base int64, b kafkawire.Batch) error
 	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
 
-	at        logPoint      // after the last pushed batch
-	hashPoint fsm.HashPoint // the newest one at or below at.pos; at.hash continues it
-	proved    bool          // everything between hashPoint and at.pos is known to be right
+	at        logPoint          // after the last pushed batch
+	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
+	proved    bool              // everything between hashPoint and at.Offset is known to be right
 
 	shown PartitionCopy // guarded by c.mu
 }
 
-// logPoint is an offset in a log, and what the next batch must have.
+// logPoint is a position in a copy.
 type logPoint struct {
-	pos      int64
-	next     stamp.Stamp
-	hash     uint64 // of the log below pos, if anchored
-	anchored bool
+	partlog.Position
+	anchored bool // its hash began at a hash point
 }
 
 // anchor computes the hash of the log where the copy begins, from the hash point before it and
 // the local broker's batches after that.
 func (r *copyRun) anchor(ctx context.Context, from int64) error {
-	r.at = logPoint{pos: from}
+	r.at = logPoint{Position: partlog.Position{Offset: from}}
 	if r.last != nil && r.last.Count() > 0 {
-		r.at.next = stamp.Of(r.last).After(int64(r.last.LastOffsetDelta()) + 1)
+		r.at.Next = partlog.Of(r.last).After().Next
 	}
 	if r.p.Compacted() {
 		return nil // no hash describes a compacted log
@@ -58,15 +55,15 @@ func (r *copyRun) anchor(ctx context.Context, from int64) error {
 	case err != nil:
 		return err
 	}
-	r.at.hash, r.at.anchored, r.proved = h, true, r.hashPoint.Offset == from
+	r.at.Hash, r.at.anchored, r.proved = h, true, r.hashPoint.Offset == from
 	return nil
 }
 
 // localHash computes the hash up to an offset from the local broker's batches after hashPoint.
 func (r *copyRun) localHash(ctx context.Context, to int64) (uint64, error) {
-	ch := chain{topic: r.p.TP().Topic, pos: r.hashPoint.Offset, hash: r.hashPoint.Hash}
-	for ch.pos < to {
-		raw, err := r.localRange(ctx, ch.pos, to)
+	ch := r.fromHashPoint()
+	for ch.Offset < to {
+		raw, err := r.localRange(ctx, ch.Offset, to)
 		if err != nil {
 			return 0, err
 		}
@@ -77,7 +74,7 @@ func (r *copyRun) localHash(ctx context.Context, to int64) (uint64, error) {
 			return 0, Quarantinef("the broker's log: %v", err)
 		}
 	}
-	return ch.hash, nil
+	return ch.Hash, nil
 }
 
 // localRange reads the local broker's log from an offset on. If the log ends before to, that is
@@ -113,50 +110,45 @@ const emptyReads = 5
 // chain hashes the batches of a log without holes.
 type chain struct {
 	topic uint64
-	pos   int64
-	hash  uint64
+	partlog.Position
+}
+
+func (r *copyRun) fromHashPoint() chain {
+	return chain{r.p.TP().Topic, partlog.Position{Offset: r.hashPoint.Offset, Hash: r.hashPoint.Hash}}
 }
 
 // add continues the hash with the batches in raw, up to offset to.
 func (ch *chain) add(raw []byte, to int64) error {
-	for len(raw) > 0 && ch.pos < to {
+	for len(raw) > 0 && ch.Offset < to {
 		b, rest, err := kafkawire.ParseBatch(raw)
-		if err == nil {
-			err = checkBatch(ch.topic, b)
-		}
 		if err != nil {
 			return err
 		}
-		if !stamp.IsComplete(b) || b.BaseOffset() != ch.pos || stamp.LastOffset(b) >= to {
-			return badPeerLogf("the batch at offset %d+%d has missing records or is misplaced, between offsets %d and %d",
-				b.BaseOffset(), b.LastOffsetDelta(), ch.pos, to)
+		it, err := readItem(ch.topic, b)
+		if err != nil {
+			return err
 		}
-		ch.hash = fsm.ChainHash(ch.hash, ch.pos, len(b), b.CRC())
-		ch.pos = stamp.LastOffset(b) + 1
-		raw = rest
+		if !partlog.IsComplete(b) || it.Base != ch.Offset || it.End() > to {
+			return badPeerLogf("the batch at offset %d+%d has missing records or is misplaced, between offsets %d and %d",
+				b.BaseOffset(), b.LastOffsetDelta(), ch.Offset, to)
+		}
+		ch.Position, raw = ch.Advance(it), rest
 	}
 	return nil
 }
 
-// checkBatch checks everything that one batch shows by itself.
-func checkBatch(topic uint64, b kafkawire.Batch) error {
-	switch {
-	case !b.ChecksumOK():
-		return badPeerLogf("the batch at offset %d does not have the checksum that it names", b.BaseOffset())
-	case stamp.Foreign(topic, b) != "":
-		return badPeerLogf("the batch at offset %d %s", b.BaseOffset(), stamp.Foreign(topic, b))
-	case b.IsControl() || b.IsTransactional():
-		return badPeerLogf("the batch at offset %d belongs to a transaction", b.BaseOffset())
-	case b.BaseOffset() < 0 || b.LastOffsetDelta() < 0 || b.BaseOffset() > math.MaxInt64-1-int64(b.LastOffsetDelta()),
-		b.Count() < 0 || int64(b.Count()) > int64(b.LastOffsetDelta())+1, b.BaseSequence() < 0 || b.ProducerEpoch() < 0:
-		return badPeerLogf("the header of the batch at offset %d contradicts itself", b.BaseOffset())
+// readItem blames the log for a batch that is none of its items.
+func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
+	it, err := partlog.Read(topic, b)
+	if err != nil {
+		return it, badPeerLogf("%v", err)
 	}
-	return nil
+	return it, nil
 }
 
 // compareLast compares the local broker's last batch with a peer's, if nothing was copied yet.
 func (r *copyRun) compareLast(ctx context.Context, node int32) error {
-	if r.last == nil || r.p.Compacted() || r.at.pos != r.shown.From || r.last.IsFiller() {
+	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() {
 		return nil
 	}
 	answer, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
@@ -171,7 +163,7 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	}
 	theirs, _, err := kafkawire.ParseBatch(answer.batches)
 	if err == nil {
-		err = checkBatch(r.p.TP().Topic, theirs)
+		_, err = readItem(r.p.TP().Topic, theirs)
 	}
 	if err != nil {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
@@ -181,39 +173,39 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 		return nil
 	}
 	for _, cp := range r.want.HashPoints {
-		if cp.Offset >= r.at.pos {
+		if cp.Offset >= r.at.Offset {
 			return r.findFault(ctx, node, cp)
 		}
 	}
-	return r.findFault(ctx, node, fsm.HashPoint{Offset: r.want.NextOffset, Hash: r.want.Hash})
+	return r.findFault(ctx, node, r.want.End().Point())
 }
 
 // findFault is called if the local log, continued with a peer's batches, misses the hash at a
 // hash point. It reads the peer's own log up to there to find out which of the two is wrong.
-func (r *copyRun) findFault(ctx context.Context, node int32, to fsm.HashPoint) error {
+func (r *copyRun) findFault(ctx context.Context, node int32, to partlog.HashPoint) error {
 	if !r.at.anchored {
 		return errUndecided
 	}
 	if r.proved {
 		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
 	}
-	ch := chain{topic: r.p.TP().Topic, pos: r.hashPoint.Offset, hash: r.hashPoint.Hash}
-	for ch.pos < to.Offset {
-		answer, err := r.ask(ctx, node, ch.pos, copyBytes)
+	ch := r.fromHashPoint()
+	for ch.Offset < to.Offset {
+		answer, err := r.ask(ctx, node, ch.Offset, copyBytes)
 		switch {
 		case err != nil:
 			return err
 		case answer.status == copyBelowStart:
 			return errUndecided
 		case len(answer.batches) == 0:
-			return fmt.Errorf("its log ends at offset %d", ch.pos)
+			return fmt.Errorf("its log ends at offset %d", ch.Offset)
 		}
 		if err := ch.add(answer.batches, to.Offset); err != nil {
 			return err
 		}
 	}
-	if ch.hash != to.Hash {
+	if ch.Hash != to.Hash {
 		return badPeerLogf("its log up to offset %d has another hash than what was committed", to.Offset)
 	}
-	return Quarantinef("the broker's log between offsets %d and %d is not what was committed, and that of node %d is", r.hashPoint.Offset, r.at.pos, node)
+	return Quarantinef("the broker's log between offsets %d and %d is not what was committed, and that of node %d is", r.hashPoint.Offset, r.at.Offset, node)
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -64,19 +64,19 @@ func TestLogStartIsFoundAfterManyFillers(t *testing.T) {
 	w.commit(3, 10)
 	for _, n := range []int{0, 1, 2, 3, 50, 51} {
 		w.local.empty()
-		pid, next := w.full.pid, stamp.New(0, 0)
+		pid, next := w.full.pid, partlog.EpochStart(0)
 		for range n {
 			if err := w.local.append(kafkawire.AppendFiller(nil, 100, pid, next.Epoch, next.Sequence)); err != nil {
 				t.Fatal(err)
 			}
-			next = next.After(100)
+			next.Sequence += 100
 		}
 		for i := range 7 {
 			b := slices.Clone([]byte(kafkawire.Stamp(nil, w.full.batches[0], pid, 0, next.Sequence)))
 			if err := w.local.append(b); err != nil {
 				t.Fatalf("%d fillers, batch %d: %v", n, i, err)
 			}
-			next = next.After(3)
+			next.Sequence += 3
 		}
 		reads := w.local.reads
 		start, err := w.c.RestoreLogStart(t.Context(), w.p, 0, 0, w.local.end)
@@ -205,7 +205,7 @@ func TestCopyOfACompactedLogEndsWhereItShould(t *testing.T) {
 	}
 	second := w.local.copyOf(w.local.end)
 	i := slices.IndexFunc(second.batches, func(b kafkawire.Batch) bool {
-		return b.BaseOffset() < want.NextOffset && stamp.LastOffset(b) >= want.NextOffset
+		return b.BaseOffset() < want.NextOffset && partlog.LastOffset(b) >= want.NextOffset
 	})
 	if i < 0 || !second.batches[i].IsFiller() {
 		t.Fatal("no filler stands across the end: the test shows nothing")

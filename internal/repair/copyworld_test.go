@@ -81,14 +81,14 @@ func produced(b kafkawire.Batch) []byte {
 	return raw
 }
 
-func (w *copyWorld) apply(cmd fsm.Command) fsm.Result {
+func (w *copyWorld) apply(cmd fsm.Command) fsm.Applied {
 	w.t.Helper()
 	w.index++
-	results, err := w.group.Apply(w.index, fsm.EncodeEntry(1, []fsm.Command{cmd}))
+	applied, err := w.group.Apply(w.index, fsm.EncodeEntry(1, []fsm.Command{cmd}))
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return results[0]
+	return applied
 }
 
 // noise has the bytes of record values.
@@ -119,12 +119,21 @@ func (w *copyWorld) commit(count int32, size int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r := w.apply(fsm.AppendCommand(copyTP, batch))
-	if r.Verdict != fsm.Appended {
-		w.t.Fatalf("not appended: %+v", r)
+	w.store(fsm.AppendCommand(copyTP, batch))
+}
+
+// store commits a command, and gives its items to the complete log.
+func (w *copyWorld) store(cmd fsm.Command) {
+	w.t.Helper()
+	a := w.apply(cmd)
+	if a.Answers[0].Verdict == fsm.Rejected {
+		w.t.Fatalf("rejected: %+v", a.Answers[0])
 	}
-	if err := w.full.append(kafkawire.Stamp(nil, r.Batch, fsm.ApplierProducerID(copyTP.Topic), r.Epoch, r.Sequence)); err != nil {
-		w.t.Fatal(err)
+	for _, it := range a.Items {
+		head, body := it.Wire(copyTP.Topic)
+		if err := w.full.append(slices.Concat(head[:], body)); err != nil {
+			w.t.Fatal(err)
+		}
 	}
 }
 

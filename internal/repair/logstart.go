@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -78,7 +78,7 @@ func (c *Copier) firstRecord(ctx context.Context, p Partition, start, end int64)
 		b, _, err := kafkawire.ParseBatch(raw)
 		switch {
 		case err == nil && b.IsFiller():
-			lo = min(stamp.LastOffset(b)+1, end)
+			lo = min(partlog.LastOffset(b)+1, end)
 		case err == nil:
 			hi = min(mid, b.BaseOffset())
 		default:

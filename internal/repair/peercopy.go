@@ -4,8 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"lockstep/fsm"
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -14,7 +13,7 @@ type peerCopy struct {
 	r       *copyRun
 	node    int32
 	at      logPoint // after the last held batch
-	nextAsk int64    // offset of the next request, at or above at.pos
+	nextAsk int64    // offset of the next request, at or above at.Offset
 	hole    bool     // the peer's log begins at nextAsk and has nothing below it
 
 	held  []heldBatch
@@ -22,15 +21,14 @@ type peerCopy struct {
 }
 
 type heldBatch struct {
-	base  int64
-	raw   kafkawire.Batch
+	partlog.Item
 	after logPoint
 }
 
 // run takes batches from the peer until the copy is complete.
 func (s *peerCopy) run(ctx context.Context) error {
 	end := s.r.want.NextOffset
-	for s.at.pos < end && s.nextAsk < end {
+	for s.at.Offset < end && s.nextAsk < end {
 		answer, err := s.r.ask(ctx, s.node, s.nextAsk, copyBytes)
 		if err != nil {
 			return err
@@ -64,21 +62,22 @@ func (s *peerCopy) takeAll(ctx context.Context, raw []byte) error {
 		if err != nil {
 			return badPeerLogf("the bytes at offset %d are no batch: %v", s.nextAsk, err)
 		}
-		if err := checkBatch(s.r.p.TP().Topic, b); err != nil {
+		it, err := readItem(s.r.p.TP().Topic, b)
+		if err != nil {
 			return err
 		}
 		if b.BaseOffset() >= s.r.want.NextOffset {
 			s.nextAsk = s.r.want.NextOffset
 			return nil
 		}
-		behind := stamp.LastOffset(b) + 1
+		behind := it.End()
 		if behind <= s.nextAsk {
 			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), s.nextAsk)
 		}
 		if s.r.p.Compacted() {
-			err = s.takeSurvivors(ctx, b)
+			err = s.takeSurvivors(ctx, it)
 		} else {
-			err = s.take(ctx, b)
+			err = s.take(ctx, it)
 		}
 		if err != nil {
 			return err
@@ -90,65 +89,59 @@ func (s *peerCopy) takeAll(ctx context.Context, raw []byte) error {
 }
 
 // take takes one batch of a log without holes.
-func (s *peerCopy) take(ctx context.Context, b kafkawire.Batch) error {
-	switch base := b.BaseOffset(); {
-	case !stamp.IsComplete(b) || stamp.LastOffset(b) >= s.r.want.NextOffset:
+func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
+	b := it.Batch
+	switch base := it.Base; {
+	case !partlog.IsComplete(b) || it.End() > s.r.want.NextOffset:
 		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), s.r.want.NextOffset)
-	case base < s.at.pos || base > s.at.pos && !s.hole:
-		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.pos)
+	case base < s.at.Offset || base > s.at.Offset && !s.hole:
+		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.Offset)
 	}
 	s.hole = false
-	if err := s.advanceTo(ctx, b.BaseOffset(), stamp.Of(b)); err != nil {
+	if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
 		return err
 	}
-	s.hold(b)
+	s.hold(it)
 	for _, cp := range s.r.want.HashPoints {
 		switch {
-		case cp.Offset == s.at.pos:
+		case cp.Offset == s.at.Offset:
 			return s.compareHash(ctx, cp)
-		case cp.Offset > b.BaseOffset() && cp.Offset < s.at.pos:
+		case cp.Offset > b.BaseOffset() && cp.Offset < s.at.Offset:
 			return badPeerLogf("the batch at offset %d+%d passes over offset %d, where one ends", b.BaseOffset(), b.LastOffsetDelta(), cp.Offset)
 		}
 	}
-	if s.bytes > heldBytes && s.at.pos < s.r.want.NextOffset {
+	if s.bytes > heldBytes && s.at.Offset < s.r.want.NextOffset {
 		s.r.proved = false
 		return s.flush()
 	}
 	return nil
 }
 
-// advanceTo prepares for a batch with stamp p at offset base. It fills the gap before it, and
-// checks that the batch continues the sequence or begins a later epoch.
-func (s *peerCopy) advanceTo(ctx context.Context, base int64, p stamp.Stamp) error {
-	if err := s.gap(ctx, base, p); err != nil {
+// advanceTo prepares for an item that begins at a position. It fills the gap before it, and
+// checks that the item may come next.
+func (s *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
+	if err := s.gap(ctx, to); err != nil {
 		return err
 	}
-	was := s.at.next
-	switch {
-	case !was.Known, p == was, p.Epoch > was.Epoch && p.Sequence == 0:
-		return nil
+	if err := s.at.Admits(to.Next); err != nil {
+		return badPeerLogf("the batch at offset %d %v", s.at.Offset, err)
 	}
-	return badPeerLogf("at offset %d it has epoch %d sequence %d behind epoch %d sequence %d", s.at.pos, p.Epoch, p.Sequence, was.Epoch, was.Sequence)
+	return nil
 }
 
-// hold appends a complete batch to the held ones.
-func (s *peerCopy) hold(b kafkawire.Batch) {
-	s.at.next = stamp.Of(b).After(int64(b.Count()))
-	if s.at.anchored {
-		s.at.hash = fsm.ChainHash(s.at.hash, s.at.pos, len(b), b.CRC())
-	}
-	base := s.at.pos
-	s.at.pos += int64(b.Count())
-	s.held = append(s.held, heldBatch{base, b, s.at})
-	s.bytes += int64(len(b))
+// hold appends a complete item, which begins at s.at, to the held ones.
+func (s *peerCopy) hold(it partlog.Item) {
+	s.at.Position = s.at.Advance(it)
+	s.held = append(s.held, heldBatch{it, s.at})
+	s.bytes += int64(it.Length)
 }
 
 // compareHash compares the hash with a hash point, or begins it there.
-func (s *peerCopy) compareHash(ctx context.Context, cp fsm.HashPoint) error {
-	if s.at.anchored && s.at.hash != cp.Hash {
+func (s *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error {
+	if s.at.anchored && s.at.Hash != cp.Hash {
 		return s.r.findFault(ctx, s.node, cp)
 	}
-	s.at.hash, s.at.anchored = cp.Hash, true
+	s.at.Hash, s.at.anchored = cp.Hash, true
 	if err := s.flush(); err != nil {
 		return err
 	}
@@ -161,11 +154,11 @@ func (s *peerCopy) compareHash(ctx context.Context, cp fsm.HashPoint) error {
 func (s *peerCopy) flush() error {
 	for i := range s.held {
 		h := &s.held[i]
-		if err := s.r.push(h.base, h.raw); err != nil {
+		if err := s.r.push(h.Base, h.Batch); err != nil {
 			return &pushError{err}
 		}
 		s.r.at = h.after
-		s.r.showAt(h.after.pos)
+		s.r.showAt(h.after.Offset)
 	}
 	clear(s.held)
 	s.held, s.bytes = s.held[:0], 0
@@ -175,19 +168,18 @@ func (s *peerCopy) flush() error {
 // finish compares the end of the copy with the committed log, and pushes the rest.
 func (s *peerCopy) finish(ctx context.Context) error {
 	w := s.r.want
-	if err := s.gap(ctx, w.NextOffset, stamp.New(w.Epoch, w.Sequence)); err != nil {
+	if err := s.gap(ctx, w.End()); err != nil {
 		return err
 	}
 	if s.r.p.Compacted() {
 		return s.flush()
 	}
-	if s.at.anchored && s.at.hash != w.Hash {
-		return s.r.findFault(ctx, s.node, fsm.HashPoint{Offset: w.NextOffset, Hash: w.Hash})
+	if s.at.anchored && s.at.Hash != w.Hash {
+		return s.r.findFault(ctx, s.node, w.End().Point())
 	}
-	if n := len(s.held); n > 0 && w.LastBatch.Count > 0 && !s.held[n-1].raw.IsFiller() {
-		base, b := s.held[n-1].base, s.held[n-1].raw
-		if got := (fsm.StoredBatch{Base: base, Count: b.Count(), CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}); got != w.LastBatch {
-			return badPeerLogf("its last batch, at offset %d+%d, is not the one committed at %d+%d", base, b.Count(), w.LastBatch.Base, w.LastBatch.Count)
+	if n := len(s.held); n > 0 && w.LastBatch.Count > 0 && s.held[n-1].Kind.Committed() {
+		if got := s.held[n-1].Header; got != w.LastBatch {
+			return badPeerLogf("its last batch, at offset %d+%d, is not the one committed at %d+%d", got.Base, got.Count, w.LastBatch.Base, w.LastBatch.Count)
 		}
 	}
 	return s.flush()

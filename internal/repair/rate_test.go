@@ -124,8 +124,8 @@ func FuzzCopyFromAPeer(f *testing.F) {
 		w.p.compacted.Store(compacted)
 		r := &copyRun{c: w.c, p: w.p, want: w.want(), push: func(int64, kafkawire.Batch) error { return nil }}
 		s := &peerCopy{r: r}
-		if err := s.takeAll(t.Context(), raw); err == nil && s.at.pos > w.want().NextOffset {
-			t.Fatalf("took up to %d", s.at.pos)
+		if err := s.takeAll(t.Context(), raw); err == nil && s.at.Offset > w.want().NextOffset {
+			t.Fatalf("took up to %d", s.at.Offset)
 		}
 	})
 }

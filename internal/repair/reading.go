@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -32,28 +32,25 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 	return &finding{cause: cause, offset: offset, text: fmt.Sprintf(format, args...), confirmations: confirmations}
 }
 
-// reading is one read of a partition's log, from its start on. Everything below pos was
+// reading is one read of a partition's log, from its start on. Everything below its position was
 // checked.
 type reading struct {
 	began time.Time
-	first bool // nothing was read yet
-	pos   int64
+	first bool  // nothing was read yet
 	size  int64 // in bytes
+	partlog.Position
 
-	chained bool // chain is the hash of the log below pos
-	chain   uint64
+	chained bool  // the hash began with a committed one
 	anchor  int64 // below it the log has the committed hash; 0: unknown
-
-	next stamp.Stamp // what the next batch must continue
 }
 
 // newReading begins at a log's start. The hash begins with the empty log, or at the first hash
 // point.
 func newReading(start int64, want *fsm.Partition) *reading {
-	r := &reading{began: time.Now(), first: true, pos: start, chained: start == 0}
+	r := &reading{began: time.Now(), first: true, Position: partlog.Position{Offset: start}, chained: start == 0}
 	for _, c := range want.HashPoints {
 		if c.Offset == start {
-			r.chained, r.chain, r.anchor = true, c.Hash, start
+			r.chained, r.Hash, r.anchor = true, c.Hash, start
 		}
 	}
 	return r
@@ -65,68 +62,60 @@ func (r *reading) proved() int64 {
 	if r.chained {
 		return r.anchor
 	}
-	return r.pos
+	return r.Offset
 }
 
-// checkBatch checks the broker's batch at pos and moves pos after it. Batches at or above
+// checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
 // offset to are not checked yet.
 func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, compacted bool) *finding {
-	base, next := b.BaseOffset(), stamp.LastOffset(b)+1
+	base, next := b.BaseOffset(), partlog.LastOffset(b)+1
 	switch {
-	case b.LastOffsetDelta() < 0 || next <= r.pos:
-		return newFinding(CauseCorrupt, r.pos, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
+	case b.LastOffsetDelta() < 0 || next <= r.Offset:
+		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
 	case !b.ChecksumOK():
 		return newFinding(CauseCorrupt, base, "the batch there does not have its checksum, %08x", b.CRC())
-	case stamp.Foreign(tp.Topic, b) != "":
-		return newFinding(CauseForeign, base, "the batch there %s", stamp.Foreign(tp.Topic, b))
-	case base > r.pos && !compacted:
-		return newFinding(CauseDivergent, r.pos, "there is no batch: the next one is at offset %d", base)
-	case base < r.pos && !r.first && !compacted:
-		return newFinding(CauseDivergent, r.pos, "it lies inside a batch that begins at offset %d, behind one that ends there", base)
+	case partlog.Foreign(tp.Topic, b) != "":
+		return newFinding(CauseForeign, base, "the batch there %s", partlog.Foreign(tp.Topic, b))
+	case base > r.Offset && !compacted:
+		return newFinding(CauseDivergent, r.Offset, "there is no batch: the next one is at offset %d", base)
+	case base < r.Offset && !r.first && !compacted:
+		return newFinding(CauseDivergent, r.Offset, "it lies inside a batch that begins at offset %d, behind one that ends there", base)
 	case next > to:
 		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, no committed one does", next)
 	}
 	if !compacted {
-		if f := r.checkOrder(b, want, base, next); f != nil {
+		if f := r.checkOrder(partlog.Of(b), want); f != nil {
 			return f
 		}
 	} else {
 		r.chained = false
 	}
-	r.pos, r.first = next, false
+	r.Offset, r.first = next, false
 	return nil
 }
 
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
-func (r *reading) checkOrder(b kafkawire.Batch, want *fsm.Partition, base, next int64) *finding {
-	if b.IsFiller() {
+func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition) *finding {
+	if !it.Kind.Committed() {
 		// A copy filled offsets that its source had deleted.
-		r.chained, r.next = false, stamp.Stamp{}
-		return r.compareHash(want, base, next)
+		r.chained, r.Next = false, partlog.Stamp{}
+		return r.compareHash(want, it.Base, it.End())
 	}
-	seq, epoch := b.BaseSequence(), b.ProducerEpoch()
-	switch {
-	case !r.next.Known || r.first:
-	case epoch == r.next.Epoch && seq != r.next.Sequence:
-		return newFinding(CauseDivergent, base, "the batch there has sequence %d, the one before it ends at %d", seq, r.next.Sequence)
-	case epoch < r.next.Epoch || epoch > r.next.Epoch && seq != 0:
-		return newFinding(CauseDivergent, base, "the batch there has epoch %d and sequence %d, behind epoch %d", epoch, seq, r.next.Epoch)
+	if err := r.Admits(it.Stamp()); err != nil && !r.first {
+		return newFinding(CauseDivergent, it.Base, "the batch there %v", err)
 	}
-	count := b.LastOffsetDelta() + 1
-	r.next = stamp.Of(b).After(int64(count))
-	r.chain = fsm.ChainHash(r.chain, base, len(b), b.CRC())
-	if next == want.NextOffset && want.LastBatch.Count > 0 {
-		if w := want.LastBatch; base != w.Base || count != w.Count || b.CRC() != w.CRC || seq != w.Sequence || epoch != w.Epoch {
-			return newFinding(CauseDivergent, base, "the last batch there holds %d offsets with CRC %08x, committed are %d with CRC %08x at offset %d",
-				count, b.CRC(), w.Count, w.CRC, w.Base)
-		}
+	after := r.Advance(it)
+	r.Next, r.Hash = after.Next, after.Hash // the offset moves only if nothing is found
+	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w {
+		return newFinding(CauseDivergent, it.Base, "the last batch there holds %d offsets with CRC %08x, committed are %d with CRC %08x at offset %d",
+			it.Count, it.CRC, w.Count, w.CRC, w.Base)
 	}
-	return r.compareHash(want, base, next)
+	return r.compareHash(want, it.Base, it.End())
 }
 
 // compareHash compares the hash at the hash points and at the log end.
 func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
-	i, _ := slices.BinarySearchFunc(want.HashPoints, base+1, func(c fsm.HashPoint, at int64) int { return cmp.Compare(c.Offset, at) })
+	i, _ := slices.BinarySearchFunc(want.HashPoints, base+1, func(c partlog.HashPoint, at int64) int { return cmp.Compare(c.Offset, at) })
 	if i < len(want.HashPoints) && want.HashPoints[i].Offset < next {
 		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, a committed one begins at %d", next, want.HashPoints[i].Offset)
 	}
@@ -137,10 +126,10 @@ func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	switch {
 	case !ok:
 		return nil
-	case r.chained && r.chain != hash:
-		return newFinding(CauseDivergent, r.anchor, "something between there and offset %d is not what was committed: its hash is %016x, not %016x", next, r.chain, hash)
+	case r.chained && r.Hash != hash:
+		return newFinding(CauseDivergent, r.anchor, "something between there and offset %d is not what was committed: its hash is %016x, not %016x", next, r.Hash, hash)
 	}
-	r.chained, r.chain, r.anchor = true, hash, next
+	r.chained, r.Hash, r.anchor = true, hash, next
 	return nil
 }
 

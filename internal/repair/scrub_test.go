@@ -24,7 +24,7 @@ func newScrubWorld(t *testing.T) (*copyWorld, *Scrubber, *scrubbedLog) {
 // If retention deletes what the scrub is about to read, the scrub begins again at the log start.
 func TestScrubWhileRetentionPasses(t *testing.T) {
 	w, s, sl := newScrubWorld(t)
-	if more, err := s.step(t.Context(), sl, 1); err != nil || !more || sl.read.pos == 0 || sl.read.pos > 20 {
+	if more, err := s.step(t.Context(), sl, 1); err != nil || !more || sl.read.Offset == 0 || sl.read.Offset > 20 {
 		t.Fatalf("more %t, %v, %+v", more, err, sl.read)
 	}
 	if _, err := w.local.DeleteRecords(t.Context(), "", 0, 22); err != nil {

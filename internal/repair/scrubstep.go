@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -66,7 +66,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return true, s.countFinding(sl, f)
 	}
 	s.noteProgress(sl, to)
-	return sl.read != nil && sl.read.pos < to, nil
+	return sl.read != nil && sl.read.Offset < to, nil
 }
 
 // reset starts over with a log whose view changed.
@@ -79,7 +79,7 @@ func (s *Scrubber) reset(sl *scrubbedLog, view View) {
 
 // noteProgress updates the proof if the read has reached offset to.
 func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
-	if sl.read == nil || sl.read.pos < to {
+	if sl.read == nil || sl.read.Offset < to {
 		return
 	}
 	sl.suspicion, sl.timesFound = nil, 0
@@ -119,29 +119,29 @@ func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
 // readOn continues the read, up to offset to.
 func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partition, start, to, budget int64) (*finding, error) {
 	p := sl.p
-	if sl.read == nil || sl.read.pos < start {
+	if sl.read == nil || sl.read.Offset < start {
 		sl.read, sl.complete = newReading(start, want), sl.complete && sl.read != nil
 		if !sl.complete {
 			sl.begun = sl.read.began
 		}
 		sl.saved = *sl.read
 	}
-	for r := sl.read; r.pos < to && budget > 0; {
-		raw, logStart, err := s.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.pos, to, scrubBytes)
+	for r := sl.read; r.Offset < to && budget > 0; {
+		raw, logStart, err := s.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, r.Offset, to, scrubBytes)
 		var code *broker.CodeError
 		switch {
-		case errors.Is(err, broker.ErrNoBatch) && logStart > r.pos:
+		case errors.Is(err, broker.ErrNoBatch) && logStart > r.Offset:
 			// Retention deleted the batches, and the next step begins at the new log start. But
 			// a broker that keeps reporting the old one is at fault.
-			f := newFinding(CauseDivergent, r.pos, "there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
+			f := newFinding(CauseDivergent, r.Offset, "there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
 			f.confirmations = unreadable
 			return f, nil
 		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Compacted():
-			return newFinding(CauseDivergent, r.pos, "there is no batch, though the broker's log starts at %d and ends above", logStart), nil
+			return newFinding(CauseDivergent, r.Offset, "there is no batch, though the broker's log starts at %d and ends above", logStart), nil
 		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code:
-			return newFinding(CauseCorrupt, r.pos, "the batch there cannot be read: %v", err), nil
+			return newFinding(CauseCorrupt, r.Offset, "the batch there cannot be read: %v", err), nil
 		case code != nil && !code.Retriable() && !errors.Is(err, broker.ErrNoTopic):
-			f := newFinding(CauseCorrupt, r.pos, "the broker cannot read the batch there: %v", err)
+			f := newFinding(CauseCorrupt, r.Offset, "the broker cannot read the batch there: %v", err)
 			f.confirmations = unreadable
 			return f, nil
 		case err != nil:
@@ -155,21 +155,21 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		r.size += int64(len(raw))
 		s.countBytes(len(raw))
 		if len(raw) == 0 {
-			r.pos = to // compaction removed everything
+			r.Offset = to // compaction removed everything
 		}
 		for len(raw) > 0 {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
-				return newFinding(CauseCorrupt, r.pos, "the bytes there are no batch: %v", err), nil
+				return newFinding(CauseCorrupt, r.Offset, "the bytes there are no batch: %v", err), nil
 			}
-			if stamp.LastOffset(b) < r.pos && b.LastOffsetDelta() >= 0 && r.first {
+			if partlog.LastOffset(b) < r.Offset && b.LastOffsetDelta() >= 0 && r.first {
 				raw = rest // a whole batch below the log start
 				continue
 			}
 			if f := r.checkBatch(p.TP(), b, want, to, p.Compacted()); f != nil {
 				return f, nil
 			}
-			if !r.chained || r.anchor == r.pos {
+			if !r.chained || r.anchor == r.Offset {
 				sl.saved = *r
 			}
 			raw = rest
@@ -193,7 +193,7 @@ func (s *Scrubber) checkExcess(ctx context.Context, sl *scrubbedLog, end int64) 
 		return nil, fmt.Errorf("read the broker's log above the committed log: %w", err)
 	default:
 		if b, _, err := kafkawire.ParseBatch(p.AsCommitted(raw)); err == nil {
-			if diff := stamp.Foreign(p.TP().Topic, b); diff != "" {
+			if diff := partlog.Foreign(p.TP().Topic, b); diff != "" {
 				return newFinding(CauseForeign, b.BaseOffset(), "the batch there %s", diff), nil
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/stamp"
 	"lockstep/kafkawire"
 )
 
@@ -128,13 +128,13 @@ func (r *partitionSurvey) take(raw []byte) string {
 		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", r.pos, err)
 	case !b.ChecksumOK():
 		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
-	case b.IsControl() || b.IsTransactional():
+	case partlog.OfTransaction(b):
 		return fmt.Sprintf("has records of a transaction at offset %d: their markers cannot be copied", b.BaseOffset())
 	case len(b) > maxAdoptedBatch:
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
-	case stamp.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
+	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
 		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
-	case !r.compacted && (!stamp.IsComplete(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
+	case !r.compacted && (!partlog.IsComplete(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
 		return fmt.Sprintf("has holes at offset %d, though it is not compacted", r.pos)
 	}
 	if !r.compacted && r.spacing == 0 { // the first batch
@@ -144,15 +144,16 @@ func (r *partitionSurvey) take(raw []byte) string {
 		}
 	}
 	r.stamped = r.stamped || b.TimestampTypeAppend()
-	b, _, _ = kafkawire.ParseBatch(fsm.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
+	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
 	if b.TimestampTypeAppend() {
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
 	}
-	r.p.Hash = fsm.ChainHash(r.p.Hash, b.BaseOffset(), len(b), b.CRC())
-	r.pos, r.bytes = stamp.LastOffset(b)+1, r.bytes+int64(len(b))
-	r.p.Last = fsm.StoredBatch{}
-	if r.pos == r.p.End && stamp.IsComplete(b) {
-		r.p.Last = fsm.StoredBatch{Base: b.BaseOffset(), Count: b.Count(), CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}
+	it := partlog.Of(b)
+	after := partlog.Position{Offset: r.pos, Hash: r.p.Hash}.Advance(it)
+	r.pos, r.p.Hash, r.bytes = after.Offset, after.Hash, r.bytes+int64(it.Length)
+	r.p.Last = partlog.Header{}
+	if r.pos == r.p.End && partlog.IsComplete(b) {
+		r.p.Last = it.Header
 	}
 	if !r.compacted && r.bytes >= r.spacing {
 		r.addHashPoint()
@@ -178,7 +179,7 @@ func (r *partitionSurvey) addHashPoint() {
 		*c = kept
 		r.spacing *= 2
 	}
-	*c = append(*c, fsm.HashPoint{Offset: r.pos, Hash: r.p.Hash, Sequence: fsm.AdoptedSequence(r.pos)})
+	*c = append(*c, partlog.Position{Offset: r.pos, Next: partlog.Adopted(r.pos), Hash: r.p.Hash}.Point())
 }
 
 // SameLog reports whether two surveys under one topic id found the same records at the same

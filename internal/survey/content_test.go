@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/stamp"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -33,11 +33,11 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 			if why := r.take(raw); why != "" || !r.stamped {
 				t.Fatalf("codec %d: it %s; stamped by its broker: %t", codec, why, r.stamped)
 			}
-			copied := kafkawire.Batch(fsm.AsCommitted(1, 15, raw))
-			if !copied.ChecksumOK() || stamp.Foreign(1, copied) != "" || copied.TimestampTypeAppend() {
+			copied := kafkawire.Batch(partlog.AsCommitted(1, 15, raw))
+			if !copied.ChecksumOK() || partlog.Foreign(1, copied) != "" || copied.TimestampTypeAppend() {
 				t.Errorf("codec %d: the copied batch has attributes %#x, checksum ok: %t", codec, copied.Attributes(), copied.ChecksumOK())
 			}
-			hash = fsm.ChainHash(hash, copied.BaseOffset(), len(copied), copied.CRC())
+			hash = partlog.Position{Hash: hash}.Advance(partlog.Of(copied)).Hash
 			if kafkawire.ShowAppendTime(copied); !copied.TimestampTypeAppend() || copied.MaxTimestamp() != 1_700_000_077_000 {
 				t.Errorf("codec %d: a consumer of the copy sees attributes %#x and the time %d", codec, copied.Attributes(), copied.MaxTimestamp())
 			}
@@ -73,7 +73,7 @@ func TestSurveyHashPointsAreFewAndCoverTheLog(t *testing.T) {
 	m := fsm.NewGroup(1)
 	o := fsm.Open{CatalogIndex: 1, Topic: 1, Name: "t", Total: 1, Partitions: []int32{0}, Adopted: &fsm.Adopted{Partitions: []fsm.AdoptedPartition{r.p}}}
 	results, err := m.Apply(1, fsm.EncodeEntry(0, []fsm.Command{fsm.Control(fsm.KindOpenAdopted, o)}))
-	if err != nil || results[0].Verdict != fsm.Done {
+	if err != nil || results.Answers[0].Verdict != fsm.Done {
 		t.Errorf("the state machine does not take it: %+v, %v", results, err)
 	}
 }

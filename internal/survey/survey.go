@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 )
 
@@ -90,7 +90,8 @@ func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
 			return false, err
 		}
 		if last != nil {
-			return last.ProducerID() >= fsm.ApplierProducerBase, nil
+			_, ours := partlog.TopicOf(last)
+			return ours, nil
 		}
 	}
 	return false, nil

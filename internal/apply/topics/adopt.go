@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
-	"lockstep/internal/stamp"
 	"lockstep/internal/survey"
 	"lockstep/kafkawire"
 )
@@ -37,7 +37,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		if err != nil {
 			return true, err
 		}
-		discard = last == nil || stamp.Foreign(id, last) != ""
+		discard = last == nil || partlog.Foreign(id, last) != ""
 	}
 	switch {
 	case survey.IsHolder(want.Adopted, here):
@@ -94,7 +94,7 @@ func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, 
 		return b.UUID == info.UUID, nil
 	}
 	last, err := k.someLastBatch(ctx, info, first)
-	return last == nil || stamp.Foreign(want.Topic, last) == "", err
+	return last == nil || partlog.Foreign(want.Topic, last) == "", err
 }
 
 // someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/adopt"
 )
 
@@ -119,7 +120,7 @@ func (s *Server) asCommitted(topic string, partition int32) func(raw []byte) []b
 		if end == 0 {
 			return raw
 		}
-		return fsm.AsCommitted(id, end, raw)
+		return partlog.AsCommitted(id, end, raw)
 	}
 }
 

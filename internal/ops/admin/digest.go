@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -95,7 +96,7 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 	if err := lines.Encode(LogDigest{Start: start, End: end}); err != nil {
 		return // the client is gone
 	}
-	var chain uint64
+	var at partlog.Position
 	records := r.URL.Query().Get("records") == "true"
 	asCommitted := s.asCommitted(topic, int32(partition))
 	if start < end && r.URL.Query().Get("ends") != "true" {
@@ -107,11 +108,11 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 			if len(rest) > 0 {
 				return fmt.Errorf("unreadable batch: %d bytes follow the one at %d", len(rest), b.BaseOffset())
 			}
-			chain = fsm.ChainHash(chain, b.BaseOffset(), len(b), b.CRC())
+			at = at.Advance(partlog.Of(b))
 			d := BatchDigest{Base: b.BaseOffset(), Last: b.BaseOffset() + int64(b.LastOffsetDelta()), Count: b.Count(),
 				Length: len(b), CRC: b.CRC(), OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0}
 			if start == 0 {
-				d.Hash = hashText(chain)
+				d.Hash = hashText(at.Hash)
 			}
 			if records {
 				return survivors(b, d, func(d BatchDigest) error { return lines.Encode(d) })

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/ops/admin"
 )
 
@@ -113,8 +113,8 @@ func (p *Partition) overlap(logs []*log) error {
 			}
 		}
 	}
-	var chain uint64
-	defer func() { p.Digest = fmt.Sprintf("%016x", chain) }()
+	var chain partlog.Position
+	defer func() { p.Digest = fmt.Sprintf("%016x", chain.Hash) }()
 	for before := p.differences; ; {
 		at := lowest(logs, p.End)
 		if at == nil {
@@ -124,7 +124,7 @@ func (p *Partition) overlap(logs []*log) error {
 		if p.differences > before {
 			return nil
 		}
-		chain = fsm.ChainHash(chain, at.Base, at.Length, at.CRC)
+		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.Base, CRC: at.CRC}, Length: at.Length})
 		p.Batches++
 		p.reached(at.Last + 1)
 		for _, l := range here {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/view"
 )
@@ -78,7 +78,7 @@ func chain(batches []admin.BatchDigest) {
 	var h uint64
 	for i := range batches {
 		b := &batches[i]
-		h = fsm.ChainHash(h, b.Base, b.Length, b.CRC)
+		h = partlog.Position{Hash: h}.Advance(partlog.Item{Header: partlog.Header{Base: b.Base, CRC: b.CRC}, Length: b.Length}).Hash
 		b.Hash = fmt.Sprintf("%016x", h)
 	}
 }

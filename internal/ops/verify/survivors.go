@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 )
 
 // survivor is a record that compaction has kept.
@@ -34,13 +34,13 @@ func (p *Partition) survivors(logs []*log) error {
 		}
 		all = append(all, r)
 	}
-	var chain uint64
+	var chain partlog.Position
 	for p.differences == 0 {
 		at := lowestRecord(all, p.End)
 		if at == nil {
 			break
 		}
-		chain = fsm.ChainHash(chain, at.offset, 0, uint32(at.hash^at.hash>>32))
+		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.offset, CRC: uint32(at.hash ^ at.hash>>32)}})
 		for _, r := range all {
 			if r.has(at.offset) && r.records[0].hash != at.hash {
 				p.differ(at.offset, "%s", describeRecords(all, at.offset))
@@ -54,7 +54,7 @@ func (p *Partition) survivors(logs []*log) error {
 			}
 		}
 	}
-	p.Digest = fmt.Sprintf("%016x", chain)
+	p.Digest = fmt.Sprintf("%016x", chain.Hash)
 	for _, r := range all {
 		p.Batches = max(p.Batches, r.batches)
 	}

@@ -1,0 +1,87 @@
+package partlog
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"lockstep/kafkawire"
+)
+
+// producerBase is the lowest producer id of appliers. Clients' ids never reach it.
+const producerBase = int64(1) << 61
+
+// ProducerID returns the producer id that every node's applier uses for a topic. A topic that is
+// created again gets another one. Outside this package only tests may ask for it.
+func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
+
+// TopicOf returns the topic for which an applier wrote a batch, false if it was no applier.
+func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
+	if b.ProducerID() < producerBase {
+		return 0, false
+	}
+	return uint64(b.ProducerID() - producerBase), true
+}
+
+// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic.
+func Foreign(topic uint64, b kafkawire.Batch) string {
+	if pid := ProducerID(topic); b.ProducerID() != pid {
+		return fmt.Sprintf("was written by producer %d, not by lockstep (%d): something else writes to this broker", b.ProducerID(), pid)
+	}
+	return ""
+}
+
+// Stamp is the applier's epoch and sequence at an offset. The zero value is unknown.
+type Stamp struct {
+	Epoch    int16
+	Sequence int32
+	Known    bool
+}
+
+// EpochStart returns the first stamp of an epoch. A broker accepts a producer's new epoch only from
+// sequence 0 on (ProducerAppendInfo.checkSequence), and refuses the old epoch from then on.
+func EpochStart(epoch int16) Stamp { return Stamp{Epoch: epoch, Known: true} }
+
+// after returns the stamp n sequence numbers later, modulo 2^31.
+func (s Stamp) after(n int64) Stamp {
+	s.Sequence = int32((int64(s.Sequence) + n) & math.MaxInt32)
+	return s
+}
+
+// Adopted returns the stamp that counts for an offset of a log from before its adoption.
+func Adopted(offset int64) Stamp { return EpochStart(0).after(offset) }
+
+// AsCommitted returns batches of a broker's log as nodes compare them. Other producers
+// wrote the batches below end, before the topic was adopted: these get the applier's
+// identity, and the leader's mark if the broker set their timestamps. AsCommitted does not
+// change a batch that already has that identity, a batch with a wrong checksum, or anything
+// after a batch that cannot be parsed. It does not write to raw, but the result may alias
+// it.
+func AsCommitted(topic uint64, end int64, raw []byte) []byte {
+	copied := false
+	for at := 0; at < len(raw); {
+		b, _, err := kafkawire.ParseBatch(raw[at:])
+		if err != nil || b.BaseOffset() >= end {
+			break
+		}
+		if needsStamp(topic, end, b) {
+			if !copied {
+				raw, copied = slices.Clone(raw), true
+				b = kafkawire.Batch(raw[at : at+len(b)])
+			}
+			if s := Adopted(b.BaseOffset()); !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
+				kafkawire.StampInPlace(b, ProducerID(topic), s.Epoch, s.Sequence)
+			}
+		}
+		at += len(b)
+	}
+	return raw
+}
+
+func needsStamp(topic uint64, end int64, b kafkawire.Batch) bool {
+	if b.BaseOffset() < 0 || LastOffset(b) >= end || OfTransaction(b) {
+		return false
+	}
+	same := b.ProducerID() == ProducerID(topic) && Stamp{b.ProducerEpoch(), b.BaseSequence(), true} == Adopted(b.BaseOffset())
+	return !same && b.ChecksumOK()
+}

@@ -1,0 +1,146 @@
+// Package partlog owns the rule for what a partition's log holds: its items, who wrote them, and
+// how each moves the offset, the applier's sequence and the hash. The state machine and everything
+// that reads a broker's log walk it through this package, so that they cannot disagree.
+package partlog
+
+import (
+	"fmt"
+	"math"
+
+	"lockstep/kafkawire"
+)
+
+// Kind says what an item is. docs/development.md says how to add one.
+type Kind byte
+
+// The kinds of items.
+const (
+	Records Kind = iota // a batch of clients' records
+	Filler              // takes offsets that no record has, in one broker's copy
+
+	// Kinds is the number of kinds.
+	Kinds
+)
+
+// traits are what differs between the kinds.
+var traits = [Kinds]struct {
+	name      string
+	committed bool // the state machine emits it, so every broker has it and the hash covers it
+	sequenced bool // each of its offsets takes one of the applier's sequence numbers
+}{
+	Records: {name: "records", committed: true, sequenced: true},
+	Filler:  {name: "filler", sequenced: true},
+}
+
+func (k Kind) String() string { return traits[k].name }
+
+// Committed reports whether items of the kind come from the Raft log. The others stand in a copy
+// for what its source no longer had.
+func (k Kind) Committed() bool { return traits[k].committed }
+
+// Header identifies an item in a log. Every broker must have the same one. Its JSON is in the Raft log.
+type Header struct {
+	Base     int64
+	Count    int32 // how many offsets it takes
+	CRC      uint32
+	Sequence int32 // the applier's
+	Epoch    int16 // the applier's
+}
+
+// End returns the first offset after the item.
+func (h Header) End() int64 { return h.Base + int64(h.Count) }
+
+// Stamp returns the applier's epoch and sequence on the item.
+func (h Header) Stamp() Stamp { return Stamp{h.Epoch, h.Sequence, true} }
+
+// Item is what a log gains at once, and a broker stores as one batch.
+type Item struct {
+	Kind Kind
+	Header
+	Length int // in bytes, on a broker
+	// Batch has the records. Its own header may be the client's: see Wire. Raft may share it, so it
+	// is never modified. It is nil where only the header is known.
+	Batch kafkawire.Batch
+}
+
+// Of returns the item that a broker's batch says it is. It checks nothing: see Read.
+func Of(b kafkawire.Batch) Item {
+	it := Item{Length: len(b), Batch: b,
+		Header: Header{Base: b.BaseOffset(), Count: b.LastOffsetDelta() + 1, CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}}
+	if b.IsFiller() {
+		it.Kind = Filler
+	}
+	return it
+}
+
+// Read is Of for a batch that is not trusted. It checks everything that one batch shows by itself.
+func Read(topic uint64, b kafkawire.Batch) (Item, error) {
+	why := Foreign(topic, b)
+	switch {
+	case !b.ChecksumOK():
+		why = "does not have the checksum that it names"
+	case why != "":
+	case OfTransaction(b):
+		why = "belongs to a transaction"
+	case b.BaseOffset() < 0 || b.LastOffsetDelta() < 0 || b.LastOffsetDelta() == math.MaxInt32 || b.BaseOffset() > math.MaxInt64-1-int64(b.LastOffsetDelta()),
+		b.Count() < 0 || int64(b.Count()) > int64(b.LastOffsetDelta())+1, b.BaseSequence() < 0 || b.ProducerEpoch() < 0:
+		why = "has a header that contradicts itself"
+	default:
+		return Of(b), nil
+	}
+	return Item{}, fmt.Errorf("the batch at offset %d %s", b.BaseOffset(), why)
+}
+
+// OfTransaction reports whether a batch belongs to a transaction. No kind of item does.
+func OfTransaction(b kafkawire.Batch) bool { return b.IsTransactional() || b.IsControl() }
+
+// LastOffset returns the offset of a batch's last record.
+func LastOffset(b kafkawire.Batch) int64 { return b.BaseOffset() + int64(b.LastOffsetDelta()) }
+
+// deleteHorizon is an attribute that only brokers set, in batches that they compacted.
+const deleteHorizon = 0x40
+
+// IsComplete reports whether a batch has all of its records.
+func IsComplete(b kafkawire.Batch) bool {
+	return b.Count() == b.LastOffsetDelta()+1 && b.Attributes()&deleteHorizon == 0
+}
+
+// MaxRecordBytes limits the decompressed records of a stored batch. Admitted batches are smaller
+// (kafkawire.DefaultMaxDecompressedBytes, by default).
+const MaxRecordBytes = 1 << 30
+
+// At returns the position at an offset from the item's base to its end. It has no hash.
+func (it Item) At(offset int64) Position {
+	p := Position{Offset: offset, Next: it.Stamp()}
+	if traits[it.Kind].sequenced {
+		p.Next = p.Next.after(offset - it.Base)
+	}
+	return p
+}
+
+// After returns the position behind the item. It has no hash.
+func (it Item) After() Position { return it.At(it.End()) }
+
+// Wire returns the item as every broker is sent it: a header with the applier's identity, and the
+// shared records.
+func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []byte) {
+	return kafkawire.StampHead(it.Batch, ProducerID(topic), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
+}
+
+// Differs describes how an item on a broker differs from this one, "" if it does not. Compaction
+// removes records (LogCleaner), and a copy of a compacted log has batches of its own. So in a
+// compacted log only the end and its sequence must match.
+func (it Item) Differs(got Item, compacted bool) string {
+	mine, theirs := it.After(), got.After()
+	switch {
+	case compacted && theirs.Offset == mine.Offset && (theirs.Next == mine.Next || got.Epoch != it.Epoch):
+		return ""
+	case got.Base != it.Base || got.Count != it.Count:
+		return fmt.Sprintf("holds offsets %d+%d, committed are %d+%d", got.Base, got.Count, it.Base, it.Count)
+	case got.Sequence != it.Sequence:
+		return fmt.Sprintf("has sequence %d, committed is %d", got.Sequence, it.Sequence)
+	case got.CRC != it.CRC:
+		return fmt.Sprintf("has CRC %08x, committed is %08x", got.CRC, it.CRC)
+	}
+	return ""
+}

@@ -1,0 +1,26 @@
+package apply
+
+import (
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/samples"
+)
+
+// Each kind reaches the broker, is recognized there after a restart, and passes the scrub.
+func TestEveryKindOfItem(t *testing.T) {
+	t.Parallel()
+	samples.EachKind(t, tpA, func(t *testing.T, _ partlog.Kind, cmds []fsm.Command) {
+		w, _ := newScrubbed(t, 1, nil)
+		w.openWith(nil)
+		for range 2 {
+			w.commit(1, cmds...)
+			w.settled()
+			w.restart()
+		}
+		w.settled()
+		w.scrubbed()
+		w.paths(map[Path]uint64{PathQuarantine: 0})
+	})
+}
