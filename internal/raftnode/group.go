@@ -22,6 +22,7 @@ type Group struct {
 	ID      uint32
 	n       *Node
 	log     hclog.Logger
+	raftLog *repeatLog // log, as Raft gets it
 	machine *machine
 	limiter *raftLogLimiter
 	disk    diskUse
@@ -58,6 +59,7 @@ type instance struct {
 func newGroup(n *Node, id uint32) *Group {
 	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
 		machine: newMachine(id, n.fail, n.life.ctx.Done())}
+	g.raftLog = newRepeatLog(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
 	g.machine.log, g.machine.limit = g.log, g.share(n.cfg.Retention.LogLimitBytes)
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
@@ -109,7 +111,7 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c.MaxAppendEntries = cfg.MaxAppendEntries
 	c.ShutdownOnRemove = false
 	c.NotifyCh = notify
-	c.Logger = g.log
+	c.Logger = g.raftLog
 	c.NoLegacyTelemetry = true
 	// raftLogLimiter decides when to take a snapshot, and guardedLog what to delete.
 	c.SnapshotThreshold = math.MaxUint64
@@ -193,5 +195,6 @@ func (g *Group) stop() error {
 	err = errors.Join(err, down.Error())
 	close(g.down)
 	g.wg.Wait()
+	g.raftLog.flush()
 	return errors.Join(err, i.stores.close())
 }

@@ -1,0 +1,123 @@
+package raftnode
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+const (
+	// repeatInterval is how often a line that keeps coming is logged again, with its count.
+	repeatInterval = 30 * time.Second
+	// maxRepeatLines bounds the different lines that one Raft group remembers.
+	maxRepeatLines = 128
+)
+
+// roleChanges are the lines with which Raft ends an election. They are always logged, and end
+// every count: what is said after them is news, even in the same words.
+var roleChanges = []string{"entering follower state", "entering leader state"}
+
+// repeatLog is the logger of one group's Raft instance. A node without a majority starts an
+// election several times a second, and Raft reports each. repeatLog logs a line the first time,
+// and then once in repeatInterval with "repeated", the number of times it came since. Lines are
+// the same only if all their values are, so peers and terms stay apart. At level debug every line
+// is logged.
+//
+// It has no timer: a count that is due is written with the next line of any kind, or by flush.
+type repeatLog struct {
+	hclog.Logger
+	now func() time.Time
+
+	mu    sync.Mutex
+	lines []*repeatedLine // in the order of their first appearance
+}
+
+type repeatedLine struct {
+	key    string
+	level  hclog.Level
+	msg    string
+	args   []any
+	logged time.Time // when it was last written
+	count  int       // how often it came since
+}
+
+func newRepeatLog(log hclog.Logger) *repeatLog { return &repeatLog{Logger: log, now: time.Now} }
+
+// Info logs or counts a line.
+func (l *repeatLog) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
+
+// Warn logs or counts a line.
+func (l *repeatLog) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
+
+// Error logs or counts a line.
+func (l *repeatLog) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
+
+// Log logs or counts a line.
+func (l *repeatLog) Log(level hclog.Level, msg string, args ...any) {
+	if l.IsDebug() || slices.Contains(roleChanges, msg) {
+		l.flush()
+		l.Logger.Log(level, msg, args...)
+		return
+	}
+	args = frozenArgs(args)
+	key := fmt.Sprintln(level, msg, args)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.now()
+	l.reportDueLocked(now)
+	if i := slices.IndexFunc(l.lines, func(r *repeatedLine) bool { return r.key == key }); i >= 0 {
+		l.lines[i].count++
+		return
+	}
+	if len(l.lines) == maxRepeatLines {
+		l.reportLocked(l.lines[0])
+		l.lines = slices.Delete(l.lines, 0, 1)
+	}
+	l.lines = append(l.lines, &repeatedLine{key: key, level: level, msg: msg, args: args, logged: now})
+	l.Logger.Log(level, msg, args...)
+}
+
+// flush writes all counts and forgets the lines.
+func (l *repeatLog) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.lines {
+		l.reportLocked(r)
+	}
+	l.lines = nil
+}
+
+// reportDueLocked writes the counts that are due, and forgets the lines that did not come again.
+func (l *repeatLog) reportDueLocked(now time.Time) {
+	l.lines = slices.DeleteFunc(l.lines, func(r *repeatedLine) bool {
+		return r.count == 0 && now.Sub(r.logged) >= repeatInterval
+	})
+	for _, r := range l.lines {
+		if now.Sub(r.logged) >= repeatInterval {
+			l.reportLocked(r)
+			r.logged = now
+		}
+	}
+}
+
+// reportLocked keeps the message as it is, so that filters of the log treat the count like the line.
+func (l *repeatLog) reportLocked(r *repeatedLine) {
+	if r.count > 0 {
+		l.Logger.Log(r.level, r.msg, append(slices.Clip(r.args), "repeated", r.count)...)
+		r.count = 0
+	}
+}
+
+// frozenArgs replaces values that print their present state, as Raft itself does, by their text.
+func frozenArgs(args []any) []any {
+	args = slices.Clone(args)
+	for i, a := range args {
+		if _, ok := a.(fmt.Stringer); ok {
+			args[i] = fmt.Sprint(a)
+		}
+	}
+	return args
+}
