@@ -47,7 +47,7 @@ func TestOlderDataDir(t *testing.T) {
 		behind.startProxy(t)
 		waitFor(t, "the node that was set back to say so", healthyWithin, func(ctx context.Context) error {
 			out, err := behind.cli(ctx, "status")
-			if !strings.Contains(out, fmt.Sprintf("node %d", set.id)) || !strings.Contains(out, "older than what this node's broker holds") || !strings.Contains(out, "put the newest data_dir back") {
+			if !strings.Contains(out, fmt.Sprintf("node %d", set.id)) || !strings.Contains(out, "older than what this node's broker holds") || !strings.Contains(out, "restore the newest data_dir") {
 				return errors.Join(err, fmt.Errorf("status says: %s", lastBytes(out, 600)))
 			}
 			return nil

@@ -40,7 +40,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 // records that the recovery gave up.
 func (n *Node) checkRecovery(peer transport.Hello) error {
 	if own := n.identity.Load().Recovery; peer.Recovery < own {
-		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): empty its data_dir and readmit it", peer.NodeID, own, peer.Recovery)
+		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): empty its data_dir and its broker, then run `lockstep members add %[1]d --address HOST:PORT`", peer.NodeID, own, peer.Recovery)
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func (n *Node) checkRecovery(peer transport.Hello) error {
 // stopAfterRecovery stops this node, because the cluster was recovered without it. With
 // other such nodes it could form a majority of the old cluster.
 func (n *Node) stopAfterRecovery(peer transport.Hello) error {
-	err := fmt.Errorf("the cluster was recovered without this node: node %d has recovery number %d, this node has %d; empty data_dir and readmit this node",
+	err := fmt.Errorf("the cluster was recovered without this node: node %d has recovery number %d, this node has %d; empty data_dir and the broker, then run `lockstep members add NODE --address HOST:PORT`",
 		peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
 	n.fail(err)
 	return err
@@ -68,7 +68,7 @@ func (n *Node) checkIdentity(id int32, incarnation string) error {
 	case !ok:
 		return fmt.Errorf("node %d is %w", id, errNotRegistered)
 	}
-	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, another's, or from before it was replaced; it neither votes nor counts until it is readmitted: if no other machine runs as node %[1]d, lockstep members replace %[1]d", id, incarnation, want)
+	return fmt.Errorf("node %[1]d has incarnation %.8[2]s, but %.8[3]s is registered: its data_dir is new, belongs to another node, or predates its replacement; it neither votes nor counts until it is replaced: if no other machine runs as node %[1]d, run `lockstep members replace %[1]d`", id, incarnation, want)
 }
 
 // inConfiguration reports whether an incarnation is in the newest configuration of the

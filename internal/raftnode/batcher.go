@@ -19,7 +19,7 @@ import (
 var (
 	// ErrNotLeader is returned when the command was certainly not appended to the log, because
 	// this node does not lead the group.
-	ErrNotLeader = errors.New("not the leader of the group")
+	ErrNotLeader = errors.New("not the leader of the Raft group")
 	// ErrUnknownOutcome is returned when the command may have been committed, or may be later.
 	// It is not a failure.
 	ErrUnknownOutcome = errors.New("outcome unknown")
@@ -96,7 +96,7 @@ func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 	if err := checkCommand(cmd); err != nil {
 		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
 		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
-			Message: fmt.Sprintf("node %d, which leads group %d, cannot take the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
+			Message: fmt.Sprintf("node %d, which leads Raft group %d, cannot accept the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
 		return
 	}
 	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)

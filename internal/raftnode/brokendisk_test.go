@@ -31,7 +31,7 @@ func TestDamagedNodeDoesNotVote(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := n.Open()
-	if !errors.Is(err, errDamaged) || !strings.Contains(err.Error(), "readmit") {
+	if !errors.Is(err, errDamaged) || !strings.Contains(err.Error(), "members replace") {
 		t.Fatalf("a node with a damaged log opens: %v", err)
 	}
 	if n.Group(1).Raft() != nil {
@@ -101,7 +101,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 	case <-c.ctx().Done():
 		t.Fatal("the node goes on")
 	}
-	if err := sick.Err(); !strings.Contains(err.Error(), "readmit") {
+	if err := sick.Err(); !strings.Contains(err.Error(), "members replace") {
 		t.Errorf("no next step: %v", err)
 	}
 	if err := sick.Group(1).running.Load().stores.stable.Set([]byte("k"), []byte("v")); err == nil {

@@ -56,7 +56,7 @@ func (g *Group) prepare(founders *raft.Configuration) error {
 		err = raft.BootstrapCluster(g.raftConfig(nil), s.logs, s.stable, raft.NewDiscardSnapshotStore(), inmem, *founders)
 	}
 	if err != nil {
-		err = fmt.Errorf("prepare group %d: %w", g.ID, err)
+		err = fmt.Errorf("prepare Raft group %d: %w", g.ID, err)
 	}
 	// The identity is written next. It must not outlive a power cut that the stores'
 	// directories do not.
@@ -68,7 +68,7 @@ func (g *Group) prepare(founders *raft.Configuration) error {
 // voted on it.
 func (g *Group) wipe() error {
 	if err := os.RemoveAll(groupDir(g.n.cfg.DataDir, g.ID)); err != nil {
-		return fmt.Errorf("start group %d over: %w", g.ID, err)
+		return fmt.Errorf("reset Raft group %d: %w", g.ID, err)
 	}
 	return nil
 }

@@ -83,9 +83,9 @@ func (g *guard) failed() bool { return g.err.Load() != nil }
 
 // What an operator does next.
 const (
-	adviceDisk = "look at the disk, then start the node again; if what was written is lost, empty data_dir and readmit the node"
-	adviceFull = "make room, then start the node again"
-	adviceLost = "this node could vote acknowledged records away: restore data_dir as it was, or empty it and readmit the node"
+	adviceDisk = "check the disk, then start the node again; if what was written is lost, empty data_dir and the broker, and run `lockstep members replace NODE`"
+	adviceFull = "free disk space, then start the node again"
+	adviceLost = "voting with this data_dir could lose acknowledged records: restore data_dir as it was, or empty it and the broker, and run `lockstep members replace NODE`"
 )
 
 func advice(err error) string {

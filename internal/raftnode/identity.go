@@ -104,7 +104,7 @@ func (id *identity) sameNodes(other *identity) bool {
 }
 
 // adviceIdentity ends the errors about an identity that cannot be read.
-const adviceIdentity = "restore the file, or empty data_dir and readmit the node"
+const adviceIdentity = "restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`"
 
 // loadIdentity reads the identity, or makes a new one for an empty data_dir.
 func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
@@ -121,9 +121,9 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 	}
 	switch {
 	case id.NodeID != nodeID:
-		return nil, fmt.Errorf("data_dir %s belongs to node %d, but node.id is %d: set data_dir or node.id right", dir, id.NodeID, nodeID)
+		return nil, fmt.Errorf("data_dir %s belongs to node %d, but node.id is %d: correct data_dir or node.id", dir, id.NodeID, nodeID)
 	case id.ClusterID != clusterID:
-		return nil, fmt.Errorf("data_dir %s belongs to cluster %q, but cluster.id is %q: set data_dir or cluster.id right", dir, id.ClusterID, clusterID)
+		return nil, fmt.Errorf("data_dir %s belongs to cluster %q, but cluster.id is %q: correct data_dir or cluster.id", dir, id.ClusterID, clusterID)
 	case id.Groups != groups:
 		return nil, fmt.Errorf("data_dir %s has %d raft groups, but raft.groups is %d: the number of groups cannot be changed", dir, id.Groups, groups)
 	case id.Incarnation == "":
@@ -140,7 +140,7 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 
 func newIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
 	if _, err := os.Stat(filepath.Join(dir, raftDir)); err == nil {
-		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; restore the file, or empty the directory and readmit the node", dir, identityFile)
+		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`", dir, identityFile)
 	}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

@@ -120,7 +120,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	}
 	reached := len(answers) + 1
 	if n.cfg.Join {
-		n.setJoinProblem("waiting for a member of the cluster: with raft.join this node founds none")
+		n.setJoinProblem("waiting for a member of the cluster: with raft.join this node does not start a new cluster")
 		return false, nil
 	}
 	if 2*reached <= len(n.cfg.Peers) {
@@ -202,7 +202,7 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 		wg.Go(func() {
 			a, err := n.ask(ctx, id, raw)
 			if err != nil {
-				n.log.Debug("peer does not answer", "node", id, "error", err)
+				n.log.Debug("peer does not respond", "node", id, "error", err)
 				return
 			}
 			mu.Lock()
@@ -269,7 +269,7 @@ func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string
 			continue
 		}
 		if a, ok := answers[id]; ok && a.Incarnation != s.incarnation {
-			return nil, fmt.Sprintf("node %d answers with incarnation %.8s and asks with %.8s: do two nodes have that id?", id, a.Incarnation, s.incarnation)
+			return nil, fmt.Sprintf("node %d responds with incarnation %.8s and asks with %.8s: do two nodes have that id?", id, a.Incarnation, s.incarnation)
 		}
 		if s.changed && !all {
 			return nil, fmt.Sprintf("node %d lost its data_dir before the cluster was founded: waiting for all peers", id)

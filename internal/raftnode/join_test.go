@@ -171,7 +171,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(3)
-	c.waitProblem(c.nodes[3], "readmitted")
+	c.waitProblem(c.nodes[3], "members replace")
 	for _, named := range []int32{1, 2} {
 		c.eventually("node 3 is named", func() (bool, string) {
 			why := c.nodes[named].Strangers()[3]
@@ -229,7 +229,7 @@ func TestForeignNodeIsRefused(t *testing.T) {
 	if err := foreign.Open(); err != nil {
 		t.Fatal(err)
 	}
-	c.waitProblem(foreign, "readmitted")
+	c.waitProblem(foreign, "members replace")
 	if foreign.Member() {
 		t.Fatal("the foreign node was admitted")
 	}
@@ -246,7 +246,7 @@ func TestLostStoresRefuseToStart(t *testing.T) {
 		lose        func(dir string) error
 		want        string
 	}{
-		{"group directory", StoreWAL, func(d string) error { return os.RemoveAll(groupDir(d, 1)) }, "empty data_dir and readmit"},
+		{"group directory", StoreWAL, func(d string) error { return os.RemoveAll(groupDir(d, 1)) }, "empty data_dir and the broker, and run `lockstep members replace"},
 		{"wal", StoreWAL, func(d string) error { return os.RemoveAll(filepath.Join(groupDir(d, 0), "wal")) }, "raft log"},
 		{"bolt log", StoreBoltDB, func(d string) error { return os.Remove(filepath.Join(groupDir(d, 0), "log.db")) }, "raft log"},
 		{"term and vote", StoreWAL, func(d string) error { return os.Remove(filepath.Join(groupDir(d, 1), "stable.db")) }, "term and vote"},

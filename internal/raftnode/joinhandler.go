@@ -51,7 +51,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		return json.Marshal(answer)
 	}
 	if answer.Server = n.serverIDOf(from.NodeID, from.Incarnation); answer.Server == "" {
-		answer.Problem = "registered, but this node has not read it yet: the next answer lets the node in"
+		answer.Problem = "registered, but this node has not read it yet: the next response lets the node in"
 		return json.Marshal(answer)
 	}
 	answer.Admitted, answer.Former = true, n.identity.Load().Former
@@ -129,7 +129,7 @@ func (n *Node) mayRegister(id int32, served bool) error {
 		return nil
 	}
 	if served {
-		return fmt.Errorf("node %d is awaited with an empty data_dir, and this one has been a member's: empty it, then start the node again", id)
+		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: empty it, then start the node again", id)
 	}
 	for _, other := range nodes {
 		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {

@@ -143,7 +143,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	}
 	server, ok := serverOf(g.Servers(), to)
 	if !ok || !server.Voter {
-		return fmt.Errorf("transfer group %d to node %d: %w", g.ID, to, errNotVoter)
+		return fmt.Errorf("transfer Raft Raft group %d to node %d: %w", g.ID, to, errNotVoter)
 	}
 	leadership := g.Leading.Get()
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
@@ -153,7 +153,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
 	})
 	if err != nil {
-		return fmt.Errorf("transfer group %d to node %d: %w", g.ID, to, err)
+		return fmt.Errorf("transfer Raft Raft group %d to node %d: %w", g.ID, to, err)
 	}
 	return g.awaitStepDown(ctx, leadership)
 }

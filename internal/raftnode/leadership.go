@@ -159,7 +159,7 @@ func (g *Group) Confirm(ctx context.Context) error {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("confirm the leadership of group %d: %w", g.ID, err)
+			return fmt.Errorf("confirm the leadership of Raft group %d: %w", g.ID, err)
 		}
 	}
 	g.mu.Lock() // startLeading reads Raft's state and sets Leading under this lock
@@ -179,7 +179,7 @@ func (g *Group) awaitStepDown(ctx context.Context, old *Leadership) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("lose the leadership of group %d: %w", g.ID, context.Cause(ctx))
+			return fmt.Errorf("lose the leadership of Raft group %d: %w", g.ID, context.Cause(ctx))
 		}
 	}
 }

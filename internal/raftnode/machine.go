@@ -109,7 +109,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 		return fmt.Errorf("restore the state machine: %w", err)
 	}
 	if state.ID != m.group {
-		return fmt.Errorf("restore group %d: the snapshot is of group %d: %w", m.group, state.ID, errBadSnapshot)
+		return fmt.Errorf("restore Raft group %d: the snapshot is of Raft group %d: %w", m.group, state.ID, errBadSnapshot)
 	}
 	installed := m.incoming.Swap(0)
 	if installed != 0 {

@@ -26,9 +26,9 @@ func (n *Node) Metrics() prometheus.Collector {
 		return prometheus.NewDesc("lockstep_raft_"+name, help, []string{"group"}, nil)
 	}
 	return &metrics{n: n,
-		heartbeat:  desc("heartbeat_age_seconds", "Since this node heard from the group's leader, 0 if it leads itself, -1 if it never did."),
-		changes:    desc("leader_changes_total", "Changes of the group's leader that this node saw."),
-		leaderless: desc("leaderless_seconds_total", "How long the group was without a leader before these changes, as far as this node knows."),
+		heartbeat:  desc("heartbeat_age_seconds", "Time since this node heard from the Raft group's leader, 0 if it leads itself, -1 if it never did."),
+		changes:    desc("leader_changes_total", "Changes of the Raft group's leader that this node saw."),
+		leaderless: desc("leaderless_seconds_total", "How long the Raft group was without a leader before these changes, as far as this node knows."),
 		last:       desc("last_index", "Last index in this node's log."),
 	}
 }

@@ -233,7 +233,7 @@ func (n *Node) notifyPeers(method uint8, notice any) {
 			ctx, cancel := context.WithTimeout(n.life.ctx, time.Second)
 			defer cancel()
 			if _, err := n.transport.Call(ctx, id, method, raw); err != nil {
-				n.log.Debug("a notice did not get through", "node", id, "error", err)
+				n.log.Debug("a notice was not delivered", "node", id, "error", err)
 			}
 		})
 	}

@@ -74,7 +74,7 @@ func (n *Node) noteRemovalClaim(peer int32, refusal *transport.RemoteError) {
 	claim := ""
 	if refusal != nil {
 		if err := n.checkIdentity(refusal.From.NodeID, refusal.From.Incarnation); err != nil {
-			n.log.Debug("a stranger says that this node was removed", "node", peer, "error", err)
+			n.log.Debug("an unregistered node says that this node was removed", "node", peer, "error", err)
 		} else {
 			claim = fmt.Sprintf("node %d says: %s", peer, refusal.Error())
 		}
@@ -137,7 +137,7 @@ func (g *Group) hastenElection(ctx context.Context, dead int32) {
 			continue
 		case <-due:
 			if err := r.ReloadConfig(hasty); err != nil {
-				g.log.Warn("cannot hasten the election", "error", err)
+				g.log.Warn("cannot speed up the election", "error", err)
 			}
 			due = nil
 			continue

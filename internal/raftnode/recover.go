@@ -88,7 +88,7 @@ func (g *Group) recover(number int16) (RecoveredGroup, error) {
 	}
 	r, err := g.recoverFrom(s, number)
 	if err != nil {
-		err = fmt.Errorf("recover group %d: %w", g.ID, err)
+		err = fmt.Errorf("recover Raft group %d: %w", g.ID, err)
 	}
 	dir := groupDir(g.n.cfg.DataDir, g.ID)
 	return r, errors.Join(err, disk, s.close(), syncDir(dir), syncDir(filepath.Dir(dir)))
@@ -136,7 +136,7 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 }
 
 // errNotHeld is returned if this node does not hold one of the groups.
-var errNotHeld = errors.New("this node no longer holds the group, and its copy is old; recover on a node that holds every group, or bring back nodes that hold this one")
+var errNotHeld = errors.New("this node no longer holds the Raft group, and its replica is stale; recover on a node that holds every Raft group, or bring back nodes that hold this one")
 
 // isIn reports whether this node is in a configuration.
 func (g *Group) isIn(conf raft.Configuration) bool {

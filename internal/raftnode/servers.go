@@ -12,7 +12,7 @@ import (
 )
 
 // errNotVoter is returned for a node that does not vote in the group.
-var errNotVoter = errors.New("it does not vote in the group")
+var errNotVoter = errors.New("it does not vote in the Raft group")
 
 // changeTimeout bounds how long Raft may take to begin a change of configuration.
 const changeTimeout = 5 * time.Second
@@ -96,7 +96,7 @@ func (g *Group) changeServers(f func(*raft.Raft) raft.IndexFuture) error {
 		return ErrNotLeader
 	}
 	if err := f(r).Error(); err != nil {
-		return fmt.Errorf("change the members of group %d: %w", g.ID, err)
+		return fmt.Errorf("change the members of Raft group %d: %w", g.ID, err)
 	}
 	return nil
 }

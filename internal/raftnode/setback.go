@@ -28,7 +28,7 @@ const waitsForWitness = "data_dir was copied or moved: this node does not vote u
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
 
-const adviceSetBack = "stop the node, put the newest data_dir back, or empty it and readmit the node (lockstep members replace)"
+const adviceSetBack = "stop the node, restore the newest data_dir, or empty it and the broker, and run `lockstep members replace NODE`"
 
 // checkSetBack returns errSetBack if the broker has committed records that this node's logs
 // lack.

@@ -146,7 +146,7 @@ func (s *snapshot) Persist(to raft.SnapshotSink) error {
 	}
 	raw := s.encode()
 	if len(raw) > maxSnapshotBytes {
-		return errors.Join(fmt.Errorf("the group's state takes %d bytes, a snapshot at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
+		return errors.Join(fmt.Errorf("the Raft group's state takes %d bytes, a snapshot at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
 	}
 	failpoint.Hit(failpoint.SnapshotBefore)
 	if _, err := to.Write(raw); err != nil {

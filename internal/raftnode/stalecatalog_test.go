@@ -194,7 +194,7 @@ func TestWrongServerIDIsReported(t *testing.T) {
 		}
 	}
 	n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd", JoinedLater: true})
-	if got := n.Problem(); !strings.Contains(got, "calls itself 3 in the groups") || !strings.Contains(got, "3.aaaabbbbccccdddd") {
+	if got := n.Problem(); !strings.Contains(got, "calls itself 3 in the Raft groups") || !strings.Contains(got, "3.aaaabbbbccccdddd") {
 		t.Errorf("the problem is %q", got)
 	}
 	if n.checkServerID(&fsm.CatalogNode{ID: 3, Incarnation: "aaaabbbbccccdddd"}); n.Problem() != "" {

@@ -12,14 +12,14 @@ import (
 func (s *stores) check(incarnation string) error {
 	v, err := s.stable.Get([]byte(incarnationKey))
 	if err != nil || string(v) != incarnation {
-		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and readmit the node", s.dir)
+		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and the broker, and run `lockstep members replace NODE`", s.dir)
 	}
 	last, err := s.disk.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the last index in %s: %w", s.dir, err)
 	}
 	if last == 0 && s.hasMark(logBeganKey) {
-		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and readmit the node", s.dir)
+		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and the broker, and run `lockstep members replace NODE`", s.dir)
 	}
 	if err := s.checkLog(last); err != nil {
 		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, adviceLost)

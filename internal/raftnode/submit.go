@@ -47,7 +47,7 @@ type verdict struct {
 func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.Result, error) {
 	g := n.Group(group)
 	if g == nil {
-		return fsm.Result{}, fmt.Errorf("there is no group %d", group)
+		return fsm.Result{}, fmt.Errorf("there is no Raft group %d", group)
 	}
 	for {
 		leader, leaderChanged := g.Leader.Changed()
@@ -63,7 +63,7 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 		case <-leadingChanged:
 		case <-time.After(n.cfg.HeartbeatTimeout):
 		case <-ctx.Done():
-			return fsm.Result{}, fmt.Errorf("group %d has no leader that can be reached: %w", group, ErrNotLeader)
+			return fsm.Result{}, fmt.Errorf("Raft group %d has no leader that can be reached: %w", group, ErrNotLeader)
 		case <-n.life.ctx.Done():
 			return fsm.Result{}, ErrStopped
 		}
@@ -124,7 +124,7 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	}
 	g := n.Group(binary.BigEndian.Uint32(payload))
 	if g == nil {
-		return nil, errors.New("no such group")
+		return nil, errors.New("no such Raft group")
 	}
 	_, cmds, err := fsm.DecodeEntry(payload[4:])
 	if err != nil || len(cmds) != 1 || cmds[0].Kind.OfPartition() {

@@ -62,7 +62,7 @@ func checkMetaUnlocked(dir string) error {
 	}
 	db, err := bbolt.Open(path, 0o644, &bbolt.Options{Timeout: time.Second})
 	if errors.Is(err, bbolterrors.ErrTimeout) {
-		return fmt.Errorf("another process has %s open: end it, then start the node again", path)
+		return fmt.Errorf("another process has %s open: stop it, then start the node again", path)
 	}
 	if err != nil {
 		return fmt.Errorf("open %s: %w", path, err)

@@ -142,7 +142,7 @@ func TestStatusNamesTheWipedNode(t *testing.T) {
 	r.Start(3)
 	for _, m := range r.Members {
 		r.Reports(m, "node 3 as wiped", func(s view.Status) bool {
-			return !s.Healthy && strings.Contains(s.Nodes[2].Problem, "readmitted")
+			return !s.Healthy && strings.Contains(s.Nodes[2].Problem, "members replace")
 		})
 	}
 	if v := r.Members[3].Cluster.View(); v.CatalogReady {
