@@ -146,7 +146,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	says(t, both, "warning", "the broker of node 1 holds 2 topics from before lockstep")
 	says(t, both, "warning", "the broker of node 2 holds 2 topics from before lockstep")
 	says(t, both, "warning", "topic both is in conflict: the brokers of node 1 and node 2")
-	says(t, both, "unknown", "the broker of node 3 cannot be asked")
+	says(t, both, "unknown", "the broker of node 3 cannot be queried")
 
 	n.startProxy(t)
 	t.Cleanup(func() {

@@ -94,7 +94,7 @@ func TestStranger(t *testing.T) {
 	if !maps.Equal(after.terms(), before.terms()) || !maps.Equal(after.leaders(), before.leaders()) {
 		t.Errorf("terms %v and leaders %v, before %v and %v", after.terms(), after.leaders(), before.terms(), before.leaders())
 	}
-	for _, cause := range []string{"the certificate is not that of node", "enable it on all nodes or on none", "closed connection of a stranger"} {
+	for _, cause := range []string{"the certificate is not that of node", "enable it on all nodes or on none", "closed connection of an unknown peer"} {
 		if len(c.logLines(cause)) == 0 {
 			t.Errorf("no log line says %q", cause)
 		}

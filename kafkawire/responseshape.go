@@ -69,12 +69,12 @@ func ReadResponse(resp kmsg.Response, body []byte) error {
 	key, version := resp.Key(), resp.GetVersion()
 	shape, ok := compiledResponses[key]
 	if !ok || !askedVersions(key).Accepts(version) {
-		return fmt.Errorf("read answer of %s version %d: %w", kmsg.NameForKey(key), version, ErrUnknownAPI)
+		return fmt.Errorf("read response of %s version %d: %w", kmsg.NameForKey(key), version, ErrUnknownAPI)
 	}
 	w := shapeWalk{reader: reader{buf: body}, version: version, flexible: resp.IsFlexible()}
 	w.fields(shape, true)
 	if w.err != nil {
-		return fmt.Errorf("read answer of %s version %d: %w", kmsg.NameForKey(key), version, w.err)
+		return fmt.Errorf("read response of %s version %d: %w", kmsg.NameForKey(key), version, w.err)
 	}
 	if err := resp.ReadFrom(body); err != nil {
 		return fmt.Errorf("read answer of %s version %d: %w: %w", kmsg.NameForKey(key), version, ErrMalformed, err)

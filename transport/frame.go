@@ -128,7 +128,7 @@ func (f *frameReader) allowed(m message, more bool, n int) error {
 	case m.kind > frameError && (more || n > 0):
 		return fmt.Errorf("%w: payload in a frame of kind %d", errProtocol, m.kind)
 	case m.kind == frameAbort && (f.part == nil || f.part.id != m.id):
-		return fmt.Errorf("%w: abort of a payload that is not on its way", errProtocol)
+		return fmt.Errorf("%w: abort of a payload that is not in flight", errProtocol)
 	case more && n == 0:
 		return fmt.Errorf("%w: empty part", errProtocol)
 	case more && f.part != nil && !f.continues(m):

@@ -106,7 +106,7 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 		return o, err
 	}
 	if _, err := c.Write(hello); err != nil {
-		return o, fmt.Errorf("answer peer: %w", err)
+		return o, fmt.Errorf("respond to peer: %w", err)
 	}
 	return o, c.raw.SetDeadline(time.Time{})
 }
@@ -253,7 +253,7 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 	}
 	a, err := readAnswer(c)
 	if errors.Is(err, io.EOF) {
-		return Hello{}, fmt.Errorf("peer closed without an answer, something else may listen there: %w", err)
+		return Hello{}, fmt.Errorf("peer closed without a response, something else may listen there: %w", err)
 	}
 	if err != nil {
 		return Hello{}, err
@@ -271,7 +271,7 @@ func (t *Transport) checkAnswer(a answer, node int32, kind streamKind) error {
 	}
 	err := t.checkHello(a.hello)
 	if err == nil && a.hello.NodeID != node {
-		err = fmt.Errorf("the address of node %d is answered by node %d; check raft.peers", node, a.hello.NodeID)
+		err = fmt.Errorf("the address of node %d belongs to node %d; check raft.peers", node, a.hello.NodeID)
 	}
 	if err == nil {
 		err = t.gate.Admit(a.hello, kind == kindRaft)
@@ -308,7 +308,7 @@ func (t *Transport) logAcceptError(from net.Addr, o opening, err error) {
 
 func (t *Transport) logStranger(from net.Addr, err error) {
 	if tell, withheld := t.warnings.stranger(time.Now()); tell {
-		t.log.Warn("closed connection of a stranger", "remote-address", from, "reason", err, "not-told-of", withheld)
+		t.log.Warn("closed connection of an unknown peer", "remote-address", from, "reason", err, "not-told-of", withheld)
 	}
 }
 

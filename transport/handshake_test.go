@@ -52,7 +52,7 @@ func TestHandshakeWrongNodeAnswers(t *testing.T) {
 	serveAll(t, a, b)
 	a.SetPeer(2, b.Addr().String())
 	_, err := a.Call(testContext(t), 2, methodEcho, nil)
-	wantRefused(t, err, false, "the address of node 2 is answered by node 3")
+	wantRefused(t, err, false, "the address of node 2 belongs to node 3")
 }
 
 func TestGateRefusesOnEitherSide(t *testing.T) {
@@ -155,7 +155,7 @@ func TestStrangersAreClosedAndLoggedOnce(t *testing.T) {
 	if _, err := a.Call(testContext(t), 2, methodEcho, nil); err != nil {
 		t.Fatalf("a good peer suffers: %v", err)
 	}
-	if n := b.lines.count("closed connection of a stranger"); n != 1 {
+	if n := b.lines.count("closed connection of an unknown peer"); n != 1 {
 		t.Fatalf("%d log lines about strangers, want 1", n)
 	}
 }

@@ -158,7 +158,7 @@ func readAnswer(r io.Reader) (answer, error) {
 		return answer{}, err
 	}
 	if _, err := io.ReadFull(r, head[4:]); err != nil {
-		return answer{}, fmt.Errorf("read answer: %w", noEOF(err))
+		return answer{}, fmt.Errorf("read response: %w", noEOF(err))
 	}
 	a := answer{protocol: head[4]}
 	n := int(binary.BigEndian.Uint16(head[6:8]))

@@ -338,7 +338,7 @@ func TestReusedAddress(t *testing.T) {
 			t.Fatalf("node 2, at an address that was node 3's: %v", err)
 		}
 	}
-	if err := ask("3"); err == nil || !strings.Contains(err.Error(), "is answered by node 2") {
+	if err := ask("3"); err == nil || !strings.Contains(err.Error(), "belongs to node 2") {
 		t.Errorf("node 3 is asked at node 2: %v", err)
 	}
 	if err := ask("9"); !errors.Is(err, ErrUnknownPeer) {

@@ -167,7 +167,7 @@ func (h *raftEncoder) answer(resp any, failed error) error {
 	case *raft.TimeoutNowResponse:
 		h.header(a.RPCHeader)
 	default:
-		return fmt.Errorf("%w: no raft answer: %T", errProtocol, resp)
+		return fmt.Errorf("%w: no raft response: %T", errProtocol, resp)
 	}
 	return h.end()
 }
@@ -233,7 +233,7 @@ func (f *raftDecoder) header() raft.RPCHeader {
 
 func (f *raftDecoder) end() error {
 	if f.err == nil && len(f.b) > 0 {
-		f.err = fmt.Errorf("%w: %d bytes behind a raft message", errProtocol, len(f.b))
+		f.err = fmt.Errorf("%w: %d bytes after a raft message", errProtocol, len(f.b))
 	}
 	return f.err
 }
@@ -364,7 +364,7 @@ func readRaftAnswer(r *bufio.Reader, resp any) error {
 		return &RemoteError{Node: noNode, Message: string(head)}
 	}
 	if status != raftAnswerOK {
-		return fmt.Errorf("%w: raft answer of status %d", errProtocol, status)
+		return fmt.Errorf("%w: raft response of status %d", errProtocol, status)
 	}
 	f := &raftDecoder{b: head}
 	switch a := resp.(type) {
@@ -379,7 +379,7 @@ func readRaftAnswer(r *bufio.Reader, resp any) error {
 	case *raft.TimeoutNowResponse:
 		*a = raft.TimeoutNowResponse{RPCHeader: f.header()}
 	default:
-		return fmt.Errorf("%w: no raft answer: %T", errProtocol, resp)
+		return fmt.Errorf("%w: no raft response: %T", errProtocol, resp)
 	}
 	return f.end()
 }

@@ -117,7 +117,7 @@ func (s *server) handle(ctx context.Context, cancel context.CancelFunc, h Handle
 	payload, err := h(ctx, s.from, m.payload)
 	reply := message{id: m.id, kind: frameAnswer, payload: payload}
 	if err == nil && len(payload) > s.t.limits.message {
-		err = fmt.Errorf("answer of %d bytes, at most %d are allowed", len(payload), s.t.limits.message)
+		err = fmt.Errorf("response of %d bytes, at most %d are allowed", len(payload), s.t.limits.message)
 	}
 	if err != nil {
 		text := err.Error()

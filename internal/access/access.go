@@ -140,7 +140,7 @@ func (a *Enforcer) run(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		a.log.Debug("the broker's ACLs and quotas stay as they are: the catalog may be old", "error", err)
+		a.log.Debug("the broker's ACLs and quotas stay as they are: the catalog may be stale", "error", err)
 		if !watch.Pause(ctx, backoff) {
 			return
 		}
@@ -155,7 +155,7 @@ func (a *Enforcer) run(ctx context.Context) {
 		if due || a.revision() > a.applied.Get() {
 			wait := a.cfg.Interval
 			if err := a.enforce(ctx); err != nil {
-				a.log.Debug("cannot bring the broker's ACLs and quotas in line yet", "error", err)
+				a.log.Debug("cannot synchronize the broker's ACLs and quotas yet", "error", err)
 				wait, backoff = backoff, min(2*backoff, a.cfg.Interval)
 			} else {
 				backoff = minBackoff

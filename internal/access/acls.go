@@ -70,8 +70,8 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
 		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
 			const next = "give every broker the same authorizer (authorizer.class.name)"
-			a.warnOnce("this node's broker takes no ACLs, other brokers' do", "error", err, "next", next)
-			s.warn("its broker takes no ACLs, and the cluster has some: %s", next)
+			a.warnOnce("this node's broker does not accept ACLs, but other brokers do", "error", err, "next", next)
+			s.warn("its broker does not accept ACLs, and the cluster has some: %s", next)
 		}
 	case err != nil:
 		if broker.IsPermanent(err) && !a.acls.Get().valid() {

@@ -94,7 +94,7 @@ func (keys Keys) seal(u kafkawire.User, c kafkawire.Credential) []byte {
 	return keys[0].aead.Seal(append([]byte{sealFormat}, keys[0].id...), nil, plain, boundTo(u))
 }
 
-var errNoKey = errors.New("no key of scram.key_file opens the credential")
+var errNoKey = errors.New("no key of scram.key_file decrypts the credential")
 
 func (keys Keys) open(u kafkawire.User, sealed []byte) (kafkawire.Credential, error) {
 	for _, k := range keys {

@@ -135,13 +135,13 @@ func (a *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		users, acls, quotas := own.Lacks(peers[id])
 		if users != "" {
-			f.problem("its broker lacks SCRAM users of node %d's, who cannot log in there: %s; set their passwords through a node, or delete them there", id, users)
+			f.problem("its broker lacks SCRAM users that node %d has, who cannot log in there: %s; set their passwords through a node, or delete them there", id, users)
 		}
 		if acls != "" {
-			f.warn("its broker lacks ACLs of node %d's: %s; create them through a node, or delete them on that broker", id, acls)
+			f.warn("its broker lacks ACLs that node %d has: %s; create them through a node, or delete them on that broker", id, acls)
 		}
 		if quotas != "" {
-			f.warn("its broker lacks quotas of node %d's: %s; set or delete them through a node", id, quotas)
+			f.warn("its broker lacks quotas that node %d has: %s; set or delete them through a node", id, quotas)
 		}
 	}
 	if why := a.keyProblem(peers); why != "" && len(a.cfg.Keys) > 0 {

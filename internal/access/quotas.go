@@ -24,7 +24,7 @@ func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *surve
 	case err != nil && len(want.Quotas) == 0: // the broker may have none at all
 		return nil
 	case errors.Is(err, broker.ErrUnsupported):
-		a.warnOnce("this node's broker takes no quotas, other brokers' do", "error", err, "next", "compare the brokers' releases")
+		a.warnOnce("this node's broker does not accept quotas, but other brokers do", "error", err, "next", "compare the brokers' releases")
 		return nil
 	case err == nil && len(want.Quotas) > 0:
 		err = a.changeQuotas(ctx, want, has)

@@ -34,7 +34,7 @@ func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *survey
 	case len(want.Users) == 0: // the broker may have no SCRAM at all
 		return nil
 	case broker.IsPermanent(err):
-		s.problem("its broker takes no SCRAM users, and the cluster has some: %v", err)
+		s.problem("its broker does not accept SCRAM users, and the cluster has some: %v", err)
 		return nil
 	}
 	return err
@@ -162,7 +162,7 @@ func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings)
 // keyProblem says why a password cannot be set now, "" if it can.
 func (a *Enforcer) keyProblem(peers map[int32]*Holdings) string {
 	if len(a.cfg.Keys) == 0 {
-		return "passwords are replicated only when sealed: give every node the same scram.key_file (openssl rand -hex 32 makes one)"
+		return "passwords are replicated only when encrypted: give every node the same scram.key_file (openssl rand -hex 32 makes one)"
 	}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		if !slices.Contains(peers[id].Keys, a.cfg.Keys.ids()[0]) {

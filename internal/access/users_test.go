@@ -179,7 +179,7 @@ func TestWhatOnlyAnotherBrokerHasIsNamed(t *testing.T) {
 		other.broker.quotas[kafkawire.Quota{UserIs: kafkawire.NameDefault, Key: "consumer_byte_rate"}] = 5
 	})
 	w := newUserWorld(t, mustKeys(t, keyA), map[int32]*Enforcer{2: other.access})
-	w.finds(`problems [its broker lacks SCRAM users of node 2's, who cannot log in there: "carol" (SCRAM-SHA-512);`,
+	w.finds(`problems [its broker lacks SCRAM users that node 2 has, who cannot log in there: "carol" (SCRAM-SHA-512);`,
 		`"direct"`, "consumer_byte_rate of the default user = 5", "node 2 lacks the first key")
 	if codes := w.alter(password("dave", "x"), password("carol", "")); !slices.Equal(codes, []int16{kerr.InvalidRequest.Code, 0}) {
 		t.Errorf("codes %v", codes)

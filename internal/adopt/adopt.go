@@ -24,7 +24,7 @@ const foreignTimeout = 15 * time.Second
 // Errors of Adopt.
 var (
 	// ErrNothingForeign is returned when no broker that answers has such a topic.
-	ErrNothingForeign = errors.New("no broker that can be asked has such a topic that is not lockstep's already")
+	ErrNothingForeign = errors.New("no reachable broker has an unadopted topic of that name")
 	// ErrConflict is returned when brokers hold different records under one name, and the order
 	// does not say which copy is meant.
 	ErrConflict = errors.New("brokers hold different records under that name")

@@ -173,7 +173,7 @@ func TestAdoptRefusesWhatCannotBeCopied(t *testing.T) {
 	}
 	r.Stop(2)
 	_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"})
-	if !errors.Is(err, adopt.ErrNothingForeign) || !strings.Contains(err.Error(), "node 2 could not be asked") {
+	if !errors.Is(err, adopt.ErrNothingForeign) || !strings.Contains(err.Error(), "node 2 could not be queried") {
 		t.Errorf("of a node that is away: %v", err)
 	}
 }

@@ -108,7 +108,7 @@ func (p *adoptPlan) choose() error {
 		p.source = p.order.From
 	}
 	if slices.Contains(p.order.Discard, p.source) {
-		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and given up", p.order.Topic, p.source)
+		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and discarded", p.order.Topic, p.source)
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (p *adoptPlan) choose() error {
 func (p *adoptPlan) silence() string {
 	var out []string
 	for _, id := range slices.Sorted(maps.Keys(p.silent)) {
-		out = append(out, fmt.Sprintf("node %d could not be asked: %s", id, p.silent[id]))
+		out = append(out, fmt.Sprintf("node %d could not be queried: %s", id, p.silent[id]))
 	}
 	if len(out) == 0 {
 		return ""
@@ -206,7 +206,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 			p.order.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
 	}
 	if able := len(r.Holders) + len(r.Copying); 2*able <= len(nodes) {
-		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: give up other copies with --discard NODE (node %s)%s",
+		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: discard other copies with --discard NODE (node %s)%s",
 			p.order.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
 	}
 	return nil

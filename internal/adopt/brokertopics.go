@@ -57,7 +57,7 @@ type surveyQuery struct {
 func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*survey.Content, error) {
 	content, err := c.foreign.Survey(ctx, q.Name, q.Topic)
 	if err == nil && !q.CopyIDs && survey.NamesNode(content.CopyID) {
-		content.Problem = "has no topic id: give the order at a node that is upgraded"
+		content.Problem = "has no topic id: run the command against an upgraded node"
 	}
 	return content, err
 }
@@ -90,7 +90,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 	answers, errs := askEach(c.node.Peers(), func(id int32) (none A, err error) {
 		switch a := announced[id]; {
 		case a == nil:
-			return none, errors.New("the node is not heard of")
+			return none, errors.New("the node is unreachable")
 		case !a.Broker.Up:
 			return none, errors.New("its broker is unreachable")
 		case id == c.self:
@@ -138,7 +138,7 @@ func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 		return nil
 	}
 	return &proxy.KafkaError{Code: kerr.TopicAlreadyExists.Code, Message: fmt.Sprintf(
-		"the broker of node %s holds a topic %q from before lockstep: `lockstep adopt %s` brings it in", strings.Join(nodes, ", "), name, name)}
+		"the broker of node %s holds a topic %q from before lockstep: `lockstep adopt %s` adopts it", strings.Join(nodes, ", "), name, name)}
 }
 
 // Obstacle returns why a broker permanently refuses a topic, nil if none does.
@@ -151,7 +151,7 @@ func (c *BrokerTopics) Obstacle(ctx context.Context, spec proxy.TopicSpec) *prox
 		}
 		msg := fmt.Sprintf("the broker of node %d refuses the topic: %s", id, o.Message)
 		if o.Held != "" {
-			msg = fmt.Sprintf("the broker of node %d holds a topic %q from before lockstep, and Kafka takes the names for the same: choose another name, or delete %q on that broker", id, o.Held, o.Held)
+			msg = fmt.Sprintf("the broker of node %d holds a topic %q from before lockstep, and Kafka treats the two names as colliding: choose another name, or delete %q on that broker", id, o.Held, o.Held)
 		}
 		return &proxy.KafkaError{Code: o.Code, Message: msg}
 	}

@@ -54,7 +54,7 @@ func (c *Adopter) Leave(ctx context.Context) map[int32]LeaveReport {
 		case id == c.cfg.Self:
 			return c.leaveHere(ctx), nil
 		case announced[id] == nil:
-			return LeaveReport{}, errors.New("the node is not heard of: start it")
+			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
 		return callJSON[LeaveReport](ctx, c.node, id, transport.MethodLeave, nil)
 	})
@@ -89,7 +89,7 @@ func (c *Adopter) commitToBroker(ctx context.Context) (r LeaveReport, err error)
 	}
 	occupied, err := b.OccupiedGroups(ctx)
 	if err != nil {
-		return r, fmt.Errorf("ask the broker which groups have members: %w", err)
+		return r, fmt.Errorf("ask the broker which consumer groups have members: %w", err)
 	}
 	all, members := c.committedOffsets()
 	occupied = append(occupied, members...)
@@ -108,7 +108,7 @@ func (c *Adopter) commitToBroker(ctx context.Context) (r LeaveReport, err error)
 		}
 		r.Groups, r.Missing, r.Offsets = r.Groups+1, r.Missing+missing, r.Offsets+len(all[group])-missing
 	}
-	c.log.Info("gave the broker the offsets that consumer groups have committed", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
+	c.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
 	return r, nil
 }
 

@@ -24,7 +24,7 @@ var (
 	// that this package can use.
 	ErrUnsupported = errors.New("broker does not support a needed API")
 	// ErrMalformed is returned when the broker's answer violates the protocol.
-	ErrMalformed = errors.New("malformed answer from the broker")
+	ErrMalformed = errors.New("malformed response from the broker")
 	// ErrNoBatch is returned when the log holds no batch at the requested offset.
 	ErrNoBatch = errors.New("no batch at that offset")
 	// ErrNoTopic is returned when the broker has no such topic or partition.
@@ -47,9 +47,9 @@ func (e *CodeError) Error() string {
 		name = ke.Message
 	}
 	if e.Message == "" {
-		return "broker answered " + name
+		return "broker returned " + name
 	}
-	return "broker answered " + name + ": " + e.Message
+	return "broker returned " + name + ": " + e.Message
 }
 
 // Is makes UNKNOWN_TOPIC_OR_PARTITION match ErrNoTopic.

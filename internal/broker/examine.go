@@ -183,7 +183,7 @@ const (
 var producerTests = []producerTest{
 	{what: "the next batch of a producer", sequences: []int32{0}, offsets: []int64{0}},
 	{what: "a repeated batch", sequences: []int32{0}, offsets: []int64{0}},
-	{what: "a batch behind a gap", sequences: []int32{7}, offsets: []int64{mustRefuse}, once: true},
+	{what: "a batch after a gap", sequences: []int32{7}, offsets: []int64{mustRefuse}, once: true},
 	{what: "four batches without waiting", sequences: []int32{1, 2, 3, 4}, offsets: []int64{1, 2, 3, 4}},
 }
 
@@ -302,7 +302,7 @@ func (r *Result) describe() string {
 	case r.Code != 0:
 		return strings.TrimPrefix((&CodeError{Code: r.Code, Message: r.Message}).Error(), "broker ")
 	case r.BaseOffset < 0:
-		return "answered without an offset"
+		return "responded without an offset"
 	}
 	return fmt.Sprintf("appended it at offset %d", r.BaseOffset)
 }

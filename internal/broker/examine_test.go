@@ -43,8 +43,8 @@ func TestExamine(t *testing.T) {
 		says string
 	}{
 		{"as Kafka", nil, Pipelined, ""},
-		{"checks late", []weakbroker.Weakness{weakbroker.Sequences}, Serial, "a repeated batch: it answered DUPLICATE_SEQUENCE_NUMBER"},
-		{"says nothing", []weakbroker.Weakness{weakbroker.Sequences, weakbroker.Silent}, Serial, "a repeated batch: it answered without an offset"},
+		{"checks late", []weakbroker.Weakness{weakbroker.Sequences}, Serial, "a repeated batch: it returned DUPLICATE_SEQUENCE_NUMBER"},
+		{"says nothing", []weakbroker.Weakness{weakbroker.Sequences, weakbroker.Silent}, Serial, "a repeated batch: it responded without an offset"},
 		{"everything", weakbroker.All, Serial, "a repeated batch"},
 		{"codecs", []weakbroker.Weakness{weakbroker.Codecs}, Pipelined, ""},
 		{"settings and ids", []weakbroker.Weakness{weakbroker.NoSettings, weakbroker.NoTopicIDs, weakbroker.NoDelete}, Pipelined, ""},

@@ -168,7 +168,7 @@ func (h *Health) watch(ctx context.Context, c *conn) error {
 			}
 			overdue = nil
 		case <-overdue:
-			return fmt.Errorf("broker did not answer within %s", h.cfg.ProbeTimeout)
+			return fmt.Errorf("broker did not respond within %s", h.cfg.ProbeTimeout)
 		case <-ticker.C:
 			if overdue != nil {
 				continue

@@ -72,7 +72,7 @@ func TestHealthSilentBroker(t *testing.T) {
 	defer h.Close()
 	awaitHealth(t, h, true)
 	r.hold()
-	if s := awaitHealth(t, h, false); !strings.Contains(s.Err, "did not answer") {
+	if s := awaitHealth(t, h, false); !strings.Contains(s.Err, "did not respond") {
 		t.Fatalf("silent: %+v", s)
 	}
 	r.release()

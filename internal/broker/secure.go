@@ -69,7 +69,7 @@ func (c *conn) authenticate(ctx context.Context, cfg *Config) error {
 		if got, err = c.call(ctx, req); err != nil {
 			// Some brokers close the connection instead of answering. io.EOF is not
 			// wrapped: dial would try again with an older ApiVersions request.
-			return fmt.Errorf("%w, or was cut off while it asked: check username and password: %s", ErrAuthentication, err.Error())
+			return fmt.Errorf("%w, or closed the connection during authentication: check username and password: %s", ErrAuthentication, err.Error())
 		}
 		resp := got.(*kmsg.SASLAuthenticateResponse)
 		switch {

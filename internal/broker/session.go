@@ -208,7 +208,7 @@ func (s *Session) pop(corr int32) (*request, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.inflight) == 0 || s.inflight[0].corr != corr || !s.inflight[0].written {
-		return nil, fmt.Errorf("%w: answer with correlation id %d was not asked for", ErrMalformed, corr)
+		return nil, fmt.Errorf("%w: unexpected response with correlation id %d", ErrMalformed, corr)
 	}
 	r := s.inflight[0]
 	s.inflight[0] = nil
@@ -248,7 +248,7 @@ func (r *request) deliver(resp *kmsg.ProduceResponse) error {
 	for _, p := range r.batch {
 		res, ok := results[p.tp]
 		if !ok {
-			missing = fmt.Errorf("%w: no Produce answer for %s/%d", ErrMalformed, p.tp.topic, p.tp.partition)
+			missing = fmt.Errorf("%w: no Produce response for %s/%d", ErrMalformed, p.tp.topic, p.tp.partition)
 			res = Result{Err: fmt.Errorf("%w: %w", ErrConnLost, missing)}
 		}
 		p.done(res)

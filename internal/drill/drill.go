@@ -25,7 +25,7 @@ const (
 type phases struct{ before, down, after time.Duration }
 
 // ErrSlow is returned when a step takes longer than Config.Timeout.
-var ErrSlow = errors.New("not in time")
+var ErrSlow = errors.New("timed out")
 
 // Node has the addresses of a node and its broker.
 type Node struct {

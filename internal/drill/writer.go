@@ -24,7 +24,7 @@ const (
 )
 
 // errOtherTopic is returned when the topic has another number of partitions.
-var errOtherTopic = errors.New("the topic is another's")
+var errOtherTopic = errors.New("the topic is in use for something else")
 
 // record is one numbered record. Its number is its index.
 type record struct {
@@ -79,7 +79,7 @@ func (w *writer) prepare(ctx context.Context) error {
 		return fmt.Errorf("create topic %s: %w", w.topic, err)
 	}
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-		return fmt.Errorf("create topic %s: %w; if its name is at fault, give another with --topic", w.topic, err)
+		return fmt.Errorf("create topic %s: %w; if its name is at fault, choose another with --topic", w.topic, err)
 	}
 	_, err = w.awaitLeaders(ctx)
 	return err

@@ -123,7 +123,7 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 		return
 	}
 	if !s.DefaultsKnown() {
-		*res = undescribed(res.ResourceType, res.ResourceName, proxy.Errorf(kerr.NotController, "the broker has not said yet what topics have by default"))
+		*res = undescribed(res.ResourceType, res.ResourceName, proxy.Errorf(kerr.NotController, "the broker has not reported its default topic configs yet"))
 		return
 	}
 	for i := range res.Configs {

@@ -64,7 +64,7 @@ func Question[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request
 	var none T
 	err := context.Cause(ctx)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context.Err() == nil {
-		err = fmt.Errorf("%w: no answer in time", upstream.ErrLost)
+		err = fmt.Errorf("%w: no response in time", upstream.ErrLost)
 	}
 	return none, err
 }
@@ -90,7 +90,7 @@ func decodeAnswer[T kmsg.Response](req kmsg.Request, raw []byte, err error) answ
 	}
 	resp, ok := req.ResponseKind().(T)
 	if !ok {
-		return answer[T]{err: fmt.Errorf("decode answer: %T", req.ResponseKind())}
+		return answer[T]{err: fmt.Errorf("decode response: %T", req.ResponseKind())}
 	}
 	_, body, err := kafkawire.ParseResponseHeader(req.Key(), req.GetVersion(), raw)
 	if err == nil {
@@ -106,7 +106,7 @@ func decodeAnswer[T kmsg.Response](req kmsg.Request, raw []byte, err error) answ
 func (r *Request) NoteBroker(err error) {
 	if upstream.IsFault(err) {
 		r.brokerIs = err
-		r.Warn("", "upstream", "broker did not answer; clients get retriable errors until it does",
+		r.Warn("", "upstream", "broker did not respond; clients get retriable errors until it does",
 			"api", r.API, "broker", r.Broker.Addr, "error", err)
 	}
 }
@@ -115,7 +115,7 @@ func (r *Request) NoteBroker(err error) {
 // returns the cause to close the connection with.
 func (r *Request) Unanswered(err error) error {
 	if upstream.IsFault(err) {
-		r.Warn(r.Host, "upstream "+r.API, "broker did not answer; closing the client's connection",
+		r.Warn(r.Host, "upstream "+r.API, "broker did not respond; closing the client's connection",
 			"api", r.API, "remote", r.Remote, "broker", r.Broker.Addr, "error", err)
 	}
 	return err

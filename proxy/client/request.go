@@ -127,7 +127,7 @@ func Parse[T kmsg.Request](r *Request) (T, error) {
 }
 
 // ErrSentAway is the cause when a client is to ask another node.
-var ErrSentAway = errors.New("the client shall ask another node")
+var ErrSentAway = errors.New("the client must retry on another node")
 
 // CloseAfterReply returns the error that closes the connection after the answer, so
 // that the client retries at another node. Many clients would otherwise ask this one

@@ -96,11 +96,11 @@ var (
 )
 
 // errLeftOut is the cause when the broker's answer lacks what it was asked about.
-var errLeftOut = fmt.Errorf("%w: it does not say what the client may do", upstream.ErrGarbage)
+var errLeftOut = fmt.Errorf("%w: it does not report the client's permissions", upstream.ErrGarbage)
 
 // ErrNotSaid is a client's error when the broker does not say what the client may do. Another
 // node's broker may.
-var ErrNotSaid = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker cannot be asked whether this is allowed; try another node"}
+var ErrNotSaid = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
 
 // Yes reports whether the client has the right.
 func (v Verdict) Yes() bool { return v.yes }
@@ -186,7 +186,7 @@ func (j Judge) read(code int16, message *string, granted []*kerr.Error) Verdict 
 // unclear is the cause when a code says nothing of rights. An authorizer that throws is
 // UNKNOWN_SERVER_ERROR, a login that is not finished ILLEGAL_SASL_STATE.
 func unclear(code int16) error {
-	return fmt.Errorf("%w: error code %d to the question what the client may do", upstream.ErrGarbage, code)
+	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
 
 func (j Judge) unknown(cause error) Verdict {

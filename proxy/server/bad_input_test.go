@@ -45,7 +45,7 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		{"length below a header", "request size is invalid", resized(good, 7)},
 		{"huge length", "request exceeds the size limit", resized(good, 1<<31-1)},
 		{"length one above the limit", "request exceeds the size limit", resized(good, kafkawire.MaxFrameSize+1)},
-		{"length beyond the bytes", "request was not sent to its end in time", resized(good, int32(len(good)))},
+		{"length beyond the bytes", "request was not received completely in time", resized(good, int32(len(good)))},
 		{"length short of the bytes", "request is malformed", resized(good, int32(len(good)-4-10))},
 		{"truncated Produce", "request is malformed", resized(good[:len(good)-20], int32(len(good)-24))},
 		{"Produce without a body", "request is malformed", headerOnly(0, 3)},

@@ -174,7 +174,7 @@ func TestHalfSentRequestsEnd(t *testing.T) {
 		c.closed()
 	}
 	other.alive()
-	eventually(t, "the log line", func() bool { return len(f.log.lines("request was not sent to its end in time")) == 1 })
+	eventually(t, "the log line", func() bool { return len(f.log.lines("request was not received completely in time")) == 1 })
 	eventually(t, "the budget to be given back", func() bool { return f.srv.requests.InUse() == 0 })
 }
 
@@ -341,7 +341,7 @@ func TestUpstreamGarbageIsNotPassedOn(t *testing.T) {
 	if code := do[*kmsg.ListGroupsResponse](c, 3, kmsg.NewPtrListGroupsRequest()).ErrorCode; code != kerr.CoordinatorNotAvailable.Code {
 		t.Errorf("code %d", code)
 	}
-	if got := f.log.lines("broker did not answer", "api=ListGroups", "correlation id"); len(got) != 1 {
+	if got := f.log.lines("broker did not respond", "api=ListGroups", "correlation id"); len(got) != 1 {
 		t.Errorf("%d log lines, want 1", len(got))
 	}
 }

@@ -52,7 +52,7 @@ func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Re
 	if err != nil {
 		// Kafka's code while it has no block of ids. Clients retry.
 		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
-		r.Warn("", "producer id", "no producer id could be had; idempotent producers wait", "error", err)
+		r.Warn("", "producer id", "cannot allocate a producer id; idempotent producers wait", "error", err)
 		return resp, nil
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0

@@ -60,7 +60,7 @@ func TestClientsThatTheBrokerRefuses(t *testing.T) {
 		if !open {
 			c.closed()
 			eventually(t, "the cause in the log", func() bool {
-				return len(f.log.lines("the broker does not answer this client", "security.protocol")) > 0
+				return len(f.log.lines("the broker does not respond to this client", "security.protocol")) > 0
 			})
 			continue
 		}

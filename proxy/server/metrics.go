@@ -51,13 +51,13 @@ func newMetrics() *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "lockstep", Name: name, Help: help}, labels)
 	}
 	m := &metrics{
-		requests: counter("requests_total", "Requests of clients, by the first error in the answer: Kafka's name, NONE, or closed if the connection was closed in place of an answer.", "api", "version", "error"),
+		requests: counter("requests_total", "Requests of clients, by the first error in the response: Kafka's name, NONE, or closed if the connection was closed instead of a response.", "api", "version", "error"),
 		in:       counter("request_bytes_total", "Bytes of clients' requests.", "api"),
-		out:      counter("response_bytes_total", "Bytes of answers to clients.", "api"),
+		out:      counter("response_bytes_total", "Bytes of responses to clients.", "api"),
 		throttled: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "produce_throttle_seconds_total",
 			Help: "Throttle times that producers were given for exceeding producer_byte_rate."}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: "lockstep", Name: "request_seconds",
-			Help:    "From the last byte of a request to the answer's being written; a Fetch may wait for records.",
+			Help:    "From the last byte of a request until the response is written; a Fetch may wait for records.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
 	}
 	m.seen.Store(&map[kindOfAnswer]*answered{})

@@ -126,7 +126,7 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Ve
 	case code != 0:
 		return &proxy.KafkaError{Code: code}
 	case !p.r.Settings.DefaultsKnown():
-		return proxy.Errorf(kerr.NotLeaderForPartition, "the broker has not said yet what topics have by default")
+		return proxy.Errorf(kerr.NotLeaderForPartition, "the broker has not reported its default topic configs yet")
 	case p.acks == -1:
 		return tooFewInSync(p.r.Settings, topic, partition)
 	}

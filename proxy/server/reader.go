@@ -25,7 +25,7 @@ var (
 	// errClientIdle is the cause when nothing was asked for IdleTimeout.
 	errClientIdle = errors.New("client was idle")
 	// errClientWrite is the cause when an answer could not be written.
-	errClientWrite = errors.New("client does not take its responses")
+	errClientWrite = errors.New("client does not read its responses")
 	// errPanic is the cause when a request made the node panic.
 	errPanic = errors.New("panic while serving a request")
 )
@@ -119,7 +119,7 @@ func frameViolation(err error) error {
 	case errors.Is(err, kafkawire.ErrFrameSize):
 		return &client.Violation{Reason: "request size is invalid", Err: err}
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return &client.Violation{Reason: "request was not sent to its end in time"}
+		return &client.Violation{Reason: "request was not received completely in time"}
 	case errors.Is(err, errNotAuthenticated):
 		return &client.Violation{Reason: "request before authentication", Err: err}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

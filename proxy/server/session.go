@@ -171,11 +171,11 @@ func (r *request) checkAdmitted() error {
 	}
 	if err != nil {
 		next := "a client that has not authenticated must set security.protocol to SASL_PLAINTEXT or SASL_SSL and a mechanism, " +
-			"or show a certificate if the broker requires one (broker.client_certificates)"
+			"or present a certificate if the broker requires one (broker.client_certificates)"
 		if s.certified {
 			next = "that listener of the broker must trust broker.client_certificates.ca_cert_file"
 		}
-		return &client.Violation{Reason: "the broker does not answer this client", Err: fmt.Errorf("%s: %w; %s, unless the broker at %s is down", r.API, err, next, r.Broker.Addr)}
+		return &client.Violation{Reason: "the broker does not respond to this client", Err: fmt.Errorf("%s: %w; %s, unless the broker at %s is down", r.API, err, next, r.Broker.Addr)}
 	}
 	return nil
 }

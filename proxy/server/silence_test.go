@@ -66,7 +66,7 @@ func TestQuestionIsGivenUpThoughProducesWait(t *testing.T) {
 	last := produceTo("payments", 0, batchOf("a"))
 	lastSent := c.send(last)
 	eventually(t, "the question to be given up", func() bool {
-		return len(f.log.lines("broker did not answer", "api=Produce", "no answer in time")) > 0
+		return len(f.log.lines("broker did not respond", "api=Produce", "no response in time")) > 0
 	})
 	for _, corr := range sent {
 		(<-held)()

@@ -42,5 +42,5 @@ func handshakeViolation(err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("%w: %w", errClientGone, err)
 	}
-	return &client.Violation{Reason: "TLS handshake failed", Err: fmt.Errorf("%w; check the authority that the client trusts and, with ssl.client_auth, the client's certificate", err)}
+	return &client.Violation{Reason: "TLS handshake failed", Err: fmt.Errorf("%w; check the CA that the client trusts and, with ssl.client_auth, the client's certificate", err)}
 }

@@ -18,7 +18,7 @@ import (
 
 // errStreamCut is the cause when the broker's answer ended after a part of it was passed
 // on: the client has a piece of a frame, and nothing can follow it.
-var errStreamCut = errors.New("broker's answer was cut off while it was passed on")
+var errStreamCut = errors.New("broker's response was cut off while it was forwarded")
 
 // writeLoop answers in the order of the slots. Only it writes to the client.
 func (c *conn) writeLoop() {

@@ -130,7 +130,7 @@ func (l *link) readAnswers() error {
 		corr := CorrelationOf(resp)
 		if c == nil {
 			held.Release()
-			return fmt.Errorf("%w: an answer to no request", ErrGarbage)
+			return fmt.Errorf("%w: a response without a request", ErrGarbage)
 		}
 		if c.corr != corr {
 			held.Release()

@@ -23,7 +23,7 @@ var (
 	// ErrLost is the cause when the connection to the broker broke or the broker took too long.
 	ErrLost = errors.New("connection to the broker was lost")
 	// ErrGarbage is the cause when the broker's answer does not fit the request.
-	ErrGarbage = errors.New("broker sent an unexpected answer")
+	ErrGarbage = errors.New("broker sent an unexpected response")
 	// ErrLeadershipLost is the cause when a poll was ended because this node no longer leads one of
 	// its partitions.
 	ErrLeadershipLost = errors.New("leadership of a polled partition was lost")

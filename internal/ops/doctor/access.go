@@ -37,7 +37,7 @@ func HostACLCheck(b Authorizer) Check {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node serves no client before it has read them",
 				Next: "make lockstep's user one of the broker's super.users, or set broker.authorizer_has_acls to false"}}
 		} else if err != nil && !errors.Is(err, broker.ErrNoAuthorizer) {
-			return unknown("start the broker, then ask again", "the broker does not tell its ACLs: %v", err)
+			return unknown("start the broker, then run doctor again", "the broker does not return its ACLs: %v", err)
 		}
 		for _, acl := range acls {
 			if why := hostrules.Problem(acl); why != "" {
@@ -65,7 +65,7 @@ func AnonymousCheck(b Authorizer, listener string, connect func(context.Context)
 	return Check{"clients without a login", func(ctx context.Context) []Finding {
 		class, err := b.Authorizer(ctx)
 		if err != nil {
-			return unknown("start the broker, then ask again", "the broker cannot be asked: %v", err)
+			return unknown("start the broker, then run doctor again", "the broker cannot be queried: %v", err)
 		}
 		s, err := connect(ctx)
 		switch {
@@ -77,7 +77,7 @@ func AnonymousCheck(b Authorizer, listener string, connect func(context.Context)
 			return ok("the broker has no authorizer: they may do everything")
 		case s.AltersCluster:
 			return []Finding{{Severity: Error, What: fmt.Sprintf("they are %s, and may alter the cluster", cmp.Or(s.Principal, "anonymous")),
-				Why:  "whoever reaches the listener " + listener + " can give itself every right, although the broker has an authorizer",
+				Why:  "whoever reaches the listener " + listener + " can grant itself every permission, although the broker has an authorizer",
 				Next: "take that principal out of super.users and its ACLs, or call the listener SASL_PLAINTEXT or SASL_SSL; see docs/security.md"}}
 		}
 		return ok("they are %s, and may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
@@ -96,7 +96,7 @@ func ClientCertificateCheck(connect func(context.Context) (broker.Standing, erro
 		case s.Principal == "User:"+broker.Anonymous:
 			return []Finding{{Severity: Error, What: "the broker does not ask for the certificate", Why: "all such clients are " + s.Principal, Next: next}}
 		case s.Principal == "":
-			return unknown("try a client", "the broker takes the certificate, and does not tell the principal")
+			return unknown("try a client", "the broker accepts the certificate, but does not report the principal")
 		default:
 			return ok("the broker knows CN=lockstep-doctor as %s", s.Principal)
 		}
@@ -119,21 +119,21 @@ func UsersCheck(brokers map[int32]UserLister, own string) Check {
 		for _, id := range ids {
 			users, err := brokers[id].Users(ctx)
 			if err != nil {
-				return unknown("compare them with kafka-configs.sh --describe --entity-type users", "the broker of node %d does not tell them: %v", id, err)
+				return unknown("compare them with kafka-configs.sh --describe --entity-type users", "the broker of node %d does not return them: %v", id, err)
 			}
 			has[id] = access.HoldingUsers(own, users)
 		}
 		for _, id := range ids {
 			for _, other := range ids {
 				if users, _, _ := has[id].Lacks(has[other]); users != "" {
-					out = append(out, Finding{Severity: Error, What: fmt.Sprintf("the broker of node %d lacks users of node %d's: %s", id, other, users),
+					out = append(out, Finding{Severity: Error, What: fmt.Sprintf("the broker of node %d lacks users that node %d has: %s", id, other, users),
 						Why: "their logins fail as soon as that node leads", Next: "set their passwords through a node, with scram.key_file, or on that broker"})
 					break
 				}
 			}
 		}
 		if out == nil {
-			return ok("all brokers have the same; no broker tells whether their passwords are")
+			return ok("all brokers have the same users; their passwords cannot be compared")
 		}
 		return out
 	}}

@@ -48,7 +48,7 @@ func TestSharedAuthorityInABundle(t *testing.T) {
 		return Examine(t.Context(), []Check{SharedAuthorityCheck(file, others)})
 	}
 	shared := map[string]string{"ssl.ca_file": write("other.pem", b), "raft.tls.ca_file": write("bundle.pem", b, a, c)}
-	has(t, examine(own, shared), Warning, "admin.tls.ca_file and raft.tls.ca_file share an authority")
+	has(t, examine(own, shared), Warning, "admin.tls.ca_file and raft.tls.ca_file share a CA")
 	has(t, examine(write("bundle.pem", c, a), map[string]string{"broker.ssl.ca_file": own}), Warning, "admin.tls.ca_file and broker.ssl.ca_file share")
 	for _, f := range examine(own, map[string]string{"ssl.ca_file": write("others.pem", b, c), "raft.tls.ca_file": "", "broker.ssl.ca_file": own + ".none"}) {
 		if f.Severity != OK {

@@ -53,9 +53,9 @@ func settings(maxMessage int64) []setting {
 		{"auto.create.topics.enable", is("true"), Finding{Severity: Warning,
 			Why: "a reader of the broker creates topics that no other node has", Next: fmt.Sprintf(file, "auto.create.topics.enable=false")}},
 		{"delete.topic.enable", is("false"), Finding{Severity: Error,
-			Why: "topics can neither be deleted nor rebuilt from other copies", Next: fmt.Sprintf(file, "delete.topic.enable=true")}},
+			Why: "topics can neither be deleted nor rebuilt from other replicas", Next: fmt.Sprintf(file, "delete.topic.enable=true")}},
 		{"offsets.topic.replication.factor", above(1), Finding{Severity: Error,
-			Why: "a single broker cannot create __consumer_offsets, and consumer groups wait for ever", Next: fmt.Sprintf(file, "offsets.topic.replication.factor=1")}},
+			Why: "a single broker cannot create __consumer_offsets, and consumer groups wait forever", Next: fmt.Sprintf(file, "offsets.topic.replication.factor=1")}},
 		{"transaction.state.log.replication.factor", above(1), Finding{Severity: Warning,
 			Why: "a single broker cannot create __transaction_state, and keeps trying when a transactional producer needs it", Next: fmt.Sprintf(file, "transaction.state.log.replication.factor=1")}},
 		{"min.insync.replicas", above(1), Finding{Severity: Error,
@@ -64,10 +64,10 @@ func settings(maxMessage int64) []setting {
 			Why:  "the broker replaces the timestamps of records. If a lockstep topic loses its own setting, its records differ from what was committed",
 			Next: fmt.Sprintf(file, "log.message.timestamp.type=CreateTime")}},
 		{"compression.type", isNot("producer"), Finding{Severity: Warning,
-			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its copy differs and is quarantined",
+			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its replica differs and is quarantined",
 			Next: fmt.Sprintf(file, "compression.type=producer")}},
 		{"create.topic.policy.class.name", isNot(""), Finding{Severity: Warning,
-			Why: "it may refuse topics that lockstep creates on the broker, which then has no copy of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
+			Why: "it may refuse topics that lockstep creates on the broker, which then has no replica of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
 		{"alter.config.policy.class.name", isNot(""), Finding{Severity: Warning,
 			Why: "it may refuse the settings without which the broker rewrites or refuses what was committed", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
 		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
@@ -83,10 +83,10 @@ func BrokerChecks(b Broker, bootstrap, user string, advertised []string, maxMess
 		{"broker", func(ctx context.Context) []Finding {
 			kind, err := b.Describe(ctx)
 			if err != nil {
-				return []Finding{{Severity: Error, What: fmt.Sprintf("no Kafka broker answers at %s: %v", bootstrap, err),
+				return []Finding{{Severity: Error, What: fmt.Sprintf("no Kafka broker responds at %s: %v", bootstrap, err),
 					Why: "this node cannot serve clients without its broker", Next: "start the broker, or correct broker.bootstrap_server"}}
 			}
-			return ok("%s answers at %s", kind, bootstrap)
+			return ok("%s responds at %s", kind, bootstrap)
 		}},
 		{"broker's settings", func(ctx context.Context) []Finding { return brokerSettings(ctx, b, maxMessage) }},
 		{"quotas", func(ctx context.Context) []Finding { return quotas(ctx, b, user) }},
@@ -97,7 +97,7 @@ func BrokerChecks(b Broker, bootstrap, user string, advertised []string, maxMess
 func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Finding) {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown("start the broker, then ask again", "the broker cannot be asked: %v", err)
+		return unknown("start the broker, then run doctor again", "the broker cannot be queried: %v", err)
 	}
 	if len(nodes) > 1 {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("the broker belongs to a cluster of %d", len(nodes)),
@@ -106,7 +106,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 	for id := range nodes {
 		have, err := b.Settings(ctx, id)
 		if err != nil {
-			return unknown("check them in the broker's configuration file", "the broker does not tell its settings: %v", err)
+			return unknown("check them in the broker's configuration file", "the broker does not return its settings: %v", err)
 		}
 		for _, s := range settings(maxMessage) {
 			if v, told := have[s.name]; told && s.bad(v) {
@@ -127,7 +127,7 @@ func brokerSettings(ctx context.Context, b Broker, maxMessage int64) (out []Find
 func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 	found, err := b.OwnQuotas(ctx, user)
 	if err != nil {
-		return unknown("look at them with kafka-configs --describe --entity-type users, and clients", "the broker does not tell its quotas: %v", err)
+		return unknown("check them with kafka-configs --describe --entity-type users, and clients", "the broker does not return its quotas: %v", err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("%s is %g for lockstep's own connection", key, found[key]),
@@ -145,7 +145,7 @@ func quotas(ctx context.Context, b Broker, user string) (out []Finding) {
 func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 	nodes, err := b.Nodes(ctx)
 	if err != nil {
-		return unknown("start the broker, then ask again", "the broker cannot be asked: %v", err)
+		return unknown("start the broker, then run doctor again", "the broker cannot be queried: %v", err)
 	}
 	for _, addr := range nodes {
 		if slices.Contains(advertised, addr) {

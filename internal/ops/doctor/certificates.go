@@ -32,7 +32,7 @@ func expiryCheck(name, file string, pick func([]*x509.Certificate) *x509.Certifi
 				Next: "put the certificate there, in PEM and readable for the user who runs lockstep"}}
 		}
 		cert := pick(certs)
-		what := fmt.Sprintf("%s holds until %s", file, cert.NotAfter.UTC().Format(time.DateTime))
+		what := fmt.Sprintf("%s is valid until %s", file, cert.NotAfter.UTC().Format(time.DateTime))
 		switch left := time.Until(cert.NotAfter); {
 		case left < 0:
 			return []Finding{{Severity: Error, What: what, Why: "it is refused", Next: "renew it"}}

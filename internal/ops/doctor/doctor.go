@@ -57,7 +57,7 @@ func examine(ctx context.Context, checks []Check, limit time.Duration) []Finding
 			select {
 			case found[i] = <-done:
 			case <-time.After(limit + limit/4):
-				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no answer within %s", limit), Next: "find out what hangs"}}
+				found[i] = []Finding{{Severity: Unknown, What: fmt.Sprintf("no response within %s", limit), Next: "find out what hangs"}}
 			}
 			for j := range found[i] {
 				found[i][j].Check = cmp.Or(found[i][j].Check, c.Name)

@@ -87,8 +87,8 @@ func TestBroker(t *testing.T) {
 	has(t, planted{nodes: map[int32]string{1: "here:9092"}}.find(t), Error, "where clients reach this node")
 	has(t, planted{nodes: map[int32]string{1: "a:1", 2: "b:1"}}.find(t), Error, "cluster of 2")
 	dead := planted{err: errors.New("refused")}.find(t)
-	has(t, dead, Error, "no Kafka broker answers at b:1")
-	has(t, dead, Unknown, "cannot be asked")
+	has(t, dead, Error, "no Kafka broker responds at b:1")
+	has(t, dead, Unknown, "cannot be queried")
 	if !Bad(dead) || Bad(good.find(t)) {
 		t.Error("warnings count as errors")
 	}
@@ -128,7 +128,7 @@ func TestNetwork(t *testing.T) {
 	closed := testaddr.Local().Free(t)
 	found := Examine(t.Context(), AddressChecks([]string{"127.0.0.1:1", "no-such-host.invalid:1"}, []Peer{{2, taken}, {3, closed}, {4, "no-such-host.invalid:2"}}))
 	has(t, found, OK, "the name resolves")
-	has(t, found, OK, taken+" is reached")
+	has(t, found, OK, taken+" is reachable")
 	has(t, found, Warning, closed)
 	has(t, found, Error, "no-such-host.invalid")
 

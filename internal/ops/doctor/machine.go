@@ -53,10 +53,10 @@ func space(dir string, need uint64) []Finding {
 	what := fmt.Sprintf("%s: %d MiB of %d MiB are free", dir, free>>20, all>>20)
 	switch {
 	case free < need:
-		return []Finding{{Severity: Warning, What: what, Why: fmt.Sprintf("the Raft log may grow to %d MiB (raft.log_limit_bytes) while the broker is away, and a full disk stops the node", need>>20),
-			Next: "make room, or lower raft.log_limit_bytes"}}
+		return []Finding{{Severity: Warning, What: what, Why: fmt.Sprintf("the Raft log may grow to %d MiB (raft.log_limit_bytes) while the broker is down, and a full disk stops the node", need>>20),
+			Next: "free disk space, or lower raft.log_limit_bytes"}}
 	case all > 0 && float64(all-free) > fullWarn*float64(all):
-		return []Finding{{Severity: Warning, What: what, Why: "a full disk stops the broker or the node", Next: "make room, or shorten the topics' retention"}}
+		return []Finding{{Severity: Warning, What: what, Why: "a full disk stops the broker or the node", Next: "free disk space, or shorten the topics' retention"}}
 	}
 	return ok("%s", what)
 }
@@ -77,7 +77,7 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 			break
 		}
 		if _, err := f.WriteAt(block, int64(i)*syncBytes); err != nil {
-			return []Finding{{Severity: Error, What: err.Error(), Why: "the node keeps its log there", Next: "look at the disk"}}
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node keeps its log there", Next: "check the disk"}}
 		}
 		begin := time.Now()
 		if err := f.Sync(); err != nil {
@@ -107,7 +107,7 @@ func LimitChecks(connections int, budget int64) []Check {
 		{"open files", func(context.Context) []Finding {
 			var l syscall.Rlimit
 			if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
-				return unknown("look at ulimit -n", "%v", err)
+				return unknown("check ulimit -n", "%v", err)
 			}
 			// Each client has a connection to this node and one to the broker.
 			if need := uint64(2*connections + 256); l.Cur < need {
@@ -137,8 +137,8 @@ func SharedAuthorityCheck(file string, others map[string]string) Check {
 		}
 		for _, key := range slices.Sorted(maps.Keys(others)) {
 			if slices.ContainsFunc(certificatesIn(others[key]), func(c string) bool { return slices.Contains(own, c) }) {
-				return []Finding{{Severity: Warning, What: "admin.tls.ca_file and " + key + " share an authority",
-					Why: "everyone with a certificate of it can change the cluster", Next: "use a separate authority for operators"}}
+				return []Finding{{Severity: Warning, What: "admin.tls.ca_file and " + key + " share a CA",
+					Why: "everyone with a certificate from it can change the cluster", Next: "use a separate CA for operators"}}
 			}
 		}
 		return ok("it signs no other certificates")

@@ -73,7 +73,7 @@ func memoryFindings(budget int64, m Memory) []Finding {
 	}
 	if need := budget + budget/4; m.Limit < m.Machine && need > m.Limit {
 		found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("limits.memory_budget is %d MiB, this container or service may use %d", budget>>20, m.Limit>>20),
-			Why:  "a node may need a quarter more than its budget, and is killed when it takes more than it may",
+			Why:  "a node may need a quarter more than its budget, and is killed when it exceeds the limit",
 			Next: fmt.Sprintf("raise the limit of the container or service to %d MiB, or lower limits.memory_budget", need>>20)})
 	}
 	if found == nil {

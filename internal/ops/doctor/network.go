@@ -30,7 +30,7 @@ func AddressChecks(advertised []string, peers []Peer) []Check {
 	for _, addr := range advertised {
 		checks = append(checks, Check{"advertised " + addr, func(ctx context.Context) []Finding {
 			if why := resolve(ctx, addr); why != nil {
-				return []Finding{{Severity: Error, What: why.Error(), Why: "clients are told to connect to this address", Next: "correct advertised_listeners, or the name service"}}
+				return []Finding{{Severity: Error, What: why.Error(), Why: "clients are told to connect to this address", Next: "correct advertised_listeners, or DNS"}}
 			}
 			return ok("the name resolves")
 		}})
@@ -52,7 +52,7 @@ func resolve(ctx context.Context, addr string) error {
 
 func dialPeer(ctx context.Context, p Peer) []Finding {
 	if err := resolve(ctx, p.Address); err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "this node cannot find it", Next: "correct raft.peers, or the name service"}}
+		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "this node cannot find it", Next: "correct raft.peers, or DNS"}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
@@ -62,14 +62,14 @@ func dialPeer(ctx context.Context, p Peer) []Finding {
 			Next: "start that node, or open its internode port to this machine"}}
 	}
 	_ = c.Close() // nothing was sent
-	return ok("%s is reached", p.Address)
+	return ok("%s is reachable", p.Address)
 }
 
 // ReadableTokenCheck warns that the admin token is sent in plain HTTP outside loopback.
 func ReadableTokenCheck(listen string) Check {
 	return Check{"admin token", func(context.Context) []Finding {
 		return []Finding{{Severity: Warning, What: "admin.token_file is set, and the admin port at " + listen + " speaks plain HTTP",
-			Why: "everyone who reads the token on the network can change the cluster", Next: "set admin.tls, or let admin.listen be on loopback"}}
+			Why: "everyone who reads the token on the network can change the cluster", Next: "set admin.tls, or bind admin.listen to loopback"}}
 	}}
 }
 
@@ -90,7 +90,7 @@ func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 		case errors.Is(err, syscall.ECONNREFUSED):
 			return portsFree(ctx, ports)
 		case err != nil:
-			return unknown("look at the node's log", "the admin port does not answer: %v", err)
+			return unknown("check the node's log", "the admin port does not respond: %v", err)
 		}
 		var out []Finding
 		for _, p := range st.Problems {
@@ -127,7 +127,7 @@ func portsFree(ctx context.Context, ports map[string]string) []Finding {
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 		if err != nil {
 			out = append(out, Finding{Severity: Error, What: fmt.Sprintf("%s %s: %v", key, addr, err), Why: "the node could not start",
-				Next: "end what listens there (ss -ltnp names it), or give another address"})
+				Next: "stop the process that listens there (ss -ltnp names it), or set another address"})
 			continue
 		}
 		_ = ln.Close() // the port is free
@@ -143,14 +143,14 @@ func reachFindings(views map[int32]view.PeerReach) (out []Finding) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {
-			out = append(out, unknown("look at that node's log; a node of an older version cannot be asked", "node %d does not say whether it reaches this one: %s", id, v.Error)...)
+			out = append(out, unknown("check that node's log; a node of an older version cannot be queried", "node %d does not say whether it reaches this one: %s", id, v.Error)...)
 			continue
 		}
 		for _, addr := range slices.Sorted(maps.Keys(v.Dialed)) {
 			if why := v.Dialed[addr]; why != "" {
 				f := Finding{Severity: Error, What: fmt.Sprintf("node %d does not reach %s, which this node advertises: %s", id, addr, why),
 					Why:  "clients there, or that node itself, cannot connect to this node",
-					Next: "correct advertised_listeners or raft.advertise, the name service, or the firewall between them"}
+					Next: "correct advertised_listeners or raft.advertise, DNS, or the firewall between them"}
 				if local(addr) {
 					f.Severity, f.Why = Warning, "only clients on this machine can use such an address, which may be intended"
 				}
@@ -159,7 +159,7 @@ func reachFindings(views map[int32]view.PeerReach) (out []Finding) {
 		}
 		if v.Clock.Abs() > clockWarn+v.Within {
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off", id, v.Clock.Round(10*time.Millisecond)),
-				Why: "records are refused whose time lies outside a topic's limits, retention deletes at different times, and logs cannot be compared", Next: "let chrony or ntpd keep the clocks"})
+				Why: "records are refused whose time lies outside a topic's limits, retention deletes at different times, and logs cannot be compared", Next: "synchronize the clocks with chrony or ntpd"})
 		}
 	}
 	return out

@@ -11,9 +11,9 @@ func ProfileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 	return Check{"differences from Kafka", func(ctx context.Context) []Finding {
 		p, err := profile(ctx)
 		if err != nil {
-			return unknown("start the broker, then ask again", "the broker could not be examined: %v", err)
+			return unknown("start the broker, then run doctor again", "the broker could not be examined: %v", err)
 		}
-		const next = "read docs/brokers.md: it says which promises this narrows"
+		const next = "read docs/brokers.md: it says which guarantees this weakens"
 		out := ok("none that lockstep depends on; batches are pipelined")
 		switch {
 		case p.AppendMode == broker.Serial:

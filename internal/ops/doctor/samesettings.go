@@ -21,9 +21,9 @@ func SameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference
 		found, err := ask(ctx)
 		switch {
 		case errors.Is(err, ErrAlone):
-			return unknown("name the others with --brokers, or ask again when the node runs", "%v", err)
+			return unknown("name the others with --brokers, or run doctor again when the node runs", "%v", err)
 		case err != nil:
-			return unknown("ask again when the node and the brokers run", "the brokers' settings cannot be compared: %v", err)
+			return unknown("run doctor again when the node and the brokers run", "the brokers' settings cannot be compared: %v", err)
 		case len(found) == 0:
 			return ok("the nodes' brokers have the same defaults for topics")
 		}

@@ -30,18 +30,18 @@ func TopicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 	return []Check{{"topics", func(ctx context.Context) []Finding {
 		t, err := list(ctx)
 		if err != nil {
-			return unknown("start the broker, then ask again", "the brokers' topics cannot be listed: %v", err)
+			return unknown("start the broker, then run doctor again", "the brokers' topics cannot be listed: %v", err)
 		}
 		out := append(t.holdings(), t.conflicts()...)
 		for _, who := range slices.Sorted(maps.Keys(t.Silent)) {
-			out = append(out, unknown("start what is missing, then ask again", "the broker of %s cannot be asked what it holds: %s", who, t.Silent[who])...)
+			out = append(out, unknown("start what is missing, then run doctor again", "the broker of %s cannot be queried for its topics: %s", who, t.Silent[who])...)
 		}
 		if t.Alone && len(out) > 0 {
-			out = append(out, unknown("name them with --brokers, or ask again once the nodes run",
+			out = append(out, unknown("name them with --brokers, or run doctor again once the nodes run",
 				"whether other brokers hold topics of the same names is not known before the nodes run")...)
 		}
 		if t.Unsure > 0 {
-			out = append(out, unknown("start the node, then ask again", "the broker holds %d topics; only a running node knows which of them are lockstep's", t.Unsure)...)
+			out = append(out, unknown("start the node, then run doctor again", "the broker holds %d topics; only a running node knows which of them are lockstep's", t.Unsure)...)
 		}
 		if out == nil {
 			out = ok("no broker that was asked holds a topic from before lockstep")
@@ -75,8 +75,8 @@ func (t *Topics) conflicts() (out []Finding) {
 		who := slices.Sorted(maps.Keys(h.Records))
 		switch {
 		case h.Aside:
-			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s keeps another topic %s than the cluster's", strings.Join(who, " and "), h.Topic),
-				Why: "that node has no copy of the cluster's", Next: fmt.Sprintf("copy what you need from it, then delete it with `lockstep rebuild %s --force --admin THAT-NODE`", h.Topic)})
+			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s has a topic %s that differs from the cluster's", strings.Join(who, " and "), h.Topic),
+				Why: "that node has no replica of the cluster's topic", Next: fmt.Sprintf("copy what you need from it, then delete it with `lockstep rebuild %s --force --admin THAT-NODE`", h.Topic)})
 		case h.Conflict:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("topic %s is in conflict: the brokers of %s hold different logs under that name", h.Topic, strings.Join(who, " and ")),
 				Why: "records are not merged: one copy becomes the cluster's", Next: fmt.Sprintf("when all nodes run, choose one with `lockstep adopt %s --from NODE`; the others are kept aside, unchanged", h.Topic)})
@@ -88,8 +88,8 @@ func (t *Topics) conflicts() (out []Finding) {
 // topicRules are the topic settings with which a broker refuses or rewrites committed batches.
 func topicRules(maxMessage int64) []setting {
 	again := "restart this node, which restores the topic's settings, and change settings only through the proxies"
-	refuses := Finding{Severity: Error, Why: "the broker refuses committed batches, and then has no copy of the partition", Next: again}
-	rewrites := Finding{Severity: Error, Why: "the broker changes committed batches, and its copy is quarantined", Next: again}
+	refuses := Finding{Severity: Error, Why: "the broker refuses committed batches, and then has no replica of the partition", Next: again}
+	rewrites := Finding{Severity: Error, Why: "the broker changes committed batches, and its replica is quarantined", Next: again}
 	forever := below(1 << 62)
 	return []setting{
 		{"compression.type", isNot("producer"), rewrites},
@@ -114,7 +114,7 @@ func topicSettings(ctx context.Context, b Broker, t *Topics, maxMessage int64) (
 	}
 	have, err := b.TopicSettings(ctx, slices.Concat(t.Own, []string{offsetsTopic}), names)
 	if err != nil {
-		return unknown("look at them with kafka-configs --describe --entity-type topics", "the broker does not tell its topics' settings: %v", err)
+		return unknown("check them with kafka-configs --describe --entity-type topics", "the broker does not return its topics' settings: %v", err)
 	}
 	bad := func(among []string, name string, wrong func(string) bool) (topics []string, value string) {
 		for _, topic := range among {

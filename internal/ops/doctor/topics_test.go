@@ -27,8 +27,8 @@ func TestTopics(t *testing.T) {
 	has(t, found, Warning, "the broker of node 1 holds 3 topics from before lockstep, 13 records: a, b, c")
 	has(t, found, Warning, "the broker of node 2 holds 2 topics from before lockstep, 16 records: b, c")
 	has(t, found, Warning, "topic c is in conflict: the brokers of node 1 and node 2")
-	has(t, found, Warning, "the broker of node 2 keeps another topic d")
-	has(t, found, Unknown, "node 3 cannot be asked")
+	has(t, found, Warning, "the broker of node 2 has a topic d that differs")
+	has(t, found, Unknown, "node 3 cannot be queried")
 	many.Alone = true
 	has(t, findTopics(t, planted{}, many, nil), Unknown, "whether other brokers hold")
 	has(t, findTopics(t, planted{}, &Topics{Unsure: 1}, nil), Unknown, "only a running node knows")
