@@ -116,7 +116,7 @@ func (c Config) validateClientCertificates(p *problems) {
 	case cc.CACertFile == "" || cc.CAKeyFile == "":
 		p.add(key, fmt.Sprintf("ca_cert_file %s, ca_key_file %s", cc.CACertFile, cc.CAKeyFile), "the node needs a CA of its own, with its key", "set both")
 	case c.SSL.ClientAuth == ClientAuthNone || !slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == ProtocolSSL }):
-		p.add(key+".server", cc.Server, "no listener takes a client's certificate for its name",
+		p.add(key+".server", cc.Server, "no listener uses a client's certificate as its principal",
 			"add a listener called SSL, and set ssl.client_auth to required or requested")
 	}
 }

@@ -106,10 +106,10 @@ func onlyDocument(text string) (*yaml.Node, error) {
 		case err != nil && syntaxHint(text) != "":
 			return nil, fmt.Errorf("%w: this is not YAML: %s", ErrInvalid, syntaxHint(text))
 		case err != nil:
-			return nil, fmt.Errorf("%w: this is not YAML: %w; mend the line, configs/reference.yaml shows how each key is written", ErrInvalid, err)
+			return nil, fmt.Errorf("%w: this is not YAML: %w; fix the line, configs/reference.yaml shows how each key is written", ErrInvalid, err)
 		case isNull(doc.Content[0]):
 		case only != nil:
-			return nil, fmt.Errorf("%w: the file goes on after its first YAML document: remove one of the two, this one begins on line %d", ErrInvalid, doc.Content[0].Line)
+			return nil, fmt.Errorf("%w: the file continues after its first YAML document: remove one of the two, this one begins on line %d", ErrInvalid, doc.Content[0].Line)
 		default:
 			only = doc.Content[0]
 		}

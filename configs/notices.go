@@ -21,14 +21,14 @@ func (c Config) Notices(environ []string) []Notice {
 	if path, err := filepath.Abs(c.DataDir); err == nil && !filepath.IsAbs(c.DataDir) {
 		all = append(all, Notice{
 			Key: "data_dir", What: fmt.Sprintf("%s is relative, and here it means %s", c.DataDir, path),
-			Why:  "started in another directory, the node finds none of its state and is a stranger to its cluster",
+			Why:  "started in another directory, the node finds none of its state and is rejected by its cluster",
 			Next: "set data_dir to " + path,
 		})
 	}
 	if c.writtenDataDir != "" {
 		all = append(all, Notice{
 			Key: "data_dir", What: fmt.Sprintf("%s is relative, and beside the configuration file it means %s", c.writtenDataDir, c.DataDir),
-			Why:  "if the file is moved, the node finds none of its state and is a stranger to its cluster",
+			Why:  "if the file is moved, the node finds none of its state and is rejected by its cluster",
 			Next: "set data_dir to " + c.DataDir,
 		})
 	}

@@ -18,7 +18,7 @@ node:
 
   # The rack or zone of this node, shown to clients as broker.rack. Consumers with
   # the same one (client.rack) read from this node. lockstep rebalance places the
-  # copies of a group in different racks.
+  # replicas of a Raft group in different racks.
   rack: ""
 
 cluster:
@@ -29,7 +29,7 @@ cluster:
 # Where this node keeps its Raft logs, snapshots and identity. Required. Write an
 # absolute path. A relative one lies beside this file, unless the node has its
 # state below the working directory; ~ is refused. If a node loses this
-# directory, the cluster refuses it until it is readmitted.
+# directory, the cluster refuses it until you run lockstep members replace.
 data_dir: /var/lib/lockstep
 
 # Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL
@@ -50,7 +50,7 @@ ssl:
   cert_file: ""
   # The private key of that certificate.
   key_file: ""
-  # The authorities that sign clients' certificates. Needed by client_auth.
+  # The CAs that sign clients' certificates. Needed by client_auth.
   ca_file: ""
   # Whether clients must present a certificate: none, requested (a client may
   # connect without one, but not with an invalid one) or required. It decides
@@ -59,10 +59,11 @@ ssl:
   client_auth: none
 
 scram:
-  # A file with the key that seals the passwords of SCRAM users in the Raft log:
+  # A file with the key that encrypts the passwords of SCRAM users in the Raft log:
   # the same on every node, and not below data_dir. `openssl rand -hex 32` makes a
-  # key. Of several, one on each line, the first seals and any opens. The node
-  # reads the file when it starts. Without it no password can be set through a node.
+  # key. Of several, one on each line, the first encrypts and any decrypts. The
+  # node reads the file when it starts. Without it no password can be set
+  # through a node.
   key_file: ""
 
 broker:
@@ -85,8 +86,8 @@ broker:
   client_security_protocol: PLAINTEXT
 
   # Makes a client's certificate its principal, on the listener called SSL. The
-  # node issues a certificate with the same subject and names, and shows the broker
-  # that one. Clients without a certificate go to client_server.
+  # node issues a certificate with the same subject and names, and presents that
+  # one to the broker. Clients without a certificate go to client_server.
   client_certificates:
     # An SSL listener of the broker, as host:port, with ssl.client.auth=required
     # and ca_cert_file as its only trusted certificate.
@@ -100,12 +101,12 @@ broker:
   # PEM files for connections to the broker, if their protocol has SSL. They are
   # read when the node starts.
   ssl:
-    # Lockstep's certificate, if the broker requires one. Clients' connections show
-    # it only with SASL_SSL, where the broker goes by the client's login.
+    # Lockstep's certificate, if the broker requires one. Clients' connections
+    # present it only with SASL_SSL, where the broker uses the client's login.
     cert_file: ""
     # The private key of that certificate.
     key_file: ""
-    # The authorities that sign the broker's certificate, which must be valid for
+    # The CAs that sign the broker's certificate, which must be valid for
     # the host of its address here. Default: those of the system.
     ca_file: ""
 
@@ -163,8 +164,8 @@ raft:
   join: false
 
   # How many Raft groups share the partitions, 1 to 64. It cannot change after the
-  # first start of the cluster. Each group has its own fsync and heartbeats, so
-  # more groups help only with large batches.
+  # first start of the cluster. Each Raft group has its own fsync and heartbeats,
+  # so more of them help only with large batches.
   groups: 3
 
   # The store of the Raft log: wal (two to three times as fast, newer) or boltdb
@@ -190,10 +191,10 @@ raft:
 
   # How many log entries one AppendEntries has, 1 to 1024. 0 means as many as fit
   # limits.memory_budget, at most 64. With the other defaults, that is 8 for three
-  # nodes and 3 groups, and 3 for 8 groups.
+  # nodes and 3 Raft groups, and 3 for 8 Raft groups.
   max_append_entries: 0
 
-  # How many uncommitted entries a group's leader may have proposed, 1 to 1024.
+  # How many uncommitted entries a Raft leader may have in flight, 1 to 1024.
   max_inflight_entries: 8
 
   # Small batches are collected into one log entry up to this size.
@@ -203,7 +204,7 @@ raft:
   # MESSAGE_TOO_LARGE.
   max_entry_bytes: 8MiB
 
-  # The size of one file of the wal log store. Each group allocates it in advance.
+  # The size of one file of the wal log store. Each Raft group preallocates it.
   # At least max_entry_bytes, at most 1GiB.
   segment_bytes: 32MiB
 
@@ -212,18 +213,18 @@ raft:
   # stops.
   store_timeout: 5s
 
-  # A group takes a snapshot whenever it has applied this much more of its log.
+  # A Raft group takes a snapshot whenever it has applied this much more log.
   # Snapshots are small at any data size. After each one the log can be trimmed.
   snapshot_bytes: 64MiB
 
-  # How much of the log all groups together keep for followers that lag, though
+  # How much log all Raft groups together keep for followers that lag, though
   # this node no longer needs it. A follower that is further behind copies from
   # another node's broker.
   log_retain_bytes: 512MiB
 
-  # How much log all groups together may have that this node's broker may not have
-  # on disk yet. Above this limit the node flushes. If that does not help, it
-  # slows its producers. If its broker is down, it gives the log up once a
+  # How much log all Raft groups together may hold that is not yet durable on this
+  # node's broker. Above this limit the node flushes. If that does not help, it
+  # slows its producers. If its broker is down, it discards the log once a
   # majority of the other nodes has the data, and later copies from another node's
   # broker. At least log_retain_bytes and snapshot_bytes.
   log_limit_bytes: 4GiB
@@ -233,7 +234,7 @@ raft:
   leader_rebalance_delay: 10s
 
   # After this time without contact to any other node, a member is removed from
-  # the cluster for good, as by lockstep members remove and under the same
+  # the cluster permanently, as by lockstep members remove and under the same
   # conditions: a majority of the others must be healthy, and their brokers must
   # have everything and refuse nothing. 0s means never; otherwise 10m to 8760h.
   # The leader of the catalog counts the time, from the start of its leadership,
@@ -254,7 +255,7 @@ raft:
     cert_file: ""
     # The private key of that certificate.
     key_file: ""
-    # The authority that signed the certificates of all nodes.
+    # The CA that signed the certificates of all nodes.
     ca_file: ""
 
 replication:
@@ -275,9 +276,9 @@ recovery:
   # How much the scrub reads in a second.
   scrub_bytes_per_second: 8MiB
 
-  # What happens if this node's broker has a wrong copy of a topic. auto: the node
+  # What happens if this node's broker has a bad replica of a topic. auto: the node
   # copies the topic again, as soon as a majority of the other nodes is verified
-  # to be complete. manual: the operator decides. The wrong copy is not served
+  # to be complete. manual: the operator decides. The bad replica is not served
   # either way.
   rebuild: auto
 
@@ -311,7 +312,7 @@ limits:
   partial_request_timeout: 30s
 
   # The most memory that the clients' requests and Raft's replication may take
-  # together: max_inflight_bytes plus groups x followers x 2 x max_append_entries
+  # together: max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries
   # x max_entry_bytes. Settings that do not fit are refused at start. Replication
   # needs that much only if nodes catch up on entries of the largest size.
   memory_budget: 1GiB
@@ -342,7 +343,7 @@ groups:
   offsets_retention: 168h
 
 # How the end of a log is determined for consumers. leader: the partition's leader
-# answers alone, as long as its lease lasts (raft.leader_lease_timeout).
+# responds alone, as long as its lease lasts (raft.leader_lease_timeout).
 # linearizable: a majority first confirms that it still leads. That costs a round
 # trip to another node whenever a consumer is at the end.
 reads: leader
@@ -370,7 +371,7 @@ admin:
     cert_file: ""
     # The private key of that certificate.
     key_file: ""
-    # The authorities that sign the certificates of clients that may change
+    # The CAs that sign the certificates of clients that may change
     # something (--admin-cert and --admin-key). With token_file, either is enough.
     # Without ca_file, no certificate is requested.
     ca_file: ""

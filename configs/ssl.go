@@ -48,7 +48,7 @@ func (c Config) validateTrust(p *problems) {
 		p.add("ssl", fmt.Sprintf("cert_file %s, key_file %s, ca_file %s, client_auth %s", s.CertFile, s.KeyFile, s.CAFile, s.ClientAuth),
 			"no listener is called SSL or SASL_SSL, so nothing would be encrypted", "rename a listener, or remove ssl")
 	case s.ClientAuth != ClientAuthNone && s.CAFile == "":
-		p.add("ssl.client_auth", s.ClientAuth, "no authority is trusted for clients' certificates", "set ssl.ca_file")
+		p.add("ssl.client_auth", s.ClientAuth, "no CA is trusted for client certificates", "set ssl.ca_file")
 	}
 }
 

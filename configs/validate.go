@@ -103,7 +103,7 @@ func (p *problems) address(key, value string) (host string, ok bool) {
 	case host == "":
 		p.add(key, value, "the host is missing", "write a name or an address before the colon")
 	case port == 0:
-		p.add(key, value, "port 0 is no address others can know", "write a port from 1 to 65535")
+		p.add(key, value, "other hosts cannot connect to port 0", "write a port from 1 to 65535")
 	default:
 		return host, true
 	}
@@ -154,7 +154,7 @@ func (c Config) validateListeners(p *problems) {
 		case advertised[l.Name] && !same:
 			p.add("advertised_listeners", l, "this name is advertised twice", "advertise each listener once")
 		case isUnspecified(l.Host):
-			p.add("advertised_listeners", l, "this host is no address that a client can dial", "set advertised_listeners to the name or address by which clients reach this node")
+			p.add("advertised_listeners", l, "clients cannot connect to this host", "set advertised_listeners to the name or address by which clients reach this node")
 		}
 		advertised[l.Name] = true
 	}
@@ -198,7 +198,7 @@ func (c Config) validateBroker(p *problems) {
 	}
 	for _, dir := range c.Broker.LogDirs {
 		if !filepath.IsAbs(dir) {
-			p.add("broker.log_dirs", dir, "not an absolute path", "write each of the broker's log.dirs as the node sees it, from / on")
+			p.add("broker.log_dirs", dir, "not an absolute path", "write each of the broker's log.dirs as the node sees it, starting with /")
 		}
 	}
 }
@@ -214,7 +214,7 @@ func (c Config) validatePeers(p *problems) {
 	ids, addresses := map[int32]bool{}, map[string]bool{}
 	for _, peer := range c.Raft.Peers {
 		if host, ok := p.address("raft.peers", peer.Address); ok && isUnspecified(host) {
-			p.add("raft.peers", peer, "this host is no address that a peer can dial", "write the name or address of that node")
+			p.add("raft.peers", peer, "peers cannot connect to this host", "write the name or address of that node")
 		}
 		if peer.ID < 1 {
 			p.add("raft.peers", peer, "node ids start at 1", "give every node an id from 1 up")
@@ -289,7 +289,7 @@ func (c Config) validateRaftTiming(p *problems) {
 	}
 	half := r.HeartbeatTimeout / 2
 	if r.LeaderLeaseTimeout > r.HeartbeatTimeout {
-		p.add("raft.leader_lease_timeout", r.LeaderLeaseTimeout, fmt.Sprintf("above raft.heartbeat_timeout %v: an old leader would go on beside a new one", r.HeartbeatTimeout), fmt.Sprintf("set it to half of that, %v", half))
+		p.add("raft.leader_lease_timeout", r.LeaderLeaseTimeout, fmt.Sprintf("above raft.heartbeat_timeout %v: an old leader would continue to lead alongside a new one", r.HeartbeatTimeout), fmt.Sprintf("set it to half of that, %v", half))
 	}
 	// A leader sends heartbeats up to a fifth of the timeout apart. When it is idle, only
 	// they renew its lease.
@@ -367,7 +367,7 @@ func (c Config) validateRest(p *problems) {
 	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
 	c.validateAdmin(p)
 	if f := c.Replication.Factor; between(p, "replication.factor", f, 1, 15) && f%2 == 0 {
-		p.add("replication.factor", f, "even: one node more makes a majority no smaller", fmt.Sprintf("set it to %d or %d", f-1, f+1))
+		p.add("replication.factor", f, "an even number tolerates no more failures than the odd number below it", fmt.Sprintf("set it to %d or %d", f-1, f+1))
 	}
 	r := c.Recovery
 	between(p, "recovery.copy_bytes_per_second", r.CopyBytesPerSecond, 64*KiB, maxLogBytes)

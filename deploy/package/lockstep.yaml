@@ -35,15 +35,15 @@ raft:
   peers:
   # How to make these files, and the token below, is in
   # /usr/share/doc/lockstep/docs/security.md, "Make certificates". The group lockstep
-  # must be able to read them. A closed network does without: remove tls and write
+  # must be able to read them. On a closed network, remove tls and write
   # insecure: true.
   tls:
     cert_file: /etc/lockstep/tls/node.pem
     key_file: /etc/lockstep/tls/node.key
     ca_file: /etc/lockstep/tls/ca.pem
 
-# Status, metrics and the orders of operators. On a closed network insecure: true
-# does in place of the token.
+# Status, metrics and admin commands. On a closed network insecure: true
+# can replace the token.
 admin:
   listen: 0.0.0.0:7501
   token_file: /etc/lockstep/admin.token

@@ -9,22 +9,22 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "lockstep at {{ $labels.instance }} does not answer"
-          description: "Its process is gone, or its admin port cannot be reached. Start it, or look at its log."
+          summary: "lockstep at {{ $labels.instance }} does not respond"
+          description: "Its process is gone, or its admin port cannot be reached. Start it, or check its log."
       - alert: LockstepNodeAway
         expr: max by (node) (lockstep_node_alive) == 0
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "node {{ $labels.node }} is heard of by nobody"
-          description: "The cluster survives as long as a majority is left. Start the node; if its disk is lost: lockstep members replace {{ $labels.node }}."
+          summary: "node {{ $labels.node }} is unreachable from all nodes"
+          description: "The cluster survives as long as a majority is left. Start the node; if its disk is lost, run lockstep members replace {{ $labels.node }}."
       - alert: LockstepBrokerDown
         expr: lockstep_broker_up == 0
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "the broker of {{ $labels.instance }} does not answer"
-          description: "The node has handed its leaders over. Start the broker: it is brought up to date by itself."
+          summary: "the broker of {{ $labels.instance }} does not respond"
+          description: "The node has handed over its leaderships. Start the broker: it catches up automatically."
       - alert: LockstepGroupWithoutLeader
         expr: max by (group) (lockstep_group_leader) == 0
         for: 10s
@@ -44,57 +44,57 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} quarantines {{ $value }} partitions of group {{ $labels.group }}"
-          description: "Their copy on that broker is not what was committed. With recovery.rebuild: auto they are made anew; else lockstep rebuild."
+          summary: "{{ $labels.instance }} quarantines {{ $value }} partitions of Raft group {{ $labels.group }}"
+          description: "Their replica on that broker is not what was committed. With recovery.rebuild: auto they are rebuilt automatically; otherwise run lockstep rebuild."
       - alert: LockstepBrokerLags
         expr: lockstep_broker_lag_seconds > 30 or lockstep_broker_lag_entries > 10000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the broker of {{ $labels.instance }} is behind in group {{ $labels.group }}"
-          description: "By more than 30 s, or by 10,000 entries, of which the node itself may not have heard yet. It is catching up, or too slow: look at its disk and its log."
+          summary: "the broker of {{ $labels.instance }} is behind in Raft group {{ $labels.group }}"
+          description: "By more than 30 s, or by 10,000 entries, which the node itself may not have received yet. It is catching up, or too slow: check its disk and its log."
       - alert: LockstepLogNearlyFull
         expr: lockstep_raft_log_held_bytes / lockstep_raft_log_limit_bytes > 0.8
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} holds four fifths of the log it may hold"
-          description: "Its broker is not trusted with the entries yet: it is down, slow, or its disk does not flush. At the limit producers are slowed."
+          summary: "{{ $labels.instance }} is at 80% of raft.log_limit_bytes"
+          description: "The entries are not yet durable on its broker: it is down, slow, or its disk does not flush. At the limit producers are slowed."
       - alert: LockstepThrottled
         expr: lockstep_raft_groups_throttled > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} lets nothing new into {{ $value }} groups"
-          description: "Its log is at raft.log_limit_bytes. Bring its broker back, or hand the groups over: lockstep transfer."
+          summary: "{{ $labels.instance }} accepts no new records in {{ $value }} Raft groups"
+          description: "Its log is at raft.log_limit_bytes. Bring its broker back, or move the leaderships with lockstep transfer."
       - alert: LockstepLeadersFlap
         expr: max by (group) (changes(lockstep_raft_term[10m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "group {{ $labels.group }} changed its term {{ $value }} times in ten minutes"
-          description: "Nodes lose each other, or stand still: look at the network, at the CPU, and at the leader changes on the status page."
+          summary: "Raft group {{ $labels.group }} changed its term {{ $value }} times in ten minutes"
+          description: "Nodes lose contact or are paused: check the network, the CPU, and the leader changes on the status page."
       - alert: LockstepCopyStandsStill
         expr: lockstep_copy_partitions > 0 and increase(lockstep_copy_received_bytes_total[5m]) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} partitions to copy, and nothing comes"
-          description: "No peer has a complete copy that can be reached: see lockstep status of the peers."
+          summary: "{{ $labels.instance }} has {{ $value }} partitions to copy, and receives no data"
+          description: "No peer has a complete replica that can be reached: see lockstep status of the peers."
       - alert: LockstepScrubFoundDamage
         expr: increase(lockstep_scrub_findings_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "the scrub found damage on the broker of {{ $labels.instance }}"
-          description: "A copy differs from what was committed. It is quarantined; check that machine's disk and memory."
+          description: "A replica differs from what was committed. It is quarantined; check that machine's disk and memory."
       - alert: LockstepBrokerFlushFails
         expr: increase(lockstep_broker_flush_errors_total[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "flushing the broker's log directories fails on {{ $labels.instance }}"
-          description: "Check broker.log_dirs and that disk. Until it works, entries are trusted by age (broker.trust_after)."
+          description: "Check broker.log_dirs and that disk. Until it works, entries count as durable by age (broker.trust_after)."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Open connections outlive it, and every new one fails. lockstep status says how it is renewed."
+          description: "After that, open connections continue and new ones fail. lockstep status says how to renew it."
