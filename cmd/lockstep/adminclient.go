@@ -29,7 +29,7 @@ const (
 
 // adminTLSFlags adds the flags for admin ports with TLS.
 func adminTLSFlags(cmd *cobra.Command) {
-	cmd.Flags().String("admin-ca", "", "PEM file with the authority of the nodes' admin certificates; enables https; default: "+adminCAVariable)
+	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
 	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
 	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)
 }

@@ -158,14 +158,14 @@ func TestDoctorOfAdminTLS(t *testing.T) {
 		want string
 	}{
 		{"running", []string{"admin.listen=" + addr, "admin.tls.cert_file=" + cert, "admin.tls.key_file=" + key}, "certificate of admin.tls"},
-		{"another certificate", []string{"admin.listen=" + addr, "admin.tls.cert_file=" + other, "admin.tls.key_file=" + key}, "shows another certificate than " + other},
+		{"another certificate", []string{"admin.listen=" + addr, "admin.tls.cert_file=" + other, "admin.tls.key_file=" + key}, "presents a certificate other than the one in " + other},
 		{"missing", []string{"admin.tls.cert_file=" + cert + ".none", "admin.tls.key_file=" + key}, cert + ".none"},
 		{"soon over", []string{"admin.tls.cert_file=" + soon, "admin.tls.key_file=" + key}, "warning certificate of admin.tls " + soon},
 		{"over", []string{"admin.tls.cert_file=" + over, "admin.tls.key_file=" + key}, "error certificate of admin.tls " + over},
 		{"a key for an authority", []string{"admin.tls.cert_file=" + cert, "admin.tls.key_file=" + key, "admin.tls.ca_file=" + key}, "certificate of admin.tls.ca_file"},
 		{"an authority of its own", []string{"admin.tls.cert_file=" + cert, "admin.tls.key_file=" + key, "admin.tls.ca_file=" + cert}, "ok authority of admin.tls"},
 		{"an authority of the nodes, too", []string{"admin.tls.cert_file=" + cert, "admin.tls.key_file=" + key, "admin.tls.ca_file=" + cert,
-			"raft.tls.cert_file=" + cert, "raft.tls.key_file=" + key, "raft.tls.ca_file=" + cert}, "admin.tls.ca_file and raft.tls.ca_file share an authority"},
+			"raft.tls.cert_file=" + cert, "raft.tls.key_file=" + key, "raft.tls.ca_file=" + cert}, "admin.tls.ca_file and raft.tls.ca_file share a CA"},
 		{"readable token", []string{"admin.listen=0.0.0.0:" + strings.Split(loopback(ports[2]), ":")[1], "admin.token_file=" + token}, "speaks plain HTTP"},
 	} {
 		cfg, err := configs.Load("", append([]string{"node.id=1", "cluster.id=t", "data_dir=" + t.TempDir(), "listeners=PLAINTEXT://" + loopback(ports[0]),
@@ -178,7 +178,7 @@ func TestDoctorOfAdminTLS(t *testing.T) {
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), test.want) {
 			t.Errorf("%s: want %q in\n%s", test.name, test.want, out.String())
 		}
-		if test.name == "running" && strings.Contains(out.String(), "port does not answer") {
+		if test.name == "running" && strings.Contains(out.String(), "port does not respond") {
 			t.Errorf("the node did not answer:\n%s", out.String())
 		}
 	}

@@ -33,13 +33,13 @@ and settings. Brokers that lack the topic copy it. After that, clients must writ
 through lockstep.
 
 If several brokers hold the same records under one name, all copies are used. If the
-records differ, choose the right copy with --from. The other copies are kept aside,
+records differ, choose the correct copy with --from. The other copies are kept aside,
 unchanged. Those brokers have no copy of the adopted topic until
 "lockstep rebuild TOPIC --force --admin THAT-NODE" deletes the old one; --discard deletes
 it at once. A majority of the nodes must be able to hold the topic.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
-				return errors.New("--all and names of topics exclude each other")
+				return errors.New("use either --all or topic names, not both")
 			}
 			if len(args) == 0 && (o.From != 0 || len(o.Discard) > 0) {
 				return errors.New("--from and --discard need the name of a topic")
@@ -55,7 +55,7 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict; a conflict is reported, with exit code 1")
-	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the right copy")
+	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "nodes whose brokers' differing copies are deleted")
 	tokenFlag(cmd)
 	return cmd
@@ -63,7 +63,7 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 
 // errSilentBrokers ends adopt --all if a broker does not answer: it may hold other
 // records under any of the names.
-var errSilentBrokers = errors.New("some brokers do not answer: start them, or name the topics; copies that are found later are kept aside")
+var errSilentBrokers = errors.New("some brokers do not respond: start them, or name the topics; copies that are found later are kept aside")
 
 // adoptRun is one run of the command.
 type adoptRun struct {
@@ -114,7 +114,7 @@ func printForeign(w io.Writer, r *adopt.ForeignReport) error {
 
 func printSilent(w io.Writer, r *adopt.ForeignReport) {
 	for _, id := range slices.Sorted(maps.Keys(r.Silent)) {
-		fmt.Fprintf(w, "! node %d could not be asked: %s\n", id, r.Silent[id])
+		fmt.Fprintf(w, "! node %d could not be queried: %s\n", id, r.Silent[id])
 	}
 }
 
@@ -206,7 +206,7 @@ func (one adopted) print(w io.Writer) {
 	for _, p := range []struct {
 		what  string
 		nodes []int32
-	}{{"copied to node ", r.Copying}, {"deleted before on node ", r.Discarded}, {"kept aside on node ", r.Aside}} {
+	}{{"copied to node ", r.Copying}, {"previously deleted on node ", r.Discarded}, {"kept aside on node ", r.Aside}} {
 		if len(p.nodes) > 0 {
 			parts = append(parts, p.what+idList(p.nodes))
 		}
@@ -215,7 +215,7 @@ func (one adopted) print(w io.Writer) {
 		parts = append(parts, fmt.Sprintf("committed offsets of %d consumer groups", r.Groups))
 	}
 	if len(r.Dropped) > 0 {
-		parts = append(parts, "settings left out: "+strings.Join(r.Dropped, ", "))
+		parts = append(parts, "configs skipped: "+strings.Join(r.Dropped, ", "))
 	}
 	fmt.Fprintf(w, "adopted %s: %d partitions, %d offsets; %s\n", r.Topic, r.Partitions, r.Offsets, strings.Join(parts, "; "))
 }

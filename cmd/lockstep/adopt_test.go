@@ -49,7 +49,7 @@ func TestAdoptCommandLists(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit %d, %v", code, err)
 	}
-	for _, want := range []string{"TOPIC", "one    single    2     4           90       100", "two    conflict  1", "two    conflict  2", "! node 3 could not be asked: asleep"} {
+	for _, want := range []string{"TOPIC", "one    single    2     4           90       100", "two    conflict  1", "two    conflict  2", "! node 3 could not be queried: asleep"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the list lacks %q:\n%s", want, out)
 		}
@@ -71,7 +71,7 @@ func TestAdoptCommandAdopts(t *testing.T) {
 	addr, asked := adoptServer(t, nil)
 	out, code, err := runCommand(adoptCommand(), "--admin", addr, "--all")
 	if code != exitFailed || !strings.Contains(out, "! two: say which with --from") ||
-		!strings.Contains(out, "adopted one: 4 partitions, 90 offsets; as it is on node 2; copied to node 1,3; kept aside on node 5; committed offsets of 7 consumer groups; settings left out: a.b") {
+		!strings.Contains(out, "adopted one: 4 partitions, 90 offsets; as it is on node 2; copied to node 1,3; kept aside on node 5; committed offsets of 7 consumer groups; configs skipped: a.b") {
 		t.Errorf("all: exit %d, %v: %s", code, err, out)
 	}
 	slices.Sort(*asked)

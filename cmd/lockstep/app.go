@@ -135,8 +135,8 @@ func (n *app) newAdmin(recent *recentLog) (*admin.Server, error) {
 		return nil, err
 	}
 	if cfg.ReadableToken() {
-		n.log.Warn("the admin token crosses the network in plain HTTP, where others can read it and change the cluster", "admin", cfg.Listen,
-			"next", "set admin.tls, or let admin.listen be on loopback")
+		n.log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
+			"next", "set admin.tls, or bind admin.listen to loopback")
 	}
 	secure, err := n.certs.adminTLS(cfg.TLS)
 	if err != nil {
@@ -309,7 +309,7 @@ func (n *app) drain(ctx context.Context) {
 		n.proxy.RedirectMembers(ctx)
 	}
 	if err := n.proxy.Shutdown(ctx); err != nil {
-		n.log.Warn("some clients were cut off", "error", err)
+		n.log.Warn("some clients were disconnected", "error", err)
 	}
 }
 

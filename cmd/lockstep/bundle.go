@@ -42,7 +42,7 @@ and addresses, but no records.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if out == "" {
-				return errors.New("--out names no file to write")
+				return errors.New("--out is not set: name the file to write")
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 				return writeBundle(ctx, &bundle{client: client, addrs: f.addrs, config: file, messages: cmd.ErrOrStderr()}, out)
@@ -77,7 +77,7 @@ func writeBundle(ctx context.Context, b *bundle, out string) error {
 	nodes, err := b.collect(ctx)
 	err = errors.Join(err, b.tar.Close(), z.Close(), file.Close())
 	if err == nil && nodes == 0 {
-		err = errors.New("no node answers; is one running, and is --admin its admin.listen?")
+		err = errors.New("no node responds; is one running, and is --admin its admin.listen?")
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(out))
@@ -111,7 +111,7 @@ func (b *bundle) collect(ctx context.Context) (nodes int, err error) {
 		asked[at] = true
 		st, _, err := b.client.Status(ctx, addr)
 		if err != nil {
-			fmt.Fprintf(b.messages, "%s does not answer: %v\n", addr, err)
+			fmt.Fprintf(b.messages, "%s does not respond: %v\n", addr, err)
 			if err := b.add("away/"+strings.ReplaceAll(at.Host, ":", "_")+".txt", []byte(err.Error()+"\n")); err != nil {
 				return nodes, err
 			}

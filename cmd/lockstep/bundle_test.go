@@ -56,7 +56,7 @@ func TestBundle(t *testing.T) {
 		t.Error("an existing bundle was overwritten")
 	}
 	nobody := filepath.Join(dir, "nobody.tar.gz")
-	if err := writeBundle(c.ctx, &bundle{client: admin.NewClient(nil), addrs: []string{"127.0.0.1:1"}, messages: io.Discard}, nobody); err == nil || !strings.Contains(err.Error(), "no node answers") {
+	if err := writeBundle(c.ctx, &bundle{client: admin.NewClient(nil), addrs: []string{"127.0.0.1:1"}, messages: io.Discard}, nobody); err == nil || !strings.Contains(err.Error(), "no node responds") {
 		t.Errorf("without a node: %v", err)
 	}
 	if _, err := os.Stat(nobody); err == nil {

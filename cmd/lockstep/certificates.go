@@ -52,17 +52,17 @@ func (c certificates) load(section string, t configs.TLS, clientAuth string) (*t
 	s, err := tlsfiles.Load(f, func(err error) {
 		if err != nil {
 			c.log.Error("new TLS files cannot be used; the previous certificate stays in use", "of", section, "error", err,
-				"next", "mend the files of "+section+"; the next connection takes them")
+				"next", "fix the files of "+section+"; the next connection uses them")
 			return
 		}
-		c.log.Info("took new TLS files", "of", section, "certificate", f.CertFile)
+		c.log.Info("loaded new TLS files", "of", section, "certificate", f.CertFile)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", section, err)
 	}
 	c.Add(certwatch.Source{Name: section, Next: "replace " + t.CertFile + " and its key; no restart is needed",
 		InUse: func(now time.Time) *x509.Certificate { own, _ := s.Ends(now); return own }})
-	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "bring in a new CA as docs/security.md says, and remove this one from " + t.CAFile,
+	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "roll out a new CA as docs/security.md says, and remove this one from " + t.CAFile,
 		InUse: func(now time.Time) *x509.Certificate { _, ca := s.Ends(now); return ca }})
 	return s, nil
 }

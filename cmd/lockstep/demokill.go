@@ -107,7 +107,7 @@ func killOnce(ctx context.Context, dir string, cfg *killConfig, out io.Writer, b
 	bar.Done()
 	if err != nil {
 		nodes.startAgain(bar)
-		return fmt.Errorf("not finished, so nothing is said about what was lost: %w", err)
+		return fmt.Errorf("not finished, so lost records were not counted: %w", err)
 	}
 	err = printResult(out, cfg.output, result, printDrill)
 	if err == nil && !result.OK() {
@@ -195,7 +195,7 @@ func printDrill(w io.Writer, r *drill.Result) error {
 	}
 	unknown := ""
 	if r.Unacknowledged > 0 {
-		unknown = fmt.Sprintf(" (%d more got no answer)", r.Unacknowledged)
+		unknown = fmt.Sprintf(" (%d more got no response)", r.Unacknowledged)
 	}
 	_, err := fmt.Fprintf(w, `
 acknowledged %d%s, lost %d, duplicated %d, out of order %d

@@ -291,7 +291,7 @@ func spreadAndHealthy(st *view.Status) error {
 		leaders[g.Leader] = true
 	}
 	if len(leaders) < min(demoNodes, len(st.Groups)) {
-		return errors.New("the groups' leaders are not yet spread over the nodes")
+		return errors.New("the Raft leaders are not yet spread over the nodes")
 	}
 	return nil
 }

@@ -31,8 +31,8 @@ func doctorCommand() *cobra.Command {
 	var sets, others []string
 	cmd := &cobra.Command{
 		Use:   "doctor --config FILE",
-		Short: "Check a node's surroundings, before it starts and while it runs",
-		Long: `Check a node's surroundings, before it starts and while it runs: settings that are probably
+		Short: "Check a node's environment, before it starts and while it runs",
+		Long: `Check a node's environment, before it starts and while it runs: settings that are probably
 mistakes, the broker with its settings and quotas, topics from before lockstep, ways to bypass
 the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates,
 what a client without a login may do, ACLs that name a host, and SCRAM users.
@@ -157,7 +157,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*doctor.Running, error)
 	defer client.Close()
 	st, _, err := client.Status(ctx, cfg.Listen)
 	if errors.Is(err, admin.ErrUntrustedNode) {
-		return nil, fmt.Errorf("%s shows another certificate than %s holds, or one that is no server's: %w", cfg.Listen, cfg.TLS.CertFile, err)
+		return nil, fmt.Errorf("%s presents a certificate other than the one in %s, or not a server certificate: %w", cfg.Listen, cfg.TLS.CertFile, err)
 	}
 	if err != nil {
 		return nil, err

@@ -52,6 +52,6 @@ func embeddedBrokerCommand() *cobra.Command {
 	cmd.Flags().StringVar(&listen, "listen", "", "address, host:port")
 	cmd.Flags().StringVar(&dataDir, "data-dir", "", "directory for all data")
 	cmd.Flags().StringVar(&weak, "weak", "", "weaknesses of other brokers to simulate, or all")
-	cmd.Flags().BoolVar(&withParent, "with-parent", false, "end when standard input does")
+	cmd.Flags().BoolVar(&withParent, "with-parent", false, "exit when standard input is closed")
 	return cmd
 }

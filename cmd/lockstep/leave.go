@@ -32,7 +32,7 @@ catalog, and a broker only has those that it accepted itself. First stop the cli
 consumer groups with members are skipped and listed. After this command, stop the proxies
 and connect the clients to a broker. Consumers continue at their offsets.
 
-Any node accepts the order and passes it on to the others. You may repeat it. The cluster
+Any node accepts the command and forwards it to the others. You may repeat it. The cluster
 continues to work.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -63,7 +63,7 @@ func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, output string)
 }
 
 func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport) error {
-	t := newTable(w, "BROKER OF\tGROUPS\tOFFSETS\tPARTITIONS IT HAS NOT")
+	t := newTable(w, "BROKER OF\tGROUPS\tOFFSETS\tMISSING PARTITIONS")
 	ids := slices.Sorted(maps.Keys(reports))
 	for _, id := range ids {
 		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\n", id, reports[id].Groups, reports[id].Offsets, reports[id].Missing)
@@ -77,7 +77,7 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport) error {
 			fmt.Fprintf(w, "! node %d: %s\n", id, r.Error)
 		}
 		if len(r.Occupied) > 0 {
-			fmt.Fprintf(w, "! node %d: groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
+			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
 		}
 	}
 	return nil

@@ -30,7 +30,7 @@ func TestLeaveCommand(t *testing.T) {
 	told[3] = adopt.LeaveReport{Error: "asleep"}
 	told[1] = adopt.LeaveReport{Groups: 1, Occupied: []string{"busy"}}
 	out, code, err = runCommand(leaveCommand(), "--admin", addr)
-	if code != exitFailed || !strings.Contains(out, "! node 3: asleep") || !strings.Contains(out, "! node 1: groups with members, stop their consumers: busy") {
+	if code != exitFailed || !strings.Contains(out, "! node 3: asleep") || !strings.Contains(out, "! node 1: consumer groups with members, stop their consumers: busy") {
 		t.Errorf("exit %d, %v:\n%s", code, err, out)
 	}
 	var r map[int32]adopt.LeaveReport

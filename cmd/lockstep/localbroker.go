@@ -21,7 +21,7 @@ import (
 )
 
 // errUnhealthy ends the append connection if the broker does not answer its health check.
-var errUnhealthy = errors.New("the broker does not answer its health check")
+var errUnhealthy = errors.New("the broker does not respond to its health check")
 
 // groupsTimeout is how long a broker that came up may take until it can coordinate
 // consumer groups.
@@ -204,7 +204,7 @@ func (b *localBroker) prepareGroups(ctx context.Context) {
 		defer cancel()
 		if err := b.PrepareGroups(ctx); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			b.log.Warn("the broker itself cannot coordinate consumer groups yet", "error", err,
-				"effect", "none while all nodes run this build; lockstep leave may fail to give it their offsets",
+				"effect", "none while all nodes run this build; lockstep leave may fail to write their offsets to it",
 				"next", "check offsets.topic.replication.factor=1 in its configuration file")
 		}
 	})

@@ -20,27 +20,27 @@ func membersCommand() *cobra.Command {
 		Short: "Show, add, remove and replace nodes of a running cluster",
 		Long: `Show, add, remove and replace nodes of a running cluster.
 
-Only one change is possible at a time: while a node joins or leaves, orders for other nodes
+Only one change is possible at a time: while a node joins or leaves, commands for other nodes
 are refused. If a change cannot finish because another node is lost, cancel it first: members
 add NODE for a leaving node, members remove NODE for a joining one. Then replace the lost
 node. A new node gets a vote when its broker has everything. A leaving node first hands over
-its leaderships. Any running node accepts the order, and lockstep members list shows the
+its leaderships. Any running node accepts the command, and lockstep members list shows the
 progress.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(membersListCommand(), membersAddCommand(),
-		memberOrder("remove NODE", admin.OrderRemove, "Remove a node for good",
-			`Remove a node for good. It hands over its leaderships and leaves every group. The order is
-refused unless a majority of the other nodes is healthy and has correct copies of everything.
-The node's broker keeps its data. Stop the node's proxy when lockstep members list shows the
-node as gone.`,
-			"ordered: node %d leaves; when lockstep members list shows it as gone, stop it\n"),
+		memberOrder("remove NODE", admin.OrderRemove, "Remove a node permanently",
+			`Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
+command is refused unless a majority of the other nodes is healthy and has correct replicas of
+everything. The node's broker keeps its data. Stop the node's proxy when lockstep members list
+shows the node as gone.`,
+			"accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
 		memberOrder("replace NODE", admin.OrderReplace, "Replace a node that lost its disk or moved to a new machine",
-			`Replace a node under the same id. The old node is removed from every group, and the next one
-that starts with an empty data_dir takes its place. Empty its broker too: the other nodes
+			`Replace a node under the same id. The old node is removed from every Raft group, and the next
+one that starts with an empty data_dir takes its place. Empty its broker too: the other nodes
 refill it. Without the old data_dir nobody can tell whether the broker's records are the
 cluster's, so such topics would be quarantined.`,
-			"ordered: the old node %[1]d leaves the groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))
+			"accepted: the old node %[1]d is leaving the Raft groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))
 	return cmd
 }
 
@@ -87,8 +87,8 @@ func membersAddCommand() *cobra.Command {
 broker, raft.join: true, and raft.peers with itself and at least one running node.
 
 Without --address: cancel the removal of a node that is still leaving. It stays in the
-cluster, and the groups that it has left take it in again.`,
-		"ordered: node %d stays; lockstep members list shows it as a member when it is in every group\n")
+cluster, and rejoins the Raft groups that it has left.`,
+		"accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
 	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
 	return cmd
 }
@@ -109,7 +109,7 @@ func memberOrder(use, order, short, long, done string) *cobra.Command {
 				if err := checkHostPort(address); err != nil {
 					return fmt.Errorf("--address %q: %w", address, err)
 				}
-				done = "ordered: node %d is awaited; start it with an empty data_dir and raft.join: true\n"
+				done = "accepted: node %d may join; start it with an empty data_dir and raft.join: true\n"
 			}
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				warnings, err := client.OrderMember(ctx, addr, order, id, address)
@@ -135,16 +135,16 @@ func transferCommand() *cobra.Command {
 	var to int32
 	cmd := &cobra.Command{
 		Use:   "transfer --group GROUP [--to NODE]",
-		Short: "Hand a group's leadership to another node",
-		Long: `Hand a group's leadership to another node. After raft.leader_rebalance_delay, a healthy
-cluster returns it to the group's preferred leader.`,
+		Short: "Transfer a Raft group's leadership to another node",
+		Long: `Transfer a Raft group's leadership to another node. After raft.leader_rebalance_delay, a
+healthy cluster returns it to the preferred leader.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				if err := client.Transfer(ctx, addr, group, to); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "group %d was handed over\n", group)
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "leadership of Raft group %d was transferred\n", group)
 				return err
 			})
 		},
@@ -168,7 +168,7 @@ func logLevelCommand() *cobra.Command {
 				if err := client.LogLevel(ctx, addr, args[0]); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the node at %s logs at %s until it is started again\n", addr, args[0])
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the node at %s logs at %s until it is restarted\n", addr, args[0])
 				return err
 			})
 		},
@@ -199,6 +199,6 @@ func (f *adminFlags) askAny(cmd *cobra.Command, do func(ctx context.Context, cli
 			}
 			errs = append(errs, err)
 		}
-		return fmt.Errorf("no node answers; is one running, and is --admin its admin.listen?\n%w", errors.Join(errs...))
+		return fmt.Errorf("no node responds; is one running, and is --admin its admin.listen?\n%w", errors.Join(errs...))
 	})
 }

@@ -31,7 +31,7 @@ func TestOrdersWarn(t *testing.T) {
 		var stderr bytes.Buffer
 		cmd.SetErr(&stderr)
 		out, code, err := runCommand(cmd, append(args, "--admin", strings.TrimPrefix(s.URL, "http://"))...)
-		if code != 0 || err != nil || !strings.Contains(out, "ordered") {
+		if code != 0 || err != nil || !strings.Contains(out, "accepted") {
 			t.Errorf("%q: exit %d, %v, %s", args, code, err, out)
 		}
 		return out, stderr.String()

@@ -19,32 +19,32 @@ var nextSteps = []struct {
 	cause []error
 	next  string
 }{
-	{[]error{drill.ErrSlow}, "see with lockstep status which node is missing; the nodes' logs are in the demo's --data-dir"},
-	{[]error{verify.ErrOtherCluster}, "name with --admin the nodes of one cluster only"},
+	{[]error{drill.ErrSlow}, "run lockstep status to see which node is missing; the nodes' logs are in the demo's --data-dir"},
+	{[]error{verify.ErrOtherCluster}, "pass --admin the nodes of one cluster only"},
 	{[]error{verify.ErrNoTopic}, "check the topic's name; lockstep verify without --topic shows all"},
 	{[]error{syscall.ECONNREFUSED, syscall.EHOSTUNREACH, syscall.ENETUNREACH},
-		"start the node (lockstep serve --config FILE), or name with --admin the admin.listen of one that runs"},
+		"start the node (lockstep serve --config FILE), or set --admin to the admin.listen of a running node"},
 	{[]error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET},
 		"check that --admin is a node's admin.listen, by default port 7501, and neither its Kafka nor its Raft port"},
 	{[]error{context.DeadlineExceeded, os.ErrDeadlineExceeded},
-		"look at the node's log: it is there and does not answer, or something between drops what is sent"},
+		"the request timed out: check the node's log and any firewall"},
 	{[]error{syscall.EADDRINUSE},
-		"end what listens there (ss -ltnp names it; another lockstep?), or give another address in the configuration or with --set"},
+		"stop the process that listens there (ss -ltnp names it; another lockstep?), or set another address in the configuration or with --set"},
 	{[]error{syscall.EADDRNOTAVAIL},
 		"use an address that this machine has (ip address lists them), or 0.0.0.0 for all"},
 	{[]error{syscall.EROFS, fs.ErrPermission},
-		"give the user who runs this the right to it, or name another place"},
+		"check the path's permissions, or use another path"},
 	{[]error{syscall.ENOTDIR, syscall.EISDIR, fs.ErrExist},
-		"name a path that can be what is asked for: a directory for data_dir and --data-dir, a file for --config"},
+		"use the correct kind of path: a directory for data_dir and --data-dir, a file for --config"},
 	{[]error{fs.ErrNotExist}, "check the path's spelling, and that it exists on this machine"},
-	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "make room on that disk, then start again: nothing that was acknowledged is lost by it"},
+	{[]error{syscall.ENOSPC, syscall.EDQUOT}, "free space on that disk, then start again: no acknowledged data is lost"},
 	{[]error{syscall.EMFILE, syscall.ENFILE}, "raise the limit of open files (ulimit -n, or LimitNOFILE in a systemd unit)"},
 }
 
 // nextStep returns what to do about an error, "" if there is no general advice.
 func nextStep(err error) string {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
-		return "check the spelling of " + dns.Name + " and this machine's name service, or give the address itself"
+		return "check the spelling of " + dns.Name + " and this machine's DNS, or use the IP address"
 	}
 	for _, s := range nextSteps {
 		for _, cause := range s.cause {

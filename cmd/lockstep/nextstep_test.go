@@ -75,7 +75,7 @@ func TestErrorsSayTheNextStep(t *testing.T) {
 		return filepath.Join(dir, name)
 	}
 	const noAdmin, otherPort = "next: start the node", "next: check that --admin is a node's admin.listen"
-	const taken, wrongPath = "next: end what listens there", "next: name a path that can be what is asked for"
+	const taken, wrongPath = "next: stop the process that listens there", "next: use the correct kind of path"
 	for _, m := range []mistake{
 		{"status, nobody there", []string{"status", "--admin", free}, 1, []string{"refused", free, noAdmin}},
 		{"verify, nobody there", []string{"verify", "--admin", free}, 1, []string{"refused", free, noAdmin}},
@@ -95,7 +95,7 @@ func TestErrorsSayTheNextStep(t *testing.T) {
 		{"no configuration", []string{"serve"}, 2, []string{"node.id is not set", "--config", "see lockstep serve --help"}},
 		{"configuration missing", []string{"serve", "--config", filepath.Join(dir, "nope.yaml")}, 2, []string{"nope.yaml", "next: check the path's spelling"}},
 		{"configuration a directory", []string{"serve", "--config", dir}, 2, []string{"is a directory", wrongPath}},
-		{"configuration no YAML", []string{"serve", "--config", file("bad.yaml", "node: {id: 1\n")}, 2, []string{"line 1", "mend the line", "configs/reference.yaml"}},
+		{"configuration no YAML", []string{"serve", "--config", file("bad.yaml", "node: {id: 1\n")}, 2, []string{"line 1", "fix the line", "configs/reference.yaml"}},
 		{"unknown key", []string{"serve", "--config", file("key.yaml", "raft: {lissten: 0.0.0.0:7400}\n")}, 2, []string{"raft.lissten", "line 1", "did you mean raft.listen?"}},
 		{"unknown --set", []string{"serve", "--set", "raft.grops=1"}, 2, []string{"raft.grops", "did you mean raft.groups?"}},
 		{"value out of range", n.with(t, "raft.groups=0"), 2, []string{"raft.groups", "set it to at least 1"}},
@@ -123,14 +123,14 @@ func TestErrorsSayTheNextStep(t *testing.T) {
 	}
 	n.stop()
 	for _, m := range []mistake{ // with the directory that the node has left
-		{"another cluster's data_dir", n.with(t, "data_dir="+n.dataDir, "cluster.id=other"), 1, []string{`"lone"`, `"other"`, "set data_dir or cluster.id right"}},
-		{"another node's data_dir", n.with(t, "data_dir="+n.dataDir, "node.id=2", "raft.peers=2="+n.raft, "raft.listen="+n.raft), 1, []string{"node 1", "set data_dir or node.id right"}},
+		{"another cluster's data_dir", n.with(t, "data_dir="+n.dataDir, "cluster.id=other"), 1, []string{`"lone"`, `"other"`, "correct data_dir or cluster.id"}},
+		{"another node's data_dir", n.with(t, "data_dir="+n.dataDir, "node.id=2", "raft.peers=2="+n.raft, "raft.listen="+n.raft), 1, []string{"node 1", "correct data_dir or node.id"}},
 		{"other number of groups", n.with(t, "data_dir="+n.dataDir, "raft.groups=5"), 1, []string{"raft.groups is 5", "cannot be changed"}},
 	} {
 		t.Run(m.name, func(t *testing.T) { m.check(t, bin) })
 	}
 	writeFile(t, filepath.Join(n.dataDir, "identity.json"), []byte("{"))
-	damaged := mistake{"", n.with(t, "data_dir="+n.dataDir), 1, []string{"identity.json is damaged", "empty data_dir and readmit the node"}}
+	damaged := mistake{"", n.with(t, "data_dir="+n.dataDir), 1, []string{"identity.json is damaged", "empty data_dir and the broker, and run `lockstep members replace NODE`"}}
 	damaged.check(t, bin)
 }
 
@@ -159,9 +159,9 @@ func TestNextStep(t *testing.T) {
 		err  error
 		says string
 	}{
-		{fmt.Errorf("a: %w", &os.PathError{Op: "open", Path: "x", Err: syscall.EROFS}), "the right to it"},
-		{&os.PathError{Op: "open", Path: "x", Err: syscall.EACCES}, "the right to it"},
-		{fmt.Errorf("a: %w", syscall.ENOSPC), "make room"},
+		{fmt.Errorf("a: %w", &os.PathError{Op: "open", Path: "x", Err: syscall.EROFS}), "the path's permissions"},
+		{&os.PathError{Op: "open", Path: "x", Err: syscall.EACCES}, "the path's permissions"},
+		{fmt.Errorf("a: %w", syscall.ENOSPC), "free space"},
 		{fmt.Errorf("a: %w", syscall.EMFILE), "open files"},
 		{errors.Join(errors.New("b"), fmt.Errorf("a: %w", context.DeadlineExceeded)), "the node's log"},
 		{&net.DNSError{Name: "kafka-1"}, "the spelling of kafka-1"},
@@ -197,7 +197,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
 	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != exitFailed || !strings.Contains(string(out), "permission denied") || !strings.Contains(string(out), "next: give the user") {
+	if cmd.ProcessState.ExitCode() != exitFailed || !strings.Contains(string(out), "permission denied") || !strings.Contains(string(out), "next: check the path's permissions") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

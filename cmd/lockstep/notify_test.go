@@ -80,7 +80,7 @@ func TestServeNotifies(t *testing.T) {
 	if err := n.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	n.out.await(t, 10*time.Second, "a hangup neither stops nor reloads this node")
+	n.out.await(t, 10*time.Second, "ignoring SIGHUP")
 	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -22,16 +22,16 @@ func rebalanceCommand() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Place each Raft group on replication.factor nodes, and spread the groups over all nodes",
+		Short: "Place each Raft group on replication.factor nodes, and spread the Raft groups over all nodes",
 		Long: `Place each Raft group, and with it its partitions, on replication.factor nodes, and spread
-the groups over all nodes. If there are several racks (node.rack), the copies of a group are
-in different ones. The catalog's group stays on every node.
+the Raft groups over all nodes. If there are several racks (node.rack), a Raft group's replicas are
+in different ones. The catalog's Raft group stays on every node.
 
-Groups move one after the other. A new node gets a vote when its broker has everything; it
-copies at most recovery.copy_bytes_per_second. Only then another node leaves the group; its
-broker keeps its copy. If you interrupt the command, the current group still finishes. Repeat
+Raft groups move one at a time. A new node gets a vote when its broker has everything; it
+copies at most recovery.copy_bytes_per_second. Only then does another node leave; its
+broker keeps its copy. If you interrupt the command, the current move still finishes. Repeat
 the command for the others. If there are only replication.factor nodes, nothing moves, but
-nodes that you add later get no group before the next rebalance.`,
+nodes that you add later get no Raft group before the next rebalance.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
@@ -53,7 +53,7 @@ nodes that you add later get no group before the next rebalance.`,
 	}
 	f.add(cmd)
 	tokenFlag(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show which groups would move")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show which Raft groups would move")
 	return cmd
 }
 
@@ -88,7 +88,7 @@ func rebalance(ctx context.Context, client *admin.Client, addr string, w io.Writ
 			last = err // a restarting node comes back
 			bar.Set(0, 0, err.Error())
 		} else if len(r.Groups) == 0 {
-			return errors.New("there is only the catalog's group, which stays on every node: raft.groups is 1, fixed when the cluster was first started")
+			return errors.New("there is only the catalog's Raft group, which stays on every node: raft.groups is 1, fixed when the cluster was first started")
 		} else if done, status, err := moveNext(ctx, client, addr, &r); err != nil {
 			if last == nil || last.Error() != err.Error() {
 				bar.Printf("waits: %v", err)
@@ -116,7 +116,7 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 		g := &r.Groups[i]
 		switch {
 		case g.Moving:
-			status = fmt.Sprintf("group %d goes to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Ordered), dash(idList(g.Votes)), dash(idList(g.Learns)))
+			status = fmt.Sprintf("Raft group %d is moving to nodes %s: nodes %s vote, %s copy", g.Group, idList(g.Ordered), dash(idList(g.Votes)), dash(idList(g.Learns)))
 		case !g.Again:
 			done++
 		case next == nil:
@@ -126,6 +126,6 @@ func moveNext(ctx context.Context, client *admin.Client, addr string, r *control
 	if status != "" || next == nil {
 		return done, status, nil
 	}
-	status = fmt.Sprintf("group %d is ordered to nodes %s", next.Group, idList(next.Target))
+	status = fmt.Sprintf("Raft group %d is assigned to nodes %s", next.Group, idList(next.Target))
 	return done, status, client.PlaceGroup(ctx, addr, next.Group, next.Target, next.Since)
 }

@@ -14,15 +14,15 @@ func rebuildCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "rebuild TOPIC",
-		Short: "Replace a topic's wrong copy on one node's broker",
-		Long: `Replace a topic's wrong copy on the broker of the node at --admin.
+		Short: "Replace a topic's bad replica on one node's broker",
+		Long: `Replace a topic's bad replica on the broker of the node at --admin.
 
-If a broker's copy of a topic is wrong, the node quarantines the topic and does not serve
-it. A rebuild deletes the copy and copies the topic from the other nodes' brokers. Before
-that, a majority of the other nodes must have read and verified its own copy. With
+If a broker's replica of a topic is bad, the node quarantines the topic and does not serve
+it. A rebuild deletes the replica and copies the topic from the other nodes' brokers. Before
+that, a majority of the other nodes must have read and verified their own replicas. With
 recovery.rebuild: auto the node starts the rebuild by itself.
 
-With --force one complete copy elsewhere is enough, and topics from before lockstep are
+With --force one complete replica elsewhere is enough, and topics from before lockstep are
 deleted too. Records that only this broker had are lost.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -30,13 +30,13 @@ deleted too. Records that only this broker had are lost.`,
 				if err := client.Rebuild(ctx, addr, args[0], force); err != nil {
 					return fmt.Errorf("%w (lockstep status names what is quarantined, and on which node)", err)
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "ordered: topic %s is rebuilt as soon as the other nodes' copies are verified; lockstep status --wait 1h shows the progress\n", args[0])
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "accepted: topic %s is rebuilt as soon as the other nodes' replicas are verified; lockstep status --wait 1h shows the progress\n", args[0])
 				return err
 			})
 		},
 	}
-	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node whose broker has the wrong copy")
-	cmd.Flags().BoolVar(&force, "force", false, "accept one complete copy elsewhere, and delete also topics from before lockstep")
+	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node whose broker has the bad replica")
+	cmd.Flags().BoolVar(&force, "force", false, "accept one complete replica elsewhere, and also delete topics from before lockstep")
 	tokenFlag(cmd)
 	adminTLSFlags(cmd)
 	return cmd

@@ -22,8 +22,8 @@ func recoverCommand() *cobra.Command {
 	var accepted bool
 	cmd := &cobra.Command{
 		Use:   "recover --config FILE --accept-data-loss",
-		Short: "Turn one stopped node into a cluster, after the majority was lost for good",
-		Long: `Turn this node into a cluster of its own, after the majority was lost for good.
+		Short: "Turn one stopped node into a cluster, after the majority is permanently lost",
+		Long: `Turn this node into a cluster of its own, after the majority is permanently lost.
 
 Use it only if the disks of most nodes are lost. If a majority can still be started, start
 it instead.
@@ -32,10 +32,10 @@ Risk: acknowledged records that had not reached this node are lost. So choose th
 the longest log. This command and each node's log at its start print the last index and
 term. Entries of this node that were never acknowledged become part of the log.
 
-Effect: in every group this node becomes the only member, and the cluster gets a new
+Effect: in every Raft group this node becomes the only member, and the cluster gets a new
 recovery number. Everything that is written later carries this number and cannot be confused
 with the old cluster. If other nodes come back, they are refused and stop. Empty their
-data_dir and their brokers.
+data_dir and their brokers, and add them with lockstep members add.
 
 The node must be stopped. Start it afterwards with the same configuration.`,
 		Args: cobra.NoArgs,

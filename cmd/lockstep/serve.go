@@ -77,7 +77,7 @@ func untilStopped(n *app, log hclog.Logger, signals <-chan os.Signal) error {
 		select {
 		case s := <-signals:
 			if s == syscall.SIGHUP {
-				log.Warn("a hangup neither stops nor reloads this node", "next", "to change settings, restart the node; new certificates need no restart; lockstep log-level changes the log level")
+				log.Warn("ignoring SIGHUP", "next", "to change settings, restart the node; new certificates need no restart; lockstep log-level changes the log level")
 				continue
 			}
 			log.Info("stopping", "signal", s.String())
@@ -110,9 +110,9 @@ func serve(cfg configs.Config) error {
 			log.Warn("cannot notify the service manager", "error", err, "next", "check NotifyAccess and the unit's Type")
 		}
 	}
-	notify(notifyReady, fmt.Sprintf("node %d serves %s; lockstep status --admin %s says how the cluster is", cfg.Node.ID, n.proxy.Addrs(), adminAddress(cfg)))
+	notify(notifyReady, fmt.Sprintf("node %d serves %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, n.proxy.Addrs(), adminAddress(cfg)))
 	why := untilStopped(n, log, signals)
-	notify(notifyStopping, "handing over leaders and letting clients finish")
+	notify(notifyStopping, "handing over leaderships and letting clients finish")
 	done := make(chan error, 1)
 	go func() {
 		if why == nil {

@@ -33,7 +33,7 @@ type adminFlags struct {
 
 func (f *adminFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.addrs, "admin", defaultAdmin,
-		"admin addresses of nodes, host:port or https://host:port; one that answers is enough (may be repeated)")
+		"admin addresses of nodes, host:port or https://host:port; one that responds is enough (may be repeated)")
 	outputFlag(cmd, &f.output)
 	adminTLSFlags(cmd)
 }
@@ -65,12 +65,12 @@ func statusCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show nodes, groups, leaders and lag, as one node sees them",
-		Long: `Show nodes, groups, leaders and lag, as one node sees them. The exit code is 1 if the
+		Short: "Show nodes, Raft groups, leaders and lag, as one node sees them",
+		Long: `Show nodes, Raft groups, leaders and lag, as one node sees them. The exit code is 1 if the
 cluster is not healthy.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
-broker is up, and every group has a leader. Another node may be down. This is meant for
+broker is up, and every Raft group has a leader. Another node may be down. This is meant for
 health checks.`,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
@@ -99,7 +99,7 @@ health checks.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and nothing is copied")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and no replica is being copied")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
 	cmd.Flags().StringVar(&file, "config", "", "ask the node with this configuration file, which names its port and certificate, instead of --admin")
 	for _, other := range []string{"wait", "output"} {
@@ -163,7 +163,7 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (view.
 		}
 		errs = append(errs, err)
 	}
-	return view.Status{}, nil, fmt.Errorf("no node answers\n%w", errors.Join(errs...))
+	return view.Status{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
 }
 
 // printStatus writes the tables for people.
@@ -260,7 +260,7 @@ func tolerance(st *view.Status) string {
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
 	switch {
 	case t.Spare < 0 && t.AnyMajority:
-		return of + ", no majority in some groups"
+		return of + ", no majority in some Raft groups"
 	case t.Spare < 0:
 		return of + ", no majority: nothing can be written"
 	case t.Spare == 1:
@@ -286,7 +286,7 @@ func nodeState(n *view.NodeStatus) string {
 	if n.Alive {
 		return "alive"
 	}
-	return "not heard of"
+	return "unreachable"
 }
 
 func leaderID(id int32) string {

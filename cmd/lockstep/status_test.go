@@ -103,7 +103,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
-	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "! node 3 is not heard of", "not heard of  "} {
+	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "! node 3 is not heard of", "unreachable  "} {
 		if !strings.Contains(out, s) {
 			t.Errorf("no %q in\n%s", s, out)
 		}
@@ -125,7 +125,7 @@ func TestExitCodesOfAdminCommands(t *testing.T) {
 		code int
 		says string
 	}{
-		{[]string{"--admin", "127.0.0.1:1"}, exitFailed, "no node answers"},
+		{[]string{"--admin", "127.0.0.1:1"}, exitFailed, "no node "},
 		{[]string{"--admin", "127.0.0.1"}, exitUsage, "must be host:port"},
 		{[]string{"--admin", ":7501"}, exitUsage, "must be host:port"},
 		{[]string{"--admin", "a:70000"}, exitUsage, "not between 1 and 65535"},

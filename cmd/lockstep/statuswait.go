@@ -35,7 +35,7 @@ func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait
 	for {
 		st, _, err := anyStatus(ctx, client, f.addrs)
 		if err != nil {
-			bar.Set(0, 0, "no node answers")
+			bar.Set(0, 0, "no node responds")
 		} else if percent, what := unfinished(&st); what == "" {
 			return nil
 		} else {

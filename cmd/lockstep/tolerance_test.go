@@ -18,7 +18,7 @@ func TestToleranceCountsVoters(t *testing.T) {
 		{[]int32{1, 2, 3}, nil, "", "5/5 nodes, tolerates 1 failure"},
 		{[]int32{1, 2, 3}, []int32{3}, "", "4/5 nodes, tolerates 0 failures"},
 		{[]int32{1, 2, 3}, []int32{4, 5}, "", "3/5 nodes, tolerates 0 failures"},
-		{[]int32{1, 2, 3}, []int32{2, 3}, "", "3/5 nodes, no majority in some groups"},
+		{[]int32{1, 2, 3}, []int32{2, 3}, "", "3/5 nodes, no majority in some Raft groups"},
 		{[]int32{1, 2, 3}, []int32{2, 3, 4}, "", "2/5 nodes, no majority: nothing can be written"},
 		{nil, nil, "joining", "4/5 nodes, tolerates 1 failure"},
 		{[]int32{3, 4, 5}, nil, "joining", "4/5 nodes, tolerates 1 failure"},
