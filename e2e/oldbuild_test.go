@@ -6,86 +6,80 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
-)
 
-// withoutRebalance is a build that does not know lockstep rebalance.
-const withoutRebalance = "bbc3fa37679d53ae15d950eb36adbf4be3747761"
+	"lockstep/fsm"
+)
 
 // unknownCommand is what a node says that stops before an entry which its build
 // cannot read.
 const unknownCommand = "a command this build does not know: upgrade this node"
 
-// TestOldBuildStopsAtANewCommand has one node run an older build when an order is
-// given that this build does not know (lockstep rebalance). It stops before the
-// entry, says so, and does so again when it is started again; it never skips it.
-// The others go on serving. Upgraded, it goes on from there, and has what they
-// have.
+// TestOldBuildStopsAtANewCommand has two nodes found a cluster, which begins at their feature
+// level. The third founder is late, and its build does not know that level. It stops before the
+// entry, says so, and does so again when it is started again; it never skips it. The others go
+// on serving. Upgraded, it goes on from there, and has what they have.
 func TestOldBuildStopsAtANewCommand(t *testing.T) {
-	old := olderBinary(t, withoutRebalance)
-	const topic, partitions, each, behind = "mixed", 6, 50, 3
-	c := newClusterWith(t, clusterOpts{program: old, prepare: func(t *testing.T, n *node) {
-		if n.id != behind {
-			n.bin = lockstepBinary(t)
-		}
-	}})
-	begin := time.Now()
+	old := olderBinary(t, lastRelease)
+	const topic, partitions, each, late = "mixed", 6, 50, 3
+	c := newCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	c.createTopic(c.node(1), topic, partitions)
-	h := newHistory(topic)
-	produceAll(t, h, c.bootstrap(), "before", partitions, each)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-
-	n, others := c.node(behind), c.others(behind)
-	placed := make(chan struct{})
-	go func() {
-		defer close(placed)
-		rebalance(t, ctx, c.node(1)) // ends when all nodes have all groups as they should
-	}()
-	n.stopsAtUnknown(t, ctx, 1)
-	for _, o := range others {
-		if !o.running() {
-			t.Fatalf("node %d, which knows the command, is not running: %s", o.id, tail(o.logFile(), 20))
+	for _, n := range c.nodes { // the brokers stay, and have no topic yet
+		n.stopProxy(t)
+		if err := os.RemoveAll(n.dataDir()); err != nil {
+			t.Fatal(err)
 		}
 	}
-	without := []string{others[0].kafkaAddr(), others[1].kafkaAddr()}
-	produceAll(t, h, without, "without", partitions, each)
-	c.waitBrokersHold(others, topic, h.ends())
-	n.startProxy(t)
-	n.stopsAtUnknown(t, ctx, 2)
-	produceAll(t, h, without, "still", partitions, each)
-	held, err := readBroker(ctx, n.broker.addr(), topic, partitions)
-	if err != nil {
+	n, others := c.node(late), c.others(late)
+	for _, o := range others {
+		o.startProxy(t)
+	}
+	others[0].waitLevel(t, fsm.FeatureLevel)
+	if err := createTopic(ctx, others[0].kafkaAddr(), topic, partitions, -1); err != nil {
 		t.Fatal(err)
 	}
-	stands := 0 // partitions of the catalog's group: what follows there is behind the entry
-	for p := range int32(partitions) {
-		if len(held[p]) == each {
-			stands++
-		}
+	h := newHistory(topic)
+	without := []string{others[0].kafkaAddr(), others[1].kafkaAddr()}
+	n.bin = old.get(t)
+	for nth := 1; nth <= 2; nth++ {
+		n.startProxy(t)
+		n.stopsAtUnknown(t, ctx, nth)
+		produceAll(t, h, without, fmt.Sprint("without", nth), partitions, each)
 	}
-	if stands == 0 {
-		t.Errorf("node %d's broker has %d records, some of every partition: it has passed the entry over", behind, held.records())
-	}
-	t.Logf("in %d partitions the broker of node %d has what was before the order, and no more", stands, behind)
+	c.waitBrokersHold(others, topic, h.ends())
 
 	n.bin = lockstepBinary(t)
 	n.startProxy(t)
 	c.waitHealthy()
-	select {
-	case <-placed:
-	case <-ctx.Done():
-		t.Fatal("the groups do not get their places")
-	}
 	produceAll(t, h, c.bootstrap(), "after", partitions, each)
 	c.waitBrokersHold(c.nodes, topic, h.ends())
 	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
 	c.verify()
-	t.Logf("from a healthy cluster on: %s", time.Since(begin).Round(100*time.Millisecond))
+}
+
+// waitLevel waits until a node reports a feature level.
+func (n *node) waitLevel(t *testing.T, level int) {
+	t.Helper()
+	waitFor(t, fmt.Sprint("feature level ", level), healthyWithin, func(ctx context.Context) error {
+		s, err := n.status(ctx)
+		if err == nil && s.FeatureLevel != level {
+			err = fmt.Errorf("it is %d: %q", s.FeatureLevel, s.Problems)
+		}
+		return err
+	})
+}
+
+// restartWith stops a node as planned, and starts it with another build.
+func (n *node) restartWith(t *testing.T, bin string) {
+	t.Helper()
+	n.stopProxy(t)
+	n.bin = bin
+	n.startProxy(t)
 }
 
 // stopsAtUnknown returns when the node's process has ended by itself, with an
@@ -118,34 +112,18 @@ func (n *node) stopsAtUnknown(t *testing.T, ctx context.Context, nth int) {
 // until all nodes are upgraded, and then one of them start with the older build
 // again. It stops, and says why; upgraded once more, it goes on.
 func TestOldBuildComesBackLater(t *testing.T) {
-	old := olderBinary(t, firstRelease)
-	const behind = 3
-	c := newClusterWith(t, clusterOpts{program: old, prepare: func(t *testing.T, n *node) {
-		if n.id != behind {
-			n.bin = lockstepBinary(t)
-		}
-	}})
+	old := olderBinary(t, lastRelease)
+	c := newClusterWith(t, clusterOpts{program: old})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	c.createTopic(c.node(1), "mixed", 3)
-	if s, err := c.node(1).status(ctx); err != nil || s.FeatureLevel != 0 {
-		t.Fatalf("among mixed builds the feature level is %+v, %v", s, err)
+	for _, n := range c.nodes {
+		n.waitLevel(t, lastReleaseLevel)
+		n.restartWith(t, lockstepBinary(t))
+		c.waitHealthy()
 	}
-	n := c.node(behind)
-	n.stopProxy(t)
-	n.bin = lockstepBinary(t)
-	n.startProxy(t)
-	c.waitHealthy()
-	waitFor(t, "a new feature level", healthyWithin, func(ctx context.Context) error {
-		s, err := n.status(ctx)
-		if err == nil && s.FeatureLevel == 0 {
-			err = errors.New("it is still 0")
-		}
-		return err
-	})
-	n.stopProxy(t)
-	n.bin = old.get(t)
-	n.startProxy(t)
+	n := c.node(3)
+	n.waitLevel(t, fsm.FeatureLevel)
+	n.restartWith(t, old.get(t))
 	n.stopsAtUnknown(t, ctx, 1)
 	n.bin = lockstepBinary(t)
 	n.startProxy(t)

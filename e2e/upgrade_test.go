@@ -23,6 +23,8 @@ import (
 const (
 	firstRelease = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
 	lastRelease  = "5ecf3f428813275e8d307509ee8613b300963afd"
+
+	lastReleaseLevel = 3 // the newest feature level that it knows
 )
 
 // TestRollingUpgrade begins with three nodes of an older build (lastRelease, or
@@ -31,14 +33,8 @@ const (
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
 // of a consumer group go on all the while: no offset goes back, and in the end they
 // stay in one generation.
-func TestRollingUpgrade(t *testing.T) { upgradeNodeByNode(t, envOr("UPGRADE_FROM", lastRelease)) }
-
-// TestRollingUpgradeOfTheFirstRelease also moves the members from the brokers to the catalog's leader.
-func TestRollingUpgradeOfTheFirstRelease(t *testing.T) { upgradeNodeByNode(t, firstRelease) }
-
-func upgradeNodeByNode(t *testing.T, from string) {
-	old := olderBinary(t, from)
-	c := newClusterWith(t, clusterOpts{program: old})
+func TestRollingUpgrade(t *testing.T) {
+	c := newClusterWith(t, clusterOpts{program: olderBinary(t, envOr("UPGRADE_FROM", lastRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	const topic, partitions = "upgrade", 6

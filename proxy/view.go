@@ -1,9 +1,6 @@
 package proxy
 
 import (
-	"time"
-	"unicode/utf16"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -15,22 +12,11 @@ type View struct {
 	Nodes      []Node // every member, by ascending id
 	Topics     map[string]*Topic
 
-	// CatalogCoordinates says that the catalog's leader manages the members of all consumer
-	// groups (Cluster.GroupCoordinator). In clusters of mixed builds brokers do.
-	CatalogCoordinates bool
+	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
+	// if there is none, or if the catalog is below fsm.CoordinatorLevel.
+	Coordinator int32
 	// ConsumerProtocol says that members may use the protocol of KIP-848.
 	ConsumerProtocol bool
-
-	// Coordinators[GroupSlot(group)] is the node that coordinates the consumer groups of that
-	// slot, -1 if none does. It may be empty before the catalog is up.
-	Coordinators []int32
-
-	// CoordinatorEpochs[slot] is the epoch under which this node coordinates the consumer groups
-	// of a slot, 0 if it does not or is not ready.
-	CoordinatorEpochs []int64
-
-	// CoordinatorsSince[slot] is when this node began to coordinate them.
-	CoordinatorsSince []time.Time
 
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.
@@ -83,25 +69,6 @@ type TopicSpec struct {
 // group, and its broker has every committed batch of the partition.
 func (v *View) Leads(t *Topic, partition int32) bool {
 	return t.Has(partition) && t.Partitions[partition].Leader == v.Self
-}
-
-// Coordinator returns the node that coordinates a consumer group, -1 if none.
-func (v *View) Coordinator(group string) int32 {
-	if len(v.Coordinators) == 0 {
-		return -1
-	}
-	return v.Coordinators[GroupSlot(group, len(v.Coordinators))]
-}
-
-// GroupSlot maps a consumer group to one of n coordinator slots, as Kafka maps it to a partition
-// of __consumer_offsets: Java's String.hashCode of the name modulo n
-// (GroupCoordinatorService.partitionFor), over UTF-16 units.
-func GroupSlot(group string, n int) int {
-	var h int32
-	for _, unit := range utf16.Encode([]rune(group)) {
-		h = 31*h + int32(unit)
-	}
-	return int(h&0x7fffffff) % n
 }
 
 // NoTopicID stands for no id in requests and answers.

@@ -21,7 +21,7 @@ func (n *app) newClusterParts(groups uint32) {
 	brokers := adopt.NewBrokerTopics(self, survey.New(self, n.applier, n.broker), n.node, n.view)
 	n.requests = cluster.New(cluster.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 		Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
-		GroupBroker: n.broker, GroupSettings: func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
+		GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
 		OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log}, n.node, n.applier, n.view, brokers)
 	n.controller = controller.New(controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
 		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,

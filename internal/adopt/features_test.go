@@ -14,11 +14,12 @@ import (
 func TestStampedRecordsWaitForEveryBuild(t *testing.T) {
 	t.Parallel()
 	older := fsm.FeatureLevel // of node 3; only changed while that is stopped
-	r := clustertest.Running(t, func(cfg *clustertest.Config) {
+	r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
 		if cfg.Self == 3 {
 			cfg.UnknownLevels = older
 		}
 	})
+	r.Start(1, 2, 3)
 	one := r.Members[1]
 	r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
 	stamped := &survey.Content{Stamped: true}

@@ -4,33 +4,23 @@ import (
 	"slices"
 	"testing"
 
+	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/clustertest"
 	"lockstep/internal/view"
-	"lockstep/proxy"
 )
 
 // Leave commits the offsets of all consumer groups to every broker. It reports consumer groups
 // with members, and brokers that fail.
 func TestLeave(t *testing.T) {
 	brokers := map[int32]*clustertest.FakeGroupBroker{1: {}, 2: {}, 3: {}}
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = brokers[c.Self]; clustertest.BrokersCoordinate(c) })
-	if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "t", Partitions: 2}); err != nil {
-		t.Fatal(err)
+	r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = brokers[c.Self] })
+	id := r.Create(r.Members[1], "t", 2).ID
+	at := func(partition int32, offset int64) fsm.OffsetToCommit {
+		return fsm.OffsetToCommit{TP: fsm.TP{Topic: id, Partition: partition}, Offset: offset}
 	}
-	for group, offsets := range map[string][]int64{"g": {5, 9}, "busy": {3}} {
-		m, epoch := r.CoordinatorOf(group, 0)
-		r.Sees(m, "the topic", func(s *view.Published) bool { return s.View.Topics["t"] != nil })
-		commit := proxy.OffsetCommit{Group: group, Epoch: epoch}
-		for p, o := range offsets {
-			commit.Offsets = append(commit.Offsets, proxy.OffsetToCommit{Topic: m.Cluster.View().Topics["t"].ID, Partition: int32(p), Offset: o})
-		}
-		done := make(chan []int16, 1)
-		m.Cluster.CommitOffsets(commit, func(codes []int16) { done <- codes })
-		if codes := <-done; slices.ContainsFunc(codes, func(c int16) bool { return c != 0 }) {
-			t.Fatalf("commit of %s: %v", group, codes)
-		}
-	}
+	r.Commit("g", at(0, 5), at(1, 9))
+	r.Commit("busy", at(0, 3))
 	edit := func(id int32, f func(b *clustertest.FakeGroupBroker)) {
 		brokers[id].Mu.Lock()
 		defer brokers[id].Mu.Unlock()

@@ -41,8 +41,7 @@ func TestPrepareGroupsWaitsForCoordinator(t *testing.T) {
 	}
 }
 
-// EvictMembers removes the members of the named groups only.
-func TestEvictMembers(t *testing.T) {
+func TestOccupiedGroups(t *testing.T) {
 	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -56,50 +55,11 @@ func TestEvictMembers(t *testing.T) {
 	if groups, err := a.OccupiedGroups(ctx); err != nil || len(groups) != 0 {
 		t.Fatalf("a broker without groups: %v, %v", groups, err)
 	}
-	member := joinGroup(t, ctx, a, "g")
+	joinGroup(t, ctx, a, "g")
 	joinGroup(t, ctx, a, "other")
 	groups, err := a.OccupiedGroups(ctx)
 	if slices.Sort(groups); err != nil || !slices.Equal(groups, []string{"g", "other"}) {
 		t.Fatalf("%v, %v", groups, err)
-	}
-	for _, want := range []int{1, 0} {
-		if n, err := a.EvictMembers(ctx, []string{"unknown", "g"}); err != nil || n != want {
-			t.Fatalf("%d members, want %d: %v", n, want, err)
-		}
-	}
-	if groups, err := a.OccupiedGroups(ctx); err != nil || !slices.Equal(groups, []string{"other"}) {
-		t.Errorf("after the eviction: %v, %v", groups, err)
-	}
-	req := kmsg.NewPtrHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.Generation = 3, "g", member.MemberID, member.Generation
-	if code := roundTrip(t, ctx, a, req).(*kmsg.HeartbeatResponse).ErrorCode; code != kerr.UnknownMemberID.Code {
-		t.Errorf("the member's heartbeat: code %d", code)
-	}
-}
-
-// If the broker has not loaded a group yet, EvictMembers returns an error.
-func TestEvictionWaitsForTheBroker(t *testing.T) {
-	c, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.ControlKey(int16(kmsg.DescribeGroups), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		resp := r.ResponseKind().(*kmsg.DescribeGroupsResponse)
-		g := kmsg.NewDescribeGroupsResponseGroup()
-		g.Group, g.ErrorCode = "g", kerr.CoordinatorLoadInProgress.Code
-		resp.Groups = append(resp.Groups, g)
-		return resp, nil, true
-	})
-	a := NewAdmin(Config{BootstrapServer: c.ListenAddrs()[0]})
-	defer func() { _ = a.Close() }()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	if _, err := a.EvictMembers(ctx, []string{"g"}); err == nil {
-		t.Error("a group that is not loaded counts as empty")
-	}
-	if n, err := a.EvictMembers(ctx, []string{"g"}); err != nil || n != 0 {
-		t.Errorf("%d members, %v", n, err)
 	}
 }
 

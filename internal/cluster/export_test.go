@@ -18,15 +18,10 @@ const (
 
 var ErrClosing = errClosing
 
-func (c *Requests) TouchGroups(ctx context.Context) error { return c.touchGroups(ctx) }
-
 func (c *Requests) ExpireOffsets(ctx context.Context) error { return c.expireOffsets(ctx) }
 
 // HoldProducerIDs does what a caller does that waits for a block of producer ids.
 func (c *Requests) HoldProducerIDs() { c.producerIDs.lock <- struct{}{} }
-
-// NotedGroups counts the consumer groups whose commits are noted for a deletion.
-func (c *Requests) NotedGroups() int { return len(c.commits.noted) }
 
 // AnswerWhenVisible answers a batch that was committed at an offset.
 func (c *Requests) AnswerWhenVisible(g *raftnode.Group, tp fsm.TP, base int64, done func(proxy.AppendResult)) {

@@ -106,19 +106,6 @@ type groupsLog struct {
 // Propose implements coordinator.Log. It only fails when the leadership has ended.
 func (l *groupsLog) Propose(cmd fsm.Command, done func(fsm.Result, error)) { l.g.Propose(cmd, done) }
 
-// Committed implements coordinator.Log.
-func (l *groupsLog) Committed(group string) map[fsm.TP]int64 {
-	offsets := make(map[fsm.TP]int64)
-	l.g.Read(func(s *fsm.Group) {
-		if g := s.Catalog.ConsumerGroups[group]; g != nil {
-			for tp, o := range g.Offsets {
-				offsets[tp] = o.Offset
-			}
-		}
-	})
-	return offsets
-}
-
 // HasGroup implements coordinator.Log.
 func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
 

@@ -33,8 +33,6 @@ type Config struct {
 	// BrokerChanged returns a channel that is closed at the next change of the report.
 	BrokerChanged func() <-chan struct{}
 
-	// GroupBroker is the local broker's consumer group API; nil: it has none.
-	GroupBroker GroupBroker
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings
 	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and
@@ -66,8 +64,6 @@ type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	LeadershipConfirmed() bool
 	AwaitFeatureLevel(ctx context.Context, level int) bool
-	HeldSlots(slots []fsm.CoordinatorSlot) []int64
-	TakeSlots(slots map[int]int64)
 }
 
 // TopicChecker asks all brokers about a topic before it is created.
@@ -95,7 +91,6 @@ type Requests struct {
 	stages        stages
 	producerIDs   producerIDs
 	brokerWaiters brokerWaiters
-	commits       committer
 	catalogCheck  *sharedCheck
 	leaderChecks  map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator   groupCoordinator
@@ -118,7 +113,6 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
 		brokerWaiters: brokerWaiters{waiting: make(map[uint32]map[*pendingAppend]struct{})},
-		commits:       committer{node: n, log: log, wake: make(chan struct{}, 1), noted: make(map[string]*notedCommits)},
 		catalogCheck:  newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
@@ -133,9 +127,7 @@ func (c *Requests) Open() {
 		c.wg.Go(func() { b.run(c.ctx, func(ctx context.Context) error { return c.confirmLeader(ctx, g) }) })
 		c.wg.Go(func() { c.watchStranded(c.ctx, g) })
 	}
-	c.wg.Go(func() { c.commits.run(c.ctx) })
 	c.wg.Go(func() { c.catalogCheck.run(c.ctx, c.followCatalog) })
-	c.wg.Go(func() { c.slotLoop(c.ctx) })
 	c.wg.Go(func() { c.offsetsLoop(c.ctx) })
 	c.wg.Go(func() { c.manageGroups(c.ctx) })
 }

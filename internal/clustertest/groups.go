@@ -1,14 +1,14 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/view"
-	"lockstep/internal/watch"
+	"lockstep/internal/coordinator"
 )
 
 // FakeGroupBroker is the consumer group API of a broker.
@@ -16,8 +16,6 @@ type FakeGroupBroker struct {
 	Mu       sync.Mutex
 	Occupied []string
 	Err      error
-	Evicted  []string
-	Asked    watch.Index
 	Told     map[string][]broker.TopicOffset
 }
 
@@ -37,38 +35,28 @@ func (b *FakeGroupBroker) CommitOffsets(_ context.Context, group string, offsets
 func (b *FakeGroupBroker) OccupiedGroups(context.Context) ([]string, error) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
-	b.Asked.Set(b.Asked.Get() + 1)
 	return slices.Clone(b.Occupied), nil
 }
 
-func (b *FakeGroupBroker) EvictMembers(_ context.Context, groups []string) (int, error) {
-	b.Mu.Lock()
-	defer b.Mu.Unlock()
-	if b.Err != nil {
-		return 0, b.Err
-	}
-	b.Evicted = append(b.Evicted, groups...)
-	b.Occupied = slices.DeleteFunc(b.Occupied, func(g string) bool { return slices.Contains(groups, g) })
-	return len(groups), nil
-}
-
-// CoordinatorOf waits until a node other than except coordinates the consumer group. It returns
-// the node and its epoch.
-func (r *Rig) CoordinatorOf(group string, except int32) (*Member, int64) {
+// Coordinator waits until the catalog's leader coordinates consumer groups.
+func (r *Rig) Coordinator() (m *Member, c *coordinator.Coordinator) {
 	r.T.Helper()
-	var id int32
-	for _, m := range r.Members {
-		r.Sees(m, "a coordinator", func(s *view.Published) bool {
-			id = s.View.Coordinator(group)
-			return id > 0 && id != except
-		})
-		break
-	}
-	m := r.Members[id]
-	r.Sees(m, "itself as the coordinator", func(s *view.Published) bool { return s.View.CoordinatorEpoch(group) != 0 })
-	return m, m.Cluster.View().CoordinatorEpoch(group)
+	r.Until("a coordinator of consumer groups", func() bool {
+		m = r.LeaderOf(fsm.CatalogGroup)
+		c = m.Cluster.GroupCoordinator()
+		return c != nil && m.Cluster.View().Coordinator == m.ID
+	})
+	return m, c
 }
 
-// BrokersCoordinate keeps a cluster below the feature level at which the catalog's leader
-// coordinates consumer groups.
-func BrokersCoordinate(c *Config) { c.UnknownLevels = fsm.FeatureLevel - (fsm.CoordinatorLevel - 1) }
+// Commit commits offsets as a client that is no member of the consumer group.
+func (r *Rig) Commit(group string, offsets ...fsm.OffsetToCommit) {
+	r.T.Helper()
+	_, c := r.Coordinator()
+	done := make(chan int16, 1)
+	c.Commit(coordinator.Committer{Generation: -1, Version: 8}, fsm.OffsetCommit{Group: group, RetentionMs: -1, Offsets: offsets},
+		func(code int16, each []int16) { done <- cmp.Or(code, cmp.Or(each...)) })
+	if code := <-done; code != 0 {
+		r.T.Fatalf("commit of %s: code %d", group, code)
+	}
+}

@@ -34,11 +34,8 @@ type Config struct {
 	UnreachableAfter time.Duration
 	RebalanceDelay   time.Duration
 
-	MaxBatchBytes int
-	GroupBroker   interface {
-		cluster.GroupBroker
-		adopt.OffsetBroker
-	}
+	MaxBatchBytes    int
+	GroupBroker      adopt.OffsetBroker
 	GroupSettings    func() coordinator.Settings
 	OffsetsRetention time.Duration
 	IdleAfter        time.Duration
@@ -77,7 +74,7 @@ func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
 		topics = brokers
 	}
 	p.Requests = cluster.New(cluster.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes, Broker: cfg.Broker,
-		BrokerChanged: cfg.BrokerChanged, GroupBroker: cfg.GroupBroker, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
+		BrokerChanged: cfg.BrokerChanged, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
 		AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter}, n, a, p.Monitor, topics)
 	p.Controller = controller.New(controller.Config{Self: cfg.Self, AutoRebuild: cfg.AutoRebuild, ReplicationFactor: cfg.ReplicationFactor,
 		ReapAfter: cfg.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -43,11 +44,12 @@ func TestANewClusterHasTheNewestFeatureLevel(t *testing.T) {
 func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	older := fsm.FeatureLevel // of node 3; only changed while that is stopped
-	r := clustertest.Running(t, func(cfg *clustertest.Config) {
+	r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
 		if cfg.Self == 3 {
 			cfg.UnknownLevels = older
 		}
 	})
+	r.Start(1, 2, 3)
 	stays := func(why string) {
 		t.Helper()
 		for _, m := range r.Members {
@@ -57,7 +59,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 				t.Errorf("node %d would raise the level to %d: %q, want %q", m.ID, level, said, why)
 			}
 		}
-		one := r.Members[1]
+		one := r.LeaderOf(fsm.CatalogGroup)
 		one.Cluster.RaiseFeatureLevel(r.Ctx())
 		// When this is applied, everything that the leader proposed earlier is, too.
 		r.Create(one, "after-"+strings.ReplaceAll(why, " ", "-"), 1)
@@ -68,7 +70,18 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	for _, m := range r.Members {
 		r.Until("everybody is heard of", func() bool { return len(m.Cluster.Announcements()) == 3 })
 	}
+	begun := time.Now()
+	r.Reports(r.Members[1], "both ways to upgrade", func(s view.Status) bool {
+		said := strings.Join(s.Problems, "\n")
+		return strings.Contains(said, "node 3 runs a build that is too old") && strings.Contains(said, "stop all nodes") && strings.Contains(said, "5ecf3f4")
+	})
+	r.Until("node 3 was told, and is heard again", func() bool {
+		return time.Since(begun) > 3*time.Second && len(r.Members[1].Cluster.Announcements())+len(r.Members[2].Cluster.Announcements())+len(r.Members[3].Cluster.Announcements()) == 9
+	})
 	stays("is of an older build")
+	if id := r.Members[1].Cluster.View().Coordinator; id != -1 {
+		t.Errorf("node %d is shown as the coordinator at level 0", id)
+	}
 	for name, config := range map[string]map[string]string{
 		"stamped": {"message.timestamp.type": "LogAppendTime"}, "kept": {"cleanup.policy": ""},
 	} {
@@ -90,4 +103,36 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	if err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "stamped", Partitions: 1, Config: map[string]string{"message.timestamp.type": "LogAppendTime"}}); err != nil {
 		t.Error(err)
 	}
+}
+
+// A founder that has never been up holds no feature level back.
+func TestALateFounderDoesNotDelayTheFeatureLevel(t *testing.T) {
+	t.Parallel()
+	r := clustertest.NewRig(t, nil)
+	r.Start(1, 2)
+	r.LevelIs(r.Members[1], fsm.FeatureLevel)
+	r.Coordinator()
+	r.Start(3)
+	r.LevelIs(r.Members[3], fsm.FeatureLevel)
+}
+
+// A cluster from below fsm.CoordinatorLevel gets consumer groups although a member stays down. Higher
+// levels wait for that member.
+func TestConsumerGroupsDoNotWaitForAMemberThatIsDown(t *testing.T) {
+	t.Parallel()
+	unknown := fsm.FeatureLevel // only changed while all are stopped
+	r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = unknown })
+	r.Stop(1, 2, 3)
+	unknown = 0
+	r.Start(1, 2)
+	r.Reports(r.Members[1], "why there are no consumer groups", func(s view.Status) bool {
+		return strings.Contains(strings.Join(s.Problems, "\n"), "no consumer groups until the cluster has feature level 2: node 3")
+	})
+	leader, _ := r.Coordinator()
+	leader.Cluster.RaiseFeatureLevel(r.Ctx())
+	if got := view.FeatureLevel(leader.Node); got != fsm.CoordinatorLevel {
+		t.Errorf("without node 3 the level is %d", got)
+	}
+	r.Start(3)
+	r.LevelIs(r.Members[3], fsm.FeatureLevel)
 }

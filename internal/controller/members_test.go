@@ -158,12 +158,7 @@ func TestRemoveANode(t *testing.T) {
 				return false
 			}
 		}
-		for _, c := range s.View.Coordinators {
-			if c == 1 {
-				return false
-			}
-		}
-		return len(s.View.Nodes) == 2
+		return len(s.View.Nodes) == 2 && s.View.Coordinator != 1
 	})
 	var problem string
 	for deadline := time.Now().Add(clustertest.Wait); !strings.Contains(problem, "was removed"); problem = r.Members[1].Node.Problem() {

@@ -13,12 +13,18 @@ import (
 // nodes of a new cluster start one after the other.
 const logLevelAfter = 10 * time.Second
 
+// coordinateAfter is how long consumer groups wait for a member that is down, in a cluster below
+// fsm.CoordinatorLevel. It is longer than a restart takes.
+const coordinateAfter = 10 * time.Second
+
 // levelRaise remembers why the feature level is not raised. It belongs to reconcileLoop's
 // goroutine.
 type levelRaise struct {
 	why    string
 	since  time.Time
 	logged bool
+
+	majoritySince time.Time // since when view.MajorityCoordinates holds; zero if it does not
 }
 
 // raiseFeatureLevel raises the catalog's feature level to what every member knows. Only the
@@ -28,6 +34,11 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	_, nodes := view.CatalogNodes(c.node)
 	announced := c.view.Announcements()
 	level, why := view.CommonFeatureLevel(c.node, nodes, announced)
+	// Below this level there are no consumer groups, so it does not wait for ever.
+	early := max(now, level) < fsm.CoordinatorLevel && w.heldLong(view.MajorityCoordinates(c.node, announced))
+	if early {
+		level = fsm.CoordinatorLevel
+	}
 	if level <= now {
 		if now < fsm.FeatureLevel {
 			w.logWaiting(c, why)
@@ -39,16 +50,31 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 		c.log.Debug("cannot raise the feature level yet", "level", level, "error", err)
 		return
 	}
+	if early {
+		c.log.Warn("raised the feature level without a member, so that consumer groups work", "level", level, "reason", why,
+			"next", "start that node with this build; a build that does not know the level stops")
+		return
+	}
 	c.log.Info("every member knows a new feature level; an older build can no longer join", "level", level)
 }
 
 // logWaiting logs once why the level stays, if that lasts.
 func (w *levelRaise) logWaiting(c *Controller, why string) {
 	if w.why != why {
-		*w = levelRaise{why: why, since: time.Now()}
+		w.why, w.since, w.logged = why, time.Now(), false
 	}
 	if !w.logged && time.Since(w.since) >= logLevelAfter {
 		w.logged = true
 		c.log.Info("what is new in this build waits until every member knows it", "reason", why)
 	}
+}
+
+// heldLong notes whether the majority is there, and says whether it has been for coordinateAfter.
+func (w *levelRaise) heldLong(holds bool) bool {
+	if !holds {
+		w.majoritySince = time.Time{}
+	} else if w.majoritySince.IsZero() {
+		w.majoritySince = time.Now()
+	}
+	return holds && time.Since(w.majoritySince) >= coordinateAfter
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -21,20 +20,14 @@ import (
 // It compares the two and never reacts to single events. If a leader dies in between, the next
 // one finds the same difference.
 
-const (
-	// topicWorkers is how many topics are opened, configured or closed at once.
-	topicWorkers = 32
-	// coordinatorGrace is how long a coordinator may be away before its slots go to another
-	// node.
-	coordinatorGrace = 2 * time.Second
-)
+// topicWorkers is how many topics are opened, configured or closed at once.
+const topicWorkers = 32
 
 func (c *Controller) reconcileLoop(ctx context.Context) {
 	t := time.NewTicker(retryEvery)
 	defer t.Stop()
 	work := &topicWork{topics: make(map[uint64]struct{}), ended: make(chan struct{}, 1)}
 	defer work.wg.Wait()
-	absent := make(map[int32]time.Time) // by node: when it became unfit to coordinate
 	reaping := newReaper(c.cfg.ReapAfter)
 	var raise levelRaise
 	for {
@@ -43,12 +36,11 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 		_, leadershipChanged := g.Leading.Changed()
 		if g.Leading.Get() != nil {
 			c.reconcileTopics(ctx, work)
-			c.assignCoordinators(ctx, absent)
 			c.advanceMembers(ctx)
 			c.reap(ctx, reaping)
 			c.raiseFeatureLevel(ctx, &raise)
 		} else {
-			clear(absent) // this node did not watch while another one led
+			raise.majoritySince = time.Time{} // this node did not watch while another one led
 			reaping.reset()
 		}
 		select {
@@ -199,58 +191,6 @@ func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kin
 		})
 	}
 	return all.Wait()
-}
-
-// assignCoordinators gives every slot without a coordinator to the fit node that has the
-// fewest.
-func (c *Controller) assignCoordinators(ctx context.Context, absent map[int32]time.Time) {
-	if view.FeatureLevel(c.node) >= fsm.CoordinatorLevel {
-		return
-	}
-	announced := c.view.Announcements()
-	load := make(map[int32]int) // slots by node, only of fit nodes
-	members := view.Remaining(c.node, c.node.Catalog().Voters())
-	for _, id := range members {
-		if view.Healthy(announced[id]) {
-			load[id] = 0
-			delete(absent, id)
-		} else if _, ok := absent[id]; !ok {
-			absent[id] = time.Now()
-		}
-	}
-	if len(load) == 0 {
-		return
-	}
-	slots := view.CoordinatorSlots(c.node)
-	if len(slots) == 0 {
-		slots = make([]fsm.CoordinatorSlot, fsm.CoordinatorSlots)
-	}
-	var move []int
-	for i, s := range slots {
-		if _, fit := load[s.Node]; fit {
-			load[s.Node]++
-		} else if since, ok := absent[s.Node]; s.Node == 0 || !slices.Contains(members, s.Node) || !ok || time.Since(since) > coordinatorGrace {
-			move = append(move, i)
-		}
-	}
-	if len(move) == 0 {
-		return
-	}
-	if 2*len(load) <= len(members) {
-		return // the others may be fit and only unreachable from here
-	}
-	var cmd fsm.AssignCoordinators
-	fit := slices.Sorted(maps.Keys(load))
-	for _, i := range move {
-		to := slices.MinFunc(fit, func(a, b int32) int { return load[a] - load[b] })
-		load[to]++
-		cmd.Slots = append(cmd.Slots, fsm.SlotAssignment{Slot: i, Node: to, Epoch: slots[i].Epoch})
-	}
-	if err := c.submit(ctx, fsm.KindAssignCoordinators, cmd); err != nil {
-		c.log.Debug("cannot assign coordinators yet", "error", err)
-		return
-	}
-	c.log.Info("assigned group coordinators", "slots", len(move), "nodes", fit)
 }
 
 // advanceMembers moves joining and leaving nodes to their next state when all groups are

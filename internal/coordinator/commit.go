@@ -28,10 +28,6 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 		return
 	}
 	c.withGroup(commit.Group, func(g *group) {
-		if by.Generation >= 0 && g.isBrokerMember(by.MemberID) {
-			c.commitForBrokerMember(g, commit, done)
-			return
-		}
 		if m := g.olderEpoch(by); m != nil {
 			c.commitSome(g, commit, func(o *fsm.OffsetToCommit) (bool, int16) {
 				if since, ok := m.Holds(o.TP); !ok || since > by.Generation {
@@ -230,4 +226,30 @@ func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
 		note(s.Topics)
 	}
 	return subscribed
+}
+
+// commitSome commits the offsets that accept approves. The others get the code that accept
+// returns.
+func (c *Coordinator) commitSome(g *group, commit fsm.OffsetCommit, accept func(*fsm.OffsetToCommit) (bool, int16), done func(code int16, codes []int16)) {
+	codes := make([]int16, len(commit.Offsets))
+	var offsets []fsm.OffsetToCommit
+	var indexes []int // of offsets, in commit.Offsets
+	for i := range commit.Offsets {
+		o := &commit.Offsets[i]
+		ok, code := accept(o)
+		if codes[i] = code; ok {
+			offsets, indexes = append(offsets, *o), append(indexes, i)
+		}
+	}
+	if len(offsets) == 0 {
+		done(codeNone, codes)
+		return
+	}
+	commit.Offsets = offsets
+	c.proposeFor(g, fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(r fsm.Result) {
+		for i, code := range r.Codes {
+			codes[indexes[i]] = code
+		}
+		done(codeNone, codes)
+	}, func() { done(kerr.NotCoordinator.Code, nil) })
 }

@@ -44,9 +44,6 @@ type Log interface {
 	Propose(cmd fsm.Command, done func(fsm.Result, error))
 	// Confirm asks a majority whether this node still leads.
 	Confirm(done func(error))
-	// Committed returns a consumer group's committed offsets, with all commands whose done
-	// was called.
-	Committed(group string) map[fsm.TP]int64
 	// HasGroup says whether the catalog has a consumer group, with the same commands.
 	HasGroup(group string) bool
 	// Topics returns the catalog's topics, nil if they still have the known version.
@@ -72,7 +69,7 @@ type Coordinator struct {
 }
 
 // Committed holds a consumer group's committed members, of one protocol or the other. If
-// both fields are nil, a broker managed the group's last members (see brokermembers.go).
+// both fields are nil, the last members are from below fsm.CoordinatorLevel.
 type Committed struct {
 	Generation *fsm.Generation
 	Members    *fsm.EpochMembers
@@ -189,7 +186,7 @@ func (c *Coordinator) DropDeleted(known func(group string) bool) {
 
 // dropUnused drops a consumer group that never had a member.
 func (c *Coordinator) dropUnused(g *group) {
-	hadMembers := g.generation > 0 || g.hadBrokerMembers || g.epochs != nil && g.epochs.committed
+	hadMembers := g.generation > 0 || g.epochs != nil && g.epochs.committed
 	mayGetMembers := g.state != empty || len(g.pendingIDs) > 0 || g.proposing
 	if !hadMembers && !mayGetMembers && c.groups[g.name] == g {
 		delete(c.groups, g.name)

@@ -68,7 +68,7 @@ func TestDeletionOfOffsetsFitsIntoAnEntry(t *testing.T) {
 		for p := range int32(20_000) {
 			many[0].Partitions = append(many[0].Partitions, fsm.TP{Topic: 1, Partition: p})
 		}
-		left := func() int { return len(w.coordinator().log.Committed("g")) }
+		left := func() int { return len((&testLog{w, w.term}).Committed("g")) }
 		if code, _ := w.deleteOffsets(many); code != kerr.InvalidRequest.Code || left() != 1 {
 			t.Errorf("too many partitions: code %d, %d offsets are left", code, left())
 		}

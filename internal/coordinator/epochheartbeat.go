@@ -112,7 +112,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	}
 	defer c.dropUnused(g)
 	if g.epochs == nil {
-		g.epochs, g.protocolType, g.hadBrokerMembers = newEpochGroup(g.generation), consumerProtocol, false
+		g.epochs, g.protocolType = newEpochGroup(g.generation), consumerProtocol
 	}
 	topics := c.latestTopics()
 	owned := h.owned(topics.Seed)

@@ -49,8 +49,6 @@ type group struct {
 	joinTimeLeft time.Duration // by which this first join phase may still be extended
 	syncTimer    *alarm        // removes members that do not sync
 
-	hadBrokerMembers bool // a broker managed the last members, and no generation has begun since
-
 	proposing bool     // a proposal is in flight
 	waiting   []func() // functions to call after it
 }
@@ -91,7 +89,7 @@ func (c *Coordinator) load(g *group, has Committed) error {
 	}
 	committed := has.Generation
 	if committed == nil {
-		g.protocolType, g.hadBrokerMembers = consumerProtocol, true
+		g.protocolType = consumerProtocol // its members are from below fsm.CoordinatorLevel, and join again
 		return nil
 	}
 	roster, err := committed.Roster()

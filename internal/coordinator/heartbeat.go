@@ -17,11 +17,8 @@ func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 		return kerr.InvalidGroupID.Code
 	}
 	g := c.groups[req.Group]
-	switch {
-	case g == nil:
+	if g == nil {
 		return kerr.UnknownMemberID.Code
-	case g.isBrokerMember(req.MemberID):
-		return kerr.RebalanceInProgress.Code
 	}
 	m, code := g.find(req.MemberID, req.InstanceID)
 	switch {

@@ -77,11 +77,6 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		return
 	}
 	g.toClassic()
-	if g.isBrokerMember(j.MemberID) {
-		again := *j.JoinGroupRequest
-		again.MemberID = ""
-		j.JoinGroupRequest = &again
-	}
 	switch {
 	case g.generation >= lastEpoch:
 		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)

@@ -35,12 +35,12 @@ func (c *Coordinator) startJoining(g *group) {
 	g.wasEmpty = g.state == empty
 	g.state = joining
 	switch {
-	case g.wasEmpty && c.initialDelay(g) <= 0:
+	case g.wasEmpty && c.settings().InitialDelay <= 0:
 		c.endJoinPhase(g)
 	case g.wasEmpty: // more members are likely to join
 		g.grew = false
-		g.joinTimer.set(c.initialDelay(g))
-		g.joinTimeLeft = g.rebalanceTimeout() - c.initialDelay(g)
+		g.joinTimer.set(c.settings().InitialDelay)
+		g.joinTimeLeft = g.rebalanceTimeout() - c.settings().InitialDelay
 	case g.allJoined():
 		c.endJoinPhase(g)
 	default:
@@ -111,7 +111,6 @@ func (g *group) chooseLeader() bool {
 
 // generationBegan sends the members their committed generation.
 func (c *Coordinator) generationBegan(g *group) {
-	g.hadBrokerMembers = false
 	if len(g.order) == 0 {
 		g.state = empty
 		return

@@ -25,10 +25,6 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGro
 		return
 	}
 	c.withGroup(req.Group, func(g *group) {
-		if g.isBrokerMember(req.MemberID) {
-			refuse(kerr.RebalanceInProgress.Code)
-			return
-		}
 		if g == nil || g.state == empty {
 			refuse(kerr.UnknownMemberID.Code)
 			return

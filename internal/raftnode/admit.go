@@ -20,7 +20,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 		return n.stopAfterRecovery(peer)
 	}
 	if !raftStream {
-		return nil // of all handlers only handleJoin answers strangers
+		return n.strangers.message(peer.NodeID) // of all handlers only handleJoin answers strangers
 	}
 	if !member {
 		return errors.New("this node is not a member yet")
@@ -128,6 +128,12 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 	}
 	incarnation, ok := own.Known[id]
 	return incarnation, ok
+}
+
+// HasMet reports whether a node took part in the founding, or has registered since.
+func (n *Node) HasMet(id int32) bool {
+	_, ok := n.knownIncarnation(id)
+	return ok
 }
 
 // knownIncarnations returns the known incarnations of all nodes, and the version of the

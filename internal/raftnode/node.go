@@ -48,7 +48,7 @@ func New(cfg Config) *Node {
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
 		founding:  founding{sightings: make(map[int32]sighting)},
 		peers:     peerList{addresses: maps.Clone(cfg.Peers), watched: make(map[int32]context.CancelFunc)},
-		strangers: strangers{seen: make(map[int32]stranger), keptOut: make(map[int32]stranger)},
+		strangers: strangers{seen: make(map[int32]stranger), keptOut: make(map[int32]stranger), told: make(map[int32]stranger)},
 		problems:  problems{noVote: askingPeers, removal: make(map[int32]string)}}
 	for id := range cfg.Groups {
 		n.groups = append(n.groups, newGroup(n, id))

@@ -15,6 +15,7 @@ type strangers struct {
 	mu      sync.Mutex         // guards what follows
 	seen    map[int32]stranger // all of them
 	keptOut map[int32]stranger // only those that KeepOut names
+	told    map[int32]stranger // those that Tell names
 }
 
 type stranger struct {
@@ -70,6 +71,28 @@ func (s *strangers) keepOutReason(id int32) error {
 	defer s.mu.Unlock()
 	if k, ok := s.keptOut[id]; ok && !k.expired() {
 		return errors.New(k.why)
+	}
+	return nil
+}
+
+// tellFor is how long Tell refuses a peer's calls. A peer dials several times in it.
+const tellFor = time.Second
+
+// Tell puts a message into a peer's log. Every build logs why a handshake was refused, so the
+// peer's connections are closed, and those for calls are refused for a moment.
+func (n *Node) Tell(id int32, message string) {
+	n.strangers.mu.Lock()
+	n.strangers.told[id] = stranger{message, time.Now()}
+	n.strangers.mu.Unlock()
+	n.transport.DropPeer(id)
+}
+
+// message returns what Tell has for a peer, nil if nothing.
+func (s *strangers) message(id int32) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if m, ok := s.told[id]; ok && time.Since(m.seen) < tellFor {
+		return errors.New(m.why)
 	}
 	return nil
 }

@@ -57,6 +57,9 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 	a.Broker.Topics = c.applier.BoundTopics(maxBoundTopics)
 	announced := c.Announcements()
 	announced[c.cfg.Self] = a // the roster has none before the first announcement and after a suspension
+	if a.Problem == "" {
+		a.Problem = c.outdatedProblem(announced)
+	}
 	a.Hears = slices.Sorted(maps.Keys(announced))
 	rebuilds := c.changes.Rebuilds()
 	a.Rebuilds = rebuilds[:min(maxRebuilds, len(rebuilds))]
@@ -198,6 +201,7 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 		c.node.KeepOut(a.Node, why)
 	}
 	if fresh {
+		c.tellIfOutdated(a)
 		c.noteLeadersApplied(a)
 		c.refreshView()
 	}

@@ -60,9 +60,3 @@ func TopicNamed(n *raftnode.Node, name string) (t *fsm.CatalogTopic) {
 	})
 	return t
 }
-
-// CoordinatorSlots returns the slots of consumer groups with their coordinators.
-func CoordinatorSlots(n *raftnode.Node) (slots []fsm.CoordinatorSlot) {
-	n.Catalog().Read(func(g *fsm.Group) { slots = g.Catalog.Coordinators })
-	return slots
-}

@@ -40,13 +40,15 @@ func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 
 // CommonFeatureLevel returns the newest feature level that every member's build knows, and why
 // it is not the newest of all. A node that is away may come back with an older build. An
-// awaited node is no member yet.
+// awaited node is no member yet. Nor is a founder that has never been up: if its build turns out
+// to be older, it stops at the entry that raised the level.
 func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
 	level = fsm.FeatureLevel
 	for _, id := range ListedNodes(n, nodes) {
 		a, known := announced[id], nodes[id]
 		switch {
 		case known != nil && known.State == fsm.NodeAwaited:
+		case a == nil && known == nil && !n.HasMet(id):
 		case a == nil:
 			return 0, "node " + itoa(id) + " is away, and its build is not known"
 		case a.Stopping:
@@ -56,4 +58,22 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 		}
 	}
 	return level, why
+}
+
+// MajorityCoordinates says whether a majority of the members is up, and every node that is up knows
+// fsm.CoordinatorLevel. A node that comes back with an older build would then stop, and the cluster
+// would be no worse off than without it.
+func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bool {
+	for _, a := range announced {
+		if a.FeatureLevel < fsm.CoordinatorLevel {
+			return false
+		}
+	}
+	voters, up := n.Catalog().Voters(), 0
+	for _, id := range voters {
+		if a := announced[id]; a != nil && !a.Stopping {
+			up++
+		}
+	}
+	return 2*up > len(voters)
 }

@@ -85,7 +85,7 @@ type Monitor struct {
 	roster     *roster
 	readiness  readiness
 	suspension suspendGuard
-	slots      ownedSlots
+	outdated   outdatedNodes
 }
 
 // announcer is what this node's own announcements are made from.
@@ -272,18 +272,3 @@ func (c *Monitor) LeadershipConfirmed() bool { return c.suspension.leadershipCon
 
 // SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
 func (c *Monitor) SetFormerTopics(names []string) { c.formerTopics.Store(&names) }
-
-// TakeSlots publishes that this node coordinates slots; the key is the slot, the value the epoch.
-func (c *Monitor) TakeSlots(slots map[int]int64) {
-	for slot, epoch := range slots {
-		c.slots.take(slot, epoch)
-	}
-	c.refreshView()
-}
-
-// HeldSlots returns, by slot, the epoch under which this node coordinates; 0 if it does not, or
-// not yet.
-func (c *Monitor) HeldSlots(slots []fsm.CoordinatorSlot) []int64 {
-	epochs, _ := c.slots.held(slots, c.cfg.Self)
-	return epochs
-}

@@ -37,18 +37,15 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 	return NodeSuspect
 }
 
-// addState adds what a node does not report itself. slots are the coordinators: one for each
-// slot, or one for all.
-func (c *Monitor) addState(n *NodeStatus, said *Announcement, slots []int32) {
+// addState adds what a node does not report itself.
+func (c *Monitor) addState(n *NodeStatus, said *Announcement, coordinator int32) {
 	now, heard := time.Now(), c.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {
 		n.Silent = now.Sub(heard).Round(time.Millisecond)
 	}
 	n.State = nodeState(n.Alive, said != nil && said.Stopping, heard, c.node.DiedAt(n.ID), now)
-	for _, id := range slots {
-		if id == n.ID {
-			n.Coordinators += fsm.CoordinatorSlots / len(slots)
-		}
+	if n.ID == coordinator {
+		n.Coordinators = fsm.CoordinatorSlots
 	}
 }

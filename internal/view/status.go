@@ -54,7 +54,7 @@ type NodeStatus struct {
 	State       NodeState         `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
-	// Coordinators counts the slots whose consumer groups the node coordinates.
+	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
 	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are topics that the node rebuilds, or has to. If there are many, some are
 	// missing.
@@ -114,13 +114,16 @@ func (c *Monitor) Status() Status {
 	for _, id := range listed {
 		n := c.nodeStatus(id, announced[id], registered[id])
 		n.Problem = cmp.Or(n.Problem, strangers[id])
-		c.addState(&n, announced[id], s.View.Coordinators)
+		c.addState(&n, announced[id], s.View.Coordinator)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = append(out.Problems, sharedBrokers(announced)...)
+	if s.View.CatalogReady { // else the level may be out of date
+		out.addLevelProblem(c.node, registered, announced)
+	}
 	for _, g := range c.node.Groups() {
 		gs := groupStatus(g.ID, s.Leaders[g.ID], announced)
 		if p := places[g.ID]; p != nil {

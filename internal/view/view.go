@@ -83,11 +83,12 @@ func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
 func (c *Monitor) buildView() *Published {
 	announced, expires := c.roster.unexpired()
 	s := &Published{expires: expires, heard: len(announced)}
-	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self}
+	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1}
 	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{}
 	var nodes []*fsm.CatalogNode
 	var places map[uint32]*fsm.Placement
+	var coordinates bool
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		from.version, from.seed = g.Catalog.Version, g.Catalog.TopicSeed
 		if c.lastTopics != nil && c.lastTopics.inputs.version == from.version {
@@ -97,10 +98,8 @@ func (c *Monitor) buildView() *Published {
 		}
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
 		places = g.Catalog.Placements
-		v.CatalogCoordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
+		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
 		v.ConsumerProtocol = g.Catalog.FeatureLevel >= fsm.ConsumerProtocolLevel
-		v.Coordinators = coordinators(g.Catalog.Coordinators)
-		v.CoordinatorEpochs, v.CoordinatorsSince = c.slots.held(g.Catalog.Coordinators, c.cfg.Self)
 	})
 	v.Nodes, from.isr = c.visibleNodes(nodes, places, announced)
 	for i := range v.Nodes {
@@ -121,8 +120,8 @@ func (c *Monitor) buildView() *Published {
 		}
 	}
 	v.Controller = controllerNode(v.Nodes, s.Leaders[fsm.CatalogGroup])
-	if v.CatalogCoordinates {
-		v.Coordinators, v.CoordinatorEpochs, v.CoordinatorsSince = s.Leaders[fsm.CatalogGroup:][:1], nil, nil
+	if coordinates {
+		v.Coordinator = s.Leaders[fsm.CatalogGroup]
 	}
 	from.leaders = s.Leaders
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
@@ -319,17 +318,6 @@ func (c *Monitor) heldGroupLeader(g *raftnode.Group, announced map[int32]*Announ
 		}
 	}
 	return leader, said
-}
-
-func coordinators(slots []fsm.CoordinatorSlot) []int32 {
-	out := make([]int32, len(slots))
-	for i, s := range slots {
-		out[i] = s.Node
-		if s.Node == 0 {
-			out[i] = -1
-		}
-	}
-	return out
 }
 
 func endpoints(listeners map[string]string) map[string]proxy.Endpoint {

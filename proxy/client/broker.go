@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
-	"lockstep/proxy"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )
@@ -23,16 +21,9 @@ type answer[T kmsg.Response] struct {
 // Ask sends the broker a request for the client, and waits for the answer. req has its
 // version. The answer's bytes count as the client's until the client has its own answer.
 func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
-	return Begin[T](r, req, 0, nil)()
-}
-
-// Begin is Ask in two steps: it sends the request, and returns the function that waits.
-// The broker may take longer by wait. The wait ends when lostBy, if not nil, reports that
-// a View makes it pointless.
-func Begin[T kmsg.Response](r *Request, req kmsg.Request, wait time.Duration, lostBy func(*proxy.View) bool) func() (T, error) {
 	r.Held.Release() // of an earlier answer, whose room this one may need
 	answered := make(chan answer[T], 1)
-	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: wait + r.BrokerTimeout, LostBy: lostBy, Done: func(raw []byte, held *memory.Hold, err error) {
+	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, held *memory.Hold, err error) {
 		a := decodeAnswer[T](req, raw, err)
 		if a.held = held; a.err != nil {
 			held.Release()
@@ -40,11 +31,9 @@ func Begin[T kmsg.Response](r *Request, req kmsg.Request, wait time.Duration, lo
 		}
 		answered <- a
 	}})
-	return func() (T, error) {
-		a := <-answered
-		r.Held = a.held
-		return a.resp, a.err
-	}
+	a := <-answered
+	r.Held = a.held
+	return a.resp, a.err
 }
 
 // Question sends the broker a request of the node's own, and waits for the answer or the

@@ -51,15 +51,6 @@ func TopicNames(req kmsg.Request) []string {
 	return names
 }
 
-// GroupNames returns the consumer group or groups that a request names.
-func GroupNames(req kmsg.Request) []string {
-	v := reflect.ValueOf(req).Elem()
-	if one := v.FieldByName("Group"); one.IsValid() {
-		return []string{one.String()}
-	}
-	return v.FieldByName("Groups").Interface().([]string)
-}
-
 // Refuse returns the answer that has one error for all that the request names.
 func Refuse(req kmsg.Request, p *proxy.KafkaError) kmsg.Response {
 	resp := req.ResponseKind()

@@ -4,10 +4,6 @@
 // (internal/coordinator), and the catalog holds what they have committed. Other nodes
 // answer NOT_COORDINATOR, and the client looks for the coordinator again. The local
 // broker only says what the client may do.
-//
-// In a cluster of mixed builds each node's broker manages the members of its share of
-// the consumer groups. The files mixed*.go serve that, and can go when no build without
-// View.CatalogCoordinates is upgraded any more.
 package groupapi
 
 import (
@@ -26,56 +22,36 @@ import (
 
 // API serves the requests about consumer groups that reach one node.
 type API struct {
-	// JoinWait is how long the first generation at a new broker waits for members, in a
-	// cluster of mixed builds.
-	JoinWait time.Duration
-
-	takeovers     takeovers
 	lastHeartbeat atomic.Pointer[time.Time] // nil before the first
 }
 
 // New returns the API of a node.
-func New() *API {
-	return &API{JoinWait: takeoverJoins, takeovers: takeovers{groups: make(map[string]*takeover)}}
-}
+func New() *API { return new(API) }
 
 // Handlers returns the handler of each API by its key.
 func (a *API) Handlers() map[kmsg.Key]client.Handler {
 	return map[kmsg.Key]client.Handler{
 		kmsg.ConsumerGroupDescribe:  client.Handle(consumerGroupDescribe),
 		kmsg.ConsumerGroupHeartbeat: client.Handle(consumerGroupHeartbeat),
-		kmsg.DeleteGroups:           either(rights.Delete, deleteGroups, mixedDeleteGroups),
-		kmsg.DescribeGroups:         either(rights.Describe, describeGroups, mixedDescribeGroups),
+		kmsg.DeleteGroups:           client.Handle(deleteGroups),
+		kmsg.DescribeGroups:         client.Handle(describeGroups),
 		kmsg.FindCoordinator:        client.Handle(findCoordinators),
-		kmsg.Heartbeat:              either(rights.Read, a.heartbeat, a.mixedHeartbeat),
-		kmsg.JoinGroup:              either(rights.Read, joinGroup, a.mixedJoinGroup),
-		kmsg.LeaveGroup:             either(rights.Read, leaveGroup, mixedLeaveGroup),
+		kmsg.Heartbeat:              client.Handle(a.heartbeat),
+		kmsg.JoinGroup:              client.Handle(joinGroup),
+		kmsg.LeaveGroup:             client.Handle(leaveGroup),
 		kmsg.ListGroups:             client.Handle(listGroups),
-		kmsg.OffsetCommit:           either(rights.Read, offsetCommit, a.mixedOffsetCommit),
-		kmsg.OffsetDelete:           either(rights.Delete, offsetDelete, mixedOffsetDelete),
+		kmsg.OffsetCommit:           client.Handle(offsetCommit),
+		kmsg.OffsetDelete:           client.Handle(offsetDelete),
 		kmsg.OffsetFetch:            client.Handle(offsetFetch),
-		kmsg.SyncGroup:              either(rights.Read, syncGroup, a.mixedSyncGroup),
+		kmsg.SyncGroup:              client.Handle(syncGroup),
 	}
-}
-
-// either returns the handler of an API that is served in two ways, and needs op on its consumer groups.
-func either[T kmsg.Request](op rights.Operations, catalog, brokers func(*client.Request, T) (kmsg.Response, error)) client.Handler {
-	return client.Handle(func(r *client.Request, req T) (kmsg.Response, error) {
-		if r.Cluster.View().CatalogCoordinates {
-			return catalog(r, req)
-		}
-		if code := barredByHost(r, op, req); code != 0 {
-			return client.AnswerCode(req, code), nil
-		}
-		return brokers(r, req)
-	})
 }
 
 // coordinatorHere returns the coordinator, if this node is the catalog's leader, or else
 // the error after which clients look for it again.
 func coordinatorHere(r *client.Request) (*coordinator.Coordinator, int16) {
 	v := r.Cluster.View()
-	switch id := v.Coordinator(""); {
+	switch id := v.Coordinator; {
 	case id == -1, !v.CatalogReady:
 		return nil, kerr.CoordinatorNotAvailable.Code
 	case id != v.Self:

@@ -33,7 +33,9 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	case coordinatorOfGroup:
 		allowed := r.May().Groups(r.Context, rights.Describe, keys)
 		denied, silent = func(key string) *proxy.KafkaError { return hiddenCoordinator(allowed.Of(key)) }, allowed.Unknown(keys)
-		awaitCoordinators(r, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return denied(key) != nil }))
+		if slices.ContainsFunc(keys, func(key string) bool { return denied(key) == nil }) {
+			awaitCoordinator(r)
+		}
 	case coordinatorOfTransaction:
 		denied = refusedTransactions(r, keys)
 	}
@@ -43,7 +45,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	for _, key := range keys {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Port = key, -1, -1
-		id, p := findCoordinator(v, nodes, req.CoordinatorType, key)
+		id, p := findCoordinator(v, nodes, req.CoordinatorType)
 		p = cmp.Or(denied(key), p)
 		if c.ErrorCode, c.ErrorMessage = p.Wire(); p == nil {
 			c.NodeID, c.Host, c.Port = id, nodes[id].Host, nodes[id].Port
@@ -63,15 +65,12 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 // electionWait is longer than an election takes, and shorter than clients' timeouts.
 const electionWait = 1500 * time.Millisecond
 
-// awaitCoordinators waits until an election is over. If franz-go tries the dead node and then
+// awaitCoordinator waits until an election is over. If franz-go tries the dead node and then
 // hears that there is no coordinator, it gives its partitions up.
-func awaitCoordinators(r *client.Request, groups []string) {
+func awaitCoordinator(r *client.Request) {
 	r.AwaitView(electionWait, func(v *proxy.View) bool {
-		nodes := reachableNodes(r, v)
-		return !slices.ContainsFunc(groups, func(group string) bool {
-			_, p := findCoordinator(v, nodes, coordinatorOfGroup, group)
-			return p != nil
-		})
+		_, p := findCoordinator(v, reachableNodes(r, v), coordinatorOfGroup)
+		return p == nil
 	})
 }
 
@@ -83,11 +82,11 @@ func reachableNodes(r *client.Request, v *proxy.View) map[int32]proxy.Endpoint {
 	return nodes
 }
 
-func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8, key string) (int32, *proxy.KafkaError) {
+func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8) (int32, *proxy.KafkaError) {
 	id := v.Self // which refuses the transaction
 	switch kind {
 	case coordinatorOfGroup:
-		id = v.Coordinator(key)
+		id = v.Coordinator
 	case coordinatorOfTransaction:
 	default:
 		return -1, proxy.Errorf(kerr.InvalidRequest, "unknown coordinator type")

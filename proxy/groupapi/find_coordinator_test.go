@@ -25,7 +25,7 @@ func (c *electingCluster) Gone(node int32) bool                    { return node
 
 func (c *electingCluster) elect(node int32) {
 	listeners := map[string]proxy.Endpoint{"": {Host: "localhost", Port: 9092}}
-	c.view.Set(&proxy.View{CatalogReady: true, Coordinators: []int32{node},
+	c.view.Set(&proxy.View{CatalogReady: true, Coordinator: node,
 		Nodes: []proxy.Node{{ID: 1, Alive: true, Listeners: listeners}, {ID: 2, Alive: true, Listeners: listeners}}})
 }
 

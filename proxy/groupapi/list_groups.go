@@ -60,15 +60,11 @@ func visibleGroups(r *client.Request, groups []kmsg.ListGroupsResponseGroup) ([]
 
 // coordinatedGroups returns the consumer groups that this node coordinates.
 func coordinatedGroups(ctx context.Context, r *client.Request) ([]kmsg.ListGroupsResponseGroup, int16) {
-	v := r.Cluster.View()
-	var groups []kmsg.ListGroupsResponseGroup
-	if v.CatalogCoordinates {
-		c, code := coordinatorHere(r)
-		if code != 0 {
-			return nil, code
-		}
-		groups = c.List()
+	c, code := coordinatorHere(r)
+	if code != 0 {
+		return nil, code
 	}
+	groups := c.List()
 	names, err := r.Cluster.CommittedGroups(ctx)
 	if err != nil {
 		return nil, catalogCode(err)
@@ -77,19 +73,11 @@ func coordinatedGroups(ctx context.Context, r *client.Request) ([]kmsg.ListGroup
 	for _, name := range names {
 		committed[name] = true
 	}
-	if !v.CatalogCoordinates {
-		if groups, err = mixedGroups(r, committed); err != nil {
-			r.NoteBroker(err)
-			return nil, kerr.CoordinatorNotAvailable.Code
-		}
-	}
 	for _, g := range groups {
 		delete(committed, g.Group)
 	}
 	for name := range committed {
-		if v.Coordinator(name) == v.Self {
-			groups = append(groups, kmsg.ListGroupsResponseGroup{Group: name, GroupState: stateEmpty, GroupType: typeClassic})
-		}
+		groups = append(groups, kmsg.ListGroupsResponseGroup{Group: name, GroupState: stateEmpty, GroupType: typeClassic})
 	}
 	return groups, 0
 }

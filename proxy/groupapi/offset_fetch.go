@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -58,18 +57,11 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 
 // fetchDenied returns for each consumer group why the client may not fetch its offsets here, or 0.
 func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int16 {
-	v, codes := r.Cluster.View(), make([]int16, len(asked))
-	var c *coordinator.Coordinator
-	var code int16
-	if v.CatalogCoordinates {
-		c, code = coordinatorHere(r)
-	}
+	codes := make([]int16, len(asked))
+	c, code := coordinatorHere(r)
 	var names []string
 	for i, g := range asked {
-		if codes[i] = code; !v.CatalogCoordinates {
-			codes[i] = coordinatorCode(v, g.Group)
-		}
-		if codes[i] == 0 {
+		if codes[i] = code; code == 0 {
 			names = append(names, g.Group)
 		}
 	}
@@ -78,7 +70,7 @@ func fetchDenied(r *client.Request, asked []kmsg.OffsetFetchRequestGroup) []int1
 		if codes[i] == 0 {
 			codes[i] = allowed(g.Group)
 		}
-		if codes[i] == 0 && c != nil && g.MemberID != nil && g.MemberEpoch >= 0 {
+		if codes[i] == 0 && g.MemberID != nil && g.MemberEpoch >= 0 {
 			codes[i] = c.MayFetch(g.Group, *g.MemberID, g.MemberEpoch)
 		}
 	}

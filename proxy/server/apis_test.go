@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 	"testing"
-	"unicode/utf16"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +17,6 @@ import (
 type apiRow = kafkawire.API
 
 func servedRows() []apiRow { return kafkawire.Served() }
-
-func utf16Of(s string) []uint16 { return utf16.Encode([]rune(s)) }
 
 // TestEveryServedAPIHasAHandler, and every handler's API is served.
 func TestEveryServedAPIHasAHandler(t *testing.T) {
@@ -37,6 +34,7 @@ func TestEveryServedAPIHasAHandler(t *testing.T) {
 // TestAPIVersions in every version, and above.
 func TestAPIVersions(t *testing.T) {
 	f := newFixture(t, nil)
+	f.cluster.update(func(v *proxy.View) { v.ConsumerProtocol = false })
 	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-2 {
 		t.Errorf("%d APIs are offered before every node knows the consumer protocol", len(served))
 	}
@@ -118,25 +116,6 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 				t.Errorf("%s, %+v: up to %d", key.Name(), tc, most)
 			}
 		}
-	}
-}
-
-// TestCommitNewerThanTheBrokers: a node offered version 9 before it had read its catalog, and
-// then finds that brokers still manage the members. It asks its broker in a version that it has.
-func TestCommitNewerThanTheBrokers(t *testing.T) {
-	f := newFixture(t, func(c *Config) {
-		c.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey {
-			return []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.OffsetCommit), MaxVersion: 7}}
-		}
-	})
-	f.createTopic("orders", 1, nil)
-	f.broker.ControlKey(int16(kmsg.OffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		f.broker.KeepControl()
-		return nil, kerr.UnsupportedVersion, req.GetVersion() > 7 // closes the connection, as Kafka does
-	})
-	codes := commitCodes(do[*kmsg.OffsetCommitResponse](f.dial(), 9, commitOf("g", -1, "orders", 5)))
-	if !slices.Equal(codes, []int16{0}) || len(f.committedBy("g")) != 1 {
-		t.Errorf("codes %v, committed %v", codes, f.committedBy("g"))
 	}
 }
 

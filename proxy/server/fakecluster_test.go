@@ -33,21 +33,19 @@ type fakeCluster struct {
 	asked   []proxy.TopicPartition                                       // of Confirmed
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
 	follows map[proxy.TopicPartition]bool                                // what is left out, not
-	catalog *fakeCatalog                                                 // coordinates consumer groups; nil: the broker does
+	catalog *fakeCatalog                                                 // coordinates consumer groups; nil: not yet
 	gone    int32                                                        // a node whose process has ended
-	fakeGroups
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
 
 func newFakeCluster(upstream string) *fakeCluster {
-	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinators: []int32{1}}
+	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinator: 1}
 	for id := int32(1); id <= 3; id++ {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,
 			Listeners: map[string]proxy.Endpoint{testListener: {Host: "127.0.0.1", Port: 1}}})
 	}
-	v.CoordinatorEpochs = []int64{1}
-	return &fakeCluster{fakeGroups: newFakeGroups(), upstream: upstream, view: v, changed: make(chan struct{}), nextPID: 1 << 40, ends: map[partitionKey]int64{}}
+	return &fakeCluster{upstream: upstream, view: v, changed: make(chan struct{}), nextPID: 1 << 40, ends: map[partitionKey]int64{}}
 }
 
 func (c *fakeCluster) setEndpoint(addr string) {
@@ -72,14 +70,7 @@ func (c *fakeCluster) update(change func(*proxy.View)) {
 	v := *c.view
 	v.Nodes = slices.Clone(v.Nodes)
 	v.Topics = maps.Clone(v.Topics)
-	v.Coordinators = slices.Clone(v.Coordinators)
 	change(&v)
-	v.CoordinatorEpochs = make([]int64, len(v.Coordinators))
-	for slot, node := range v.Coordinators {
-		if node == v.Self {
-			v.CoordinatorEpochs[slot] = c.fakeGroups.epochNow()
-		}
-	}
 	c.view = &v
 	close(c.changed)
 	c.changed = make(chan struct{})
@@ -161,6 +152,9 @@ func (c *fakeCluster) CreateTopic(ctx context.Context, spec proxy.TopicSpec) err
 			nt.Partitions = append(nt.Partitions, proxy.Partition{Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}})
 		}
 		v.Topics[spec.Name] = nt
+		if c.catalog != nil {
+			c.catalog.addTopic(nt)
+		}
 	})
 	return nil
 }

@@ -2,7 +2,9 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,31 +22,23 @@ import (
 // everything at once.
 type fakeCatalog struct {
 	*coordinator.Coordinator
+	tb testing.TB
 
 	mu    sync.Mutex // guards what follows
 	state *fsm.Group
 	names map[uint64]string // of topics
+	err   error             // of every read of committed offsets
 }
 
-// coordinateThere makes the fixture's node the catalog's leader, which coordinates all
-// consumer groups. The topics are there already.
-func (f *fixture) coordinateThere() *fakeCatalog {
-	return coordinateAt(f.t, f.cluster)
-}
-
+// coordinateAt makes the cluster's node the catalog's leader, which coordinates all consumer groups.
 func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 	tb.Helper()
-	c := &fakeCatalog{state: fsm.NewGroup(fsm.CatalogGroup), names: make(map[uint64]string)}
+	c := &fakeCatalog{tb: tb, state: fsm.NewGroup(fsm.CatalogGroup), names: make(map[uint64]string)}
 	topics := cluster.View().Topics
 	for id := uint64(1); id <= uint64(len(topics)); id++ {
-		for name, t := range topics {
+		for _, t := range topics {
 			if t.ID == id {
-				c.names[id] = name
-				c.Propose(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: name, Partitions: int32(len(t.Partitions)), Groups: 1}), func(r fsm.Result, err error) {
-					if err != nil || r.Topic != id {
-						tb.Errorf("topic %s has the id %d, not %d: %v", name, r.Topic, id, err)
-					}
-				})
+				c.addTopic(t)
 			}
 		}
 	}
@@ -57,7 +51,7 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(c.Close)
-	cluster.update(func(v *proxy.View) { v.CatalogCoordinates, v.ConsumerProtocol = true, true })
+	cluster.update(func(v *proxy.View) { v.ConsumerProtocol = true })
 	cluster.behave(func() { cluster.catalog = c })
 	return c
 }
@@ -75,19 +69,6 @@ func (c *fakeCatalog) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 		return
 	}
 	go done(r[0], nil)
-}
-
-// Committed implements coordinator.Log.
-func (c *fakeCatalog) Committed(group string) map[fsm.TP]int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	offsets := make(map[fsm.TP]int64)
-	if g := c.state.Catalog.ConsumerGroups[group]; g != nil {
-		for tp, o := range g.Offsets {
-			offsets[tp] = o.Offset
-		}
-	}
-	return offsets
 }
 
 // HasGroup implements coordinator.Log.
@@ -139,4 +120,35 @@ func (c *fakeCluster) coordinated() *fakeCatalog {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.catalog
+}
+
+// addTopic enters a topic of the view. Ids follow the order of the calls, so a topic that a test
+// has put into the view by itself takes no commits.
+func (c *fakeCatalog) addTopic(t *proxy.Topic) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.names[t.ID] = t.Name
+	create := fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Groups: 1})
+	if _, err := c.state.ApplyInTerm(1, c.state.Index+1, fsm.EncodeEntry(0, []fsm.Command{create})); err != nil {
+		c.tb.Errorf("enter topic %s: %v", t.Name, err)
+	}
+}
+
+func (c *fakeCluster) Committed(_ context.Context, groups []string) (map[string][]proxy.CommittedOffset, error) {
+	catalog, out := c.coordinated(), make(map[string][]proxy.CommittedOffset)
+	for _, name := range groups {
+		if offsets, known := catalog.committed(name); known {
+			out[name] = offsets
+		}
+	}
+	catalog.mu.Lock()
+	defer catalog.mu.Unlock()
+	return out, catalog.err
+}
+
+func (c *fakeCluster) CommittedGroups(context.Context) ([]string, error) {
+	catalog := c.coordinated()
+	catalog.mu.Lock()
+	defer catalog.mu.Unlock()
+	return slices.Sorted(maps.Keys(catalog.state.Catalog.ConsumerGroups)), catalog.err
 }

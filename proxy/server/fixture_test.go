@@ -66,6 +66,7 @@ func newFixture(t *testing.T, configure func(*Config)) *fixture {
 	t.Cleanup(broker.Close)
 	f := &fixture{t: t, broker: broker, upstream: broker.ListenAddrs()[0], log: &logBuffer{}}
 	f.cluster = newFakeCluster(f.upstream)
+	coordinateAt(t, f.cluster)
 	f.producer = newFakeProducer(t, f.upstream)
 	t.Cleanup(f.producer.close)
 	cfg := testConfig(f.upstream)

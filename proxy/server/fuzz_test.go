@@ -114,6 +114,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	fx.cluster.update(func(v *proxy.View) {
 		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
 	})
+	coordinateAt(f, fx.cluster)
 	cfg := testConfig(ln.Addr().String())
 	cfg.Topics.AutoCreate = true
 	cfg.Limits = Limits{PartialRequestTimeout: time.Second, UpstreamTimeout: time.Second}
@@ -136,6 +137,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 // waits until the connection is gone.
 func (fx *fuzzFixture) exchange(t *testing.T, data []byte, last uint32) {
 	t.Helper()
+	coordinateAt(t, fx.cluster) // a new one, or a join would wait for the members of earlier inputs
 	nc, err := net.Dial("tcp", fx.addr)
 	if err != nil {
 		t.Fatal(err)

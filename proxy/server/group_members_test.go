@@ -39,7 +39,6 @@ func (f *fixture) client(opts ...kgo.Opt) *kgo.Client {
 func TestMembersAtTheCatalogsLeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 2, nil)
-	f.coordinateThere()
 	f.silentBroker()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -114,7 +113,6 @@ func TestMembersAtTheCatalogsLeader(t *testing.T) {
 func TestOffsetsAtTheCatalogsLeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.coordinateThere()
 	f.silentBroker()
 	c := f.dial()
 	rows := groupRequests("g")
@@ -167,7 +165,6 @@ func TestOffsetsAtTheCatalogsLeader(t *testing.T) {
 func TestRightsOnGroupsAtTheCatalogsLeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.coordinateThere()
 	denied := kerr.GroupAuthorizationFailed.Code
 	f.answer(kmsg.Heartbeat, func(req kmsg.Request) kmsg.Response {
 		resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
@@ -196,7 +193,6 @@ func TestRightsOnGroupsAtTheCatalogsLeader(t *testing.T) {
 func TestConsumerProtocol(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 2, nil)
-	f.coordinateThere()
 	f.silentBroker()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -244,7 +240,6 @@ func TestConsumerProtocol(t *testing.T) {
 func TestNotTheCatalogsLeader(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.coordinateThere()
 	check := func(want int16) {
 		t.Helper()
 		for key, row := range groupRequests("g") {
@@ -260,7 +255,7 @@ func TestNotTheCatalogsLeader(t *testing.T) {
 	}
 	f.cluster.behave(func() { f.cluster.catalog = nil })
 	check(kerr.CoordinatorNotAvailable.Code)
-	f.cluster.update(func(v *proxy.View) { v.Coordinators = []int32{2} })
+	f.cluster.update(func(v *proxy.View) { v.Coordinator = 2 })
 	check(kerr.NotCoordinator.Code)
 }
 
@@ -269,7 +264,7 @@ func TestNotTheCatalogsLeader(t *testing.T) {
 func TestWaitingMemberDoesNotHoldUpTheEnd(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	catalog := f.coordinateThere()
+	catalog := f.cluster.coordinated()
 	member := groupRequests("g")[kmsg.JoinGroup].req.(*kmsg.JoinGroupRequest)
 	c := f.dial()
 	joined := do[*kmsg.JoinGroupResponse](c, 3, member) // it assigns, and never does

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
@@ -92,10 +91,10 @@ func groupRequests(group string) map[kmsg.Key]struct {
 func TestGroupsOfOthers(t *testing.T) {
 	f := newFixture(t, nil)
 	for _, tc := range []struct {
-		coordinators []int32
-		code         int16
-	}{{[]int32{2}, kerr.NotCoordinator.Code}, {[]int32{-1}, kerr.CoordinatorNotAvailable.Code}, {nil, kerr.CoordinatorNotAvailable.Code}} {
-		f.cluster.update(func(v *proxy.View) { v.Coordinators = tc.coordinators })
+		coordinator int32
+		code        int16
+	}{{2, kerr.NotCoordinator.Code}, {-1, kerr.CoordinatorNotAvailable.Code}} {
+		f.cluster.update(func(v *proxy.View) { v.Coordinator = tc.coordinator })
 		c := f.dial()
 		for key, row := range groupRequests("g") {
 			api := apiOf(t, key)
@@ -106,68 +105,20 @@ func TestGroupsOfOthers(t *testing.T) {
 					want = kerr.NotCoordinator.Code
 				}
 				if got := row.code(resp); got != want {
-					t.Errorf("%s v%d, coordinators %v: code %d, want %d", api.Name, version, tc.coordinators, got, want)
+					t.Errorf("%s v%d, coordinator %v: code %d, want %d", api.Name, version, tc.coordinator, got, want)
 				}
 			}
 		}
 	}
 }
 
-// TestGroupsOfOurs reach the broker, in every version. What they have committed is read from
-// the catalog alone.
-func TestGroupsOfOurs(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	for key, row := range groupRequests("g") {
-		seen := 0
-		f.broker.ControlKey(int16(key), func(req kmsg.Request) (kmsg.Response, error, bool) {
-			f.broker.KeepControl()
-			seen++
-			if commit, ok := req.(*kmsg.OffsetCommitRequest); ok && commit.Topics[0].Partitions[0].LeaderEpoch != -1 {
-				t.Errorf("the broker sees leader epoch %d", commit.Topics[0].Partitions[0].LeaderEpoch)
-			}
-			return nil, nil, false
-		})
-		api := apiOf(t, key)
-		offered := false
-		for version := api.Min; version <= api.Max; version++ {
-			c := f.dial()
-			if key == kmsg.SyncGroup || key == kmsg.JoinGroup && version < 4 {
-				// Without a member id these wait for others or add a member;
-				// the clients' tests cover them.
-				continue
-			}
-			offered = true
-			code := row.code(do[kmsg.Response](c, version, row.req))
-			if code == kerr.NotCoordinator.Code || code == kerr.CoordinatorNotAvailable.Code {
-				t.Errorf("%s v%d: code %d", api.Name, version, code)
-			}
-		}
-		if offered && seen == 0 && key != kmsg.OffsetFetch {
-			t.Errorf("%s never reached the broker", api.Name)
-		}
-	}
-}
-
-// TestCommittedEpochsAreHidden: an epoch that was committed at the broker directly comes back as
-// -1.
+// TestCommittedEpochsAreHidden: a committed leader epoch comes back as -1.
 func TestCommittedEpochsAreHidden(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	commit := groupRequests("g")[kmsg.OffsetCommit].req.(*kmsg.OffsetCommitRequest)
-	commit.SetVersion(8)
-	if _, err := roundTrip[*kmsg.OffsetCommitResponse](f.upstream, commit); err != nil {
-		t.Fatal(err)
-	}
-	f.cluster.fakeGroups.edit(func(s *fakeGroupsState) {
-		s.committed["g"] = map[proxy.TopicPartition]proxy.CommittedOffset{{Topic: 1, Partition: 0}: {Topic: "orders", Partition: 0, Offset: 1, Metadata: ""}}
-	})
-	req := groupRequests("g")[kmsg.OffsetFetch].req.(*kmsg.OffsetFetchRequest)
-	req.SetVersion(7)
-	if direct, err := roundTrip[*kmsg.OffsetFetchResponse](f.upstream, req); err != nil || direct.Topics[0].Partitions[0].LeaderEpoch != 7 {
-		t.Fatalf("the broker does not hold the epoch: %v, %+v", err, direct)
-	}
 	c := f.dial()
+	do[*kmsg.OffsetCommitResponse](c, 8, groupRequests("g")[kmsg.OffsetCommit].req)
+	req := groupRequests("g")[kmsg.OffsetFetch].req
 	for version := int16(5); version <= 9; version++ {
 		resp := do[*kmsg.OffsetFetchResponse](c, version, req)
 		if version >= 8 {
@@ -180,80 +131,12 @@ func TestCommittedEpochsAreHidden(t *testing.T) {
 	}
 }
 
-// TestGroupsAreMerged has one request about consumer groups of this node and of another.
-func TestGroupsAreMerged(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	f.cluster.update(func(v *proxy.View) { v.Coordinators = []int32{1, 2} })
-	byNode := map[int32]string{}
-	for i := 0; len(byNode) < 2; i++ {
-		g := fmt.Sprint("group-", i)
-		byNode[f.cluster.View().Coordinator(g)] = g
-	}
-	ours, theirs := byNode[1], byNode[2]
-	commit := groupRequests(ours)[kmsg.OffsetCommit].req.(*kmsg.OffsetCommitRequest)
-	c := f.dial()
-	if code := do[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode; code != 0 {
-		t.Fatalf("commit: code %d", code)
-	}
-	fetch := groupRequests(ours)[kmsg.OffsetFetch].req.(*kmsg.OffsetFetchRequest)
-	fetch.Groups = append(fetch.Groups, groupRequests(theirs)[kmsg.OffsetFetch].req.(*kmsg.OffsetFetchRequest).Groups...)
-	codes := map[string]int16{}
-	for _, g := range do[*kmsg.OffsetFetchResponse](c, 8, fetch).Groups {
-		codes[g.Group] = g.ErrorCode
-	}
-	want := fmt.Sprint(map[string]int16{ours: 0, theirs: kerr.NotCoordinator.Code})
-	if fmt.Sprint(codes) != want {
-		t.Errorf("fetch: %v, want %s", codes, want)
-	}
-	describe := kmsg.NewPtrDescribeGroupsRequest()
-	describe.Groups = []string{theirs, ours}
-	codes = map[string]int16{}
-	for _, g := range do[*kmsg.DescribeGroupsResponse](c, 5, describe).Groups {
-		codes[g.Group] = g.ErrorCode
-	}
-	if fmt.Sprint(codes) != want {
-		t.Errorf("describe: %v, want %s", codes, want)
-	}
-	del := kmsg.NewPtrDeleteGroupsRequest()
-	del.Groups = []string{theirs, ours}
-	codes = map[string]int16{}
-	for _, g := range do[*kmsg.DeleteGroupsResponse](c, 2, del).Groups {
-		codes[g.Group] = g.ErrorCode
-	}
-	if fmt.Sprint(codes) != want {
-		t.Errorf("delete: %v, want %s", codes, want)
-	}
-}
-
-// TestJoinEndsWhenTheGroupMoves, and does not delay other connections.
-func TestJoinEndsWhenTheGroupMoves(t *testing.T) {
-	f := newFixture(t, nil)
-	release := make(chan struct{})
-	defer close(release)
-	f.broker.ControlKey(int16(kmsg.JoinGroup), func(kmsg.Request) (kmsg.Response, error, bool) {
-		f.broker.SleepControl(func() { <-release })
-		return nil, nil, false
-	})
-	req := groupRequests("g")[kmsg.JoinGroup].req
-	req.SetVersion(7)
-	c, other := f.dial(), f.dial()
-	corr := c.send(req)
-	f.waitUpstream(1)
-	other.alive()
-	f.cluster.update(func(v *proxy.View) { v.Coordinators = []int32{3} })
-	if code := receive[*kmsg.JoinGroupResponse](c, corr, req).ErrorCode; code != kerr.NotCoordinator.Code {
-		t.Errorf("code %d", code)
-	}
-	c.alive()
-}
-
 // TestFindCoordinator in every version, for consumer groups and for other types.
 func TestFindCoordinator(t *testing.T) {
 	f := newFixture(t, nil)
 	f.cluster.update(func(v *proxy.View) {
 		v.Nodes[1] = proxy.Node{ID: 2, Alive: true, Listeners: map[string]proxy.Endpoint{testListener: {Host: "two.example", Port: 9093}}}
-		v.Coordinators = []int32{2}
+		v.Coordinator = 2
 	})
 	c := f.dial()
 	find := func(version int16, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
@@ -280,43 +163,17 @@ func TestFindCoordinator(t *testing.T) {
 			t.Errorf("v%d unknown type: %+v", version, got)
 		}
 	}
-	for _, coordinators := range [][]int32{{-1}, {3}, nil} { // none, dead, not assigned
-		f.cluster.update(func(v *proxy.View) { v.Coordinators = coordinators })
+	for _, coordinator := range []int32{-1, 3} { // none, dead
+		f.cluster.update(func(v *proxy.View) { v.Coordinator = coordinator })
 		if got := find(4, 0, "g"); got.ErrorCode != kerr.CoordinatorNotAvailable.Code || got.NodeID != -1 {
-			t.Errorf("coordinators %v: %+v", coordinators, got)
+			t.Errorf("coordinator %v: %+v", coordinator, got)
 		}
 	}
-	f.cluster.update(func(v *proxy.View) { v.Coordinators = []int32{2} })
+	f.cluster.update(func(v *proxy.View) { v.Coordinator = 2 })
 	f.cluster.behave(func() { f.cluster.gone = 2 })
 	if got := find(4, 0, "g"); got.ErrorCode != kerr.CoordinatorNotAvailable.Code {
 		t.Errorf("a coordinator whose process has just ended: %+v", got)
 	}
-}
-
-// TestGroupSlot pins the mapping to Java's String.hashCode.
-func TestGroupSlot(t *testing.T) {
-	for group, want := range map[string]int{
-		"":              0,
-		"g":             103 % 50,
-		"console-group": int(uint32(javaHash("console-group"))&0x7fffffff) % 50,
-		"grüße-😀":       int(uint32(javaHash("grüße-😀"))&0x7fffffff) % 50,
-	} {
-		if got := proxy.GroupSlot(group, 50); got != want {
-			t.Errorf("%q: %d, want %d", group, got, want)
-		}
-	}
-	// "polygenelubricants" is the known string whose hash is Integer.MIN_VALUE.
-	if got := proxy.GroupSlot("polygenelubricants", 50); got != 0 {
-		t.Errorf("smallest hash: %d", got)
-	}
-}
-
-func javaHash(s string) int32 {
-	var h int32
-	for _, unit := range utf16Of(s) {
-		h = h*31 + int32(unit)
-	}
-	return h
 }
 
 func apiOf(t *testing.T, key kmsg.Key) (api apiRow) {

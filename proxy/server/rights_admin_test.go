@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/fsm"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"
 )
@@ -150,11 +151,11 @@ func TestGroupsOfTheCatalogAreListed(t *testing.T) {
 	for ops, want := range map[int32][]string{0: {"seen"}, rights.Describe: {"hidden", "seen"}} {
 		f := newFixture(t, nil)
 		f.ofCluster(ops)
-		f.cluster.fakeGroups.edit(func(s *fakeGroupsState) {
-			for _, group := range []string{"seen", "hidden"} {
-				s.committed[group] = map[proxy.TopicPartition]proxy.CommittedOffset{{Topic: 1, Partition: 0}: {Topic: "orders", Offset: 5}}
-			}
-		})
+		f.cluster.coordinated().addTopic(&proxy.Topic{ID: 1, Name: "orders", Partitions: make([]proxy.Partition, 1)})
+		for _, group := range []string{"seen", "hidden"} {
+			commit := fsm.OffsetCommit{Group: group, Epoch: 1, RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 5}}}
+			f.cluster.coordinated().Propose(fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(fsm.Result, error) {})
+		}
 		f.answer(kmsg.DescribeGroups, func(req kmsg.Request) kmsg.Response {
 			resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
 			for _, name := range req.(*kmsg.DescribeGroupsRequest).Groups {

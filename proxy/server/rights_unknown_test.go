@@ -13,7 +13,6 @@ import (
 func TestOffsetsWhileRightsAreUnknown(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.coordinateThere()
 	rows := groupRequests("g")
 	if got := do[*kmsg.OffsetCommitResponse](f.dial(), 8, rows[kmsg.OffsetCommit].req); got.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatalf("commit: %+v", got)
@@ -41,7 +40,6 @@ func TestOffsetsWhileRightsAreUnknown(t *testing.T) {
 func TestListGroupsWhileRightsAreUnknown(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.coordinateThere()
 	do[*kmsg.OffsetCommitResponse](f.dial(), 8, groupRequests("g")[kmsg.OffsetCommit].req)
 	f.ofCluster(0)
 	f.broker.ControlKey(int16(kmsg.DescribeGroups), func(kmsg.Request) (kmsg.Response, error, bool) {

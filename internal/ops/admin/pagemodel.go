@@ -63,7 +63,7 @@ type pageNode struct {
 	AdminURL             string
 	Linked               bool // no other node has the same address
 	Version, Incarnation string
-	Leads, Coordinators  int
+	Leads                int
 	Disk, Held           string
 }
 
@@ -212,7 +212,7 @@ func (p *page) judge(st *view.Status) {
 }
 
 func newPageNode(n *view.NodeStatus, leads int, asked bool) pageNode {
-	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, AdminURL: RegisteredURL(n.Admin), Leads: leads, Coordinators: n.Coordinators,
+	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, AdminURL: RegisteredURL(n.Admin), Leads: leads,
 		Version: cmp.Or(n.Version, "unknown"), Incarnation: cmp.Or(n.Incarnation[:min(8, len(n.Incarnation))], "unknown"), Disk: "unknown"}
 	switch n.State {
 	case view.NodeUp:
