@@ -2,15 +2,13 @@ package proxy
 
 import (
 	"context"
-
-	"lockstep/internal/coordinator"
 )
 
 // ConsumerGroups is what the rest of the node knows of consumer groups.
 type ConsumerGroups interface {
-	// GroupCoordinator returns what manages the members of all consumer groups, if this node
+	// Coordinator returns what manages the members of all consumer groups, if this node
 	// leads the catalog; nil if it does not, or not yet.
-	GroupCoordinator() *coordinator.Coordinator
+	Coordinator() Coordinator
 
 	// Gone reports whether this node has seen that another node's process ended. The View may
 	// show that node for a moment longer.

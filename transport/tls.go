@@ -9,24 +9,22 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"lockstep/internal/tlsfiles"
 )
 
 // nodeNamePrefix with a decimal node id is the DNS name in that node's certificate.
 const nodeNamePrefix = "lockstep-node-"
 
 // serverTLS configures an accepted connection. files require a client certificate.
-func serverTLS(files *tlsfiles.Server) *tls.Config {
-	c := files.Current().Clone()
+func serverTLS(files func() *tls.Config) *tls.Config {
+	c := files().Clone()
 	c.MinVersion = tls.VersionTLS13
 	return c
 }
 
 // clientTLS configures a dialled connection. It verifies the peer's chain itself, because the
 // certificate names a node, not a host. Both sides check that name with checkCertificate.
-func clientTLS(files *tlsfiles.Server) *tls.Config {
-	current := files.Current()
+func clientTLS(files func() *tls.Config) *tls.Config {
+	current := files()
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       current.Certificates,

@@ -105,7 +105,7 @@ func nodeCert(name string) x509.Certificate { return x509.Certificate{DNSNames: 
 func (a *authority) withTLS(t *testing.T, tmpl x509.Certificate, trust ...*authority) func(*Config) {
 	t.Helper()
 	files := a.files(t, t.TempDir(), tmpl, func(error) {}, trust...)
-	return func(c *Config) { c.TLS = files }
+	return func(c *Config) { c.TLS = files.Current }
 }
 
 // files issues a certificate and loads it.
@@ -204,7 +204,7 @@ func TestTLSFilesAreReread(t *testing.T) {
 	reports := make(chan error, 10)
 	files := old.files(t, dir, nodeCert("lockstep-node-2"), func(err error) { reports <- err }, old)
 	certFile := filepath.Join(dir, "cert.pem")
-	b := newNode(t, helloOf(2), admitAll, func(c *Config) { c.TLS = files })
+	b := newNode(t, helloOf(2), admitAll, func(c *Config) { c.TLS = files.Current })
 	b.Handle(methodEcho, echo)
 	both := newNode(t, helloOf(1), admitAll, old.withTLS(t, nodeCert("lockstep-node-1"), old, next))
 	renewed := newNode(t, helloOf(3), admitAll, next.withTLS(t, nodeCert("lockstep-node-3"), old, next))

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,8 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"lockstep/internal/tlsfiles"
 )
 
 // MaxMessage is the largest payload of a call and of an answer in bytes.
@@ -30,9 +29,9 @@ type Config struct {
 	// resolves the host again. SetPeer changes the address of a node later.
 	Peers map[int32]string
 
-	// TLS turns on mutual TLS 1.3; nil means plaintext. The files must require a client
-	// certificate.
-	TLS *tlsfiles.Server
+	// TLS turns on mutual TLS 1.3; nil means plaintext. It is called for each connection, and its
+	// result must require a client certificate.
+	TLS func() *tls.Config
 
 	// Network makes the connections; nil is TCP.
 	Network Network

@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/node"
 	"lockstep/internal/testcert"
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
@@ -30,11 +32,11 @@ func loneConfig(t *testing.T, sets ...string) configs.Config {
 }
 
 // runNode runs a node in this process until stop is called, or the test ends.
-func runNode(t *testing.T, cfg configs.Config) (n *app, stop func()) {
+func runNode(t *testing.T, cfg configs.Config) (n *node.Node, stop func()) {
 	t.Helper()
-	n, err := newNode(cfg, hclog.NewNullLogger(), new(recentLog))
+	n, err := node.New(cfg, version, hclog.NewNullLogger(), new(recentLog).lines)
 	if err == nil {
-		err = n.open()
+		err = n.Open()
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +45,7 @@ func runNode(t *testing.T, cfg configs.Config) (n *app, stop func()) {
 	stop = func() {
 		if !stopped {
 			stopped = true
-			if err := n.close(); err != nil {
+			if err := n.Close(); err != nil {
 				t.Error(err)
 			}
 		}
@@ -116,8 +118,10 @@ func TestClientsNeverActByTheNodesCertificate(t *testing.T) {
 			}
 			cfg := loneConfig(t, sets...)
 			n, _ := runNode(t, cfg)
-			if err := n.broker.WaitUp(t.Context()); err != nil {
-				t.Fatal(err)
+			for st := n.Monitor().Status(); len(st.Nodes) == 0 || st.Nodes[0].Broker.State != "up"; st = n.Monitor().Status() {
+				if !watch.Pause(t.Context(), 10*time.Millisecond) {
+					t.Fatal("the broker is not up")
+				}
 			}
 			_, err := askOnce(t.Context(), cfg.Listeners[0].Address(), kmsg.NewPtrDescribeClusterRequest())
 			if served := err == nil; served != c.served || certified.Load() > 0 {

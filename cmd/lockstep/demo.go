@@ -1,220 +1,98 @@
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"math/rand/v2"
-	"net"
+	"io"
 	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
+	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
+
+	"lockstep/internal/demo"
+	"lockstep/internal/drill"
 )
-
-const (
-	demoNodes = 3
-	// Ports for connections between the demo's processes, chosen once per data directory.
-	// Linux gives higher ports to outgoing connections.
-	internalPortsFrom = 10_000
-	internalPortsTo   = 32_000
-	portTries         = 200
-
-	defaultDemoDir = "data/demo"
-)
-
-var errPortTaken = errors.New("port is taken")
-
-// demoConfig holds the flags of demo.
-type demoConfig struct {
-	dir        string
-	kafkaPorts []int
-	adminPorts []int
-}
 
 func demoCommand() *cobra.Command {
-	var cfg demoConfig
+	cfg := demo.Config{DefaultAdmin: defaultAdmin[0]}
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run three nodes with three embedded brokers on this machine",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cfg.check(); err != nil {
+			if err := cfg.Check(); err != nil {
 				return err
 			}
 			ctx, cancel := stopSignals()
 			defer cancel()
-			return failed(runDemo(ctx, cfg, cmd.OutOrStdout(), nil))
+			return failed(demo.Run(ctx, cfg, cmd.OutOrStdout(), nil))
 		},
 	}
 	cmd.AddCommand(killLeaderCommand(&cfg))
-	cmd.PersistentFlags().StringVar(&cfg.dir, "data-dir", defaultDemoDir, "directory for all data; a demo continues with existing data")
-	cmd.PersistentFlags().IntSliceVar(&cfg.kafkaPorts, "kafka-ports", []int{9092, 9093, 9094}, "ports of 127.0.0.1 for Kafka clients, one per node")
-	cmd.PersistentFlags().IntSliceVar(&cfg.adminPorts, "admin-ports", []int{7501, 7502, 7503}, "ports of 127.0.0.1 for status and metrics, one per node")
+	cmd.PersistentFlags().StringVar(&cfg.Dir, "data-dir", demo.DefaultDir, "directory for all data; a demo continues with existing data")
+	cmd.PersistentFlags().IntSliceVar(&cfg.KafkaPorts, "kafka-ports", []int{9092, 9093, 9094}, "ports of 127.0.0.1 for Kafka clients, one per node")
+	cmd.PersistentFlags().IntSliceVar(&cfg.AdminPorts, "admin-ports", []int{7501, 7502, 7503}, "ports of 127.0.0.1 for status and metrics, one per node")
 	return cmd
 }
 
-func (c *demoConfig) check() error {
-	if c.dir == "" {
-		return errors.New("--data-dir is empty")
-	}
-	seen := make(map[int]string)
-	for _, f := range []struct {
-		flag  string
-		ports []int
-	}{{"--kafka-ports", c.kafkaPorts}, {"--admin-ports", c.adminPorts}} {
-		if len(f.ports) != demoNodes {
-			return fmt.Errorf("%s names %d ports: it takes %d, one per node", f.flag, len(f.ports), demoNodes)
-		}
-		for _, p := range f.ports {
-			if p < 1 || p > 65535 {
-				return fmt.Errorf("%s: port %d is not between 1 and 65535", f.flag, p)
+func killLeaderCommand(of *demo.Config) *cobra.Command {
+	var cfg demo.KillConfig
+	var output string
+	cmd := &cobra.Command{
+		Use:   "kill-leader",
+		Short: "Kill a leader of the demo under load, and count lost records",
+		Long: `Kill a leader of the demo under load, and count lost records.
+
+The command writes numbered records through the proxies without interruption. It kills the
+node that leads partition 0, and its broker, with kill -9, and starts them again some seconds
+later. Then it reads every broker from the start, without the proxies, and looks for each
+acknowledged record.
+
+It uses the demo that runs in --data-dir. If none runs, it starts one. Exit code 1: records
+are lost, duplicated or out of order, or the command could not finish.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := errors.Join(of.Check(), checkOutput(output), cfg.Check()); err != nil {
+				return err
 			}
-			if other, ok := seen[p]; ok {
-				return fmt.Errorf("%s: port %d is already in %s", f.flag, p, other)
-			}
-			seen[p] = f.flag
-		}
+			ctx, cancel := stopSignals()
+			defer cancel()
+			cfg.Report = func(r *drill.Result) error { return printResult(cmd.OutOrStdout(), output, r, printDrill) }
+			return failed(demo.KillLeader(ctx, of, &cfg, cmd.ErrOrStderr()))
+		},
 	}
-	return nil
+	cmd.Flags().StringVar(&cfg.Topic, "topic", "kill-leader", "topic to write to; it is created with three partitions")
+	cmd.Flags().IntVar(&cfg.Rate, "rate", drill.DefaultRate, "records per second")
+	cmd.Flags().DurationVar(&cfg.Timeout, "timeout", time.Minute, "how long the cluster may take for each step")
+	outputFlag(cmd, &output)
+	return cmd
 }
 
-// demoPorts are the ports between the demo's own processes.
-type demoPorts struct {
-	Raft   []int `json:"raft"`
-	Broker []int `json:"broker"`
-}
-
-// internalPorts returns the ports of the data directory. The first call chooses them.
-func (c *demoConfig) internalPorts() (demoPorts, error) {
-	var p demoPorts
-	file := filepath.Join(c.dir, "ports.json")
-	raw, err := os.ReadFile(file)
-	if err == nil {
-		if err := json.Unmarshal(raw, &p); err != nil || len(p.Raft) != demoNodes || len(p.Broker) != demoNodes {
-			return p, fmt.Errorf("%s was not written by a demo; remove it to choose new ports", file)
-		}
-		return p, nil
+func printDrill(w io.Writer, r *drill.Result) error {
+	t := newTable(w, "\nBROKER OF\tRECORDS\tLOST\tDUPLICATED\tOUT OF ORDER")
+	for _, b := range r.Brokers {
+		fmt.Fprintf(t, "node %d\t%d\t%d\t%d\t%d\n", b.Node, b.Records, b.Lost, b.Duplicated, b.OutOfOrder)
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return p, fmt.Errorf("read the demo's ports: %w", err)
-	}
-	free, err := freePorts(2*demoNodes, slices.Concat(c.kafkaPorts, c.adminPorts))
-	if err != nil {
-		return p, err
-	}
-	p = demoPorts{Raft: free[:demoNodes], Broker: free[demoNodes:]}
-	if raw, err = json.Marshal(p); err != nil {
-		return p, err
-	}
-	if err := os.WriteFile(file, raw, 0o640); err != nil {
-		return p, fmt.Errorf("note the demo's ports: %w", err)
-	}
-	return p, nil
-}
-
-// freePorts finds n ports on which no process listens.
-func freePorts(n int, not []int) ([]int, error) {
-	var out []int
-	for try := 0; len(out) < n; try++ {
-		if try == portTries {
-			return nil, fmt.Errorf("no free ports found on 127.0.0.1 between %d and %d", internalPortsFrom, internalPortsTo)
-		}
-		port := internalPortsFrom + rand.IntN(internalPortsTo-internalPortsFrom)
-		if slices.Contains(out, port) || slices.Contains(not, port) || checkFree(port) != nil {
-			continue
-		}
-		out = append(out, port)
-	}
-	return out, nil
-}
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
-// checkFree reports whether a port can be bound.
-func checkFree(port int) error {
-	ln, err := net.Listen("tcp", loopback(port))
-	if errors.Is(err, syscall.EADDRINUSE) {
-		return errPortTaken
-	}
-	if err != nil {
+	if err := t.Flush(); err != nil {
 		return err
 	}
-	return ln.Close()
+	unknown := ""
+	if r.Unacknowledged > 0 {
+		unknown = fmt.Sprintf(" (%d more got no response)", r.Unacknowledged)
+	}
+	_, err := fmt.Fprintf(w, `
+acknowledged %d%s, lost %d, duplicated %d, out of order %d
+longest pause between two acknowledgements of a partition: %d ms where node %d led, %d ms elsewhere, %d ms before the kill
+`, r.Acknowledged, unknown, r.Lost, r.Duplicated, r.OutOfOrder,
+		r.Pause.Milliseconds(), r.Killed, r.PauseOthers.Milliseconds(), r.PauseBefore.Milliseconds())
+	return err
 }
 
-// checkPorts returns an error for the first port that is not free, with the next step.
-func (c *demoConfig) checkPorts(own demoPorts) error {
-	for _, f := range []struct {
-		flag    string
-		ports   []int
-		example string
-	}{{"--kafka-ports", c.kafkaPorts, "19092,19093,19094"}, {"--admin-ports", c.adminPorts, "17501,17502,17503"}} {
-		for _, p := range f.ports {
-			if err := checkFree(p); err != nil {
-				return fmt.Errorf("127.0.0.1:%d (%s): %w; stop what listens there, or choose others, as in %s %s",
-					p, f.flag, err, f.flag, f.example)
-			}
-		}
-	}
-	for _, p := range slices.Concat(own.Raft, own.Broker) {
-		if err := checkFree(p); err != nil {
-			return fmt.Errorf("127.0.0.1:%d, which the demo in %s uses between its processes: %w; is that demo running? Else use another --data-dir",
-				p, c.dir, err)
-		}
-	}
-	return nil
-}
-
-// node describes one node of the demo.
-func (c *demoConfig) node(i int, own demoPorts) demoNode {
-	dir := filepath.Join(c.dir, "node"+strconv.Itoa(i+1))
-	return demoNode{id: i + 1, kafka: loopback(c.kafkaPorts[i]), admin: loopback(c.adminPorts[i]),
-		raft: loopback(own.Raft[i]), broker: loopback(own.Broker[i]), dir: dir,
-		config: filepath.Join(dir, "lockstep.yaml"), log: filepath.Join(dir, "lockstep.log"),
-		brokerDir: filepath.Join(dir, "broker"), brokerLog: filepath.Join(dir, "broker.log")}
-}
-
-// demoNode is one node of the demo: its addresses and files.
-type demoNode struct {
-	id                          int
-	kafka, admin, raft, broker  string
-	dir, config, log, brokerDir string
-	brokerLog                   string
-}
-
-// writeConfig writes the node's configuration file.
-func (n *demoNode) writeConfig(all []demoNode) error {
-	data, err := filepath.Abs(filepath.Join(n.dir, "data"))
-	if err != nil {
-		return err
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Node %d of lockstep demo, which overwrites this file at every start.\n", n.id)
-	fmt.Fprintf(&b, "node: {id: %d, rack: rack-%d}\n", n.id, n.id)
-	fmt.Fprintf(&b, "cluster: {id: demo}\n")
-	fmt.Fprintf(&b, "data_dir: %s\n", yamlText(data))
-	fmt.Fprintf(&b, "listeners: [\"PLAINTEXT://%s\"]\n", n.kafka)
-	fmt.Fprintf(&b, "broker: {bootstrap_server: \"%s\"}\n", n.broker)
-	fmt.Fprintf(&b, "raft:\n  listen: %s\n  peers:\n", n.raft)
-	for _, p := range all {
-		fmt.Fprintf(&b, "    - {id: %d, address: \"%s\"}\n", p.id, p.raft)
-	}
-	fmt.Fprintf(&b, "  leader_rebalance_delay: 1s\n")
-	fmt.Fprintf(&b, "admin: {listen: \"%s\"}\n", n.admin)
-	if err := os.MkdirAll(n.dir, 0o750); err != nil {
-		return err
-	}
-	return os.WriteFile(n.config, []byte(b.String()), 0o640)
-}
-
-// yamlText quotes a string. JSON strings are valid YAML.
-func yamlText(s string) string {
-	raw, _ := json.Marshal(s) // cannot fail for a string
-	return string(raw)
+// stopSignals returns a context that ends when the demo must stop, also if its terminal
+// closes.
+func stopSignals() (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/demo"
 	"lockstep/internal/ops/verify"
-	"lockstep/internal/testaddr"
 	"lockstep/internal/view"
 )
 
@@ -32,16 +32,6 @@ func buildLockstep(t *testing.T) string {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return bin
-}
-
-// testPorts returns n free ports of 127.0.0.1.
-func testPorts(t *testing.T, n int) []int {
-	t.Helper()
-	out := make([]int, n)
-	for i := range out {
-		out[i] = testaddr.Local().FreePort(t)
-	}
-	return out
 }
 
 func commas(ports []int) string {
@@ -86,7 +76,7 @@ func (d *runningDemo) pids() (nodes, brokers []int) {
 		b, _ := strconv.Atoi(m[2])
 		nodes, brokers = append(nodes, n), append(brokers, b)
 	}
-	if len(nodes) != demoNodes {
+	if len(nodes) != demo.Nodes {
 		d.t.Fatalf("pids %v and %v in\n%s", nodes, brokers, d.out)
 	}
 	return nodes, brokers
@@ -165,7 +155,7 @@ func (d *runningDemo) createTopic(ctx context.Context, cl *kgo.Client, name stri
 		if err != nil {
 			d.t.Fatal(err)
 		}
-		if len(md.Brokers) != demoNodes {
+		if len(md.Brokers) != demo.Nodes {
 			d.t.Errorf("brokers %+v", md.Brokers)
 		}
 		for _, p := range md.Topics[0].Partitions {
@@ -341,7 +331,7 @@ func (d *runningDemo) statusSays(healthy bool) {
 	want := map[bool]int{true: 0, false: 1}[healthy]
 	out, code := d.run("status", "-o", "json")
 	var st view.Status
-	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demoNodes {
+	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {
 		d.t.Errorf("status -o json: exit %d, %v", code, err)
 	}
 	out, code = d.run("status")

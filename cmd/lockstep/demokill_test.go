@@ -2,10 +2,8 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kfake"
-
+	"lockstep/internal/demo"
 	"lockstep/internal/drill"
 )
 
@@ -35,7 +32,7 @@ func TestKillLeader(t *testing.T) {
 	d := startDemo(t, bin, dir, ports[:3], ports[3:])
 	d.out.await(t, 60*time.Second, `(?m)^ready .*`)
 	nodes, brokers := d.pids()
-	if fi, err := os.Stat(filepath.Join(dir, controlFile)); err != nil || fi.Mode().Perm() != 0o600 {
+	if fi, err := os.Stat(filepath.Join(dir, "control.json")); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("the control file: %v, %v", fi, err)
 	}
 
@@ -56,7 +53,7 @@ func TestKillLeader(t *testing.T) {
 	if jsonErr := json.Unmarshal(raw, &r); err != nil || jsonErr != nil {
 		t.Fatalf("exit %v, %v", err, jsonErr)
 	}
-	if !r.OK() || r.Acknowledged < 500 || len(r.Brokers) != demoNodes || r.Pause <= 0 || r.NewLeader == r.Killed {
+	if !r.OK() || r.Acknowledged < 500 || len(r.Brokers) != demo.Nodes || r.Pause <= 0 || r.NewLeader == r.Killed {
 		t.Errorf("%+v", r)
 	}
 	for _, b := range r.Brokers {
@@ -65,7 +62,7 @@ func TestKillLeader(t *testing.T) {
 		}
 	}
 	// Real processes died, and only those of one node.
-	for i := range demoNodes {
+	for i := range demo.Nodes {
 		alive := int32(i+1) != r.Killed
 		for _, pid := range []int{nodes[i], brokers[i]} {
 			if pid == nodes[1] {
@@ -82,7 +79,7 @@ func TestKillLeader(t *testing.T) {
 	d.verifySays(true, 3)
 	d.stop()
 	gone(t, slices.Concat(nodes, brokers)...)
-	if _, err := os.Stat(filepath.Join(dir, controlFile)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, "control.json")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the control file of a demo that was stopped: %v", err)
 	}
 	d.interruptedDrill()
@@ -118,111 +115,4 @@ func (d *runningDemo) interruptedDrill() {
 		d.t.Errorf("exit %d\n%s", code, d.out)
 	}
 	gone(d.t, slices.Concat(nodes, brokers)...)
-}
-
-// Brokers that replicate nothing, behind a control port that kills no node: the
-// loss is told, and the exit code says it.
-func TestKillLeaderReportsLoss(t *testing.T) {
-	dir := t.TempDir()
-	c, err := openDemoControl(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.close()
-	st := sampleStatus()
-	var members []demoMember
-	for id := range int32(2) {
-		cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "kill-leader"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer cluster.Close()
-		m := demoMember{ID: id + 1, Broker: cluster.ListenAddrs()[0], Admin: serveStatus(t, &st)}
-		m.Kafka = append(members, m)[0].Broker // the first takes all writes
-		members = append(members, m)
-	}
-	go func() {
-		for req := range c.requests {
-			req.answer <- controlAnswer{Nodes: members}
-		}
-	}()
-	defer close(c.requests)
-	cmd := demoCommand()
-	cmd.SetErr(io.Discard)
-	out, code, err := runCommand(cmd, "kill-leader", "--data-dir", dir, "--timeout", "2s")
-	if code != exitFailed || !errors.Is(err, errRecordsAtFault) || !strings.Contains(out, "node 2     0 ") || strings.Contains(out, "lost 0,") {
-		t.Errorf("exit %d, %v\n%s", code, err, out)
-	}
-}
-
-// What is printed to be pasted into a shell is one command there.
-func TestShellWord(t *testing.T) {
-	for _, s := range []string{"data/demo", "", "a b", "it's", "$HOME", "a;b", "é", "--x=1,2", "a\nb"} {
-		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+shellWord(s)).Output()
-		if err != nil || string(out) != s {
-			t.Errorf("%q is %q in a shell, as %s: %v", s, out, shellWord(s), err)
-		}
-	}
-	if got := shellWord("data/demo"); got != "data/demo" {
-		t.Errorf("unnecessary quotes: %s", got)
-	}
-}
-
-// A control file that a killed demo left behind, and one of another program.
-func TestFindDemo(t *testing.T) {
-	dir := t.TempDir()
-	if _, _, err := findDemo(t.Context(), dir); !errors.Is(err, errNoDemo) {
-		t.Errorf("no file: %v", err)
-	}
-	c, err := openDemoControl(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(dir, controlFile)
-	raw, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		(<-c.requests).answer <- controlAnswer{Nodes: []demoMember{{ID: 7}}}
-	}()
-	if _, nodes, err := findDemo(t.Context(), dir); err != nil || len(nodes) != 1 || nodes[0].ID != 7 {
-		t.Errorf("a demo: %v, %v", nodes, err)
-	}
-	<-served
-	// Without its token nothing reaches the demo.
-	var at controlAddress
-	if err := json.Unmarshal(raw, &at); err != nil {
-		t.Fatal(err)
-	}
-	at.Token = "x"
-	other, _ := json.Marshal(at)
-	writeFile(t, file, other)
-	if _, _, err := findDemo(t.Context(), dir); !errors.Is(err, errNoDemo) {
-		t.Errorf("another token: %v", err)
-	}
-	c.close()
-	writeFile(t, file, raw)
-	if _, _, err := findDemo(t.Context(), dir); !errors.Is(err, errNoDemo) {
-		t.Errorf("a demo that was killed: %v", err)
-	}
-	writeFile(t, file, []byte("nonsense"))
-	if _, _, err := findDemo(t.Context(), dir); !errors.Is(err, errNoDemo) {
-		t.Errorf("nonsense: %v", err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	writeFile(t, file, raw)
-	if _, _, err := findDemo(ctx, dir); err == nil {
-		t.Error("the control port still answers after close")
-	}
-}
-
-func writeFile(t *testing.T, name string, raw []byte) {
-	t.Helper()
-	if err := os.WriteFile(name, raw, 0o600); err != nil {
-		t.Fatal(err)
-	}
 }

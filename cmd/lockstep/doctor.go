@@ -16,6 +16,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/doctor"
 )
@@ -67,7 +68,7 @@ it also checks the other nodes' brokers, and reports conflicting topics.`,
 }
 
 func examine(ctx context.Context, cfg configs.Config, others []string, output string, w io.Writer) error {
-	secure, user, err := brokerSecurity(cfg.Broker)
+	secure, user, err := node.BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return err
 	}

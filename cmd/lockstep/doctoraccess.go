@@ -9,10 +9,9 @@ import (
 	"encoding/asn1"
 	"errors"
 
-	"github.com/hashicorp/go-hclog"
-
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/node"
 	"lockstep/internal/ops/doctor"
 )
 
@@ -44,7 +43,7 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []doctor.Check) {
 	if open := withoutLogin(cfg); open != "" {
 		checks = append(checks, doctor.AnonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
-			secure, err := upstreamTLS(b, addr)
+			secure, err := node.UpstreamTLS(b, addr)
 			if err != nil {
 				return broker.Standing{}, err
 			}
@@ -59,7 +58,7 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []doctor.Check) {
 		for id, other := range l.others {
 			brokers[id] = other.Admin
 		}
-		_, err := scramKeys(cfg)
+		_, err := node.SCRAMKeys(cfg)
 		checks = append(checks, doctor.UsersCheck(brokers, b.SASL.Username), doctor.KeyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
 	return checks
@@ -86,7 +85,7 @@ func standing(ctx context.Context, addr string, secure *tls.Config) (broker.Stan
 
 // certifiedStanding is standing for a client with a certificate.
 func certifiedStanding(ctx context.Context, b configs.Broker) (broker.Standing, error) {
-	certified, err := newCertificates(hclog.NewNullLogger()).certified(b)
+	certified, err := node.Certified(b)
 	if err != nil {
 		return broker.Standing{}, err
 	}

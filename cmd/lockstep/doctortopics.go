@@ -14,6 +14,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
+	"lockstep/internal/node"
 	"lockstep/internal/ops/doctor"
 	"lockstep/internal/survey"
 )
@@ -57,7 +58,7 @@ func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Conf
 			return nil, fmt.Errorf("--brokers %q: name another node and its broker, as in 2=HOST:PORT", arg)
 		}
 		if cfg.BootstrapServer = addr; cfg.TLS != nil {
-			if cfg.TLS, err = brokerTLS(own.SSL, addr); err != nil {
+			if cfg.TLS, err = node.BrokerTLS(own.SSL, addr); err != nil {
 				return nil, err
 			}
 		}

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/embedded"
+	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
 	"lockstep/internal/testaddr"
@@ -32,7 +33,7 @@ const inclusterWait = 60 * time.Second
 // together as serve does, before an embedded broker.
 type testNode struct {
 	cfg        configs.Config
-	app        *app
+	app        *node.Node
 	stopBroker func()
 }
 
@@ -120,12 +121,12 @@ func (c *inCluster) start(id int32) {
 	if os.Getenv("LOCKSTEP_TEST_LOG") != "" {
 		log = hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", id), Level: hclog.Debug, Output: recent.tee(os.Stderr)})
 	}
-	a, err := newNode(n.cfg, log, recent)
+	a, err := node.New(n.cfg, version, log, recent.lines)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	n.app = a
-	if err := a.open(); err != nil {
+	if err := a.Open(); err != nil {
 		c.t.Fatalf("open node %d: %v", id, err)
 	}
 }
@@ -135,7 +136,7 @@ func (c *inCluster) start(id int32) {
 func (c *inCluster) stop(id int32) {
 	c.t.Helper()
 	n := c.nodes[id]
-	if err := n.app.close(); err != nil {
+	if err := n.app.Close(); err != nil {
 		c.t.Errorf("close node %d: %v", id, err)
 	}
 	n.app = nil
@@ -145,14 +146,14 @@ func (c *inCluster) stop(id int32) {
 func (c *inCluster) shown(at int32, what string, ok func(*proxy.View) bool) {
 	c.t.Helper()
 	for {
-		v, changed := c.nodes[at].app.view.Changed()
+		v, changed := c.nodes[at].app.Monitor().Changed()
 		if ok(v) {
 			return
 		}
 		select {
 		case <-changed:
 		case <-c.ctx.Done():
-			c.t.Fatalf("node %d does not show %s: %+v, %v", at, what, *v, c.nodes[at].app.node.Err())
+			c.t.Fatalf("node %d does not show %s: %+v, %v", at, what, *v, c.nodes[at].app.Err())
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lockstep/internal/node"
 )
 
 // manager is the socket of a service manager.
@@ -132,8 +134,8 @@ func TestSystemdUnit(t *testing.T) {
 		t.Errorf("ExecStart %q: %v", words, err)
 	}
 	stop, err := time.ParseDuration(u["Service.TimeoutStopSec"][0])
-	if err != nil || stop <= 2*stopTimeout {
-		t.Errorf("TimeoutStopSec %s is not above the %s of a graceful stop: %v", stop, 2*stopTimeout, err)
+	if err != nil || stop <= 2*node.StopTimeout {
+		t.Errorf("TimeoutStopSec %s is not above the %s of a graceful stop: %v", stop, 2*node.StopTimeout, err)
 	}
 	for key, want := range map[string]string{
 		"Service.Type": "notify", "Service.Restart": "on-failure", "Service.RestartPreventExitStatus": "2",

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/node"
 )
 
 // errNotAccepted is returned without --accept-data-loss.
@@ -61,12 +61,7 @@ The node must be stopped. Start it afterwards with the same configuration.`,
 }
 
 func recoverNode(cfg configs.Config, output string, w io.Writer) error {
-	log := newLogger(cfg.Log, os.Stderr)
-	nodeCfg, err := nodeConfig(cfg, newCertificates(log), log)
-	if err != nil {
-		return err
-	}
-	r, err := raftnode.Recover(nodeCfg)
+	r, err := node.Recover(cfg, version, newLogger(cfg.Log, os.Stderr))
 	if err != nil {
 		return err
 	}

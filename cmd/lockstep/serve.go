@@ -15,10 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/node"
 )
-
-// stopTimeout bounds a graceful stop. A second signal ends the process at once.
-const stopTimeout = 15 * time.Second
 
 func serveCommand() *cobra.Command {
 	var file string
@@ -72,7 +70,8 @@ func newLogger(cfg configs.Log, out io.Writer) hclog.Logger {
 // untilStopped returns nil when a signal stops the node, or an error when the node cannot
 // continue. It ignores SIGHUP: elsewhere that reloads settings, and it must not stop a
 // leader.
-func untilStopped(n *app, log hclog.Logger, signals <-chan os.Signal) error {
+func untilStopped(n *node.Node, log hclog.Logger, signals <-chan os.Signal) error {
+	raftFailed, applierFailed := n.Failed()
 	for {
 		select {
 		case s := <-signals:
@@ -82,10 +81,10 @@ func untilStopped(n *app, log hclog.Logger, signals <-chan os.Signal) error {
 			}
 			log.Info("stopping", "signal", s.String())
 			return nil
-		case <-n.node.Failed():
-			return n.node.Err()
-		case <-n.applier.Failed():
-			return n.applier.Err()
+		case <-raftFailed:
+			return n.Err()
+		case <-applierFailed:
+			return n.Err()
 		}
 	}
 }
@@ -98,29 +97,29 @@ func serve(cfg configs.Config) error {
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	n, err := newNode(cfg, log, recent)
+	n, err := node.New(cfg, version, log, recent.lines)
 	if err != nil {
 		return err
 	}
-	if err := n.open(); err != nil {
-		return errors.Join(err, n.close())
+	if err := n.Open(); err != nil {
+		return errors.Join(err, n.Close())
 	}
 	notify := func(state, status string) {
 		if err := notifyManager(state, status); err != nil {
 			log.Warn("cannot notify the service manager", "error", err, "next", "check NotifyAccess and the unit's Type")
 		}
 	}
-	notify(notifyReady, fmt.Sprintf("node %d serves %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, n.proxy.Addrs(), adminAddress(cfg)))
+	notify(notifyReady, fmt.Sprintf("node %d serves %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, n.Addrs(), node.AdminAddress(cfg)))
 	why := untilStopped(n, log, signals)
 	notify(notifyStopping, "handing over leaderships and letting clients finish")
 	done := make(chan error, 1)
 	go func() {
 		if why == nil {
-			ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), node.StopTimeout)
 			defer cancel()
-			n.drain(ctx)
+			n.Drain(ctx)
 		}
-		done <- n.close()
+		done <- n.Close()
 	}()
 	return errors.Join(why, awaitStop(done, signals))
 }
@@ -128,7 +127,7 @@ func serve(cfg configs.Config) error {
 // awaitStop waits until a stop is done, takes too long or is ended by a second signal. It
 // ignores SIGHUP, as untilStopped does.
 func awaitStop(done <-chan error, signals <-chan os.Signal) error {
-	timeout := time.After(2 * stopTimeout)
+	timeout := time.After(2 * node.StopTimeout)
 	for {
 		select {
 		case err := <-done:

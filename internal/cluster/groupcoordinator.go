@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
+	"lockstep/proxy"
 )
 
 // From fsm.CoordinatorLevel on the catalog's leader manages the members of all consumer groups. Its
@@ -21,7 +22,10 @@ type groupCoordinator struct {
 	term uint64 // of the last coordinator; owned by manageGroups
 }
 
-// GroupCoordinator implements proxy.ConsumerGroups.
+// Coordinator implements proxy.ConsumerGroups.
+func (c *Requests) Coordinator() proxy.Coordinator { return ForClients(c.GroupCoordinator()) }
+
+// GroupCoordinator returns this node's coordinator, nil if it has none.
 func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Load() }
 
 // manageGroups starts and ends coordinators until the context ends.

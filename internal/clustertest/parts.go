@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/cluster"
 	"lockstep/internal/controller"
 	"lockstep/internal/coordinator"
+	"lockstep/internal/node"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/view"
 	"lockstep/internal/watch"
@@ -54,48 +55,21 @@ type Automation struct {
 }
 
 // Parts are the parts of a node, connected.
-type Parts struct {
-	*view.Monitor
-	*cluster.Requests
-	*controller.Controller
-	*adopt.Adopter
-}
+type Parts = node.Parts
 
 // New connects the parts of a node that is not open yet.
 func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
-	p := new(Parts)
-	p.Monitor = view.New(view.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
-		BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
-		Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels}, n, a)
-	var brokers *adopt.BrokerTopics
-	var topics cluster.TopicChecker
-	if cfg.Foreign != nil {
-		brokers = adopt.NewBrokerTopics(cfg.Self, cfg.Foreign, n, p.Monitor)
-		topics = brokers
-	}
-	p.Requests = cluster.New(cluster.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes, Broker: cfg.Broker,
-		BrokerChanged: cfg.BrokerChanged, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
-		AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter}, n, a, p.Monitor, topics)
-	p.Controller = controller.New(controller.Config{Self: cfg.Self, AutoRebuild: cfg.AutoRebuild, ReplicationFactor: cfg.ReplicationFactor,
-		ReapAfter: cfg.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
-		Logger: cfg.Logger}, n, a, p.Monitor, p.Requests)
-	p.Adopter = adopt.New(adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.AutoAdopt, Broker: cfg.Broker,
-		Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.AdoptEvery}, n, p.Monitor, p.Requests, brokers)
-	return p
-}
-
-// Open starts all parts.
-func (p *Parts) Open() {
-	p.Monitor.Open(p.Controller)
-	p.Requests.Open()
-	p.Controller.Open()
-	p.Adopter.Open()
-}
-
-// Close stops all parts.
-func (p *Parts) Close() {
-	p.Adopter.Close()
-	p.Controller.Close()
-	p.Requests.Close()
-	p.Monitor.Close()
+	return node.Connect(node.PartsConfig{
+		Monitor: view.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
+			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
+			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
+		Requests: cluster.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes, Broker: cfg.Broker,
+			BrokerChanged: cfg.BrokerChanged, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
+			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
+		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.AutoRebuild, ReplicationFactor: cfg.ReplicationFactor,
+			ReapAfter: cfg.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
+			Logger: cfg.Logger},
+		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.AutoAdopt, Broker: cfg.Broker,
+			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.AdoptEvery},
+	}, n, a, cfg.Foreign)
 }

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -10,7 +11,6 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/fsm"
-	"lockstep/internal/tlsfiles"
 	"lockstep/transport"
 )
 
@@ -21,10 +21,10 @@ type Config struct {
 	DataDir   string
 	Version   string
 
-	Listen string           // internode port
-	Peers  map[int32]string // host:port by node id, this node included
-	TLS    *tlsfiles.Server // nil: plaintext
-	Join   bool             // enter an existing cluster, never found one
+	Listen string             // internode port
+	Peers  map[int32]string   // host:port by node id, this node included
+	TLS    func() *tls.Config // nil: plaintext
+	Join   bool               // enter an existing cluster, never found one
 
 	Groups   uint32
 	LogStore string // StoreWAL or StoreBoltDB

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -49,7 +48,7 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 
 // coordinatorHere returns the coordinator, if this node is the catalog's leader, or else
 // the error after which clients look for it again.
-func coordinatorHere(r *client.Request) (*coordinator.Coordinator, int16) {
+func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
 	v := r.Cluster.View()
 	switch id := v.Coordinator; {
 	case id == -1, !v.CatalogReady:
@@ -57,7 +56,7 @@ func coordinatorHere(r *client.Request) (*coordinator.Coordinator, int16) {
 	case id != v.Self:
 		return nil, kerr.NotCoordinator.Code
 	}
-	c := r.Cluster.GroupCoordinator()
+	c := r.Cluster.Coordinator()
 	if c == nil {
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}
@@ -65,7 +64,7 @@ func coordinatorHere(r *client.Request) (*coordinator.Coordinator, int16) {
 }
 
 // coordinatorFor is coordinatorHere for a client that needs a right on a consumer group.
-func coordinatorFor(r *client.Request, op rights.Operations, group string) (*coordinator.Coordinator, int16) {
+func coordinatorFor(r *client.Request, op rights.Operations, group string) (proxy.Coordinator, int16) {
 	c, code := coordinatorHere(r)
 	if code == 0 {
 		code = r.May().Group(r.Context, op, group).Code(kerr.CoordinatorNotAvailable)
@@ -92,8 +91,8 @@ func groupOperations(r *client.Request, wanted bool, groups []string) func(group
 }
 
 // sender describes the client as a member of consumer groups.
-func sender(r *client.Request) coordinator.Client {
-	c := coordinator.Client{Host: "/" + r.Host}
+func sender(r *client.Request) proxy.Sender {
+	c := proxy.Sender{Host: "/" + r.Host}
 	if r.ClientID != nil {
 		c.ID = *r.ClientID
 	}

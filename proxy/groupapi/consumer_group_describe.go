@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/coordinator"
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
@@ -31,7 +31,7 @@ func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeReq
 }
 
 // describeEpochs describes a consumer group, unless there is an error code for it.
-func describeEpochs(r *client.Request, c *coordinator.Coordinator, name string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
+func describeEpochs(r *client.Request, c proxy.Coordinator, name string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {
 	refused := kmsg.ConsumerGroupDescribeResponseGroup{Group: name}
 	if code == 0 && name == "" {
 		code = kerr.InvalidGroupID.Code

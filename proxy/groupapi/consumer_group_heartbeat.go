@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/coordinator"
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
@@ -25,29 +25,24 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 	if code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
-	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: sender(r),
-		Answer: func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
-			if resp.ErrorMessage != nil {
-				resp.ErrorMessage = kafkawire.Message(*resp.ErrorMessage)
-			}
-			r.Reply(resp)
-		}}
-	if !c.Match(h) {
-		return nil, nil
-	}
-	if h.Matches != nil {
-		allowed := r.May().Topics(r.Context, h.Matches.Topics)
+	visible := func(topics []string) ([]string, int16) {
+		allowed := r.May().Topics(r.Context, topics)
 		if allowed.Unknown() != nil {
-			return client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code), nil
+			return nil, kerr.CoordinatorNotAvailable.Code
 		}
-		h.Matches.Topics = slices.DeleteFunc(h.Matches.Topics, func(name string) bool { return !allowed.May(rights.Describe, name).Yes() })
+		return slices.DeleteFunc(topics, func(name string) bool { return !allowed.May(rights.Describe, name).Yes() }), 0
 	}
-	c.EpochHeartbeat(h)
+	c.ConsumerHeartbeat(req, sender(r), visible, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+		if resp.ErrorMessage != nil {
+			resp.ErrorMessage = kafkawire.Message(*resp.ErrorMessage)
+		}
+		r.Reply(resp)
+	})
 	return nil, nil
 }
 
 // epochCoordinator is coordinatorHere for the consumer protocol.
-func epochCoordinator(r *client.Request) (*coordinator.Coordinator, int16) {
+func epochCoordinator(r *client.Request) (proxy.Coordinator, int16) {
 	if !r.Cluster.View().ConsumerProtocol {
 		return nil, kerr.CoordinatorNotAvailable.Code
 	}

@@ -7,8 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/fsm"
-	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -30,9 +28,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	if len(offsets) == 0 {
 		return resp, nil
 	}
-	commit := fsm.OffsetCommit{Group: req.Group, RetentionMs: retention(r, req), Offsets: offsets}
-	by := coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: r.Version}
-	c.Commit(by, commit, func(code int16, each []int16) {
+	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
 		for i := range codes {
 			if *codes[i] = code; code == 0 && each != nil {
 				*codes[i] = each[i]
@@ -58,7 +54,7 @@ func committing(req *kmsg.OffsetCommitRequest, code func(topic string, partition
 
 // toCommit returns the offsets of the partitions that have no error in the answer, and
 // where their codes belong.
-func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) (offsets []fsm.OffsetToCommit, codes []*int16) {
+func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) (offsets []proxy.OffsetToCommit, codes []*int16) {
 	for i, t := range req.Topics {
 		topic := v.Topics[t.Topic]
 		for j, p := range t.Partitions {
@@ -68,7 +64,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			case !topic.Has(p.Partition):
 				*code = kerr.UnknownTopicOrPartition.Code
 			default:
-				o := fsm.OffsetToCommit{TP: fsm.TP{Topic: topic.ID, Partition: p.Partition}, Offset: p.Offset}
+				o := proxy.OffsetToCommit{Partition: proxy.TopicPartition{Topic: topic.ID, Partition: p.Partition}, Offset: p.Offset}
 				if p.Metadata != nil {
 					o.Metadata = *p.Metadata
 				}

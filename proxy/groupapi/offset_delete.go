@@ -4,8 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/fsm"
-	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -22,12 +20,12 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 	if resp.ErrorCode != 0 {
 		return resp, nil
 	}
-	topics := make([]coordinator.TopicOffsets, len(resp.Topics))
+	topics := make([]proxy.TopicOffsets, len(resp.Topics))
 	for i, t := range resp.Topics {
 		topics[i].Topic = t.Topic
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				topics[i].Partitions = append(topics[i].Partitions, fsm.TP{Topic: v.Topics[t.Topic].ID, Partition: p.Partition})
+				topics[i].Partitions = append(topics[i].Partitions, proxy.TopicPartition{Topic: v.Topics[t.Topic].ID, Partition: p.Partition})
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/cluster"
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 )
@@ -103,9 +104,9 @@ func (c *fakeCatalog) committed(group string) (out []proxy.CommittedOffset, know
 	return out, true
 }
 
-func (c *fakeCluster) GroupCoordinator() *coordinator.Coordinator {
+func (c *fakeCluster) Coordinator() proxy.Coordinator {
 	if catalog := c.coordinated(); catalog != nil {
-		return catalog.Coordinator
+		return cluster.ForClients(catalog.Coordinator)
 	}
 	return nil
 }

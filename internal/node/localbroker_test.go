@@ -1,7 +1,8 @@
-package main
+package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"reflect"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/testaddr"
 )
 
 const anyPort = "127.0.0.1:0"
@@ -210,7 +212,7 @@ func TestBrokerReturnsWithAuthorizer(t *testing.T) {
 // Silence is no permission. A broker that has never answered is open only if another one is, where
 // clients may do everything anyway.
 func TestBrokerThatNeverAnswered(t *testing.T) {
-	b := greet(t, loopback(testPorts(t, 1)[0]))
+	b := greet(t, fmt.Sprint("127.0.0.1:", testaddr.Local().FreePort(t)))
 	for _, c := range []struct{ with, without, asked bool }{{false, false, true}, {true, false, true}, {true, true, true}, {false, true, false}} {
 		if asked := b.MayAuthorize(func() (bool, bool) { return c.with, c.without }); asked != c.asked {
 			t.Errorf("%+v: the broker is asked: %t", c, asked)

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -11,30 +11,30 @@ import (
 )
 
 // newAccess returns the part that gives the broker ACLs, quotas and users.
-func (n *app) newAccess() (*access.Enforcer, error) {
-	keys, err := scramKeys(n.cfg)
+func (n *Node) newAccess() (*access.Enforcer, error) {
+	keys, err := SCRAMKeys(n.cfg)
 	if err != nil {
 		return nil, err
 	}
-	a := access.New(access.Config{Catalog: n.node.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
+	a := access.New(access.Config{Catalog: n.raft.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
 		BrokerChanged: n.broker.health.Changed, BrokerUp: func() bool { return n.broker.health.State().Up },
 		Authorizes: n.brokerAuthorizes, NoACLs: !n.cfg.Broker.AuthorizerHasACLs,
 		Authenticates: n.cfg.Broker.AuthenticatesClients(), Keys: keys,
 		Peers: func() []int32 {
-			return slices.DeleteFunc(slices.Clone(n.node.Peers()), func(id int32) bool { return id == n.cfg.Node.ID })
+			return slices.DeleteFunc(slices.Clone(n.raft.Peers()), func(id int32) bool { return id == n.cfg.Node.ID })
 		},
 		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
-			return n.node.Call(ctx, node, transport.MethodHoldings, payload)
+			return n.raft.Call(ctx, node, transport.MethodHoldings, payload)
 		},
-		Current: func(ctx context.Context) error { return n.requests.CatalogCurrent(ctx) }, Logger: n.log})
-	n.node.Handle(transport.MethodHoldings, func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+		Current: func(ctx context.Context) error { return n.parts.Requests.CatalogCurrent(ctx) }, Logger: n.log})
+	n.raft.Handle(transport.MethodHoldings, func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return a.HandleCall(payload)
 	})
 	return a, nil
 }
 
-// scramKeys returns the keys of scram.key_file, none if it is not set.
-func scramKeys(cfg configs.Config) (access.Keys, error) {
+// SCRAMKeys returns the keys of scram.key_file, none if it is not set.
+func SCRAMKeys(cfg configs.Config) (access.Keys, error) {
 	if cfg.SCRAM.KeyFile == "" {
 		return nil, nil
 	}
@@ -46,6 +46,6 @@ func scramKeys(cfg configs.Config) (access.Keys, error) {
 }
 
 // brokerAuthorizes reports whether the broker is asked what clients may do.
-func (n *app) brokerAuthorizes() bool {
-	return n.cfg.Broker.MayRefuseClients() || n.broker.MayAuthorize(n.view.Authorizers)
+func (n *Node) brokerAuthorizes() bool {
+	return n.cfg.Broker.MayRefuseClients() || n.broker.MayAuthorize(n.parts.Monitor.Authorizers)
 }

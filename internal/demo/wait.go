@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 var errDemoRuns = errors.New("a demo runs there already")
 
 // checkAlone returns errDemoRuns if a demo runs in the data directory.
-func (c *demoConfig) checkAlone(ctx context.Context) error {
-	_, nodes, err := findDemo(ctx, c.dir)
+func (c *Config) checkAlone(ctx context.Context) error {
+	_, nodes, err := findDemo(ctx, c.Dir)
 	switch {
 	case errors.Is(err, errNoDemo):
 		return nil
@@ -23,20 +23,20 @@ func (c *demoConfig) checkAlone(ctx context.Context) error {
 		return err
 	}
 	return fmt.Errorf("%w: %s, Kafka on %s; use that one, stop it with Ctrl-C, or name another --data-dir and other ports",
-		errDemoRuns, c.dir, nodes[0].Kafka)
+		errDemoRuns, c.Dir, nodes[0].Kafka)
 }
 
 // awaitPorts returns when the ports are free. It waits only for the processes of a killed demo
 // in the same directory, which end by themselves.
-func (c *demoConfig) awaitPorts(ctx context.Context, own demoPorts, out io.Writer) error {
+func (c *Config) awaitPorts(ctx context.Context, own demoPorts, out io.Writer) error {
 	err := c.checkPorts(own)
 	if !errors.Is(err, errPortTaken) {
 		return err
 	}
-	if _, gone := os.Stat(filepath.Join(c.dir, controlFile)); gone != nil {
+	if _, gone := os.Stat(filepath.Join(c.Dir, controlFile)); gone != nil {
 		return err
 	}
-	fmt.Fprintf(out, "the demo in %s was killed: waiting until its processes have ended\n", c.dir)
+	fmt.Fprintf(out, "the demo in %s was killed: waiting until its processes have ended\n", c.Dir)
 	timeout, tick := time.After(nodeStopTimeout), time.Tick(demoAskEvery)
 	for errors.Is(err, errPortTaken) {
 		select {

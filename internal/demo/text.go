@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"bytes"
@@ -44,12 +44,12 @@ func endOfLog(file string) string {
 // hints prints what to try next.
 func (d *demo) hints() {
 	// first and last are the nodes in the commands, so the victim is the third.
-	first, victim, last := d.nodes[0], 1, d.nodes[demoNodes-1]
-	flags, killLeader := []string(nil), []string{"demo", "kill-leader"}
-	if d.cfg.dir != defaultDemoDir {
-		killLeader = append(killLeader, "--data-dir", d.cfg.dir)
+	first, victim, last := d.nodes[0], 1, d.nodes[Nodes-1]
+	flags, KillLeader := []string(nil), []string{"demo", "kill-leader"}
+	if d.cfg.Dir != DefaultDir {
+		KillLeader = append(KillLeader, "--data-dir", d.cfg.Dir)
 	}
-	if first.admin != defaultAdmin[0] {
+	if first.admin != d.cfg.DefaultAdmin {
 		flags = []string{"--admin", first.admin}
 	}
 	d.say(`
@@ -66,5 +66,5 @@ or kill node %[7]d yourself and do all of it again (verify --allow-missing):
 Ctrl-C stops everything and keeps the data`,
 		first.kafka, last.kafka, command(append([]string{"status"}, flags...)...), command(append([]string{"verify"}, flags...)...),
 		d.nodeProcesses[victim].PID(), d.brokers[victim].PID(), d.nodes[victim].id,
-		command(killLeader...))
+		command(KillLeader...))
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"crypto/tls"
@@ -15,12 +15,12 @@ import (
 	"lockstep/internal/tlsfiles"
 )
 
-// brokerSecurity returns how Lockstep itself connects to its broker; nil means without.
-func brokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
+// BrokerSecurity returns how Lockstep itself connects to its broker; nil means without.
+func BrokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 	var secure *tls.Config
 	var err error
 	if configs.Encrypted(b.SecurityProtocol) {
-		if secure, err = brokerTLS(b.SSL, b.BootstrapServer); err != nil {
+		if secure, err = BrokerTLS(b.SSL, b.BootstrapServer); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -45,20 +45,21 @@ func brokerSecurity(b configs.Broker) (*tls.Config, sasl.Mechanism, error) {
 	}
 }
 
-// upstreamTLS returns the TLS configuration of clients' connections to the broker at addr,
+// UpstreamTLS returns the TLS configuration of clients' connections to the broker at addr,
 // or nil. The node's certificate is a super user's, so they show it only where the broker takes
 // the client's SASL name instead (configs.Broker.ClientsMustLogIn).
-func upstreamTLS(b configs.Broker, addr string) (*tls.Config, error) {
+func UpstreamTLS(b configs.Broker, addr string) (*tls.Config, error) {
 	if !configs.Encrypted(b.ClientProtocol()) {
 		return nil, nil
 	}
 	if !b.ClientsMustLogIn() {
 		b.SSL.CertFile, b.SSL.KeyFile = "", ""
 	}
-	return brokerTLS(b.SSL, addr)
+	return BrokerTLS(b.SSL, addr)
 }
 
-func brokerTLS(files configs.TLS, addr string) (*tls.Config, error) {
+// BrokerTLS returns the TLS configuration of connections to a broker at addr.
+func BrokerTLS(files configs.TLS, addr string) (*tls.Config, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, fmt.Errorf("address of the broker: %w", err)

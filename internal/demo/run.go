@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -8,16 +8,15 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"lockstep/internal/child"
 	"lockstep/internal/embedded"
+	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
 	"lockstep/internal/view"
@@ -31,7 +30,7 @@ const (
 
 	brokerStopTimeout = 10 * time.Second
 	// nodeStopTimeout is longer than serve takes to stop.
-	nodeStopTimeout = 2*stopTimeout + 5*time.Second
+	nodeStopTimeout = 2*node.StopTimeout + 5*time.Second
 )
 
 var errDemoNotReady = errors.New("the demo is not ready")
@@ -46,7 +45,7 @@ type demoProcess struct {
 
 // demo is a running demo. One goroutine owns it and executes the requests of the control port.
 type demo struct {
-	cfg           demoConfig
+	cfg           Config
 	out           io.Writer
 	self          string // this program
 	nodes         []demoNode
@@ -59,18 +58,12 @@ type demo struct {
 	quit   chan struct{}    // closed by stop
 }
 
-// stopSignals returns a context that ends when the demo must stop, also if its terminal
-// closes.
-func stopSignals() (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-}
-
-// runDemo starts the demo and stops it when ctx ends. If ready is given, runDemo calls it
+// Run starts the demo and stops it when ctx ends. If ready is given, Run calls it
 // once the demo is ready, and stops the demo when ready returns.
-func runDemo(ctx context.Context, cfg demoConfig, out io.Writer, ready func(context.Context) error) (err error) {
+func Run(ctx context.Context, cfg Config, out io.Writer, ready func(context.Context) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := os.MkdirAll(cfg.dir, 0o750); err != nil {
+	if err := os.MkdirAll(cfg.Dir, 0o750); err != nil {
 		return fmt.Errorf("make --data-dir: %w", err)
 	}
 	if err := cfg.checkAlone(ctx); err != nil {
@@ -90,13 +83,13 @@ func runDemo(ctx context.Context, cfg demoConfig, out io.Writer, ready func(cont
 	if d.self, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	for i := range demoNodes {
+	for i := range Nodes {
 		d.nodes = append(d.nodes, cfg.node(i, own))
 	}
 	defer func() {
 		err = errors.Join(err, d.stop())
 		if err == nil {
-			d.say("stopped; the data stays in %s", cfg.dir)
+			d.say("stopped; the data stays in %s", cfg.Dir)
 		}
 	}()
 	if err := d.start(ctx); err != nil {
@@ -126,14 +119,14 @@ func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n",
 // start returns when the demo can serve clients.
 func (d *demo) start(ctx context.Context) error {
 	began := time.Now()
-	d.say("three nodes with embedded brokers, data and logs in %s", d.cfg.dir)
+	d.say("three nodes with embedded brokers, data and logs in %s", d.cfg.Dir)
 	for i := range d.nodes {
 		if err := d.nodes[i].writeConfig(d.nodes); err != nil {
 			return fmt.Errorf("write the configuration of node %d: %w", i+1, err)
 		}
 	}
 	var err error
-	if d.control, err = openDemoControl(d.cfg.dir); err != nil {
+	if d.control, err = openDemoControl(d.cfg.Dir); err != nil {
 		return err
 	}
 	d.brokers, d.nodeProcesses = make([]demoProcess, len(d.nodes)), make([]demoProcess, len(d.nodes))
@@ -218,7 +211,7 @@ func openLog(name string) (*os.File, error) {
 // demoEnv returns the environment without settings that are meant for a real node.
 func demoEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		return strings.HasPrefix(kv, "LOCKSTEP_") || strings.HasPrefix(kv, notifyEnv+"=")
+		return strings.HasPrefix(kv, "LOCKSTEP_") || strings.HasPrefix(kv, "NOTIFY_SOCKET=")
 	})
 }
 
@@ -251,7 +244,7 @@ func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 			return fmt.Errorf("%w: %s ended: %s\n%s", errDemoNotReady, p.name, p.ExitStatus(), endOfLog(p.log))
 		case <-ctx.Done():
 			return fmt.Errorf("%w after %s: %w; see the logs in %s", errDemoNotReady, demoReadyTimeout, why,
-				filepath.Join(d.cfg.dir, "node*"))
+				filepath.Join(d.cfg.Dir, "node*"))
 		}
 	}
 }
@@ -290,7 +283,7 @@ func spreadAndHealthy(st *view.Status) error {
 	for _, g := range st.Groups {
 		leaders[g.Leader] = true
 	}
-	if len(leaders) < min(demoNodes, len(st.Groups)) {
+	if len(leaders) < min(Nodes, len(st.Groups)) {
 		return errors.New("the Raft leaders are not yet spread over the nodes")
 	}
 	return nil

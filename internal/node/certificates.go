@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"crypto/tls"
@@ -107,7 +107,7 @@ func (c certificates) certified(b configs.Broker) (func(*x509.Certificate) (stri
 	if err != nil {
 		return nil, fmt.Errorf("%s.ca_cert_file: %w", section, err)
 	}
-	base, err := brokerTLS(configs.TLS{CAFile: b.SSL.CAFile}, cc.Server)
+	base, err := BrokerTLS(configs.TLS{CAFile: b.SSL.CAFile}, cc.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -143,4 +143,9 @@ func adminToken(cfg configs.Admin) (string, error) {
 		return "", nil
 	}
 	return admin.ReadToken(cfg.TokenFile)
+}
+
+// Certified returns how a client with a verified certificate reaches the broker.
+func Certified(b configs.Broker) (func(*x509.Certificate) (addr string, _ *tls.Config), error) {
+	return newCertificates(hclog.NewNullLogger()).certified(b)
 }

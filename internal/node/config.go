@@ -1,0 +1,112 @@
+package node
+
+import (
+	"cmp"
+	"crypto/tls"
+	"net"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/configs"
+	"lockstep/fsm"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/tlsfiles"
+	"lockstep/internal/view"
+	"lockstep/proxy/server"
+)
+
+func raftConfig(cfg configs.Config, version string, certs certificates, log hclog.Logger) (raftnode.Config, error) {
+	peers := make(map[int32]string, len(cfg.Raft.Peers))
+	for _, p := range cfg.Raft.Peers {
+		peers[p.ID] = p.Address
+	}
+	advertised := make(map[string]string)
+	for _, l := range cfg.AdvertisedListeners {
+		advertised[l.Name] = l.Address()
+	}
+	var secure func() *tls.Config
+	if t := cfg.Raft.TLS; t.Enabled() {
+		files, err := certs.load("raft.tls", t, tlsfiles.ClientAuthRequired)
+		if err != nil {
+			return raftnode.Config{}, err
+		}
+		secure = files.Current
+	}
+	return raftnode.Config{
+		ClusterID: cfg.Cluster.ID, NodeID: cfg.Node.ID, DataDir: cfg.DataDir, Version: version,
+		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join,
+		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
+		MaxAppendEntries: cfg.Raft.MaxAppendEntries, EntryBytes: int(cfg.Raft.BatchBytes),
+		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.SegmentBytes),
+		Timing: raftnode.Timing{
+			HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
+			LeaseTimeout: cfg.Raft.LeaderLeaseTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
+			StoreTimeout: cfg.Raft.StoreTimeout,
+		},
+		// Zero would mean the default, so "retain nothing" is one byte.
+		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.SnapshotBytes),
+			LogRetainBytes: max(1, int64(cfg.Raft.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.LogLimitBytes)},
+		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID]},
+		Logger: log,
+	}, nil
+}
+
+// AdminAddress returns where the other nodes reach the admin port. If admin.listen stands
+// for all interfaces, the node's own host takes its place. With TLS the address begins
+// with https://.
+func AdminAddress(cfg configs.Config) string {
+	if cfg.Admin.TLS.Enabled() {
+		return admin.TLSScheme + adminHostPort(cfg)
+	}
+	return adminHostPort(cfg)
+}
+
+func adminHostPort(cfg configs.Config) string {
+	host, port, err := net.SplitHostPort(cfg.Admin.Listen)
+	if err != nil {
+		return cfg.Admin.Listen
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		if own, _, err := net.SplitHostPort(cfg.Raft.Advertise); err == nil {
+			return net.JoinHostPort(own, port)
+		}
+	}
+	return cfg.Admin.Listen
+}
+
+func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *localBroker) server.Config {
+	out := server.Config{
+		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
+		UpstreamLogin:       cfg.Broker.ClientsMustLogIn(),
+		BrokerAuthenticates: cfg.Broker.MayRefuseClients(),
+		BrokerDefects:       b.readDefects,
+		BrokerVersions:      func() []kmsg.ApiVersionsResponseApiKey { return offeredByAll(v.BrokerAPIs()) },
+		LinearizableReads:   cfg.Reads == configs.ReadsLinearizable,
+		Limits: server.Limits{
+			MaxFrameBytes:           int(cfg.Limits.MaxFrameBytes),
+			MaxInflightBytesPerConn: int64(cfg.Limits.MaxInflightBytesPerConnection),
+			MaxInflightBytes:        int64(cfg.Limits.MaxInflightBytes),
+			MaxConnections:          cfg.Limits.MaxConnections,
+			IdleTimeout:             cfg.Limits.IdleTimeout,
+			PartialRequestTimeout:   cfg.Limits.PartialRequestTimeout,
+		},
+		Topics: server.Topics{AutoCreate: cfg.Topics.AutoCreateTopicsEnable, NumPartitions: int32(cfg.Topics.NumPartitions),
+			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes)},
+		Logger: log.Named("kafka"),
+	}
+	for _, l := range cfg.Listeners {
+		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address()})
+	}
+	return out
+}
+
+// Recover makes the stopped node a cluster of its own.
+func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Recovered, error) {
+	c, err := raftConfig(cfg, version, newCertificates(log), log)
+	if err != nil {
+		return nil, err
+	}
+	return raftnode.Recover(c)
+}

@@ -1,0 +1,257 @@
+// Package node is the running node: it makes the parts from the configuration, connects them, and
+// starts and stops them in order.
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/fsm"
+	"lockstep/internal/access"
+	"lockstep/internal/apply"
+	"lockstep/internal/broker"
+	"lockstep/internal/cluster"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
+	"lockstep/internal/survey"
+	"lockstep/internal/topicdefaults"
+	"lockstep/internal/view"
+	"lockstep/proxy/server"
+	"lockstep/transport"
+)
+
+// StopTimeout bounds Drain in a graceful stop.
+const StopTimeout = 15 * time.Second
+
+// Node is one node with all its parts. Only this file sees all of them.
+type Node struct {
+	cfg     configs.Config
+	version string
+	log     hclog.Logger
+	broker  *localBroker
+	raft    *raftnode.Node
+	applier *apply.Applier
+	access  *access.Enforcer
+	topics  *topicdefaults.Defaults
+	proxy   *server.Server
+	admin   *admin.Server
+	certs   certificates
+	parts   *Parts
+
+	serving     chan error         // what ended the Kafka listeners; nil before Open
+	stopPassing context.CancelFunc // ends passTopicDefaults
+	passing     sync.WaitGroup
+}
+
+// New creates the parts of a node. recentLog returns the newest lines of log.
+func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
+	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}}
+	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
+	if err != nil {
+		return nil, err
+	}
+	n.certs.watchBroker(cfg.Broker.SSL)
+	n.certs.watchShown("broker.bootstrap_server", brokerTLS)
+	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
+		RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
+	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
+	if err != nil {
+		return nil, err
+	}
+	nodeCfg.Witness = witness{n.broker}
+	n.raft = raftnode.New(nodeCfg)
+	if err := n.raft.Init(); err != nil {
+		return nil, err
+	}
+	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
+		GroupBytes: cfg.ApplierBytes(),
+		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true,
+		// The cluster needs the applier, so it exists later. It is only asked once both
+		// are open.
+		OthersDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
+		Logger:        log})
+	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.raft, log)
+	if n.access, err = n.newAccess(); err != nil {
+		return nil, err
+	}
+	n.parts = Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, survey.New(cfg.Node.ID, n.applier, n.broker))
+	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles})
+	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
+		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
+	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+		return n.applier.HandleCopy(ctx, payload)
+	})
+	if n.proxy, err = n.newProxy(); err != nil {
+		return nil, err
+	}
+	if n.admin, err = n.newAdmin(recentLog); err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *Node) newProxy() (*server.Server, error) {
+	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
+	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
+	cfg.Brokers = brokerSettings{n.topics, n.applier}
+	var err error
+	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
+		return nil, err
+	}
+	if n.cfg.Broker.ClientServer != "" {
+		n.certs.watchShown("broker.client_server", cfg.UpstreamTLS)
+	}
+	if cfg.Certified, err = n.certs.certified(n.cfg.Broker); err != nil {
+		return nil, err
+	}
+	if err := n.certs.secureListeners(n.cfg, cfg.Listeners); err != nil {
+		return nil, err
+	}
+	forClients := struct {
+		*view.Monitor
+		*cluster.Requests
+	}{n.parts.Monitor, n.parts.Requests}
+	s, err := server.New(cfg, forClients, n.parts.Requests)
+	if err != nil {
+		return nil, fmt.Errorf("kafka listeners: %w", err)
+	}
+	return s, nil
+}
+
+func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
+	cfg := n.cfg.Admin
+	token, err := adminToken(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.ReadableToken() {
+		n.log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
+			"next", "set admin.tls, or bind admin.listen to loopback")
+	}
+	secure, err := n.certs.adminTLS(cfg.TLS)
+	if err != nil {
+		return nil, err
+	}
+	ofRaft, err := raftMetrics()
+	if err != nil {
+		return nil, err
+	}
+	return admin.New(admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
+		Self: n.cfg.Node.ID, Version: n.version, Logger: n.log.Named("admin"), Log: recentLog,
+		Compacted:   n.applier.Compacted,
+		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
+		Metrics:     append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs)},
+		&admin.Cluster{Monitor: n.parts.Monitor, Controller: n.parts.Controller, Adopter: n.parts.Adopter}, n.raft, n.broker), nil
+}
+
+// witness implements raftnode.Witness with the local broker.
+type witness struct{ *localBroker }
+
+// Ahead implements raftnode.Witness.
+func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
+	ahead, err := apply.Ahead(ctx, w.localBroker, groups)
+	if ahead != "" || err != nil || !copied {
+		return ahead, err
+	}
+	return apply.Newer(ctx, w.localBroker, groups)
+}
+
+// recovery reports the size of this node's Raft logs and the progress of its copies.
+func (n *Node) recovery() view.RecoveryReport {
+	var l view.LogReport
+	for _, g := range n.raft.Groups() {
+		s := g.LogStatus()
+		l.Bytes, l.Held, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Held+s.HeldBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
+		if s.Throttled {
+			l.Throttled = append(l.Throttled, g.ID)
+		}
+	}
+	return view.Report(n.applier, l)
+}
+
+// Open starts the parts, the broker's first and the clients' last.
+func (n *Node) Open() error {
+	if err := n.broker.Open(); err != nil {
+		return fmt.Errorf("watch the broker: %w", err)
+	}
+	logs := make(map[uint32]apply.Log)
+	for _, g := range n.raft.Groups() {
+		logs[g.ID] = g.Log()
+	}
+	if err := n.applier.Open(logs); err != nil {
+		return err
+	}
+	n.certs.Open()
+	n.access.Open()
+	n.topics.Open()
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stopPassing = cancel
+	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	n.parts.Open()
+	if err := n.admin.Open(); err != nil {
+		return err
+	}
+	if err := n.raft.Open(); err != nil {
+		return err
+	}
+	if err := n.proxy.Listen(); err != nil {
+		return err
+	}
+	n.log.Info("serving", "node", n.cfg.Node.ID, "version", n.version, "kafka", fmt.Sprint(n.proxy.Addrs()),
+		"broker", n.cfg.Broker.BootstrapServer, "raft", n.cfg.Raft.Listen, "admin", n.cfg.Admin.Listen)
+	n.serving = make(chan error, 1)
+	go func() { n.serving <- n.proxy.Serve() }()
+	return nil
+}
+
+// Drain hands over leadership and waits for clients' requests.
+func (n *Node) Drain(ctx context.Context) {
+	n.parts.Controller.HandOver(ctx)
+	if len(n.raft.Peers()) > 1 {
+		n.proxy.RedirectMembers(ctx)
+	}
+	if err := n.proxy.Shutdown(ctx); err != nil {
+		n.log.Warn("some clients were disconnected", "error", err)
+	}
+}
+
+// Close stops the parts in the reverse order. The applier ends before the node, because
+// it reads the node's logs.
+func (n *Node) Close() error {
+	errs := []error{n.proxy.Close()}
+	if n.serving != nil {
+		if err := <-n.serving; !errors.Is(err, server.ErrServerClosed) {
+			errs = append(errs, err)
+		}
+	}
+	n.stopPassing()
+	n.passing.Wait()
+	n.topics.Close()
+	errs = append(errs, n.admin.Close())
+	n.parts.Close()
+	n.certs.Close()
+	errs = append(errs, n.access.Close(), n.applier.Close(), n.raft.Close(), n.broker.Close())
+	return errors.Join(errs...)
+}
+
+// Monitor returns what the node knows of the cluster.
+func (n *Node) Monitor() *view.Monitor { return n.parts.Monitor }
+
+// Addrs returns where the open node listens for clients.
+func (n *Node) Addrs() []net.Addr { return n.proxy.Addrs() }
+
+// Failed returns the channels that are closed if Raft or the applier cannot continue.
+func (n *Node) Failed() (raft, applier <-chan struct{}) { return n.raft.Failed(), n.applier.Failed() }
+
+// Err returns why the node cannot continue, or nil.
+func (n *Node) Err() error { return cmp.Or(n.raft.Err(), n.applier.Err()) }

@@ -1,0 +1,47 @@
+package proxy
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+// Coordinator manages the members and offsets of all consumer groups. A method with a callback calls
+// it once, when the outcome is committed.
+type Coordinator interface {
+	Join(req *kmsg.JoinGroupRequest, from Sender, answer func(*kmsg.JoinGroupResponse))
+	Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGroupResponse))
+	Heartbeat(req *kmsg.HeartbeatRequest) int16
+	Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse))
+
+	// ConsumerHeartbeat serves the consumer protocol. If the member's pattern is matched, visible
+	// returns those of the topics that it may see, or an error code for the answer.
+	ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from Sender, visible func(topics []string) ([]string, int16),
+		answer func(*kmsg.ConsumerGroupHeartbeatResponse))
+
+	List() []kmsg.ListGroupsResponseGroup
+	Describe(group string) (d kmsg.DescribeGroupsResponseGroup, known bool)
+	DescribeEpochs(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)
+	Delete(group string, done func(code int16))
+
+	MayFetch(group, member string, epoch int32) int16
+	// Commit answers with a code for the whole, or with one for each offset.
+	Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []OffsetToCommit, done func(code int16, each []int16))
+	// DeleteOffsets leaves out the topics that members subscribe to, and names them.
+	DeleteOffsets(group string, topics []TopicOffsets, done func(code int16, subscribed map[string]bool))
+}
+
+// Sender identifies the client of a request.
+type Sender struct {
+	ID   string
+	Host string
+}
+
+// OffsetToCommit is one partition's part of a commit.
+type OffsetToCommit struct {
+	Partition TopicPartition
+	Offset    int64
+	Metadata  string
+}
+
+// TopicOffsets names partitions of one topic.
+type TopicOffsets struct {
+	Topic      string
+	Partitions []TopicPartition
+}
