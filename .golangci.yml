@@ -154,8 +154,8 @@ linters:
             - {pkg: lockstep/internal/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
         survey:
           list-mode: lax
-          files: ["${base-path}/internal/survey/**"]
-          allow: [lockstep/internal/survey, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
+          files: ["${base-path}/internal/foreigntopics/**"]
+          allow: [lockstep/internal/foreigntopics, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "survey reads the broker, and asks the applier through an interface of its own"}
         partlog:
@@ -166,7 +166,7 @@ linters:
             - {pkg: lockstep/, desc: "partlog is a leaf: it describes a log and knows nobody who writes or reads it"}
         access:
           list-mode: lax
-          files: ["${base-path}/internal/access/**"]
+          files: ["${base-path}/internal/aclsync/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "access reads the catalog through an interface of its own"}
             - {pkg: github.com/IBM/sarama, desc: "access reaches the broker through an interface of its own"}
@@ -174,9 +174,9 @@ linters:
         # The four parts of a node in its cluster. Their tests connect all of them.
         view:
           list-mode: lax
-          files: ["${base-path}/internal/view/**", "!$test"]
+          files: ["${base-path}/internal/monitor/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/cluster, desc: "view knows the other nodes, and none of its users"}
+            - {pkg: lockstep/internal/requests, desc: "view knows the other nodes, and none of its users"}
             - {pkg: lockstep/internal/controller, desc: "view reports changes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "view knows the other nodes, and none of its users"}
             - {pkg: github.com/IBM/sarama, desc: "view is handed reports on the broker"}
@@ -184,20 +184,20 @@ linters:
           list-mode: lax
           files: ["${base-path}/internal/controller/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/cluster, desc: "controller proposes through an interface of its own"}
+            - {pkg: lockstep/internal/requests, desc: "controller proposes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "adopted topics are topics like any other"}
             - {pkg: github.com/IBM/sarama, desc: "controller reaches the broker through the applier"}
         adopt:
           list-mode: lax
           files: ["${base-path}/internal/adopt/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/cluster, desc: "adopt proposes through an interface of its own"}
+            - {pkg: lockstep/internal/requests, desc: "adopt proposes through an interface of its own"}
             - {pkg: lockstep/internal/controller, desc: "the controller opens adopted topics by itself"}
             - {pkg: github.com/IBM/sarama, desc: "adopt reaches the broker through interfaces of its own"}
         cluster:
           list-mode: lax
-          files: ["${base-path}/internal/cluster/**", "!$test"]
-          allow: [lockstep/internal/cluster]
+          files: ["${base-path}/internal/requests/**", "!$test"]
+          allow: [lockstep/internal/requests]
           deny:
             - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
             - {pkg: lockstep/internal/adopt, desc: "cluster asks about topics through an interface of its own"}
@@ -239,14 +239,14 @@ linters:
         doctor:
           list-mode: lax
           files: ["${base-path}/internal/ops/doctor/**"]
-          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/view, lockstep/internal/topicdefaults, lockstep/internal/testaddr,
-            lockstep/internal/access, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
+          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/monitor, lockstep/internal/topicdefaults, lockstep/internal/testkit/testaddr,
+            lockstep/internal/aclsync, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "doctor shares types with other rooms; cmd/lockstep gives it what to look at"}
         drill:
           list-mode: lax
-          files: ["${base-path}/internal/drill/**"]
-          allow: [lockstep/internal/drill]
+          files: ["${base-path}/internal/demo/drill/**"]
+          allow: [lockstep/internal/demo/drill]
           deny:
             - {pkg: lockstep/, desc: "drill is a client like any other: it takes no room's word"}
         admin:
@@ -258,22 +258,22 @@ linters:
         # Its tests may speak to it with the room that will.
         embedded:
           list-mode: lax
-          files: ["${base-path}/internal/embedded/**", "!$test"]
-          allow: [lockstep/internal/embedded, lockstep/internal/child, lockstep/internal/weakbroker]
+          files: ["${base-path}/internal/demo/embedded/**", "!$test"]
+          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker]
           deny:
             - {pkg: lockstep/, desc: "the embedded broker stands for a foreign process"}
             - {pkg: github.com/hashicorp/raft, desc: "the embedded broker stands for a foreign process"}
         weakbroker:
           list-mode: lax
-          files: ["${base-path}/internal/weakbroker/**"]
-          allow: [lockstep/internal/weakbroker, lockstep/kafkawire]
+          files: ["${base-path}/internal/demo/weakbroker/**"]
+          allow: [lockstep/internal/demo/weakbroker, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
         # groupsides_test.go also asks the coordinator without a node around it.
         e2e:
           list-mode: lax
           files: ["${base-path}/e2e/**", "!${base-path}/e2e/groupsides_test.go"]
-          allow: [lockstep/e2e, lockstep/internal/testcert]
+          allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
             - {pkg: github.com/hashicorp/raft, desc: "e2e tests the binary from outside"}
@@ -281,16 +281,16 @@ linters:
         # the demo and fast tests.
         kfake:
           list-mode: lax
-          files: ["!${base-path}/internal/embedded/**", "!$test"]
+          files: ["!${base-path}/internal/demo/embedded/**", "!$test"]
           deny:
-            - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/embedded and tests run the fake broker"}
+            - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/demo/embedded and tests run the fake broker"}
         testaddr:
           list-mode: lax
-          files: ["!${base-path}/internal/testaddr/**", "!${base-path}/internal/clustertest/**", "!$test"]
+          files: ["!${base-path}/internal/testkit/testaddr/**", "!${base-path}/internal/testkit/clustertest/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/testcert, desc: "testcert is for tests"}
-            - {pkg: lockstep/internal/testaddr, desc: "testaddr is for tests"}
-            - {pkg: lockstep/internal/clustertest, desc: "clustertest is for tests"}
+            - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
+            - {pkg: lockstep/internal/testkit/testaddr, desc: "testaddr is for tests"}
+            - {pkg: lockstep/internal/testkit/clustertest, desc: "clustertest is for tests"}
     errcheck:
       # What must be durable is synced first, and the error of Sync is checked;
       # closing afterwards, or after reading, has nothing left to report. A

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 )
 
 // TestClientCertificates: the broker knows the node and clients by certificates

@@ -19,7 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 )
 
 // TestMetrics provokes what there is to see. A Prometheus server that scrapes

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 )
 
 // TestNewCA takes the steps of docs/security.md for raft.tls. Halfway through

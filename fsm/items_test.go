@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/samples"
+	"lockstep/internal/testkit/samples"
 	"lockstep/kafkawire"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/mutant"
+	"lockstep/internal/testkit/mutant"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/monitor"
 	"lockstep/internal/ops/doctor"
-	"lockstep/internal/view"
 )
 
 // profileCheck passes the result of brokerProfile to the doctor.
@@ -60,7 +60,7 @@ func runningProfile(ctx context.Context, cfg configs.Admin) *broker.Profile {
 }
 
 // printProfiles writes a line for each difference between a broker and Kafka.
-func printProfiles(w io.Writer, st *view.Status) {
+func printProfiles(w io.Writer, st *monitor.Status) {
 	for _, n := range st.Nodes {
 		p := n.Broker.Profile
 		if p == nil {

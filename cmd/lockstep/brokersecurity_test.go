@@ -14,7 +14,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/node"
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 	"lockstep/internal/watch"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 )
 
 // fakeDocker keeps one topic, and has the test open and close the nodes' ports.

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/demo"
-	"lockstep/internal/drill"
+	"lockstep/internal/demo/drill"
 )
 
 func demoCommand() *cobra.Command {

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/demo"
+	"lockstep/internal/monitor"
 	"lockstep/internal/ops/verify"
-	"lockstep/internal/view"
 )
 
 // buildLockstep builds the program once for a test.
@@ -330,7 +330,7 @@ func (d *runningDemo) statusSays(healthy bool) {
 	d.t.Helper()
 	want := map[bool]int{true: 0, false: 1}[healthy]
 	out, code := d.run("status", "-o", "json")
-	var st view.Status
+	var st monitor.Status
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {
 		d.t.Errorf("status -o json: exit %d, %v", code, err)
 	}

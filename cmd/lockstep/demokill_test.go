@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lockstep/internal/demo"
-	"lockstep/internal/drill"
+	"lockstep/internal/demo/drill"
 )
 
 // killLeaderArgs are kill-leader's for this demo.

@@ -14,9 +14,9 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/doctor"
-	"lockstep/internal/survey"
 )
 
 // topicLister finds topics that the brokers held before Lockstep. It asks the node, or
@@ -80,20 +80,20 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 	case !errors.Is(err, syscall.ECONNREFUSED):
 		return nil, err
 	}
-	mine, err := survey.AllTopics(ctx, l.own)
+	mine, err := foreigntopics.AllTopics(ctx, l.own)
 	if err != nil {
 		return nil, err
 	}
 	if !l.fresh {
 		return &doctor.Topics{Unsure: len(mine)}, nil
 	}
-	held := map[int32][]survey.ForeignTopic{l.self: mine}
+	held := map[int32][]foreigntopics.ForeignTopic{l.self: mine}
 	silent := make(map[int32]string)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for id, b := range l.others {
 		wg.Go(func() {
-			topics, err := survey.AllTopics(ctx, b)
+			topics, err := foreigntopics.AllTopics(ctx, b)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

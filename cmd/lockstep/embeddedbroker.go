@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
-	"lockstep/internal/embedded"
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/embedded"
+	"lockstep/internal/demo/weakbroker"
 )
 
 // embeddedBrokerCommand runs the demo's brokers as child processes.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 )
 
 func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }

@@ -18,12 +18,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
-	"lockstep/internal/embedded"
+	"lockstep/internal/demo/embedded"
+	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/ops/verify"
-	"lockstep/internal/testaddr"
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/testkit/testaddr"
 	"lockstep/proxy"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/certwatch"
-	"lockstep/internal/cluster"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/requests"
 	"lockstep/proxy/server"
 )
 
@@ -38,7 +38,7 @@ func registered(t *testing.T) map[string]bool {
 		t.Fatal(err)
 	}
 	descs := make(chan *prometheus.Desc, 100)
-	for _, c := range append(cluster.New(cluster.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log)) {
+	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log)) {
 		c.Describe(descs)
 	}
 	close(descs)

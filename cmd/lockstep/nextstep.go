@@ -9,7 +9,7 @@ import (
 	"os"
 	"syscall"
 
-	"lockstep/internal/drill"
+	"lockstep/internal/demo/drill"
 	"lockstep/internal/ops/verify"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/view"
 )
 
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
@@ -154,7 +154,7 @@ func showStatus(ctx context.Context, client *admin.Client, f *adminFlags, w io.W
 }
 
 // anyStatus asks the nodes one after the other until one answers.
-func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (view.Status, []byte, error) {
+func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (monitor.Status, []byte, error) {
 	var errs []error
 	for _, addr := range addrs {
 		st, raw, err := client.Status(ctx, addr)
@@ -163,11 +163,11 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (view.
 		}
 		errs = append(errs, err)
 	}
-	return view.Status{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
+	return monitor.Status{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
 }
 
 // printStatus writes the tables for people.
-func printStatus(w io.Writer, st *view.Status) error {
+func printStatus(w io.Writer, st *monitor.Status) error {
 	fmt.Fprintln(w, headline(st))
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  ! %s\n", p)
@@ -204,7 +204,7 @@ func printStatus(w io.Writer, st *view.Status) error {
 }
 
 // behind returns how far a broker is behind, in time and bytes.
-func behind(m *view.MemberStatus) string {
+func behind(m *monitor.MemberStatus) string {
 	if m.LagSeconds == 0 && m.LagBytes == 0 {
 		return "-"
 	}
@@ -212,7 +212,7 @@ func behind(m *view.MemberStatus) string {
 }
 
 // printRecovery prints the size of each node's log and the progress of its copies.
-func printRecovery(w io.Writer, st *view.Status) error {
+func printRecovery(w io.Writer, st *monitor.Status) error {
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tRAFT LOG\tUNFLUSHED/LIMIT\tDISK\tCOPYING\tVERIFIED")
 	for _, n := range st.Nodes {
@@ -230,7 +230,7 @@ func printRecovery(w io.Writer, st *view.Status) error {
 func mib(n int64) string { return fmt.Sprintf("%.0fMiB", float64(n)/(1<<20)) }
 
 // copyText returns the progress of copying: percent, rate and time left.
-func copyText(c *view.CopyReport) string {
+func copyText(c *monitor.CopyReport) string {
 	if c == nil {
 		return "-"
 	}
@@ -241,7 +241,7 @@ func copyText(c *view.CopyReport) string {
 	return fmt.Sprintf("%.0f%% of %d partitions, %.1fMiB/s, %s", c.Percent, c.Partitions, c.BytesPerSecond/(1<<20), left)
 }
 
-func headline(st *view.Status) string {
+func headline(st *monitor.Status) string {
 	health := "healthy"
 	if !st.Healthy {
 		health = "NOT HEALTHY"
@@ -255,7 +255,7 @@ func headline(st *view.Status) string {
 }
 
 // tolerance returns how many more nodes may fail before writes to a group stop.
-func tolerance(st *view.Status) string {
+func tolerance(st *monitor.Status) string {
 	t := st.Tolerance()
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
 	switch {
@@ -269,9 +269,9 @@ func tolerance(st *view.Status) string {
 	return fmt.Sprintf("%s, tolerates %d failures", of, t.Spare)
 }
 
-func listeners(n *view.NodeStatus) string { return strings.Join(admin.KafkaAddresses(n), ",") }
+func listeners(n *monitor.NodeStatus) string { return strings.Join(admin.KafkaAddresses(n), ",") }
 
-func brokerText(b view.BrokerStatus) string {
+func brokerText(b monitor.BrokerStatus) string {
 	text := b.State
 	if b.Kind != "" {
 		text += " (" + b.Kind + ")"
@@ -282,7 +282,7 @@ func brokerText(b view.BrokerStatus) string {
 	return text
 }
 
-func nodeState(n *view.NodeStatus) string {
+func nodeState(n *monitor.NodeStatus) string {
 	if n.Alive {
 		return "alive"
 	}

@@ -13,29 +13,29 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
 )
 
-func sampleStatus() view.Status {
-	return view.Status{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4,
-		Nodes: []view.NodeStatus{
-			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: view.BrokerStatus{State: "up", Kind: "kafka"}},
-			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: view.BrokerStatus{State: "up"}},
-			{ID: 3, Alive: true, Raft: "c:7400", Broker: view.BrokerStatus{State: "up"}, Recovery: &view.RecoveryReport{
-				Log:   view.LogReport{Bytes: 700 << 20, Held: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
-				Copy:  &view.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
+func sampleStatus() monitor.Status {
+	return monitor.Status{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4,
+		Nodes: []monitor.NodeStatus{
+			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: monitor.BrokerStatus{State: "up", Kind: "kafka"}},
+			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: monitor.BrokerStatus{State: "up"}},
+			{ID: 3, Alive: true, Raft: "c:7400", Broker: monitor.BrokerStatus{State: "up"}, Recovery: &monitor.RecoveryReport{
+				Log:   monitor.LogReport{Bytes: 700 << 20, Held: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
+				Copy:  &monitor.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
 				Scrub: repair.ScrubStatus{Partitions: 9, Verified: 4}}},
 		},
-		Groups: []view.GroupStatus{
-			{Group: 0, Leader: 1, Term: 7, Members: []view.MemberStatus{
-				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: view.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
+		Groups: []monitor.GroupStatus{
+			{Group: 0, Leader: 1, Term: 7, Members: []monitor.MemberStatus{
+				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: monitor.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
 			{Group: 1, Term: 3},
 		}}
 }
 
 // serveStatus answers like a node's admin port.
-func serveStatus(t *testing.T, st *view.Status) (addr string) {
+func serveStatus(t *testing.T, st *monitor.Status) (addr string) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/status" {
@@ -109,7 +109,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 		}
 	}
 	out, code, _ = runCommand(statusCommand(), "--admin", "127.0.0.1:1,"+addr, "-o", "json")
-	var back view.Status
+	var back monitor.Status
 	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems[0] != st.Problems[0] {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
 	}

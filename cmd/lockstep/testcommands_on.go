@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/failpoint"
-	"lockstep/internal/mutant"
+	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 )
 
 // testCommands return the failpoints and mutants of this build to a test.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/survey"
-	"lockstep/internal/view"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
 )
 
 // Brokers may hold topics from before Lockstep. Each node can list those of its own broker. An
@@ -49,7 +49,7 @@ type ForeignCopy struct {
 	Offsets    int64 `json:"offsets"` // between log starts and log ends, of all partitions
 	End        int64 `json:"end"`     // sum of the log end offsets of all partitions
 
-	topic survey.ForeignTopic
+	topic foreigntopics.ForeignTopic
 }
 
 // ForeignTopic is a topic that brokers hold and that is not Lockstep's.
@@ -76,7 +76,7 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 	held, silent := c.brokers.held(ctx, "")
 	out := &ForeignReport{Topics: CompareForeign(held), Silent: silent}
 	for i := range out.Topics {
-		if f := &out.Topics[i]; view.TopicNamed(c.node, f.Name) != nil {
+		if f := &out.Topics[i]; monitor.TopicNamed(c.node, f.Name) != nil {
 			f.State = CopyAside
 		}
 	}
@@ -85,7 +85,7 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 
 // CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The
 // key of held is the node.
-func CompareForeign(held map[int32][]survey.ForeignTopic) []ForeignTopic {
+func CompareForeign(held map[int32][]foreigntopics.ForeignTopic) []ForeignTopic {
 	copies := make(map[string][]ForeignCopy)
 	for _, id := range slices.Sorted(maps.Keys(held)) {
 		for _, t := range held[id] {
@@ -99,7 +99,7 @@ func CompareForeign(held map[int32][]survey.ForeignTopic) []ForeignTopic {
 	return out
 }
 
-func copyOf(node int32, t survey.ForeignTopic) ForeignCopy {
+func copyOf(node int32, t foreigntopics.ForeignTopic) ForeignCopy {
 	out := ForeignCopy{Node: node, Partitions: len(t.Partitions), topic: t}
 	for _, p := range t.Partitions {
 		out.Offsets += p.End - p.Start

@@ -12,9 +12,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/survey"
-	"lockstep/internal/view"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -40,7 +40,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 		t.Errorf("the result is %+v", got)
 	}
 	for _, m := range r.Members {
-		r.Sees(m, "the topic led", func(s *view.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
+		r.Sees(m, "the topic led", func(s *monitor.Published) bool { return clustertest.Leads(s, "old", 0) > 0 })
 		r.Holds(m, 0, "its state", func(g *fsm.Group) bool {
 			top := g.Catalog.TopicByName("old")
 			return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.Adopted.Holders[0] == "old-77" &&
@@ -107,7 +107,7 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	held[1].Put("old", 5, 1)
 	held[2].Put("old", 6, 2)
-	held[2].Edit("old", func(f *survey.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
+	held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = strings.Repeat("00", 16) })
 	_, err := r.Members[1].Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 1, Discard: []int32{2}})
 	if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2") {
 		t.Errorf("got %v, want that node 2 must be upgraded", err)
@@ -117,7 +117,7 @@ func TestCopyOfAnOlderBuildWithoutIDsIsNotDiscarded(t *testing.T) {
 func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	held[2].Put("old", 5, 1)
-	held[2].Edit("old", func(f *survey.ForeignTopic) { f.CopyID = survey.CopyID(2, [16]byte{}, []int64{5}) })
+	held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = foreigntopics.CopyID(2, [16]byte{}, []int64{5}) })
 	raw, err := r.Members[1].Node.Call(r.Ctx(), 2, transport.MethodSurveyTopic, []byte(`{"name":"old","topic":1}`))
 	if err != nil || !strings.Contains(string(raw), `"problem"`) {
 		t.Errorf("an older build is answered %s, %v", raw, err)
@@ -131,7 +131,7 @@ func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
 func TestDeletedTopicIsAdoptedByNameOnly(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	held[2].Put("old", 5, 1)
-	held[2].Edit("old", func(f *survey.ForeignTopic) { f.Deleted = true })
+	held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.Deleted = true })
 	c := r.Members[1].Cluster
 	if f, err := c.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
 		t.Errorf("listed: %+v, %v", f, err)
@@ -186,7 +186,7 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 	held[2].Put("earlier", 5, 99)
 	r := clustertest.Running(t, func(c *clustertest.Config) { c.Foreign, c.AdoptEvery = held[c.Self], 50*time.Millisecond })
 	m := r.Members[3]
-	problem := func(s view.Status) string {
+	problem := func(s monitor.Status) string {
 		for _, p := range s.Problems {
 			if strings.Contains(p, "an earlier lockstep cluster") {
 				return p
@@ -194,13 +194,13 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 		}
 		return ""
 	}
-	r.Reports(m, "the earlier cluster's topic", func(s view.Status) bool {
+	r.Reports(m, "the earlier cluster's topic", func(s monitor.Status) bool {
 		return !s.Healthy && strings.Contains(problem(s), "the broker of node 2 holds 1 topics") && strings.Contains(problem(s), "(earlier)")
 	})
 	if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "earlier"}); err != nil {
 		t.Fatal(err)
 	}
-	r.Reports(m, "that it was adopted", func(s view.Status) bool { return problem(s) == "" })
+	r.Reports(m, "that it was adopted", func(s monitor.Status) bool { return problem(s) == "" })
 }
 
 func TestAutoAdoptTakesWhatNeedsNoChoice(t *testing.T) {
@@ -215,7 +215,7 @@ func TestAutoAdoptTakesWhatNeedsNoChoice(t *testing.T) {
 	held[1].Put("two", 5, 1)
 	held[2].Put("two", 7, 2)
 	m := r.Members[2]
-	r.Sees(m, "the topic without a choice", func(s *view.Published) bool { return clustertest.Leads(s, "one", 0) > 0 })
+	r.Sees(m, "the topic without a choice", func(s *monitor.Published) bool { return clustertest.Leads(s, "one", 0) > 0 })
 	// By now the other topics were looked at as often.
 	if s := m.Cluster.View(); s.Topics["two"] != nil || s.Topics["busy"] != nil {
 		t.Error("a topic in conflict, or one that is written to, was adopted")
@@ -228,7 +228,7 @@ type growingBroker struct {
 	end atomic.Int64
 }
 
-func (b *growingBroker) Foreign(ctx context.Context) ([]survey.ForeignTopic, error) {
+func (b *growingBroker) Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error) {
 	b.Put("busy", b.end.Add(1), 1)
 	return b.ForeignBroker.Foreign(ctx)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 	"lockstep/transport"
 )
 
@@ -23,7 +23,7 @@ type Config struct {
 	// AutoAdopt adopts topics that need no decision without an order (topics.adopt: auto).
 	AutoAdopt bool
 	// Broker reports on the local broker. Any goroutine.
-	Broker func() view.BrokerReport
+	Broker func() monitor.BrokerReport
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets OffsetBroker
 
@@ -32,9 +32,9 @@ type Config struct {
 	AdoptEvery time.Duration // 0: 5 s; shorter in tests
 }
 
-// View is what this node knows about the others (view.Monitor).
+// View is what this node knows about the others (monitor.Monitor).
 type View interface {
-	Announcements() map[int32]*view.Announcement
+	Announcements() map[int32]*monitor.Announcement
 	AwaitFeatureLevel(ctx context.Context, level int) bool
 	SetFormerTopics(names []string)
 }

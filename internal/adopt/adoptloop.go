@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 const (
@@ -55,7 +55,7 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	var names, former []string
 	for i := range topics {
 		t := &topics[i]
-		if t.Empty() || view.TopicNamed(c.node, t.Name) != nil {
+		if t.Empty() || monitor.TopicNamed(c.node, t.Name) != nil {
 			continue
 		}
 		names = append(names, t.Name)

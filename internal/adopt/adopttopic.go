@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -47,7 +47,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	held, silent := c.brokers.held(ask, o.Topic)
 	cancel()
-	p := &adoptPlan{order: o, copies: make(map[int32]survey.ForeignTopic), silent: silent}
+	p := &adoptPlan{order: o, copies: make(map[int32]foreigntopics.ForeignTopic), silent: silent}
 	for id, ts := range held {
 		if len(ts) > 0 && !ts[0].Empty() {
 			p.copies[id] = ts[0]
@@ -83,12 +83,12 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
 type adoptPlan struct {
 	order  AdoptOrder
-	copies map[int32]survey.ForeignTopic // by node, only copies with records
+	copies map[int32]foreigntopics.ForeignTopic // by node, only copies with records
 	silent map[int32]string
 
 	source  int32
-	survey  *survey.Content           // of the source
-	same    map[int32]*survey.Content // by node, only copies with the source's records; the source is one of them
+	survey  *foreigntopics.Content           // of the source
+	same    map[int32]*foreigntopics.Content // by node, only copies with the source's records; the source is one of them
 	discard []string
 	result  AdoptResult
 }
@@ -132,7 +132,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 			nodes = append(nodes, id)
 		}
 	}
-	contents, errs := askEach(nodes, func(id int32) (*survey.Content, error) {
+	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
 		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true})
 	})
 	p.survey = contents[p.source]
@@ -142,12 +142,12 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 	case p.survey.Problem != "":
 		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(p.survey.Problem, "it "))
 	}
-	p.same = make(map[int32]*survey.Content)
+	p.same = make(map[int32]*foreigntopics.Content)
 	for _, id := range nodes {
 		switch content, err := contents[id], errs[id]; {
 		case err != nil:
 			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, err)
-		case content.Problem == "" && survey.SameLog(content.Partitions, p.survey.Partitions):
+		case content.Problem == "" && foreigntopics.SameLog(content.Partitions, p.survey.Partitions):
 			p.same[id] = content
 		}
 	}
@@ -156,7 +156,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 
 // checkTopicKnown refuses a topic whose settings or records an older build in the cluster would
 // not understand.
-func (c *Adopter) checkTopicKnown(ctx context.Context, s *survey.Content, config map[string]string) error {
+func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
 	if s.Stamped && !c.view.AwaitFeatureLevel(ctx, 1) {
 		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}

@@ -11,21 +11,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/survey"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
 
-// ForeignTopics reads the topics on the local broker that are not Lockstep's (survey.Surveyor).
+// ForeignTopics reads the topics on the local broker that are not Lockstep's (foreigntopics.Surveyor).
 // Any goroutine.
 type ForeignTopics interface {
-	Foreign(ctx context.Context) ([]survey.ForeignTopic, error)
+	Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error)
 	// Former says whether an earlier cluster was the last to write to the topic.
-	Former(ctx context.Context, t *survey.ForeignTopic) (bool, error)
-	Named(ctx context.Context, name string) (*survey.ForeignTopic, error)
-	Survey(ctx context.Context, name string, topic uint64) (*survey.Content, error)
-	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*survey.Obstacle, error)
+	Former(ctx context.Context, t *foreigntopics.ForeignTopic) (bool, error)
+	Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
+	Survey(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
+	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*foreigntopics.Obstacle, error)
 }
 
 // BrokerTopics asks all nodes about the topics on their brokers.
@@ -54,9 +54,9 @@ type surveyQuery struct {
 }
 
 // handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them.
-func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*survey.Content, error) {
+func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*foreigntopics.Content, error) {
 	content, err := c.foreign.Survey(ctx, q.Name, q.Topic)
-	if err == nil && !q.CopyIDs && survey.NamesNode(content.CopyID) {
+	if err == nil && !q.CopyIDs && foreigntopics.NamesNode(content.CopyID) {
 		content.Problem = "has no topic id: run the command against an upgraded node"
 	}
 	return content, err
@@ -64,23 +64,23 @@ func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*survey
 
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given
 // name.
-func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]survey.ForeignTopic, error) {
+func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
 		return c.foreign.Foreign(ctx)
 	}
 	t, err := c.foreign.Named(ctx, q.Name)
 	switch {
 	case errors.Is(err, broker.ErrNoTopic), err == nil && t == nil:
-		return []survey.ForeignTopic{}, nil
+		return []foreigntopics.ForeignTopic{}, nil
 	case err != nil:
 		return nil, err
 	}
-	return []survey.ForeignTopic{*t}, nil
+	return []foreigntopics.ForeignTopic{*t}, nil
 }
 
 // held asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
-func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32][]survey.ForeignTopic, silent map[int32]string) {
+func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
 	return askBrokers(ctx, c, transport.MethodForeignTopics, surveyQuery{Name: name}, c.localForeignTopics)
 }
 
@@ -106,11 +106,11 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 }
 
 // survey reads a topic completely on a node's broker.
-func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*survey.Content, error) {
+func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*foreigntopics.Content, error) {
 	if id == c.self {
 		return c.foreign.Survey(ctx, q.Name, q.Topic)
 	}
-	content, err := callJSON[survey.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
+	content, err := callJSON[foreigntopics.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
 	return &content, err
 }
 
@@ -121,7 +121,7 @@ type newTopic struct {
 	Config     map[string]string `json:"config,omitempty"`
 }
 
-func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*survey.Obstacle, error) {
+func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreigntopics.Obstacle, error) {
 	return c.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
 }
 

@@ -3,11 +3,11 @@ package adopt
 import (
 	"context"
 
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
 )
 
 // The tests that run whole nodes see this much of the inside.
 
-func (c *Adopter) CheckTopicKnown(ctx context.Context, s *survey.Content, config map[string]string) error {
+func (c *Adopter) CheckTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
 	return c.checkTopicKnown(ctx, s, config)
 }

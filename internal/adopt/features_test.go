@@ -6,8 +6,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // Records with their broker's time can be adopted when every node's build can copy them.
@@ -22,7 +22,7 @@ func TestStampedRecordsWaitForEveryBuild(t *testing.T) {
 	r.Start(1, 2, 3)
 	one := r.Members[1]
 	r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
-	stamped := &survey.Content{Stamped: true}
+	stamped := &foreigntopics.Content{Stamped: true}
 	if err := one.Cluster.CheckTopicKnown(r.Ctx(), stamped, nil); !errors.Is(err, adopt.ErrNotAdoptable) {
 		t.Errorf("beside an older build: %v", err)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestCreateTopicAsksTheBrokers(t *testing.T) {
 	t.Parallel()
 	r, held := clustertest.ForeignRig(t)
-	held[2].Refuse("orders_eu", &survey.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
+	held[2].Refuse("orders_eu", &foreigntopics.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
 	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders_eu", Partitions: 3})
 	var ke *proxy.KafkaError
 	if !errors.As(err, &ke) || ke.Code != kerr.InvalidTopicException.Code || !strings.Contains(ke.Message, `node 2 holds a topic "orders.eu"`) {
@@ -35,7 +35,7 @@ func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	lead := r.LeaderOf(1)
 	r.RefusePartitions(0, 1, 2)
-	held[lead.ID].RefuseLater("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
 	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 	var ke *proxy.KafkaError
 	if !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
@@ -50,7 +50,7 @@ func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 	r, held := clustertest.ForeignRig(t)
 	lead := r.LeaderOf(1)
 	r.RefusePartitions(1)
-	held[lead.ID].RefuseLater("late", &survey.Obstacle{Code: 44, Message: "no topics on Fridays"})
+	held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
 	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
 	if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
 		t.Errorf("the client is told %v", err)

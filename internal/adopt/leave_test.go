@@ -6,8 +6,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // Leave commits the offsets of all consumer groups to every broker. It reports consumer groups
@@ -44,7 +44,7 @@ func TestLeave(t *testing.T) {
 		}
 	})
 	r.Stop(3)
-	r.Sees(r.Members[1], "a node away", func(*view.Published) bool {
+	r.Sees(r.Members[1], "a node away", func(*monitor.Published) bool {
 		announced := r.Members[1].Cluster.Announcements()
 		return announced[3] == nil
 	})

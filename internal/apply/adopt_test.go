@@ -11,8 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/survey"
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/foreigntopics"
 	"lockstep/kafkawire"
 )
 
@@ -43,9 +43,9 @@ func (w *world) foreignRecords(name string, records int) {
 }
 
 // survey reads a foreign topic as topic 1.
-func (w *world) survey(name string) *survey.Content {
+func (w *world) survey(name string) *foreigntopics.Content {
 	w.t.Helper()
-	s, err := survey.New(1, w.applier, w.local).Survey(w.t.Context(), name, adoptedTP.Topic)
+	s, err := foreigntopics.New(1, w.applier, w.local).Survey(w.t.Context(), name, adoptedTP.Topic)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func bindUnchanged(t *testing.T, w *world) {
 	if s.Problem != "" || len(s.Partitions) != 1 || s.Partitions[0].End != 7 || s.Partitions[0].Last.Base != 6 {
 		t.Fatalf("the survey says %+v", s)
 	}
-	surveyor := survey.New(1, w.applier, w.local)
+	surveyor := foreigntopics.New(1, w.applier, w.local)
 	if f, err := surveyor.Foreign(t.Context()); err != nil || len(f) != 1 || f[0].Name != "old" || f[0].CopyID != s.CopyID || f[0].Empty() {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
@@ -119,7 +119,7 @@ func bindUnchanged(t *testing.T, w *world) {
 		}
 		w.restart()
 	}
-	if f, err := survey.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 0 {
+	if f, err := foreigntopics.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 0 {
 		t.Errorf("an adopted topic is still foreign: %+v, %v", f, err)
 	}
 	// The topic gets one more partition, without records.
@@ -160,7 +160,7 @@ func quarantineGrownHolder(t *testing.T, w *world) {
 	if n := len(w.local.brokerLog(t, "old", 0)); n != 4 {
 		t.Errorf("the broker holds %d batches, had 4", n)
 	}
-	if f, err := survey.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 1 {
+	if f, err := foreigntopics.New(1, w.applier, w.local).Foreign(t.Context()); err != nil || len(f) != 1 {
 		t.Errorf("foreign topics: %+v, %v", f, err)
 	}
 }

@@ -6,12 +6,12 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply/topics"
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
 )
 
 // ofNode is the id of a node's copy with one partition, on a broker without topic ids.
 func ofNode(node int32, end int64) []string {
-	return []string{survey.CopyID(node, [16]byte{}, []int64{end})}
+	return []string{foreigntopics.CopyID(node, [16]byte{}, []int64{end})}
 }
 
 // Without topic ids, a copy counts as a holder's or as given up only on the node that was asked.
@@ -93,9 +93,9 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	restore()
 	w.broker.start()
 	w.restart()
-	var f []survey.ForeignTopic
+	var f []foreigntopics.ForeignTopic
 	w.await("the broker lists its topics", func() bool {
-		f, _ = survey.New(1, w.applier, w.local).Foreign(t.Context())
+		f, _ = foreigntopics.New(1, w.applier, w.local).Foreign(t.Context())
 		return len(f) == 2
 	})
 	if !f[0].Deleted || f[1].Deleted {

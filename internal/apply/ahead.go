@@ -12,12 +12,12 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
-	"lockstep/internal/survey"
+	"lockstep/internal/foreigntopics"
 )
 
 // EndsBroker is the local broker, as Ahead needs it. Any goroutine may call its methods.
 type EndsBroker interface {
-	survey.Listed
+	foreigntopics.Listed
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 }
 
@@ -90,7 +90,7 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 // until it is adopted. So ask only about a data directory that is known to be a copy.
 func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, error) {
 	known := topicsKnownTo(groups)
-	all, err := survey.AllTopics(ctx, b)
+	all, err := foreigntopics.AllTopics(ctx, b)
 	if err != nil {
 		return "", err
 	}

@@ -7,9 +7,9 @@ import (
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
-	"lockstep/internal/mutant"
 	"lockstep/internal/repair"
+	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )

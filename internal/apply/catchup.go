@@ -7,8 +7,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/failpoint"
 	"lockstep/internal/repair"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )

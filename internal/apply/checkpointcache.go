@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"lockstep/fsm"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // checkpointCache keeps the newest checkpoint, so that many lanes that start over read it once.

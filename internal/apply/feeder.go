@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/failpoint"
 	"lockstep/internal/repair"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"lockstep/internal/failpoint"
-	"lockstep/internal/mutant"
+	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/samples"
+	"lockstep/internal/testkit/samples"
 )
 
 // Each kind reaches the broker, is recognized there after a restart, and passes the scrub.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
-	"lockstep/internal/mutant"
 	"lockstep/internal/repair"
+	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 )
 
 // maxInFlight is how many batches of one partition may be unanswered. The broker recognises a

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"lockstep/internal/apply/topics"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // A rebuild deletes a topic on this broker and creates it again, because a broker's log cannot

@@ -14,7 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/weakbroker"
 )
 
 // world is one node: logs, the state machines that Raft would apply to, a

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/weakbroker"
 	"lockstep/kafkawire"
 )
 

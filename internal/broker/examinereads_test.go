@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/weakbroker"
 )
 
 // isWaitTest and isSearchTest recognise the requests of the read tests.

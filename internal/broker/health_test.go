@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 )
 
 // awaitHealth waits for a state on the Changed channel.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/weakbroker"
+	"lockstep/internal/demo/weakbroker"
 )
 
 func TestLimitations(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // keptBuffer is the largest request buffer kept between requests.

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 )
 
 // A leader hands over when its broker is down, when its node stops, and when the group's
@@ -70,7 +70,7 @@ func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, wh
 func (c *balancer) noteHealthy(since map[int32]time.Time) {
 	announced := c.view.Announcements()
 	for _, id := range c.node.Peers() {
-		if !view.Healthy(announced[id]) {
+		if !monitor.Healthy(announced[id]) {
 			delete(since, id)
 		} else if _, ok := since[id]; !ok {
 			since[id] = time.Now()
@@ -92,9 +92,9 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if mine := announced[c.cfg.Self]; mine != nil && own.Up && mine.Groups[g.ID].Unsound > 0 {
 		return c.sounderFollower(g, &mine.Groups[g.ID], announced, healthySince)
 	}
-	if place := view.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
+	if place := monitor.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
 		to := c.bestFollower(g, announced)
-		if to != 0 && place.Includes(to) && view.CaughtUp(g, announced[to]) {
+		if to != 0 && place.Includes(to) && monitor.CaughtUp(g, announced[to]) {
 			return to, "node " + itoa(c.cfg.Self) + " gives the group up"
 		}
 		return 0, ""
@@ -110,7 +110,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return 0, ""
 	}
 	since, ok := healthySince[preferred]
-	if !ok || time.Since(since) < delay || !view.CaughtUp(g, announced[preferred]) || announced[preferred].Groups[g.ID].Unsound > 0 {
+	if !ok || time.Since(since) < delay || !monitor.CaughtUp(g, announced[preferred]) || announced[preferred].Groups[g.ID].Unsound > 0 {
 		return 0, ""
 	}
 	return preferred, "node " + itoa(preferred) + " is the group's home and is well"
@@ -118,7 +118,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 
 // leaving says whether this node is leaving the cluster.
 func (c *balancer) leaving() bool {
-	_, nodes := view.CatalogNodes(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
 	n := nodes[c.cfg.Self]
 	return n != nil && n.State == fsm.NodeLeaving
 }
@@ -126,7 +126,7 @@ func (c *balancer) leaving() bool {
 // preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
 // can.
 func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
-	ids := c.onlyPlaced(g.ID, view.Remaining(c.node, g.Voters()))
+	ids := c.onlyPlaced(g.ID, monitor.Remaining(c.node, g.Voters()))
 	if len(ids) == 0 {
 		return 0
 	}
@@ -137,12 +137,12 @@ func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
 // one, 0 if there is none. Leadership only goes to a node with strictly fewer unsound copies,
 // and back to the preferred leader only when that has none. So a group is not handed around
 // among nodes that each lack another partition.
-func (c *balancer) sounderFollower(g *raftnode.Group, mine *view.GroupReport, announced map[int32]*view.Announcement, healthySince map[int32]time.Time) (int32, string) {
+func (c *balancer) sounderFollower(g *raftnode.Group, mine *monitor.GroupReport, announced map[int32]*monitor.Announcement, healthySince map[int32]time.Time) (int32, string) {
 	to := c.bestFollower(g, announced)
-	if to == 0 || !view.CaughtUp(g, announced[to]) || announced[to].Groups[g.ID].Unsound >= mine.Unsound {
+	if to == 0 || !monitor.CaughtUp(g, announced[to]) || announced[to].Groups[g.ID].Unsound >= mine.Unsound {
 		return 0, ""
 	}
-	if since, ok := healthySince[to]; !ok || time.Since(since) < view.HealthyFor {
+	if since, ok := healthySince[to]; !ok || time.Since(since) < monitor.HealthyFor {
 		return 0, ""
 	}
 	why := "node " + itoa(c.cfg.Self) + " has no sound copy of " + itoa(int32(mine.Unsound)) + " partitions of it"
@@ -154,12 +154,12 @@ func (c *balancer) sounderFollower(g *raftnode.Group, mine *view.GroupReport, an
 
 // bestFollower returns the healthy follower with the fewest unsound copies; among equals, the
 // one whose broker has the most entries.
-func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*view.Announcement) int32 {
+func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
 	var best int32
-	var its *view.GroupReport
-	for _, id := range c.onlyPlaced(g.ID, view.Without(view.Remaining(c.node, g.Voters()), c.cfg.Self)) {
+	var its *monitor.GroupReport
+	for _, id := range c.onlyPlaced(g.ID, monitor.Without(monitor.Remaining(c.node, g.Voters()), c.cfg.Self)) {
 		a := announced[id]
-		if !view.Healthy(a) || a.Groups[g.ID].Role != "follower" {
+		if !monitor.Healthy(a) || a.Groups[g.ID].Role != "follower" {
 			continue
 		}
 		rep := &a.Groups[g.ID]
@@ -193,7 +193,7 @@ func (c *balancer) HandOver(ctx context.Context) {
 // onlyPlaced drops the nodes from ids that are not to hold the group. If that would drop all,
 // it returns ids.
 func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
-	p := view.Placements(c.node)[group]
+	p := monitor.Placements(c.node)[group]
 	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })
 	if len(out) == 0 {
 		return ids

@@ -7,9 +7,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A leader whose broker is down hands over to a healthy node. The preferred leader gets the
@@ -20,20 +20,20 @@ func TestLeadershipFollowsTheBroker(t *testing.T) {
 	r.Create(r.Members[1], "t", 3)
 	sick := r.Members[2] // preferred leader of group 1
 	away := time.Now()
-	sick.Broker.Set(view.BrokerReport{Up: false, Since: away, Error: "connection refused"})
+	sick.Broker.Set(monitor.BrokerReport{Up: false, Since: away, Error: "connection refused"})
 	for _, m := range r.Members {
-		r.Sees(m, "another leader of group 1", func(s *view.Published) bool {
+		r.Sees(m, "another leader of group 1", func(s *monitor.Published) bool {
 			return s.Leaders[1] > 0 && s.Leaders[1] != 2 && s.Leaders[0] == 1 && s.Leaders[2] == 3
 		})
-		r.Reports(m, "the broker that is away", func(s view.Status) bool { return s.Nodes[1].Broker.State == "down" && !s.Healthy })
+		r.Reports(m, "the broker that is away", func(s monitor.Status) bool { return s.Nodes[1].Broker.State == "down" && !s.Healthy })
 	}
 	if took := time.Since(away); took < 100*time.Millisecond {
 		t.Errorf("handed over after %s: a broker may be away for unreachable_after", took)
 	}
 	back := time.Now()
-	sick.Broker.Set(view.BrokerReport{Up: true, Since: back})
+	sick.Broker.Set(monitor.BrokerReport{Up: true, Since: back})
 	for _, m := range r.Members {
-		r.Sees(m, "group 1 at home", func(s *view.Published) bool { return s.Leaders[1] == 2 })
+		r.Sees(m, "group 1 at home", func(s *monitor.Published) bool { return s.Leaders[1] == 2 })
 	}
 	if took := time.Since(back); took < time.Second {
 		t.Errorf("home again after %s: the delay is a second", took)
@@ -47,10 +47,10 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 	r.Create(r.Members[1], "t", 3)
 	long := time.Now().Add(-time.Hour)
 	for _, m := range r.Members {
-		m.Broker.Set(view.BrokerReport{Up: false, Since: long})
+		m.Broker.Set(monitor.BrokerReport{Up: false, Since: long})
 	}
 	for _, m := range r.Members {
-		r.Reports(m, "three dead brokers", func(s view.Status) bool {
+		r.Reports(m, "three dead brokers", func(s monitor.Status) bool {
 			for _, n := range s.Nodes {
 				if n.Broker.State != "down" {
 					return false
@@ -72,14 +72,14 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 	}
 }
 
-// announcements are the test's own, in place of a view.Monitor.
-type announcements map[int32]*view.Announcement
+// announcements are the test's own, in place of a monitor.Monitor.
+type announcements map[int32]*monitor.Announcement
 
-func (a announcements) Announcements() map[int32]*view.Announcement { return a }
-func (a announcements) Announce()                                   {}
-func (a announcements) AnnounceStop()                               {}
-func (a announcements) GroupOf(uint64, int32) *raftnode.Group       { return nil }
-func (a announcements) Away(*raftnode.Group) bool                   { return false }
+func (a announcements) Announcements() map[int32]*monitor.Announcement { return a }
+func (a announcements) Announce()                                      {}
+func (a announcements) AnnounceStop()                                  {}
+func (a announcements) GroupOf(uint64, int32) *raftnode.Group          { return nil }
+func (a announcements) Away(*raftnode.Group) bool                      { return false }
 
 // A leader hands over to the node that the announcements show as the better one, and to no other.
 func TestTransferTarget(t *testing.T) {
@@ -92,18 +92,18 @@ func TestTransferTarget(t *testing.T) {
 	c.Close()
 	said := make(announcements)
 	c.BalanceBy(said)
-	say := func(id int32, edit func(*view.Announcement, *view.GroupReport)) {
-		a := &view.Announcement{Node: id, Broker: view.BrokerReport{Up: true}}
+	say := func(id int32, edit func(*monitor.Announcement, *monitor.GroupReport)) {
+		a := &monitor.Announcement{Node: id, Broker: monitor.BrokerReport{Up: true}}
 		for i := range uint32(clustertest.Groups) {
-			a.Groups = append(a.Groups, view.GroupReport{Group: i, Role: "follower", BrokerIndex: g.Log().Applied().Get()})
+			a.Groups = append(a.Groups, monitor.GroupReport{Group: i, Role: "follower", BrokerIndex: g.Log().Applied().Get()})
 		}
 		if edit != nil {
 			edit(a, &a.Groups[0])
 		}
 		said[id] = a
 	}
-	lacking := func(n int) func(*view.Announcement, *view.GroupReport) {
-		return func(_ *view.Announcement, rep *view.GroupReport) {
+	lacking := func(n int) func(*monitor.Announcement, *monitor.GroupReport) {
+		return func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 			for i := range n {
 				rep.Unsound++
 				rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("t/%d: other bytes", i))
@@ -111,32 +111,32 @@ func TestTransferTarget(t *testing.T) {
 		}
 	}
 	quarantines := lacking(1)
-	copies := func(_ *view.Announcement, rep *view.GroupReport) { rep.Unsound++ }
-	attaches := func(_ *view.Announcement, rep *view.GroupReport) {
+	copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Unsound++ }
+	attaches := func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 		rep.Troubled = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateAttaching)}}
 	}
-	lags := func(_ *view.Announcement, rep *view.GroupReport) { rep.BrokerIndex = 0 }
+	lags := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.BrokerIndex = 0 }
 	long := time.Now().Add(-time.Hour)
 	l := &raftnode.Leadership{Term: 1, Since: long}
 	well := map[int32]time.Time{1: long, 2: long, 3: long}
-	down := view.BrokerReport{Up: false, Since: long}
-	up := view.BrokerReport{Up: true, Since: long}
+	down := monitor.BrokerReport{Up: false, Since: long}
+	up := monitor.BrokerReport{Up: true, Since: long}
 
 	for _, tc := range []struct {
 		name     string
-		own      view.BrokerReport
-		self     func(*view.Announcement, *view.GroupReport)
-		two      func(*view.Announcement, *view.GroupReport)
-		three    func(*view.Announcement, *view.GroupReport)
+		own      monitor.BrokerReport
+		self     func(*monitor.Announcement, *monitor.GroupReport)
+		two      func(*monitor.Announcement, *monitor.GroupReport)
+		three    func(*monitor.Announcement, *monitor.GroupReport)
 		want     int32
 		wellOnly map[int32]time.Time
 	}{
 		{"all is well at home", up, nil, nil, nil, 0, well},
-		{"own broker just gone", view.BrokerReport{Up: false, Since: time.Now().Add(time.Minute)}, nil, nil, nil, 0, well},
+		{"own broker just gone", monitor.BrokerReport{Up: false, Since: time.Now().Add(time.Minute)}, nil, nil, nil, 0, well},
 		{"own broker gone", down, nil, lags, nil, 3, well},
 		{"own broker gone, 3 quarantines", down, nil, lags, quarantines, 2, well},
-		{"own broker gone, others stop", down, nil, func(a *view.Announcement, _ *view.GroupReport) { a.Stopping = true },
-			func(a *view.Announcement, _ *view.GroupReport) { a.Problem = "wiped" }, 0, well},
+		{"own broker gone, others stop", down, nil, func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Stopping = true },
+			func(a *monitor.Announcement, _ *monitor.GroupReport) { a.Problem = "wiped" }, 0, well},
 		{"quarantine here", up, quarantines, nil, quarantines, 2, well},
 		{"quarantine everywhere", up, quarantines, quarantines, quarantines, 0, well},
 		{"quarantine here, others lag", up, quarantines, lags, lags, 0, well},
@@ -145,11 +145,11 @@ func TestTransferTarget(t *testing.T) {
 		{"one here, two there", up, quarantines, lacking(2), lacking(2), 0, well},
 		{"copying here", up, copies, nil, quarantines, 2, well},
 		{"attaching here", up, attaches, nil, nil, 0, well},
-		{"others are not in the group", down, nil, func(_ *view.Announcement, rep *view.GroupReport) { rep.Role = "none" },
-			func(_ *view.Announcement, rep *view.GroupReport) { rep.Role = "candidate" }, 0, well},
+		{"others are not in the group", down, nil, func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "none" },
+			func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "candidate" }, 0, well},
 	} {
 		// Otherwise a broker without any entry would count as caught up.
-		for g.Log().Applied().Get() <= view.FarBehind {
+		for g.Log().Applied().Get() <= monitor.FarBehind {
 			r.Submit(m.Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 		}
 		say(1, tc.self)
@@ -191,7 +191,7 @@ func TestTransferTarget(t *testing.T) {
 			t.Errorf("%s: to node %d, want %d", tc.name, to, tc.want)
 		}
 	}
-	say(2, func(a *view.Announcement, _ *view.GroupReport) { quarantines(a, &a.Groups[1]) })
+	say(2, func(a *monitor.Announcement, _ *monitor.GroupReport) { quarantines(a, &a.Groups[1]) })
 	if to, _ := c.TransferTarget(g, &raftnode.Leadership{Term: 1, Since: long}, well); to != 0 {
 		t.Errorf("home lacks a partition, and is given the group")
 	}
@@ -210,7 +210,7 @@ func TestHandOver(t *testing.T) {
 		}
 	}
 	for _, o := range []*clustertest.Member{r.Members[1], r.Members[2]} {
-		r.Sees(o, "leaders elsewhere", func(s *view.Published) bool {
+		r.Sees(o, "leaders elsewhere", func(s *monitor.Published) bool {
 			return s.Leaders[2] > 0 && s.Leaders[2] != 3 && !s.View.Nodes[2].Alive
 		})
 	}

@@ -13,9 +13,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
 	"lockstep/transport"
 )
 
@@ -32,16 +32,16 @@ type Config struct {
 	ReapAfter time.Duration
 
 	// Broker reports on the local broker. Any goroutine.
-	Broker           func() view.BrokerReport
+	Broker           func() monitor.BrokerReport
 	UnreachableAfter time.Duration // a leader whose broker is down for longer hands over
 	RebalanceDelay   time.Duration // a preferred leader that was healthy for so long gets its group back
 
 	Logger hclog.Logger
 }
 
-// View is what this node knows about the others (view.Monitor).
+// View is what this node knows about the others (monitor.Monitor).
 type View interface {
-	Announcements() map[int32]*view.Announcement
+	Announcements() map[int32]*monitor.Announcement
 	Announce()
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group

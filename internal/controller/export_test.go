@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 	"lockstep/transport"
 )
 
@@ -38,7 +38,7 @@ func (c *Controller) NextChange(group uint32) (name string, check func() error) 
 	return next.name, next.check
 }
 
-func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*view.Announcement) error {
+func (c *Controller) CheckCatalogLast(id int32, announced map[int32]*monitor.Announcement) error {
 	return c.checkCatalogLast(c.node.Catalog(), id, announced)
 }
 
@@ -65,7 +65,7 @@ func (c *Controller) NotePeerRefusal(r apply.Refusal) { c.refusals.notePeerRefus
 
 func (c *Controller) PeerRefusals() []apply.Refusal { return c.refusals.peerRefusals(nil) }
 
-func HeardBySome(announced map[int32]*view.Announcement) map[int32]bool {
+func HeardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	return heardBySome(announced)
 }
 

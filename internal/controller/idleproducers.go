@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 )
 
@@ -20,7 +20,7 @@ func (c *Controller) producerLoop(ctx context.Context) {
 
 // expireProducers drops the idle producers of the groups that this node leads.
 func (c *Controller) expireProducers(ctx context.Context) {
-	if view.FeatureLevel(c.node) < fsm.IdentityLevel {
+	if monitor.FeatureLevel(c.node) < fsm.IdentityLevel {
 		return
 	}
 	for _, g := range c.node.Groups() {

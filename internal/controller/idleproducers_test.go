@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/clustertest"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A leader proposes to drop idle producers where there are any, and never beside an older build,

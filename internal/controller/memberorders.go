@@ -12,7 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 	"lockstep/transport"
 )
 
@@ -27,7 +27,7 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
-	_, nodes := view.CatalogNodes(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
 	n := nodes[id]
 	switch leaving := n != nil && n.State == fsm.NodeLeaving; {
 	case leaving && address != "":
@@ -46,7 +46,7 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 
 // nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.
 func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.CatalogNode) int32 {
-	for _, other := range view.ListedNodes(c.node, nodes) {
+	for _, other := range monitor.ListedNodes(c.node, nodes) {
 		at := c.node.Address(other)
 		if n := nodes[other]; n != nil && n.Raft != "" {
 			at = n.Raft
@@ -105,12 +105,12 @@ func (c *Controller) refusedPartitions(id int32) []string {
 }
 
 func (c *Controller) checkLeave(id int32) error {
-	_, nodes := view.CatalogNodes(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
 	if n := nodes[id]; n == nil || n.State == fsm.NodeAwaited || n.State == fsm.NodeGone {
 		return nil // the catalog refuses the order with the right reason
 	}
 	announced := c.view.Announcements()
-	stay := view.Without(view.Remaining(c.node, c.node.Catalog().Voters()), id)
+	stay := monitor.Without(monitor.Remaining(c.node, c.node.Catalog().Voters()), id)
 	bad := unhealthy(stay, announced)
 	if group, ok := c.soundWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold group %d would not be sound: %w; mend that first", id, group, errors.Join(bad...))
@@ -122,9 +122,9 @@ func (c *Controller) checkLeave(id int32) error {
 }
 
 // unhealthy returns an error for each of the nodes that cannot take over anything.
-func unhealthy(ids []int32, announced map[int32]*view.Announcement) (bad []error) {
+func unhealthy(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
 	for _, id := range ids {
-		if why := view.UnhealthyReason(announced[id]); why != "" {
+		if why := monitor.UnhealthyReason(announced[id]); why != "" {
 			bad = append(bad, fmt.Errorf("node %d %s", id, why))
 		}
 	}
@@ -183,7 +183,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 	case to == 0:
 		return fmt.Errorf("no other node is fit to lead group %d", o.Group)
 	}
-	if why := view.UnhealthyReason(announced[to]); why != "" {
+	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
 	}
 	return c.handOver(ctx, g, to, "an operator asked for it")
@@ -200,11 +200,11 @@ func (c *Controller) handleTransfer(ctx context.Context, _ transport.Hello, payl
 
 // soundWithout returns false and a placed group if the removal of a node would leave that group
 // without a majority of sound copies.
-func (c *Controller) soundWithout(id int32, announced map[int32]*view.Announcement) (group uint32, ok bool) {
-	places := view.Placements(c.node)
+func (c *Controller) soundWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
+	places := monitor.Placements(c.node)
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
-		others := view.Without(p.Nodes, id)
+		others := monitor.Without(p.Nodes, id)
 		if p.Includes(id) && len(others) > 0 && 2*len(unhealthy(others, announced)) >= len(others) {
 			return group, false
 		}

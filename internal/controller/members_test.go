@@ -11,8 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A node that lost its disk is removed from every group and comes back as a new one. It becomes
@@ -39,7 +39,7 @@ func TestReplaceANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMember(r, r.Members[1], 3, "joining")
-	var got view.MemberReport
+	var got monitor.MemberReport
 	for deadline := time.Now().Add(clustertest.Wait); len(got.Votes) != 2 || len(got.Learns) != 1; got = awaitMember(r, r.Members[1], 3, "joining") {
 		if time.Now().After(deadline) {
 			t.Fatalf("it does not vote in the groups that it has, and only those: %+v", got)
@@ -49,10 +49,10 @@ func TestReplaceANode(t *testing.T) {
 		t.Errorf("it votes in a group that its broker is copying: %+v", got)
 	}
 	// Clients see a joining node only if it leads a group.
-	r.Sees(r.Members[1], "two nodes for clients", func(s *view.Published) bool { return len(s.View.Nodes) == 2 || slices.Contains(s.Leaders, 3) })
+	r.Sees(r.Members[1], "two nodes for clients", func(s *monitor.Published) bool { return len(s.View.Nodes) == 2 || slices.Contains(s.Leaders, 3) })
 	m.Applier.Edit(func() { delete(m.Applier.Trouble, 1) })
 	awaitMember(r, r.Members[1], 3, "member")
-	r.Sees(r.Members[1], "three nodes again", func(s *view.Published) bool { return len(s.View.Nodes) == 3 })
+	r.Sees(r.Members[1], "three nodes again", func(s *monitor.Published) bool { return len(s.View.Nodes) == 3 })
 	for _, n := range r.Members[1].Node.Catalog().Servers() {
 		if n.Node == 3 && (!n.Voter || !strings.HasPrefix(n.ID, "3.")) {
 			t.Errorf("in the catalog's group it is %+v", n)
@@ -92,7 +92,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 		waiting := func() bool {
 			next, check = leader.Cluster.NextChange(g)
 			a := leader.Cluster.Announcements()[3]
-			return next == "let node 3 vote" && view.Healthy(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
+			return next == "let node 3 vote" && monitor.Healthy(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
 		}
 		for deadline := time.Now().Add(clustertest.Wait); !waiting(); {
 			if time.Now().After(deadline) {
@@ -152,7 +152,7 @@ func TestRemoveANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMember(r, r.Members[2], 1, "gone")
-	r.Sees(r.Members[2], "two nodes, leading all", func(s *view.Published) bool {
+	r.Sees(r.Members[2], "two nodes, leading all", func(s *monitor.Published) bool {
 		for _, l := range s.Leaders {
 			if l != 2 && l != 3 {
 				return false
@@ -174,7 +174,7 @@ func TestTheCatalogsGroupIsLeftLast(t *testing.T) {
 	t.Parallel()
 	r := clustertest.Running(t, nil)
 	first := r.Members[1].Cluster
-	r.Sees(r.Members[1], "every group led at home", func(s *view.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
+	r.Sees(r.Members[1], "every group led at home", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 3}) })
 	announced := first.Announcements()
 	if err := first.CheckCatalogLast(2, announced); err != nil {
 		t.Errorf("a member that nobody asked to leave: %v", err)
@@ -217,7 +217,7 @@ func TestTransfer(t *testing.T) {
 	if err := r.Members[3].Cluster.Transfer(r.Ctx(), 0, 2); err != nil {
 		t.Fatal(err)
 	}
-	r.Sees(r.Members[3], "group 0 led by node 2", func(s *view.Published) bool { return s.Leaders[0] == 2 })
+	r.Sees(r.Members[3], "group 0 led by node 2", func(s *monitor.Published) bool { return s.Leaders[0] == 2 })
 	for _, bad := range []struct {
 		group uint32
 		to    int32

@@ -9,10 +9,10 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/transport"
 )
 
@@ -31,10 +31,10 @@ func FuzzPeerCalls(f *testing.F) {
 	seed(0, controller.BatchQuery{Batch: b, Release: true})
 	seed(1, uint64(3))
 	seed(2, controller.TransferOrder{Group: 1, To: 2})
-	groups := []view.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
+	groups := []monitor.GroupReport{{Group: 0, Role: "leader", Leading: true, Term: 2, AppliedIndex: 9, Servers: map[int32]bool{1: true, 2: true}},
 		{Group: 1, Role: "follower", Troubled: []apply.PartitionStatus{{Topic: "t", TopicID: 3, State: string(apply.StateCopying)}}, Unsound: 1},
-		{Group: 2, Role: view.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
-	seed(3, view.Announcement{Node: 2, Process: "a", Number: 1, Broker: view.BrokerReport{Up: true}, Groups: groups})
+		{Group: 2, Role: monitor.RoleAway, NotReady: []fsm.TP{{Topic: 3}}}}
+	seed(3, monitor.Announcement{Node: 2, Process: "a", Number: 1, Broker: monitor.BrokerReport{Up: true}, Groups: groups})
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: 1, DataDir: f.TempDir(), Version: "test", Groups: clustertest.Groups,
 		Listen: "127.0.0.1:1", Peers: map[int32]string{1: "127.0.0.1:1", 2: "127.0.0.1:2"}, Logger: hclog.NewNullLogger()})
 	if err := n.Init(); err != nil {
@@ -44,7 +44,7 @@ func FuzzPeerCalls(f *testing.F) {
 	a.BatchIs = apply.BatchMissing
 	said := make(announcements)
 	c := controller.New(controller.Config{Self: 1, Logger: hclog.NewNullLogger(),
-		Broker: func() view.BrokerReport { return view.BrokerReport{Up: true} }}, n, a, said, nil)
+		Broker: func() monitor.BrokerReport { return monitor.BrokerReport{Up: true} }}, n, a, said, nil)
 	ctx, cancel := context.WithCancel(f.Context())
 	cancel() // nothing is waited for
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
@@ -53,7 +53,7 @@ func FuzzPeerCalls(f *testing.F) {
 			if err != nil && answer != nil {
 				t.Errorf("an answer and an error: %q, %v", answer, err)
 			}
-		} else if a, err := view.ParseAnnouncement(payload, 2, clustertest.Groups); err == nil {
+		} else if a, err := monitor.ParseAnnouncement(payload, 2, clustertest.Groups); err == nil {
 			said[2] = a
 		}
 		for _, h := range c.PeerRefusals() {

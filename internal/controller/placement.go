@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 )
 
 // PlacementReport is where the groups are, and where lockstep rebalance would place them.
@@ -37,8 +37,8 @@ type GroupPlacement struct {
 // Placement reports on every group except the catalog's. Any goroutine.
 func (c *Controller) Placement() PlacementReport {
 	out := PlacementReport{Factor: c.cfg.ReplicationFactor, Groups: []GroupPlacement{}}
-	_, nodes := view.CatalogNodes(c.node)
-	places := view.Placements(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
+	places := monitor.Placements(c.node)
 	announced := c.view.Announcements()
 	var members []int32
 	racks := make(map[int32]string)
@@ -69,9 +69,9 @@ func (c *Controller) Placement() PlacementReport {
 	return out
 }
 
-func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*view.Announcement) GroupPlacement {
+func (c *Controller) placementOf(g *raftnode.Group, p *fsm.Placement, announced map[int32]*monitor.Announcement) GroupPlacement {
 	r := GroupPlacement{Group: g.ID}
-	_, said := view.AnnouncedLeader(g.ID, announced)
+	_, said := monitor.AnnouncedLeader(g.ID, announced)
 	if said != nil {
 		for _, id := range slices.Sorted(maps.Keys(said.Servers)) {
 			if said.Servers[id] {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A group moves from node to node, and back, with its records. Clients of every node see where
@@ -18,7 +18,7 @@ func TestPlaceAGroup(t *testing.T) {
 	const group, part = 1, 1
 	r := clustertest.Running(t, func(c *clustertest.Config) { c.ReplicationFactor = 1 })
 	topic := r.Create(r.Members[1], "t", 3)
-	r.Sees(r.Members[2], "the topic, led at home", func(s *view.Published) bool { return clustertest.Leads(s, "t", part) == 2 })
+	r.Sees(r.Members[2], "the topic, led at home", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", part) == 2 })
 	if a := r.Produce(r.Members[2], topic, part, clustertest.Batch(-1, 0, "v")); a.Code != 0 {
 		t.Fatalf("before: %+v", a)
 	}
@@ -26,7 +26,7 @@ func TestPlaceAGroup(t *testing.T) {
 	for _, to := range []int32{3, 1, 2, 3} {
 		moveGroup(r, r.Members[2], group, to)
 		for _, m := range r.Members {
-			r.Sees(m, "the partition where it went, and nowhere else", func(s *view.Published) bool {
+			r.Sees(m, "the partition where it went, and nowhere else", func(s *monitor.Published) bool {
 				p := s.View.Topics["t"].Partitions[part]
 				return p.Leader == to && slices.Equal(p.Replicas, []int32{to}) && slices.Equal(p.ISR, []int32{to})
 			})
@@ -37,7 +37,7 @@ func TestPlaceAGroup(t *testing.T) {
 			if away := m.Cluster.Away(m.Node.Group(group)); away != (m.ID != to) {
 				t.Errorf("node %d is away from a group of node %d: %v", m.ID, to, away)
 			}
-			r.Reports(m, "a healthy cluster", func(s view.Status) bool {
+			r.Reports(m, "a healthy cluster", func(s monitor.Status) bool {
 				return s.Healthy && len(s.Groups[group].Members) == 1 && slices.Equal(s.Groups[group].Placed, []int32{to})
 			})
 			if m.ID == to {

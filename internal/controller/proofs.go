@@ -12,8 +12,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -56,7 +56,7 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 		}
 	}
 	if pending != nil {
-		c.rebuilds.set(d.Topic, d.Name, view.StageVerifying, pending.Error())
+		c.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, pending.Error())
 	}
 	return pending
 }
@@ -148,7 +148,7 @@ func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := heldPartition{number: int32(n), others: view.Without(g.Voters(), c.cfg.Self)}
+		h := heldPartition{number: int32(n), others: monitor.Without(g.Voters(), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.end = p.NextOffset

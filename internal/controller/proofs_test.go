@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
+	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A learner is not among the voters, so one complete copy of their two is no majority.
@@ -38,7 +38,7 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	m.Applier.Edit(func() {
 		m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 	})
-	awaitStage(r, m, view.StageFrozen)
+	awaitStage(r, m, monitor.StageFrozen)
 	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Error("the copy was destroyed")
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 // logLevelAfter is how long the same node must delay a feature level before that is logged: the
@@ -24,18 +24,18 @@ type levelRaise struct {
 	since  time.Time
 	logged bool
 
-	majoritySince time.Time // since when view.MajorityCoordinates holds; zero if it does not
+	majoritySince time.Time // since when monitor.MajorityCoordinates holds; zero if it does not
 }
 
 // raiseFeatureLevel raises the catalog's feature level to what every member knows. Only the
 // catalog's leader calls it.
 func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
-	now := view.FeatureLevel(c.node)
-	_, nodes := view.CatalogNodes(c.node)
+	now := monitor.FeatureLevel(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
 	announced := c.view.Announcements()
-	level, why := view.CommonFeatureLevel(c.node, nodes, announced)
+	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
 	// Below this level there are no consumer groups, so it does not wait for ever.
-	early := max(now, level) < fsm.CoordinatorLevel && w.heldLong(view.MajorityCoordinates(c.node, announced))
+	early := max(now, level) < fsm.CoordinatorLevel && w.heldLong(monitor.MajorityCoordinates(c.node, announced))
 	if early {
 		level = fsm.CoordinatorLevel
 	}

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 // If no node has heard of a member for raft.reap_after, the catalog's leader removes it, by the
@@ -87,7 +87,7 @@ func (r *reaper) count(now time.Time, nodes map[int32]*fsm.CatalogNode, heard ma
 // heardBySome returns the nodes that this node or another one hears: only the connection
 // between two of them may have failed. Announcements of a former incarnation do not matter,
 // because no node accepts them.
-func heardBySome(announced map[int32]*view.Announcement) map[int32]bool {
+func heardBySome(announced map[int32]*monitor.Announcement) map[int32]bool {
 	heard := make(map[int32]bool)
 	for id, a := range announced {
 		heard[id] = true
@@ -103,7 +103,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	if r.after <= 0 {
 		return
 	}
-	_, nodes := view.CatalogNodes(c.node)
+	_, nodes := monitor.CatalogNodes(c.node)
 	now := time.Now()
 	announced := c.view.Announcements()
 	dead := r.count(now, nodes, heardBySome(announced))
@@ -148,7 +148,7 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 // nodes, although their leader may have acknowledged it. So every remaining broker must first
 // have everything that was applied when the member had been silent for too long. An operator
 // may know better.
-func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*view.Announcement) string {
+func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
 	if refused := c.applier.Refusals(); len(refused) > 0 {
 		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
 	}
@@ -157,7 +157,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 		r.requiredIndexes = make(map[uint32]uint64)
 		for _, g := range groups {
 			// A leader has applied everything that was committed under earlier ones.
-			_, lead := view.AnnouncedLeader(g.ID, announced)
+			_, lead := monitor.AnnouncedLeader(g.ID, announced)
 			if lead == nil {
 				return fmt.Sprintf("no node announces that it leads group %d", g.ID)
 			}
@@ -172,7 +172,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 		for _, g := range groups {
 			rep := &announced[id].Groups[g.ID]
 			switch {
-			case rep.Role == view.RoleAway:
+			case rep.Role == monitor.RoleAway:
 			case len(rep.Troubled) > 0:
 				p := &rep.Troubled[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)

@@ -9,9 +9,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 const reapSoon = 5 * time.Second
@@ -29,7 +29,7 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 	if !said.Has("is taken out of the cluster", "node=3", "silent=", "members add 3") {
 		t.Error("nobody was told")
 	}
-	r.Sees(r.Members[1], "two nodes", func(s *view.Published) bool { return len(s.View.Nodes) == 2 })
+	r.Sees(r.Members[1], "two nodes", func(s *monitor.Published) bool { return len(s.View.Nodes) == 2 })
 }
 
 // A silent member is not removed while that would leave the others without a healthy majority.
@@ -39,11 +39,11 @@ func TestNobodyIsReapedFromAMinority(t *testing.T) {
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
 		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
-	r.Members[2].Broker.Set(view.BrokerReport{})
+	r.Members[2].Broker.Set(monitor.BrokerReport{})
 	r.Stop(3)
 	awaitLog(r, &said, "cannot be taken out yet", "node 2 has no broker")
 	awaitMember(r, r.Members[1], 3, "member")
-	r.Members[2].Broker.Set(view.BrokerReport{Up: true, Since: time.Now()})
+	r.Members[2].Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
 	awaitMember(r, r.Members[1], 3, "gone")
 }
 
@@ -65,7 +65,7 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 	one.Reap(r.Ctx(), soon)
 	awaitMember(r, r.Members[1], 3, "member")
 	r.Start(3)
-	r.Sees(r.Members[1], "node 3", func(*view.Published) bool { announced := one.Announcements(); return announced[3] != nil })
+	r.Sees(r.Members[1], "node 3", func(*monitor.Published) bool { announced := one.Announcements(); return announced[3] != nil })
 	one.Reap(r.Ctx(), soon)
 	if soon.Silence(3) != 0 {
 		t.Errorf("a node that came back has been silent for %s", soon.Silence(3))
@@ -78,7 +78,7 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 	for ctx := r.Ctx(); ; {
 		soon.SetSilence(3, 2*time.Hour)
 		one.Reap(ctx, soon)
-		if _, nodes := view.CatalogNodes(r.Members[1].Node); nodes[3].State != fsm.NodeMember {
+		if _, nodes := monitor.CatalogNodes(r.Members[1].Node); nodes[3].State != fsm.NodeMember {
 			break
 		}
 		select {

@@ -13,8 +13,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
-	"lockstep/internal/failpoint"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
@@ -50,11 +50,11 @@ type rebuilds struct {
 
 	mu     sync.Mutex      // guards the fields below
 	orders map[uint64]bool // topics that an operator wants rebuilt; true: by force
-	stages map[uint64]view.RebuildStatus
+	stages map[uint64]monitor.RebuildStatus
 }
 
 func newRebuilds() rebuilds {
-	return rebuilds{wake: make(chan struct{}, 1), orders: make(map[uint64]bool), stages: make(map[uint64]view.RebuildStatus)}
+	return rebuilds{wake: make(chan struct{}, 1), orders: make(map[uint64]bool), stages: make(map[uint64]monitor.RebuildStatus)}
 }
 
 // set stores a stage. It returns whether the stage has changed.
@@ -69,7 +69,7 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 	if old.Stage == stage {
 		since = old.Since
 	}
-	r.stages[topic] = view.RebuildStatus{Topic: name, TopicID: topic, Stage: stage, Reason: reason, Since: since}
+	r.stages[topic] = monitor.RebuildStatus{Topic: name, TopicID: topic, Stage: stage, Reason: reason, Since: since}
 	return old.Stage != stage
 }
 
@@ -77,10 +77,10 @@ func (r *rebuilds) set(topic uint64, name, stage, reason string) bool {
 // until an answer changes.
 func (r *rebuilds) noteVerifying(topic uint64, name string) {
 	r.mu.Lock()
-	frozen := r.stages[topic].Stage == view.StageFrozen
+	frozen := r.stages[topic].Stage == monitor.StageFrozen
 	r.mu.Unlock()
 	if !frozen {
-		r.set(topic, name, view.StageVerifying, "")
+		r.set(topic, name, monitor.StageVerifying, "")
 	}
 }
 
@@ -99,10 +99,10 @@ func (r *rebuilds) order(topic uint64) (force, ordered bool) {
 }
 
 // Rebuilds reports on the topics that this node rebuilds, or has to. Any goroutine.
-func (c *rebuilder) Rebuilds() []view.RebuildStatus {
+func (c *rebuilder) Rebuilds() []monitor.RebuildStatus {
 	c.rebuilds.mu.Lock()
 	defer c.rebuilds.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b view.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
+	return slices.SortedFunc(maps.Values(c.rebuilds.stages), func(a, b monitor.RebuildStatus) int { return cmp.Compare(a.TopicID, b.TopicID) })
 }
 
 // Rebuild orders the rebuild of a topic with quarantined partitions on this node, whatever
@@ -182,7 +182,7 @@ func (c *rebuilder) holds(topic uint64, partition int32) bool {
 // heldDamage drops the topics of which this node holds no damaged partition. Its broker keeps
 // what it has of them.
 func (c *rebuilder) heldDamage(all []apply.Damage) []apply.Damage {
-	if len(view.Placements(c.node)) == 0 {
+	if len(monitor.Placements(c.node)) == 0 {
 		return all
 	}
 	return slices.DeleteFunc(all, func(d apply.Damage) bool {
@@ -221,7 +221,7 @@ func (c *rebuilder) releaseLocks(ctx context.Context, damaged []apply.Damage) {
 			continue
 		}
 		if lacks := c.incompletePartitions(t); lacks > 0 {
-			c.rebuilds.set(id, t.Name, view.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
+			c.rebuilds.set(id, t.Name, monitor.StageCopying, fmt.Sprintf("%d of %d partitions are not complete yet", lacks, t.Opened))
 			continue
 		}
 		if c.releaseLock(ctx, id) {
@@ -251,7 +251,7 @@ func (c *rebuilder) releaseLock(ctx context.Context, topic uint64) bool {
 func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force, due bool) {
 	force, ordered := c.rebuilds.order(d.Topic)
 	if !c.cfg.AutoRebuild && !ordered && !d.Begun {
-		if c.rebuilds.set(d.Topic, d.Name, view.StageOrder, "recovery.rebuild is manual") {
+		if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, "recovery.rebuild is manual") {
 			c.log.Warn("a topic with quarantined partitions waits for an order to rebuild it", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return false, false
@@ -267,7 +267,7 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 		c.rebuilds.mu.Lock()
 		delete(c.rebuilds.orders, id)
 		c.rebuilds.mu.Unlock()
-		c.rebuilds.set(id, end.d.Name, view.StageCopying, "")
+		c.rebuilds.set(id, end.d.Name, monitor.StageCopying, "")
 		return
 	}
 	r := retries[id]
@@ -283,7 +283,7 @@ func (c *rebuilder) noteAttempt(end attempt, retries map[uint64]retry) {
 func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) error {
 	if err := c.submit(ctx, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: d.Topic, Node: c.cfg.Self}); err != nil {
 		if ke, ok := errors.AsType[*proxy.KafkaError](err); ok && ke.Code == fsm.CodeBusy {
-			c.rebuilds.set(d.Topic, d.Name, view.StageLock, ke.Message)
+			c.rebuilds.set(d.Topic, d.Name, monitor.StageLock, ke.Message)
 			if force {
 				return errors.Join(err, c.breakLock(ctx, d))
 			}
@@ -297,12 +297,12 @@ func (c *rebuilder) rebuild(ctx context.Context, d apply.Damage, force bool) err
 			return errors.Join(err, c.giveUpLock(ctx, d.Topic))
 		}
 	}
-	c.rebuilds.set(d.Topic, d.Name, view.StageRemaking, "")
+	c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, "")
 	if err := c.applier.Rebuild(ctx, d.Topic, force); err != nil {
 		if errors.Is(err, topics.ErrNotOurs) {
 			c.waitForOperator(d, err.Error())
 		} else {
-			c.rebuilds.set(d.Topic, d.Name, view.StageRemaking, err.Error())
+			c.rebuilds.set(d.Topic, d.Name, monitor.StageRemaking, err.Error())
 		}
 		for _, now := range c.applier.Damaged() {
 			if now.Topic == d.Topic && !now.Begun {
@@ -339,7 +339,7 @@ func (c *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
 
 // waitForOperator notes that the rebuild cannot go on without an operator.
 func (c *rebuilder) waitForOperator(d apply.Damage, why string) {
-	if c.rebuilds.set(d.Topic, d.Name, view.StageFrozen, why) {
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
 		c.log.Error("a quarantined topic is left as it is: look at the other nodes' copies (lockstep verify), and rebuild by force if one of them is right",
 			"topic", d.Name, "reason", why)
 	}

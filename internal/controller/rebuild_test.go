@@ -10,11 +10,11 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
-	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 )
 
 func lockOf(topic uint64, node int32) func(*fsm.Group) bool {
@@ -36,7 +36,7 @@ func TestRebuild(t *testing.T) {
 		})
 	})
 	m := r.Members[3]
-	awaitStage(r, m, view.StageCopying)
+	awaitStage(r, m, monitor.StageCopying)
 	r.Holds(r.Members[1], 0, "the lock", lockOf(topic, 3))
 	for id := int32(1); id <= 2; id++ {
 		if asked, rebuilt := rebuildCalls(r.Members[id].Applier); asked == 0 || len(rebuilt) > 0 {
@@ -48,7 +48,7 @@ func TestRebuild(t *testing.T) {
 	}
 	m.Applier.Edit(func() { clear(m.Applier.Unready) })
 	r.Holds(r.Members[1], 0, "no lock", lockOf(topic, 0))
-	r.Reports(m, "no rebuild", func(s view.Status) bool { return len(s.Rebuilds) == 0 })
+	r.Reports(m, "no rebuild", func(s monitor.Status) bool { return len(s.Rebuilds) == 0 })
 }
 
 // No copy is deleted unless a majority of the others is complete.
@@ -62,16 +62,16 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 		"one quarantines": {func(r *clustertest.Rig) {
 			r.Members[2].Applier.Proofs[1] = repair.PartitionProof{Partition: 1, Reason: "quarantined corrupt"}
 		},
-			view.StageFrozen, "node 2: partition 1: its copy is not complete: quarantined corrupt"},
-		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, view.StageVerifying, "node 1: partition 0: verified up to offset -1 of 0"},
-		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, view.StageVerifying, "node 1: partition 2: it does not have it yet"},
-		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, view.StageVerifying, "node 2"},
+			monitor.StageFrozen, "node 2: partition 1: its copy is not complete: quarantined corrupt"},
+		"one is behind":         {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs[0].Verified = -1 }, monitor.StageVerifying, "node 1: partition 0: verified up to offset -1 of 0"},
+		"one lacks a partition": {func(r *clustertest.Rig) { r.Members[1].Applier.Proofs = proofsOf(0, 0) }, monitor.StageVerifying, "node 1: partition 2: it does not have it yet"},
+		"one is away":           {func(r *clustertest.Rig) { r.Stop(2) }, monitor.StageVerifying, "node 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
 			m := r.Members[3]
-			r.Reports(m, name, func(s view.Status) bool {
+			r.Reports(m, name, func(s monitor.Status) bool {
 				return len(s.Rebuilds) == 1 && s.Rebuilds[0].Stage == c.stage && strings.Contains(s.Rebuilds[0].Reason, c.words)
 			})
 			r.Holds(m, 0, "the lock was given back", lockOf(topic, 0))
@@ -85,7 +85,10 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 			if err := m.Cluster.Rebuild("t", true); err != nil {
 				t.Fatal(err)
 			}
-			r.Reports(m, "the rebuild by force", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 && rebuilt[0] })
+			r.Reports(m, "the rebuild by force", func(monitor.Status) bool {
+				_, rebuilt := rebuildCalls(m.Applier)
+				return len(rebuilt) == 1 && rebuilt[0]
+			})
 		})
 	}
 }
@@ -105,7 +108,7 @@ func TestRebuildWithPlacements(t *testing.T) {
 	m := r.Members[3]
 	r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) > 0 })
 	r.Holds(r.LeaderOf(0), 0, "no lock", lockOf(topic, 0)) // a follower may not have seen it yet
-	r.Reports(m, "no rebuild", func(s view.Status) bool { return len(s.Rebuilds) == 0 })
+	r.Reports(m, "no rebuild", func(s monitor.Status) bool { return len(s.Rebuilds) == 0 })
 }
 
 // If a group is placed on one node, the operator hears that there is no other copy.
@@ -113,7 +116,7 @@ func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 	t.Parallel()
 	r, _ := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 },
 		func(r *clustertest.Rig, _ uint64) { moveGroup(r, r.Members[3], 1, 3) })
-	if s := awaitStage(r, r.Members[3], view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+	if s := awaitStage(r, r.Members[3], monitor.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 		t.Errorf("%+v", s)
 	}
 	if _, rebuilt := rebuildCalls(r.Members[3].Applier); len(rebuilt) > 0 {
@@ -135,14 +138,14 @@ func TestOneRebuildAtATime(t *testing.T) {
 	})
 	m := r.Members[3]
 	r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
-	if s := awaitStage(r, m, view.StageLock); !strings.Contains(s.Reason, "node 2") {
+	if s := awaitStage(r, m, monitor.StageLock); !strings.Contains(s.Reason, "node 2") {
 		t.Errorf("%+v", s)
 	}
 	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
 		t.Fatal("rebuilt without the lock")
 	}
 	two.Edit(func() { two.OnRebuild = nil })
-	r.Reports(m, "its own turn", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+	r.Reports(m, "its own turn", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 }
 
 // The lock of a dead node is only broken by force, that of a live node never.
@@ -157,7 +160,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		})
 	})
 	m := r.Members[3]
-	awaitStage(r, m, view.StageLock)
+	awaitStage(r, m, monitor.StageLock)
 	if err := m.Cluster.Rebuild("t", true); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +172,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 		t.Fatal("a living node's lease was broken")
 	}
 	r.Stop(2)
-	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+	r.Reports(m, "the rebuild", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 }
 
 // A node that died during a rebuild goes on. It still has the lock, and if its old copy is
@@ -184,7 +187,7 @@ func TestRebuildGoesOn(t *testing.T) {
 	})
 	m := r.Members[3]
 	m.Applier.Edit(func() { m.Applier.Damage[0].Begun = true })
-	r.Reports(m, "the rebuild", func(view.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+	r.Reports(m, "the rebuild", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 	r.Holds(m, 0, "no lock", lockOf(topic, 0))
 }
 
@@ -193,7 +196,7 @@ func TestRebuildByOrder(t *testing.T) {
 	t.Parallel()
 	r, _ := damagedRig(t, nil, nil)
 	m := r.Members[3]
-	awaitStage(r, m, view.StageOrder)
+	awaitStage(r, m, monitor.StageOrder)
 	if err := r.Members[1].Cluster.Rebuild("t", false); !errors.Is(err, controller.ErrNoDamage) {
 		t.Errorf("a node with nothing to rebuild: %v", err)
 	}
@@ -203,7 +206,7 @@ func TestRebuildByOrder(t *testing.T) {
 	if err := m.Cluster.Rebuild("t", false); err != nil {
 		t.Fatal(err)
 	}
-	r.Reports(m, "the rebuild", func(s view.Status) bool {
+	r.Reports(m, "the rebuild", func(s monitor.Status) bool {
 		_, rebuilt := rebuildCalls(m.Applier)
 		return len(rebuilt) == 1 && len(s.Rebuilds) == 0
 	})
@@ -215,7 +218,7 @@ func TestRebuildLeavesOthersTopics(t *testing.T) {
 	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
 		r.Members[3].Applier.OnRebuild = func(uint64) error { return topics.ErrNotOurs }
 	})
-	awaitStage(r, r.Members[3], view.StageFrozen)
+	awaitStage(r, r.Members[3], monitor.StageFrozen)
 	r.Holds(r.Members[3], 0, "no lock", lockOf(topic, 0))
 }
 
@@ -268,7 +271,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		tp, group, _ := refusedBatch(t, r, with(2, apply.BatchHeld))
 		for _, id := range []int32{1, 3} {
 			a := r.Members[id].Applier
-			r.Reports(r.Members[id], "its own fault", func(view.Status) bool {
+			r.Reports(r.Members[id], "its own fault", func(monitor.Status) bool {
 				a.Mu.Lock()
 				defer a.Mu.Unlock()
 				return len(a.Guilty) == 1 && strings.Contains(a.Guilty[0], "the broker of node 2 holds it")
@@ -311,7 +314,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		r.Members[2].Applier.Edit(func() { r.Members[2].Applier.NoPledge = true })
 		tp, group, _ := refusedBatch(t, r, all)
 		lead := r.LeaderOf(group).Applier
-		r.Reports(r.LeaderOf(group), "pledges given back", func(view.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Released > 1 })
+		r.Reports(r.LeaderOf(group), "pledges given back", func(monitor.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Released > 1 })
 		stays(t, r, tp, group)
 	})
 }
@@ -324,12 +327,12 @@ func TestRebuildOfTheOnlyCopy(t *testing.T) {
 	delete(r.Peers, 3)
 	r.Start(1)
 	m := r.Members[1]
-	r.Sees(m, "a catalog", func(s *view.Published) bool { return s.View.CatalogReady })
+	r.Sees(m, "a catalog", func(s *monitor.Published) bool { return s.View.CatalogReady })
 	topic := r.Create(m, "t", 1).ID
 	m.Applier.Edit(func() {
 		m.Applier.Damage = []apply.Damage{{Topic: topic, Name: "t", Partitions: []apply.PartitionStatus{{Topic: "t", TopicID: topic}}}}
 	})
-	if s := awaitStage(r, m, view.StageFrozen); !strings.Contains(s.Reason, "only copy") {
+	if s := awaitStage(r, m, monitor.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 		t.Errorf("%+v", s)
 	}
 	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
@@ -343,22 +346,22 @@ func TestStatusTellsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	r, _ := damagedRig(t, nil, nil)
 	asked, other := r.Members[1], r.Members[3]
-	r.Reports(asked, "node 3 with its rebuild", func(s view.Status) bool {
+	r.Reports(asked, "node 3 with its rebuild", func(s monitor.Status) bool {
 		n, slots := s.Nodes[2], 0
 		for _, n := range s.Nodes {
 			slots += n.Coordinators
 		}
-		return n.State == view.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
-			len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == view.StageOrder && len(s.Rebuilds) == 0
+		return n.State == monitor.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
+			len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == monitor.StageOrder && len(s.Rebuilds) == 0
 	})
 	r.Stop(other.ID)
-	r.Reports(asked, "node 3 not up", func(s view.Status) bool {
+	r.Reports(asked, "node 3 not up", func(s monitor.Status) bool {
 		n := s.Nodes[2]
-		return (n.State == view.NodeSuspect || n.State == view.NodeDown) && n.Silent > 1500*time.Millisecond && len(n.Rebuilds) == 0
+		return (n.State == monitor.NodeSuspect || n.State == monitor.NodeDown) && n.Silent > 1500*time.Millisecond && len(n.Rebuilds) == 0
 	})
-	r.Reports(asked, "a leader's reason", func(s view.Status) bool {
+	r.Reports(asked, "a leader's reason", func(s monitor.Status) bool {
 		return slices.ContainsFunc(s.LeaderChanges, func(l raftnode.LeaderChange) bool { return l.From == other.ID && l.To != 0 && l.Why != "" })
 	})
 	r.Start(other.ID)
-	r.Reports(asked, "node 3 up again", func(s view.Status) bool { return s.Nodes[2].State == view.NodeUp })
+	r.Reports(asked, "node 3 up again", func(s monitor.Status) bool { return s.Nodes[2].State == monitor.NodeUp })
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/clustertest"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
@@ -88,7 +88,7 @@ func TestReconcileAfterACrash(t *testing.T) {
 		m.Cluster.Open()
 	}
 	for _, m := range r.Members {
-		r.Sees(m, "every topic as the catalog wants it", func(s *view.Published) bool {
+		r.Sees(m, "every topic as the catalog wants it", func(s *monitor.Published) bool {
 			got := make(map[string]int)
 			for name, topic := range s.View.Topics {
 				got[name] = len(topic.Partitions)

@@ -11,8 +11,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -200,7 +200,7 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 		return 0, false
 	}
 	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	answers := watch.Gather(view.Without(c.replicaNodes(q.TP), c.cfg.Self), func(id int32) (said string) {
+	answers := watch.Gather(monitor.Without(c.replicaNodes(q.TP), c.cfg.Self), func(id int32) (said string) {
 		raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
 		if err != nil || json.Unmarshal(raw, &said) != nil {
 			return apply.BatchUnknown

@@ -5,8 +5,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A follower or leader that was never given the refused batch does not prevent the truncation.
@@ -65,8 +65,8 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 	for _, m := range r.Members {
 		setBatchStatus(m, group, b, apply.BatchRefused)
 	}
-	asked := func(n int) func(view.Status) bool {
-		return func(view.Status) bool {
+	asked := func(n int) func(monitor.Status) bool {
+		return func(monitor.Status) bool {
 			waverer.Mu.Lock()
 			defer waverer.Mu.Unlock()
 			return waverer.Pledges >= n
@@ -79,7 +79,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 		}
 	})
 	rs.TruncationResolved(b)
-	r.Reports(lead, "pledges given back", func(view.Status) bool {
+	r.Reports(lead, "pledges given back", func(monitor.Status) bool {
 		lead.Applier.Mu.Lock()
 		defer lead.Applier.Mu.Unlock()
 		return lead.Applier.Released > 0
@@ -101,18 +101,18 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	lead := r.Members[next]
-	r.Reports(lead, "office", func(view.Status) bool { return lead.Node.Group(group).Leading.Get() != nil })
+	r.Reports(lead, "office", func(monitor.Status) bool { return lead.Node.Group(group).Leading.Get() != nil })
 	office := lead.Node.Group(group).Leading.Get()
 	if office.Required[tp] != 1 {
 		t.Fatalf("the next leader begins at offset %d", office.Required[tp])
 	}
-	r.Sees(lead, "no leader of the partition", func(s *view.Published) bool { return clustertest.Leads(s, "t", 0) <= 0 })
+	r.Sees(lead, "no leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) <= 0 })
 	for _, m := range r.Members {
 		setBatchStatus(m, group, b, apply.BatchRefused)
 	}
 	r.Holds(lead, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 	lead.Applier.Edit(func() { lead.Applier.Refused = nil })
-	r.Sees(lead, "the leader of the partition", func(s *view.Published) bool { return clustertest.Leads(s, "t", 0) == next })
+	r.Sees(lead, "the leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) == next })
 	if lead.Node.Group(group).Leading.Get() != office {
 		t.Error("it was elected once more meanwhile")
 	}
@@ -157,6 +157,6 @@ func TestPeerRefusalsExpire(t *testing.T) {
 		if id == 1 && len(rs.PeerRefusals()) != 1 {
 			t.Error("what was just said is forgotten")
 		}
-		r.Reports(r.Members[id], "nothing that is refused", func(view.Status) bool { return len(rs.PeerRefusals()) == 0 })
+		r.Reports(r.Members[id], "nothing that is refused", func(monitor.Status) bool { return len(rs.PeerRefusals()) == 0 })
 	}
 }

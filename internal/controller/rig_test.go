@@ -10,15 +10,15 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
 	"lockstep/internal/controller"
+	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
 // awaitMember waits until a node reports another one in a state.
-func awaitMember(r *clustertest.Rig, m *clustertest.Member, id int32, state string) (got view.MemberReport) {
+func awaitMember(r *clustertest.Rig, m *clustertest.Member, id int32, state string) (got monitor.MemberReport) {
 	r.T.Helper()
 	is := func() bool {
 		for _, got = range m.Cluster.Members() {
@@ -47,7 +47,7 @@ func awaitVotes(r *clustertest.Rig, m *clustertest.Member, id int32) {
 func moveGroup(r *clustertest.Rig, m *clustertest.Member, group uint32, to int32) {
 	r.T.Helper()
 	var since uint64
-	if p := view.Placements(m.Node)[group]; p != nil {
+	if p := monitor.Placements(m.Node)[group]; p != nil {
 		since = p.ChangeIndex
 	}
 	if err := m.Cluster.PlaceGroup(r.Ctx(), group, []int32{to}, since); err != nil {
@@ -60,11 +60,11 @@ func moveGroup(r *clustertest.Rig, m *clustertest.Member, group uint32, to int32
 }
 
 // awaitStage waits until a node shows a rebuild at that stage.
-func awaitStage(r *clustertest.Rig, m *clustertest.Member, stage string) view.RebuildStatus {
+func awaitStage(r *clustertest.Rig, m *clustertest.Member, stage string) monitor.RebuildStatus {
 	r.T.Helper()
-	var found view.RebuildStatus
-	r.Reports(m, "stage "+stage, func(s view.Status) bool {
-		i := slices.IndexFunc(s.Rebuilds, func(b view.RebuildStatus) bool { return b.Stage == stage })
+	var found monitor.RebuildStatus
+	r.Reports(m, "stage "+stage, func(s monitor.Status) bool {
+		i := slices.IndexFunc(s.Rebuilds, func(b monitor.RebuildStatus) bool { return b.Stage == stage })
 		if i >= 0 {
 			found = s.Rebuilds[i]
 		}

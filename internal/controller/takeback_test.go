@@ -9,9 +9,9 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // A node is lost for good while another one leaves. The removal cannot go on and blocks the
@@ -58,8 +58,8 @@ func TestRemovalIsTakenBack(t *testing.T) {
 	one, three := r.Members[1], r.Members[3].Applier
 	// No other node is healthy, so node 3 cannot hand over.
 	for id := int32(1); id <= 2; id++ {
-		r.Members[id].Broker.Set(view.BrokerReport{Since: time.Now()})
-		r.Sees(r.Members[3], "a broker that is down", func(*view.Published) bool {
+		r.Members[id].Broker.Set(monitor.BrokerReport{Since: time.Now()})
+		r.Sees(r.Members[3], "a broker that is down", func(*monitor.Published) bool {
 			announced := r.Members[3].Cluster.Announcements()
 			return announced[id] != nil && !announced[id].Broker.Up
 		})
@@ -83,7 +83,7 @@ func TestRemovalIsTakenBack(t *testing.T) {
 	}
 	for len(awaitMember(r, one, 3, "joining").Learns) == 0 {
 	}
-	r.Sees(one, "node 3, which leads", func(s *view.Published) bool { return len(s.View.Nodes) == 3 && s.Leaders[2] == 3 })
+	r.Sees(one, "node 3, which leads", func(s *monitor.Published) bool { return len(s.View.Nodes) == 3 && s.Leaders[2] == 3 })
 	three.Edit(func() { delete(three.Trouble, 1) })
 	awaitVotes(r, one, 3)
 }

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/view"
 )
 
 // reconciledIndexes holds, for each group that this node leads, the index up to which it had
@@ -81,7 +81,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 			continue
 		}
 		voters++
-		if s.Node == c.cfg.Self || view.IsFollower(g, announced[s.Node]) {
+		if s.Node == c.cfg.Self || monitor.IsFollower(g, announced[s.Node]) {
 			here++
 		}
 	}
@@ -94,15 +94,15 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 // checkCatalogLast keeps a leaving node in the catalog's group until all other groups have
 // removed it. Without the catalog the node would not learn that it has to hand over its
 // leaderships.
-func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*view.Announcement) error {
-	if _, nodes := view.CatalogNodes(c.node); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
+func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
+	if _, nodes := monitor.CatalogNodes(c.node); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
 	}
 	for _, other := range c.node.Groups() {
 		if other.ID == fsm.CatalogGroup {
 			continue
 		}
-		_, said := view.AnnouncedLeader(other.ID, announced)
+		_, said := monitor.AnnouncedLeader(other.ID, announced)
 		if said == nil {
 			return fmt.Errorf("remove node %d: no node announces that it leads group %d, which may still have it", id, other.ID)
 		}
@@ -120,11 +120,11 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	id := n.ID
 	announced := c.view.Announcements()
 	a := announced[id]
-	if !view.Healthy(a) || a.Incarnation != n.Incarnation {
+	if !monitor.Healthy(a) || a.Incarnation != n.Incarnation {
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
 	}
 	rep := &a.Groups[g.ID]
-	near := view.CaughtUp(g, a)
+	near := monitor.CaughtUp(g, a)
 	switch {
 	case rep.Unsound > 0 || len(rep.Troubled) > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)

@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"lockstep/internal/drill"
-	"lockstep/internal/view"
+	"lockstep/internal/demo/drill"
+	"lockstep/internal/monitor"
 )
 
 // What is printed to be pasted into a shell is one command there.
@@ -94,7 +94,7 @@ func TestKillLeaderReportsLoss(t *testing.T) {
 	}
 	defer c.close()
 	status := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(view.Status{Healthy: true})
+		_ = json.NewEncoder(w).Encode(monitor.Status{Healthy: true})
 	}))
 	defer status.Close()
 	var members []demoMember

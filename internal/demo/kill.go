@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"lockstep/internal/drill"
+	"lockstep/internal/demo/drill"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
 )

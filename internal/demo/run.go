@@ -14,12 +14,12 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/child"
-	"lockstep/internal/embedded"
+	"lockstep/internal/demo/child"
+	"lockstep/internal/demo/embedded"
+	"lockstep/internal/monitor"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
-	"lockstep/internal/view"
 )
 
 const (
@@ -275,7 +275,7 @@ func notServing(ctx context.Context, client *admin.Client, adminAddr, kafka stri
 	return conn.Close()
 }
 
-func spreadAndHealthy(st *view.Status) error {
+func spreadAndHealthy(st *monitor.Status) error {
 	if !st.Healthy {
 		return errors.New(strings.Join(st.Problems, "; "))
 	}

@@ -6,17 +6,17 @@ import (
 	"slices"
 
 	"lockstep/configs"
-	"lockstep/internal/access"
+	"lockstep/internal/aclsync"
 	"lockstep/transport"
 )
 
 // newAccess returns the part that gives the broker ACLs, quotas and users.
-func (n *Node) newAccess() (*access.Enforcer, error) {
+func (n *Node) newAccess() (*aclsync.Enforcer, error) {
 	keys, err := SCRAMKeys(n.cfg)
 	if err != nil {
 		return nil, err
 	}
-	a := access.New(access.Config{Catalog: n.raft.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
+	a := aclsync.New(aclsync.Config{Catalog: n.raft.Catalog(), Broker: n.broker, User: n.cfg.Broker.SASL.Username,
 		BrokerChanged: n.broker.health.Changed, BrokerUp: func() bool { return n.broker.health.State().Up },
 		Authorizes: n.brokerAuthorizes, NoACLs: !n.cfg.Broker.AuthorizerHasACLs,
 		Authenticates: n.cfg.Broker.AuthenticatesClients(), Keys: keys,
@@ -34,11 +34,11 @@ func (n *Node) newAccess() (*access.Enforcer, error) {
 }
 
 // SCRAMKeys returns the keys of scram.key_file, none if it is not set.
-func SCRAMKeys(cfg configs.Config) (access.Keys, error) {
+func SCRAMKeys(cfg configs.Config) (aclsync.Keys, error) {
 	if cfg.SCRAM.KeyFile == "" {
 		return nil, nil
 	}
-	keys, err := access.ReadKeys(cfg.SCRAM.KeyFile)
+	keys, err := aclsync.ReadKeys(cfg.SCRAM.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("scram.key_file: %w", err)
 	}

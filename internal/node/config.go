@@ -10,10 +10,15 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
+	"lockstep/internal/adopt"
+	"lockstep/internal/controller"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/requests"
 	"lockstep/internal/tlsfiles"
-	"lockstep/internal/view"
 	"lockstep/proxy/server"
 )
 
@@ -76,7 +81,7 @@ func adminHostPort(cfg configs.Config) string {
 	return cfg.Admin.Listen
 }
 
-func proxyConfig(cfg configs.Config, log hclog.Logger, v *view.Monitor, b *localBroker) server.Config {
+func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *localBroker) server.Config {
 	out := server.Config{
 		Upstream:            cmp.Or(cfg.Broker.ClientServer, cfg.Broker.BootstrapServer),
 		UpstreamLogin:       cfg.Broker.ClientsMustLogIn(),
@@ -109,4 +114,23 @@ func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Re
 		return nil, err
 	}
 	return raftnode.Recover(c)
+}
+
+func (n *Node) partsConfig(groups uint32) parts.Config {
+	cfg, self := n.cfg, n.cfg.Node.ID
+	return parts.Config{
+		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version,
+			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery,
+			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings},
+			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
+		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
+			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
+			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
+			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
+		Controller: controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
+			ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
+			UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log},
+		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
+			Broker: n.broker.Report, Offsets: n.broker, Logger: n.log},
+	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 	"lockstep/proxy/server"
 )
@@ -248,9 +248,9 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 }
 
 // Report returns what this node tells its peers about its broker.
-func (b *localBroker) Report() view.BrokerReport {
+func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := view.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get()}
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations = b.limitations.Get()

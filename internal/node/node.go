@@ -15,16 +15,17 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
-	"lockstep/internal/access"
+	"lockstep/internal/aclsync"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/cluster"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
-	"lockstep/internal/survey"
+	"lockstep/internal/requests"
 	"lockstep/internal/topicdefaults"
-	"lockstep/internal/view"
 	"lockstep/proxy/server"
 	"lockstep/transport"
 )
@@ -40,12 +41,12 @@ type Node struct {
 	broker  *localBroker
 	raft    *raftnode.Node
 	applier *apply.Applier
-	access  *access.Enforcer
+	access  *aclsync.Enforcer
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
 	admin   *admin.Server
 	certs   certificates
-	parts   *Parts
+	parts   *parts.Parts
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults
@@ -83,7 +84,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if n.access, err = n.newAccess(); err != nil {
 		return nil, err
 	}
-	n.parts = Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, survey.New(cfg.Node.ID, n.applier, n.broker))
+	n.parts = parts.Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, foreigntopics.New(cfg.Node.ID, n.applier, n.broker))
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
@@ -118,8 +119,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 		return nil, err
 	}
 	forClients := struct {
-		*view.Monitor
-		*cluster.Requests
+		*monitor.Monitor
+		*requests.Requests
 	}{n.parts.Monitor, n.parts.Requests}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
@@ -167,8 +168,8 @@ func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (s
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.
-func (n *Node) recovery() view.RecoveryReport {
-	var l view.LogReport
+func (n *Node) recovery() monitor.RecoveryReport {
+	var l monitor.LogReport
 	for _, g := range n.raft.Groups() {
 		s := g.LogStatus()
 		l.Bytes, l.Held, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Held+s.HeldBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
@@ -176,7 +177,7 @@ func (n *Node) recovery() view.RecoveryReport {
 			l.Throttled = append(l.Throttled, g.ID)
 		}
 	}
-	return view.Report(n.applier, l)
+	return monitor.Report(n.applier, l)
 }
 
 // Open starts the parts, the broker's first and the clients' last.
@@ -245,7 +246,7 @@ func (n *Node) Close() error {
 }
 
 // Monitor returns what the node knows of the cluster.
-func (n *Node) Monitor() *view.Monitor { return n.parts.Monitor }
+func (n *Node) Monitor() *monitor.Monitor { return n.parts.Monitor }
 
 // Addrs returns where the open node listens for clients.
 func (n *Node) Addrs() []net.Addr { return n.proxy.Addrs() }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 )
 
 const testWait = 30 * time.Second

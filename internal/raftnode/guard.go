@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // guard watches every write to a group's stores. After a failed write nothing more is written,

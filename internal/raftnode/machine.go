@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 	"lockstep/kafkawire"
 )
 

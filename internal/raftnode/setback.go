@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/internal/mutant"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
 

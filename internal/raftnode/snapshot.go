@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // A snapshot has two states of a group. Raft needs the state machine at the snapshot's index.

@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"go.etcd.io/bbolt"
 
-	"lockstep/internal/mutant"
+	"lockstep/internal/testkit/mutant"
 )
 
 // Values of raft.log_store.

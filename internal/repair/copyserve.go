@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // Serve answers another node's request for a part of a partition's log with the local broker's

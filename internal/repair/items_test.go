@@ -5,7 +5,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/samples"
+	"lockstep/internal/testkit/samples"
 )
 
 // Each kind is copied from a peer, whether the log is compacted or not.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 )
 
 func issuerOf(t *testing.T, ca *testcert.Cert) (*Issuer, error) {

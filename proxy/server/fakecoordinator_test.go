@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/cluster"
 	"lockstep/internal/coordinator"
+	"lockstep/internal/requests"
 	"lockstep/proxy"
 )
 
@@ -106,7 +106,7 @@ func (c *fakeCatalog) committed(group string) (out []proxy.CommittedOffset, know
 
 func (c *fakeCluster) Coordinator() proxy.Coordinator {
 	if catalog := c.coordinated(); catalog != nil {
-		return cluster.ForClients(catalog.Coordinator)
+		return requests.ForClients(catalog.Coordinator)
 	}
 	return nil
 }

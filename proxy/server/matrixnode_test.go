@@ -17,7 +17,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/hostrules"
-	"lockstep/internal/testcert"
+	"lockstep/internal/testkit/testcert"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/poison"
+	"lockstep/internal/testkit/poison"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"

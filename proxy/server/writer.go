@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/kafkawire"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"

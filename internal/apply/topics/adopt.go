@@ -8,8 +8,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
 	"lockstep/internal/repair"
-	"lockstep/internal/survey"
 	"lockstep/kafkawire"
 )
 
@@ -30,7 +30,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	if want.Adopted == nil {
 		return false, nil
 	}
-	here := survey.CopyID(k.self, info.UUID, ends)
+	here := foreigntopics.CopyID(k.self, info.UUID, ends)
 	discard := slices.Contains(want.Adopted.Discard, here)
 	if discard && info.UUID == [16]byte{} { // the copy that replaced it may have the same log ends
 		last, err := k.someLastBatch(ctx, info, 0)
@@ -40,7 +40,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 		discard = last == nil || partlog.Foreign(id, last) != ""
 	}
 	switch {
-	case survey.IsHolder(want.Adopted, here):
+	case foreigntopics.IsHolder(want.Adopted, here):
 		return true, k.bindHeld(ctx, id, want, info, ends)
 	case discard:
 		k.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
@@ -48,7 +48,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 			return true, fmt.Errorf("delete the topic that was given up: %w", err)
 		}
 		return true, k.create(ctx, id, want)
-	case survey.HasRecords(ends):
+	case foreigntopics.HasRecords(ends):
 		return true, repair.CauseForeign.Errorf(keptAside, want.Name, want.Name)
 	}
 	return false, nil
@@ -90,7 +90,7 @@ const keptAside = "the broker keeps a copy of its own of topic %q aside, with ot
 // for adopted ones. So a node that was no holder also checks that an applier wrote the last batch.
 // It looks at partition first, or at the next one that has a batch.
 func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo, first int32) (bool, error) {
-	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || survey.IsHolder(want.Adopted, survey.OfNode(k.self)) {
+	if info.UUID != [16]byte{} || b.UUID != info.UUID || want.Adopted == nil || foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)) {
 		return b.UUID == info.UUID, nil
 	}
 	last, err := k.someLastBatch(ctx, info, first)

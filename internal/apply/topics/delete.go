@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // Remove deletes the broker's copy of a closed topic in the background. It reports whether

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/testkit/failpoint"
 )
 
 // ErrDeleted is returned for a topic that the log closed.

@@ -18,9 +18,9 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply/store"
 	"lockstep/internal/broker"
-	"lockstep/internal/failpoint"
+	"lockstep/internal/foreigntopics"
 	"lockstep/internal/repair"
-	"lockstep/internal/survey"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
 
@@ -240,7 +240,7 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
 		return err
 	}
-	if survey.HasRecords(ends) {
+	if foreigntopics.HasRecords(ends) {
 		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
 	}
 	k.log.Info("replacing an empty topic that lockstep did not create", "topic", want.Name)

@@ -22,9 +22,9 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/controller"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/topicdefaults"
-	"lockstep/internal/view"
 )
 
 // Config of a Server.
@@ -70,7 +70,7 @@ type Broker interface {
 
 // Cluster is the node's parts that report on the cluster and take the orders of operators.
 type Cluster struct {
-	*view.Monitor
+	*monitor.Monitor
 	*controller.Controller
 	*adopt.Adopter
 }
@@ -94,7 +94,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
-	mux.HandleFunc("GET /status", serveJSON(func() view.Status { return c.Status() }))
+	mux.HandleFunc("GET /status", serveJSON(func() monitor.Status { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
 	mux.HandleFunc("GET /digest", s.digest)
 	mux.HandleFunc("GET /partitions", s.partitions)
@@ -104,7 +104,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /differences", serveJSON(cfg.Differences))
 	mux.HandleFunc("POST /adopt", s.adopt)
 	mux.HandleFunc("POST /leave", s.leave)
-	mux.HandleFunc("GET /members", serveJSON(func() []view.MemberReport { return c.Members() }))
+	mux.HandleFunc("GET /members", serveJSON(func() []monitor.MemberReport { return c.Members() }))
 	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
 	mux.HandleFunc("POST /placement", handleOrder(s.orderPlacement))

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"lockstep/internal/adopt"
+	"lockstep/internal/monitor"
 	"lockstep/internal/topicdefaults"
-	"lockstep/internal/view"
 )
 
 const (
@@ -56,14 +56,14 @@ func NewClient(secure *tls.Config) *Client {
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status returns a node's status of the cluster, decoded and as it was sent.
-func (c *Client) Status(ctx context.Context, addr string) (st view.Status, raw []byte, err error) {
+func (c *Client) Status(ctx context.Context, addr string) (st monitor.Status, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &st, addr, "for its status", "/status", nil)
 	return st, raw, err
 }
 
 // Reach returns whether the other nodes can connect to the node at addr.
-func (c *Client) Reach(ctx context.Context, addr string) (map[int32]view.PeerReach, error) {
-	var out map[int32]view.PeerReach
+func (c *Client) Reach(ctx context.Context, addr string) (map[int32]monitor.PeerReach, error) {
+	var out map[int32]monitor.PeerReach
 	_, err := c.askFor(ctx, &out, addr, "whether the others reach it", "/reach", nil)
 	return out, err
 }

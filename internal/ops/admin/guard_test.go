@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 )
 
 func TestGuard(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 // metrics are the metrics of the cluster's status, without the prefix "lockstep_". If a name
@@ -120,7 +120,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func collectMember(emit emit, m *view.MemberStatus, group string) {
+func collectMember(emit emit, m *monitor.MemberStatus, group string) {
 	emit("raft_term", float64(m.Term), group)
 	emit("raft_commit_index", float64(m.Commit), group)
 	emit("raft_applied_index", float64(m.Applied), group)
@@ -134,8 +134,8 @@ func collectMember(emit emit, m *view.MemberStatus, group string) {
 }
 
 // collectFollowers reports how far the followers of a group are behind, if this node leads it.
-func (c *collector) collectFollowers(emit emit, g *view.GroupStatus, id string) {
-	mine := slices.IndexFunc(g.Members, func(m view.MemberStatus) bool { return m.Node == c.self })
+func (c *collector) collectFollowers(emit emit, g *monitor.GroupStatus, id string) {
+	mine := slices.IndexFunc(g.Members, func(m monitor.MemberStatus) bool { return m.Node == c.self })
 	if g.Leader != c.self || mine < 0 {
 		return
 	}
@@ -148,7 +148,7 @@ func (c *collector) collectFollowers(emit emit, g *view.GroupStatus, id string) 
 }
 
 // collectRecovery reports the state of this node's Raft logs, copies and scrub.
-func collectRecovery(emit emit, r *view.RecoveryReport) {
+func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	if r == nil {
 		return
 	}
@@ -157,7 +157,7 @@ func collectRecovery(emit emit, r *view.RecoveryReport) {
 	emit("raft_log_limit_bytes", float64(r.Log.Limit))
 	emit("raft_disk_bytes", float64(r.Log.Disk))
 	emit("raft_groups_throttled", float64(len(r.Log.Throttled)))
-	copies := view.CopyReport{Percent: 100}
+	copies := monitor.CopyReport{Percent: 100}
 	if r.Copy != nil {
 		copies = *r.Copy
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 // partitionName returns TOPIC/PARTITION.
@@ -74,7 +74,7 @@ func ago(d time.Duration) string {
 
 // KafkaAddresses returns a node's advertised addresses, sorted. If there are several, each
 // has its listener's name.
-func KafkaAddresses(n *view.NodeStatus) (out []string) {
+func KafkaAddresses(n *monitor.NodeStatus) (out []string) {
 	for name, addr := range n.Kafka {
 		if len(n.Kafka) > 1 {
 			addr = name + "://" + addr

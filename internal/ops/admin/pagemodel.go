@@ -10,7 +10,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 // Limits of the page. /status has everything.
@@ -105,7 +105,7 @@ type pageChange struct {
 	Gap            string
 }
 
-func newPage(st view.Status, now time.Time) *page {
+func newPage(st monitor.Status, now time.Time) *page {
 	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
 	lines := slices.Clone(st.Problems)
 	for _, w := range st.Warnings {
@@ -159,7 +159,7 @@ func atMost[T any](all []T, limit int) (shown []T, more int) {
 }
 
 // judge sets the verdict and the tiles.
-func (p *page) judge(st *view.Status) {
+func (p *page) judge(st *monitor.Status) {
 	t := st.Tolerance()
 	up, led := t.Up, 0
 	var lag uint64
@@ -211,17 +211,17 @@ func (p *page) judge(st *view.Status) {
 	}
 }
 
-func newPageNode(n *view.NodeStatus, leads int, asked bool) pageNode {
+func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
 	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, AdminURL: RegisteredURL(n.Admin), Leads: leads,
 		Version: cmp.Or(n.Version, "unknown"), Incarnation: cmp.Or(n.Incarnation[:min(8, len(n.Incarnation))], "unknown"), Disk: "unknown"}
 	switch n.State {
-	case view.NodeUp:
+	case monitor.NodeUp:
 		out.State = good("up")
-	case view.NodeStopping:
+	case monitor.NodeStopping:
 		out.State = warn("stopping")
-	case view.NodeSuspect:
+	case monitor.NodeSuspect:
 		out.State = warn("suspect")
-	case view.NodeDown:
+	case monitor.NodeDown:
 		out.State = bad("down")
 	default:
 		out.State = plain(cmp.Or(string(n.State), "unknown"))
@@ -254,7 +254,7 @@ func newPageNode(n *view.NodeStatus, leads int, asked bool) pageNode {
 	return out
 }
 
-func newPageGroup(g *view.GroupStatus, nodes []view.NodeStatus) pageGroup {
+func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup {
 	out := pageGroup{ID: g.Group, Term: g.Term, Leader: bad("none")}
 	if g.Leader > 0 {
 		out.Leader = calm("node " + strconv.Itoa(int(g.Leader)))
@@ -275,7 +275,7 @@ func newPageGroup(g *view.GroupStatus, nodes []view.NodeStatus) pageGroup {
 			if s.LagSeconds >= 1 {
 				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + size(s.LagBytes)
 			}
-			if s.Lag > view.FarBehind {
+			if s.Lag > monitor.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")
 			}
 		}
@@ -284,7 +284,7 @@ func newPageGroup(g *view.GroupStatus, nodes []view.NodeStatus) pageGroup {
 	return out
 }
 
-func (p *page) addCopies(n *view.NodeStatus) {
+func (p *page) addCopies(n *monitor.NodeStatus) {
 	if n.Recovery == nil || n.Recovery.Copy == nil {
 		return
 	}
@@ -320,7 +320,7 @@ func (p *page) addCopies(n *view.NodeStatus) {
 
 // addTrouble lists the partitions that clients cannot use on a node. Copies in progress
 // have their own list, if the node reports them.
-func (p *page) addTrouble(st *view.Status, now time.Time) {
+func (p *page) addTrouble(st *monitor.Status, now time.Time) {
 	var all []pageTrouble
 	copying := make(map[int32]bool)
 	for i := range p.Copies {
@@ -329,7 +329,7 @@ func (p *page) addTrouble(st *view.Status, now time.Time) {
 	for i := range st.Nodes {
 		for _, r := range st.Nodes[i].Rebuilds {
 			state := warn("rebuild: " + r.Stage)
-			if r.Stage == view.StageFrozen {
+			if r.Stage == monitor.StageFrozen {
 				state = bad("rebuild: " + r.Stage)
 			}
 			all = append(all, pageTrouble{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"lockstep/internal/apply"
-	"lockstep/internal/clustertest"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
 )
 
 // The metric also counts the quarantined partitions that an announcement has no room for.
@@ -19,7 +19,7 @@ func TestEveryQuarantineIsCounted(t *testing.T) {
 	}
 	m.Applier.Edit(func() { m.Applier.Trouble[1] = many })
 	got := make(map[string]float64)
-	r.Reports(m, "quarantined partitions", func(s view.Status) bool {
+	r.Reports(m, "quarantined partitions", func(s monitor.Status) bool {
 		for _, own := range s.Groups[1].Members {
 			if own.Node == m.ID {
 				collectMember(func(name string, v float64, _ ...string) { got[name] = v }, &own, "1")

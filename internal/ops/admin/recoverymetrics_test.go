@@ -7,21 +7,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
-	"lockstep/internal/view"
 )
 
 // reported is a collector of one report.
 type reported struct {
 	*collector
-	report *view.RecoveryReport
+	report *monitor.RecoveryReport
 }
 
 func (r *reported) Collect(ch chan<- prometheus.Metric) { collectRecovery(r.emitTo(ch), r.report) }
 
 // Every metric has a value, whatever a node reports.
 func TestRecoveryMetrics(t *testing.T) {
-	gather := func(r *view.RecoveryReport) map[string]float64 {
+	gather := func(r *monitor.RecoveryReport) map[string]float64 {
 		t.Helper()
 		reg := prometheus.NewPedanticRegistry()
 		reg.MustRegister(&reported{NewCollector(nil, Config{}).(*collector), r})
@@ -44,13 +44,13 @@ func TestRecoveryMetrics(t *testing.T) {
 	if got := gather(nil); len(got) != 0 {
 		t.Errorf("a node that reports nothing: %v", got)
 	}
-	idle := gather(&view.RecoveryReport{})
+	idle := gather(&monitor.RecoveryReport{})
 	if idle["copy_percent"] != 100 || idle["copy_seconds_left"] != 0 || idle["copy_partitions"] != 0 {
 		t.Errorf("a node that copies nothing: %v", idle)
 	}
-	got := gather(&view.RecoveryReport{
-		Log:         view.LogReport{Bytes: 1, Held: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
-		Copy:        &view.CopyReport{Partitions: 5, Percent: 41, Seconds: -1},
+	got := gather(&monitor.RecoveryReport{
+		Log:         monitor.LogReport{Bytes: 1, Held: 2, Limit: 3, Disk: 4, Throttled: []uint32{1, 2}},
+		Copy:        &monitor.CopyReport{Partitions: 5, Percent: 41, Seconds: -1},
 		Copied:      6,
 		Scrub:       repair.ScrubStatus{Verified: 7, Bytes: 8, Findings: 9},
 		Paths:       map[apply.Path]uint64{apply.PathCopy: 10},

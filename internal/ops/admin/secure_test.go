@@ -23,7 +23,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/testaddr"
+	"lockstep/internal/testkit/testaddr"
 	"lockstep/internal/tlsfiles"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/internal/access"
+	"lockstep/internal/aclsync"
 	"lockstep/internal/broker"
 	"lockstep/internal/hostrules"
 	"lockstep/kafkawire"
@@ -115,13 +115,13 @@ func UsersCheck(brokers map[int32]UserLister, own string) Check {
 		if len(brokers) < 2 {
 			return ok("a running node compares them; before the first start name the other brokers with --brokers")
 		}
-		ids, has := slices.Sorted(maps.Keys(brokers)), make(map[int32]*access.Holdings)
+		ids, has := slices.Sorted(maps.Keys(brokers)), make(map[int32]*aclsync.Holdings)
 		for _, id := range ids {
 			users, err := brokers[id].Users(ctx)
 			if err != nil {
 				return unknown("compare them with kafka-configs.sh --describe --entity-type users", "the broker of node %d does not return them: %v", id, err)
 			}
-			has[id] = access.HoldingUsers(own, users)
+			has[id] = aclsync.HoldingUsers(own, users)
 		}
 		for _, id := range ids {
 			for _, other := range ids {

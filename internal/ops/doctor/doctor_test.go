@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/testaddr"
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/testaddr"
 )
 
 // planted is a broker with what a test plants in it.
@@ -146,18 +146,18 @@ func TestNetwork(t *testing.T) {
 
 func TestPeers(t *testing.T) {
 	t.Parallel()
-	peers := func(v view.PeerReach) []Finding {
+	peers := func(v monitor.PeerReach) []Finding {
 		return Examine(t.Context(), []Check{RunningCheck(func(context.Context) (*Running, error) {
-			return &Running{Peers: map[int32]view.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
+			return &Running{Peers: map[int32]monitor.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
-	has(t, peers(view.PeerReach{Dialed: map[string]string{"here:9092": ""}, Clock: 20 * time.Millisecond}), OK, "2 other nodes reach")
-	has(t, peers(view.PeerReach{Dialed: map[string]string{"here:9092": "connection refused"}}), Error, "node 2 does not reach here:9092")
-	has(t, peers(view.PeerReach{Dialed: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
-	has(t, peers(view.PeerReach{Clock: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
-	has(t, peers(view.PeerReach{Error: "no such method"}), Unknown, "no such method")
+	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": ""}, Clock: 20 * time.Millisecond}), OK, "2 other nodes reach")
+	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"here:9092": "connection refused"}}), Error, "node 2 does not reach here:9092")
+	has(t, peers(monitor.PeerReach{Dialed: map[string]string{"127.0.0.1:9092": "connection refused"}}), Warning, "node 2 does not reach 127.0.0.1:9092")
+	has(t, peers(monitor.PeerReach{Clock: -3 * time.Second}), Warning, "the clock of node 2 is -3s off")
+	has(t, peers(monitor.PeerReach{Error: "no such method"}), Unknown, "no such method")
 	// What the way took may be all of it.
-	has(t, peers(view.PeerReach{Clock: 3 * time.Second, Within: 3 * time.Second}), OK, "healthy")
+	has(t, peers(monitor.PeerReach{Clock: 3 * time.Second, Within: 3 * time.Second}), OK, "healthy")
 }
 
 // A check that hangs, and does not even look at its context, is not waited for.

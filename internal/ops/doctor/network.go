@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/internal/view"
+	"lockstep/internal/monitor"
 )
 
 const (
@@ -77,9 +77,9 @@ func ReadableTokenCheck(listen string) Check {
 type Running struct {
 	Problems   []string
 	Warnings   []string
-	Versions   map[int32]string         // of the nodes that are alive
-	Peers      map[int32]view.PeerReach // how other nodes see this one
-	ReachError string                   // why the node did not ask its peers
+	Versions   map[int32]string            // of the nodes that are alive
+	Peers      map[int32]monitor.PeerReach // how other nodes see this one
+	ReachError string                      // why the node did not ask its peers
 }
 
 // RunningCheck asks the node. If the node does not run, its ports must be free.
@@ -139,7 +139,7 @@ func portsFree(ctx context.Context, ports map[string]string) []Finding {
 }
 
 // reachFindings reports whether the other nodes reach this one, and how far their clocks differ.
-func reachFindings(views map[int32]view.PeerReach) (out []Finding) {
+func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 	for _, id := range slices.Sorted(maps.Keys(views)) {
 		v := views[id]
 		if v.Error != "" {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
-	"lockstep/internal/view"
 )
 
 // fakeNode answers the admin requests of a node with one topic, "t", of one
@@ -22,7 +22,7 @@ type fakeNode struct {
 	server *httptest.Server
 
 	mu      sync.Mutex
-	st      view.Status
+	st      monitor.Status
 	info    admin.PartitionInfo
 	start   int64
 	end     int64
@@ -95,10 +95,10 @@ func three(t *testing.T) []*fakeNode {
 		nodes = append(nodes, n)
 	}
 	for _, n := range nodes {
-		n.st = view.Status{ClusterID: "c", NodeID: n.id, Healthy: true}
+		n.st = monitor.Status{ClusterID: "c", NodeID: n.id, Healthy: true}
 		for _, o := range nodes {
-			n.st.Nodes = append(n.st.Nodes, view.NodeStatus{ID: o.id, Alive: true, Admin: o.addr(),
-				Raft: "127.0.0.1:1", Broker: view.BrokerStatus{State: "up"}})
+			n.st.Nodes = append(n.st.Nodes, monitor.NodeStatus{ID: o.id, Alive: true, Admin: o.addr(),
+				Raft: "127.0.0.1:1", Broker: monitor.BrokerStatus{State: "up"}})
 		}
 	}
 	return nodes

@@ -1,0 +1,173 @@
+package aclsync
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// written are the revisions of the users that the broker was given since it came up. A broker does
+// not tell passwords, and may be back from a backup: so it gets all of them again each time.
+type written struct {
+	run       <-chan struct{}
+	revisions map[kafkawire.User]uint64
+}
+
+// enforceUsers gives the broker the catalog's users, and removes the deleted ones.
+func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *survey) error {
+	if len(want.Users) == 0 && !a.cfg.Authenticates {
+		return nil
+	}
+	users, err := a.cfg.Broker.Users(ctx)
+	if err == nil {
+		s.Users = direct(slices.Values(users), want.Users, kafkawire.User.String)
+		err = a.changeUsers(ctx, want, users, s)
+	}
+	switch {
+	case len(want.Users) == 0: // the broker may have no SCRAM at all
+		return nil
+	case broker.IsPermanent(err):
+		s.problem("its broker does not accept SCRAM users, and the cluster has some: %v", err)
+		return nil
+	}
+	return err
+}
+
+func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *survey) error {
+	if a.written.run != s.run {
+		a.written = written{s.run, make(map[kafkawire.User]uint64)}
+	}
+	changes, unopened := a.userChanges(want, users)
+	if len(unopened) > 0 {
+		s.problem("scram.key_file lacks the key of these users, who cannot log in there: %s; copy the file of another node and restart this one, or set their passwords again", some(unopened))
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	refused := make(map[kafkawire.User]error)
+	if err := a.cfg.Broker.AlterUsers(ctx, changes, func(u kafkawire.User, err error) { refused[u] = err }); err != nil {
+		return err
+	}
+	var names []string
+	for _, c := range changes {
+		if delete(a.written.revisions, c.User); refused[c.User] != nil {
+			names = append(names, fmt.Sprintf("%s: %v", c.User, refused[c.User]))
+		} else if !c.Delete {
+			a.written.revisions[c.User] = want.Users[c.User].Revision
+		}
+	}
+	if len(names) > 0 {
+		s.problem("its broker refuses SCRAM users of the cluster: %s", some(names))
+	}
+	if len(changes) > len(names) {
+		a.log.Info("changed the broker's SCRAM users", "changed", len(changes)-len(names), "revision", want.Revision)
+	}
+	return nil
+}
+
+// userChanges returns what the broker needs. A user whose credential cannot be opened is deleted
+// there, because the broker may have an earlier password.
+func (a *Enforcer) userChanges(want *fsm.Access, users []kafkawire.User) (changes []kafkawire.UserChange, unopened []string) {
+	has := make(map[kafkawire.User]bool, len(users))
+	for _, u := range users {
+		has[u] = true
+	}
+	for _, u := range byRevision(want.Users) {
+		rule := want.Users[u]
+		if u.Name == a.cfg.User || !rule.Deleted && has[u] && a.written.revisions[u] == rule.Revision {
+			continue
+		}
+		c := kafkawire.UserChange{User: u, Delete: rule.Deleted}
+		if !c.Delete {
+			var err error
+			if c.Credential, err = a.cfg.Keys.open(u, []byte(rule.Sealed)); err != nil {
+				c.Delete, unopened = true, append(unopened, u.String())
+			}
+		}
+		if !c.Delete || has[u] {
+			changes = append(changes, c)
+		}
+	}
+	return changes, unopened
+}
+
+// A Refusal is why a user cannot be changed, with Kafka's code.
+type Refusal struct {
+	Code    int16
+	Message string
+}
+
+// Seal returns changes as the catalog takes them, and for each why it is refused, or nil. This
+// node's catalog is up to date.
+func (a *Enforcer) Seal(ctx context.Context, changes []kafkawire.UserChange) ([]fsm.SealedUser, []*Refusal, error) {
+	peers := a.askPeers(ctx)
+	exists, err := a.existingUsers(ctx, peers)
+	if err != nil {
+		return nil, nil, err
+	}
+	own := map[string]bool{a.cfg.User: true}
+	for _, h := range peers {
+		own[h.User] = true
+	}
+	keyless := a.keyProblem(peers)
+	var sealed []fsm.SealedUser
+	refusals := make([]*Refusal, len(changes))
+	for i, c := range changes {
+		switch {
+		case own[c.Name]:
+			refusals[i] = &Refusal{kerr.UnacceptableCredential.Code, "a node logs in to its broker as this user (broker.sasl.username): change it on that broker, together with broker.sasl.password_file"}
+		case c.Delete && !exists(c.User):
+			refusals[i] = &Refusal{kerr.ResourceNotFound.Code, "Attempt to delete a user credential that does not exist"}
+		case c.Delete:
+			sealed = append(sealed, fsm.SealedUser{User: c.User})
+		case keyless != "":
+			refusals[i] = &Refusal{kerr.InvalidRequest.Code, keyless}
+		default:
+			sealed = append(sealed, fsm.SealedUser{User: c.User, Sealed: a.cfg.Keys.seal(c.User, c.Credential)})
+		}
+	}
+	return sealed, refusals, nil
+}
+
+// existingUsers returns the test whether the catalog or any broker has a user.
+func (a *Enforcer) existingUsers(ctx context.Context, peers map[int32]*Holdings) (func(kafkawire.User) bool, error) {
+	users, err := a.cfg.Broker.Users(ctx)
+	if err != nil {
+		return nil, err
+	}
+	here, elsewhere := make(map[kafkawire.User]bool), make(map[string]bool)
+	for _, u := range users {
+		here[u] = true
+	}
+	for _, h := range peers {
+		for _, name := range h.Users {
+			elsewhere[name] = true
+		}
+	}
+	a.cfg.Catalog.Read(func(g *fsm.Group) {
+		for u, rule := range g.Catalog.Access.Users {
+			here[u] = !rule.Deleted
+		}
+	})
+	return func(u kafkawire.User) bool { return here[u] || elsewhere[u.String()] }, nil
+}
+
+// keyProblem says why a password cannot be set now, "" if it can.
+func (a *Enforcer) keyProblem(peers map[int32]*Holdings) string {
+	if len(a.cfg.Keys) == 0 {
+		return "passwords are replicated only when encrypted: give every node the same scram.key_file (openssl rand -hex 32 makes one)"
+	}
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
+		if !slices.Contains(peers[id].Keys, a.cfg.Keys.ids()[0]) {
+			return fmt.Sprintf("node %d lacks the first key of this node's scram.key_file: give every node the same file", id)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,160 @@
+// Package embedded is the broker of `lockstep demo` and of fast tests: kfake, from
+// franz-go, in a child process.
+//
+// Do not use it for important data. One goroutine does all its work. After a crash, but
+// not after a clean stop, it has lost the producers' sequences and the log starts that
+// DeleteRecords moved. It runs in its own process so that a bug in it cannot crash a
+// node.
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"lockstep/internal/demo/weakbroker"
+)
+
+var (
+	// ErrNoDataDir is returned when Config.DataDir is empty. Without it, kfake would keep
+	// everything in memory.
+	ErrNoDataDir = errors.New("embedded broker needs a data directory")
+	// ErrNotReady is returned when a child ended, or ctx did, before the broker listened.
+	ErrNotReady = errors.New("embedded broker did not become ready")
+)
+
+// readyPrefix begins the line with the address.
+const readyPrefix = "ready "
+
+// Config configures the broker in the child process.
+type Config struct {
+	// Listen is host:port. Port 0 takes a free port.
+	Listen string
+	// DataDir holds all state. The broker locks it, and waits for another broker that
+	// still uses it.
+	DataDir string
+	// Ready gets the line "ready host:port" when the broker listens.
+	Ready io.Writer
+	// Parent is the standard input, which the parent process keeps open. The broker stops
+	// at its end. May be nil.
+	Parent io.Reader
+	// Weak are the broker's differences from Kafka. Default: none.
+	Weak []weakbroker.Weakness
+	// Logger receives the broker's warnings.
+	Logger hclog.Logger
+}
+
+// Run runs the broker until ctx or Parent ends, and then closes it cleanly. Only a clean
+// end saves the producers' sequences, so the caller must end ctx on SIGTERM. The broker's
+// node id is 0.
+func Run(ctx context.Context, cfg Config) error {
+	if cfg.DataDir == "" {
+		return ErrNoDataDir
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if cfg.Parent != nil {
+		// This read ends only with the parent. If ctx ends first, the process exits anyway.
+		go func() {
+			_, _ = io.Copy(io.Discard, cfg.Parent)
+			cancel()
+		}()
+	}
+	lock, err := lockDir(ctx, cfg.DataDir)
+	if err != nil {
+		return fmt.Errorf("lock data directory %s: %w", cfg.DataDir, err)
+	}
+	defer lock.Close()
+
+	addr, stop, err := serve(cfg)
+	if err != nil {
+		return fmt.Errorf("start embedded broker: %w", err)
+	}
+	defer stop()
+	if _, err := fmt.Fprintf(cfg.Ready, "%s%s\n", readyPrefix, addr); err != nil {
+		return fmt.Errorf("write the ready line: %w", err)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// serve starts the broker, behind a weakening proxy if Weak is set.
+func serve(cfg Config) (addr string, stop func(), err error) {
+	if len(cfg.Weak) == 0 {
+		cluster, err := open(cfg)
+		if err != nil {
+			return "", nil, err
+		}
+		return cluster.ListenAddrs()[0], cluster.Close, nil
+	}
+	ln, err := listen("tcp", cfg.Listen, cfg.Logger)
+	if err != nil {
+		return "", nil, err
+	}
+	cfg.Listen = "127.0.0.1:0"
+	cluster, err := open(cfg)
+	if err != nil {
+		return "", nil, errors.Join(err, ln.Close())
+	}
+	front := weakbroker.Serve(ln, cluster.ListenAddrs()[0], cfg.Weak...)
+	return ln.Addr().String(), func() { front.Close(); cluster.Close() }, nil
+}
+
+func open(cfg Config) (*kfake.Cluster, error) {
+	cluster, err := kfake.NewCluster(
+		kfake.NumBrokers(1),
+		kfake.ClusterID("lockstep-embedded"),
+		kfake.DataDir(cfg.DataDir),
+		// With a released version, kfake also accepts a first sequence other than 0 in a
+		// new partition (KAFKA-15591), which copies of a log need.
+		kfake.MaxVersions(kversion.V4_0_0()),
+		kfake.ListenFn(func(network, _ string) (net.Listener, error) {
+			return listen(network, cfg.Listen, cfg.Logger)
+		}),
+		kfake.WithLogger(brokerLog{cfg.Logger}),
+	)
+	if err != nil {
+		return nil, err
+	}
+	cluster.ControlKey(int16(kmsg.OffsetFetch), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		req, ok := kreq.(*kmsg.OffsetFetchRequest)
+		if !ok || !allUnknown(cluster, req) {
+			return nil, nil, false
+		}
+		return nothingCommitted(req), nil, true
+	})
+	cluster.ControlKey(int16(kmsg.JoinGroup), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		req, ok := kreq.(*kmsg.JoinGroupRequest)
+		if !ok || !uncountable(req) {
+			return nil, nil, false
+		}
+		return inconsistent(req), nil, true
+	})
+	return cluster, nil
+}
+
+// brokerLog passes kfake's messages to the logger.
+type brokerLog struct{ logger hclog.Logger }
+
+// Logf implements kfake.Logger.
+func (l brokerLog) Logf(level kfake.LogLevel, format string, args ...any) {
+	to := hclog.Debug
+	switch level {
+	case kfake.LogLevelError:
+		to = hclog.Error
+	case kfake.LogLevelWarn:
+		to = hclog.Warn
+	}
+	if l.logger.GetLevel() <= to {
+		l.logger.Log(to, "embedded broker", "says", fmt.Sprintf(format, args...))
+	}
+}

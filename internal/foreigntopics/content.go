@@ -1,0 +1,191 @@
+package foreigntopics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// Content is one topic on a broker, read completely.
+type Content struct {
+	CopyID     string                 `json:"uuid"`             // see CopyID
+	Config     map[string]string      `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
+	Partitions []fsm.AdoptedPartition `json:"partitions"`
+	Offsets    []fsm.AdoptedOffset    `json:"offsets,omitempty"` // committed offsets of consumer groups
+	// Stamped says that some records have the broker's time (LogAppendTime).
+	Stamped bool `json:"stamped,omitempty"`
+	// Problem is why the topic cannot be adopted, empty if it can.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Survey reads a whole topic, as it would be adopted under a topic id of the catalog. Surveys
+// under the same id have comparable hashes.
+func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Content, error) {
+	info, err := s.b.Topic(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("look the topic up: %w", err)
+	}
+	out := new(Content)
+	if s.owner.IsBound(info) {
+		out.Problem = "it is one of lockstep's already"
+	}
+	if out.Config, err = s.b.OwnTopicConfig(ctx, name); err != nil {
+		return nil, err
+	}
+	all, err := s.b.TopicConfig(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	compacted := broker.NamesCompact(all)
+	if compacted {
+		out.Config["cleanup.policy"] = all["cleanup.policy"]
+	}
+	ends := make([]int64, info.Partitions)
+	for n := range info.Partitions {
+		if out.Problem != "" {
+			break
+		}
+		r, err := s.read(ctx, name, topic, n, compacted)
+		if err != nil {
+			return nil, err
+		}
+		out.Partitions, out.Stamped, ends[n] = append(out.Partitions, r.p), out.Stamped || r.stamped, r.p.End
+		if r.problem != "" {
+			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
+		}
+	}
+	if out.Problem == "" {
+		out.CopyID = CopyID(s.self, info.UUID, ends)
+		out.Offsets, err = s.offsets(ctx, name, info.Partitions)
+	}
+	return out, err
+}
+
+func (s *Surveyor) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
+	committed, err := s.b.TopicOffsets(ctx, name, partitions)
+	if err != nil {
+		return nil, err
+	}
+	var out []fsm.AdoptedOffset
+	for _, o := range committed {
+		out = append(out, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata)})
+	}
+	return out, nil
+}
+
+// read reads one partition.
+func (s *Surveyor) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionSurvey, error) {
+	start, end, err := s.b.LogEnd(ctx, name, n)
+	if err != nil {
+		return nil, fmt.Errorf("read the log end offset: %w", err)
+	}
+	r := &partitionSurvey{topic: topic, compacted: compacted, p: fsm.AdoptedPartition{Start: start, End: end}, pos: start}
+	if start < end {
+		err = s.b.Batches(ctx, name, n, start, end, func(raw []byte) error {
+			if r.problem == "" {
+				r.problem = r.take(raw)
+			}
+			return ctx.Err()
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read partition %d: %w", n, err)
+	}
+	if !compacted && r.problem == "" {
+		if r.pos != end {
+			r.problem = fmt.Sprintf("has nothing between offsets %d and %d", r.pos, end)
+		}
+		r.addHashPoint()
+	}
+	return r, nil
+}
+
+// partitionSurvey is the read of one partition. It belongs to one goroutine.
+type partitionSurvey struct {
+	topic     uint64
+	compacted bool
+	p         fsm.AdoptedPartition
+	pos       int64 // after the last batch
+	stamped   bool  // the broker set some timestamps
+	bytes     int64 // since the newest hash point
+	spacing   int64 // bytes between two hash points
+	problem   string
+}
+
+// maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
+const maxAdoptedBatch = 16 << 20
+
+// take takes the next batch. It returns why the batch cannot be adopted, empty if it can.
+func (r *partitionSurvey) take(raw []byte) string {
+	b, _, err := kafkawire.ParseBatch(raw)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", r.pos, err)
+	case !b.ChecksumOK():
+		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
+	case partlog.OfTransaction(b):
+		return fmt.Sprintf("has records of a transaction at offset %d: their markers cannot be copied", b.BaseOffset())
+	case len(b) > maxAdoptedBatch:
+		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
+	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
+		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
+	case !r.compacted && (!partlog.IsComplete(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
+		return fmt.Sprintf("has holes at offset %d, though it is not compacted", r.pos)
+	}
+	if !r.compacted && r.spacing == 0 { // the first batch
+		r.spacing = fsm.HashPointBytes
+		if b.BaseOffset() == r.p.Start && r.p.Start > 0 {
+			r.addHashPoint()
+		}
+	}
+	r.stamped = r.stamped || b.TimestampTypeAppend()
+	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
+	if b.TimestampTypeAppend() {
+		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
+	}
+	it := partlog.Of(b)
+	after := partlog.Position{Offset: r.pos, Hash: r.p.Hash}.Advance(it)
+	r.pos, r.p.Hash, r.bytes = after.Offset, after.Hash, r.bytes+int64(it.Length)
+	r.p.Last = partlog.Header{}
+	if r.pos == r.p.End && partlog.IsComplete(b) {
+		r.p.Last = it.Header
+	}
+	if !r.compacted && r.bytes >= r.spacing {
+		r.addHashPoint()
+	}
+	return ""
+}
+
+// addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
+// last place, which is for the log end, it drops every second one.
+func (r *partitionSurvey) addHashPoint() {
+	r.bytes = 0
+	c := &r.p.HashPoints
+	if r.pos == 0 || len(*c) > 0 && (*c)[len(*c)-1].Offset == r.pos {
+		return
+	}
+	if len(*c) >= fsm.MaxAdoptedHashPoints-1 && r.pos < r.p.End {
+		kept := (*c)[:0]
+		for i, m := range *c {
+			if i%2 == 1 {
+				kept = append(kept, m)
+			}
+		}
+		*c = kept
+		r.spacing *= 2
+	}
+	*c = append(*c, partlog.Position{Offset: r.pos, Next: partlog.Adopted(r.pos), Hash: r.p.Hash}.Point())
+}
+
+// SameLog reports whether two surveys under one topic id found the same records at the same
+// offsets.
+func SameLog(a, b []fsm.AdoptedPartition) bool {
+	return slices.EqualFunc(a, b, func(x, y fsm.AdoptedPartition) bool {
+		return x.Start == y.Start && x.End == y.End && x.Hash == y.Hash
+	})
+}

@@ -1,0 +1,50 @@
+package foreigntopics
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/fsm"
+)
+
+// CopyID names one broker's copy of a topic in fsm.Adopted. It is the broker's topic id. If the
+// broker has no ids, it is the node and a digest of the log end offsets. Then a copy that has grown
+// has another id, and one without records has none.
+func CopyID(node int32, uuid [16]byte, ends []int64) string {
+	if uuid != [16]byte{} {
+		return hex.EncodeToString(uuid[:])
+	}
+	if !HasRecords(ends) {
+		return ""
+	}
+	digest := sha256.New()
+	for n, end := range ends {
+		if end > 0 { // the applier may have added partitions before a crash
+			fmt.Fprintf(digest, "%d:%d,", n, end)
+		}
+	}
+	return fmt.Sprintf("%s/%.8x", OfNode(node), digest.Sum(nil))
+}
+
+const nodePrefix = "node-"
+
+// OfNode is what all ids of a node's copies begin with, if its broker has no topic ids. IsHolder
+// takes it for an id.
+func OfNode(node int32) string { return fmt.Sprint(nodePrefix, node) }
+
+// NamesNode reports whether an id is of a copy without a topic id.
+func NamesNode(id string) bool { return strings.HasPrefix(id, nodePrefix) }
+
+// IsHolder reports whether the copy with that id was adopted. It may have grown since.
+func IsHolder(a *fsm.Adopted, id string) bool {
+	id, _, _ = strings.Cut(id, "/")
+	return slices.ContainsFunc(a.Holders, func(holder string) bool { return holder == id || strings.HasPrefix(holder, id+"/") })
+}
+
+// HasRecords reports whether partitions with these log end offsets ever had a record.
+func HasRecords(ends []int64) bool {
+	return slices.ContainsFunc(ends, func(end int64) bool { return end > 0 })
+}

@@ -1,0 +1,152 @@
+// Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and
+// extents, their whole content for an adoption, and whether one stands in the way of a new topic.
+// It changes nothing.
+package foreigntopics
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+)
+
+// Broker is the local broker, as a survey needs it. Any goroutine may call its methods.
+type Broker interface {
+	Topics(ctx context.Context) ([]broker.TopicInfo, error)
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
+	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
+	TopicConfig(ctx context.Context, name string) (map[string]string, error)
+	TopicOffsets(ctx context.Context, topic string, partitions int32) ([]broker.GroupOffset, error)
+	ValidateTopic(ctx context.Context, name string, partitions int32, config map[string]string) error
+}
+
+// Owner knows which topics on the broker are Lockstep's (apply.Applier). Any goroutine may call
+// its methods.
+type Owner interface {
+	// IsBound reports whether the broker's topic belongs, or belonged, to the catalog.
+	IsBound(info broker.TopicInfo) bool
+	// HadTopic reports whether a topic of the catalog has or had that name.
+	HadTopic(name string) bool
+}
+
+// Surveyor reads the foreign topics of the local broker. Any goroutine may call its methods.
+type Surveyor struct {
+	self  int32
+	owner Owner
+	b     Broker
+}
+
+// New returns the surveyor of a node's broker.
+func New(self int32, owner Owner, b Broker) *Surveyor {
+	return &Surveyor{self: self, owner: owner, b: b}
+}
+
+// ForeignTopic is a topic on a broker that is not Lockstep's.
+type ForeignTopic struct {
+	Name       string             `json:"name"`
+	CopyID     string             `json:"uuid"` // see CopyID
+	Partitions []ForeignPartition `json:"partitions"`
+	// Deleted says that the broker has no topic ids, and that Lockstep deleted a topic of that name.
+	// This may be the same one, from a backup.
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+// ForeignPartition is the log start and log end of one of its partitions.
+type ForeignPartition struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
+
+// Empty reports whether the topic never had a record.
+func (t *ForeignTopic) Empty() bool {
+	return !slices.ContainsFunc(t.Partitions, func(p ForeignPartition) bool { return p.End > 0 })
+}
+
+// Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
+// without Kafka's internal ones.
+func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
+	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
+	for i := range all {
+		all[i].Deleted = NamesNode(all[i].CopyID) && s.owner.HadTopic(all[i].Name)
+	}
+	return all, err
+}
+
+// Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
+// topic.
+func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
+	for n, p := range t.Partitions {
+		if p.End == p.Start {
+			continue
+		}
+		last, err := broker.LastBatchIfAny(ctx, s.b, t.Name, int32(n), p.End)
+		if err != nil {
+			return false, err
+		}
+		if last != nil {
+			_, ours := partlog.TopicOf(last)
+			return ours, nil
+		}
+	}
+	return false, nil
+}
+
+// Listed is a broker whose topics can be listed.
+type Listed interface {
+	Topics(ctx context.Context) ([]broker.TopicInfo, error)
+	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
+}
+
+// AllTopics lists every topic of a broker that has no node yet.
+func AllTopics(ctx context.Context, b Listed) ([]ForeignTopic, error) {
+	return listTopics(ctx, b, 0, func(broker.TopicInfo) bool { return false })
+}
+
+func listTopics(ctx context.Context, b Listed, node int32, ours func(broker.TopicInfo) bool) ([]ForeignTopic, error) {
+	infos, err := b.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := []ForeignTopic{}
+	for _, info := range infos {
+		if info.Internal || ours(info) {
+			continue
+		}
+		t, err := bounds(ctx, b, node, info)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, *t)
+	}
+	slices.SortFunc(out, func(a, b ForeignTopic) int { return strings.Compare(a.Name, b.Name) })
+	return out, nil
+}
+
+// Named returns the foreign topic of that name, nil if it is Lockstep's or internal. If the
+// broker has no topic of that name, it fails with broker.ErrNoTopic.
+func (s *Surveyor) Named(ctx context.Context, name string) (*ForeignTopic, error) {
+	info, err := s.b.Topic(ctx, name)
+	if err != nil || info.Internal || s.owner.IsBound(info) {
+		return nil, err
+	}
+	return bounds(ctx, s.b, s.self, info)
+}
+
+func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*ForeignTopic, error) {
+	starts, ends, err := b.LogEnds(ctx, info.Name, info.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	t, inOrder := &ForeignTopic{Name: info.Name}, make([]int64, info.Partitions)
+	for n := range info.Partitions {
+		t.Partitions, inOrder[n] = append(t.Partitions, ForeignPartition{Start: starts[n], End: ends[n]}), ends[n]
+	}
+	t.CopyID = CopyID(node, info.UUID, inOrder)
+	return t, nil
+}

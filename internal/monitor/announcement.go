@@ -1,0 +1,233 @@
+package monitor
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
+	"lockstep/internal/broker"
+	"lockstep/internal/raftnode"
+)
+
+// BrokerReport is a node's report on its broker.
+type BrokerReport struct {
+	Up    bool      `json:"up"`
+	Since time.Time `json:"since"`
+	Error string    `json:"error,omitempty"`
+	Kind  string    `json:"kind,omitempty"`
+	// Authorizer is what the broker last said of itself, nil if it has not.
+	Authorizer *bool `json:"authorizer,omitempty"`
+	// Profile is nil until the broker has been up once.
+	Profile *broker.Profile `json:"profile,omitempty"`
+	// APIs are the broker's API keys, each with its lowest and highest version.
+	APIs [][3]int16 `json:"apis,omitempty"`
+	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
+	Topics []topics.Bound `json:"topics,omitempty"`
+}
+
+// Findings are what other parts of a node have found. They change nothing in who leads.
+type Findings struct {
+	Problems []string `json:"problems,omitempty"` // the cluster is not healthy
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// GroupReport is a node's report on its instance of a Raft group.
+type GroupReport struct {
+	Group uint32 `json:"group"`
+	Role  string `json:"role"`
+	Term  uint64 `json:"term"`
+	// Leading: this node leads the group and has applied every earlier entry.
+	Leading      bool   `json:"leading"`
+	CommitIndex  uint64 `json:"commit"`
+	AppliedIndex uint64 `json:"applied"` // the last entry with commands that the state machine has processed
+	BrokerIndex  uint64 `json:"broker"`  // the broker has every entry up to this one
+	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
+	LagReport
+	// NotReady are the partitions that this leader cannot serve.
+	NotReady    []fsm.TP `json:"not_ready,omitempty"`
+	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
+	// Unsound counts the partitions without a sound copy on the node's broker: quarantined,
+	// being rebuilt, or not completely copied.
+	Unsound int `json:"unsound,omitempty"`
+	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
+	// configuration needed no change.
+	ReconciledIndex uint64 `json:"settled,omitempty"`
+	// Servers are the nodes in the group's configuration, as its leader reports them: true for
+	// a voter.
+	Servers map[int32]bool `json:"servers,omitempty"`
+	// Troubled are partitions that are not ready, at most maxTroubled.
+	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
+	// Stuck is the first partition that keeps failing to open or to attach: "topic/partition: reason".
+	Stuck string `json:"stuck,omitempty"`
+
+	quarantinedCount int // not bounded by maxTroubled, and not sent
+}
+
+// LagReport is how far a node's broker is behind the node's state machine of a group.
+type LagReport struct {
+	// LagBytes is the size of the entries that the broker lacks. Entries that the Raft log no
+	// longer holds are not counted.
+	LagBytes int64 `json:"lag_bytes"`
+	// LagSeconds is the minimum age of the oldest entry that the broker lacks.
+	LagSeconds float64 `json:"lag_seconds"`
+	// QueuedBytes and QueuedBatches wait in memory for the broker.
+	QueuedBytes   int64 `json:"queued_bytes"`
+	QueuedBatches int64 `json:"queued_batches"`
+}
+
+// maxTroubled bounds the partitions in trouble that an announcement lists: it is sent four
+// times a second.
+const maxTroubled = 32
+
+// unsound says that a partition in this state has no sound copy on its broker, and will not
+// have one soon. A partition that is attaching will, unless it is stuck.
+func unsound(s apply.State) bool {
+	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
+}
+
+// How long a partition may stay in these states while its broker is up. After that it counts as
+// unsound, and leadership goes to another node.
+const (
+	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
+	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
+)
+
+func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
+	state, waited := apply.State(p.State), min(time.Since(b.Since), time.Since(p.Since))
+	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxAttaching)
+}
+
+// Announcement is what a node regularly sends to all other nodes.
+type Announcement struct {
+	Node int32 `json:"node"`
+	// Process is random for each process; Number counts its announcements. Of two announcements
+	// from one process the higher number is the newer one.
+	Process     string           `json:"boot"`
+	Host        string           `json:"host,omitempty"`
+	Number      uint64           `json:"number"`
+	Incarnation string           `json:"incarnation"`
+	Version     string           `json:"version"`
+	Stopping    bool             `json:"stopping,omitempty"`
+	Problem     string           `json:"problem,omitempty"`
+	Strangers   map[int32]string `json:"strangers,omitempty"`
+	Broker      BrokerReport     `json:"broker"`
+	Groups      []GroupReport    `json:"groups"`
+	Recovery    *RecoveryReport  `json:"recovery,omitempty"`
+	Rebuilds    []RebuildStatus  `json:"rebuilds,omitempty"` // at most maxRebuilds
+	// Hears are the nodes with an unexpired announcement at this node. The node itself is
+	// always one of them.
+	Hears []int32 `json:"hears,omitempty"`
+	// FormerTopics are topics on the broker that an earlier cluster wrote, at most
+	// maxFormerTopics.
+	FormerTopics []string `json:"former_topics,omitempty"`
+	// FeatureLevel is fsm.FeatureLevel of the node's build.
+	FeatureLevel int      `json:"feature_level,omitempty"`
+	Findings     Findings `json:"findings,omitzero"`
+
+	receivedAt      time.Time // owned by the roster
+	replicaProgress           // of another node; owned by the roster
+}
+
+// ParseAnnouncement reads an announcement that came from a node of a cluster with that many groups.
+func ParseAnnouncement(payload []byte, from int32, groups int) (*Announcement, error) {
+	a := new(Announcement)
+	if err := json.Unmarshal(payload, a); err != nil {
+		return nil, fmt.Errorf("read an announcement: %w", err)
+	}
+	return a, a.check(from, groups)
+}
+
+// check refuses an announcement that would break the code that reads it.
+func (a *Announcement) check(from int32, groups int) error {
+	if a.Node != from {
+		return fmt.Errorf("an announcement of node %d came from node %d", a.Node, from)
+	}
+	if len(a.Groups) != groups {
+		return fmt.Errorf("an announcement of %d groups, there are %d", len(a.Groups), groups)
+	}
+	for i := range a.Groups {
+		if a.Groups[i].Group != uint32(i) {
+			return fmt.Errorf("an announcement has group %d in place %d", a.Groups[i].Group, i)
+		}
+	}
+	return nil
+}
+
+// addTroubled adds the partitions in trouble, the worst first.
+func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport) {
+	all = slices.Clone(all)
+	slices.SortFunc(all, func(a, b apply.PartitionStatus) int {
+		bad := func(s string) int {
+			if unsound(apply.State(s)) {
+				return 0
+			}
+			return 1
+		}
+		return cmp.Or(cmp.Compare(bad(a.State), bad(b.State)), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
+	})
+	for i := range all {
+		p := &all[i]
+		if unsound(apply.State(p.State)) || stuck(p, b) {
+			rep.Unsound++
+		}
+		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
+			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
+		}
+		quarantined := apply.State(p.State) == apply.StateQuarantined
+		if quarantined {
+			rep.quarantinedCount++
+		}
+		if len(rep.Troubled) == maxTroubled {
+			continue
+		}
+		rep.Troubled = append(rep.Troubled, *p)
+		if quarantined {
+			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
+		}
+	}
+}
+
+// troubled says whether the report lists a partition as in trouble.
+func (rep *GroupReport) troubled(tp fsm.TP) bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
+}
+
+// Healthy says whether a node is heard of, does not stop, has no problem, and has its broker.
+func Healthy(a *Announcement) bool {
+	return a != nil && a.Broker.Up && !a.Stopping && a.Problem == ""
+}
+
+// UnhealthyReason returns why a node cannot take over anything, empty if it can.
+func UnhealthyReason(a *Announcement) string {
+	switch {
+	case a == nil:
+		return "is not heard of"
+	case !a.Broker.Up:
+		return "has no broker"
+	case a.Stopping:
+		return "is stopping"
+	case a.Problem != "":
+		return a.Problem
+	}
+	for i := range a.Groups {
+		if a.Groups[i].Unsound > 0 {
+			return fmt.Sprintf("has no sound copy of %d partitions of group %d", a.Groups[i].Unsound, i)
+		}
+	}
+	return ""
+}
+
+// CaughtUp says whether a follower's broker has everything that is applied here, or nearly.
+func CaughtUp(g *raftnode.Group, a *Announcement) bool {
+	return IsFollower(g, a) && a.Groups[g.ID].BrokerIndex+FarBehind >= g.Log().Applied().Get()
+}
+
+// IsFollower says whether a node announces that it follows a group.
+func IsFollower(g *raftnode.Group, a *Announcement) bool {
+	return a != nil && int(g.ID) < len(a.Groups) && a.Groups[g.ID].Role == "follower"
+}

@@ -1,0 +1,36 @@
+package monitor
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// Complete returns the other nodes that may have all of a partition: healthy, and not in
+// trouble with it. Followers come first, because they have less to do. Any goroutine. It
+// implements apply.Peers, with Call.
+func (c *Monitor) Complete(tp fsm.TP) []int32 {
+	g := c.GroupOf(tp.Topic, tp.Partition)
+	if g == nil {
+		return nil
+	}
+	announced := c.Announcements()
+	var followers, leaders []int32
+	for _, id := range Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
+		switch rep := &announced[id].Groups[g.ID]; {
+		case !Healthy(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case rep.Leading:
+			leaders = append(leaders, id)
+		default:
+			followers = append(followers, id)
+		}
+	}
+	return append(followers, leaders...)
+}
+
+// Call calls a peer; see raftnode.Node.Call.
+func (c *Monitor) Call(ctx context.Context, id int32, method uint8, payload []byte) ([]byte, error) {
+	return c.node.Call(ctx, id, method, payload)
+}

@@ -1,0 +1,126 @@
+package monitor
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// maxFollowerLag is how long ago a follower may last have had everything and still serve
+// consumers (Kafka: replica.lag.time.max.ms).
+const maxFollowerLag = announcementTTL
+
+// replicaProgress is how closely another node's broker follows this node's state machines.
+// Under constant load a broker never has everything. It keeps up if it soon has what was
+// applied a moment ago (Kafka: Replica.lastCaughtUpTimeMs).
+type replicaProgress struct {
+	applied  []uint64    // by group: this node's applied index when the announcement arrived
+	caughtUp []time.Time // by group: when that broker last had everything applied here
+}
+
+// noteProgress compares an announcement with the previous one of the node, nil if there was
+// none.
+func (a *Announcement) noteProgress(old *Announcement) {
+	if len(a.applied) != len(a.Groups) {
+		return // this node's own
+	}
+	a.caughtUp = make([]time.Time, len(a.Groups))
+	same := old != nil && old.Process == a.Process && len(old.caughtUp) == len(a.Groups)
+	for g := range a.Groups {
+		broker := a.Groups[g].BrokerIndex
+		switch {
+		case broker >= a.applied[g]:
+			a.caughtUp[g] = a.receivedAt
+		case same && broker >= old.applied[g]:
+			a.caughtUp[g] = old.receivedAt
+		case same:
+			a.caughtUp[g] = old.caughtUp[g]
+		}
+	}
+}
+
+// canServe says whether consumers can read a partition from that node's broker.
+func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
+	if int(group) >= len(a.caughtUp) || time.Since(a.caughtUp[group]) > maxFollowerLag {
+		return false
+	}
+	rep := &a.Groups[group]
+	if len(rep.Troubled) >= maxTroubled {
+		return false // the list is full, so the partition may be missing from it
+	}
+	return rep.Role != RoleAway && !rep.troubled(fsm.TP{Topic: p.Topic, Partition: p.Partition})
+}
+
+// appliedIndexes returns this node's applied index of every group.
+func (c *Monitor) appliedIndexes() []uint64 {
+	groups := c.node.Groups()
+	out := make([]uint64, len(groups))
+	for i, g := range groups {
+		out[i] = g.Log().Applied().Get()
+	}
+	return out
+}
+
+// ReadReplicas implements proxy.Cluster.
+func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
+	out := make([]int32, len(partitions))
+	groups := make([]*raftnode.Group, len(partitions))
+	for i, p := range partitions {
+		groups[i] = c.GroupOf(p.Topic, p.Partition)
+	}
+	announced := c.Announcements()
+	for _, n := range c.published.Get().View.Nodes {
+		a := announced[n.ID]
+		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.Up {
+			continue
+		}
+		for i, g := range groups {
+			if out[i] == 0 && g != nil && a.canServe(g.ID, partitions[i]) {
+				out[i] = n.ID
+			}
+		}
+	}
+	return out
+}
+
+// Follows implements proxy.Cluster.
+func (c *Monitor) Follows(p proxy.TopicPartition) bool {
+	if g := c.GroupOf(p.Topic, p.Partition); g != nil && c.Away(g) {
+		return false
+	}
+	return c.cfg.Broker().Up && c.applier.Ready(fsm.TP{Topic: p.Topic, Partition: p.Partition}, 0)
+}
+
+// OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group
+// up to index on disk, by their unexpired announcements. Nodes with an unsound copy in the
+// group do not count. Any goroutine.
+func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
+	g := c.node.Group(group)
+	return g != nil && c.othersDurable(g.Voters(), group, index)
+}
+
+func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
+	announced := c.Announcements()
+	others, durable := Without(voters, c.cfg.Self), 0
+	for _, id := range others {
+		a := announced[id]
+		if !Healthy(a) || int(group) >= len(a.Groups) {
+			continue
+		}
+		if rep := &a.Groups[group]; rep.Unsound == 0 && rep.DurableIndex >= index {
+			durable++
+		}
+	}
+	return 2*durable > len(others)
+}
+
+// Gone implements proxy.ConsumerGroups.
+func (c *Monitor) Gone(node int32) bool { return c.node.DiedAt(node).After(c.Heard(node)) }
+
+// Without returns a copy of ids without one node, which need not be among them.
+func Without(ids []int32, node int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == node })
+}

@@ -1,0 +1,95 @@
+package monitor
+
+import (
+	"cmp"
+
+	"lockstep/fsm"
+)
+
+// MemberReport is a node's report on one member (lockstep members list).
+type MemberReport struct {
+	ID          int32  `json:"id"`
+	State       string `json:"state"` // member, awaited, joining, leaving or gone
+	Raft        string `json:"raft"`
+	Incarnation string `json:"incarnation,omitempty"`
+	Alive       bool   `json:"alive"`
+	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
+	// learner.
+	Leads  []uint32 `json:"leads,omitempty"`
+	Votes  []uint32 `json:"votes,omitempty"`
+	Learns []uint32 `json:"learns,omitempty"`
+	// Lag is how many entries its broker is behind, in all groups together. Unsound counts the
+	// partitions of which it has no sound copy.
+	Lag     uint64 `json:"lag"`
+	Unsound int    `json:"unsound"`
+	Problem string `json:"problem,omitempty"`
+}
+
+// Members reports on every node in the catalog or the configuration. Any goroutine.
+func (c *Monitor) Members() []MemberReport {
+	_, nodes := CatalogNodes(c.node)
+	announced := c.Announcements()
+	for id, n := range nodes {
+		if a := announced[id]; a != nil && a.Incarnation != n.Incarnation {
+			delete(announced, id) // a former incarnation
+		}
+	}
+	strangers := c.strangers(announced)
+	var out []MemberReport
+	for _, id := range knownNodes(c.node, nodes) {
+		m := MemberReport{ID: id, State: "member", Raft: c.node.Address(id), Problem: strangers[id]}
+		if n := nodes[id]; n != nil {
+			m.Raft, m.Incarnation = n.Raft, n.Incarnation
+			if n.State != fsm.NodeMember {
+				m.State = string(n.State)
+			}
+		}
+		if a := announced[id]; a != nil {
+			m.Alive = true
+			m.Problem = cmp.Or(m.Problem, a.Problem)
+		}
+		if m.State == string(fsm.NodeGone) {
+			m.Problem = ""
+		}
+		out = append(out, m)
+	}
+	for _, g := range c.node.Groups() {
+		addGroup(out, g.ID, announced)
+	}
+	return out
+}
+
+// addGroup adds what the leader of a group reports on its members.
+func addGroup(out []MemberReport, group uint32, announced map[int32]*Announcement) {
+	var lead *GroupReport
+	for _, a := range announced {
+		if rep := &a.Groups[group]; rep.Leading && (lead == nil || rep.Term > lead.Term) {
+			lead = rep
+		}
+	}
+	if lead == nil {
+		return
+	}
+	for i := range out {
+		m := &out[i]
+		voter, in := lead.Servers[m.ID]
+		switch {
+		case voter:
+			m.Votes = append(m.Votes, group)
+		case in:
+			m.Learns = append(m.Learns, group)
+		}
+		a := announced[m.ID]
+		if !in || a == nil {
+			continue
+		}
+		rep := &a.Groups[group]
+		if rep.Leading {
+			m.Leads = append(m.Leads, group)
+		}
+		if rep.BrokerIndex < lead.AppliedIndex {
+			m.Lag += lead.AppliedIndex - rep.BrokerIndex
+		}
+		m.Unsound += rep.Unsound
+	}
+}

@@ -1,0 +1,85 @@
+package monitor
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+)
+
+// Builds below fsm.CoordinatorLevel have their brokers manage the members of consumer groups, and
+// this build cannot take part in that. Their handshake is the same as that of later builds, so
+// only their announcements show what they are. They stay in the Raft groups: records are still
+// safe with them, and keeping them out could cost the majority.
+
+// upgradeWays are the ways from such a build to this one.
+const upgradeWays = "either stop all nodes and start them all with the new build, " +
+	"or upgrade node by node to build 5ecf3f4 first, and then to the new build"
+
+// outdatedNodes remembers which processes of such builds were told.
+type outdatedNodes struct {
+	mu   sync.Mutex
+	told map[int32]string // the process, by node
+}
+
+// isNews says whether the process of an announcement is seen for the first time.
+func (o *outdatedNodes) isNews(a *Announcement) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if process, ok := o.told[a.Node]; ok && process == a.Process {
+		return false
+	}
+	if o.told == nil {
+		o.told = make(map[int32]string)
+	}
+	o.told[a.Node] = a.Process
+	return true
+}
+
+// outdatedReason says what to do about a node, empty if its build can run beside this one.
+func (c *Monitor) outdatedReason(a *Announcement) string {
+	if a.FeatureLevel >= fsm.CoordinatorLevel || fsm.FeatureLevel-c.cfg.UnknownLevels < fsm.CoordinatorLevel {
+		return ""
+	}
+	if FeatureLevel(c.node) >= fsm.CoordinatorLevel {
+		return "node " + itoa(a.Node) + " runs a build that is too old for this cluster: start it with the build of the other nodes"
+	}
+	return "node " + itoa(a.Node) + " runs a build that is too old to serve consumer groups together with the new build of node " +
+		itoa(c.cfg.Self) + ": " + upgradeWays
+}
+
+// tellIfOutdated puts the reason into this node's log and into the other's, once for each process.
+func (c *Monitor) tellIfOutdated(a *Announcement) {
+	if why := c.outdatedReason(a); why != "" && c.outdated.isNews(a) {
+		c.log.Error("a node's build is too old", "node", a.Node, "version", a.Version, "reason", why)
+		c.node.Tell(a.Node, why)
+	}
+}
+
+// outdatedProblem is this node's problem while an older build holds the feature level back. The
+// older build shows it in its status, and gives this node no consumer groups.
+func (c *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
+	if FeatureLevel(c.node) >= fsm.CoordinatorLevel {
+		return ""
+	}
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		if why := c.outdatedReason(announced[id]); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// addLevelProblem says why consumer groups have no coordinator yet.
+func (s *Status) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) {
+	if s.FeatureLevel >= fsm.CoordinatorLevel {
+		return
+	}
+	problem := "this build serves no consumer groups until the cluster has feature level " + itoa(fsm.CoordinatorLevel)
+	if level, why := CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
+		problem += ": " + why + "; the level rises by itself once a majority is up, and every node that is up runs this build"
+	}
+	s.Problems = append(s.Problems, problem)
+}

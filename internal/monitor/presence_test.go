@@ -1,0 +1,53 @@
+package monitor
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPresence(t *testing.T) {
+	begin := time.Now()
+	type step struct {
+		at   time.Duration
+		up   bool
+		want bool
+	}
+	for _, tt := range []struct {
+		name  string
+		steps []step
+	}{
+		{"up from the start", []step{{0, true, true}, {time.Hour, true, true}}},
+		{"down from the start", []step{{0, false, false}, {time.Second, true, true}, {1100 * time.Millisecond, false, true}}},
+		{"away for a moment", []step{{0, true, true}, {time.Second, false, true}, {2900 * time.Millisecond, false, true}, {3 * time.Second, true, true}, {4 * time.Second, false, true}}},
+		{"away for longer", []step{{0, true, true}, {time.Second, false, true}, {3 * time.Second, false, false}, {9 * time.Second, false, false}}},
+		{"back for a moment", []step{{0, true, true}, {time.Second, false, true}, {3 * time.Second, false, false}, {4 * time.Second, true, false}, {4500 * time.Millisecond, false, false}, {5 * time.Second, true, false}, {6 * time.Second, true, true}}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := presence{hideAfter: 2 * time.Second, nodes: make(map[int32]*brokerPresence)}
+			for _, s := range tt.steps {
+				if got := p.update(7, s.up, begin.Add(s.at)); got != s.want {
+					t.Fatalf("after %s, broker up %t: shown %t", s.at, s.up, got)
+				}
+			}
+		})
+	}
+}
+
+func TestSilentLeaderIsReplaced(t *testing.T) {
+	for _, c := range []struct {
+		name               string
+		silent             time.Duration
+		led, hasHeir, want bool
+	}{
+		{"silent, and another leads", 2 * announceEvery, true, true, true},
+		{"just handed over", 0, true, true, false},
+		{"silent, and still the leader", 2 * announceEvery, true, false, false},
+		{"a silent follower", 2 * announceEvery, false, true, false},
+	} {
+		old := &Announcement{Node: 1, receivedAt: time.Now().Add(-c.silent), Groups: []GroupReport{{Leading: c.led, Term: 1}}}
+		next := &Announcement{Node: 2, Groups: []GroupReport{{Leading: c.hasHeir, Term: 2}}}
+		if got := replaced(old, map[int32]*Announcement{1: old, 2: next}); got != c.want {
+			t.Errorf("%s: replaced is %t", c.name, got)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package monitor
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+// Quorum implements proxy.Cluster. It is made from the nodes' announcements.
+func (c *Monitor) Quorum() proxy.Quorum {
+	announced := c.Announcements()
+	leader, said := AnnouncedLeader(fsm.CatalogGroup, announced)
+	q := proxy.Quorum{Leader: leader}
+	if said == nil {
+		return q
+	}
+	q.Term, q.Commit = said.Term, said.CommitIndex
+	last := c.roster.latest()
+	for _, id := range slices.Sorted(maps.Keys(said.Servers)) {
+		m := proxy.QuorumMember{Node: id}
+		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {
+			m.Commit, m.Heard = a.Groups[fsm.CatalogGroup].CommitIndex, a.receivedAt
+			m.CaughtUp = m.Commit >= said.CommitIndex
+		}
+		if said.Servers[id] {
+			q.Voters = append(q.Voters, m)
+		} else {
+			q.Observers = append(q.Observers, m)
+		}
+	}
+	return q
+}

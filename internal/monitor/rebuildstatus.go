@@ -1,0 +1,22 @@
+package monitor
+
+import "time"
+
+// The stages of a rebuild, as the status shows them.
+const (
+	StageOrder     = "waits for an order"
+	StageLock      = "waits for the lease"
+	StageVerifying = "waits for the others' copies to be verified"
+	StageFrozen    = "frozen"
+	StageRemaking  = "topic is being made anew"
+	StageCopying   = "copying"
+)
+
+// RebuildStatus is the progress of one topic's rebuild on a node.
+type RebuildStatus struct {
+	Topic   string    `json:"topic"`
+	TopicID uint64    `json:"topic_id"`
+	Stage   string    `json:"stage"`
+	Reason  string    `json:"reason,omitempty"`
+	Since   time.Time `json:"since"`
+}

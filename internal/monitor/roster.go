@@ -1,0 +1,60 @@
+package monitor
+
+import (
+	"maps"
+	"sync"
+	"time"
+)
+
+// roster holds the newest announcement of every node, this one included.
+type roster struct {
+	mu            sync.Mutex
+	announcements map[int32]*Announcement
+	processes     map[int32]*nodeProcesses
+}
+
+func newRoster() *roster {
+	return &roster{announcements: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
+}
+
+// add stores an announcement. It returns false if it already has a newer one of the same
+// process.
+func (r *roster) add(a *Announcement) bool {
+	a.receivedAt = time.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.noteProcess(a)
+	old := r.announcements[a.Node]
+	if old != nil && old.Process == a.Process && old.Number >= a.Number {
+		return false
+	}
+	a.noteProgress(old)
+	r.announcements[a.Node] = a
+	return true
+}
+
+// unexpired returns the valid announcements by node, and when the first of them expires.
+func (r *roster) unexpired() (map[int32]*Announcement, time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := make(map[int32]*Announcement, len(r.announcements))
+	var next time.Time
+	for id, a := range r.announcements {
+		until := a.receivedAt.Add(announcementTTL)
+		if time.Until(until) <= 0 {
+			continue
+		}
+		out[id] = a
+		if next.IsZero() || until.Before(next) {
+			next = until
+		}
+	}
+	return out, next
+}
+
+// latest returns the newest announcement of every node, expired ones included.
+func (r *roster) latest() map[int32]*Announcement {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.announcements)
+}

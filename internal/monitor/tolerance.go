@@ -1,0 +1,53 @@
+package monitor
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// Tolerance says how many failures a cluster survives.
+type Tolerance struct {
+	Up int // nodes that are alive and have no problem
+	// Spare is how many more nodes may fail before a group loses its majority. It is negative
+	// if one has lost it.
+	Spare       int
+	AnyMajority bool // at least one group has its majority
+}
+
+// Tolerance judges the cluster by the group with the fewest voters to spare.
+func (s *Status) Tolerance() Tolerance {
+	t := Tolerance{Spare: s.spareVoters(nil)} // the catalog's group has no placement
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Alive && n.Problem == "" {
+			t.Up++
+		}
+	}
+	for _, g := range s.Groups {
+		spare := s.spareVoters(g.Placed)
+		t.Spare, t.AnyMajority = min(t.Spare, spare), t.AnyMajority || spare >= 0
+	}
+	return t
+}
+
+// spareVoters returns how many voters of a group are up beyond a majority. Without placed
+// nodes, all that have finished joining count as voters.
+func (s *Status) spareVoters(placed []int32) int {
+	voters, up := 0, 0
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		joining := n.Membership == string(fsm.NodeJoining)
+		votes := slices.Contains(placed, n.ID)
+		if len(placed) == 0 {
+			votes = !joining && n.Membership != string(fsm.NodeAwaited)
+		}
+		if !votes {
+			continue
+		}
+		voters++
+		if n.Alive && (n.Problem == "" || joining) { // joining is always listed as a problem
+			up++
+		}
+	}
+	return up - (voters/2 + 1)
+}

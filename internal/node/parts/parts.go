@@ -1,0 +1,65 @@
+// Package parts connects the four parts that make a node a member of its cluster.
+package parts
+
+import (
+	"lockstep/internal/adopt"
+	"lockstep/internal/controller"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/requests"
+)
+
+// Parts are connected. Tests connect them to an applier that they play.
+type Parts struct {
+	*monitor.Monitor       // knows the other nodes
+	*requests.Requests     // carries out what clients ask for
+	*controller.Controller // brings the cluster to what the catalog says
+	*adopt.Adopter         // takes over topics from before Lockstep
+}
+
+// Config has the settings of each part.
+type Config struct {
+	Monitor    monitor.Config
+	Requests   requests.Config
+	Controller controller.Config
+	Adopter    adopt.Config
+}
+
+// Applier is what the parts ask of the applier.
+type Applier interface {
+	monitor.Applier
+	requests.Applier
+	controller.Applier
+}
+
+// Connect creates the parts of a node that is not open yet. If foreign is nil, the broker has no
+// topics of its own.
+func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
+	p := &Parts{Monitor: monitor.New(cfg.Monitor, n, a)}
+	var brokers *adopt.BrokerTopics
+	var topics requests.TopicChecker
+	if foreign != nil {
+		brokers = adopt.NewBrokerTopics(cfg.Adopter.Self, foreign, n, p.Monitor)
+		topics = brokers
+	}
+	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
+	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
+	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, brokers)
+	return p
+}
+
+// Open starts all parts.
+func (p *Parts) Open() {
+	p.Monitor.Open(p.Controller)
+	p.Requests.Open()
+	p.Controller.Open()
+	p.Adopter.Open()
+}
+
+// Close stops all parts.
+func (p *Parts) Close() {
+	p.Adopter.Close()
+	p.Controller.Close()
+	p.Requests.Close()
+	p.Monitor.Close()
+}

@@ -1,0 +1,120 @@
+package requests
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/aclsync"
+	"lockstep/internal/hostrules"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+// accessAtOnce bounds the ACLs or quotas in one entry, so that it stays far below the maximum
+// size.
+const accessAtOnce = 100
+
+// CreateACLs implements proxy.AccessRules.
+func (c *Requests) CreateACLs(ctx context.Context, acls []kafkawire.ACL) error {
+	if slices.ContainsFunc(acls, hostrules.NamesHost) && !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+		return errOlderNodes("ACLs that name a host")
+	}
+	return changeAccess(ctx, c, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
+		return fsm.KindCreateACLs, fsm.CreateACLs{ACLs: part}
+	})
+}
+
+// DeleteACLs implements proxy.AccessRules. It first waits until this node's catalog has every
+// acknowledged ACL.
+func (c *Requests) DeleteACLs(ctx context.Context, match func(kafkawire.ACL) bool, brokers []kafkawire.ACL) ([]kafkawire.ACL, error) {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return nil, &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
+	}
+	acls := slices.Clone(brokers)
+	known := make(map[kafkawire.ACL]bool, len(acls))
+	for _, acl := range acls {
+		known[acl] = true
+	}
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for acl, r := range g.Catalog.Access.ACLs {
+			if !r.Deleted && !known[acl] && match(acl) {
+				acls = append(acls, acl)
+			}
+		}
+	})
+	err := changeAccess(ctx, c, acls, func(part []kafkawire.ACL) (fsm.Kind, any) {
+		return fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: part}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return acls, nil
+}
+
+// AlterQuotas implements proxy.AccessRules.
+func (c *Requests) AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error {
+	return changeAccess(ctx, c, changes, func(part []kafkawire.QuotaChange) (fsm.Kind, any) {
+		return fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: part}
+	})
+}
+
+func errOlderNodes(what string) *proxy.KafkaError {
+	return proxy.Errorf(kerr.UnsupportedVersion, "%s need every node to be upgraded; lockstep status names their versions", what)
+}
+
+// AlterUsers implements proxy.AccessRules.
+func (c *Requests) AlterUsers(ctx context.Context, changes []kafkawire.UserChange) []*proxy.KafkaError {
+	refusals, err := c.alterUsers(ctx, changes)
+	outcomes := slices.Repeat([]*proxy.KafkaError{proxy.AsKafkaError(err)}, len(changes))
+	for i, r := range refusals {
+		if r != nil {
+			outcomes[i] = &proxy.KafkaError{Code: r.Code, Message: r.Message}
+		}
+	}
+	return outcomes
+}
+
+func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChange) ([]*aclsync.Refusal, error) {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return nil, proxy.Errorf(kerr.NotController, "%v", err)
+	}
+	if !c.view.AwaitFeatureLevel(ctx, fsm.IdentityLevel) {
+		return nil, errOlderNodes("SCRAM users")
+	}
+	sealed, refusals, err := c.cfg.SealUsers(ctx, changes)
+	if err != nil {
+		return nil, proxy.Errorf(kerr.NotController, "%v", err)
+	}
+	return refusals, changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
+		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
+	})
+}
+
+// changeAccess proposes changes in parts, and waits until this node's broker has them.
+func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command func([]T) (fsm.Kind, any)) error {
+	var revision uint64
+	for part := range slices.Chunk(changes, accessAtOnce) {
+		kind, body := command(part)
+		r, err := c.Submit(ctx, fsm.CatalogGroup, kind, body)
+		if err != nil {
+			return err
+		}
+		revision = r.Revision
+	}
+	if c.cfg.AccessApplied == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(c.ctx, func() { cancel(errClosing) })()
+	if _, err := c.cfg.AccessApplied.Wait(ctx, revision); err != nil {
+		if c.ctx.Err() != nil {
+			return errClosing
+		}
+		return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted, but this node's broker does not have it in time"}
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package requests
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// Confirmed implements proxy.Cluster. A leader's broker has everything that was acknowledged
+// before the leadership began, and since then it acknowledges nothing that its broker lacks. So
+// if the node still leads, its broker's log has every acknowledged record.
+func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartition) []bool {
+	verdicts := make(map[*sharedCheck]chan error)
+	asked := make([]chan error, len(partitions))
+	for i, p := range partitions {
+		g := c.view.GroupOf(p.Topic, p.Partition)
+		if g == nil {
+			continue
+		}
+		b := c.leaderChecks[g.ID]
+		if verdicts[b] == nil {
+			verdict := make(chan error, 1)
+			verdicts[b] = verdict
+			go func() { verdict <- b.wait(ctx, c.ctx.Done()) }()
+		}
+		asked[i] = verdicts[b]
+	}
+	confirmed := make(map[chan error]bool, len(verdicts))
+	for _, verdict := range verdicts {
+		confirmed[verdict] = <-verdict == nil
+	}
+	out := make([]bool, len(partitions))
+	for i, verdict := range asked {
+		out[i] = verdict != nil && confirmed[verdict]
+	}
+	return out
+}
+
+// confirmLeader asks a majority whether this node leads a group. After a suspension Raft may
+// count answers from before it, so leadership must also count as confirmed.
+func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
+	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
+	defer cancel()
+	if err := g.VerifyLeader(ctx); err != nil {
+		return err
+	}
+	if !c.view.LeadershipConfirmed() {
+		return raftnode.ErrNotLeader
+	}
+	return nil
+}
+
+// EndOffset implements proxy.Cluster.
+func (c *Requests) EndOffset(ctx context.Context, topic *proxy.Topic, partition int32, verify bool) (int64, error) {
+	g := c.view.GroupOf(topic.ID, partition)
+	if g == nil {
+		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
+	}
+	if !c.view.LeadershipConfirmed() {
+		return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: "this process was suspended, and it is not confirmed yet that it leads"}
+	}
+	if verify {
+		if err := g.VerifyLeader(ctx); err != nil {
+			return 0, &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code, Message: err.Error()}
+		}
+	}
+	end := int64(-1)
+	g.Read(func(s *fsm.Group) {
+		if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
+			end = p.NextOffset
+		}
+	})
+	if end < 0 {
+		return 0, &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code}
+	}
+	return end, nil
+}

@@ -1,0 +1,113 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+const (
+	// idleAfter is how long a consumer group without a committed generation counts as occupied
+	// after the last sign of a member. Offsets are kept longer by the same time.
+	idleAfter = 30 * time.Minute
+	// expireEvery is how often the catalog's leader lets offsets expire.
+	expireEvery = time.Minute
+)
+
+// offsetsLoop lets the offsets of consumer groups without members expire.
+func (c *Requests) offsetsLoop(ctx context.Context) {
+	expire := time.NewTicker(expireEvery)
+	defer expire.Stop()
+	for {
+		select {
+		case <-expire.C:
+		case <-ctx.Done():
+			return
+		}
+		if err := c.expireOffsets(ctx); err != nil && ctx.Err() == nil {
+			c.log.Debug("cannot update consumer groups now", "error", err)
+		}
+	}
+}
+
+// expireOffsets lets the catalog drop expired offsets. Only the coordinator does that: while there
+// is none, members cannot show that they are there.
+func (c *Requests) expireOffsets(ctx context.Context) error {
+	g, co := c.node.Catalog(), c.GroupCoordinator()
+	if co == nil {
+		return nil
+	}
+	some := false
+	g.Read(func(s *fsm.Group) { some = len(s.Catalog.ConsumerGroups) > 0 })
+	if !some {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	c.expireUnread(co, c.cfg.OffsetsRetention)
+	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
+	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
+		fsm.ExpireOffsets{RetentionMs: (c.cfg.OffsetsRetention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
+	if err == nil {
+		co.DropDeleted(c.HasCommitted)
+	}
+	return err
+}
+
+// readConsumers calls f with a catalog that has every commit acknowledged before the call.
+// f must neither keep nor change it.
+func (c *Requests) readConsumers(ctx context.Context, f func(*fsm.Catalog)) error {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	c.node.Catalog().Read(func(g *fsm.Group) { f(g.Catalog) })
+	return nil
+}
+
+// Committed implements proxy.ConsumerGroups.
+func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][]proxy.CommittedOffset, error) {
+	out := make(map[string][]proxy.CommittedOffset)
+	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
+		for _, name := range groups {
+			g := cat.ConsumerGroups[name]
+			if g == nil || out[name] != nil { // a request may repeat a name
+				continue
+			}
+			offsets := make([]proxy.CommittedOffset, 0, len(g.Offsets))
+			for tp, o := range g.Offsets {
+				offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition,
+					Offset: o.Offset, Metadata: o.Metadata})
+			}
+			out[name] = offsets
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, offsets := range out {
+		slices.SortFunc(offsets, func(a, b proxy.CommittedOffset) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+	}
+	return out, nil
+}
+
+// HasCommitted reports whether this node knows of a commit of the consumer group.
+func (c *Requests) HasCommitted(group string) (has bool) {
+	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.ConsumerGroups[group] != nil })
+	return has
+}
+
+// CommittedGroups implements proxy.ConsumerGroups.
+func (c *Requests) CommittedGroups(ctx context.Context) ([]string, error) {
+	var names []string
+	err := c.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.ConsumerGroups)) })
+	slices.Sort(names)
+	return names, err
+}

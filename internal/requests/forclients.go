@@ -1,0 +1,60 @@
+package requests
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/coordinator"
+	"lockstep/proxy"
+)
+
+// ForClients returns a coordinator as the client side knows it, nil for nil.
+func ForClients(c *coordinator.Coordinator) proxy.Coordinator {
+	if c == nil {
+		return nil
+	}
+	return forClients{c}
+}
+
+type forClients struct{ *coordinator.Coordinator }
+
+func (c forClients) Join(req *kmsg.JoinGroupRequest, from proxy.Sender, answer func(*kmsg.JoinGroupResponse)) {
+	c.Coordinator.Join(req, coordinator.Client(from), answer)
+}
+
+func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from proxy.Sender, visible func([]string) ([]string, int16),
+	answer func(*kmsg.ConsumerGroupHeartbeatResponse)) {
+	h := &coordinator.EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: coordinator.Client(from), Answer: answer}
+	if !c.Match(h) {
+		return
+	}
+	if h.Matches != nil {
+		var code int16
+		if h.Matches.Topics, code = visible(h.Matches.Topics); code != 0 {
+			resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+			resp.ErrorCode = code
+			answer(resp)
+			return
+		}
+	}
+	c.EpochHeartbeat(h)
+}
+
+func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
+	commit := fsm.OffsetCommit{Group: req.Group, RetentionMs: retentionMs, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
+	for i, o := range offsets {
+		commit.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata}
+	}
+	c.Coordinator.Commit(coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}, commit, done)
+}
+
+func (c forClients) DeleteOffsets(group string, topics []proxy.TopicOffsets, done func(int16, map[string]bool)) {
+	offsets := make([]coordinator.TopicOffsets, len(topics))
+	for i, t := range topics {
+		offsets[i].Topic = t.Topic
+		for _, p := range t.Partitions {
+			offsets[i].Partitions = append(offsets[i].Partitions, fsm.TP(p))
+		}
+	}
+	c.Coordinator.DeleteOffsets(group, offsets, done)
+}

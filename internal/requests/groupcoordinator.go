@@ -1,0 +1,154 @@
+package requests
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+	"lockstep/proxy"
+)
+
+// From fsm.CoordinatorLevel on the catalog's leader manages the members of all consumer groups. Its
+// coordinator begins with the committed state, and ends with the leadership.
+
+// groupCoordinator holds this node's coordinator of consumer groups, if it has one.
+type groupCoordinator struct {
+	now  atomic.Pointer[coordinator.Coordinator]
+	term uint64 // of the last coordinator; owned by manageGroups
+}
+
+// Coordinator implements proxy.ConsumerGroups.
+func (c *Requests) Coordinator() proxy.Coordinator { return ForClients(c.GroupCoordinator()) }
+
+// GroupCoordinator returns this node's coordinator, nil if it has none.
+func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Load() }
+
+// manageGroups starts and ends coordinators until the context ends.
+func (c *Requests) manageGroups(ctx context.Context) {
+	g := c.node.Catalog()
+	defer c.endCoordinator()
+	for {
+		leading, leadershipChanged := g.Leading.Changed()
+		_, changed := g.CatalogChanged().Changed()
+		var raised <-chan struct{}
+		if monitor.FeatureLevel(c.node) < fsm.CoordinatorLevel {
+			leading, raised = nil, changed
+		}
+		var again <-chan time.Time
+		if err := c.coordinateIn(ctx, g, leading); err != nil && ctx.Err() == nil {
+			c.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "tried again in a moment")
+			again = time.After(retryEvery)
+		}
+		var ended <-chan struct{}
+		if now := c.coordinator.now.Load(); now != nil {
+			ended = now.Ended()
+		}
+		select {
+		case <-leadershipChanged:
+		case <-raised:
+		case <-ended:
+		case <-again:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *Requests) endCoordinator() {
+	if old := c.coordinator.now.Swap(nil); old != nil {
+		old.Close()
+	}
+}
+
+// coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
+func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
+	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
+		return nil
+	}
+	c.endCoordinator()
+	if leading == nil {
+		return nil
+	}
+	if c.coordinator.term == leading.Term {
+		ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+		defer cancel()
+		// An entry behind all proposals of the previous coordinator: when it is committed, they
+		// are decided.
+		if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, fsm.TouchGroups{}); err != nil {
+			return err
+		}
+	}
+	committed := make(map[string]coordinator.Committed)
+	g.Read(func(s *fsm.Group) {
+		for name, consumer := range s.Catalog.ConsumerGroups {
+			if consumer.Generation != nil || consumer.Members != nil || consumer.LastMemberMs != 0 {
+				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members}
+			}
+		}
+	})
+	next, err := coordinator.New(leading.Term, committed, c.cfg.GroupSettings, &groupsLog{c, g, leading.Term}, c.log)
+	if err != nil {
+		return err
+	}
+	c.coordinator.term = leading.Term
+	c.coordinator.now.Store(next)
+	return nil
+}
+
+// groupsLog is the catalog's log as a coordinator uses it.
+type groupsLog struct {
+	c    *Requests
+	g    *raftnode.Group
+	term uint64
+}
+
+// Propose implements coordinator.Log. It only fails when the leadership has ended.
+func (l *groupsLog) Propose(cmd fsm.Command, done func(fsm.Result, error)) { l.g.Propose(cmd, done) }
+
+// HasGroup implements coordinator.Log.
+func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
+
+// Topics implements coordinator.Log.
+func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {
+	l.g.Read(func(s *fsm.Group) { topics = coordinator.TopicsOf(s.Catalog, known) })
+	return topics
+}
+
+// Confirm implements coordinator.Log.
+func (l *groupsLog) Confirm(done func(error)) {
+	go func() {
+		err := l.c.leaderChecks[l.g.ID].wait(l.c.ctx, l.c.ctx.Done())
+		if r := l.g.Raft(); err == nil && (r == nil || r.CurrentTerm() != l.term) {
+			err = raftnode.ErrNotLeader // another node has coordinated in the meantime
+		}
+		done(err)
+	}()
+}
+
+// expireUnread offers old offsets of consumer groups with members to the coordinator. It drops
+// those of topics that the members no longer read.
+func (c *Requests) expireUnread(co *coordinator.Coordinator, retention time.Duration) {
+	old := make(map[string][]coordinator.TopicOffsets)
+	var before int64
+	c.node.Catalog().Read(func(s *fsm.Group) {
+		before = s.ClockMs - retention.Milliseconds()
+		for name, g := range s.Catalog.ConsumerGroups {
+			if !g.HasMembers() {
+				continue // without members they expire as a whole
+			}
+			for tp, o := range g.Offsets {
+				if o.CommitMs < before {
+					old[name] = append(old[name], coordinator.TopicOffsets{Topic: s.Catalog.Topics[tp.Topic].Name, Partitions: []fsm.TP{tp}})
+				}
+			}
+		}
+	})
+	for name, offsets := range old {
+		co.Expire(name, offsets, before)
+	}
+}

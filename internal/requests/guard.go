@@ -1,0 +1,94 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/proxy"
+)
+
+// If a broker permanently refuses a topic, the topic has no leader. So all brokers are asked
+// before the topic is created. If it gets no leaders they are asked again, because some may not
+// have answered, or have changed since. If one then refuses the topic, it is deleted again.
+
+const (
+	// guardTimeout bounds the questions to the brokers before a topic is created.
+	guardTimeout = 2 * time.Second
+	// leaderlessFor is how long a new topic may have no leaders before the brokers are asked
+	// again.
+	leaderlessFor = 3 * time.Second
+)
+
+// checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under
+// which a broker holds records from before Lockstep: the client would not expect them to be
+// kept aside. Brokers that do not answer in time are ignored.
+func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) error {
+	if c.topics == nil || monitor.TopicNamed(c.node, spec.Name) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
+	defer cancel()
+	refused := make(chan *proxy.KafkaError, 1)
+	go func() { refused <- c.topics.Obstacle(ctx, spec) }()
+	if why := cmp.Or(c.topics.CheckName(ctx, spec.Name), <-refused); why != nil {
+		return why
+	}
+	return nil
+}
+
+// awaitLeaders waits until a new topic has its leaders. If a broker turns out to refuse it, the
+// topic is deleted again.
+func (c *Requests) awaitLeaders(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
+	led := func(s *monitor.Published) bool {
+		t := s.Topic(id, spec.Name)
+		return t != nil && len(t.Partitions) >= int(spec.Partitions) &&
+			!slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
+	}
+	first, cancel := context.WithTimeout(ctx, leaderlessFor)
+	defer cancel()
+	err := c.awaitTopic(first, id, led)
+	if first.Err() == nil || c.topics == nil {
+		return err
+	}
+	// Not the client's context: the topic must be removed even if the client has gone.
+	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
+	defer cancel()
+	why := c.topics.Obstacle(ask, spec)
+	if why == nil {
+		return c.awaitTopic(ctx, id, led)
+	}
+	if err := c.removeUnwritten(id, spec.Name); err != nil {
+		why.Message += "; the topic was created all the same and stays, for " + err.Error()
+		return why
+	}
+	c.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)
+	return why
+}
+
+// removeUnwritten deletes a new topic that no client can have written to.
+func (c *Requests) removeUnwritten(id uint64, name string) error {
+	published, _ := c.view.Published()
+	if err := published.MayHaveRecords(id, name); err != nil {
+		return err
+	}
+	for _, g := range c.node.Groups() {
+		written := false
+		g.Read(func(s *fsm.Group) {
+			for tp, p := range s.Partitions {
+				written = written || tp.Topic == id && p.NextOffset > 0
+			}
+		})
+		if written {
+			return errors.New("it has records")
+		}
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, submitTimeout)
+	defer cancel()
+	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id})
+	return err
+}

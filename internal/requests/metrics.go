@@ -1,0 +1,35 @@
+package requests
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// stages measures how long acknowledged batches took, by stage. Any goroutine.
+type stages struct {
+	commit, visible prometheus.Histogram
+}
+
+func newStages() stages {
+	stage := func(name, help string) prometheus.Histogram {
+		return prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: "lockstep", Name: name, Help: help,
+			Buckets: []float64{.0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10}})
+	}
+	return stages{
+		commit:  stage("produce_commit_seconds", "From a batch's proposal to its verdict: the wait for an entry, the log, a majority."),
+		visible: stage("produce_visible_seconds", "From a batch's verdict until this node's broker has it."),
+	}
+}
+
+// observeSince adds the time since from to a histogram, and returns the present time.
+func observeSince(h prometheus.Histogram, from time.Time) time.Time {
+	now := time.Now()
+	h.Observe(now.Sub(from).Seconds())
+	return now
+}
+
+// Metrics returns this package's collectors. Any goroutine.
+func (c *Requests) Metrics() []prometheus.Collector {
+	return []prometheus.Collector{c.stages.commit, c.stages.visible}
+}

@@ -1,0 +1,11 @@
+//go:build !mutants
+
+package requests
+
+import (
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+)
+
+// ackUncommitted is the mistake of a test build.
+func (c *Requests) ackUncommitted(*raftnode.Group, fsm.TP, []byte, *pendingAppend) {}

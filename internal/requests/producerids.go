@@ -1,0 +1,48 @@
+package requests
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+// producerBlock is how many producer ids a node reserves at once.
+const producerBlock = 1000
+
+// blockLifetime is how long a node hands out ids of one block. So a new producer has a higher id
+// than every producer that has expired, and partitions can tell them apart.
+const blockLifetime = time.Hour
+
+// producerIDs hands out the ids of a reserved block.
+type producerIDs struct {
+	lock      chan struct{} // capacity 1: a token in it locks the fields below
+	next, end int64
+	reserved  time.Time
+}
+
+func newProducerIDs() producerIDs { return producerIDs{lock: make(chan struct{}, 1)} }
+
+// ProducerID implements proxy.Cluster.
+func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
+	select {
+	case c.producerIDs.lock <- struct{}{}:
+		defer func() { <-c.producerIDs.lock }()
+	case <-ctx.Done(): // another caller still waits for a block
+		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was given out in time"}
+	}
+	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime {
+		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
+		if err != nil {
+			return 0, err
+		}
+		c.producerIDs.next, c.producerIDs.end = r.FirstProducerID, r.FirstProducerID+producerBlock
+		c.producerIDs.reserved = time.Now()
+	}
+	id := c.producerIDs.next
+	c.producerIDs.next++
+	return id, nil
+}

@@ -1,0 +1,139 @@
+// Package requests carries out the requests of clients. It proposes what they ask for, waits until that is
+// committed and visible, and reads what is committed.
+package requests
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/aclsync"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/transport"
+)
+
+// Config are the settings of Requests.
+type Config struct {
+	Self   int32
+	Groups uint32
+
+	MaxBatchBytes int // a larger batch is refused before it is proposed
+
+	// Broker reports on the local broker. Any goroutine.
+	Broker func() monitor.BrokerReport
+	// BrokerChanged returns a channel that is closed at the next change of the report.
+	BrokerChanged func() <-chan struct{}
+
+	// GroupSettings returns the local broker's settings for consumer groups.
+	GroupSettings func() coordinator.Settings
+	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and
+	// its last member, on the replicated clock.
+	OffsetsRetention time.Duration
+
+	// AccessApplied is the revision of the catalog's ACLs and quotas that the local broker has;
+	// nil: changes do not wait for it.
+	AccessApplied *watch.Index
+	// SealUsers is aclsync.Enforcer.Seal.
+	SealUsers func(context.Context, []kafkawire.UserChange) ([]fsm.SealedUser, []*aclsync.Refusal, error)
+
+	Logger hclog.Logger
+
+	IdleAfter time.Duration // 0: the constant idleAfter; shorter in tests
+}
+
+// Applier says when the local broker has what is committed.
+type Applier interface {
+	WhenVisible(tp fsm.TP, end int64, fn func(error))
+	WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error))
+	WhenStarted(tp fsm.TP, offset int64, fn func(error))
+}
+
+// View is what this node knows about the others (monitor.Monitor).
+type View interface {
+	// Published returns the view that clients see, and a channel that is closed at the next one.
+	Published() (*monitor.Published, <-chan struct{})
+	GroupOf(topic uint64, partition int32) *raftnode.Group
+	LeadershipConfirmed() bool
+	AwaitFeatureLevel(ctx context.Context, level int) bool
+}
+
+// TopicChecker asks all brokers about a topic before it is created.
+type TopicChecker interface {
+	// CheckName refuses a name under which a broker holds records.
+	CheckName(ctx context.Context, name string) *proxy.KafkaError
+	// Obstacle returns why a broker permanently refuses a topic, nil if none does.
+	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError
+}
+
+// Requests carries out the requests of clients: it proposes them, waits until they are committed
+// and visible, and reads what is committed.
+type Requests struct {
+	cfg     Config
+	log     hclog.Logger
+	node    *raftnode.Node
+	applier Applier
+	view    View
+	topics  TopicChecker // nil: topics are created unchecked
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	stages        stages
+	producerIDs   producerIDs
+	brokerWaiters brokerWaiters
+	catalogCheck  *sharedCheck
+	leaderChecks  map[uint32]*sharedCheck // by group; fixed after Open
+	coordinator   groupCoordinator
+}
+
+const (
+	// retryEvery is the pause before a failed step is tried again.
+	retryEvery = 250 * time.Millisecond
+	// submitTimeout bounds one proposal.
+	submitTimeout = 5 * time.Second
+)
+
+// errClosing is returned while the node stops.
+var errClosing = errors.New("the node is stopping")
+
+// New returns Requests that answer nothing until Open. It registers its peer calls, so
+// the node must not be open yet.
+func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *Requests {
+	log := cfg.Logger.Named("cluster")
+	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
+		stages: newStages(), producerIDs: newProducerIDs(),
+		brokerWaiters: brokerWaiters{waiting: make(map[uint32]map[*pendingAppend]struct{})},
+		catalogCheck:  newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
+	return c
+}
+
+// Open starts to carry out requests.
+func (c *Requests) Open() {
+	for _, g := range c.node.Groups() {
+		b := newSharedCheck()
+		c.leaderChecks[g.ID] = b
+		c.wg.Go(func() { b.run(c.ctx, func(ctx context.Context) error { return c.confirmLeader(ctx, g) }) })
+		c.wg.Go(func() { c.watchStranded(c.ctx, g) })
+	}
+	c.wg.Go(func() { c.catalogCheck.run(c.ctx, c.followCatalog) })
+	c.wg.Go(func() { c.offsetsLoop(c.ctx) })
+	c.wg.Go(func() { c.manageGroups(c.ctx) })
+}
+
+// Close answers what still waits, and returns when all goroutines have ended.
+func (c *Requests) Close() {
+	c.cancel()
+	c.wg.Wait()
+}

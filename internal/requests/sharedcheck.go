@@ -1,0 +1,144 @@
+package requests
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// readIndexTimeout bounds one check.
+const readIndexTimeout = 5 * time.Second
+
+// errNoReadIndex is returned when no leader could be asked.
+var errNoReadIndex = errors.New("the catalog has no leader that can be reached")
+
+// sharedCheck lets callers share a question to a majority (ReadIndex, Raft section 6.4). The
+// question must be asked after a caller arrives. So callers that arrive during a check wait for
+// the next one, which serves them all.
+type sharedCheck struct {
+	wake chan struct{} // capacity 1
+
+	mu      sync.Mutex // guards waiting
+	waiting []chan error
+}
+
+func newSharedCheck() *sharedCheck { return &sharedCheck{wake: make(chan struct{}, 1)} }
+
+// wait returns the result of a check that began after the call.
+func (b *sharedCheck) wait(ctx context.Context, closing <-chan struct{}) error {
+	ch := make(chan error, 1)
+	b.mu.Lock()
+	b.waiting = append(b.waiting, ch)
+	b.mu.Unlock()
+	watch.Signal(b.wake)
+	select {
+	case err := <-ch:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-closing:
+		return errClosing
+	}
+}
+
+// run makes checks until the context ends.
+func (b *sharedCheck) run(ctx context.Context, round func(context.Context) error) {
+	for {
+		select {
+		case <-b.wake:
+		case <-ctx.Done():
+			return
+		}
+		b.mu.Lock()
+		asked := b.waiting
+		b.waiting = nil
+		b.mu.Unlock()
+		if len(asked) == 0 {
+			continue
+		}
+		err := round(ctx)
+		for _, ch := range asked {
+			ch <- err
+		}
+	}
+}
+
+// CatalogCurrent returns when this node's catalog has everything that any node acknowledged
+// before the call. Any goroutine.
+func (c *Requests) CatalogCurrent(ctx context.Context) error {
+	return c.catalogCheck.wait(ctx, c.ctx.Done())
+}
+
+// followCatalog is one check of CatalogCurrent.
+func (c *Requests) followCatalog(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
+	defer cancel()
+	g := c.node.Catalog()
+	for {
+		leader, leaderChanged := g.Leader.Changed()
+		leading, leadershipChanged := g.Leading.Changed()
+		index, err := c.readIndex(ctx, g, leader, leading)
+		if err == nil {
+			_, err = g.Log().Applied().Wait(ctx, index)
+			return err
+		}
+		select {
+		case <-leaderChanged:
+		case <-leadershipChanged:
+		case <-time.After(retryEvery):
+		case <-ctx.Done():
+			return errors.Join(errNoReadIndex, err)
+		}
+	}
+}
+
+// readIndex asks the catalog's leader.
+func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int32, leading *raftnode.Leadership) (uint64, error) {
+	switch {
+	case leading != nil:
+		return c.confirmedIndex(ctx, g)
+	case leader == 0 || leader == c.cfg.Self:
+		return 0, errNoReadIndex
+	}
+	// If the leader does not answer, there may be another one within the time of the check.
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	answer, err := c.node.Call(ctx, leader, transport.MethodReadIndex, nil)
+	if err != nil {
+		return 0, err
+	}
+	if len(answer) != 8 {
+		return 0, errNoReadIndex
+	}
+	return binary.BigEndian.Uint64(answer), nil
+}
+
+// confirmedIndex returns this node's applied index in the catalog, if a majority confirms
+// afterwards that the node still leads. Every earlier acknowledgement is within that index.
+func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
+	if g.Leading.Get() == nil {
+		return 0, raftnode.ErrNotLeader
+	}
+	var index uint64
+	g.Read(func(s *fsm.Group) { index = s.Index })
+	if err := c.confirmLeader(ctx, g); err != nil {
+		return 0, err
+	}
+	return index, nil
+}
+
+// handleReadIndex answers transport.MethodReadIndex.
+func (c *Requests) handleReadIndex(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
+	index, err := c.confirmedIndex(ctx, c.node.Catalog())
+	if err != nil {
+		return nil, err
+	}
+	return binary.BigEndian.AppendUint64(nil, index), nil
+}

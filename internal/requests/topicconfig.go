@@ -1,0 +1,89 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/monitor"
+	"lockstep/proxy"
+)
+
+// AlterTopicConfig implements proxy.Cluster. If the settings were changed meanwhile, it applies
+// the change to the new ones.
+func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change func(map[string]string) (map[string]string, error)) error {
+	// An old catalog could show the wanted settings, although another node has changed them.
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return &proxy.KafkaError{Code: kerr.NotController.Code, Message: err.Error()}
+	}
+	for {
+		_, news := c.node.Catalog().CatalogChanged().Changed()
+		t := monitor.TopicNamed(c.node, name)
+		if t == nil {
+			return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}
+		}
+		config := make(map[string]string, len(t.Config))
+		maps.Copy(config, t.Config)
+		config, err := change(config)
+		if err != nil {
+			return err
+		}
+		if err := c.CheckSettingsKnown(ctx, t.Config, config); err != nil {
+			return err
+		}
+		if maps.Equal(config, t.Config) {
+			return c.awaitConfigured(ctx, t.ID, t.Revision)
+		}
+		_, err = c.Submit(ctx, fsm.CatalogGroup, fsm.KindAlterTopicConfig,
+			fsm.AlterTopicConfig{Topic: t.ID, Revision: t.Revision, Config: config})
+		var ke *proxy.KafkaError
+		switch {
+		case err == nil:
+			return c.awaitConfigured(ctx, t.ID, t.Revision+1)
+		case !errors.As(err, &ke) || ke.Code != fsm.CodeStaleRevision:
+			return err
+		}
+		select {
+		case <-news: // this node's catalog did not have the other change yet
+		case <-ctx.Done():
+			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "other clients keep changing the topic's settings"}
+		case <-c.ctx.Done():
+			return errClosing
+		}
+	}
+}
+
+// CheckSettingsKnown refuses settings that an older build in the cluster would ignore when it
+// leads partitions. before is nil for a new topic.
+func (c *Requests) CheckSettingsKnown(ctx context.Context, before, config map[string]string) error {
+	news := ""
+	switch policy, own := config["cleanup.policy"]; {
+	case before != nil && broker.NamesCompact(config) != broker.NamesCompact(before):
+		news = "a change to or from cleanup.policy=compact"
+	case own && strings.TrimSpace(policy) == "":
+		news = "an empty cleanup.policy"
+	case config["message.timestamp.type"] == "LogAppendTime":
+		news = "message.timestamp.type=LogAppendTime"
+	}
+	if news == "" || c.view.AwaitFeatureLevel(ctx, 1) {
+		return nil
+	}
+	return &proxy.KafkaError{Code: kerr.InvalidConfig.Code,
+		Message: news + " is possible once every node runs a build that knows it: upgrade the others first"}
+}
+
+// awaitConfigured waits until the topic's groups and the published view have its settings.
+func (c *Requests) awaitConfigured(ctx context.Context, id, revision uint64) error {
+	return c.awaitTopic(ctx, id, func(s *monitor.Published) (done bool) {
+		c.node.Catalog().Read(func(g *fsm.Group) {
+			t := g.Catalog.Topics[id]
+			done = t != nil && t.Configured >= revision && s.CatalogVersion() >= g.Catalog.Version
+		})
+		return done
+	})
+}

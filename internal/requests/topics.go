@@ -1,0 +1,180 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// Submit proposes a command to a group's leader. It turns refusals into errors that Kafka
+// clients understand.
+func (c *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error) {
+	r, err := c.node.Submit(ctx, group, fsm.Control(kind, body))
+	switch {
+	case errors.Is(err, raftnode.ErrNotLeader):
+		return r, &proxy.KafkaError{Code: kerr.NotController.Code, Message: "the catalog has no leader that can be reached"}
+	case errors.Is(err, raftnode.ErrStopped):
+		return r, errClosing
+	case err != nil:
+		return r, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "it is not known whether the change was made"}
+	case r.Verdict == fsm.Rejected:
+		return r, &proxy.KafkaError{Code: r.Code, Message: r.Message}
+	}
+	return r, nil
+}
+
+// awaitView waits until ok accepts the published view.
+func (c *Requests) awaitView(ctx context.Context, ok func(*monitor.Published) bool) error {
+	for {
+		s, changed := c.view.Published()
+		if ok(s) {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted but is not done in time"}
+		case <-c.ctx.Done():
+			return errClosing
+		}
+	}
+}
+
+// UpToDate implements proxy.Cluster.
+func (c *Requests) UpToDate(ctx context.Context) error {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	var version uint64
+	c.node.Catalog().Read(func(g *fsm.Group) { version = g.Catalog.Version })
+	return c.awaitView(ctx, func(s *monitor.Published) bool { return s.CatalogVersion() >= version })
+}
+
+// awaitTopic waits until ok accepts the published view, or the topic is deleted. The view may
+// be older than the topic, so the catalog decides whether it is deleted, and only after this
+// node's catalog had the topic.
+func (c *Requests) awaitTopic(ctx context.Context, id uint64, ok func(*monitor.Published) bool) error {
+	seen, gone := false, false
+	err := c.awaitView(ctx, func(s *monitor.Published) bool {
+		c.node.Catalog().Read(func(g *fsm.Group) {
+			t := g.Catalog.Topics[id]
+			seen = seen || t != nil
+			gone = seen && (t == nil || t.State == fsm.TopicDeleting)
+		})
+		return gone || ok(s)
+	})
+	if err == nil && gone {
+		return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "the topic was deleted meanwhile"}
+	}
+	return err
+}
+
+// CreateTopic implements proxy.Cluster.
+func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error {
+	if err := c.checkBrokersTake(ctx, spec); err != nil {
+		return err
+	}
+	if err := c.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
+		return err
+	}
+	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: c.cfg.Groups, Config: spec.Config}
+	if monitor.FeatureLevel(c.node) >= 1 {
+		t.Replicas = spec.Replicas
+	}
+	r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)
+	if err != nil {
+		return err
+	}
+	return c.awaitLeaders(ctx, r.Topic, spec)
+}
+
+// DeleteTopic implements proxy.Cluster.
+func (c *Requests) DeleteTopic(ctx context.Context, topic *proxy.Topic) error {
+	id, name := topic.ID, topic.Name
+	if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: id}); err != nil {
+		return err
+	}
+	for {
+		// The view hides the topic earlier than its name is free again.
+		_, changed := c.node.Catalog().CatalogChanged().Changed()
+		if c.topicID(name) != id {
+			return c.awaitView(ctx, func(s *monitor.Published) bool { return s.Topic(id, name) == nil })
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the topic is being deleted"}
+		case <-c.ctx.Done():
+			return errClosing
+		}
+	}
+}
+
+// topicID returns the id of the topic with that name in the catalog, 0 if there is none.
+func (c *Requests) topicID(name string) uint64 {
+	var id uint64
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		if t := g.Catalog.TopicByName(name); t != nil {
+			id = t.ID
+		}
+	})
+	return id
+}
+
+// CreatePartitions implements proxy.Cluster.
+func (c *Requests) CreatePartitions(ctx context.Context, name string, total int32) error {
+	id := c.topicID(name)
+	if id == 0 {
+		return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}
+	}
+	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindCreatePartitions,
+		fsm.CreatePartitions{Topic: id, Total: total, Groups: c.cfg.Groups})
+	if err != nil {
+		return err
+	}
+	return c.AwaitPartitions(ctx, id, name, int(total))
+}
+
+// AwaitPartitions waits until clients see that many partitions of a topic.
+func (c *Requests) AwaitPartitions(ctx context.Context, id uint64, name string, total int) error {
+	return c.awaitTopic(ctx, id, func(s *monitor.Published) bool {
+		t := s.Topic(id, name)
+		return t != nil && len(t.Partitions) >= total
+	})
+}
+
+// TopicHere implements proxy.Cluster. The broker gets all partitions of a topic at once, so the
+// first one stands for the topic.
+func (c *Requests) TopicHere(ctx context.Context, topic *proxy.Topic) {
+	c.awaitOpened(ctx, fsm.TP{Topic: topic.ID})
+	here := make(chan struct{})
+	c.applier.WhenVisible(fsm.TP{Topic: topic.ID}, 0, func(error) { close(here) })
+	select {
+	case <-here:
+	case <-ctx.Done():
+	case <-c.ctx.Done():
+	}
+}
+
+// awaitOpened waits until this node has applied the opening of a partition, if it votes in its
+// group. A follower may hear of the topic in the catalog first.
+func (c *Requests) awaitOpened(ctx context.Context, tp fsm.TP) {
+	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	for g != nil && slices.Contains(g.Voters(), c.cfg.Self) {
+		applied, opened := g.Log().Applied().Get(), false
+		g.Read(func(s *fsm.Group) { opened = s.Partitions[tp] != nil })
+		if opened {
+			return
+		}
+		if _, err := g.Log().Applied().Wait(ctx, applied+1); err != nil {
+			return
+		}
+	}
+}

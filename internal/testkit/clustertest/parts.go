@@ -1,0 +1,75 @@
+// Package clustertest runs three nodes of a cluster in one process, for the tests of their parts: real
+// Raft over real sockets, and brokers that the test plays.
+package clustertest
+
+import (
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/adopt"
+	"lockstep/internal/controller"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/node/parts"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/requests"
+	"lockstep/internal/watch"
+)
+
+// Config are the settings of all parts of a node. The parts' own Configs describe them.
+type Config struct {
+	Self      int32
+	ClusterID string
+	Version   string
+	Groups    uint32
+	Logger    hclog.Logger
+
+	Broker        func() monitor.BrokerReport
+	BrokerChanged func() <-chan struct{}
+	Lease         time.Duration
+	Clock         func() time.Time
+	UnknownLevels int
+
+	Automation
+	UnreachableAfter time.Duration
+	RebalanceDelay   time.Duration
+
+	MaxBatchBytes    int
+	GroupBroker      adopt.OffsetBroker
+	GroupSettings    func() coordinator.Settings
+	OffsetsRetention time.Duration
+	IdleAfter        time.Duration
+	AccessApplied    *watch.Index
+}
+
+// Automation is what a cluster changes without an operator.
+type Automation struct {
+	AutoRebuild       bool
+	ReplicationFactor int
+	ReapAfter         time.Duration
+
+	Foreign    adopt.ForeignTopics
+	AutoAdopt  bool
+	AdoptEvery time.Duration
+}
+
+// Parts are the parts of a node, connected.
+type Parts = parts.Parts
+
+// New connects the parts of a node that is not open yet.
+func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
+	return parts.Connect(parts.Config{
+		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
+			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
+			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
+		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes, Broker: cfg.Broker,
+			BrokerChanged: cfg.BrokerChanged, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
+			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
+		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.AutoRebuild, ReplicationFactor: cfg.ReplicationFactor,
+			ReapAfter: cfg.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
+			Logger: cfg.Logger},
+		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.AutoAdopt, Broker: cfg.Broker,
+			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.AdoptEvery},
+	}, n, a, cfg.Foreign)
+}

@@ -1,0 +1,245 @@
+package clustertest
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/apply"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/watch"
+	"lockstep/proxy"
+)
+
+// RefusePartitions makes all brokers refuse partitions of the first topic.
+func (r *Rig) RefusePartitions(partitions ...int32) {
+	for _, m := range r.Members {
+		m.Applier.Edit(func() {
+			for _, p := range partitions {
+				m.Applier.Unready[fsm.TP{Topic: 1, Partition: p}] = true
+			}
+		})
+	}
+}
+
+// TopicGroup is the Raft group of a partition.
+func TopicGroup(t *proxy.Topic, p int32) uint32 { return uint32((t.ID - 1 + uint64(p)) % Groups) }
+
+// RackOf is the rack of a node.
+func RackOf(id int32) string { return string(rune('a' + id - 1)) }
+
+const (
+	Wait   = 30 * time.Second // the longest wait for anything
+	Groups = 3                // Raft groups
+)
+
+// Member is one node of the rig.
+type Member struct {
+	ID      int32
+	Node    *raftnode.Node
+	Cluster *Parts
+	Applier *FakeApplier
+	Broker  *watch.Value[monitor.BrokerReport]
+}
+
+// Rig is three nodes in one process: real Raft over real sockets, brokers that
+// the test plays.
+type Rig struct {
+	T       *testing.T
+	Dir     string
+	Host    *testaddr.Host
+	Peers   map[int32]string
+	Edit    func(*Config)
+	Members map[int32]*Member
+	Clients map[int32]string // advertised to clients; the default is a port that no node listens on
+}
+
+// NewRig returns a rig of three nodes that do not run yet. edit may change each node's settings.
+func NewRig(t *testing.T, edit func(*Config)) *Rig {
+	t.Helper()
+	r := &Rig{T: t, Dir: t.TempDir(), Host: testaddr.New(), Peers: make(map[int32]string), Edit: edit, Members: make(map[int32]*Member)}
+	for id := int32(1); id <= 3; id++ {
+		r.Peers[id] = r.Host.Free(t)
+	}
+	t.Cleanup(func() {
+		for id := range r.Members {
+			r.Stop(id)
+		}
+	})
+	return r
+}
+
+// Running starts all three nodes. It waits until clients see the whole cluster, with group g
+// led by node g+1.
+func Running(t *testing.T, edit func(*Config)) *Rig {
+	t.Helper()
+	r := NewRig(t, edit)
+	r.Start(1, 2, 3)
+	for _, m := range r.Members {
+		r.Sees(m, "three nodes and a catalog", func(s *monitor.Published) bool {
+			return s.View.CatalogReady && len(s.View.Nodes) == 3 && slices.Equal(s.Leaders, []int32{1, 2, 3})
+		})
+	}
+	return r
+}
+
+// DataDir is a node's data_dir.
+func (r *Rig) DataDir(id int32) string { return filepath.Join(r.Dir, fmt.Sprint(id)) }
+
+// logger logs what a node does if LOCKSTEP_TEST_LOG is set.
+func logger(id int32) hclog.Logger {
+	if os.Getenv("LOCKSTEP_TEST_LOG") == "" {
+		return hclog.NewNullLogger()
+	}
+	return hclog.New(&hclog.LoggerOptions{Name: fmt.Sprintf("n%d", id), Level: hclog.Debug})
+}
+
+// NewNode returns a node that is not open.
+func (r *Rig) NewNode(id int32) *raftnode.Node {
+	r.T.Helper()
+	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
+		Listen: r.Peers[id], Peers: maps.Clone(r.Peers), Groups: Groups, LogStore: raftnode.StoreWAL,
+		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
+		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
+			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,
+			StoreTimeout: 20 * time.Second, JoinGrace: 500 * time.Millisecond},
+		Self:   fsm.CatalogNode{Rack: RackOf(id), Raft: r.Peers[id], Listeners: map[string]string{"PLAINTEXT": cmp.Or(r.Clients[id], fmt.Sprintf("localhost:%d", 9091+id))}},
+		Logger: logger(id)})
+	if err := n.Init(); err != nil {
+		r.T.Fatal(err)
+	}
+	return n
+}
+
+// Join connects the parts of a node that is not open. The caller opens both.
+func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
+	m := &Member{ID: id, Node: n, Broker: new(watch.Value[monitor.BrokerReport]),
+		Applier: NewApplier(n)}
+	m.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups, MaxBatchBytes: 1 << 20,
+		Lease:  time.Minute, // so that a loaded machine does not count as suspended
+		Broker: m.Broker.Get, BrokerChanged: func() <-chan struct{} { _, c := m.Broker.Changed(); return c },
+		GroupSettings: func() coordinator.Settings {
+			return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100, MaxBytes: 8 << 20}
+		},
+		Automation: Automation{ReplicationFactor: 3}, OffsetsRetention: 7 * 24 * time.Hour,
+		UnreachableAfter: 100 * time.Millisecond, RebalanceDelay: time.Hour, Logger: logger(id)}
+	if r.Edit != nil {
+		r.Edit(&cfg)
+	}
+	m.Cluster = New(cfg, n, m.Applier)
+	r.Members[id] = m
+	return m
+}
+
+// Start starts nodes.
+func (r *Rig) Start(ids ...int32) {
+	r.T.Helper()
+	for _, id := range ids {
+		m := r.Join(id, r.NewNode(id))
+		m.Cluster.Open()
+		if err := m.Node.Open(); err != nil {
+			r.T.Fatal(err)
+		}
+	}
+}
+
+// Stop stops nodes.
+func (r *Rig) Stop(ids ...int32) {
+	r.T.Helper()
+	for _, id := range ids {
+		m := r.Members[id]
+		delete(r.Members, id)
+		m.Applier.Release(apply.ErrClosed)
+		m.Cluster.Close()
+		if err := m.Node.Close(); err != nil {
+			r.T.Errorf("close node %d: %v", id, err)
+		}
+	}
+}
+
+// Ctx is a context that ends after Wait.
+func (r *Rig) Ctx() context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), Wait)
+	r.T.Cleanup(cancel)
+	return ctx
+}
+
+// Submit proposes a single step, as a catalog's leader that then crashes.
+func (r *Rig) Submit(n *raftnode.Node, group uint32, kind fsm.Kind, body any) fsm.Result {
+	r.T.Helper()
+	res, err := n.Submit(r.Ctx(), group, fsm.Control(kind, body))
+	if err != nil || res.Verdict == fsm.Rejected {
+		r.T.Fatalf("submit %T: %+v, %v", body, res, err)
+	}
+	return res
+}
+
+// Create creates a topic at a member.
+func (r *Rig) Create(m *Member, name string, partitions int32) *proxy.Topic {
+	r.T.Helper()
+	if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: partitions}); err != nil {
+		r.T.Fatalf("create %s at node %d: %v", name, m.ID, err)
+	}
+	return m.Cluster.View().Topics[name]
+}
+
+// LeaderOf returns the node that clients see as a group's leader.
+func (r *Rig) LeaderOf(group uint32) *Member {
+	r.T.Helper()
+	var any *Member
+	for _, any = range r.Members {
+		break
+	}
+	var id int32
+	r.Sees(any, "a leader", func(s *monitor.Published) bool { id = s.Leaders[group]; return id > 0 && r.Members[id] != nil })
+	// The leader itself may see it later than others.
+	r.Sees(r.Members[id], "itself as the leader", func(s *monitor.Published) bool { return s.Leaders[group] == id })
+	return r.Members[id]
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Batch is a record batch with one record; pid is -1 without a producer id.
+func Batch(pid int64, seq int32, value string) []byte {
+	rec := kmsg.Record{Value: []byte(value)}
+	body := rec.AppendTo(nil)[1:]
+	records := append(binary.AppendVarint(nil, int64(len(body))), body...)
+	b := kmsg.RecordBatch{PartitionLeaderEpoch: -1, Magic: 2, ProducerID: pid, FirstSequence: seq, NumRecords: 1, Records: records}
+	if pid < 0 {
+		b.ProducerEpoch, b.FirstSequence = -1, -1
+	}
+	b.Length = int32(49 + len(records))
+	raw := b.AppendTo(nil)
+	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], castagnoli))
+	return raw
+}
+
+// Produce appends a batch at a node and waits for the answer.
+func (r *Rig) Produce(m *Member, t *proxy.Topic, p int32, raw []byte) proxy.AppendResult {
+	r.T.Helper()
+	done := make(chan proxy.AppendResult, 2)
+	m.Cluster.Append(t, p, raw, time.Now().Add(Wait), func(a proxy.AppendResult) { done <- a })
+	select {
+	case a := <-done:
+		return a
+	case <-time.After(2 * Wait):
+		r.T.Fatal("Append was never answered")
+		return proxy.AppendResult{}
+	}
+}

@@ -1,0 +1,91 @@
+package clustertest
+
+import (
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/watch"
+)
+
+// LevelIs waits until a node's catalog has a feature level.
+func (r *Rig) LevelIs(m *Member, want int) {
+	r.T.Helper()
+	r.Holds(m, fsm.CatalogGroup, "feature level "+fmt.Sprint(want), func(g *fsm.Group) bool {
+		return g.Catalog.FeatureLevel == want
+	})
+}
+
+// Poll waits for something that has no channel. It returns false after Wait.
+func (r *Rig) Poll(ok func() bool) bool {
+	for ctx := r.Ctx(); !ok(); {
+		if !watch.Pause(ctx, 5*time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
+// Until is Poll, and fails the test after Wait.
+func (r *Rig) Until(what string, ok func() bool) {
+	r.T.Helper()
+	if !r.Poll(ok) {
+		r.T.Fatalf("not in time: %s", what)
+	}
+}
+
+// Sees waits until ok accepts the view that a node shows clients.
+func (r *Rig) Sees(m *Member, what string, ok func(*monitor.Published) bool) {
+	r.T.Helper()
+	ctx := r.Ctx()
+	for {
+		s, changed := m.Cluster.Published()
+		if ok(s) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			r.T.Fatalf("node %d does not see %s: leaders %v, %+v", m.ID, what, s.Leaders, *s.View)
+		}
+	}
+}
+
+// Leads returns a partition's leader in a view, 0 if the view does not have the partition.
+func Leads(s *monitor.Published, topic string, p int) int32 {
+	t := s.View.Topics[topic]
+	if t == nil || p >= len(t.Partitions) {
+		return 0
+	}
+	return t.Partitions[p].Leader
+}
+
+// Holds waits until ok accepts a node's state machine of a group.
+func (r *Rig) Holds(m *Member, group uint32, what string, ok func(*fsm.Group) bool) {
+	r.T.Helper()
+	ctx := r.Ctx()
+	g := m.Node.Group(group)
+	for {
+		_, changed := g.Log().Applied().Changed()
+		var is bool
+		g.Read(func(s *fsm.Group) { is = ok(s) })
+		if is {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			r.T.Fatalf("node %d, group %d: not in time: %s", m.ID, group, what)
+		}
+	}
+}
+
+// Reports waits until ok accepts a node's status.
+func (r *Rig) Reports(m *Member, what string, ok func(monitor.Status) bool) {
+	r.T.Helper()
+	if !r.Poll(func() bool { return ok(m.Cluster.Status()) }) {
+		s := m.Cluster.Status()
+		r.T.Fatalf("node %d does not report %s: healthy %v, %q", m.ID, what, s.Healthy, s.Problems)
+	}
+}

@@ -1,0 +1,88 @@
+package treetest
+
+import (
+	"go/ast"
+	"path"
+	"testing"
+)
+
+// Lines count with comments and empty lines. Test files count for maxFile and maxFields only.
+const (
+	maxPackage  = 7000
+	maxFile     = 400
+	maxFunction = 60
+	maxFields   = 20
+)
+
+// TestSizes fails for a part that has outgrown its job. With -v it prints the lines of the tree.
+func TestSizes(t *testing.T) {
+	packages := make(map[string]int)
+	all := sources(t)
+	structs := structsOf(all)
+	for _, s := range all {
+		lines := s.fset.File(s.file.Pos()).LineCount()
+		if lines > maxFile {
+			t.Errorf("%s has %d lines, above %d: split it", s.path, lines, maxFile)
+		}
+		if !s.isTest() {
+			packages[path.Dir(s.path)] += lines
+		}
+		for n := range ast.Preorder(s.file) {
+			s.checkSize(t, n, structs[path.Dir(s.path)])
+		}
+	}
+	total, largest := 0, ""
+	for name, lines := range packages {
+		if lines > maxPackage {
+			t.Errorf("package %s has %d lines, above %d: split it", name, lines, maxPackage)
+		}
+		if total += lines; lines > packages[largest] {
+			largest = name
+		}
+	}
+	t.Logf("%d lines outside test files; the largest package is %s, with %d", total, largest, packages[largest])
+}
+
+func (s source) checkSize(t *testing.T, n ast.Node, structs map[string]*ast.StructType) {
+	switch n := n.(type) {
+	case *ast.FuncDecl:
+		if lines := s.line(n.End()) - s.line(n.Pos()) + 1; lines > maxFunction && !s.isTest() {
+			t.Errorf("%s: %s has %d lines, above %d: split it", s.path, n.Name, lines, maxFunction)
+		}
+	case *ast.StructType:
+		if fields := countFields(n, structs); fields > maxFields {
+			t.Errorf("%s:%d: the struct has %d fields, above %d: split it", s.path, s.line(n.Pos()), fields, maxFields)
+		}
+	}
+}
+
+// structsOf returns the named structs by directory.
+func structsOf(all []source) map[string]map[string]*ast.StructType {
+	dirs := make(map[string]map[string]*ast.StructType)
+	for _, s := range all {
+		dir := path.Dir(s.path)
+		if dirs[dir] == nil {
+			dirs[dir] = make(map[string]*ast.StructType)
+		}
+		for n := range ast.Preorder(s.file) {
+			if spec, ok := n.(*ast.TypeSpec); ok {
+				if st, ok := spec.Type.(*ast.StructType); ok {
+					dirs[dir][spec.Name.Name] = st
+				}
+			}
+		}
+	}
+	return dirs
+}
+
+// countFields counts an embedded struct of the same package by its own fields. A pointer, and a
+// type of another package, is one.
+func countFields(st *ast.StructType, structs map[string]*ast.StructType) int {
+	n := st.Fields.NumFields()
+	for _, f := range st.Fields.List {
+		if name, ok := f.Type.(*ast.Ident); ok && f.Names == nil && structs[name.Name] != nil {
+			n += countFields(structs[name.Name], structs) - 1
+		}
+	}
+	return n
+}

@@ -1,0 +1,56 @@
+// Package treetest checks the source tree as a whole: the sizes of its parts, and that the manual
+// names only what exists. It has tests only.
+package treetest
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"testing"
+)
+
+var root = os.DirFS("../../..")
+
+// source is a parsed Go file.
+type source struct {
+	path string // from the root
+	fset *token.FileSet
+	file *ast.File
+}
+
+func (s source) isTest() bool { return strings.HasSuffix(s.path, "_test.go") }
+
+func (s source) line(p token.Pos) int { return s.fset.Position(p).Line }
+
+// sources parses every Go file, whatever its build tags.
+func sources(t *testing.T) (all []source) {
+	t.Helper()
+	fset := token.NewFileSet()
+	err := fs.WalkDir(root, ".", func(p string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case p == ".git" || p == ".cache" || p == "data" || p == "dist":
+			if d.IsDir() {
+				return fs.SkipDir
+			}
+		case path.Ext(p) == ".go":
+			text, err := fs.ReadFile(root, p)
+			if err != nil {
+				return err
+			}
+			file, err := parser.ParseFile(fset, p, text, parser.SkipObjectResolution)
+			all = append(all, source{p, fset, file})
+			return err
+		}
+		return nil
+	})
+	if err != nil || len(all) == 0 {
+		t.Fatalf("%d Go files were read: %v", len(all), err)
+	}
+	return all
+}
