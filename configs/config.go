@@ -81,7 +81,7 @@ type Raft struct {
 	MaxInflightEntries   int           `yaml:"max_inflight_entries"`
 	BatchBytes           Size          `yaml:"batch_bytes"`
 	MaxEntryBytes        Size          `yaml:"max_entry_bytes"`
-	RaftLog              `yaml:",inline"`
+	Log                  RaftLog       `yaml:",inline"`
 	LeaderRebalanceDelay time.Duration `yaml:"leader_rebalance_delay"`
 	ReapAfter            time.Duration `yaml:"reap_after"`
 	Insecure             bool          `yaml:"insecure"`
@@ -207,7 +207,7 @@ func Default() Config {
 			MaxInflightEntries: 8,
 			BatchBytes:         256 * KiB,
 			MaxEntryBytes:      8 * MiB,
-			RaftLog: RaftLog{
+			Log: RaftLog{
 				SegmentBytes:   32 * MiB,
 				StoreTimeout:   5 * time.Second,
 				SnapshotBytes:  64 * MiB,

@@ -40,7 +40,7 @@ func (t *keyTable) walk(typ reflect.Type, prefix string, index []int) {
 		}
 		path := joinPath(prefix, f.Tag.Get("yaml"))
 		at := append(slices.Clone(index), i)
-		if f.Anonymous {
+		if f.Tag.Get("yaml") == ",inline" {
 			t.walk(f.Type, prefix, at)
 			continue
 		}

@@ -273,7 +273,7 @@ func (c Config) validateRaftTraffic(p *problems) {
 func (c Config) validateRaftTiming(p *problems) {
 	r := c.Raft
 	between(p, "raft.commit_timeout", r.CommitTimeout, time.Millisecond, time.Minute)
-	between(p, "raft.store_timeout", r.StoreTimeout, 10*time.Millisecond, time.Hour)
+	between(p, "raft.store_timeout", r.Log.StoreTimeout, 10*time.Millisecond, time.Hour)
 	between(p, "raft.leader_rebalance_delay", r.LeaderRebalanceDelay, 0, time.Hour)
 	if r.ReapAfter != 0 {
 		between(p, "raft.reap_after", r.ReapAfter, minReapAfter, maxReapAfter)
@@ -309,10 +309,10 @@ func (c Config) validateRaftSizes(p *problems) bool {
 		return false
 	}
 	ok = between(p, "raft.batch_bytes", r.BatchBytes, KiB, r.MaxEntryBytes) && ok
-	ok = between(p, "raft.snapshot_bytes", r.SnapshotBytes, 64*KiB, maxLogBytes) && ok
-	ok = between(p, "raft.log_retain_bytes", r.LogRetainBytes, 0, maxLogBytes) && ok
-	ok = between(p, "raft.log_limit_bytes", r.LogLimitBytes, max(r.SnapshotBytes, r.LogRetainBytes), maxLogBytes) && ok
-	return between(p, "raft.segment_bytes", r.SegmentBytes, r.MaxEntryBytes, maxSegmentBytes) && ok
+	ok = between(p, "raft.snapshot_bytes", r.Log.SnapshotBytes, 64*KiB, maxLogBytes) && ok
+	ok = between(p, "raft.log_retain_bytes", r.Log.LogRetainBytes, 0, maxLogBytes) && ok
+	ok = between(p, "raft.log_limit_bytes", r.Log.LogLimitBytes, max(r.Log.SnapshotBytes, r.Log.LogRetainBytes), maxLogBytes) && ok
+	return between(p, "raft.segment_bytes", r.Log.SegmentBytes, r.MaxEntryBytes, maxSegmentBytes) && ok
 }
 
 // validateLimits reports whether the sizes are within their ranges.

@@ -33,7 +33,7 @@ type load struct {
 	pollPause time.Duration // of consumers, while producers run
 	batches   batchCount
 
-	loadClients
+	clients loadClients
 
 	mu         sync.Mutex // guards what follows
 	ends       map[string]map[int32]int64
@@ -63,10 +63,10 @@ type groupLeader struct {
 
 func newLoad(t *testing.T, c *cluster, log *check.Log, topics ...loadTopic) *load {
 	t.Helper()
-	l := &load{t: t, c: c, log: log, topics: topics, loadClients: loadClients{stopProducers: make(chan struct{})}, ends: map[string]map[int32]int64{},
+	l := &load{t: t, c: c, log: log, topics: topics, clients: loadClients{stopProducers: make(chan struct{})}, ends: map[string]map[int32]int64{},
 		acked: map[string]map[int32]int{}, seen: map[string]map[string]map[int32]int64{}, changed: make(chan struct{}), leaders: map[int]groupLeader{}}
 	l.groupReads.next = map[topicPartition]int64{}
-	l.readers, l.stopReaders = context.WithCancel(context.Background())
+	l.clients.readers, l.clients.stopReaders = context.WithCancel(context.Background())
 	for i, topic := range topics {
 		c.createTopic(c.nodes[i%len(c.nodes)], topic.name, topic.partitions)
 		l.ends[topic.name], l.acked[topic.name] = map[int32]int64{}, map[int32]int{}
@@ -157,10 +157,10 @@ func (l *load) waitAcks(ctx context.Context, n int) error {
 
 // finishProducing stops the producers and waits for the last answers.
 func (l *load) finishProducing(ctx context.Context) error {
-	l.stopOnce.Do(func() { close(l.stopProducers) })
-	l.producing.Wait()
+	l.clients.stopOnce.Do(func() { close(l.clients.stopProducers) })
+	l.clients.producing.Wait()
 	var errs error
-	for _, cl := range l.clients {
+	for _, cl := range l.clients.clients {
 		errs = errors.Join(errs, cl.Flush(ctx))
 	}
 	return errs
@@ -192,11 +192,11 @@ func (l *load) finishReading(ctx context.Context) {
 }
 
 func (l *load) stopReading() {
-	l.stopReaders()
-	for _, cl := range l.readerClients {
+	l.clients.stopReaders()
+	for _, cl := range l.clients.readerClients {
 		cl.CloseAllowingRebalance()
 	}
-	l.reading.Wait()
+	l.clients.reading.Wait()
 }
 
 // dump writes what stands on the brokers of the given nodes, read directly.
@@ -258,10 +258,10 @@ func (l *load) brokersHold(ctx context.Context, nodes []*node) error {
 
 // close ends everything; it may be called after the others, or instead.
 func (l *load) close() {
-	l.stopOnce.Do(func() { close(l.stopProducers) })
-	for _, cl := range l.clients {
+	l.clients.stopOnce.Do(func() { close(l.clients.stopProducers) })
+	for _, cl := range l.clients.clients {
 		cl.Close()
 	}
-	l.producing.Wait()
+	l.clients.producing.Wait()
 	l.stopReading()
 }

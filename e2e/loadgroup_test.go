@@ -26,7 +26,7 @@ const commitPause = 250 * time.Millisecond
 
 // commit commits what a member has read, before it allows a rebalance.
 func (l *load) commit(cl *kgo.Client, records []*kgo.Record) {
-	ctx, cancel := context.WithTimeout(l.readers, 30*time.Second)
+	ctx, cancel := context.WithTimeout(l.clients.readers, 30*time.Second)
 	defer cancel()
 	var refused *kerr.Error
 	err := waitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error {

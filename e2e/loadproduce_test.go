@@ -31,13 +31,13 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.clients = append(l.clients, cl)
-	l.producing.Go(func() {
+	l.clients.clients = append(l.clients.clients, cl)
+	l.clients.producing.Go(func() {
 		ticker, seq := time.NewTicker(tick), 0
 		defer ticker.Stop()
 		for {
 			select {
-			case <-l.stopProducers:
+			case <-l.clients.stopProducers:
 				return
 			case <-ticker.C:
 			}
@@ -99,13 +99,13 @@ func (l *load) outcome(e check.Event) {
 // again. One goroutine per partition.
 func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) {
 	for p := range topic.partitions {
-		l.producing.Go(func() {
+		l.clients.producing.Go(func() {
 			ticker, leader := time.NewTicker(tick), &keptConn{}
 			defer ticker.Stop()
 			defer leader.close()
 			for seq := int(p); ; {
 				select {
-				case <-l.stopProducers:
+				case <-l.clients.stopProducers:
 					return
 				case <-ticker.C:
 				}

@@ -32,8 +32,8 @@ func (l *load) assigned(name string, via *node) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.readerClients = append(l.readerClients, cl)
-	l.reading.Go(func() { l.read(cl, name, false) })
+	l.clients.readerClients = append(l.clients.readerClients, cl)
+	l.clients.reading.Go(func() { l.read(cl, name, false) })
 }
 
 // group starts a member of a consumer group on all topics.
@@ -56,14 +56,14 @@ func (l *load) group(name, group string, via *node) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.readerClients = append(l.readerClients, cl)
-	l.reading.Go(func() { l.read(cl, name, true) })
+	l.clients.readerClients = append(l.clients.readerClients, cl)
+	l.clients.reading.Go(func() { l.read(cl, name, true) })
 }
 
 func (l *load) read(cl *kgo.Client, name string, group bool) {
 	for {
-		fetches := cl.PollFetches(l.readers)
-		if l.readers.Err() != nil {
+		fetches := cl.PollFetches(l.clients.readers)
+		if l.clients.readers.Err() != nil {
 			return
 		}
 		fetches.EachError(func(topic string, p int32, err error) {
@@ -93,7 +93,7 @@ func (l *load) read(cl *kgo.Client, name string, group bool) {
 		cl.AllowRebalance()
 		select {
 		case <-time.After(pause):
-		case <-l.stopProducers:
+		case <-l.clients.stopProducers:
 		}
 	}
 }
@@ -102,12 +102,12 @@ func (l *load) read(cl *kgo.Client, name string, group bool) {
 // must be up to date.
 func (l *load) askEnds(n *node, every time.Duration) {
 	by := endsReader(n)
-	l.reading.Go(func() {
+	l.clients.reading.Go(func() {
 		ticker := time.NewTicker(every)
 		defer ticker.Stop()
 		for i := 0; ; i++ {
 			select {
-			case <-l.readers.Done():
+			case <-l.clients.readers.Done():
 				return
 			case <-ticker.C:
 			}
@@ -124,7 +124,7 @@ func endsReader(n *node) string { return fmt.Sprintf("ends-%d", n.id) }
 // askEnd asks once and reports whether it was answered.
 func (l *load) askEnd(by string, n *node, topic string, p int32) bool {
 	l.log.Add(check.Event{Kind: check.Ask, By: by, Topic: topic, Partition: p})
-	ctx, cancel := context.WithTimeout(l.readers, time.Second)
+	ctx, cancel := context.WithTimeout(l.clients.readers, time.Second)
 	defer cancel()
 	end, err := endOffset(ctx, n.kafkaAddr(), topic, p)
 	if err == nil {
@@ -138,14 +138,14 @@ func (l *load) askEnd(by string, n *node, topic string, p int32) bool {
 
 // watchLeaders writes a row whenever a group has another leader or term.
 func (l *load) watchLeaders(every time.Duration) {
-	l.reading.Go(func() {
+	l.clients.reading.Go(func() {
 		ticker := time.NewTicker(every)
 		defer ticker.Stop()
 		for {
 			heard := make(chan *status, len(l.c.nodes))
 			for _, n := range l.c.nodes {
 				go func() {
-					ctx, cancel := context.WithTimeout(l.readers, time.Second)
+					ctx, cancel := context.WithTimeout(l.clients.readers, time.Second)
 					defer cancel()
 					s, err := n.status(ctx)
 					if err != nil {
@@ -158,7 +158,7 @@ func (l *load) watchLeaders(every time.Duration) {
 				l.noteLeaders(<-heard)
 			}
 			select {
-			case <-l.readers.Done():
+			case <-l.clients.readers.Done():
 				return
 			case <-ticker.C:
 			}

@@ -119,7 +119,7 @@ func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	checks = append(checks, doctor.BrokerChecks(l.own.Admin, cfg.Broker.BootstrapServer, user, advertised, int64(cfg.Raft.MaxEntryBytes))...)
 	checks = append(checks, doctor.SameSettingsCheck(l.differences))
 	checks = append(checks, doctor.TopicChecks(l.own.Admin, l.list, int64(cfg.Raft.MaxEntryBytes))...)
-	checks = append(checks, doctor.DiskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.StoreTimeout, int64(cfg.Raft.LogLimitBytes))...)
+	checks = append(checks, doctor.DiskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
 	checks = append(checks, flushCheck(cfg.Broker, l.own.Admin))
 	checks = append(checks, doctor.LimitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
 	checks = append(checks, doctor.AddressChecks(advertised, peers)...)

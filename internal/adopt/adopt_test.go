@@ -184,7 +184,7 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 	held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
 	held[2].Put("plain", 5, 1)
 	held[2].Put("earlier", 5, 99)
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.Foreign, c.AdoptEvery = held[c.Self], 50*time.Millisecond })
+	r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 50*time.Millisecond })
 	m := r.Members[3]
 	problem := func(s monitor.Status) string {
 		for _, p := range s.Problems {
@@ -206,9 +206,9 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 func TestAutoAdoptTakesWhatNeedsNoChoice(t *testing.T) {
 	held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
 	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.Foreign, c.AutoAdopt, c.AdoptEvery = held[c.Self], true, 50*time.Millisecond
+		c.Auto.Foreign, c.Auto.AutoAdopt, c.Auto.AdoptEvery = held[c.Self], true, 50*time.Millisecond
 		if c.Self == 3 {
-			c.Foreign = &growingBroker{ForeignBroker: held[3]}
+			c.Auto.Foreign = &growingBroker{ForeignBroker: held[3]}
 		}
 	})
 	held[1].Put("one", 5, 1)

@@ -80,7 +80,7 @@ type Applier struct {
 
 	// Set by Open.
 	topics *topics.Keeper
-	notes
+	notes  notes
 
 	flusher *flusher
 	counts  counts
@@ -127,7 +127,7 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if err != nil {
 		return err
 	}
-	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
+	a.topics, err = topics.Open(a.ctx, topics.Config{Self: a.cfg.Self, Broker: a.cfg.Broker, File: a.notes.file, AwaitDefaults: a.cfg.TopicDefaults, Logger: a.log})
 	if err != nil {
 		return err
 	}
@@ -157,10 +157,10 @@ func (a *Applier) Close() error {
 	if a.topics != nil {
 		a.topics.Wait()
 	}
-	if a.file == nil {
+	if a.notes.file == nil {
 		return nil
 	}
-	return a.file.Close()
+	return a.notes.file.Close()
 }
 
 // bump announces a change.

@@ -33,7 +33,7 @@ type attachment struct {
 // and lost batches. compareStart then decides where the lane goes on.
 func attach(ctx context.Context, p *pipe, revoked <-chan struct{}) (*attachment, error) {
 	l := p.l
-	if l.state == StateOpening { // only this goroutine changes it
+	if l.shown.state == StateOpening { // only this goroutine changes it
 		l.setState(StateAttaching, "")
 	}
 	sess, err := l.a.cfg.Broker.Session(ctx)

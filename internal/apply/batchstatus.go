@@ -61,11 +61,11 @@ type witness struct{ *lane }
 
 func (l witness) batchStatus(b Batch, pledge int32) string {
 	switch {
-	case l.quarantine.pending != "" || l.state == StateClosed:
+	case l.quarantine.pending != "" || l.shown.state == StateClosed:
 		return BatchUnknown
 	case slices.ContainsFunc(l.history.truncations, b.truncatedBy):
 		return BatchUnknown // the asking node has not read the truncation yet
-	case l.state.quarantined():
+	case l.shown.state.quarantined():
 		if l.quarantine.index == 0 || b.Index <= l.quarantine.index || !l.addPledge(b, pledge, true) {
 			return BatchUnknown
 		}
@@ -101,7 +101,7 @@ func (l witness) rememberedRefusal() *Refusal {
 		return nil
 	}
 	return &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: t.Index, Offset: t.Offset, Sequence: t.Details.Sequence,
-		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.since}
+		Hash: t.Details.Hash, Code: t.Details.Code, Message: t.Details.Message, Since: l.shown.since}
 }
 
 // addPledge makes a pledge to a node if to is not 0. It reports false if the lane is just

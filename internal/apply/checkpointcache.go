@@ -22,18 +22,18 @@ type checkpointCache struct {
 // checkpoint returns the newest checkpoint, which the caller must not modify. Any goroutine may
 // call it.
 func (f *feeder) checkpoint() (*fsm.Group, error) {
-	f.cacheMu.Lock()
-	defer f.cacheMu.Unlock()
+	f.cache.cacheMu.Lock()
+	defer f.cache.cacheMu.Unlock()
 	n := f.log.SnapshotsInstalled().Get() // first, so that one installed meanwhile is read again
-	if f.cached != nil && f.cachedVersion == n {
-		return f.cached, nil
+	if f.cache.cached != nil && f.cache.cachedVersion == n {
+		return f.cache.cached, nil
 	}
 	g, err := f.log.Checkpoint()
 	if err != nil {
 		return nil, fmt.Errorf("read the checkpoint of group %d: %w", f.id, err)
 	}
-	f.cached, f.cachedVersion = g, n
-	f.raiseCheckpointIndex(g.Index)
+	f.cache.cached, f.cache.cachedVersion = g, n
+	f.cache.raiseCheckpointIndex(g.Index)
 	return g, nil
 }
 
@@ -50,9 +50,9 @@ func (b *checkpointCache) raiseCheckpointIndex(index uint64) {
 
 // forgetCheckpoint clears the cache.
 func (f *feeder) forgetCheckpoint() {
-	f.cacheMu.Lock()
-	defer f.cacheMu.Unlock()
-	f.cached = nil
+	f.cache.cacheMu.Lock()
+	defer f.cache.cacheMu.Unlock()
+	f.cache.cached = nil
 }
 
 // saveCheckpoint makes c the checkpoint. Only the flusher calls it.
@@ -64,13 +64,13 @@ func (f *feeder) saveCheckpoint(c *pendingCheckpoint) {
 	f.log.SetCheckpoint(c.index, c.state)
 	failpoint.Hit(failpoint.CheckpointAfter)
 	f.forgetCheckpoint()
-	f.checkpointIndex.Store(c.index)
+	f.cache.checkpointIndex.Store(c.index)
 }
 
 // takeInstalled loads the checkpoint at the start, and after each installed snapshot. Only the
 // feeder's goroutine calls it.
 func (f *feeder) takeInstalled() error {
-	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.loadedVersion {
+	if f.machine != nil && f.log.SnapshotsInstalled().Get() == f.cache.loadedVersion {
 		return nil
 	}
 	return f.loadCheckpoint()
@@ -87,7 +87,7 @@ func (f *feeder) loadCheckpoint() error {
 	index := state.Index
 	f.forgetCheckpoint()
 	f.mu.Lock()
-	f.loadedVersion = n
+	f.cache.loadedVersion = n
 	first := f.machine == nil
 	if !first && index <= f.cursor {
 		f.unlock()
@@ -100,7 +100,7 @@ func (f *feeder) loadCheckpoint() error {
 	}
 	old := f.machine
 	f.machine, f.cursor = state, index
-	f.raiseCheckpointIndex(index)
+	f.cache.raiseCheckpointIndex(index)
 	if old != nil {
 		f.closeMissing(old, state)
 	}
@@ -130,7 +130,7 @@ func (f *feeder) loadCheckpoint() error {
 		f.a.topics.RemoveDeleted(state.Catalog.WasDeleted)
 		f.a.topics.CreateCatalogTopics(state.Catalog)
 	}
-	f.restart(index, f.a.cfg.CheckpointSpacing)
+	f.checkpoints.restart(index, f.a.cfg.CheckpointSpacing)
 	f.unlock()
 	f.dispatchedIndex.Set(index)
 	f.a.flusher.nudge()
@@ -159,7 +159,7 @@ func (f *feeder) skipIfAhead(l *lane, index uint64) {
 func (f *feeder) newestDispatched() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return max(f.cursor, f.checkpointIndex.Load())
+	return max(f.cursor, f.cache.checkpointIndex.Load())
 }
 
 // closeMissing closes the partitions that a newer state lacks. f.mu is held.
@@ -181,11 +181,11 @@ func (f *feeder) closeMissing(old, now *fsm.Group) {
 func (f *feeder) deleteTopic(c *fsm.Close, index uint64) {
 	begun := f.a.topics.Remove(c, func() {
 		f.mu.Lock()
-		delete(f.deleting, c.Topic)
+		delete(f.checkpoints.deleting, c.Topic)
 		f.mu.Unlock()
 		f.a.flusher.nudge()
 	})
 	if begun {
-		f.deleting[c.Topic] = index
+		f.checkpoints.deleting[c.Topic] = index
 	}
 }

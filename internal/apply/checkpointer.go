@@ -99,30 +99,30 @@ func (h *checkpointer) restart(index uint64, spacing int64) {
 // markIncomplete notes that the broker lacks batches below the checkpoint. The durable index is
 // unknown until it has them.
 func (f *feeder) markIncomplete() {
-	f.pendingMu.Lock()
-	f.durable = 0
-	if len(f.pending) == 0 || f.pending[0].state != nil {
-		f.pending = slices.Insert(f.pending, 0, &pendingCheckpoint{index: f.checkpointIndex.Load()})
+	f.checkpoints.pendingMu.Lock()
+	f.checkpoints.durable = 0
+	if len(f.checkpoints.pending) == 0 || f.checkpoints.pending[0].state != nil {
+		f.checkpoints.pending = slices.Insert(f.checkpoints.pending, 0, &pendingCheckpoint{index: f.cache.checkpointIndex.Load()})
 	}
-	f.pendingMu.Unlock()
+	f.checkpoints.pendingMu.Unlock()
 	f.a.flusher.nudge()
 }
 
 // addPending makes a pending checkpoint of the feeder's state. Only the feeder's goroutine
 // calls it, because only that one changes the state.
 func (f *feeder) addPending() {
-	if !f.hasNews() {
+	if !f.checkpoints.hasNews() {
 		return
 	}
 	c := &pendingCheckpoint{index: f.machine.Index, state: f.machine.Encode()}
-	f.pendingMu.Lock()
-	f.pending = append(f.pending, c)
-	f.newBytes, f.newestSize = 0, int64(len(c.state))
-	if len(f.pending) > maxPending {
-		f.thin()
-		f.spacing *= 2
+	f.checkpoints.pendingMu.Lock()
+	f.checkpoints.pending = append(f.checkpoints.pending, c)
+	f.checkpoints.newBytes, f.checkpoints.newestSize = 0, int64(len(c.state))
+	if len(f.checkpoints.pending) > maxPending {
+		f.checkpoints.thin()
+		f.checkpoints.spacing *= 2
 	}
-	f.pendingMu.Unlock()
+	f.checkpoints.pendingMu.Unlock()
 	f.a.flusher.nudge()
 }
 
@@ -148,11 +148,11 @@ func (h *checkpointer) thin() {
 func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.pendingMu.Lock()
-	defer f.pendingMu.Unlock()
-	doubts := f.invalidations.Load() // read before the lanes, so that a later one counts
+	f.checkpoints.pendingMu.Lock()
+	defer f.checkpoints.pendingMu.Unlock()
+	doubts := f.checkpoints.invalidations.Load() // read before the lanes, so that a later one counts
 	some := false
-	for _, c := range f.pending {
+	for _, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
 			if f.blocked(c.index) {
 				break
@@ -166,7 +166,7 @@ func (f *feeder) markApplied(now time.Time, flushes uint64) bool {
 
 // blocked reports whether the broker may lack a batch of an entry up to index. f.mu is held.
 func (f *feeder) blocked(index uint64) bool {
-	for _, at := range f.deleting {
+	for _, at := range f.checkpoints.deleting {
 		if at <= index {
 			return true
 		}
@@ -174,8 +174,8 @@ func (f *feeder) blocked(index uint64) bool {
 	for _, l := range f.lanes {
 		l.mu.Lock()
 		if l.blocks(index) {
-			f.blockedAt.Store(index)
-			f.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
+			f.checkpoints.blockedAt.Store(index)
+			f.checkpoints.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
 			l.mu.Unlock()
 			return true
 		}
@@ -187,10 +187,10 @@ func (f *feeder) blocked(index uint64) bool {
 // promote makes the newest pending checkpoint that is applied, and that ok accepts, the
 // checkpoint. It returns the oldest applied one that is left. Only the flusher calls it.
 func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckpoint) {
-	f.pendingMu.Lock()
-	doubts := f.invalidations.Load()
+	f.checkpoints.pendingMu.Lock()
+	doubts := f.checkpoints.invalidations.Load()
 	n := 0
-	for i, c := range f.pending {
+	for i, c := range f.checkpoints.pending {
 		if c.applied.IsZero() || c.invalidations != doubts {
 			break
 		}
@@ -200,12 +200,12 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 			waits = c
 		}
 	}
-	taken := slices.Clone(f.pending[:n])
+	taken := slices.Clone(f.checkpoints.pending[:n])
 	f.dropPending(n)
 	if n > 0 {
-		f.durable = taken[n-1].index
+		f.checkpoints.durable = taken[n-1].index
 	}
-	f.pendingMu.Unlock()
+	f.checkpoints.pendingMu.Unlock()
 	if n > 0 {
 		f.saveCheckpoint(taken[n-1])
 	}
@@ -214,9 +214,9 @@ func (f *feeder) promote(ok func(*pendingCheckpoint) bool) (waits *pendingCheckp
 
 // dropPending removes the first n pending checkpoints. pendingMu is held.
 func (f *feeder) dropPending(n int) {
-	f.pending = slices.Delete(f.pending, 0, n)
-	if len(f.pending) == 0 {
-		f.spacing = f.a.cfg.CheckpointSpacing
+	f.checkpoints.pending = slices.Delete(f.checkpoints.pending, 0, n)
+	if len(f.checkpoints.pending) == 0 {
+		f.checkpoints.spacing = f.a.cfg.CheckpointSpacing
 	}
 }
 
@@ -246,8 +246,8 @@ func (f *feeder) giveUpEntries() {
 		return
 	}
 	level := hclog.Debug // repeats as long as the broker is down
-	if now := time.Now(); now.Sub(f.warnedAt) >= warnAgainAfter {
-		level, f.warnedAt = hclog.Warn, now
+	if now := time.Now(); now.Sub(f.checkpoints.warnedAt) >= warnAgainAfter {
+		level, f.checkpoints.warnedAt = hclog.Warn, now
 	}
 	f.a.log.Log(level, "raft log limit reached: this broker will need a copy of what it lacks, the others have it",
 		"group", f.id, "up-to-index", chosen.index, "broker-up", up)
@@ -261,11 +261,11 @@ func (f *feeder) giveUpEntries() {
 func (f *feeder) stalledCandidates(up bool) []*pendingCheckpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.pendingMu.Lock()
-	defer f.pendingMu.Unlock()
+	f.checkpoints.pendingMu.Lock()
+	defer f.checkpoints.pendingMu.Unlock()
 	var out []*pendingCheckpoint
-	for i := len(f.pending) - 1; i >= 0; i-- {
-		if c := f.pending[i]; c.state != nil && f.stalled(c.index, up) {
+	for i := len(f.checkpoints.pending) - 1; i >= 0; i-- {
+		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up) {
 			out = append(out, c)
 		}
 	}
@@ -275,9 +275,9 @@ func (f *feeder) stalledCandidates(up bool) []*pendingCheckpoint {
 // dropUpTo removes a pending checkpoint and those before it. It reports whether it was still
 // there.
 func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
-	f.pendingMu.Lock()
-	defer f.pendingMu.Unlock()
-	i := slices.Index(f.pending, c)
+	f.checkpoints.pendingMu.Lock()
+	defer f.checkpoints.pendingMu.Unlock()
+	i := slices.Index(f.checkpoints.pending, c)
 	f.dropPending(i + 1)
 	return i >= 0
 }

@@ -42,7 +42,7 @@ func TestLostConnectionRestartsTheAge(t *testing.T) {
 	w.settled()
 	w.broker.stop()
 	f := w.applier.feeders[1]
-	w.await("the lane lost its connection", func() bool { return f.invalidations.Load() > 0 })
+	w.await("the lane lost its connection", func() bool { return f.checkpoints.invalidations.Load() > 0 })
 	g.end <- nil
 	for range 10 {
 		w.applier.flusher.nudge()
@@ -112,14 +112,14 @@ func TestPendingCheckpointsAreBounded(t *testing.T) {
 		w.send(tpA, 1)
 		w.dealt(1)
 		f := w.applier.feeders[1]
-		f.pendingMu.Lock()
-		most = max(most, len(f.pending))
-		for i := range f.pending[1:] {
-			if f.pending[i].index >= f.pending[i+1].index {
+		f.checkpoints.pendingMu.Lock()
+		most = max(most, len(f.checkpoints.pending))
+		for i := range f.checkpoints.pending[1:] {
+			if f.checkpoints.pending[i].index >= f.checkpoints.pending[i+1].index {
 				t.Errorf("candidates are out of order")
 			}
 		}
-		f.pendingMu.Unlock()
+		f.checkpoints.pendingMu.Unlock()
 	}
 	if most > maxPending {
 		t.Errorf("%d candidates were kept", most)

@@ -28,8 +28,8 @@ type feeder struct {
 
 	dispatchedIndex watch.Index // the same as cursor, to wait for
 
-	checkpointCache
-	checkpointer
+	cache       checkpointCache
+	checkpoints checkpointer
 
 	mu               sync.Mutex // guards what follows; held while an entry is dispatched
 	machine          *fsm.Group // nil until the first checkpoint is loaded
@@ -44,7 +44,7 @@ type feeder struct {
 type leaderReport struct{ n, index uint64 }
 
 func newFeeder(a *Applier, id uint32, log Log) *feeder {
-	return &feeder{a: a, id: id, log: log, checkpointer: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
+	return &feeder{a: a, id: id, log: log, checkpoints: checkpointer{requested: make(chan struct{}, 1), spacing: a.cfg.CheckpointSpacing, deleting: make(map[uint64]uint64)},
 		lanes: make(map[fsm.TP]inlet), overfull: make(map[inlet]struct{})}
 }
 
@@ -84,10 +84,10 @@ func (f *feeder) run(ctx context.Context) {
 			f.a.cancel(fmt.Errorf("follow group %d: %w", f.id, err))
 			return
 		}
-		if over, limit := f.overLimit(); over && f.needsPending(limit) {
+		if over, limit := f.overLimit(); over && f.checkpoints.needsPending(limit) {
 			f.a.flusher.nudge() // it requests a checkpoint and flushes at once
 		}
-		if f.hasNews() && !armed {
+		if f.checkpoints.hasNews() && !armed {
 			idle.Reset(f.a.idleAfter)
 			armed = true
 		}
@@ -97,7 +97,7 @@ func (f *feeder) run(ctx context.Context) {
 		case <-idle.C: // few entries came: they shall become durable too
 			armed = false
 			f.addPending()
-		case <-f.requested:
+		case <-f.checkpoints.requested:
 			f.addPending()
 		case <-ctx.Done():
 		}
@@ -163,7 +163,7 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	f.unlock()
 	f.dispatchedIndex.Set(index)
 	failpoint.Hit(failpoint.DispatchAfter)
-	if data != nil && f.addBytes(len(data)) {
+	if data != nil && f.checkpoints.addBytes(len(data)) {
 		f.addPending()
 	}
 	return nil
@@ -182,7 +182,7 @@ func (f *feeder) unlock() {
 	}
 	// One write for all, because a topic may have very many partitions. After a crash before
 	// it, notes remain about ids that are never used again.
-	if err := f.a.forgetClosed(closed); err != nil {
+	if err := f.a.notes.forgetClosed(closed); err != nil {
 		f.a.log.Error("cannot delete the notes about closed partitions: check the disk of data_dir", "error", err)
 	}
 }
@@ -271,9 +271,9 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
-	stored, _ := f.a.truncations.Get(r.TP)
+	stored, _ := f.a.notes.truncations.Get(r.TP)
 	if all, news := stored.with(c); news {
-		if err := f.a.truncations.Put(r.TP, all); err != nil {
+		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {
 			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
 		}
 	}
@@ -287,10 +287,10 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 func (f *feeder) status() GroupStatus {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.bytes.Load(), QueuedBatches: f.load.batches.Load(), CheckpointIndex: f.checkpointIndex.Load()}
-	f.pendingMu.Lock()
-	s.DurableIndex = f.durable
-	f.pendingMu.Unlock()
+	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.bytes.Load(), QueuedBatches: f.load.batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
+	f.checkpoints.pendingMu.Lock()
+	s.DurableIndex = f.checkpoints.durable
+	f.checkpoints.pendingMu.Unlock()
 	for _, l := range f.lanes {
 		oldest, trouble := l.status()
 		if oldest > 0 && oldest-1 < s.BrokerApplied {

@@ -97,8 +97,8 @@ func (fl *flusher) round(now time.Time) time.Duration {
 		over, limit := f.overLimit()
 		need, hurry = need || some, hurry || over
 		if over {
-			if f.needsPending(limit) {
-				watch.Signal(f.requested)
+			if f.checkpoints.needsPending(limit) {
+				watch.Signal(f.checkpoints.requested)
 			}
 			f.giveUpEntries()
 			sooner(limitCheck)
@@ -180,7 +180,7 @@ func (fl *flusher) flushed(err error) {
 	}
 	fl.a.log.Error("cannot flush the broker's log directories: acknowledged batches count as durable by age instead", "error", err, "next", next)
 	for _, f := range fl.a.feeders { // their age counts from now, because the failed write may be lost
-		f.invalidations.Add(1)
+		f.checkpoints.invalidations.Add(1)
 	}
 }
 

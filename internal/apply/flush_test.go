@@ -63,10 +63,10 @@ func TestFlushCoversWhatWasAppliedBefore(t *testing.T) {
 	w.settled()
 	w.await("the second is applied", func() bool {
 		f := w.applier.feeders[1]
-		f.pendingMu.Lock()
-		defer f.pendingMu.Unlock()
-		n := len(f.pending)
-		return n > 0 && f.pending[n-1].index == second && !f.pending[n-1].applied.IsZero()
+		f.checkpoints.pendingMu.Lock()
+		defer f.checkpoints.pendingMu.Unlock()
+		n := len(f.checkpoints.pending)
+		return n > 0 && f.checkpoints.pending[n-1].index == second && !f.checkpoints.pending[n-1].applied.IsZero()
 	})
 	if got := w.applier.Status(1).CheckpointIndex; got >= first {
 		t.Fatalf("entry %d is trusted before a flush has ended: the base is at %d", first, got)

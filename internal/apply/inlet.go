@@ -14,7 +14,7 @@ type inlet struct{ *lane }
 func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.source.following || l.state.inactive() {
+	if !l.source.following || l.shown.state.inactive() {
 		return false
 	}
 	if l.history.truncations.removed(&it) {
@@ -36,7 +36,7 @@ func (l inlet) heldBytes() int64 {
 func (l inlet) fallBehind(machine *fsm.Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.source.following || l.state.inactive() {
+	if !l.source.following || l.shown.state.inactive() {
 		return
 	}
 	l.source.following = false
@@ -56,7 +56,7 @@ func (l inlet) truncate(c truncation) (gone waiters, why *CutError) {
 	l.history.truncations, _ = l.history.truncations.with(c)
 	l.refusal.pledges.drop(func(p *pledge) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
-	if l.state.inactive() {
+	if l.shown.state.inactive() {
 		return nil, why
 	}
 	if l.progress.acked > offset && l.quarantine.pending == "" {

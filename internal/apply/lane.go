@@ -62,8 +62,8 @@ type lane struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	mu sync.Mutex // guards what follows
-	laneStatus
+	mu         sync.Mutex // guards what follows
+	shown      laneStatus
 	requests   laneRequests
 	source     batchSource
 	queue      batchQueue
@@ -88,15 +88,15 @@ type laneStatus struct {
 // checkpoint at index has the partition. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
-		adopted: adoptedLog{end: o.AdoptedEnd(tp.Partition)}, laneStatus: laneStatus{state: StateOpening, since: time.Now()},
+		adopted: adoptedLog{end: o.AdoptedEnd(tp.Partition)}, shown: laneStatus{state: StateOpening, since: time.Now()},
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: batchQueue{group: &f.load, room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
-	q, _ := f.a.quarantines.Get(tp)
+	q, _ := f.a.notes.quarantines.Get(tp)
 	l.quarantine.pending = q.Reason
-	l.history.truncations, _ = f.a.truncations.Get(tp)
-	l.copying.completeIndex, _ = f.a.copied.Get(tp)
-	l.refusal.saved, _ = f.a.refusals.Get(tp)
+	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
+	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
+	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
 	if part == nil && o.Adopted != nil {
 		part = o.AdoptedState(tp, f.machine.Recovery)
 		l.adopted.state = part
@@ -129,12 +129,12 @@ func (l *lane) takeServed() waiters {
 // blocks reports whether the broker may lack a batch of an entry up to index. A quarantined
 // copy blocks nothing, because it is not served. l.mu is held.
 func (l *lane) blocks(index uint64) bool {
-	return !l.state.inactive() && l.progress.blocks(index)
+	return !l.shown.state.inactive() && l.progress.blocks(index)
 }
 
 // unblock wakes the flusher if it waited for this lane. l.mu is held.
 func (l *lane) unblock() {
-	if l.f.blocker.Load() == l && !l.blocks(l.f.blockedAt.Load()) {
+	if l.f.checkpoints.blocker.Load() == l && !l.blocks(l.f.checkpoints.blockedAt.Load()) {
 		l.a.flusher.nudge()
 	}
 }
@@ -159,9 +159,9 @@ func (l *lane) whenVisible(w waiter) {
 // held.
 func (l *lane) whyNoWait() error {
 	switch {
-	case l.state == StateClosed:
+	case l.shown.state == StateClosed:
 		return ErrClosed
-	case l.state.quarantined():
+	case l.shown.state.quarantined():
 		return ErrQuarantined
 	}
 	return nil
@@ -178,18 +178,18 @@ func (l *lane) ready(required int64) bool {
 // serves reports whether the broker's copy is right as far as it goes. A refusal or a pending
 // quarantine counts before the state shows it. l.mu is held.
 func (l *lane) serves() bool {
-	return l.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
+	return l.shown.state == StateReady && l.quarantine.pending == "" && l.refusal.current == nil
 }
 
 // setState changes the state, calls the waiters that are now served and announces the change.
 func (l *lane) setState(s State, reason string) {
 	l.mu.Lock()
-	changed := l.state != s && l.state != StateClosed
+	changed := l.shown.state != s && l.shown.state != StateClosed
 	if changed {
-		l.state, l.since = s, time.Now()
+		l.shown.state, l.shown.since = s, time.Now()
 		l.unblock()
 	}
-	l.reason = reason
+	l.shown.reason = reason
 	var served waiters
 	if changed {
 		served = l.takeServed()
@@ -204,7 +204,7 @@ func (l *lane) setState(s State, reason string) {
 // showTrouble shows why the lane does not serve. It reports whether a refused batch is the reason.
 func (l *lane) showTrouble(reason string) (refused bool) {
 	l.mu.Lock()
-	s := l.state
+	s := l.shown.state
 	if s == StateReady || s == StateCopying {
 		s = StateAttaching
 	}
@@ -219,7 +219,7 @@ func (l *lane) showTrouble(reason string) (refused bool) {
 func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	state, reason, since := l.state, l.reason, l.since
+	state, reason, since := l.shown.state, l.shown.reason, l.shown.since
 	if state == StateReady {
 		// The lane attaches again, and oldest is unknown until then.
 		if l.progress.compared && !l.requests.restart {

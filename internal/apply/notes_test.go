@@ -51,7 +51,7 @@ func TestAckWaitsUntilTheStoredRefusalIsDeleted(t *testing.T) {
 	r, cure := w.poison(tpA, 0)
 	told := make(chan error, 1)
 	w.applier.WhenVisible(tpA, r.Offset+1, func(err error) { told <- err })
-	if err := w.applier.file.Close(); err != nil {
+	if err := w.applier.notes.file.Close(); err != nil {
 		t.Fatal(err)
 	}
 	cure()
@@ -72,10 +72,10 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 	w.open(1, 1, "a", parts...)
 	w.settled()
 	for _, tp := range w.partitions() {
-		if err := w.applier.copied.PutTogether(tp, 1); err != nil {
+		if err := w.applier.notes.copied.PutTogether(tp, 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.applier.refusals.Put(tp, &storedRefusal{Batch: Batch{TP: tp, Index: 1}}); err != nil {
+		if err := w.applier.notes.refusals.Put(tp, &storedRefusal{Batch: Batch{TP: tp, Index: 1}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestNotesOfClosedPartitionsAreDeletedInOneWrite(t *testing.T) {
 	w.closeTopic(1, 1)
 	w.await("all are forgotten", func() bool {
 		for _, tp := range closed {
-			if w.applier.copied.Has(tp) || w.applier.refusals.Has(tp) {
+			if w.applier.notes.copied.Has(tp) || w.applier.notes.refusals.Has(tp) {
 				return false
 			}
 		}
@@ -147,11 +147,11 @@ func TestNotesOfFormatVersion1(t *testing.T) {
 	}
 	defer a.Close()
 	binding, _ := a.topics.Binding(1)
-	cuts, _ := a.truncations.Get(tpA)
-	refused, _ := a.refusals.Get(tpA)
-	copied, _ := a.copied.Get(tpA)
-	quarantine, _ := a.quarantines.Get(tpA)
-	got := []any{binding, a.Compacted(1), cuts, refused, copied, quarantine, a.quarantines.Rebuilding(1)}
+	cuts, _ := a.notes.truncations.Get(tpA)
+	refused, _ := a.notes.refusals.Get(tpA)
+	copied, _ := a.notes.copied.Get(tpA)
+	quarantine, _ := a.notes.quarantines.Get(tpA)
+	got := []any{binding, a.Compacted(1), cuts, refused, copied, quarantine, a.notes.quarantines.Rebuilding(1)}
 	want := []any{topics.Binding{Name: "a", UUID: [16]byte{1, 2}, Gone: true, HasCleanupPolicy: true}, true, truncations{{Index: 7, Offset: 3}},
 		&storedRefusal{Batch{Offset: 3, Index: 6}, &refusalDetails{Hash: 1, Sequence: 3, Code: 87}}, uint64(9), store.Quarantine{Reason: "divergent", From: 8}, true}
 	if !reflect.DeepEqual(got, want) {

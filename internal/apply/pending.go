@@ -62,7 +62,7 @@ func (p *pipe) handleRequests() bool {
 func (p *pipe) startOver() {
 	l := p.l
 	p.pending, p.last, p.restarting = nil, nil, true
-	l.f.invalidations.Add(1) // the broker may have lost applied batches
+	l.f.checkpoints.invalidations.Add(1) // the broker may have lost applied batches
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopInput()
@@ -70,5 +70,5 @@ func (p *pipe) startOver() {
 	l.requests.clear()
 	l.progress.compared = false
 	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""
-	l.progress.oldest = max(l.f.checkpointIndex.Load(), 1)
+	l.progress.oldest = max(l.f.cache.checkpointIndex.Load(), 1)
 }

@@ -267,7 +267,7 @@ func (p *pipe) drain(at *attachment) {
 // up to missing, which this node's log never had.
 func (p *pipe) noteCopied(missing uint64) error {
 	l := p.l
-	if err := l.a.copied.PutTogether(l.tp, missing); err != nil {
+	if err := l.a.notes.copied.PutTogether(l.tp, missing); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -27,7 +27,7 @@ func (q *laneQuarantine) err() error { return &repair.QuarantineError{Reason: q.
 // and its goroutine does the rest.
 func (l *lane) startQuarantine(reason string) {
 	l.mu.Lock()
-	if l.quarantine.pending == "" && !l.state.inactive() {
+	if l.quarantine.pending == "" && !l.shown.state.inactive() {
 		l.quarantine.pending = reason
 	}
 	if l.quarantine.pending != "" {
@@ -42,7 +42,7 @@ func (l *lane) startQuarantine(reason string) {
 func (l *lane) endQuarantine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.quarantined() {
+	if l.shown.state.quarantined() {
 		watch.Signal(l.quarantine.over)
 	}
 }
@@ -52,8 +52,8 @@ func (a *Applier) Quarantines() map[repair.Cause]uint64 {
 	out := make(map[repair.Cause]uint64)
 	for _, c := range repair.Causes() {
 		out[c] = 0
-		if a.quarantines != nil { // metrics are read before Open too
-			out[c] = a.quarantines.Count(c)
+		if a.notes.quarantines != nil { // metrics are read before Open too
+			out[c] = a.notes.quarantines.Count(c)
 		}
 	}
 	return out
@@ -70,7 +70,7 @@ func (a *Applier) Release(tp fsm.TP) error {
 	if !l.isQuarantined() {
 		return ErrNotQuarantined
 	}
-	switch found, err := a.quarantines.End(tp); {
+	switch found, err := a.notes.quarantines.End(tp); {
 	case err != nil:
 		return err
 	case !found:
@@ -86,14 +86,14 @@ func (a *Applier) Release(tp fsm.TP) error {
 func (l *lane) isQuarantined() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state.quarantined()
+	return l.shown.state.quarantined()
 }
 
 // showRebuilding shows that a quarantined lane's topic is being rebuilt.
 func (l *lane) showRebuilding() {
 	l.mu.Lock()
-	if l.state == StateQuarantined {
-		l.state, l.since = StateRebuilding, time.Now()
+	if l.shown.state == StateQuarantined {
+		l.shown.state, l.shown.since = StateRebuilding, time.Now()
 	}
 	l.mu.Unlock()
 	l.a.bump()

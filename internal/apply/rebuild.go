@@ -38,7 +38,7 @@ func (a *Applier) Damaged() []Damage {
 	a.mu.RLock()
 	by := make(map[uint64]*Damage)
 	for tp, l := range a.lanes {
-		begun := a.quarantines.Rebuilding(tp.Topic)
+		begun := a.notes.quarantines.Rebuilding(tp.Topic)
 		_, trouble := l.status()
 		quarantined := trouble != nil && State(trouble.State).quarantined()
 		if !quarantined && !begun {
@@ -80,8 +80,8 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 		return err
 	}
 	defer held.Release()
-	want, begun := held.Open, a.quarantines.Rebuilding(topic)
-	if !begun && len(a.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
+	want, begun := held.Open, a.notes.quarantines.Rebuilding(topic)
+	if !begun && len(a.notes.quarantines.OfTopic(topic)) == 0 && !slices.ContainsFunc(a.lanesOf(topic), (*lane).isQuarantined) {
 		return ErrNotQuarantined
 	}
 	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
@@ -109,12 +109,12 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 func (a *Applier) recreateTopic(ctx context.Context, held *topics.Held) error {
 	want := held.Open
 	failpoint.Hit(failpoint.RebuildBefore)
-	if err := a.quarantines.BeginRebuild(want.Topic); err != nil {
+	if err := a.notes.quarantines.BeginRebuild(want.Topic); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildMarked)
 	a.log.Warn("rebuilding a quarantined topic: its copy on this broker is deleted", "topic", want.Name,
-		"quarantined", len(a.quarantines.OfTopic(want.Topic)))
+		"quarantined", len(a.notes.quarantines.OfTopic(want.Topic)))
 	for _, l := range a.lanesOf(want.Topic) {
 		l.showRebuilding()
 	}
@@ -122,7 +122,7 @@ func (a *Applier) recreateTopic(ctx context.Context, held *topics.Held) error {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildCreated)
-	err := a.quarantines.EndTopic(want.Topic)
+	err := a.notes.quarantines.EndTopic(want.Topic)
 	failpoint.Hit(failpoint.RebuildAfter)
 	return err
 }
@@ -134,9 +134,9 @@ func (a *Applier) awaitQuarantined(ctx context.Context, topic uint64) error {
 		_, changed := a.changes.Changed()
 		restless := 0
 		for _, l := range a.lanesOf(topic) {
-			_, noted := a.quarantines.Get(l.tp)
+			_, noted := a.notes.quarantines.Get(l.tp)
 			l.mu.Lock()
-			at := l.state.inactive()
+			at := l.shown.state.inactive()
 			if !at && (noted || l.quarantine.pending != "") {
 				restless++
 			}

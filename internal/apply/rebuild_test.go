@@ -211,7 +211,7 @@ func TestQuarantineEndsWithItsTopic(t *testing.T) {
 		quickly(a)
 		a.ScrubWith(repair.ScrubConfig{Broker: w.local, Interval: time.Second})
 	})
-	w.await("it is forgotten", func() bool { return len(w.applier.quarantines.OfTopic(1)) == 0 })
+	w.await("it is forgotten", func() bool { return len(w.applier.notes.quarantines.OfTopic(1)) == 0 })
 	w.settled()
 }
 
@@ -271,7 +271,7 @@ func TestNoPledgeWhileTrying(t *testing.T) {
 	a := &Applier{lanes: make(map[fsm.TP]*lane)}
 	l := &lane{tp: tpA}
 	a.lanes[tpA] = l
-	l.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
+	l.shown.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
 	five := Batch{tpA, 5, 0}
 	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.pledges.pause() {
 		t.Error("it pledged in the middle of a try")
@@ -294,7 +294,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 	l := &lane{tp: tpA}
 	l.progress.acked = 5
 	a.lanes[tpA] = l
-	l.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5, Index: 30}
+	l.shown.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5, Index: 30}
 	old, present, unnamed := Batch{tpA, 5, 20}, Batch{tpA, 5, 30}, Batch{tpA, 5, 0}
 	if got := a.BatchStatus(old, 0); got != BatchUnknown {
 		t.Errorf("another batch is refused at that offset: %s", got)
@@ -307,7 +307,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 			t.Errorf("%+v: %s", b, got)
 		}
 	}
-	l.history.truncations, l.refusal.current, l.state, l.progress.acked = truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
+	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
 	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchHeld, unnamed: BatchHeld, {tpA, 4, 20}: BatchHeld} {
 		if got := a.BatchStatus(b, 0); got != want {
 			t.Errorf("after the cut %+v: %s, want %s", b, got, want)
@@ -319,7 +319,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 func TestPledgesHaveOwners(t *testing.T) {
 	a := &Applier{lanes: make(map[fsm.TP]*lane)}
 	l := &lane{tp: tpA}
-	l.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5}
+	l.shown.state, l.refusal.current = StateRefused, &Refusal{TP: tpA, Offset: 5}
 	a.lanes[tpA] = l
 	for _, id := range []int32{1, 2} {
 		a.BatchStatus(l.refusal.current.Batch(), id)

@@ -66,7 +66,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
-		if err := l.a.refusals.Put(l.tp, &away); err != nil {
+		if err := l.a.notes.refusals.Put(l.tp, &away); err != nil {
 			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.a.bump()
@@ -118,7 +118,7 @@ func (p *pipe) forgetRefusal(end int64) error {
 	if l.refusal.saved == nil || end <= l.refusal.saved.Offset { // only this goroutine changes it
 		return nil
 	}
-	if err := l.a.refusals.Delete(l.tp); err != nil {
+	if err := l.a.notes.refusals.Delete(l.tp); err != nil {
 		return err
 	}
 	l.mu.Lock()

@@ -294,7 +294,7 @@ func TestServes(t *testing.T) {
 		"to be ended": {StateReady, "why", nil, false},
 		"refused":     {StateReady, "", &Refusal{}, false},
 	} {
-		l := &lane{laneStatus: laneStatus{state: c.state}, quarantine: laneQuarantine{pending: c.fault}, refusal: laneRefusal{current: c.r}}
+		l := &lane{shown: laneStatus{state: c.state}, quarantine: laneQuarantine{pending: c.fault}, refusal: laneRefusal{current: c.r}}
 		l.progress.acked = 5
 		if l.serves() != c.want || l.ready(5) != c.want || l.ready(6) {
 			t.Errorf("%s: serves %t, ready %t", name, l.serves(), l.ready(5))
@@ -312,7 +312,7 @@ func TestRefusalOfATruncatedBatch(t *testing.T) {
 	w.settled()
 	w.stop() // its lane is now this test's
 	l := w.applier.feeders[1].lanes[tpA]
-	l.state = StateReady
+	l.shown.state = StateReady
 	first := committedBatch{index: 9, Item: partlog.Item{Header: partlog.Header{Base: 3, Count: 1}, Batch: makeBatch(1, 10, 1)}}
 	p := &pipe{l: l.lane, pending: []committedBatch{first}}
 	if _, why := l.truncate(truncation{Index: 12, Offset: 3}); why.Offset != 3 {

@@ -58,7 +58,7 @@ func (r repairLane) View() (v repair.View, acked int64, serves bool) {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return repair.View{Since: l.since, Truncations: len(l.history.truncations)}, l.progress.acked, l.serves() && l.progress.acked >= l.progress.required
+	return repair.View{Since: l.shown.since, Truncations: len(l.history.truncations)}, l.progress.acked, l.serves() && l.progress.acked >= l.progress.required
 }
 
 func (r repairLane) Committed() *fsm.Partition {
@@ -100,9 +100,9 @@ func (r repairLane) WhyNotServing() string {
 	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch l.state {
+	switch l.shown.state {
 	case StateQuarantined, StateRebuilding, StateRefused, StateCopying, StateClosed:
-		return fmt.Sprintf("%s %s", l.state, l.reason)
+		return fmt.Sprintf("%s %s", l.shown.state, l.shown.reason)
 	}
 	return l.quarantine.pending
 }
@@ -147,11 +147,11 @@ func (h scrubHost) CheckTopic(ctx context.Context, tp fsm.TP) {
 }
 
 func (h scrubHost) ForgetDeletedTopics() {
-	for _, topic := range h.a.quarantines.Topics() {
+	for _, topic := range h.a.notes.quarantines.Topics() {
 		if b, _ := h.a.topics.Binding(topic); !b.Gone {
 			continue
 		}
-		if err := h.a.quarantines.EndTopic(topic); err != nil {
+		if err := h.a.notes.quarantines.EndTopic(topic); err != nil {
 			h.a.log.Warn("cannot delete the quarantines of a deleted topic", "error", err)
 			return
 		}

@@ -64,15 +64,15 @@ func TestReadyAfterATruncation(t *testing.T) {
 	part := &fsm.Partition{NextOffset: 4}
 	for name, learn := range map[string]func(inlet){
 		"out of service": func(l inlet) {
-			l.state = StateQuarantined
+			l.shown.state = StateQuarantined
 			if waiters, _ := l.truncate(truncation{Index: 12, Offset: 4}); len(waiters) > 0 {
 				t.Errorf("%d wait", len(waiters))
 			}
-			l.state = StateReady
+			l.shown.state = StateReady
 		},
 		"from a snapshot": func(l inlet) { l.installState(part) },
 	} {
-		l := inlet{&lane{laneStatus: laneStatus{state: StateReady}}}
+		l := inlet{&lane{shown: laneStatus{state: StateReady}}}
 		l.progress.acked, l.progress.required, l.progress.maxAcked, l.progress.maxQueued = 4, 9, 9, 9
 		if l.ready(0) {
 			t.Errorf("%s: ready without what it once had", name)

@@ -128,7 +128,7 @@ func (w *worker) end(err error) error {
 	l.requests.cancelAttempt = nil
 	l.progress.compared = false
 	if errors.Is(err, errConnectionLost) {
-		l.f.invalidations.Add(1)
+		l.f.checkpoints.invalidations.Add(1)
 	}
 	if l.quarantine.pending != "" {
 		err = l.quarantine.err()
@@ -139,7 +139,7 @@ func (w *worker) end(err error) error {
 // waitInQuarantine waits until the quarantine ends. It reports false when the lane is stopped.
 func (w *worker) waitInQuarantine(reason string) bool {
 	l, p := w.l, w.p
-	stored, known, err := l.a.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // before the lane shows it
+	stored, known, err := l.a.notes.quarantines.Begin(l.tp, reason, l.f.newestDispatched()) // before the lane shows it
 	if err != nil {
 		l.a.log.Error("cannot store that a partition is quarantined, so a restart forgets it: check the disk of data_dir",
 			"partition", l.tp, "error", err)

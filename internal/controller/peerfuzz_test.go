@@ -41,7 +41,7 @@ func FuzzPeerCalls(f *testing.F) {
 		f.Fatal(err)
 	}
 	a := clustertest.NewApplier(n)
-	a.BatchIs = apply.BatchMissing
+	a.Refused.BatchIs = apply.BatchMissing
 	said := make(announcements)
 	c := controller.New(controller.Config{Self: 1, Logger: hclog.NewNullLogger(),
 		Broker: func() monitor.BrokerReport { return monitor.BrokerReport{Up: true} }}, n, a, said, nil)

@@ -16,7 +16,7 @@ import (
 func TestPlaceAGroup(t *testing.T) {
 	t.Parallel()
 	const group, part = 1, 1
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.ReplicationFactor = 1 })
+	r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.ReplicationFactor = 1 })
 	topic := r.Create(r.Members[1], "t", 3)
 	r.Sees(r.Members[2], "the topic, led at home", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", part) == 2 })
 	if a := r.Produce(r.Members[2], topic, part, clustertest.Batch(-1, 0, "v")); a.Code != 0 {

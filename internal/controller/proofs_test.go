@@ -13,7 +13,7 @@ import (
 // A learner is not among the voters, so one complete copy of their two is no majority.
 func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.AutoRebuild = true })
+	r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true })
 	topic := r.Create(r.Members[1], "t", 1).ID
 	one, two := r.Members[1].Applier, r.Members[2].Applier
 	one.Edit(func() { one.Proofs = proofsOf(0) })

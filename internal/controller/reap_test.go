@@ -22,7 +22,7 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 	t.Parallel()
 	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
-		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
+		cfg.Auto.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
 	r.Stop(3)
 	awaitMember(r, r.Members[1], 3, "gone")
@@ -37,7 +37,7 @@ func TestNobodyIsReapedFromAMinority(t *testing.T) {
 	t.Parallel()
 	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
-		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
+		cfg.Auto.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
 	r.Members[2].Broker.Set(monitor.BrokerReport{})
 	r.Stop(3)
@@ -128,11 +128,13 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 		"this one refuses something": {
 			func(r *clustertest.Rig) {
 				r.Members[1].Applier.Edit(func() {
-					r.Members[1].Applier.BatchIs = apply.BatchUnknown
-					r.Members[1].Applier.Refused = []apply.Refusal{{Group: 1, Topic: "t", TP: fsm.TP{Partition: 5}, Index: 1}}
+					r.Members[1].Applier.Refused.BatchIs = apply.BatchUnknown
+					r.Members[1].Applier.Refused.Refused = []apply.Refusal{{Group: 1, Topic: "t", TP: fsm.TP{Partition: 5}, Index: 1}}
 				})
 			},
-			func(r *clustertest.Rig) { r.Members[1].Applier.Edit(func() { r.Members[1].Applier.Refused = nil }) },
+			func(r *clustertest.Rig) {
+				r.Members[1].Applier.Edit(func() { r.Members[1].Applier.Refused.Refused = nil })
+			},
 			"t/5 is refused on node 1",
 		},
 	} {
@@ -140,7 +142,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 			t.Parallel()
 			var said logLines
 			r := clustertest.Running(t, func(cfg *clustertest.Config) {
-				cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
+				cfg.Auto.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 			})
 			r.Create(r.Members[1], "filler", 3)
 			c.begin(r)
@@ -159,7 +161,7 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 	t.Parallel()
 	var said logLines
 	r := clustertest.Running(t, func(cfg *clustertest.Config) {
-		cfg.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
+		cfg.Auto.ReapAfter, cfg.Logger = reapSoon, hclog.New(&hclog.LoggerOptions{Output: &said, Level: hclog.Warn})
 	})
 	tp, group, index := refusedBatch(t, r, nil)
 	if err := r.LeaderOf(group).Cluster.Transfer(r.Ctx(), group, 3); err != nil {

@@ -24,7 +24,7 @@ func lockOf(topic uint64, node int32) func(*fsm.Group) bool {
 // A node takes the lock before it asks the others, and holds it until its copy is complete.
 func TestRebuild(t *testing.T) {
 	t.Parallel()
-	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		a := r.Members[3].Applier
 		tp := fsm.TP{Topic: topic}
 		a.Edit(func() {
@@ -69,7 +69,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
+			r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
 			m := r.Members[3]
 			r.Reports(m, name, func(s monitor.Status) bool {
 				return len(s.Rebuilds) == 1 && s.Rebuilds[0].Stage == c.stage && strings.Contains(s.Rebuilds[0].Reason, c.words)
@@ -96,7 +96,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 // A node rebuilds the partitions that it holds, and does not wait for the others.
 func TestRebuildWithPlacements(t *testing.T) {
 	t.Parallel()
-	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild, c.Auto.ReplicationFactor = true, 1 }, func(r *clustertest.Rig, topic uint64) {
 		moveGroup(r, r.Members[2], 1, 2)
 		m := r.Members[3]
 		r.Until("node 3 has left group 1", func() bool { return m.Cluster.Away(m.Node.Group(1)) })
@@ -114,7 +114,7 @@ func TestRebuildWithPlacements(t *testing.T) {
 // If a group is placed on one node, the operator hears that there is no other copy.
 func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 	t.Parallel()
-	r, _ := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild, c.ReplicationFactor = true, 1 },
+	r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild, c.Auto.ReplicationFactor = true, 1 },
 		func(r *clustertest.Rig, _ uint64) { moveGroup(r, r.Members[3], 1, 3) })
 	if s := awaitStage(r, r.Members[3], monitor.StageFrozen); !strings.Contains(s.Reason, "only copy") {
 		t.Errorf("%+v", s)
@@ -127,7 +127,7 @@ func TestRebuildOfTheOnlyPlacedCopy(t *testing.T) {
 // Two nodes with bad copies never rebuild at the same time.
 func TestOneRebuildAtATime(t *testing.T) {
 	t.Parallel()
-	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
 	})
 	// Node 2 keeps the lock: its topic stays damaged, and all of its rebuilds fail.
@@ -151,7 +151,7 @@ func TestOneRebuildAtATime(t *testing.T) {
 // The lock of a dead node is only broken by force, that of a live node never.
 func TestRebuildLockOfADeadNode(t *testing.T) {
 	t.Parallel()
-	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
 		r.Submit(r.Members[2].Node, 0, fsm.KindTakeRebuild, fsm.TakeRebuild{Topic: topic, Node: 2})
 		two := r.Members[2].Applier
 		two.Edit(func() {
@@ -215,7 +215,7 @@ func TestRebuildByOrder(t *testing.T) {
 // A topic that Lockstep did not write is not deleted, and the lock is released.
 func TestRebuildLeavesOthersTopics(t *testing.T) {
 	t.Parallel()
-	r, topic := damagedRig(t, func(c *clustertest.Config) { c.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
 		r.Members[3].Applier.OnRebuild = func(uint64) error { return topics.ErrNotOurs }
 	})
 	awaitStage(r, r.Members[3], monitor.StageFrozen)
@@ -229,8 +229,8 @@ func TestRefusedByAllIsTruncated(t *testing.T) {
 	for _, m := range r.Members {
 		r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 		m.Applier.Mu.Lock()
-		if m.Applier.Pledges == 0 || len(m.Applier.Guilty) > 0 {
-			t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Pledges, m.Applier.Guilty)
+		if m.Applier.Refused.Pledges == 0 || len(m.Applier.Refused.Guilty) > 0 {
+			t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Refused.Pledges, m.Applier.Refused.Guilty)
 		}
 		m.Applier.Mu.Unlock()
 	}
@@ -274,7 +274,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 			r.Reports(r.Members[id], "its own fault", func(monitor.Status) bool {
 				a.Mu.Lock()
 				defer a.Mu.Unlock()
-				return len(a.Guilty) == 1 && strings.Contains(a.Guilty[0], "the broker of node 2 holds it")
+				return len(a.Refused.Guilty) == 1 && strings.Contains(a.Refused.Guilty[0], "the broker of node 2 holds it")
 			})
 		}
 		stays(t, r, tp, group)
@@ -286,8 +286,8 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		settled()
 		for id, m := range r.Members {
 			m.Applier.Edit(func() {
-				if len(m.Applier.Guilty) > 0 {
-					t.Errorf("node %d gives up its copy: %v", id, m.Applier.Guilty)
+				if len(m.Applier.Refused.Guilty) > 0 {
+					t.Errorf("node %d gives up its copy: %v", id, m.Applier.Refused.Guilty)
 				}
 			})
 		}
@@ -302,7 +302,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		for _, id := range []int32{1, 3} {
 			a := r.Members[id].Applier
 			a.Mu.Lock()
-			if len(a.Guilty) > 0 {
+			if len(a.Refused.Guilty) > 0 {
 				t.Errorf("node %d: quarantined though nobody holds it", id)
 			}
 			a.Mu.Unlock()
@@ -311,10 +311,10 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 	t.Run("one does not pledge", func(t *testing.T) {
 		t.Parallel()
 		r := clustertest.Running(t, nil)
-		r.Members[2].Applier.Edit(func() { r.Members[2].Applier.NoPledge = true })
+		r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Refused.NoPledge = true })
 		tp, group, _ := refusedBatch(t, r, all)
 		lead := r.LeaderOf(group).Applier
-		r.Reports(r.LeaderOf(group), "pledges given back", func(monitor.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Released > 1 })
+		r.Reports(r.LeaderOf(group), "pledges given back", func(monitor.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Refused.Released > 1 })
 		stays(t, r, tp, group)
 	})
 }
@@ -322,7 +322,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 // A single node keeps the only copy.
 func TestRebuildOfTheOnlyCopy(t *testing.T) {
 	t.Parallel()
-	r := clustertest.NewRig(t, func(c *clustertest.Config) { c.AutoRebuild = true })
+	r := clustertest.NewRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true })
 	delete(r.Peers, 2)
 	delete(r.Peers, 3)
 	r.Start(1)

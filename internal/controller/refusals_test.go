@@ -41,8 +41,8 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 			for _, m := range r.Members {
 				r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 				m.Applier.Edit(func() {
-					if m.Applier.Pledges == 0 || len(m.Applier.Guilty) > 0 {
-						t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Pledges, m.Applier.Guilty)
+					if m.Applier.Refused.Pledges == 0 || len(m.Applier.Refused.Guilty) > 0 {
+						t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Refused.Pledges, m.Applier.Refused.Guilty)
 					}
 				})
 			}
@@ -59,7 +59,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 	b := apply.Batch{TP: tp, Index: index}
 	lead := r.LeaderOf(group)
 	waverer := r.Members[lead.ID%3+1].Applier
-	waverer.Edit(func() { waverer.NoPledge = true })
+	waverer.Edit(func() { waverer.Refused.NoPledge = true })
 	rs := lead.Cluster
 	rs.NoteTruncation(b)
 	for _, m := range r.Members {
@@ -69,20 +69,20 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 		return func(monitor.Status) bool {
 			waverer.Mu.Lock()
 			defer waverer.Mu.Unlock()
-			return waverer.Pledges >= n
+			return waverer.Refused.Pledges >= n
 		}
 	}
 	r.Reports(lead, "pledges asked for", asked(3))
 	lead.Applier.Edit(func() {
-		if lead.Applier.Released > 0 {
-			t.Errorf("pledges were given back %d times while a cut may be on its way", lead.Applier.Released)
+		if lead.Applier.Refused.Released > 0 {
+			t.Errorf("pledges were given back %d times while a cut may be on its way", lead.Applier.Refused.Released)
 		}
 	})
 	rs.TruncationResolved(b)
 	r.Reports(lead, "pledges given back", func(monitor.Status) bool {
 		lead.Applier.Mu.Lock()
 		defer lead.Applier.Mu.Unlock()
-		return lead.Applier.Released > 0
+		return lead.Applier.Refused.Released > 0
 	})
 }
 
@@ -111,7 +111,7 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 		setBatchStatus(m, group, b, apply.BatchRefused)
 	}
 	r.Holds(lead, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
-	lead.Applier.Edit(func() { lead.Applier.Refused = nil })
+	lead.Applier.Edit(func() { lead.Applier.Refused.Refused = nil })
 	r.Sees(lead, "the leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) == next })
 	if lead.Node.Group(group).Leading.Get() != office {
 		t.Error("it was elected once more meanwhile")

@@ -117,9 +117,9 @@ func topicCalled(m *clustertest.Member, name string) *proxy.Topic {
 // setBatchStatus sets the status of a batch on the member's broker. If that is refused, the applier reports it.
 func setBatchStatus(m *clustertest.Member, group uint32, b apply.Batch, said string) {
 	m.Applier.Edit(func() {
-		m.Applier.BatchIs, m.Applier.Refused = said, nil
+		m.Applier.Refused.BatchIs, m.Applier.Refused.Refused = said, nil
 		if said == apply.BatchRefused {
-			m.Applier.Refused = []apply.Refusal{{Group: group, TP: b.TP, Topic: "t", Index: b.Index, Offset: b.Offset, Code: 87}}
+			m.Applier.Refused.Refused = []apply.Refusal{{Group: group, TP: b.TP, Topic: "t", Index: b.Index, Offset: b.Offset, Code: 87}}
 		}
 	})
 }
@@ -178,9 +178,9 @@ func refusedBatchWith(t *testing.T, r *clustertest.Rig, code int16, say map[int3
 	}
 	for id, m := range r.Members {
 		m.Applier.Edit(func() {
-			m.Applier.BatchIs = say[id]
+			m.Applier.Refused.BatchIs = say[id]
 			if say[id] == apply.BatchRefused {
-				m.Applier.Refused = []apply.Refusal{{Group: group, TP: tp, Topic: "t", Index: index, Code: code}}
+				m.Applier.Refused.Refused = []apply.Refusal{{Group: group, TP: tp, Topic: "t", Index: index, Code: code}}
 			}
 		})
 	}

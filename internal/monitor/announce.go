@@ -37,8 +37,8 @@ const maxRebuilds = 8
 
 // ownAnnouncement describes the present state of this node.
 func (c *Monitor) ownAnnouncement() *Announcement {
-	a := &Announcement{Node: c.cfg.Self, Process: c.process, Number: c.number.Add(1), Incarnation: c.node.Incarnation(), Version: c.cfg.Version,
-		Stopping: c.stopping.Load(), Problem: c.node.Problem(), Strangers: c.node.Strangers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
+	a := &Announcement{Node: c.cfg.Self, Process: c.own.process, Number: c.own.number.Add(1), Incarnation: c.node.Incarnation(), Version: c.cfg.Version,
+		Stopping: c.own.stopping.Load(), Problem: c.node.Problem(), Strangers: c.node.Strangers(), Broker: c.cfg.Broker(), FeatureLevel: fsm.FeatureLevel - c.cfg.UnknownLevels}
 	for _, g := range c.node.Groups() {
 		a.Groups = append(a.Groups, c.ownGroupReport(g))
 	}
@@ -50,8 +50,8 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		problems, warnings := find()
 		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
 	}
-	a.Host = c.host
-	if former := c.formerTopics.Load(); former != nil {
+	a.Host = c.own.host
+	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]
 	}
 	a.Broker.Topics = c.applier.BoundTopics(maxBoundTopics)
@@ -107,7 +107,7 @@ func (c *Monitor) announceLoop(ctx context.Context) {
 			return
 		}
 		select {
-		case <-c.announceDue:
+		case <-c.own.announceDue:
 		case <-t.C:
 		case <-ctx.Done():
 			return
@@ -155,22 +155,22 @@ type outbox struct {
 // peerOutboxes returns an outbox for every peer, each with a running sender.
 func (c *Monitor) peerOutboxes() map[int32]*outbox {
 	peers := c.node.Peers()
-	for id, box := range c.outboxes {
+	for id, box := range c.own.outboxes {
 		if !slices.Contains(peers, id) {
 			box.stop()
-			delete(c.outboxes, id)
+			delete(c.own.outboxes, id)
 		}
 	}
 	for _, id := range peers {
-		if id == c.cfg.Self || c.outboxes[id] != nil {
+		if id == c.cfg.Self || c.own.outboxes[id] != nil {
 			continue
 		}
 		ctx, cancel := context.WithCancel(c.ctx)
 		box := &outbox{make(chan []byte, 1), cancel}
-		c.outboxes[id] = box
+		c.own.outboxes[id] = box
 		c.wg.Go(func() { c.send(ctx, id, box.pending) })
 	}
-	return c.outboxes
+	return c.own.outboxes
 }
 
 // send delivers announcements to one peer, only the newest.

@@ -72,7 +72,7 @@ func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 		groups[i] = c.GroupOf(p.Topic, p.Partition)
 	}
 	announced := c.Announcements()
-	for _, n := range c.published.Get().View.Nodes {
+	for _, n := range c.views.published.Get().View.Nodes {
 		a := announced[n.ID]
 		if n.Rack != rack || n.ID == c.cfg.Self || a == nil || a.Stopping || !a.Broker.Up {
 			continue

@@ -56,7 +56,7 @@ func (m *commitMarks) age(now time.Time, held uint64) time.Duration {
 // lagSeconds returns how far a broker with a group's entries up to held is behind the applied
 // index.
 func (c *Monitor) lagSeconds(group uint32, held, applied uint64) (seconds float64) {
-	m, now := &c.commitMarks[group], time.Now()
+	m, now := &c.own.commitMarks[group], time.Now()
 	m.note(now, applied)
 	return m.age(now, held).Seconds()
 }

@@ -80,8 +80,8 @@ type Monitor struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	announcer
-	publisher
+	own        announcer
+	views      publisher
 	roster     *roster
 	readiness  readiness
 	suspension suspendGuard
@@ -117,9 +117,9 @@ type publisher struct {
 func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
-		announcer: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
+		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
 			commitMarks: make([]commitMarks, len(n.Groups()))},
-		publisher: publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
+		views:     publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
 		roster:    newRoster(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
 	c.suspension.limit, c.suspension.now = cfg.Lease/2, cfg.Clock
@@ -127,7 +127,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 		c.suspension.now = time.Now
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.published.Set(c.buildView())
+	c.views.published.Set(c.buildView())
 	n.Handle(transport.MethodAnnounce, c.handleAnnouncement)
 	n.Handle(transport.MethodReach, c.handleReach)
 	return c
@@ -154,13 +154,13 @@ func (c *Monitor) Close() {
 }
 
 // Announce asks for an announcement at once. Any goroutine.
-func (c *Monitor) Announce() { watch.Signal(c.announceDue) }
+func (c *Monitor) Announce() { watch.Signal(c.own.announceDue) }
 
-func (c *Monitor) refreshView() { watch.Signal(c.viewStale) }
+func (c *Monitor) refreshView() { watch.Signal(c.views.viewStale) }
 
 // AnnounceStop announces that this node stops.
 func (c *Monitor) AnnounceStop() {
-	c.stopping.Store(true)
+	c.own.stopping.Store(true)
 	c.Announce()
 }
 
@@ -224,8 +224,8 @@ func (c *Monitor) publishLoop(ctx context.Context) {
 	for {
 		begin, confirmed := time.Now(), c.suspension.confirmedCount()
 		s := c.buildView()
-		if !s.same(c.published.Get()) {
-			c.published.Set(s)
+		if !s.same(c.views.published.Get()) {
+			c.views.published.Set(s)
 		}
 		c.suspension.notePublished(confirmed)
 		if !s.expires.IsZero() {
@@ -235,7 +235,7 @@ func (c *Monitor) publishLoop(ctx context.Context) {
 			return
 		}
 		select {
-		case <-c.viewStale:
+		case <-c.views.viewStale:
 		case <-expiry.C:
 		case <-ctx.Done():
 			return
@@ -264,11 +264,11 @@ func (c *Monitor) Announcements() map[int32]*Announcement {
 
 // Published returns the newest published view, and a channel that is closed at the next one.
 // Any goroutine.
-func (c *Monitor) Published() (*Published, <-chan struct{}) { return c.published.Changed() }
+func (c *Monitor) Published() (*Published, <-chan struct{}) { return c.views.published.Changed() }
 
 // LeadershipConfirmed says whether this node may rely on its leaderships. It returns false after
 // a suspension of the process, until a majority has confirmed them. Any goroutine.
 func (c *Monitor) LeadershipConfirmed() bool { return c.suspension.leadershipConfirmed() }
 
 // SetFormerTopics sets the topics of the local broker that an earlier cluster wrote.
-func (c *Monitor) SetFormerTopics(names []string) { c.formerTopics.Store(&names) }
+func (c *Monitor) SetFormerTopics(names []string) { c.own.formerTopics.Store(&names) }

@@ -105,7 +105,7 @@ type MemberStatus struct {
 
 // Status reports on the cluster as this node sees it. Any goroutine.
 func (c *Monitor) Status() Status {
-	s := c.published.Get()
+	s := c.views.published.Get()
 	out := Status{ClusterID: c.cfg.ClusterID, NodeID: c.cfg.Self, Topics: len(s.View.Topics), FeatureLevel: FeatureLevel(c.node)}
 	announced := c.Announcements()
 	_, registered := CatalogNodes(c.node)

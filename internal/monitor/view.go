@@ -65,7 +65,7 @@ func (f *topicInputs) same(old *topicInputs) bool {
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
 // as led by this node until a majority has confirmed its leaderships.
 func (c *Monitor) View() *proxy.View {
-	s := c.published.Get()
+	s := c.views.published.Get()
 	if !c.suspension.leadershipConfirmed() {
 		return s.unconfirmed()
 	}
@@ -74,7 +74,7 @@ func (c *Monitor) View() *proxy.View {
 
 // Changed implements proxy.Cluster.
 func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
-	s, changed := c.published.Changed()
+	s, changed := c.views.published.Changed()
 	return s.View, changed
 }
 
@@ -91,8 +91,8 @@ func (c *Monitor) buildView() *Published {
 	var coordinates bool
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		from.version, from.seed = g.Catalog.Version, g.Catalog.TopicSeed
-		if c.lastTopics != nil && c.lastTopics.inputs.version == from.version {
-			from.catalog = c.lastTopics.inputs.catalog
+		if c.views.lastTopics != nil && c.views.lastTopics.inputs.version == from.version {
+			from.catalog = c.views.lastTopics.inputs.catalog
 		} else {
 			from.catalog = slices.Collect(maps.Values(g.Catalog.Topics))
 		}
@@ -105,7 +105,7 @@ func (c *Monitor) buildView() *Published {
 	for i := range v.Nodes {
 		from.replicas = append(from.replicas, v.Nodes[i].ID)
 	}
-	c.presence.hideNodes(v.Nodes, announced)
+	c.views.presence.hideNodes(v.Nodes, announced)
 	for _, g := range c.node.Groups() {
 		leader, report := c.groupLeader(g, places[g.ID], announced)
 		replicas := from.replicas
@@ -116,7 +116,7 @@ func (c *Monitor) buildView() *Published {
 		s.Leaders = append(s.Leaders, leader)
 		from.notReady = append(from.notReady, c.notReadyIn(g, leader, report)...)
 		if g.ID == fsm.CatalogGroup {
-			v.CatalogReady = c.catalogSeen.reached(leader, report, g.Log().Applied().Get())
+			v.CatalogReady = c.views.catalogSeen.reached(leader, report, g.Log().Applied().Get())
 		}
 	}
 	v.Controller = controllerNode(v.Nodes, s.Leaders[fsm.CatalogGroup])
@@ -125,10 +125,10 @@ func (c *Monitor) buildView() *Published {
 	}
 	from.leaders = s.Leaders
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
-	if c.lastTopics == nil || !from.same(&c.lastTopics.inputs) {
-		c.lastTopics = from.build(c.previousSettings)
+	if c.views.lastTopics == nil || !from.same(&c.views.lastTopics.inputs) {
+		c.views.lastTopics = from.build(c.previousSettings)
 	}
-	s.topics, v.Topics = c.lastTopics, c.lastTopics.topics
+	s.topics, v.Topics = c.views.lastTopics, c.views.lastTopics.topics
 	return s
 }
 
@@ -339,7 +339,7 @@ func endpoints(listeners map[string]string) map[string]proxy.Endpoint {
 // GroupOf returns the group of a partition, nil if the published view does not have the
 // partition.
 func (c *Monitor) GroupOf(topic uint64, partition int32) *raftnode.Group {
-	groups := c.published.Get().topics.routes[topic]
+	groups := c.views.published.Get().topics.routes[topic]
 	if partition < 0 || int(partition) >= len(groups) {
 		return nil
 	}

@@ -44,15 +44,15 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		Listen: cfg.Raft.Listen, Peers: peers, TLS: secure, Join: cfg.Raft.Join,
 		Groups: uint32(cfg.Raft.Groups), LogStore: cfg.Raft.LogStore,
 		MaxAppendEntries: cfg.Raft.MaxAppendEntries, EntryBytes: int(cfg.Raft.BatchBytes),
-		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.SegmentBytes),
+		MaxInFlightEntries: cfg.Raft.MaxInflightEntries, SegmentBytes: int(cfg.Raft.Log.SegmentBytes),
 		Timing: raftnode.Timing{
 			HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
 			LeaseTimeout: cfg.Raft.LeaderLeaseTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
-			StoreTimeout: cfg.Raft.StoreTimeout,
+			StoreTimeout: cfg.Raft.Log.StoreTimeout,
 		},
 		// Zero would mean the default, so "retain nothing" is one byte.
-		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.SnapshotBytes),
-			LogRetainBytes: max(1, int64(cfg.Raft.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.LogLimitBytes)},
+		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes),
+			LogRetainBytes: max(1, int64(cfg.Raft.Log.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.Log.LogLimitBytes)},
 		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID]},
 		Logger: log,
 	}, nil

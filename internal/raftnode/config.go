@@ -34,7 +34,7 @@ type Config struct {
 	MaxInFlightEntries int
 	SegmentBytes       int // of raft-wal
 
-	Timing
+	Timing    Timing
 	Retention Retention
 
 	// Self is this node in the catalog. Init fills in its id and incarnation.

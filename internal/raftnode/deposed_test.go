@@ -56,7 +56,9 @@ func (s *slowRaft) Consumer() <-chan raft.RPC { return s.out }
 func TestLeaderDeposedByAHeartbeat(t *testing.T) {
 	t.Parallel()
 	var late atomic.Int32 // the node whose requests are late
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout, cfg.LeaseTimeout = 50*time.Millisecond, 400*time.Millisecond })
+	c := newTestCluster(t, 3, func(cfg *Config) {
+		cfg.Timing.CommitTimeout, cfg.Timing.LeaseTimeout = 50*time.Millisecond, 400*time.Millisecond
+	})
 	for id := range c.peers {
 		c.startHooked(id, testHooks{trans: func(group uint32, inner raft.Transport) raft.Transport {
 			return newSlowRaft(t, inner, func() time.Duration {

@@ -106,8 +106,8 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
 	cfg := g.n.cfg
 	c.LocalID = g.n.serverID()
-	c.HeartbeatTimeout, c.ElectionTimeout = cfg.HeartbeatTimeout, cfg.ElectionTimeout
-	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.LeaseTimeout, cfg.CommitTimeout
+	c.HeartbeatTimeout, c.ElectionTimeout = cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout
+	c.LeaderLeaseTimeout, c.CommitTimeout = cfg.Timing.LeaseTimeout, cfg.Timing.CommitTimeout
 	c.MaxAppendEntries = cfg.MaxAppendEntries
 	c.ShutdownOnRemove = false
 	c.NotifyCh = notify

@@ -13,7 +13,7 @@ import (
 func (g *Group) openStores(fatal func(error)) (*stores, error) {
 	cfg := g.n.cfg
 	return openStores(storeConfig{dir: groupDir(cfg.DataDir, g.ID), kind: cfg.LogStore, segmentBytes: cfg.SegmentBytes,
-		timeout: cfg.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
+		timeout: cfg.Timing.StoreTimeout, logger: g.log.Named("store"), fatal: fatal, retain: g.share(cfg.Retention.LogRetainBytes),
 		group: g.ID, hooks: g.n.hooks})
 }
 

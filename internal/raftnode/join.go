@@ -131,7 +131,7 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	if majoritySince.IsZero() {
 		*majoritySince = time.Now()
 	}
-	if reached < len(n.cfg.Peers) && time.Since(*majoritySince) < n.cfg.JoinGrace {
+	if reached < len(n.cfg.Peers) && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
 	}
 	return n.foundCluster(ctx, answers)

@@ -150,7 +150,7 @@ func testBrokenLeader(t *testing.T, hang bool) {
 	t.Parallel()
 	var mu sync.Mutex
 	broken := make(map[int32]*brokenStore) // of group 0, by node
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.StoreTimeout = 2 * time.Second })
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Timing.StoreTimeout = 2 * time.Second })
 	for id := range c.peers {
 		c.startHooked(id, testHooks{log: func(group uint32, inner raft.LogStore) raft.LogStore {
 			s := &brokenStore{LogStore: inner, hang: make(chan struct{})}
@@ -205,7 +205,7 @@ func testBrokenLeader(t *testing.T, hang bool) {
 func TestCloseWhileJoining(t *testing.T) {
 	t.Parallel()
 	for i := range 4 {
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.JoinGrace = time.Millisecond })
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Timing.JoinGrace = time.Millisecond })
 		c.start(1, 2)
 		// at some point between the first question and the start of the last group
 		select {

@@ -43,7 +43,7 @@ type Node struct {
 // New returns a node that does nothing until Open. Its groups exist already, so that
 // others can watch them.
 func New(cfg Config) *Node {
-	cfg.JoinGrace = cmp.Or(cfg.JoinGrace, 2*time.Second)
+	cfg.Timing.JoinGrace = cmp.Or(cfg.Timing.JoinGrace, 2*time.Second)
 	cfg.Retention.defaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, life: newLifecycle(), queued: newQueued(),
 		founding:  founding{sightings: make(map[int32]sighting)},

@@ -121,7 +121,7 @@ func (g *Group) hastenElection(ctx context.Context, dead int32) {
 	}
 	g.hastening.Lock() // else a second alarm would take the reduced timeout for the normal one
 	defer g.hastening.Unlock()
-	lease := g.n.cfg.LeaseTimeout
+	lease := g.n.cfg.Timing.LeaseTimeout
 	due := time.After(time.Until(r.LastContact().Add(lease + g.n.rank(dead)*electionStagger + time.Millisecond)))
 	end := time.After(hasteTimeout)
 	normal := r.ReloadableConfig()

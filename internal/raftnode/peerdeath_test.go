@@ -55,7 +55,7 @@ func TestDeadLeaderIsReplacedEarly(t *testing.T) {
 // reduced timeout of the first for the normal one.
 func TestTwoAlarmsLeaveTheNormalTimeout(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout, cfg.ElectionTimeout = time.Second, time.Second })
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = time.Second, time.Second })
 	c.start(1, 2, 3)
 	c.waitReady()
 	c.stop(2, 3)

@@ -61,7 +61,7 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 		select {
 		case <-leaderChanged:
 		case <-leadingChanged:
-		case <-time.After(n.cfg.HeartbeatTimeout):
+		case <-time.After(n.cfg.Timing.HeartbeatTimeout):
 		case <-ctx.Done():
 			return fsm.Result{}, fmt.Errorf("Raft group %d has no leader that can be reached: %w", group, ErrNotLeader)
 		case <-n.life.ctx.Done():

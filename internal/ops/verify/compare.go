@@ -55,34 +55,34 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 	}()
 	unreadable := false
 	for _, n := range r.holders(p) {
-		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.compacted)
+		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.run.compacted)
 		if err != nil {
-			p.problem("node %d: %v", n.id, err)
+			p.run.problem("node %d: %v", n.id, err)
 			unreadable = true
 			continue
 		}
 		logs = append(logs, &log{node: n.id, digest: d})
 		p.Nodes = append(p.Nodes, n.id)
-		p.ends[n.id] = d.End
+		p.run.ends[n.id] = d.End
 	}
 	if len(logs) > 0 {
 		compare := p.overlap
-		if p.compacted {
+		if p.run.compacted {
 			compare = p.survivors
 		}
 		if err := compare(logs); err != nil {
-			p.problem("%v", err)
+			p.run.problem("%v", err)
 			unreadable = true
 		}
 	}
-	for _, n := range slices.Sorted(maps.Keys(p.lateWhy)) {
-		p.problem("node %d is behind: %s", n, p.lateWhy[n])
+	for _, n := range slices.Sorted(maps.Keys(p.run.lateWhy)) {
+		p.run.problem("node %d is behind: %s", n, p.run.lateWhy[n])
 	}
 	switch {
 	case p.Result == Differs:
 	case unreadable:
 		p.Result = Unreadable
-	case len(p.lateWhy) > 0:
+	case len(p.run.lateWhy) > 0:
 		p.Result = Behind
 	default:
 		p.Result = Identical
@@ -115,18 +115,18 @@ func (p *Partition) overlap(logs []*log) error {
 	}
 	var chain partlog.Position
 	defer func() { p.Digest = fmt.Sprintf("%016x", chain.Hash) }()
-	for before := p.differences; ; {
+	for before := p.run.differences; ; {
 		at := lowest(logs, p.End)
 		if at == nil {
 			break
 		}
 		here := p.sameBatch(logs, at)
-		if p.differences > before {
+		if p.run.differences > before {
 			return nil
 		}
 		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.Base, CRC: at.CRC}, Length: at.Length})
 		p.Batches++
-		p.reached(at.Last + 1)
+		p.run.reached(at.Last + 1)
 		for _, l := range here {
 			if err := l.step(p); err != nil {
 				return err
@@ -176,11 +176,11 @@ func sameBytes(a, b *admin.BatchDigest) bool {
 // compareMarks compares the hash of the log up to this batch with a state machine that
 // ends here.
 func (p *Partition) compareMarks(here []*log) {
-	m, ok := p.marks[here[0].next]
+	m, ok := p.run.marks[here[0].next]
 	if !ok {
 		return
 	}
-	p.met[here[0].next] = true
+	p.run.met[here[0].next] = true
 	for _, l := range here {
 		if l.cur.Hash != "" && l.cur.Hash != m.hash {
 			p.differ(l.next, "the broker of node %d has the chain hash %s below it, the state machine of node %d says %s",
@@ -197,9 +197,9 @@ func (p *Partition) complete(logs []*log) error {
 			return fmt.Errorf("the log of node %d ends at %d, though its broker said %d", l.node, l.next, l.digest.End)
 		}
 	}
-	for _, end := range slices.Sorted(maps.Keys(p.marks)) {
-		if end > p.Start && end <= p.End && !p.met[end] {
-			p.differ(end, "no batch ends there, but the state machine of node %d does", p.marks[end].node)
+	for _, end := range slices.Sorted(maps.Keys(p.run.marks)) {
+		if end > p.Start && end <= p.End && !p.run.met[end] {
+			p.differ(end, "no batch ends there, but the state machine of node %d does", p.run.marks[end].node)
 		}
 	}
 	return nil

@@ -6,7 +6,7 @@ import "fmt"
 // are read.
 func (r *run) countTotal() {
 	for _, p := range r.parts {
-		r.total += p.committed
+		r.total += p.run.committed
 	}
 }
 
@@ -19,7 +19,7 @@ func (r *run) progress(offset int64, p *Partition) {
 func (r *run) progressWaiting() {
 	late, one := 0, ""
 	for _, p := range r.parts {
-		for node, why := range p.lateWhy {
+		for node, why := range p.run.lateWhy {
 			late++
 			one = fmt.Sprintf("node %d, %s/%d: %s", node, p.Topic, p.Partition, why)
 		}

@@ -35,7 +35,7 @@ func (p *Partition) survivors(logs []*log) error {
 		all = append(all, r)
 	}
 	var chain partlog.Position
-	for p.differences == 0 {
+	for p.run.differences == 0 {
 		at := lowestRecord(all, p.End)
 		if at == nil {
 			break
@@ -47,7 +47,7 @@ func (p *Partition) survivors(logs []*log) error {
 				break
 			}
 		}
-		p.reached(at.offset + 1)
+		p.run.reached(at.offset + 1)
 		for _, r := range all {
 			if err := r.seek(p, at.offset+1); err != nil {
 				return err

@@ -80,7 +80,7 @@ type Partition struct {
 	// Quarantined are the nodes that have quarantined their copy, with the reason.
 	Quarantined map[int32]string `json:"quarantined,omitempty"`
 
-	comparison
+	run comparison
 }
 
 // comparison is the state of a partition during the comparison.
@@ -152,7 +152,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 		if err := r.compare(ctx, p); err != nil {
 			return nil, err
 		}
-		r.passed += p.committed
+		r.passed += p.run.committed
 	}
 	if fsms, err = r.readPartitions(ctx); err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 func (r *run) compactedSince(fsms map[int32]state) bool {
 	for k, p := range r.parts {
 		for _, st := range fsms {
-			if st[k].Compacted && !p.compacted && p.Result != Identical {
+			if st[k].Compacted && !p.run.compacted && p.Result != Identical {
 				return true
 			}
 		}
@@ -221,16 +221,16 @@ func (r *run) begin(fsms map[int32]state) {
 			p := r.parts[k]
 			if p == nil {
 				p = &Partition{Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, Nodes: []int32{},
-					comparison: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool),
+					run: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool),
 						lateWhy: make(map[int32]string), ends: make(map[int32]int64)}}
-				p.problem = func(format string, args ...any) {
+				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
 				}
-				p.reached = func(offset int64) { r.progress(min(offset, p.committed), p) }
+				p.run.reached = func(offset int64) { r.progress(min(offset, p.run.committed), p) }
 				r.parts[k] = p
 			}
-			p.committed = max(p.committed, i.End)
-			p.compacted = p.compacted || i.Compacted
+			p.run.committed = max(p.run.committed, i.End)
+			p.run.compacted = p.run.compacted || i.Compacted
 		}
 	}
 	r.mark(fsms)
@@ -244,7 +244,7 @@ func (r *run) holds(node int32, group uint32) bool {
 
 // holders returns the nodes that hold a partition.
 func (r *run) holders(p *Partition) []target {
-	return slices.DeleteFunc(slices.Clone(r.nodes), func(n target) bool { return !r.holds(n.id, p.group) })
+	return slices.DeleteFunc(slices.Clone(r.nodes), func(n target) bool { return !r.holds(n.id, p.run.group) })
 }
 
 // mark records the state machines' hashes. Two state machines with the same end must have
@@ -256,9 +256,9 @@ func (r *run) mark(fsms map[int32]state) {
 			if p == nil {
 				continue // created since
 			}
-			m, ok := p.marks[i.End]
+			m, ok := p.run.marks[i.End]
 			if !ok {
-				p.marks[i.End] = mark{hash: i.Hash, node: n.id}
+				p.run.marks[i.End] = mark{hash: i.Hash, node: n.id}
 			} else if m.hash != i.Hash {
 				p.differ(i.End, "the state machines of nodes %d and %d have the hashes %s and %s below it", m.node, n.id, m.hash, i.Hash)
 			}
@@ -269,12 +269,12 @@ func (r *run) mark(fsms map[int32]state) {
 // differ records a difference.
 func (p *Partition) differ(offset int64, format string, args ...any) {
 	p.Result = Differs
-	p.differences++
+	p.run.differences++
 	d := &Difference{Offset: offset, What: fmt.Sprintf(format, args...)}
 	if p.FirstDiff == nil || offset < p.FirstDiff.Offset {
 		p.FirstDiff = d
 	}
-	p.problem("offset %d: %s", offset, d.What)
+	p.run.problem("offset %d: %s", offset, d.What)
 }
 
 // awaitCommitted waits until every node's state machine and broker have what was
@@ -283,20 +283,20 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 	deadline, tick := time.After(r.cfg.Wait), time.Tick(askAgain)
 	for _, p := range r.parts {
 		for _, n := range r.holders(p) {
-			p.lateWhy[n.id] = "not asked yet"
+			p.run.lateWhy[n.id] = "not asked yet"
 		}
 	}
 	for {
 		late := false
 		for k, p := range r.parts {
 			for _, n := range r.holders(p) {
-				if _, pending := p.lateWhy[n.id]; !pending {
+				if _, pending := p.run.lateWhy[n.id]; !pending {
 					continue
 				}
 				if why := r.late(ctx, n, p, fsms[n.id][k]); why != "" {
-					p.lateWhy[n.id], late = why, true
+					p.run.lateWhy[n.id], late = why, true
 				} else {
-					delete(p.lateWhy, n.id)
+					delete(p.run.lateWhy, n.id)
 				}
 			}
 		}
@@ -322,18 +322,18 @@ func (r *run) awaitCommitted(ctx context.Context, fsms map[int32]state) error {
 
 // late returns what a node lacks of a partition, "" if nothing.
 func (r *run) late(ctx context.Context, n target, p *Partition, i admin.PartitionInfo) string {
-	if i.Topic == "" && p.committed > 0 {
+	if i.Topic == "" && p.run.committed > 0 {
 		return "its state machine does not have the partition yet"
 	}
-	if i.End < p.committed {
-		return fmt.Sprintf("its state machine ends at %d of %d", i.End, p.committed)
+	if i.End < p.run.committed {
+		return fmt.Sprintf("its state machine ends at %d of %d", i.End, p.run.committed)
 	}
 	ends, err := r.client.LogEnds(ctx, n.addr, p.Topic, p.Partition)
 	switch {
 	case err != nil:
 		return err.Error()
-	case ends.End < p.committed:
-		return fmt.Sprintf("its broker's log ends at %d of %d", ends.End, p.committed)
+	case ends.End < p.run.committed:
+		return fmt.Sprintf("its broker's log ends at %d of %d", ends.End, p.run.committed)
 	}
 	return ""
 }
@@ -357,7 +357,7 @@ func (r *run) dropDeleted(fsms map[int32]state) {
 func (r *run) checkCommitted(fsms map[int32]state) {
 	for k, p := range r.parts {
 		for _, n := range r.nodes {
-			end, ok := p.ends[n.id]
+			end, ok := p.run.ends[n.id]
 			if i, known := fsms[n.id][k]; ok && known && end > i.End {
 				p.differ(i.End, "the broker of node %d ends at %d, beyond all that its state machine says is committed", n.id, end)
 			}

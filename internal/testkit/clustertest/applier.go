@@ -37,7 +37,7 @@ type FakeApplier struct {
 	OnRebuild func(topic uint64) error
 	Rebuilt   []bool // calls of Rebuild; true: by force
 
-	FakeRefusals
+	Refused FakeRefusals
 }
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
@@ -154,14 +154,14 @@ func (a *FakeApplier) Rebuild(_ context.Context, topic uint64, force bool) error
 func (a *FakeApplier) Refusals() []apply.Refusal {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	return slices.Clone(a.Refused)
+	return slices.Clone(a.Refused.Refused)
 }
 
 func (a *FakeApplier) QuarantineRefused(_ apply.Batch, reason string) bool {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	a.Refused = nil
-	a.Guilty = append(a.Guilty, reason)
+	a.Refused.Refused = nil
+	a.Refused.Guilty = append(a.Refused.Guilty, reason)
 	return true
 }
 
@@ -169,16 +169,16 @@ func (a *FakeApplier) BatchStatus(_ apply.Batch, pledge int32) string {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	if pledge != 0 {
-		a.Pledges++
-		if a.NoPledge {
+		a.Refused.Pledges++
+		if a.Refused.NoPledge {
 			return apply.BatchUnknown
 		}
 	}
-	return a.BatchIs
+	return a.Refused.BatchIs
 }
 
 func (a *FakeApplier) Unpledge(fsm.TP, int32) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	a.Released++
+	a.Refused.Released++
 }

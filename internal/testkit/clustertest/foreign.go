@@ -105,5 +105,5 @@ func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*f
 // ForeignRig returns a running rig whose brokers have foreign topics.
 func ForeignRig(t *testing.T) (*Rig, map[int32]*ForeignBroker) {
 	held := map[int32]*ForeignBroker{1: {}, 2: {}, 3: {}}
-	return Running(t, func(c *Config) { c.Foreign = held[c.Self] }), held
+	return Running(t, func(c *Config) { c.Auto.Foreign = held[c.Self] }), held
 }

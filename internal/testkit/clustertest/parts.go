@@ -31,7 +31,7 @@ type Config struct {
 	Clock         func() time.Time
 	UnknownLevels int
 
-	Automation
+	Auto             Automation
 	UnreachableAfter time.Duration
 	RebalanceDelay   time.Duration
 
@@ -66,10 +66,10 @@ func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes, Broker: cfg.Broker,
 			BrokerChanged: cfg.BrokerChanged, GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
-		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.AutoRebuild, ReplicationFactor: cfg.ReplicationFactor,
-			ReapAfter: cfg.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
+		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
+			ReapAfter: cfg.Auto.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			Logger: cfg.Logger},
-		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.AutoAdopt, Broker: cfg.Broker,
-			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.AdoptEvery},
-	}, n, a, cfg.Foreign)
+		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, Broker: cfg.Broker,
+			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery},
+	}, n, a, cfg.Auto.Foreign)
 }
