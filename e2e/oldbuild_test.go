@@ -98,7 +98,7 @@ func (n *node) stopsAtUnknown(t *testing.T, ctx context.Context, nth int) {
 	said := n.logLines(unknownCommand)
 	stops := 0
 	for _, line := range said {
-		if strings.Contains(line, "this node must stop") {
+		if strings.HasPrefix(line, "lockstep: ") { // the last line of a process
 			stops++
 		}
 	}
