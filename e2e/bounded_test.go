@@ -49,7 +49,7 @@ func TestBoundedLog(t *testing.T) {
 	c.waitHealthy()
 	c.trusted(ctx)
 	c.verifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
-	if lines := c.logLines("will need a copy"); len(lines) == 0 {
+	if lines := c.logLines("will copy what it lacks"); len(lines) == 0 {
 		t.Error("no node gave up log for a copy: more must be produced to reach the limit")
 	}
 }

@@ -62,7 +62,7 @@ func (s *status) complete(nodes int) error {
 	}
 	for _, g := range s.Groups {
 		if g.Leader <= 0 {
-			return fmt.Errorf("group %d has no leader", g.Group)
+			return fmt.Errorf("Raft group %d has no leader", g.Group)
 		}
 	}
 	return nil

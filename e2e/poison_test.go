@@ -147,14 +147,14 @@ func (r *poisonRun) leader() (n *node) {
 	return n
 }
 
-var refusedOffset = regexp.MustCompile(`refuses a committed batch for good.* offset=(\d+) `)
+var refusedOffset = regexp.MustCompile(`permanently refuses a committed batch.* offset=(\d+) `)
 
 // refused returns when a node, whose log had so many lines that say so before,
 // says of another batch that its broker refuses it, and where.
 func (r *poisonRun) refused(n *node, before int) (offset string) {
 	r.t.Helper()
 	waitFor(r.t, "a refusal", 30*time.Second, func(context.Context) error {
-		lines := n.logLines("refuses a committed batch for good")
+		lines := n.logLines("permanently refuses a committed batch")
 		if len(lines) <= before {
 			return fmt.Errorf("node %d says nothing", n.id)
 		}
@@ -173,7 +173,7 @@ func (r *poisonRun) cutEverywhere(offset string) {
 	r.t.Helper()
 	waitFor(r.t, "the cut at offset "+offset, 30*time.Second, func(context.Context) error {
 		for _, n := range r.c.nodes {
-			if !slices.ContainsFunc(n.logLines("was cut out of the log, with what followed it"), func(s string) bool {
+			if !slices.ContainsFunc(n.logLines("at a batch that all brokers reject"), func(s string) bool {
 				return strings.HasSuffix(s, " offset="+offset)
 			}) {
 				return fmt.Errorf("node %d did not", n.id)
@@ -233,7 +233,7 @@ func (r *poisonRun) poison(name string) {
 	t, want := r.t, poisons[name].code
 	t.Helper()
 	lead := r.leader()
-	before := len(lead.logLines("refuses a committed batch for good"))
+	before := len(lead.logLines("permanently refuses a committed batch"))
 	counted := map[int]float64{}
 	for _, n := range r.c.nodes {
 		counted[n.id] = metric(t, n, `lockstep_recoveries_total{path="cut"}`)
@@ -270,7 +270,7 @@ func (r *poisonRun) killed() {
 	awake, away := two[0], two[1]
 	before := map[int]int{}
 	for _, n := range r.c.nodes {
-		before[n.id] = len(n.logLines("refuses a committed batch for good"))
+		before[n.id] = len(n.logLines("permanently refuses a committed batch"))
 	}
 	kill := func(n *node) {
 		t.Helper()
@@ -292,7 +292,7 @@ func (r *poisonRun) killed() {
 	if same := r.refused(other, before[other.id]); same != offset {
 		t.Fatalf("refused at offset %s on node %d, %s on node %d", offset, lead.id, same, other.id)
 	}
-	if slices.ContainsFunc(lead.logLines("was cut out of the log, with what followed it"), func(s string) bool { return strings.HasSuffix(s, " offset="+offset) }) {
+	if slices.ContainsFunc(lead.logLines("at a batch that all brokers reject"), func(s string) bool { return strings.HasSuffix(s, " offset="+offset) }) {
 		t.Fatal("cut although one node could not be asked")
 	}
 	kill(lead)

@@ -63,7 +63,7 @@ func TestStatusPage(t *testing.T) {
 	w.waitText("#nodes", "node 2 rack b ✕ down silent for")
 	w.waitMatch("#changes", `group 1 node 2 → node [13] (the process of node 2 is gone|no heartbeat from node 2)`)
 	w.waitMatch("#groups", `group 1 ★ node [13] `)
-	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "node 2 is not heard of")
+	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "node 2 is unreachable")
 	w.shot("status-failover")
 
 	c.node(home).broker.stop(t)
@@ -195,7 +195,7 @@ func (w *statusPage) stale(t *testing.T) {
 	if err := w.from.proc.kill9(); err != nil {
 		t.Fatal(err)
 	}
-	w.waitMatch("#stale", `node 1 does not answer.* What you see is ([4-9]|\d\d+) s old\.`)
+	w.waitMatch("#stale", `node 1 does not respond.* What you see is ([4-9]|\d\d+) s old\.`)
 	if title := w.title(); !strings.HasPrefix(title, "No answer · ") {
 		t.Errorf("the title is %q while the node does not answer", title)
 	}

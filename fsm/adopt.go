@@ -103,7 +103,7 @@ func (a *AdoptedPartition) problem() string {
 
 func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 	if len(c.Placements) > 0 {
-		return rejected(kerr.InvalidRequest.Code, "topics are adopted while every node holds every group: here groups have places already (lockstep rebalance)")
+		return rejected(kerr.InvalidRequest.Code, "topics are adopted while every node holds every Raft group: this cluster already has a placement (lockstep rebalance)")
 	}
 	if t := c.TopicByName(a.Name); t != nil {
 		r := rejected(kerr.TopicAlreadyExists.Code, "topic %q already exists", a.Name)

@@ -166,7 +166,7 @@ func (c *Catalog) keepNode(index uint64, a *KeepNode) (Result, bool) {
 	case n == nil || n.State != NodeLeaving:
 		return rejected(kerr.InvalidRequest.Code, "node %d is not leaving", a.ID), false
 	case n.StateIndex != a.StateIndex:
-		return rejected(kerr.InvalidRequest.Code, "node %d was removed by another order meanwhile: look again", a.ID), false
+		return rejected(kerr.InvalidRequest.Code, "node %d was removed by another command in the meantime: check lockstep members list", a.ID), false
 	}
 	c.setState(*n, NodeJoining, false, index)
 	c.fillSeats(index, a.ID)

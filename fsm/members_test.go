@@ -102,7 +102,7 @@ func TestRemovalIsCancelled(t *testing.T) {
 	must(KindRemoveNode, RemoveNode{ID: 2})
 	order := m.Catalog.Nodes[2].StateIndex
 	refused("one at a time", KindRemoveNode, RemoveNode{ID: 3, Replace: true})
-	refused("look again", KindKeepNode, KeepNode{ID: 2, StateIndex: order - 1})
+	refused("in the meantime", KindKeepNode, KeepNode{ID: 2, StateIndex: order - 1})
 	must(KindKeepNode, KeepNode{ID: 2, StateIndex: order})
 	n := m.Catalog.Nodes[2]
 	if n.State != NodeJoining || n.Incarnation != incA || n.RaftServer() != "2" || n.StateIndex != m.Index {

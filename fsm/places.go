@@ -49,17 +49,17 @@ func (c *Catalog) placeGroup(index uint64, a *PlaceGroup) (Result, bool) {
 	}
 	switch {
 	case a.Group == CatalogGroup:
-		return rejected(kerr.InvalidRequest.Code, "group 0 holds the catalog and stays on every node"), false
+		return rejected(kerr.InvalidRequest.Code, "Raft group 0 holds the catalog and stays on every node"), false
 	case a.Factor < 1 || a.Factor > MaxFactor || a.Factor%2 == 0:
-		return rejected(kerr.InvalidRequest.Code, "an odd number of nodes holds a group, 1 to %d", MaxFactor), false
+		return rejected(kerr.InvalidRequest.Code, "an odd number of nodes holds a Raft group, 1 to %d", MaxFactor), false
 	case changeIndex != a.SeenIndex:
-		return rejected(kerr.InvalidRequest.Code, "group %d was placed by another order meanwhile: look again", a.Group), false
+		return rejected(kerr.InvalidRequest.Code, "Raft group %d was placed by another command in the meantime: run lockstep rebalance again", a.Group), false
 	case len(a.Nodes) != min(a.Factor, members) || !slices.IsSorted(a.Nodes):
 		return rejected(kerr.InvalidRequest.Code, "group %d needs %d nodes, in order", a.Group, min(a.Factor, members)), false
 	}
 	for i, id := range a.Nodes {
 		if n := c.Nodes[id]; n == nil || n.State != NodeMember || i > 0 && a.Nodes[i-1] == id {
-			return rejected(kerr.InvalidRequest.Code, "node %d is no member", id), false
+			return rejected(kerr.InvalidRequest.Code, "node %d is not a member", id), false
 		}
 	}
 	if other := c.changingNode(0); other != nil {

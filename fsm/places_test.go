@@ -31,10 +31,10 @@ func TestPlaces(t *testing.T) {
 	refused("odd number", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 2}, Factor: 2})
 	refused("needs 3 nodes", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 2}, Factor: 3})
 	refused("in order", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{3, 2, 1}, Factor: 3})
-	refused("no member", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 1, 2}, Factor: 3})
-	refused("no member", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 2, 9}, Factor: 3})
+	refused("not a member", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 1, 2}, Factor: 3})
+	refused("not a member", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 2, 9}, Factor: 3})
 	must(KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{1, 2, 3}, Factor: 3})
-	refused("look again", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{2, 3, 4}, Factor: 3})
+	refused("in the meantime", KindPlaceGroup, PlaceGroup{Group: 1, Nodes: []int32{2, 3, 4}, Factor: 3})
 	must(KindPlaceGroup, PlaceGroup{Group: 2, Nodes: []int32{1, 2, 4}, Factor: 3})
 	placed(t, m.Group, 1, 1, 2, 3)
 

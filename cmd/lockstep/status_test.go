@@ -96,14 +96,14 @@ NODE  RAFT LOG  UNFLUSHED/LIMIT  DISK    COPYING                                
 
 func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 	st := sampleStatus()
-	st.Healthy, st.Problems = false, []string{"node 3 is not heard of"}
+	st.Healthy, st.Problems = false, []string{"node 3 is unreachable"}
 	st.Nodes[2].Alive, st.Groups[0].Leader = false, 0
 	addr := serveStatus(t, &st)
 	out, code, err := runCommand(statusCommand(), "--admin", "127.0.0.1:1", "--admin", addr)
 	if code != exitFailed || !errors.Is(err, errNotHealthy) {
 		t.Errorf("exit %d: %v", code, err)
 	}
-	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "! node 3 is not heard of", "unreachable  "} {
+	for _, s := range []string{"NOT HEALTHY", "no catalog leader", "2/3 nodes, tolerates 0 failures", "! node 3 is unreachable", "unreachable  "} {
 		if !strings.Contains(out, s) {
 			t.Errorf("no %q in\n%s", s, out)
 		}

@@ -149,7 +149,7 @@ func quarantineGrownHolder(t *testing.T, w *world) {
 	s := w.survey("old")
 	w.foreignRecords("old", 1)
 	w.openAdopted("old", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions})
-	w.wantQuarantine(adoptedTP, "past lockstep while it was adopted")
+	w.wantQuarantine(adoptedTP, "directly while it was adopted")
 	// Deleting the topic leaves the broker's own copy, which can be adopted again.
 	w.closeTopic(1, 1)
 	w.dealt(1)

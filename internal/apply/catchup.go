@@ -205,7 +205,7 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 			backoff = minBackoff
 		}
 		l.setCopyError(err.Error())
-		l.a.log.Debug("a copy from a peer's broker does not go on", "topic", l.name, "partition", l.tp.Partition, "reason", err)
+		l.a.log.Debug("a copy from a peer's broker is stalled", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 		if !watch.Pause(ctx, backoff) {
 			return context.Cause(ctx)
 		}

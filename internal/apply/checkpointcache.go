@@ -94,7 +94,7 @@ func (f *feeder) loadCheckpoint() error {
 		return nil
 	}
 	if !first {
-		f.a.log.Warn("going on from a leader's snapshot: this node was too far behind the raft log",
+		f.a.log.Warn("continuing from a leader's snapshot: this node was too far behind the raft log",
 			"group", f.id, "from", f.cursor, "to", index)
 		f.a.countPath(PathSnapshot)
 	}

@@ -249,7 +249,7 @@ func (f *feeder) giveUpEntries() {
 	if now := time.Now(); now.Sub(f.checkpoints.warnedAt) >= warnAgainAfter {
 		level, f.checkpoints.warnedAt = hclog.Warn, now
 	}
-	f.a.log.Log(level, "raft log limit reached: this broker will need a copy of what it lacks, the others have it",
+	f.a.log.Log(level, "raft log limit reached: this broker will copy what it lacks from the other brokers",
 		"group", f.id, "up-to-index", chosen.index, "broker-up", up)
 	f.a.countPath(PathGiveUp)
 	f.saveCheckpoint(chosen)

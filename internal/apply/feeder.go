@@ -81,7 +81,7 @@ func (f *feeder) run(ctx context.Context) {
 		_, moved := f.log.SnapshotsInstalled().Changed()
 		if err := f.follow(ctx, applied); err != nil {
 			f.a.log.Error("cannot follow the raft log: this node stops applying", "group", f.id, "error", err)
-			f.a.cancel(fmt.Errorf("follow group %d: %w", f.id, err))
+			f.a.cancel(fmt.Errorf("follow Raft group %d: %w", f.id, err))
 			return
 		}
 		if over, limit := f.overLimit(); over && f.checkpoints.needsPending(limit) {
@@ -278,7 +278,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 		}
 	}
 	gone, why := l.truncate(c)
-	f.a.log.Warn("a batch that no broker takes was cut out of the log, with what followed it: its producer is told so, those of what followed to try again",
+	f.a.log.Warn("truncated the partition at a batch that all brokers reject: its producer gets an error, and later batches must be retried",
 		"topic", l.name, "partition", r.TP.Partition, "group", f.id, "offset", r.BaseOffset)
 	f.a.countPath(PathTruncate)
 	f.callbacks = append(f.callbacks, func() { gone.answer(why) })

@@ -173,7 +173,7 @@ func (fl *flusher) flushed(err error) {
 		return
 	}
 	fl.a.counts.flushErrors.Add(1)
-	next := "look at broker.log_dirs: they must name the broker's log directories as this node sees them"
+	next := "check broker.log_dirs: they must name the broker's log directories as this node sees them"
 	if isWriteError(err) {
 		fl.broken = true
 		next = "check the disk of the broker's log directories; this node does not flush it again until it restarts"

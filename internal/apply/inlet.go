@@ -60,7 +60,7 @@ func (l inlet) truncate(c truncation) (gone waiters, why *CutError) {
 		return nil, why
 	}
 	if l.progress.acked > offset && l.quarantine.pending == "" {
-		l.quarantine.pending = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was cut out of the log because every broker refused it", offset)
+		l.quarantine.pending = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was truncated from the log because every broker refused it", offset)
 		l.a.bump()
 	}
 	l.queue.drop(offset)

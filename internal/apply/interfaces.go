@@ -73,10 +73,10 @@ var (
 	ErrClosed = errors.New("partition is closed")
 	// ErrTruncated is returned when the awaited batch was truncated, because every broker
 	// refused it or an earlier batch.
-	ErrTruncated = errors.New("batch was cut out of the log")
+	ErrTruncated = errors.New("batch was truncated from the log")
 	// ErrSkipped is returned when a leader's snapshot replaced entries that may have truncated
 	// the batch. This node does not know the outcome.
-	ErrSkipped = errors.New("what became of the batch is not known on this node, which goes on from a leader's snapshot")
+	ErrSkipped = errors.New("the batch's outcome is unknown on this node, which continues from a leader's snapshot")
 )
 
 // CutError is the ErrTruncated that waiters get. Every broker refused the batch at Offset. Code

@@ -213,7 +213,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		permanent := p.failures.isPermanent(ref, &p.pending[0])
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
-			return fmt.Errorf("%w: the broker takes no records without a key into a topic that it compacts", errReattach)
+			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReattach)
 		case permanent && p.pending[0].copied:
 			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].Base)
 		case permanent:
@@ -232,7 +232,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		if p.sequenceRefusals++; p.sequenceRefusals >= maxSequenceRefusals {
 			return repair.CauseBaseOffset.Errorf("the broker does not say where it put the batch committed at offset %d, %d times in a row", it.Base, p.sequenceRefusals)
 		}
-		return fmt.Errorf("append answered without an offset: %w", errReattach)
+		return fmt.Errorf("append response has no offset: %w", errReattach)
 	default:
 		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.Base, r.BaseOffset)
 	}

@@ -113,7 +113,7 @@ func (a *Applier) recreateTopic(ctx context.Context, held *topics.Held) error {
 		return err
 	}
 	failpoint.Hit(failpoint.RebuildMarked)
-	a.log.Warn("rebuilding a quarantined topic: its copy on this broker is deleted", "topic", want.Name,
+	a.log.Warn("rebuilding a quarantined topic: its replica on this broker is deleted", "topic", want.Name,
 		"quarantined", len(a.notes.quarantines.OfTopic(want.Topic)))
 	for _, l := range a.lanesOf(want.Topic) {
 		l.showRebuilding()

@@ -70,7 +70,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 			l.a.log.Error("cannot store that a batch is refused: check the disk of data_dir", "error", err)
 		}
 		l.a.bump()
-		l.a.log.Error("the broker refuses a committed batch for good: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
+		l.a.log.Error("the broker permanently refuses a committed batch: this node does not serve the partition until the batch is truncated, because every broker refused it, or the topic is rebuilt here",
 			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "offset", it.Base, "code", ref.code, "message", ref.message)
 	}
 }

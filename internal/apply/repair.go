@@ -32,7 +32,7 @@ func (a *Applier) ScrubWith(cfg repair.ScrubConfig) {
 // call it after Open.
 func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error) {
 	if a.copier == nil {
-		return nil, errors.New("answer a request for a copy: copying is not set up on this node")
+		return nil, errors.New("respond to a request for a copy: copying is not set up on this node")
 	}
 	return a.copier.Serve(ctx, payload, func(tp fsm.TP) repair.CopySource {
 		if l := a.lane(tp); l != nil {

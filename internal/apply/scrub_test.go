@@ -111,7 +111,7 @@ func TestScrubFinds(t *testing.T) {
 			if err := w.broker.cluster.DeleteRecords("a", 0, 5); err != nil {
 				w.t.Error(err)
 			}
-		}, "divergent: offset 0: the broker's log starts at offset 5: it deleted what its topic keeps for ever"},
+		}, "divergent: offset 0: the broker's log starts at offset 5: it deleted what its topic keeps forever"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

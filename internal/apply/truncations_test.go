@@ -117,7 +117,7 @@ func TestTruncationOfABatchOnTheBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.cutAt(r)
-	w.wantQuarantine(tpA, "cut out of the log")
+	w.wantQuarantine(tpA, "truncated from the log")
 }
 
 // Whatever is refused, truncated, lost or restarted, the broker finally has the committed log.

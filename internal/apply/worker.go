@@ -73,7 +73,7 @@ func (w *worker) afterAttempt(err error) bool {
 		l.a.log.Debug("attaching again", "topic", l.name, "partition", l.tp.Partition, "reason", err)
 	} else {
 		w.warned = true
-		l.a.log.Warn("cannot append to the local broker and keeps trying: look at the broker's own log",
+		l.a.log.Warn("cannot append to the local broker and keeps trying: check the broker's own log",
 			"topic", l.name, "partition", l.tp.Partition, "group", l.f.id, "reason", err)
 	}
 	if w.waitRetry(w.backoff) {

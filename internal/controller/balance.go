@@ -95,7 +95,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if place := monitor.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
 		to := c.bestFollower(g, announced)
 		if to != 0 && place.Includes(to) && monitor.CaughtUp(g, announced[to]) {
-			return to, "node " + itoa(c.cfg.Self) + " gives the group up"
+			return to, "node " + itoa(c.cfg.Self) + " is leaving the Raft group"
 		}
 		return 0, ""
 	}
@@ -113,7 +113,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if !ok || time.Since(since) < delay || !monitor.CaughtUp(g, announced[preferred]) || announced[preferred].Groups[g.ID].Unsound > 0 {
 		return 0, ""
 	}
-	return preferred, "node " + itoa(preferred) + " is the group's home and is well"
+	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
 }
 
 // leaving says whether this node is leaving the cluster.
@@ -145,7 +145,7 @@ func (c *balancer) sounderFollower(g *raftnode.Group, mine *monitor.GroupReport,
 	if since, ok := healthySince[to]; !ok || time.Since(since) < monitor.HealthyFor {
 		return 0, ""
 	}
-	why := "node " + itoa(c.cfg.Self) + " has no sound copy of " + itoa(int32(mine.Unsound)) + " partitions of it"
+	why := "node " + itoa(c.cfg.Self) + " has no healthy replica of " + itoa(int32(mine.Unsound)) + " partitions of it"
 	if len(mine.Quarantined) > 0 {
 		why = "node " + itoa(c.cfg.Self) + " quarantines " + mine.Quarantined[0]
 	}
@@ -180,7 +180,7 @@ func (c *balancer) HandOver(ctx context.Context) {
 		announced := c.view.Announcements()
 		to := c.bestFollower(g, announced)
 		if to == 0 {
-			c.log.Warn("no other node is healthy: the group must elect a leader", "group", g.ID)
+			c.log.Warn("no other node is healthy: the Raft group must elect a leader", "group", g.ID)
 			continue
 		}
 		if err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" stops"); err != nil {

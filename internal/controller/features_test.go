@@ -78,7 +78,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	r.Until("node 3 was told, and is heard again", func() bool {
 		return time.Since(begun) > 3*time.Second && len(r.Members[1].Cluster.Announcements())+len(r.Members[2].Cluster.Announcements())+len(r.Members[3].Cluster.Announcements()) == 9
 	})
-	stays("is of an older build")
+	stays("runs an older build")
 	if id := r.Members[1].Cluster.View().Coordinator; id != -1 {
 		t.Errorf("node %d is shown as the coordinator at level 0", id)
 	}
@@ -94,7 +94,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 	r.Stop(3)
 	for awaitMember(r, r.Members[1], 3, "member").Alive || awaitMember(r, r.Members[2], 3, "member").Alive {
 	}
-	stays("is away")
+	stays("is down")
 	older = 0
 	r.Start(3)
 	for _, m := range r.Members {

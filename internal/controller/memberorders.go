@@ -31,15 +31,15 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 	n := nodes[id]
 	switch leaving := n != nil && n.State == fsm.NodeLeaving; {
 	case leaving && address != "":
-		return fmt.Errorf("node %d is leaving: wait until it is gone, or let it stay: the same order without --address", id)
+		return fmt.Errorf("node %d is leaving: wait until it is gone, or cancel the removal: run the same command without --address", id)
 	case leaving:
-		c.log.Info("a removal is taken back", "node", id)
+		c.log.Info("a removal is cancelled", "node", id)
 		return c.proposeOrder(ctx, fsm.KindKeepNode, fsm.KeepNode{ID: id, StateIndex: n.StateIndex})
 	case address == "":
-		return fmt.Errorf("node %d is not leaving: to let a node in, say where it is (--address HOST:PORT)", id)
+		return fmt.Errorf("node %d is not leaving: to add a node, pass its address (--address HOST:PORT)", id)
 	}
 	if other := c.nodeAt(address, id, nodes); other != 0 {
-		return fmt.Errorf("node %d is at %s: give node %d another address, or take node %d out first", other, address, id, other)
+		return fmt.Errorf("node %d is at %s: give node %d another address, or remove node %d first", other, address, id, other)
 	}
 	return c.proposeOrder(ctx, fsm.KindAddNode, fsm.AddNode{ID: id, Raft: address})
 }
@@ -76,9 +76,9 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 	}
 	if len(refused) > 0 {
 		parts := strings.Join(refused, ", ")
-		c.log.Warn("a node that is not heard of is taken out while batches are refused by the brokers of others: what its broker alone has of them is lost",
+		c.log.Warn("removing an unreachable node that may hold the only copy of batches that other brokers refuse; they will be lost",
 			"node", id, "partitions", parts, "next", "keep its broker's data until you know that nobody needs it")
-		warnings = append(warnings, fmt.Sprintf("node %d is not heard of, and the brokers of others refuse batches of %s: what its broker alone has of them is lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
+		warnings = append(warnings, fmt.Sprintf("node %d is unreachable, and other brokers refuse batches of %s: those that only its broker holds are lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
 	}
 	return warnings, nil
 }
@@ -113,10 +113,10 @@ func (c *Controller) checkLeave(id int32) error {
 	stay := monitor.Without(monitor.Remaining(c.node, c.node.Catalog().Voters()), id)
 	bad := unhealthy(stay, announced)
 	if group, ok := c.soundWithout(id, announced); !ok {
-		return fmt.Errorf("without node %d a majority of the others that hold group %d would not be sound: %w; mend that first", id, group, errors.Join(bad...))
+		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
 	}
 	if 2*len(bad) >= len(stay) {
-		return fmt.Errorf("without node %d a majority of the other %d would not be sound: %w; mend that first", id, len(stay), errors.Join(bad...))
+		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; fix that first", id, len(stay), errors.Join(bad...))
 	}
 	return nil
 }
@@ -148,12 +148,12 @@ type transferOrder struct {
 func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error {
 	g := c.node.Group(group)
 	if g == nil {
-		return fmt.Errorf("there is no group %d", group)
+		return fmt.Errorf("there is no Raft group %d", group)
 	}
 	leader := g.Leader.Get()
 	switch leader {
 	case 0:
-		return fmt.Errorf("group %d has no leader now", group)
+		return fmt.Errorf("Raft group %d has no leader now", group)
 	case c.cfg.Self:
 		return c.transferHere(ctx, transferOrder{group, to})
 	}
@@ -170,7 +170,7 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 	g := c.node.Group(o.Group)
 	if g == nil || g.Leading.Get() == nil {
-		return fmt.Errorf("node %d does not lead group %d", c.cfg.Self, o.Group)
+		return fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, o.Group)
 	}
 	announced := c.view.Announcements()
 	to := o.To
@@ -181,7 +181,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 	case to == c.cfg.Self:
 		return nil
 	case to == 0:
-		return fmt.Errorf("no other node is fit to lead group %d", o.Group)
+		return fmt.Errorf("no other node is eligible to lead Raft group %d", o.Group)
 	}
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)
@@ -193,7 +193,7 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 func (c *Controller) handleTransfer(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 	var o transferOrder
 	if err := json.Unmarshal(payload, &o); err != nil {
-		return nil, fmt.Errorf("read an order to hand over: %w", err)
+		return nil, fmt.Errorf("read a request to transfer leadership: %w", err)
 	}
 	return nil, c.transferHere(ctx, o)
 }

@@ -46,7 +46,7 @@ func (c *memberReconciler) memberLoop(ctx context.Context, g *raftnode.Group) {
 			said = ""
 		} else if text := err.Error(); text != said && ctx.Err() == nil {
 			said = text
-			c.log.Info("a change of a group's members waits", "group", g.ID, "reason", text)
+			c.log.Info("a Raft group's membership change is waiting", "group", g.ID, "reason", text)
 		}
 		select {
 		case <-changed:
@@ -93,7 +93,7 @@ func (c *memberReconciler) reconcileMembers(ctx context.Context, g *raftnode.Gro
 		if err := next.apply(); err != nil {
 			return fmt.Errorf("%s: %w", next.name, err)
 		}
-		c.log.Info("group's members changed", "group", g.ID, "change", next.name)
+		c.log.Info("Raft group's members changed", "group", g.ID, "change", next.name)
 		c.view.Announce()
 	}
 	return nil

@@ -198,7 +198,7 @@ func TestNobodyIsRemovedFromAMinority(t *testing.T) {
 	r.Stop(2)
 	for awaitMember(r, r.Members[1], 2, "member").Alive {
 	}
-	if _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, false); err == nil || !strings.Contains(err.Error(), "node 2 is not heard of") {
+	if _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, false); err == nil || !strings.Contains(err.Error(), "node 2 is unreachable") {
 		t.Fatalf("node 3 may leave node 1 alone: %v", err)
 	}
 	// The catalog accepts the removal, but the groups do not carry it out.

@@ -173,7 +173,7 @@ func (p *plan) evenOut(groups []uint32) bool {
 // node.
 func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32, since uint64) error {
 	if c.node.Group(group) == nil {
-		return fmt.Errorf("there is no group %d", group)
+		return fmt.Errorf("there is no Raft group %d", group)
 	}
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
@@ -181,7 +181,7 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
 	if bad := unhealthy(nodes, c.view.Announcements()); len(bad) > 0 {
-		return fmt.Errorf("group %d cannot go there: %w; mend that first", group, errors.Join(bad...))
+		return fmt.Errorf("Raft group %d cannot move there: %w; fix that first", group, errors.Join(bad...))
 	}
 	return c.proposeOrder(ctx, fsm.KindPlaceGroup, fsm.PlaceGroup{Group: group, Nodes: nodes, Factor: c.cfg.ReplicationFactor, SeenIndex: since})
 }

@@ -74,10 +74,10 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, held []heldPart
 }
 
 // errOnlyCopy is returned when no other node has a copy.
-var errOnlyCopy = errors.New("no other node votes in its group: this is the only copy")
+var errOnlyCopy = errors.New("no other node votes in its Raft group: this is the only copy")
 
 // errIncomplete is returned when a node's copy is incomplete and will stay so for long.
-var errIncomplete = errors.New("its copy is not complete")
+var errIncomplete = errors.New("its replica is not complete")
 
 // askProof asks a node until its copy is verified up to the given log ends, or until it reports
 // a reason that stays.
@@ -143,7 +143,7 @@ func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 	for n, group := range groups {
 		g := c.node.Group(group)
 		if g == nil {
-			return nil, fmt.Errorf("there is no group %d", group)
+			return nil, fmt.Errorf("there is no Raft group %d", group)
 		}
 		if c.view.Away(g) {
 			continue

@@ -112,12 +112,12 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	}
 	r.lastOrder = now
 	if changes := pendingChanges(nodes); len(changes) > 0 {
-		r.logWaiting(c, dead, "another change of the membership is under way: "+changes[0])
+		r.logWaiting(c, dead, "another membership change is in progress: "+changes[0])
 		return
 	}
 	if why := c.onlyCopy(r, dead, nodes, announced); why != "" {
 		r.logWaiting(c, dead, "it may have the only copy of something: "+why,
-			"next", "start node "+itoa(dead)+" again, or look at its broker, and when what that has may be lost: lockstep members remove "+itoa(dead))
+			"next", "start node "+itoa(dead)+" again, or check its broker, and if losing its data is acceptable, run lockstep members remove "+itoa(dead))
 		return
 	}
 	silent := r.silent[dead].Round(time.Second)
@@ -128,9 +128,9 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		return
 	}
 	r.logged = ""
-	c.log.Warn("a member that nobody has heard of is taken out of the cluster", "node", dead, "silent", silent.String(),
+	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", silent.String(),
 		"raft.reap_after", r.after.String(), "incarnation", nodes[dead].Incarnation, "raft", nodes[dead].Raft,
-		"next", "to let it in again: empty its data_dir and its broker, then lockstep members add "+itoa(dead)+" --address "+nodes[dead].Raft)
+		"next", "to add it again: empty its data_dir and its broker, then lockstep members add "+itoa(dead)+" --address "+nodes[dead].Raft)
 }
 
 // logWaiting logs why a silent member cannot be removed yet, once for each reason.
@@ -139,7 +139,7 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 		return
 	}
 	r.logged = why
-	c.log.Warn("a member that nobody has heard of cannot be taken out yet", append([]any{"node", dead,
+	c.log.Warn("cannot remove an unreachable member yet", append([]any{"node", dead,
 		"silent", r.silent[dead].Round(time.Second).String(), "raft.reap_after", r.after.String(), "reason", why}, more...)...)
 }
 
@@ -159,7 +159,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 			// A leader has applied everything that was committed under earlier ones.
 			_, lead := monitor.AnnouncedLeader(g.ID, announced)
 			if lead == nil {
-				return fmt.Sprintf("no node announces that it leads group %d", g.ID)
+				return fmt.Sprintf("no node announces that it leads Raft group %d", g.ID)
 			}
 			r.requiredIndexes[g.ID] = lead.AppliedIndex
 		}
@@ -177,7 +177,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 				p := &rep.Troubled[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)
 			case rep.BrokerIndex < r.requiredIndexes[g.ID]:
-				return fmt.Sprintf("the broker of node %d does not have everything of group %d yet", id, g.ID)
+				return fmt.Sprintf("the broker of node %d does not have everything of Raft group %d yet", id, g.ID)
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func TestSilentMemberIsRemoved(t *testing.T) {
 	})
 	r.Stop(3)
 	awaitMember(r, r.Members[1], 3, "gone")
-	if !said.Has("is taken out of the cluster", "node=3", "silent=", "members add 3") {
+	if !said.Has("removing a member that has been unreachable", "node=3", "silent=", "members add 3") {
 		t.Error("nobody was told")
 	}
 	r.Sees(r.Members[1], "two nodes", func(s *monitor.Published) bool { return len(s.View.Nodes) == 2 })
@@ -41,7 +41,7 @@ func TestNobodyIsReapedFromAMinority(t *testing.T) {
 	})
 	r.Members[2].Broker.Set(monitor.BrokerReport{})
 	r.Stop(3)
-	awaitLog(r, &said, "cannot be taken out yet", "node 2 has no broker")
+	awaitLog(r, &said, "cannot remove an unreachable member yet", "node 2 has no broker")
 	awaitMember(r, r.Members[1], 3, "member")
 	r.Members[2].Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
 	awaitMember(r, r.Members[1], 3, "gone")
@@ -123,7 +123,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 				r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Stuck = map[uint32]uint64{1: 0} })
 			},
 			func(r *clustertest.Rig) { r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Stuck = nil }) },
-			"the broker of node 2 does not have everything of group 1",
+			"the broker of node 2 does not have everything of Raft group 1",
 		},
 		"this one refuses something": {
 			func(r *clustertest.Rig) {
@@ -147,7 +147,7 @@ func TestNobodyIsReapedWhoMayHaveTheOnlyCopy(t *testing.T) {
 			r.Create(r.Members[1], "filler", 3)
 			c.begin(r)
 			r.Stop(3)
-			awaitLog(r, &said, "cannot be taken out yet", "node=3", c.why, "look at its broker", "members remove 3")
+			awaitLog(r, &said, "cannot remove an unreachable member yet", "node=3", c.why, "check its broker", "members remove 3")
 			awaitMember(r, r.Members[1], 3, "member")
 			c.end(r)
 			awaitMember(r, r.Members[1], 3, "gone")
@@ -174,7 +174,7 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 			m.Applier.Trouble[group] = []apply.PartitionStatus{{Topic: "t", TopicID: tp.Topic, State: string(apply.StateRefused)}}
 		})
 	}
-	awaitLog(r, &said, "cannot be taken out yet", "node=3", "t/0 is refused")
+	awaitLog(r, &said, "cannot remove an unreachable member yet", "node=3", "t/0 is refused")
 	for id, m := range r.Members {
 		m.Node.Group(group).Read(func(g *fsm.Group) {
 			if g.Partitions[tp].NextOffset != 1 {
@@ -189,6 +189,6 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "t/0") {
 		t.Errorf("the operator is told %q", warnings)
 	}
-	awaitLog(r, &said, "refused by the brokers of others", "node=3", "t/0")
+	awaitLog(r, &said, "batches that other brokers refuse", "node=3", "t/0")
 	r.Holds(r.Members[1], group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
 }

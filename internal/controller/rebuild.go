@@ -252,7 +252,7 @@ func (c *rebuilder) rebuildDue(d apply.Damage, retries map[uint64]retry) (force,
 	force, ordered := c.rebuilds.order(d.Topic)
 	if !c.cfg.AutoRebuild && !ordered && !d.Begun {
 		if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, "recovery.rebuild is manual") {
-			c.log.Warn("a topic with quarantined partitions waits for an order to rebuild it", "topic", d.Name, "quarantined", len(d.Partitions))
+			c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions))
 		}
 		return false, false
 	}
@@ -326,7 +326,7 @@ func (c *rebuilder) breakLock(ctx context.Context, d apply.Damage) error {
 	if err := c.submit(ctx, fsm.KindEndRebuild, fsm.EndRebuild{Topic: d.Topic, Node: holder}); err != nil {
 		return err
 	}
-	c.log.Warn("broke the rebuild lock of a silent node: its copy of the topic may be incomplete", "topic", d.Name, "node", holder)
+	c.log.Warn("broke the rebuild lock of an unreachable node: its replica of the topic may be incomplete", "topic", d.Name, "node", holder)
 	return nil
 }
 
@@ -340,7 +340,7 @@ func (c *rebuilder) giveUpLock(ctx context.Context, topic uint64) error {
 // waitForOperator notes that the rebuild cannot go on without an operator.
 func (c *rebuilder) waitForOperator(d apply.Damage, why string) {
 	if c.rebuilds.set(d.Topic, d.Name, monitor.StageFrozen, why) {
-		c.log.Error("a quarantined topic is left as it is: look at the other nodes' copies (lockstep verify), and rebuild by force if one of them is right",
+		c.log.Error("a quarantined topic is left as it is: check the other nodes' replicas (lockstep verify), and run lockstep rebuild --force if one of them is correct",
 			"topic", d.Name, "reason", why)
 	}
 }

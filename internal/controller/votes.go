@@ -66,7 +66,7 @@ func (s *reconciledIndexes) set(group uint32, index uint64) {
 // leader does not remove itself: it first hands over (transferTarget).
 func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Server, gone raftnode.Server) error {
 	if gone.Node == c.cfg.Self {
-		return fmt.Errorf("node %d leads the group: it hands over first", c.cfg.Self)
+		return fmt.Errorf("node %d leads the Raft group: it hands over first", c.cfg.Self)
 	}
 	announced := c.view.Announcements()
 	if err := c.checkCatalogLast(g, gone.Node, announced); err != nil {
@@ -86,7 +86,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 		}
 	}
 	if 2*here <= voters {
-		return fmt.Errorf("remove node %d: of the %d that would be left to vote only %d are here", gone.Node, voters, here)
+		return fmt.Errorf("remove node %d: of the %d remaining voters only %d are up", gone.Node, voters, here)
 	}
 	return nil
 }
@@ -104,10 +104,10 @@ func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 		}
 		_, said := monitor.AnnouncedLeader(other.ID, announced)
 		if said == nil {
-			return fmt.Errorf("remove node %d: no node announces that it leads group %d, which may still have it", id, other.ID)
+			return fmt.Errorf("remove node %d: no node announces that it leads Raft group %d, which may still have it", id, other.ID)
 		}
 		if _, in := said.Servers[id]; in {
-			return fmt.Errorf("remove node %d: group %d still has it", id, other.ID)
+			return fmt.Errorf("remove node %d: Raft group %d still has it", id, other.ID)
 		}
 	}
 	return nil

@@ -206,7 +206,7 @@ func Healthy(a *Announcement) bool {
 func UnhealthyReason(a *Announcement) string {
 	switch {
 	case a == nil:
-		return "is not heard of"
+		return "is unreachable"
 	case !a.Broker.Up:
 		return "has no broker"
 	case a.Stopping:
@@ -216,7 +216,7 @@ func UnhealthyReason(a *Announcement) string {
 	}
 	for i := range a.Groups {
 		if a.Groups[i].Unsound > 0 {
-			return fmt.Sprintf("has no sound copy of %d partitions of group %d", a.Groups[i].Unsound, i)
+			return fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", a.Groups[i].Unsound, i)
 		}
 	}
 	return ""

@@ -50,11 +50,11 @@ func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, anno
 		case known != nil && known.State == fsm.NodeAwaited:
 		case a == nil && known == nil && !n.HasMet(id):
 		case a == nil:
-			return 0, "node " + itoa(id) + " is away, and its build is not known"
+			return 0, "node " + itoa(id) + " is down, and its build is not known"
 		case a.Stopping:
 			return 0, "node " + itoa(id) + " is stopping, and may come back with an older build"
 		case a.FeatureLevel < level:
-			level, why = a.FeatureLevel, "node "+itoa(id)+" is of an older build: "+a.Version
+			level, why = a.FeatureLevel, "node "+itoa(id)+" runs an older build: "+a.Version
 		}
 	}
 	return level, why

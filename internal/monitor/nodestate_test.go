@@ -21,7 +21,7 @@ func TestNodeState(t *testing.T) {
 		{"silent, back before that", false, false, ago(2 * time.Second), ago(3 * time.Second), NodeSuspect},
 		{"its process is gone", false, false, ago(2 * time.Second), ago(time.Second), NodeDown},
 		{"silent for long", false, false, ago(downAfter + time.Second), time.Time{}, NodeDown},
-		{"never heard of", false, false, time.Time{}, time.Time{}, NodeDown},
+		{"never seen", false, false, time.Time{}, time.Time{}, NodeDown},
 	} {
 		if got := nodeState(tt.alive, tt.stopping, tt.heard, tt.gone, now); got != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)

@@ -67,7 +67,7 @@ func (s *Status) addRecovery(id int32, r *RecoveryReport) {
 		return
 	}
 	if len(r.Log.Throttled) > 0 {
-		s.Problems = append(s.Problems, "node "+itoa(id)+" slows producers: its raft log holds as much as raft.log_limit_bytes allows and its broker is not trusted with it")
+		s.Problems = append(s.Problems, "node "+itoa(id)+" slows producers: its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker")
 	}
 	if r.Unflushed {
 		s.Problems = append(s.Problems, "node "+itoa(id)+" cannot flush its broker's log directories, and trusts what is old enough: see its log")

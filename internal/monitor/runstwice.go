@@ -81,7 +81,7 @@ func sharedBrokers(announced map[int32]*Announcement) (problems []string) {
 	for i, a := range ids {
 		for _, b := range ids[i+1:] {
 			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
-				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one copy less than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
+				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
 			}
 		}
 	}

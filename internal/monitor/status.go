@@ -146,7 +146,7 @@ func (c *Monitor) Status() Status {
 	out.LeaderChanges = c.node.LeaderChanges()
 	out.Rebuilds = c.changes.Rebuilds()
 	for _, r := range out.Rebuilds {
-		out.Problems = append(out.Problems, "topic "+r.Topic+" is not whole on node "+itoa(c.cfg.Self)+": rebuild: "+r.Stage+" "+r.Reason)
+		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.cfg.Self)+": rebuild: "+r.Stage+" "+r.Reason)
 	}
 	out.Healthy = len(out.Problems) == 0
 	return out
@@ -175,7 +175,7 @@ func (c *Monitor) nodeStatus(id int32, a *Announcement, reg *fsm.CatalogNode) No
 		n.Problem = "not in the catalog yet: clients are not told of it"
 	}
 	if n.Membership == string(fsm.NodeJoining) && n.Problem == "" {
-		n.Problem = "joining: not a voter in every group yet"
+		n.Problem = "joining: not a voter in every Raft group yet"
 	}
 	n.Broker = BrokerStatus{State: "down", Kind: a.Broker.Kind, Error: a.Broker.Error, Profile: a.Broker.Profile}
 	if a.Broker.Up {
@@ -187,11 +187,11 @@ func (c *Monitor) nodeStatus(id int32, a *Announcement, reg *fsm.CatalogNode) No
 func (s *Status) addProblems(n *NodeStatus) {
 	switch {
 	case n.Membership == string(fsm.NodeAwaited):
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is awaited: start it with an empty data_dir")
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" has not joined yet: start it with an empty data_dir")
 	case n.Problem != "":
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)
 	case !n.Alive:
-		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is not heard of")
+		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is unreachable")
 	case n.Broker.State != "up":
 		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
 	}
@@ -225,10 +225,10 @@ func (s *Status) addGroupProblems(g *GroupStatus) {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" cannot open or attach "+m.stuck)
 		}
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
-			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow group "+itoa(int32(g.Group))+": its role is "+m.Role)
+			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
 		}
 		if m.Lag > FarBehind {
-			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" lags in group "+itoa(int32(g.Group)))
+			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" lags in Raft group "+itoa(int32(g.Group)))
 		}
 	}
 }
@@ -290,6 +290,6 @@ func (c *Monitor) Heard(node int32) time.Time {
 // formerTopicsProblem describes the topics of a node's broker that an earlier cluster wrote.
 // A node with a lost or wrong data_dir begins a new cluster beside them.
 func formerTopicsProblem(node int32, names []string) string {
-	return fmt.Sprintf("the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and set it right; else lockstep adopt takes the topics over",
+	return fmt.Sprintf("the broker of node %d holds %d topics that an earlier lockstep cluster wrote and this one does not know (%s): if the nodes ran with another data_dir before, stop them all and correct data_dir; otherwise adopt the topics with lockstep adopt",
 		node, len(names), names[0])
 }

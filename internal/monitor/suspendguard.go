@@ -127,7 +127,7 @@ func (c *Monitor) confirmLeaderships(ctx context.Context) error {
 
 func (c *Monitor) watchSuspensions(ctx context.Context) {
 	c.suspension.run(ctx, c.confirmLeaderships, func(slept time.Duration) {
-		c.log.Warn("this process stood still (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
+		c.log.Warn("this process was paused (stopped, or without CPU); it serves no reads until a majority confirms what it leads",
 			"for", slept.Round(time.Millisecond).String(), "limit", c.suspension.limit.String())
 	}, c.refreshView)
 }

@@ -123,7 +123,7 @@ func TestDeadLeaderIsReplacedInTheView(t *testing.T) {
 			return len(p.ISR) == 2 && len(p.Replicas) == 3 && !s.View.Nodes[dead.ID-1].Alive && s.View.Controller != dead.ID
 		})
 		r.Reports(m, "the dead node", func(s monitor.Status) bool {
-			return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "is not heard of")
+			return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "is unreachable")
 		})
 	}
 	r.Start(dead.ID)

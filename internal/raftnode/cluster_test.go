@@ -146,7 +146,7 @@ func (c *testCluster) leader(group uint32) *Node {
 	case n := <-found:
 		return n
 	case <-ctx.Done():
-		c.t.Fatalf("group %d has no leader", group)
+		c.t.Fatalf("Raft group %d has no leader", group)
 		return nil
 	}
 }

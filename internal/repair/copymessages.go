@@ -86,7 +86,7 @@ func (a copyAnswer) encode() []byte {
 // decodeCopyAnswer returns an answer that aliases b.
 func decodeCopyAnswer(b []byte) (copyAnswer, error) {
 	if len(b) < copyAnswerLen || b[0] != copyVersion || copyStatus(b[1]) > copyHoles {
-		return copyAnswer{}, fmt.Errorf("%w: an answer of %d bytes", errCopyMessage, len(b))
+		return copyAnswer{}, fmt.Errorf("%w: a response of %d bytes", errCopyMessage, len(b))
 	}
 	a := copyAnswer{
 		status:  copyStatus(b[1]),
@@ -95,7 +95,7 @@ func decodeCopyAnswer(b []byte) (copyAnswer, error) {
 		batches: b[copyAnswerLen:],
 	}
 	if a.start < 0 || a.end < a.start || a.status != copyOK && a.status != copyHoles && len(a.batches) > 0 {
-		return copyAnswer{}, fmt.Errorf("%w: an answer for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
+		return copyAnswer{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
 	}
 	return a, nil
 }

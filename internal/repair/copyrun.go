@@ -93,7 +93,7 @@ func (r *copyRun) localRange(ctx context.Context, from, to int64) ([]byte, error
 		case eerr != nil:
 			return nil, fmt.Errorf("read the log end offset: %w", eerr)
 		case end < to:
-			return nil, fmt.Errorf("the broker's log ends at offset %d, what was copied up to %d is on its way: %w", end, to, errRetry)
+			return nil, fmt.Errorf("the broker's log ends at offset %d, what was copied up to %d is in flight: %w", end, to, errRetry)
 		case err != nil:
 			return nil, fmt.Errorf("read what the broker holds: %w", err)
 		}

@@ -152,5 +152,5 @@ func checkLogStart(want *fsm.Partition, start int64, o *fsm.Open) *finding {
 	if o.Config["retention.ms"] != "-1" || o.Config["retention.bytes"] != "-1" {
 		return nil
 	}
-	return newFinding(CauseDivergent, want.LogStart, "the broker's log starts at offset %d: it deleted what its topic keeps for ever", start)
+	return newFinding(CauseDivergent, want.LogStart, "the broker's log starts at offset %d: it deleted what its topic keeps forever", start)
 }

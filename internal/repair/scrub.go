@@ -210,7 +210,7 @@ func (s *Scrubber) scrubPart(ctx context.Context, sl *scrubbedLog, budget int64)
 	}
 	if _, err := s.step(ctx, sl, budget); err != nil {
 		sl.pause = time.Now().Add(time.Second)
-		s.log.Trace("cannot go on with a partition now", "topic", sl.p.Topic(), "partition", sl.p.TP().Partition, "reason", err)
+		s.log.Trace("cannot continue with a partition now", "topic", sl.p.Topic(), "partition", sl.p.TP().Partition, "reason", err)
 	}
 }
 

@@ -114,7 +114,7 @@ func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command 
 		if c.ctx.Err() != nil {
 			return errClosing
 		}
-		return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted, but this node's broker does not have it in time"}
+		return &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "the change was accepted, but this node's broker did not apply it in time"}
 	}
 	return nil
 }

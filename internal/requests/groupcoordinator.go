@@ -41,7 +41,7 @@ func (c *Requests) manageGroups(ctx context.Context) {
 		}
 		var again <-chan time.Time
 		if err := c.coordinateIn(ctx, g, leading); err != nil && ctx.Err() == nil {
-			c.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "tried again in a moment")
+			c.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "retrying shortly")
 			again = time.After(retryEvery)
 		}
 		var ended <-chan struct{}

@@ -63,7 +63,7 @@ func (c *Requests) awaitLeaders(ctx context.Context, id uint64, spec proxy.Topic
 		return c.awaitTopic(ctx, id, led)
 	}
 	if err := c.removeUnwritten(id, spec.Name); err != nil {
-		why.Message += "; the topic was created all the same and stays, for " + err.Error()
+		why.Message += "; the topic was created anyway and stays, for " + err.Error()
 		return why
 	}
 	c.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)

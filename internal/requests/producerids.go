@@ -32,7 +32,7 @@ func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
 	case c.producerIDs.lock <- struct{}{}:
 		defer func() { <-c.producerIDs.lock }()
 	case <-ctx.Done(): // another caller still waits for a block
-		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was given out in time"}
+		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was allocated in time"}
 	}
 	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime {
 		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})

@@ -92,13 +92,13 @@ func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8) (
 		return -1, proxy.Errorf(kerr.InvalidRequest, "unknown coordinator type")
 	}
 	if _, ok := nodes[id]; !ok || !v.CatalogReady { // else the view may be out of date
-		return -1, proxy.Errorf(kerr.CoordinatorNotAvailable, "no live node coordinates this group yet")
+		return -1, proxy.Errorf(kerr.CoordinatorNotAvailable, "no live node coordinates this consumer group yet")
 	}
 	return id, nil
 }
 
 // errHidden is the error while the broker does not say whether the client may know a coordinator.
-var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker does not say whether this is allowed; try another node")
+var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker is unavailable to authorize this request; try another node")
 
 func hiddenCoordinator(may rights.Verdict) *proxy.KafkaError {
 	if may.Unknown() != nil {

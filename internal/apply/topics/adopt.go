@@ -43,9 +43,9 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	case foreigntopics.IsHolder(want.Adopted, here):
 		return true, k.bindHeld(ctx, id, want, info, ends)
 	case discard:
-		k.log.Warn("deleting the broker's own topic of that name: the operator gave it up for another broker's", "topic", want.Name, "topic-id", id)
+		k.log.Warn("deleting the broker's own topic of that name: the operator discarded it in favor of another broker's", "topic", want.Name, "topic-id", id)
 		if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
-			return true, fmt.Errorf("delete the topic that was given up: %w", err)
+			return true, fmt.Errorf("delete the topic that was discarded: %w", err)
 		}
 		return true, k.create(ctx, id, want)
 	case foreigntopics.HasRecords(ends):
@@ -61,7 +61,7 @@ func (k *Keeper) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info b
 	}
 	for n, end := range ends[:len(want.Adopted.Partitions)] {
 		if was := want.AdoptedEnd(int32(n)); end != was {
-			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker past lockstep while it was adopted; delete the topic through lockstep, which leaves this copy alone, and adopt it again",
+			return repair.CauseForeign.Errorf("the broker's topic %q, partition %d, ends at offset %d, but was adopted with %d: something wrote to the broker directly while it was adopted; delete the topic through lockstep, which leaves this copy alone, and adopt it again",
 				want.Name, n, end, was)
 		}
 	}

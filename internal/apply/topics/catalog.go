@@ -37,7 +37,7 @@ func (k *Keeper) CreateCatalogTopics(c *fsm.Catalog) {
 	}
 	k.wg.Go(func() {
 		for _, o := range todo {
-			k.retry(func() error { return k.createCatalogTopic(o) }, "cannot make a topic on the broker yet", "topic", o.Name)
+			k.retry(func() error { return k.createCatalogTopic(o) }, "cannot create a topic on the broker yet", "topic", o.Name)
 		}
 	})
 }

@@ -60,6 +60,6 @@ func (k *Keeper) revoke(ctx context.Context, id uint64) error {
 	case <-u.idle:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("wait for appends under way: %w", context.Cause(ctx))
+		return fmt.Errorf("wait for appends in flight: %w", context.Cause(ctx))
 	}
 }

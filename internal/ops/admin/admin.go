@@ -168,7 +168,7 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 	}
 	for _, g := range st.Groups {
 		if g.Leader == 0 {
-			cs[2].err = fmt.Errorf("group %d has no leader", g.Group)
+			cs[2].err = fmt.Errorf("Raft group %d has no leader", g.Group)
 		}
 	}
 	cs.write(w)

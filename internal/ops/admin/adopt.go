@@ -100,7 +100,7 @@ func adoptOrder(q url.Values) (adopt.AdoptOrder, error) {
 func nodeID(v string) (int32, error) {
 	id, err := strconv.ParseInt(v, 10, 32)
 	if err != nil || id < 1 {
-		return 0, fmt.Errorf("%q is no node id", v)
+		return 0, fmt.Errorf("%q is not a node id", v)
 	}
 	return int32(id), nil
 }

@@ -98,7 +98,7 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 	defer cancel()
 	resp, err := c.do(ctx, http.MethodPost, addr, "/rebuild", q)
 	if err != nil {
-		return fmt.Errorf("order a rebuild from %s: %w", addr, err)
+		return fmt.Errorf("request a rebuild from %s: %w", addr, err)
 	}
 	return resp.Body.Close()
 }
@@ -139,7 +139,7 @@ func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]by
 	defer resp.Body.Close()
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	if err == nil && len(raw) > maxAnswer {
-		err = fmt.Errorf("the answer is above %d bytes", maxAnswer)
+		err = fmt.Errorf("the response is above %d bytes", maxAnswer)
 	}
 	return raw, err
 }

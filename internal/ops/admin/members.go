@@ -47,7 +47,7 @@ func handleOrder(do func(context.Context, url.Values) (warnings []string, err er
 func number(q url.Values, name string, bits int) (int64, error) {
 	n, err := strconv.ParseInt(q.Get(name), 10, bits)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%w: ?%s=%q is no number", errBadOrder, name, q.Get(name))
+		return 0, fmt.Errorf("%w: ?%s=%q is not a number", errBadOrder, name, q.Get(name))
 	}
 	return n, nil
 }
@@ -57,7 +57,7 @@ func (s *Server) orderMember(ctx context.Context, q url.Values) ([]string, error
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Info("order about a member", "order", q.Get("order"), "node", id)
+	s.cfg.Logger.Info("membership command", "order", q.Get("order"), "node", id)
 	switch q.Get("order") {
 	case OrderAdd:
 		return nil, s.cluster.AddNode(ctx, int32(id), q.Get("address"))
@@ -124,12 +124,12 @@ func (c *Client) orderWithWarnings(ctx context.Context, addr, path string, q url
 	defer cancel()
 	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
 	if err != nil {
-		return nil, fmt.Errorf("order from %s: %w", addr, err)
+		return nil, fmt.Errorf("send the command to %s: %w", addr, err)
 	}
 	defer resp.Body.Close()
 	var taken orderTaken
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&taken); err != nil {
-		return nil, fmt.Errorf("%s took the order, and its answer cannot be read: %w", addr, err)
+		return nil, fmt.Errorf("%s accepted the command, but its response cannot be read: %w", addr, err)
 	}
 	return taken.Warnings, nil
 }

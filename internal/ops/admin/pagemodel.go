@@ -180,7 +180,7 @@ func (p *page) judge(st *monitor.Status) {
 		p.Verdict = good("Healthy")
 	case t.Spare < 0 && t.AnyMajority:
 		p.Verdict = bad("Not everything can be used")
-		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: no majority in some groups", up, len(st.Nodes), st.NodeID)
+		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: no majority in some Raft groups", up, len(st.Nodes), st.NodeID)
 	case t.Spare < 0:
 		p.Verdict = bad("No majority")
 		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: nothing can be written", up, len(st.Nodes), st.NodeID)
@@ -203,7 +203,7 @@ func (p *page) judge(st *monitor.Status) {
 	}
 	p.Tiles = []tile{
 		{tone(up == len(st.Nodes), "warn"), "Nodes up", fmt.Sprintf("%d/%d", up, len(st.Nodes)), ""},
-		{tone(led == len(st.Groups), "bad"), "Groups with a leader", fmt.Sprintf("%d/%d", led, len(st.Groups)), ""},
+		{tone(led == len(st.Groups), "bad"), "Raft groups with a leader", fmt.Sprintf("%d/%d", led, len(st.Groups)), ""},
 		{tone(st.NotReady == 0, "bad"), "Partitions not ready", count(st.NotReady), "of " + plural(st.Topics, "topic")},
 		{tone(len(p.Troubled) == 0, "warn"), "Copies in trouble", count(len(p.Troubled) + p.MoreTroubled), "copies"},
 		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
@@ -230,7 +230,7 @@ func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
 	case asked:
 		out.Heard = "this node"
 	case n.Silent < 0:
-		out.Heard = "never heard of"
+		out.Heard = "never seen"
 	case !n.Alive:
 		out.Heard = "silent for " + shortSpan(n.Silent)
 	}

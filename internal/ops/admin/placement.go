@@ -24,11 +24,11 @@ func (s *Server) orderPlacement(ctx context.Context, q url.Values) ([]string, er
 	for part := range strings.SplitSeq(q.Get("nodes"), ",") {
 		id, err := nodeID(part)
 		if err != nil {
-			return nil, fmt.Errorf("%w: ?nodes=%q is no list of nodes", errBadOrder, q.Get("nodes"))
+			return nil, fmt.Errorf("%w: ?nodes=%q is not a list of nodes", errBadOrder, q.Get("nodes"))
 		}
 		nodes = append(nodes, id)
 	}
-	s.cfg.Logger.Info("order to place a group", "group", group, "nodes", fmt.Sprint(nodes))
+	s.cfg.Logger.Info("command to place a Raft group", "group", group, "nodes", fmt.Sprint(nodes))
 	return nil, s.cluster.PlaceGroup(ctx, uint32(group), nodes, uint64(since))
 }
 

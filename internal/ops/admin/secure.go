@@ -19,16 +19,16 @@ import (
 
 var (
 	// ErrWantsTLS is returned when the port speaks TLS and the client plain HTTP.
-	ErrWantsTLS = errors.New("this admin port speaks TLS: give --admin-ca FILE with the authority that signed its certificate (or set LOCKSTEP_ADMIN_CA)")
+	ErrWantsTLS = errors.New("this admin port speaks TLS: pass --admin-ca FILE with the CA that signed its certificate (or set LOCKSTEP_ADMIN_CA)")
 
 	// ErrSpeaksPlain is returned when the port speaks plain HTTP and the client TLS.
 	ErrSpeaksPlain = errors.New("this admin port speaks plain HTTP: leave out --admin-ca, LOCKSTEP_ADMIN_CA and https://, or set admin.tls on the node")
 
 	// ErrUntrustedNode is returned when the client does not trust the node's certificate.
-	ErrUntrustedNode = errors.New("the node's certificate is not trusted: --admin-ca (or LOCKSTEP_ADMIN_CA) must name the authority that signed it, and --admin an address that it is valid for")
+	ErrUntrustedNode = errors.New("the node's certificate is not trusted: --admin-ca (or LOCKSTEP_ADMIN_CA) must name the CA that signed it, and --admin an address that it is valid for")
 
 	// ErrRefusedCertificate is returned when the node refuses the client's certificate.
-	ErrRefusedCertificate = errors.New("the node refuses the certificate: --admin-cert must be valid, and signed by an authority of the node's admin.tls.ca_file")
+	ErrRefusedCertificate = errors.New("the node refuses the certificate: --admin-cert must be valid, and signed by a CA in the node's admin.tls.ca_file")
 )
 
 // ClientTLS returns the TLS configuration for a client of admin ports. ca names the
@@ -36,13 +36,13 @@ var (
 // name the client's own certificate and may be empty.
 func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	if (cert == "") != (key == "") {
-		return nil, errors.New("certificate for the admin port: one of --admin-cert and --admin-key (LOCKSTEP_ADMIN_CERT, LOCKSTEP_ADMIN_KEY) without the other; give both")
+		return nil, errors.New("certificate for the admin port: one of --admin-cert and --admin-key (LOCKSTEP_ADMIN_CERT, LOCKSTEP_ADMIN_KEY) without the other; pass both")
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	var err error
 	if ca != "" {
 		if c.RootCAs, err = tlsfiles.ReadAuthorities(ca); err != nil {
-			return nil, fmt.Errorf("authority of the admin port: %w", err)
+			return nil, fmt.Errorf("CA of the admin port: %w", err)
 		}
 	}
 	if cert == "" {
@@ -147,9 +147,9 @@ func (c *complaints) Write(b []byte) (int, error) {
 
 func remedy(reason string) string {
 	if strings.Contains(reason, "HTTPS") || strings.Contains(reason, "first record does not look like") {
-		return "this port speaks TLS (admin.tls): ask it by https, commands with --admin-ca"
+		return "this port speaks TLS (admin.tls): use https, and pass --admin-ca to commands"
 	}
-	return "check the authority that the client trusts and, with admin.tls.ca_file, the client's certificate"
+	return "check the CA that the client trusts and, with admin.tls.ca_file, the client's certificate"
 }
 
 func (c *complaints) first(complaint string) bool {

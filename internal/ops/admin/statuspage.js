@@ -59,7 +59,7 @@
     } catch (err) {
       why = err.message.startsWith("HTTP ")
         ? name + " answers with an error (" + err.message + ")."
-        : name + " does not answer: its process may be down, or the network to it. Ask another node.";
+        : name + " does not respond: its process or the network may be down. Try another node.";
     } finally {
       clearTimeout(limit);
       busy = false;

@@ -19,7 +19,7 @@ var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // troubledStatus has one of everything that the page can show.
 func troubledStatus() monitor.Status {
 	return monitor.Status{
-		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is not heard of"},
+		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
 		Nodes: []monitor.NodeStatus{
 			{ID: 1, Alive: true, State: monitor.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
@@ -69,11 +69,11 @@ func visible(body string) string {
 func TestStatusPageShowsEachState(t *testing.T) {
 	text := visible(rendered(t, troubledStatus()))
 	for _, want := range []string{
-		"prod", "as node 1 sees it", "No majority", "node 3 is not heard of", // the verdict
+		"prod", "as node 1 sees it", "No majority", "node 3 is unreachable", // the verdict
 		"● up this node", "▲ stopping", "✕ down silent for 1 min", "▲ suspect silent for 2.0 s", // nodes
 		"rack east", "kafka kafka-1:9092", "incarnation 01234567", "✕ down connection refused", // addresses, brokers
-		"3.0 GiB 5.0 MiB of 4.0 GiB held",                                                                                                    // disk
-		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "not heard of", // groups
+		"3.0 GiB 5.0 MiB of 4.0 GiB held",                                                                                                   // disk
+		"group 0 ★ node 2 8", "▲ follower, far behind commit 1\u202f234\u202f567", "lag 560 12 s behind · 7.0 MiB", "✕ none", "unreachable", // groups
 		"42.5 % · 3.0 MiB/s · about 1 min left", "orders/4", "12\u202f200", "2.0 MiB", "no peer has it", // copies
 		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
@@ -112,7 +112,7 @@ func TestStatusPageVerdicts(t *testing.T) {
 		{"one group lost", func(s *monitor.Status) {
 			s.Groups = append(s.Groups, monitor.GroupStatus{Group: 1, Placed: []int32{3}})
 			s.Nodes[2].Alive, s.Healthy = false, false
-		}, "✕ Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some groups"},
+		}, "✕ Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some Raft groups"},
 		{"two down", func(s *monitor.Status) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
 			"✕ No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
 	} {

@@ -60,7 +60,7 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 		t, ok := found[n.ID]
 		if !ok {
 			if t, err = r.reach(ctx, known.ClusterID, n); err != nil {
-				missing = append(missing, fmt.Sprintf("node %d cannot be asked: %v", n.ID, err))
+				missing = append(missing, fmt.Sprintf("node %d cannot be queried: %v", n.ID, err))
 				continue
 			}
 		}
@@ -86,7 +86,7 @@ func (r *run) reach(ctx context.Context, clusterID string, n *monitor.NodeStatus
 	case err != nil:
 		return target{}, fmt.Errorf("%w; if it runs, name its admin address with --admin", err)
 	case st.NodeID != n.ID || st.ClusterID != clusterID:
-		return target{}, fmt.Errorf("%s is answered by node %d of cluster %s; name its admin address with --admin",
+		return target{}, fmt.Errorf("%s belongs to node %d of cluster %s; name its admin address with --admin",
 			addr, st.NodeID, st.ClusterID)
 	}
 	return newTarget(addr, &st), nil

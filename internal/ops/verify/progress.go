@@ -24,5 +24,5 @@ func (r *run) progressWaiting() {
 			one = fmt.Sprintf("node %d, %s/%d: %s", node, p.Topic, p.Partition, why)
 		}
 	}
-	r.cfg.Progress(0, 0, fmt.Sprintf("waiting for %d copies that are behind; %s", late, one))
+	r.cfg.Progress(0, 0, fmt.Sprintf("waiting for %d replicas that are behind; %s", late, one))
 }

@@ -24,7 +24,7 @@ func TestProgress(t *testing.T) {
 	if !r.Identical || len(got) < 2 {
 		t.Fatalf("%+v, %q", r, got)
 	}
-	if want := "0/0 waiting for 1 copies that are behind; node 3, t/0: its broker's log ends at 4 of 10"; got[0] != want {
+	if want := "0/0 waiting for 1 replicas that are behind; node 3, t/0: its broker's log ends at 4 of 10"; got[0] != want {
 		t.Errorf("first %q, want %q", got[0], want)
 	}
 	got = slices.DeleteFunc(got, func(s string) bool { return strings.Contains(s, "waiting") })

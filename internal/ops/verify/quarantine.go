@@ -31,7 +31,7 @@ func (r *run) noteQuarantines(ctx context.Context) error {
 	}
 	for _, p := range r.sorted() {
 		for _, id := range slices.Sorted(maps.Keys(p.Quarantined)) {
-			p.run.problem("node %d quarantines its copy: %s", id, p.Quarantined[id])
+			p.run.problem("node %d quarantines its replica: %s", id, p.Quarantined[id])
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 
 var (
 	// ErrNoNode is returned when no address answers.
-	ErrNoNode = errors.New("no node answers")
+	ErrNoNode = errors.New("no node responds")
 	// ErrNoTopic is returned when no node knows the topic asked for.
 	ErrNoTopic = errors.New("no node knows the topic")
 	// ErrOtherCluster is returned when the addresses belong to several clusters.
@@ -374,7 +374,7 @@ func (r *run) conclude(missing []string) {
 	r.report.Problems = append(append([]string{}, missing...), r.report.Problems...)
 	if len(r.nodes) < 2 && len(missing) > 0 {
 		ok = false
-		r.problem("fewer than two nodes could be asked: there is nothing to compare")
+		r.problem("fewer than two nodes could be queried: there is nothing to compare")
 	}
 	for _, p := range r.report.Partitions {
 		ok = ok && p.Result == Identical

@@ -295,7 +295,7 @@ func TestQuarantinedPartitions(t *testing.T) {
 	nodes[1].st.Groups = []monitor.GroupStatus{trouble(2, apply.StateQuarantined)}
 	r := check(t, nodes, nil)
 	if p := r.Partitions[0]; r.Identical || p.Result != Quarantined || p.Quarantined[2] == "" || p.FirstDiff != nil ||
-		!strings.Contains(strings.Join(r.Problems, "\n"), "t/0: node 2 quarantines its copy: corrupt: offset 3") {
+		!strings.Contains(strings.Join(r.Problems, "\n"), "t/0: node 2 quarantines its replica: corrupt: offset 3") {
 		t.Errorf("problems %q, partition %+v", r.Problems, p)
 	}
 	nodes[1].batches[1].OK = false
@@ -315,7 +315,7 @@ func TestMissingNodes(t *testing.T) {
 	nodes := three(t)
 	nodes[2].server.Close()
 	r := check(t, nodes, nil)
-	if r.Identical || r.Partitions[0].Result != Identical || !strings.Contains(r.Problems[0], "node 3 cannot be asked") {
+	if r.Identical || r.Partitions[0].Result != Identical || !strings.Contains(r.Problems[0], "node 3 cannot be queried") {
 		t.Errorf("report %+v", r)
 	}
 	if r = check(t, nodes, func(c *Config) { c.AllowMissing = true }); !r.Identical || !slices.Equal(r.Nodes, []int32{1, 2}) {
@@ -332,7 +332,7 @@ func TestRegisteredAddresses(t *testing.T) {
 	nodes := three(t)
 	nodes[0].st.Nodes[1].Admin = nodes[0].addr()
 	r := check(t, nodes, nil)
-	if r.Identical || !strings.Contains(r.Problems[0], "is answered by node 1") {
+	if r.Identical || !strings.Contains(r.Problems[0], "belongs to node 1") {
 		t.Errorf("node 1 was taken for node 2: %q", r.Problems)
 	}
 	// Named by hand it is found all the same.
