@@ -28,7 +28,7 @@ func (r *benchReport) tables() string {
 			fmt.Fprintf(&w, "- **%s**: %s\n", name, what)
 		}
 	}
-	w.WriteString("\n| produce, MiB/s of values | a | b | c | d | b/a | b/c | b/d |\n|---|---|---|---|---|---|---|---|\n")
+	w.WriteString("\n| produce, MiB/s of values | plain (a) | Lockstep (b) | native (c) | native, flushed (d) | b/a | b/c | b/d |\n|---|---|---|---|---|---|---|---|\n")
 	ratios := map[string][]float64{}
 	for _, row := range r.Rows {
 		m := r.medians(r.Samples[row], func(s sample) float64 { return s.MiB })
@@ -45,7 +45,7 @@ func (r *benchReport) tables() string {
 	r.costs(&w)
 	r.reads(&w)
 	for name, by := range r.Latency {
-		fmt.Fprintf(&w, "\n| latency, ms: %s | a | b | c | d |\n|---|---|---|---|---|\n", name)
+		fmt.Fprintf(&w, "\n| latency, ms: %s | plain (a) | Lockstep (b) | native (c) | native, flushed (d) |\n|---|---|---|---|---|\n", name)
 		for _, what := range []struct {
 			name string
 			of   func(sample) float64
@@ -112,7 +112,7 @@ func (r *benchReport) costs(w *strings.Builder) {
 	if by == nil {
 		return
 	}
-	fmt.Fprintf(w, "\n| %s | a | b | c | d |\n|---|---|---|---|---|\n", benchMain.Name)
+	fmt.Fprintf(w, "\n| %s | plain (a) | Lockstep (b) | native (c) | native, flushed (d) |\n|---|---|---|---|---|\n", benchMain.Name)
 	for _, what := range []struct {
 		name, format string
 		of           func(sample) float64
@@ -137,7 +137,7 @@ func (r *benchReport) reads(w *strings.Builder) {
 	for name, vs := range r.Consume {
 		m[name] = medianOf(vs)
 	}
-	w.WriteString("\n| consume, one partition, 1 KiB | a | b's broker | through a blind relay | through its proxy | c | d | proxy / broker | relay / broker |\n|---|---|---|---|---|---|---|---|---|\n")
+	w.WriteString("\n| consume, one partition, 1 KiB | plain (a) | Lockstep's broker | through a blind relay | through its proxy | native (c) | native, flushed (d) | proxy / broker | relay / broker |\n|---|---|---|---|---|---|---|---|---|\n")
 	fmt.Fprintf(w, "| MiB/s of values | %s | %s | %s |\n", figures(m, "%.0f", "a", "b direct", "b relay", "b", "c", "d"),
 		figure(m["b"]/m["b direct"], "%.2f"), figure(m["b relay"]/m["b direct"], "%.2f"))
 	through, at := medianOf(r.Tail["b"]), medianOf(r.Tail["b direct"])

@@ -114,7 +114,6 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	fx.cluster.update(func(v *proxy.View) {
 		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
 	})
-	coordinateAt(f, fx.cluster)
 	cfg := testConfig(ln.Addr().String())
 	cfg.Topics.AutoCreate = true
 	cfg.Limits = Limits{PartialRequestTimeout: time.Second, UpstreamTimeout: time.Second}
