@@ -22,7 +22,7 @@ linters:
     - staticcheck
     - unused
   settings:
-    # The import table of the design: what each room never imports, its tests
+    # The import table of the design: what each package never imports, its tests
     # included. A path stands for everything that starts with it, so
     # github.com/hashicorp/raft covers raft-boltdb and raft-wal, and net covers
     # net/http; in lax mode a longer allowed path wins over a denied one.
@@ -33,7 +33,7 @@ linters:
           files: ["${base-path}/kafkawire/**"]
           allow: [lockstep/kafkawire]
           deny:
-            - {pkg: lockstep/, desc: "kafkawire is a leaf: it knows bytes, not the rooms that use them"}
+            - {pkg: lockstep/, desc: "kafkawire is a leaf: it knows bytes, not the packages that use them"}
             - {pkg: github.com/hashicorp/raft, desc: "kafkawire knows no replication"}
             - {pkg: github.com/IBM/sarama, desc: "kafkawire decodes by itself and with kmsg"}
             - {pkg: net, desc: "kafkawire works on readers and byte slices, not on connections"}
@@ -44,13 +44,22 @@ linters:
             - {pkg: github.com/hashicorp/raft, desc: "proxy proposes through an interface of its own"}
             - {pkg: go.etcd.io/bbolt, desc: "proxy stores nothing"}
             - {pkg: lockstep/transport, desc: "proxy speaks to clients and its broker, never to peers"}
-            - {pkg: lockstep/configs, desc: "proxy is handed its settings by cmd/lockstep"}
+            - {pkg: lockstep/configs, desc: "proxy is handed its settings by internal/node"}
         # Its tests may speak to it with sarama, as one more real client.
         proxy-code:
           list-mode: lax
           files: ["${base-path}/proxy/**", "!$test"]
           deny:
             - {pkg: github.com/IBM/sarama, desc: "proxy passes bytes on; admin calls belong to internal/broker"}
+        # Of internal they may import leaves only.
+        below-the-core:
+          list-mode: lax
+          files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
+          allow: [lockstep/internal/watch, lockstep/internal/hostrules, lockstep/internal/quota,
+            lockstep/internal/testkit/failpoint, lockstep/internal/testkit/mutant, lockstep/internal/testkit/poison]
+          deny:
+            - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
+            - {pkg: lockstep/fsm, desc: "proxy and transport know the core by interfaces of their own"}
         proxy-contract:
           list-mode: lax
           files: ["${base-path}/proxy/*.go"]
@@ -119,12 +128,12 @@ linters:
             - {pkg: lockstep/kafkawire, desc: "transport carries bytes and does not look into them"}
             - {pkg: lockstep/fsm, desc: "transport carries bytes and does not look into them"}
             - {pkg: lockstep/proxy, desc: "transport serves peers, not clients"}
-        node:
+        raftnode:
           list-mode: lax
           files: ["${base-path}/internal/raftnode/**"]
           deny:
-            - {pkg: lockstep/proxy, desc: "node runs Raft groups and knows no clients"}
-            - {pkg: github.com/IBM/sarama, desc: "node runs Raft groups and knows no broker"}
+            - {pkg: lockstep/proxy, desc: "raftnode runs Raft groups and knows no clients"}
+            - {pkg: github.com/IBM/sarama, desc: "raftnode runs Raft groups and knows no broker"}
         broker:
           list-mode: lax
           files: ["${base-path}/internal/broker/**"]
@@ -152,34 +161,34 @@ linters:
             - {pkg: github.com/IBM/sarama, desc: "repair reads the broker through interfaces of its own"}
             - {pkg: lockstep/proxy, desc: "repair serves the applier, not clients"}
             - {pkg: lockstep/internal/apply, desc: "repair sees the applier's lanes through interfaces of its own"}
-        survey:
+        foreigntopics:
           list-mode: lax
           files: ["${base-path}/internal/foreigntopics/**"]
           allow: [lockstep/internal/foreigntopics, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
-            - {pkg: lockstep/, desc: "survey reads the broker, and asks the applier through an interface of its own"}
+            - {pkg: lockstep/, desc: "foreigntopics reads the broker, and asks the applier through an interface of its own"}
         partlog:
           list-mode: lax
           files: ["${base-path}/fsm/partlog/**"]
           allow: [lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "partlog is a leaf: it describes a log and knows nobody who writes or reads it"}
-        access:
+        aclsync:
           list-mode: lax
           files: ["${base-path}/internal/aclsync/**"]
           deny:
-            - {pkg: github.com/hashicorp/raft, desc: "access reads the catalog through an interface of its own"}
-            - {pkg: github.com/IBM/sarama, desc: "access reaches the broker through an interface of its own"}
-            - {pkg: lockstep/proxy, desc: "access follows the catalog and knows no clients"}
+            - {pkg: github.com/hashicorp/raft, desc: "aclsync reads the catalog through an interface of its own"}
+            - {pkg: github.com/IBM/sarama, desc: "aclsync reaches the broker through an interface of its own"}
+            - {pkg: lockstep/proxy, desc: "aclsync follows the catalog and knows no clients"}
         # The four parts of a node in its cluster. Their tests connect all of them.
-        view:
+        monitor:
           list-mode: lax
           files: ["${base-path}/internal/monitor/**", "!$test"]
           deny:
-            - {pkg: lockstep/internal/requests, desc: "view knows the other nodes, and none of its users"}
-            - {pkg: lockstep/internal/controller, desc: "view reports changes through an interface of its own"}
-            - {pkg: lockstep/internal/adopt, desc: "view knows the other nodes, and none of its users"}
-            - {pkg: github.com/IBM/sarama, desc: "view is handed reports on the broker"}
+            - {pkg: lockstep/internal/requests, desc: "monitor knows the other nodes, and none of its users"}
+            - {pkg: lockstep/internal/controller, desc: "monitor reports changes through an interface of its own"}
+            - {pkg: lockstep/internal/adopt, desc: "monitor knows the other nodes, and none of its users"}
+            - {pkg: github.com/IBM/sarama, desc: "monitor is handed reports on the broker"}
         controller:
           list-mode: lax
           files: ["${base-path}/internal/controller/**", "!$test"]
@@ -194,14 +203,14 @@ linters:
             - {pkg: lockstep/internal/requests, desc: "adopt proposes through an interface of its own"}
             - {pkg: lockstep/internal/controller, desc: "the controller opens adopted topics by itself"}
             - {pkg: github.com/IBM/sarama, desc: "adopt reaches the broker through interfaces of its own"}
-        cluster:
+        requests:
           list-mode: lax
           files: ["${base-path}/internal/requests/**", "!$test"]
           allow: [lockstep/internal/requests]
           deny:
             - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
-            - {pkg: lockstep/internal/adopt, desc: "cluster asks about topics through an interface of its own"}
-            - {pkg: github.com/IBM/sarama, desc: "cluster reaches the broker through internal/broker"}
+            - {pkg: lockstep/internal/adopt, desc: "requests asks about topics through an interface of its own"}
+            - {pkg: github.com/IBM/sarama, desc: "requests reaches the broker through internal/broker"}
         coordinator:
           list-mode: lax
           files: ["${base-path}/internal/coordinator/**"]
@@ -215,7 +224,7 @@ linters:
           files: ["${base-path}/configs/**"]
           allow: [lockstep/configs]
           deny:
-            - {pkg: lockstep/, desc: "configs is a leaf: each room is handed its own settings by cmd/lockstep"}
+            - {pkg: lockstep/, desc: "configs is a leaf: each package is handed its own settings by internal/node"}
         progress:
           list-mode: lax
           files: ["${base-path}/internal/progress/**"]
@@ -227,7 +236,7 @@ linters:
           files: ["${base-path}/internal/watch/**"]
           allow: [lockstep/internal/watch]
           deny:
-            - {pkg: lockstep/, desc: "watch is a leaf that every room may use"}
+            - {pkg: lockstep/, desc: "watch is a leaf that every package may use"}
         verify:
           list-mode: lax
           files: ["${base-path}/internal/ops/verify/**"]
@@ -242,20 +251,20 @@ linters:
           allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/monitor, lockstep/internal/topicdefaults, lockstep/internal/testkit/testaddr,
             lockstep/internal/aclsync, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
           deny:
-            - {pkg: lockstep/, desc: "doctor shares types with other rooms; cmd/lockstep gives it what to look at"}
+            - {pkg: lockstep/, desc: "doctor shares types with other packages; cmd/lockstep gives it what to look at"}
         drill:
           list-mode: lax
           files: ["${base-path}/internal/demo/drill/**"]
           allow: [lockstep/internal/demo/drill]
           deny:
-            - {pkg: lockstep/, desc: "drill is a client like any other: it takes no room's word"}
+            - {pkg: lockstep/, desc: "drill is a client like any other: it takes no package's word"}
         admin:
           list-mode: lax
           files: ["${base-path}/internal/ops/admin/**"]
           deny:
             - {pkg: lockstep/proxy, desc: "admin reports on the node through interfaces of its own"}
             - {pkg: github.com/IBM/sarama, desc: "admin reports on the node through interfaces of its own"}
-        # Its tests may speak to it with the room that will.
+        # Its tests may speak to it with the package that will.
         embedded:
           list-mode: lax
           files: ["${base-path}/internal/demo/embedded/**", "!$test"]
@@ -289,6 +298,7 @@ linters:
           files: ["!${base-path}/internal/testkit/testaddr/**", "!${base-path}/internal/testkit/clustertest/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
+            - {pkg: lockstep/internal/testkit/samples, desc: "samples are for tests"}
             - {pkg: lockstep/internal/testkit/testaddr, desc: "testaddr is for tests"}
             - {pkg: lockstep/internal/testkit/clustertest, desc: "clustertest is for tests"}
     errcheck:

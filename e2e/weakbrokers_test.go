@@ -60,7 +60,7 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	if _, err := c.node(1).cli(ctx, "rebuild", chosen.topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
-	c.restartForKeptOffsets(c.node(1), "on node 1: rebuild: topic is being made anew")
+	c.restartForKeptOffsets(c.node(1), "on node 1: rebuild: recreating the topic")
 	c.waitComplete(ctx, c.node(1), chosen.topic, ends)
 	c.waitHealthy()
 	c.verify()

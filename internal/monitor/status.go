@@ -146,7 +146,7 @@ func (c *Monitor) Status() Status {
 	out.LeaderChanges = c.node.LeaderChanges()
 	out.Rebuilds = c.changes.Rebuilds()
 	for _, r := range out.Rebuilds {
-		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.cfg.Self)+": rebuild: "+r.Stage+" "+r.Reason)
+		out.Problems = append(out.Problems, "topic "+r.Topic+" is incomplete on node "+itoa(c.cfg.Self)+": rebuild: "+r.Words()+" "+r.Reason)
 	}
 	out.Healthy = len(out.Problems) == 0
 	return out

@@ -27,16 +27,21 @@ type fakeCluster struct {
 	nextPID int64
 	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
 	verify  func(partitionKey) (int64, error)
-	create  func(proxy.TopicSpec) error                                  // before a topic is created
-	here    func(*proxy.Topic)                                           // called for what is waited for
+	create  func(proxy.TopicSpec) error // before a topic is created
+	here    func(*proxy.Topic)          // called for what is waited for
+	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
+	gone    int32                       // a node whose process has ended
+	reads   fakeReads
+	fakeAccess
+	next *proxy.View // replaces the view, unannounced, once it has been looked at
+}
+
+// fakeReads decides who may serve reads.
+type fakeReads struct {
 	deposed map[uint64]bool                                              // topics whose leadership no majority confirms
 	asked   []proxy.TopicPartition                                       // of Confirmed
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
 	follows map[proxy.TopicPartition]bool                                // what is left out, not
-	catalog *fakeCatalog                                                 // coordinates consumer groups; nil: not yet
-	gone    int32                                                        // a node whose process has ended
-	fakeAccess
-	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
 
 func newFakeCluster(upstream string) *fakeCluster {
@@ -213,10 +218,10 @@ func (c *fakeCluster) AlterTopicConfig(_ context.Context, name string, change fu
 func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicPartition) []bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.asked = append(c.asked, partitions...)
+	c.reads.asked = append(c.reads.asked, partitions...)
 	out := make([]bool, len(partitions))
 	for i, p := range partitions {
-		out[i] = !c.deposed[p.Topic]
+		out[i] = !c.reads.deposed[p.Topic]
 	}
 	return out
 }
@@ -224,16 +229,16 @@ func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicParti
 func (c *fakeCluster) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.nearest == nil {
+	if c.reads.nearest == nil {
 		return make([]int32, len(partitions))
 	}
-	return c.nearest(rack, partitions)
+	return c.reads.nearest(rack, partitions)
 }
 
 func (c *fakeCluster) Follows(p proxy.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.follows[p]
+	return c.reads.follows[p]
 }
 
 func (c *fakeCluster) TopicHere(_ context.Context, topic *proxy.Topic) {

@@ -28,7 +28,7 @@ func newRacks(t *testing.T, configure func(*Config)) *fixture {
 	f.cluster.update(func(v *proxy.View) { v.Nodes[1].Alive = true })
 	orders := f.cluster.View().Topics["orders"].ID
 	f.cluster.behave(func() {
-		f.cluster.nearest = func(rack string, partitions []proxy.TopicPartition) []int32 {
+		f.cluster.reads.nearest = func(rack string, partitions []proxy.TopicPartition) []int32 {
 			out := make([]int32, len(partitions))
 			for i, p := range partitions {
 				if rack == "r2" && p.Topic == orders {
@@ -145,7 +145,7 @@ func (f *fixture) followed() proxy.TopicPartition {
 	f.t.Helper()
 	f.cluster.setLeader("orders", 0, 2)
 	p := proxy.TopicPartition{Topic: f.cluster.View().Topics["orders"].ID, Partition: 0}
-	f.cluster.behave(func() { f.cluster.follows = map[proxy.TopicPartition]bool{p: true} })
+	f.cluster.behave(func() { f.cluster.reads.follows = map[proxy.TopicPartition]bool{p: true} })
 	return p
 }
 
@@ -172,7 +172,7 @@ func TestFollowerServes(t *testing.T) {
 		{name: "reads are linearizable", rack: "r1", version: 12, offset: 2, code: notLeader,
 			configure: func(c *Config) { c.LinearizableReads = true }},
 		{name: "its copy is not sound", rack: "r1", version: 12, offset: 2, code: notLeader,
-			prepare: func(f *fixture, _ proxy.TopicPartition) { f.cluster.behave(func() { f.cluster.follows = nil }) }},
+			prepare: func(f *fixture, _ proxy.TopicPartition) { f.cluster.behave(func() { f.cluster.reads.follows = nil }) }},
 		{name: "it knows of no leader", rack: "r1", version: 12, offset: 2, code: notLeader,
 			prepare: func(f *fixture, _ proxy.TopicPartition) { f.cluster.setLeader("orders", 0, -1) }},
 	} {
@@ -254,16 +254,16 @@ func TestPollAtAFollower(t *testing.T) {
 	req.Topics[0].Partitions[0].FetchOffset = 4
 	f.cluster.setLeader("orders", 0, 2)
 	answer = poll()
-	f.cluster.behave(func() { delete(f.cluster.follows, p) }) // no view tells
+	f.cluster.behave(func() { delete(f.cluster.reads.follows, p) }) // no view tells
 	f.appendBehind("orders", batchOf("not what was committed"))
 	if got := answer(); got.ErrorCode != kerr.NotLeaderForPartition.Code || len(got.RecordBatches) != 0 {
 		t.Errorf("from a copy that is not sound: code %d, %d bytes", got.ErrorCode, len(got.RecordBatches))
 	}
 
 	req.Topics[0].Partitions[0].FetchOffset = 5
-	f.cluster.behave(func() { f.cluster.follows[p] = true })
+	f.cluster.behave(func() { f.cluster.reads.follows[p] = true })
 	answer = poll()
-	f.cluster.behave(func() { delete(f.cluster.follows, p) })
+	f.cluster.behave(func() { delete(f.cluster.reads.follows, p) })
 	f.cluster.update(func(*proxy.View) {})
 	if got := answer(); got.ErrorCode != kerr.NotLeaderForPartition.Code {
 		t.Errorf("when the copy was found wrong: code %d", got.ErrorCode)

@@ -22,12 +22,12 @@ func TestLinearizableReads(t *testing.T) {
 		ids[name] = topic.ID
 	}
 	f.cluster.mu.Lock()
-	f.cluster.deposed = map[uint64]bool{ids["lost"]: true}
+	f.cluster.reads.deposed = map[uint64]bool{ids["lost"]: true}
 	f.cluster.mu.Unlock()
 	asked := func() (out []proxy.TopicPartition) {
 		f.cluster.mu.Lock()
 		defer f.cluster.mu.Unlock()
-		out, f.cluster.asked = f.cluster.asked, nil
+		out, f.cluster.reads.asked = f.cluster.reads.asked, nil
 		return out
 	}
 	lost := kerr.NotLeaderForPartition.Code

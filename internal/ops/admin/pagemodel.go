@@ -328,9 +328,9 @@ func (p *page) addTrouble(st *monitor.Status, now time.Time) {
 	}
 	for i := range st.Nodes {
 		for _, r := range st.Nodes[i].Rebuilds {
-			state := warn("rebuild: " + r.Stage)
+			state := warn("rebuild: " + r.Words())
 			if r.Stage == monitor.StageFrozen {
-				state = bad("rebuild: " + r.Stage)
+				state = bad("rebuild: " + r.Words())
 			}
 			all = append(all, pageTrouble{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})
 		}
