@@ -281,7 +281,7 @@ linters:
         # groupsides_test.go also asks the coordinator without a node around it.
         e2e:
           list-mode: lax
-          files: ["${base-path}/e2e/**", "!${base-path}/e2e/groupsides_test.go"]
+          files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go"]
           allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
@@ -295,7 +295,7 @@ linters:
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/demo/embedded and tests run the fake broker"}
         testaddr:
           list-mode: lax
-          files: ["!${base-path}/internal/testkit/testaddr/**", "!${base-path}/internal/testkit/clustertest/**", "!$test"]
+          files: ["!${base-path}/internal/testkit/testaddr/**", "!${base-path}/internal/testkit/clustertest/**", "!${base-path}/e2e/harness/**", "!$test"]
           deny:
             - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
             - {pkg: lockstep/internal/testkit/samples, desc: "samples are for tests"}
@@ -343,10 +343,10 @@ linters:
       - path: ^cmd/
         linters: [forbidigo]
         text: fmt\.Print
-      - path: ^(proxy/rights|internal|cmd|kafkawire)/|_test\.go$
+      - path: ^(proxy/rights|internal|cmd|kafkawire)/|_test\.go$|^e2e/harness/
         linters: [forbidigo]
         text: only proxy/rights
       # A test ends before an error of Close could matter to it.
-      - path: _test\.go$
+      - path: _test\.go$|^e2e/harness/
         linters: [errcheck]
         text: \.Close

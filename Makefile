@@ -25,6 +25,7 @@ ifeq ($(shell $(GO) env CGO_ENABLED),1)
 endif
 
 TEST_TIMEOUT ?= 10m
+# For each folder of e2e.
 E2E_TIMEOUT  ?= 55m
 FUZZ_TIME    ?= 10s
 FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
@@ -104,45 +105,45 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
-	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
+	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
 
 nightly: ## everything that .ci/run leaves out: some hours
 	.ci/nightly
 
 e2e: ## against real Kafka brokers
-	$(GO) test -tags e2e -count=1 -v -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
+	$(GO) test -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
 
 coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=10 ONLY=franz NATIVE=1
 	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 3h -run '^TestCoordinatorLoss$$' ./e2e
+	  $(GO) test -tags e2e -count=1 -v -timeout 3h -run '^TestCoordinatorLoss$$' ./e2e/compat
 
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
 	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
 	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e
+	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e/chaos
 
 lab: ## three real brokers with nodes, to try things: make lab RUN='kcat -b $NODE -L'
 	LAB_BROKER="$$BROKER_EXTRA" LAB_NODE="$$NODE_EXTRA" LAB_RUN="$$RUN" \
 	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestLab$$' ./e2e
 
 failpoints: ## kill -9 at every step between receive and acknowledge
-	$(GO) test -tags e2e -count=1 -v -timeout 25m -run '^TestKillAtEveryFailpoint$$' ./e2e
+	$(GO) test -tags e2e -count=1 -v -timeout 25m -run '^TestKillAtEveryFailpoint$$' ./e2e/chaos
 
 mutants: ## would the checker notice? mistakes built in on purpose, RUNS times each
-	E2E_MUTANT_RUNS='$(RUNS)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestMutants$$' ./e2e
+	E2E_MUTANT_RUNS='$(RUNS)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestMutants$$' ./e2e/chaos
 
 bench: ## beside plain and clustered Kafka: make bench ROUNDS=5 ROWS=regexp ONLY=abcd MATRIX=1
 	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(or $(ONLY),$(if $(OLD),bo))' BENCH_OLD='$(OLD)' BENCH_MATRIX='$(MATRIX)' \
 	  BENCH_OUT='$(CURDIR)/data/bench' BENCH_TABLE='$(if $(ROUNDS)$(ROWS)$(ONLY)$(MATRIX)$(OLD),,$(CURDIR)/docs/performance.md)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$(if $(OLD),,(Ceiling|Floor)?)$$' ./e2e
+	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$(if $(OLD),,(Ceiling|Floor)?)$$' ./e2e/bench
 
 compat: ## every client and feature; a full run writes docs/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/compat.md' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e
+	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
 
 strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing
 	STRANGERS_QUICK='$(QUICK)' STRANGERS_ONLY='$(ONLY)' STRANGERS_ON='$(ON)' STRANGERS_WRITE='$(WRITE)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 5h -run '^TestStrangers$$' ./e2e
+	  $(GO) test -tags e2e -count=1 -v -timeout 5h -run '^TestStrangers$$' ./e2e/compat
 
 lint: $(GOLANGCI) ## gofmt, then the linters and the import table of .golangci.yml
 	@unformatted=$$(gofmt -l .); \

@@ -13,7 +13,7 @@ log=$(mktemp)
 failures() {
   awk '/^=== RUN +[^\/]+$/ { said = ""; failed = 0 }
     /^(--- PASS|ok |PASS)/ { failed = 0 }
-    /^ +[A-Za-z_]+_test\.go:[0-9]+: / && !/rundir_test\.go/ { if (failed) print; else said = said $0 "\n" }
+    /^ +[A-Za-z0-9_]+\.go:[0-9]+: / && !/rundir\.go/ { if (failed) print; else said = said $0 "\n" }
     /^ *--- FAIL/ { said = said $0 "\n" }
     /^--- FAIL/ { printf "%s", said; said = ""; failed = 1 }
     /^(FAIL|panic:|fatal error:|WARNING: DATA RACE)/ || /verdict: / { print }' "$1"

@@ -11,23 +11,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestAdminReplicated changes a topic's settings and deletes records through
 // one node while another one's broker is down, and asks every broker directly
 // in the end: the one that missed it all has it too.
 func TestAdminReplicated(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, partitions = "administered", 3
-	via, down := c.node(1), c.node(3)
-	c.createTopic(via, topic, partitions)
+	via, down := c.Node(1), c.Node(3)
+	c.CreateTopic(via, topic, partitions)
 	produceTo := func(n int) map[int32]int64 {
 		t.Helper()
 		for p := range int32(partitions) {
 			for i := range n {
-				if _, err := produceOne(ctx, c.bootstrap(), topic, p, fmt.Sprintf("%d-%d", p, i)); err != nil {
+				if _, err := produceOne(ctx, c.Bootstrap(), topic, p, fmt.Sprintf("%d-%d", p, i)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -43,23 +45,23 @@ func TestAdminReplicated(t *testing.T) {
 		return ends
 	}
 	ends := produceTo(10)
-	c.waitBrokersHold(c.nodes, topic, ends)
+	c.WaitBrokersHold(c.Nodes, topic, ends)
 
 	alterTopic(t, ctx, via, topic, 0, map[string]string{"retention.ms": "700000000", "max.message.bytes": "300000"})
-	c.brokersSay(topic, map[string]string{"retention.ms": "700000000"}, c.nodes...)
+	brokersSay(c, topic, map[string]string{"retention.ms": "700000000"}, c.Nodes...)
 
-	down.broker.kill9(t)
-	c.waitLedBut(topic, partitions, down)
+	down.Broker.Kill9(t)
+	waitLedBut(c, topic, partitions, down)
 	alterTopic(t, ctx, via, topic, 0, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"})
 	// Kafka's own words for what is wrong.
 	alterTopic(t, ctx, via, topic, kerr.InvalidConfig.Code, map[string]string{"retention.ms": "soon"})
 	alterTopic(t, ctx, via, topic, kerr.InvalidConfig.Code, map[string]string{"retention.msec": "1"})
 	alterTopic(t, ctx, via, "nowhere", kerr.UnknownTopicOrPartition.Code, map[string]string{"retention.ms": "1"})
-	c.brokersSay(topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.others(down.id)...)
+	brokersSay(c, topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.Others(down.ID)...)
 
 	// Clients are told of the limits that the proxy enforces, not of the
 	// broker's permissive copy, and are held to them.
-	told, err := topicConfig(ctx, via.kafkaAddr(), topic)
+	told, err := topicConfig(ctx, via.KafkaAddr(), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +70,7 @@ func TestAdminReplicated(t *testing.T) {
 			t.Errorf("described %s=%s, want %s", name, told[name], want)
 		}
 	}
-	if _, err := produceOne(ctx, c.bootstrap(), topic, 0, string(make([]byte, 400_000))); err == nil {
+	if _, err := produceOne(ctx, c.Bootstrap(), topic, 0, string(make([]byte, 400_000))); err == nil {
 		t.Error("a batch above max.message.bytes was taken")
 	}
 
@@ -86,44 +88,44 @@ func TestAdminReplicated(t *testing.T) {
 	ends = produceTo(2)
 
 	begin := time.Now()
-	down.broker.restart(t)
-	c.waitHealthy()
-	c.waitBrokersHold(c.nodes, topic, ends)
-	c.brokersSay(topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.nodes...)
+	down.Broker.Restart(t)
+	c.WaitHealthy()
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	brokersSay(c, topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.Nodes...)
 	for p, want := range map[int32]int64{0: 4, 1: 10, 2: 10} {
-		waitFor(t, "every broker's log start", 60*time.Second, func(ctx context.Context) error {
-			for _, n := range c.nodes {
-				got, err := startOffset(ctx, n.broker.addr(), topic, p)
+		harness.WaitFor(t, "every broker's log start", 60*time.Second, func(ctx context.Context) error {
+			for _, n := range c.Nodes {
+				got, err := startOffset(ctx, n.Broker.Addr(), topic, p)
 				if err != nil {
 					return err
 				}
 				if got != want {
-					return fmt.Errorf("broker of node %d: %d/%d starts at %d, want %d", n.id, p, want, got, want)
+					return fmt.Errorf("broker of node %d: %d/%d starts at %d, want %d", n.ID, p, want, got, want)
 				}
 			}
 			return nil
 		})
 	}
 	t.Logf("the broker that was down had everything %s after it was started", time.Since(begin).Round(100*time.Millisecond))
-	if same := c.sameConfigs(ctx, topic); same != nil {
+	if same := sameConfigs(c, ctx, topic); same != nil {
 		t.Error(same)
 	}
-	c.verify()
-	c.trusted(ctx)
+	c.Verify()
+	c.Trusted(ctx)
 }
 
 // brokersSay waits until brokers, asked directly, have settings of a topic.
-func (c *cluster) brokersSay(topic string, want map[string]string, nodes ...*node) {
-	c.t.Helper()
-	waitFor(c.t, "the settings on each broker", 60*time.Second, func(ctx context.Context) error {
+func brokersSay(c *harness.Cluster, topic string, want map[string]string, nodes ...*harness.Node) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "the settings on each broker", 60*time.Second, func(ctx context.Context) error {
 		for _, n := range nodes {
-			got, err := topicConfig(ctx, n.broker.addr(), topic)
+			got, err := topicConfig(ctx, n.Broker.Addr(), topic)
 			if err != nil {
 				return err
 			}
 			for name, value := range want {
 				if got[name] != value {
-					return fmt.Errorf("broker of node %d: %s=%s, want %s", n.id, name, got[name], value)
+					return fmt.Errorf("broker of node %d: %s=%s, want %s", n.ID, name, got[name], value)
 				}
 			}
 		}
@@ -133,23 +135,23 @@ func (c *cluster) brokersSay(topic string, want map[string]string, nodes ...*nod
 
 // sameConfigs says where the brokers' settings of a topic, or what the nodes
 // tell of them, differ.
-func (c *cluster) sameConfigs(ctx context.Context, topic string) error {
-	for _, addr := range []func(*node) string{(*node).kafkaAddr, func(n *node) string { return n.broker.addr() }} {
-		first, err := topicConfig(ctx, addr(c.nodes[0]), topic)
+func sameConfigs(c *harness.Cluster, ctx context.Context, topic string) error {
+	for _, addr := range []func(*harness.Node) string{(*harness.Node).KafkaAddr, func(n *harness.Node) string { return n.Broker.Addr() }} {
+		first, err := topicConfig(ctx, addr(c.Nodes[0]), topic)
 		if err != nil {
 			return err
 		}
 		if len(first) < 20 {
 			return fmt.Errorf("only %d settings", len(first))
 		}
-		for _, n := range c.nodes[1:] {
+		for _, n := range c.Nodes[1:] {
 			other, err := topicConfig(ctx, addr(n), topic)
 			if err != nil {
 				return err
 			}
 			for name, value := range first {
 				if other[name] != value {
-					return fmt.Errorf("%s is %q at node 1 and %q at node %d", name, value, other[name], n.id)
+					return fmt.Errorf("%s is %q at node 1 and %q at node %d", name, value, other[name], n.ID)
 				}
 			}
 		}
@@ -158,16 +160,16 @@ func (c *cluster) sameConfigs(ctx context.Context, topic string) error {
 }
 
 // waitLedBut returns when every partition is led by a node other than one.
-func (c *cluster) waitLedBut(topic string, partitions int32, but *node) {
-	c.t.Helper()
-	waitFor(c.t, "leaders elsewhere", 60*time.Second, func(ctx context.Context) error {
-		for _, n := range c.others(but.id) {
-			leaders, err := partitionLeaders(ctx, n, topic, partitions)
+func waitLedBut(c *harness.Cluster, topic string, partitions int32, but *harness.Node) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "leaders elsewhere", 60*time.Second, func(ctx context.Context) error {
+		for _, n := range c.Others(but.ID) {
+			leaders, err := harness.PartitionLeaders(ctx, n, topic, partitions)
 			if err != nil {
 				return err
 			}
-			if led := ledBy(leaders, but.id); len(led) > 0 {
-				return fmt.Errorf("node %d still leads %v", but.id, led)
+			if led := harness.LedBy(leaders, but.ID); len(led) > 0 {
+				return fmt.Errorf("node %d still leads %v", but.ID, led)
 			}
 		}
 		return nil
@@ -175,9 +177,9 @@ func (c *cluster) waitLedBut(topic string, partitions int32, but *node) {
 }
 
 // alterTopic sets settings through one node and wants a code for it.
-func alterTopic(t *testing.T, ctx context.Context, via *node, topic string, want int16, config map[string]string) {
+func alterTopic(t *testing.T, ctx context.Context, via *harness.Node, topic string, want int16, config map[string]string) {
 	t.Helper()
-	alterTopicAt(t, ctx, via.kafkaAddr(), topic, want, config)
+	alterTopicAt(t, ctx, via.KafkaAddr(), topic, want, config)
 }
 
 // alterTopicAt is alterTopic at an address, which may be a broker's own.
@@ -193,7 +195,7 @@ func alterTopicAt(t *testing.T, ctx context.Context, addr, topic string, want in
 		res.Configs = append(res.Configs, cfg)
 	}
 	req.Resources = append(req.Resources, res)
-	resp, err := rawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +217,7 @@ func topicConfig(ctx context.Context, addr, topic string) (map[string]string, er
 	res := kmsg.NewDescribeConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	req.Resources = append(req.Resources, res)
-	resp, err := rawCall[*kmsg.DescribeConfigsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.DescribeConfigsResponse](ctx, addr, req)
 	if err != nil {
 		return nil, err
 	}
@@ -233,7 +235,7 @@ func topicConfig(ctx context.Context, addr, topic string) (map[string]string, er
 
 // deleteThrough deletes through the partition's leader, wherever that is by
 // then, and returns the low watermark.
-func deleteThrough(t *testing.T, ctx context.Context, c *cluster, topic string, partition int32, offset int64, want int16) int64 {
+func deleteThrough(t *testing.T, ctx context.Context, c *harness.Cluster, topic string, partition int32, offset int64, want int16) int64 {
 	t.Helper()
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.SetVersion(2)
@@ -245,12 +247,12 @@ func deleteThrough(t *testing.T, ctx context.Context, c *cluster, topic string, 
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	var low int64
-	waitFor(t, "records to be deleted", 60*time.Second, func(ctx context.Context) error {
+	harness.WaitFor(t, "records to be deleted", 60*time.Second, func(ctx context.Context) error {
 		leader, err := leaderNode(ctx, c, topic, partition)
 		if err != nil {
 			return err
 		}
-		resp, err := rawCall[*kmsg.DeleteRecordsResponse](ctx, leader.kafkaAddr(), req)
+		resp, err := harness.RawCall[*kmsg.DeleteRecordsResponse](ctx, leader.KafkaAddr(), req)
 		if err != nil {
 			return err
 		}
@@ -266,7 +268,7 @@ func deleteThrough(t *testing.T, ctx context.Context, c *cluster, topic string, 
 
 // produceOne produces one record and returns its offset.
 func produceOne(ctx context.Context, bootstrap []string, topic string, partition int32, value string) (int64, error) {
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1<<20),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1<<20),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
 		return 0, err
@@ -280,29 +282,29 @@ func produceOne(ctx context.Context, bootstrap []string, topic string, partition
 }
 
 // leaderNode is the node that leads a partition.
-func leaderNode(ctx context.Context, c *cluster, topic string, partition int32) (*node, error) {
-	md, err := metadata(ctx, c.nodes[0].kafkaAddr(), topic)
+func leaderNode(ctx context.Context, c *harness.Cluster, topic string, partition int32) (*harness.Node, error) {
+	md, err := harness.Metadata(ctx, c.Nodes[0].KafkaAddr(), topic)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range md.Topics[0].Partitions {
 		if p.Partition == partition && p.Leader > 0 {
-			return c.node(int(p.Leader)), nil
+			return c.Node(int(p.Leader)), nil
 		}
 	}
 	return nil, fmt.Errorf("%s/%d has no leader", topic, partition)
 }
 
 // ledEnd is a partition's end as its leader tells it.
-func ledEnd(ctx context.Context, c *cluster, topic string, partition int32) (int64, error) {
+func ledEnd(ctx context.Context, c *harness.Cluster, topic string, partition int32) (int64, error) {
 	leader, err := leaderNode(ctx, c, topic, partition)
 	if err != nil {
 		return 0, err
 	}
-	return endOffset(ctx, leader.kafkaAddr(), topic, partition)
+	return harness.EndOffset(ctx, leader.KafkaAddr(), topic, partition)
 }
 
 // startOffset is a partition's log start as the node or broker at addr has it.
 func startOffset(ctx context.Context, addr, topic string, partition int32) (int64, error) {
-	return listOffset(ctx, addr, topic, partition, -2)
+	return harness.ListOffset(ctx, addr, topic, partition, -2)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestAdoptionCompacted adopts a compacted topic: most offsets of it hold no
@@ -20,16 +22,16 @@ func TestAdoptionCompacted(t *testing.T) {
 	defer cancel()
 	const partitions = 2
 	kept := newKeyed("kept")
-	var before dump
-	c := newClusterWith(t, clusterOpts{seed: func(c *cluster) {
-		addr := c.node(1).broker.addr()
+	var before harness.Dump
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Seed: func(c *harness.Cluster) {
+		addr := c.Node(1).Broker.Addr()
 		if err := createCompactedAt(ctx, addr, kept.topic, partitions); err != nil {
 			t.Fatal(err)
 		}
 		kept.produce(t, []string{addr}, partitions, 1200)
-		waitFor(t, "the broker to compact", 2*time.Minute, func(ctx context.Context) error {
+		harness.WaitFor(t, "the broker to compact", 2*time.Minute, func(ctx context.Context) error {
 			kept.produce(t, []string{addr}, partitions, 2) // what is in the newest segment stays
-			d, err := readBroker(ctx, addr, kept.topic, partitions)
+			d, err := harness.ReadBroker(ctx, addr, kept.topic, partitions)
 			if err != nil {
 				return err
 			}
@@ -42,24 +44,24 @@ func TestAdoptionCompacted(t *testing.T) {
 			return nil
 		})
 	}})
-	if outcomes, err := adopt(ctx, t, c.node(2), kept.topic); err != nil {
+	if outcomes, err := adopt(ctx, t, c.Node(2), kept.topic); err != nil {
 		t.Fatalf("adopt: %+v, %v", outcomes, err)
 	}
-	for _, n := range c.nodes {
-		c.waitComplete(ctx, n, kept.topic, kept.ends)
+	for _, n := range c.Nodes {
+		waitComplete(c, ctx, n, kept.topic, kept.ends)
 	}
-	c.waitHealthy()
-	c.verify()
-	t.Logf("%d of %d offsets held records when the topic was adopted", before.records(), kept.ends[0]+kept.ends[1])
-	kept.consume(ctx, t, c.bootstrap(), nil)
-	kept.produce(t, c.bootstrap(), partitions, 100)
-	c.killNode(1)
-	c.waitLed(kept.topic, partitions)
-	kept.consume(ctx, t, []string{c.node(2).kafkaAddr(), c.node(3).kafkaAddr()}, nil)
-	c.restartNode(1)
-	c.waitHealthy()
-	c.verify()
-	c.trusted(ctx)
+	c.WaitHealthy()
+	c.Verify()
+	t.Logf("%d of %d offsets held records when the topic was adopted", before.Records(), kept.ends[0]+kept.ends[1])
+	kept.consume(ctx, t, c.Bootstrap(), nil)
+	kept.produce(t, c.Bootstrap(), partitions, 100)
+	c.KillNode(1)
+	c.WaitLed(kept.topic, partitions)
+	kept.consume(ctx, t, []string{c.Node(2).KafkaAddr(), c.Node(3).KafkaAddr()}, nil)
+	c.RestartNode(1)
+	c.WaitHealthy()
+	c.Verify()
+	c.Trusted(ctx)
 }
 
 // createCompactedAt creates a topic on one broker, which compacts it as soon as
@@ -76,9 +78,9 @@ func createCompactedAt(ctx context.Context, addr, topic string, partitions int32
 		tp.Configs = append(tp.Configs, cfg)
 	}
 	req.Topics = append(req.Topics, tp)
-	resp, err := rawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
 	if err == nil && (len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0) {
-		err = fmt.Errorf("create topic %s at %s: %s", topic, addr, topicError(resp.Topics))
+		err = fmt.Errorf("create topic %s at %s: %s", topic, addr, harness.TopicError(resp.Topics))
 	}
 	return err
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
 )
 
 // oldReaders is a consumer group that reads a topic in one place, and goes on in
@@ -56,7 +58,7 @@ func (o *oldReaders) start(ctx context.Context, t *testing.T, bootstrap []string
 
 func (o *oldReaders) member(t *testing.T, bootstrap []string) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.ConsumerGroup(oldGroup), kgo.ConsumeTopics(o.a.topic), kgo.DisableAutoCommit(),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.ConsumerGroup(oldGroup), kgo.ConsumeTopics(o.a.topic), kgo.DisableAutoCommit(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(500*time.Millisecond))...)
 	if err != nil {
 		t.Fatal(err)

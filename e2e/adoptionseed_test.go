@@ -17,6 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // quickRetention has a broker look every moment for what it may delete.
@@ -26,43 +28,43 @@ var quickRetention = []string{"log.retention.check.interval.ms=300", "log.initia
 // which one has lost its beginning by retention, and another by DeleteRecords;
 // one that two have with the same records; and one with other records on a
 // second broker.
-func makeAdoptees(ctx context.Context, t *testing.T, c *cluster) (all []*adoptee, aside *adoptee) {
+func makeAdoptees(ctx context.Context, t *testing.T, c *harness.Cluster) (all []*adoptee, aside *adoptee) {
 	t.Helper()
-	each := int64(envInt(t, "ADOPT_BYTES", 24<<20)) / 11 // the topic that two brokers share is small
-	make1 := func(topic string, on *node, partitions int32) *adoptee {
-		if err := createTopic(ctx, on.broker.addr(), topic, partitions, 1); err != nil {
+	each := int64(harness.EnvInt(t, "ADOPT_BYTES", 24<<20)) / 11 // the topic that two brokers share is small
+	make1 := func(topic string, on *harness.Node, partitions int32) *adoptee {
+		if err := harness.CreateTopic(ctx, on.Broker.Addr(), topic, partitions, 1); err != nil {
 			t.Fatal(err)
 		}
 		return &adoptee{topic: topic, on: on, partitions: partitions}
 	}
-	expired, begun := &adoptee{topic: "expired", on: c.node(1), partitions: 3}, make1("begun", c.node(2), 3)
+	expired, begun := &adoptee{topic: "expired", on: c.Node(1), partitions: 3}, make1("begun", c.Node(2), 3)
 	fillExpired(ctx, t, expired, each)
-	fillTopic(t, []string{begun.on.broker.addr()}, begun.topic, begun.partitions, each)
+	fillTopic(t, []string{begun.on.Broker.Addr()}, begun.topic, begun.partitions, each)
 	begun.note(ctx, t)
 	for p, start := range map[int32]int64{0: begun.ends[0]/2 + 1, 1: begun.ends[1] - 1, 2: begun.ends[2]} {
-		if err := deleteRecords(ctx, begun.on.broker.addr(), begun.topic, p, start); err != nil {
+		if err := deleteRecords(ctx, begun.on.Broker.Addr(), begun.topic, p, start); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// A single broker cannot meet this setting. Its producers did not notice, because they used acks=1.
-	alterTopicAt(t, ctx, begun.on.broker.addr(), begun.topic, 0, map[string]string{"min.insync.replicas": "2"})
+	alterTopicAt(t, ctx, begun.on.Broker.Addr(), begun.topic, 0, map[string]string{"min.insync.replicas": "2"})
 	all = append(all, expired, begun)
 	for i := 2; i < 10; i++ {
-		a := make1(fmt.Sprintf("old-%02d", i), c.nodes[i%3], int32(1+i%4))
+		a := make1(fmt.Sprintf("old-%02d", i), c.Nodes[i%3], int32(1+i%4))
 		if i == 9 { // its records have their broker's times
-			alterTopicAt(t, ctx, a.on.broker.addr(), a.topic, 0, map[string]string{"message.timestamp.type": "LogAppendTime"})
+			alterTopicAt(t, ctx, a.on.Broker.Addr(), a.topic, 0, map[string]string{"message.timestamp.type": "LogAppendTime"})
 		}
-		fillTopic(t, []string{a.on.broker.addr()}, a.topic, a.partitions, each)
+		fillTopic(t, []string{a.on.Broker.Addr()}, a.topic, a.partitions, each)
 		all = append(all, a)
 	}
-	same := make1("same", c.node(2), 2)
-	make1("same", c.node(3), 2)
-	fillSame(ctx, t, c.node(2), same)
-	fillSame(ctx, t, c.node(3), same)
-	conflict := make1("conflict", c.node(2), 2)
-	aside = make1("conflict", c.node(1), 2)
-	fillTopic(t, []string{conflict.on.broker.addr()}, "conflict", 2, each)
-	fillTopic(t, []string{aside.on.broker.addr()}, "conflict", 2, each/2)
+	same := make1("same", c.Node(2), 2)
+	make1("same", c.Node(3), 2)
+	fillSame(ctx, t, c.Node(2), same)
+	fillSame(ctx, t, c.Node(3), same)
+	conflict := make1("conflict", c.Node(2), 2)
+	aside = make1("conflict", c.Node(1), 2)
+	fillTopic(t, []string{conflict.on.Broker.Addr()}, "conflict", 2, each)
+	fillTopic(t, []string{aside.on.Broker.Addr()}, "conflict", 2, each/2)
 	all = append(all, same, conflict)
 	for _, a := range append(all, aside) {
 		a.note(ctx, t)
@@ -75,7 +77,7 @@ func makeAdoptees(ctx context.Context, t *testing.T, c *cluster) (all []*adoptee
 // all of partition 2.
 func fillExpired(ctx context.Context, t *testing.T, a *adoptee, bytes int64) {
 	t.Helper()
-	addr := a.on.broker.addr()
+	addr := a.on.Broker.Addr()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(4)
 	req.TimeoutMillis = 20_000
@@ -83,15 +85,15 @@ func fillExpired(ctx context.Context, t *testing.T, a *adoptee, bytes int64) {
 	tp.Topic, tp.NumPartitions, tp.ReplicationFactor = a.topic, a.partitions, 1
 	cfg.Name, cfg.Value = "segment.bytes", &small
 	tp.Configs, req.Topics = append(tp.Configs, cfg), append(req.Topics, tp)
-	resp, err := rawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
 	if err != nil || resp.Topics[0].ErrorCode != 0 {
-		t.Fatalf("create %s: %v %s", a.topic, err, topicError(resp.Topics))
+		t.Fatalf("create %s: %v %s", a.topic, err, harness.TopicError(resp.Topics))
 	}
 	starts := fillTopicAt(t, []string{addr}, a.topic, a.partitions, bytes/2, time.Now().Add(-8*24*time.Hour))
 	fillTopicAt(t, []string{addr}, a.topic, a.partitions-1, bytes/2, time.Now())
-	waitFor(t, "retention to delete what is too old", time.Minute, func(ctx context.Context) error {
+	harness.WaitFor(t, "retention to delete what is too old", time.Minute, func(ctx context.Context) error {
 		for p, want := range starts {
-			got, err := listOffset(ctx, addr, a.topic, p, -2)
+			got, err := harness.ListOffset(ctx, addr, a.topic, p, -2)
 			if err == nil && got != want {
 				err = fmt.Errorf("%s/%d begins at %d, must at %d", a.topic, p, got, want)
 			}
@@ -104,9 +106,9 @@ func fillExpired(ctx context.Context, t *testing.T, a *adoptee, bytes int64) {
 }
 
 // fillSame writes the same batches to any broker.
-func fillSame(ctx context.Context, t *testing.T, n *node, a *adoptee) {
+func fillSame(ctx context.Context, t *testing.T, n *harness.Node, a *adoptee) {
 	t.Helper()
-	cl, err := kgo.NewClient(append(clientOpts([]string{n.broker.addr()}), kgo.DefaultProduceTopic(a.topic),
+	cl, err := kgo.NewClient(append(harness.ClientOpts([]string{n.Broker.Addr()}), kgo.DefaultProduceTopic(a.topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
 		t.Fatal(err)
@@ -135,7 +137,7 @@ type logSum struct {
 func (a *adoptee) sums(was logSums) (logSums, error) {
 	out := logSums{}
 	for p := range a.partitions {
-		files, err := filepath.Glob(filepath.Join(a.on.broker.dataDir(), fmt.Sprintf("%s-%d", a.topic, p), "*.log"))
+		files, err := filepath.Glob(filepath.Join(a.on.Broker.DataDir(), fmt.Sprintf("%s-%d", a.topic, p), "*.log"))
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +183,7 @@ func (a *adoptee) untouched(t *testing.T, grows bool) {
 		t.Fatal(err)
 	}
 	if len(a.files) == 0 {
-		t.Fatalf("%s on node %d: no log file was found before", a.topic, a.on.id)
+		t.Fatalf("%s on node %d: no log file was found before", a.topic, a.on.ID)
 	}
 	for file, before := range a.files {
 		if now[file] != before {
@@ -189,6 +191,6 @@ func (a *adoptee) untouched(t *testing.T, grows bool) {
 		}
 	}
 	if !grows && len(now) != len(a.files) {
-		t.Errorf("%s on node %d had %d log files, now %d", a.topic, a.on.id, len(a.files), len(now))
+		t.Errorf("%s on node %d had %d log files, now %d", a.topic, a.on.ID, len(a.files), len(now))
 	}
 }

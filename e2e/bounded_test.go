@@ -8,33 +8,34 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestBoundedLog produces with one broker stopped throughout: the Raft logs and
 // the proxies' memory must stay bounded, on that node, too, and when the broker
 // is back it must become complete. E2E_BOUNDED_MIB sets how much is produced.
 func TestBoundedLog(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: shortLog})
-	mib := envInt(t, "E2E_BOUNDED_MIB", 256)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: shortLog})
+	mib := harness.EnvInt(t, "E2E_BOUNDED_MIB", 256)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute+time.Duration(mib)*time.Second/4)
 	defer cancel()
 	const topic, partitions = "bounded", 12
-	c.createTopic(c.node(1), topic, partitions)
-	stopped := c.node(3)
-	stopped.broker.kill9(t)
+	c.CreateTopic(c.Node(1), topic, partitions)
+	stopped := c.Node(3)
+	stopped.Broker.Kill9(t)
 	watch := watchUse(c, 2*time.Second)
 	begin := time.Now()
-	ends := fillTopic(t, c.bootstrap(), topic, partitions, int64(mib)<<20)
+	ends := fillTopic(t, c.Bootstrap(), topic, partitions, int64(mib)<<20)
 	took := time.Since(begin)
 	disk, memory := watch.stop()
 	for _, line := range watch.lines {
 		t.Log(line)
 	}
 	t.Logf("%d MiB produced in %s with the broker of node %d down (%.1f MiB/s); worst Raft directory %d MiB, worst memory %d MiB",
-		mib, took.Round(time.Second), stopped.id, float64(mib)/took.Seconds(), disk>>20, memory>>20)
+		mib, took.Round(time.Second), stopped.ID, float64(mib)/took.Seconds(), disk>>20, memory>>20)
 	// The limit counts what cannot be cut; between two snapshots, in pages that
 	// are free and in segments taken in advance there is more.
 	if limit := int64(3*64+3*2*32) << 20; os.Getenv("E2E_LOG_LIMIT") == "" && disk > limit {
@@ -43,13 +44,13 @@ func TestBoundedLog(t *testing.T) {
 	if memory > 1<<30 {
 		t.Errorf("a proxy took %d MiB of memory", memory>>20)
 	}
-	c.waitBrokersHold(c.others(stopped.id), topic, ends)
-	c.restartBrokerOf(stopped)
-	c.waitComplete(ctx, stopped, topic, ends)
-	c.waitHealthy()
-	c.trusted(ctx)
-	c.verifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
-	if lines := c.logLines("will copy what it lacks"); len(lines) == 0 {
+	c.WaitBrokersHold(c.Others(stopped.ID), topic, ends)
+	c.RestartBrokerOf(stopped)
+	waitComplete(c, ctx, stopped, topic, ends)
+	c.WaitHealthy()
+	c.Trusted(ctx)
+	c.VerifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
+	if lines := c.LogLines("will copy what it lacks"); len(lines) == 0 {
 		t.Error("no node gave up log for a copy: more must be produced to reach the limit")
 	}
 }
@@ -62,15 +63,15 @@ type use struct {
 	ended        chan struct{}
 }
 
-func watchUse(c *cluster, every time.Duration) *use {
+func watchUse(c *harness.Cluster, every time.Duration) *use {
 	u := &use{done: make(chan struct{}), ended: make(chan struct{})}
 	type target struct {
 		dir string
 		pid int
 	}
 	var targets []target
-	for _, n := range c.nodes {
-		targets = append(targets, target{filepath.Join(n.dataDir(), "raft"), n.proc.pid})
+	for _, n := range c.Nodes {
+		targets = append(targets, target{filepath.Join(n.DataDir(), "raft"), n.Proc.PID})
 	}
 	go func() {
 		defer close(u.ended)
@@ -80,7 +81,7 @@ func watchUse(c *cluster, every time.Duration) *use {
 		for {
 			line := fmt.Sprintf("%4.0f s:", time.Since(begin).Seconds())
 			for i, n := range targets {
-				disk, memory := diskUse(n.dir), residentBytes(n.pid)
+				disk, memory := diskUse(n.dir), harness.ResidentBytes(n.pid)
 				u.disk, u.memory = max(u.disk, disk), max(u.memory, memory)
 				line += fmt.Sprintf("  node %d raft %4d MiB, memory %4d MiB", i+1, disk>>20, memory>>20)
 			}
@@ -114,16 +115,4 @@ func diskUse(dir string) (sum int64) {
 		return nil
 	})
 	return sum
-}
-
-// residentBytes is VmRSS of a process, 0 if it is gone.
-func residentBytes(pid int) int64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	for line := range strings.Lines(string(b)) {
-		var kib int64
-		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &kib); err == nil {
-			return kib << 10
-		}
-	}
-	return 0
 }

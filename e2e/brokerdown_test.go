@@ -11,65 +11,67 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestAdminOneDown makes every call of Kafka's own administration while one of
 // three brokers is down, its node alive, and while one node is killed: through
 // all nodes, and through the one whose broker is down alone.
 func TestAdminOneDown(t *testing.T) {
-	c := sharedCluster(t)
-	leaders, err := c.leaders(t.Context())
+	c := harness.SharedCluster(t)
+	leaders, err := c.Leaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim := c.node(leaders[0]) // of the catalog: the controller
+	victim := c.Node(leaders[0]) // of the catalog: the controller
 
-	victim.broker.stop(t)
-	c.waitShown(c.nodes, c.others(victim.id)...)
-	c.adminCalls(t, "broker-down", c.bootstrap())
-	c.adminCalls(t, "through-its-node", []string{victim.kafkaAddr()})
+	victim.Broker.Stop(t)
+	waitShown(c, c.Nodes, c.Others(victim.ID)...)
+	adminCalls(c, t, "broker-down", c.Bootstrap())
+	adminCalls(c, t, "through-its-node", []string{victim.KafkaAddr()})
 
-	victim.broker.restart(t)
-	c.waitShown(c.nodes, c.nodes...)
-	c.waitHealthy()
+	victim.Broker.Restart(t)
+	waitShown(c, c.Nodes, c.Nodes...)
+	c.WaitHealthy()
 
-	c.killNode(victim.id)
-	c.waitShown(c.others(victim.id), c.others(victim.id)...)
-	c.adminCalls(t, "node-killed", c.bootstrap())
+	c.KillNode(victim.ID)
+	waitShown(c, c.Others(victim.ID), c.Others(victim.ID)...)
+	adminCalls(c, t, "node-killed", c.Bootstrap())
 }
 
 // TestAdminThroughBrokerDeath: a broker is killed under one client that changes
 // settings and topics all the time. It is told no error.
 func TestAdminThroughBrokerDeath(t *testing.T) {
-	c := sharedCluster(t)
-	c.createTopic(c.node(1), "changing", 3)
-	stdout, stderr := newLines(), newLines()
-	loop, err := kafka(t).startJava(c.dir, "testdata/AdminLoop.java", stdout, stderr, strings.Join(c.bootstrap(), ","), "changing")
+	c := harness.SharedCluster(t)
+	c.CreateTopic(c.Node(1), "changing", 3)
+	stdout, stderr := harness.NewLines(), harness.NewLines()
+	loop, err := harness.Kafka(t).StartJava(c.Dir, "testdata/AdminLoop.java", stdout, stderr, strings.Join(c.Bootstrap(), ","), "changing")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := loop.kill9(); err != nil {
+		if err := loop.Kill9(); err != nil {
 			t.Error(err)
 		}
 	}()
 	goOn := func(rounds int) {
 		t.Helper()
-		from := len(stdout.snapshot())
+		from := len(stdout.Snapshot())
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
-		if err := stdout.waitFor(ctx, func(all []string) bool { return len(all) >= from+rounds }); err != nil {
-			t.Fatalf("%d rounds: %v\n%s", len(stdout.snapshot())-from, err, lastBytes(stderr.text(), 2000))
+		if err := stdout.WaitFor(ctx, func(all []string) bool { return len(all) >= from+rounds }); err != nil {
+			t.Fatalf("%d rounds: %v\n%s", len(stdout.Snapshot())-from, err, harness.LastBytes(stderr.Text(), 2000))
 		}
 	}
 	goOn(10)
-	leaders, err := c.leaders(t.Context())
+	leaders, err := c.Leaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.node(leaders[0]).broker.kill9(t)
+	c.Node(leaders[0]).Broker.Kill9(t)
 	goOn(30)
-	for i, line := range stdout.snapshot() {
+	for i, line := range stdout.Snapshot() {
 		if line != "ok" {
 			t.Errorf("round %d: %s", i, line)
 		}
@@ -78,31 +80,31 @@ func TestAdminThroughBrokerDeath(t *testing.T) {
 
 // TestAllBrokersDown: clients still see the nodes when no broker is up.
 func TestAllBrokersDown(t *testing.T) {
-	c := sharedCluster(t)
-	c.node(1).broker.stop(t)
-	c.waitShown(c.nodes, c.node(2), c.node(3))
-	c.node(2).broker.stop(t)
-	c.waitShown(c.nodes, c.node(3))
-	c.node(3).broker.stop(t)
-	c.waitShown(c.nodes, c.nodes...)
+	c := harness.SharedCluster(t)
+	c.Node(1).Broker.Stop(t)
+	waitShown(c, c.Nodes, c.Node(2), c.Node(3))
+	c.Node(2).Broker.Stop(t)
+	waitShown(c, c.Nodes, c.Node(3))
+	c.Node(3).Broker.Stop(t)
+	waitShown(c, c.Nodes, c.Nodes...)
 }
 
 // waitShown waits until each of the nodes names exactly those as brokers, and
 // one of them as controller.
-func (c *cluster) waitShown(via []*node, shown ...*node) {
-	c.t.Helper()
+func waitShown(c *harness.Cluster, via []*harness.Node, shown ...*harness.Node) {
+	c.T.Helper()
 	want := map[int32]bool{}
 	for _, n := range shown {
-		want[int32(n.id)] = true
+		want[int32(n.ID)] = true
 	}
-	waitFor(c.t, fmt.Sprintf("brokers %v in Metadata", want), 20*time.Second, func(ctx context.Context) error {
+	harness.WaitFor(c.T, fmt.Sprintf("brokers %v in Metadata", want), 20*time.Second, func(ctx context.Context) error {
 		for _, n := range via {
-			got, controller, err := brokersShown(ctx, n.kafkaAddr())
+			got, controller, err := brokersShown(ctx, n.KafkaAddr())
 			if err != nil {
 				return err
 			}
 			if fmt.Sprint(got) != fmt.Sprint(want) || !want[controller] {
-				return fmt.Errorf("node %d shows %v, controller %d", n.id, got, controller)
+				return fmt.Errorf("node %d shows %v, controller %d", n.ID, got, controller)
 			}
 		}
 		return nil
@@ -110,11 +112,11 @@ func (c *cluster) waitShown(via []*node, shown ...*node) {
 }
 
 // adminCalls runs testdata/AdminCalls.java and fails for each call that does.
-func (c *cluster) adminCalls(t *testing.T, name string, bootstrap []string) {
+func adminCalls(c *harness.Cluster, t *testing.T, name string, bootstrap []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
-	out, err := kafka(t).tool(ctx, c.dir, "testdata/AdminCalls.java", strings.Join(bootstrap, ","), name, "group-"+name)
+	out, err := harness.Kafka(t).Tool(ctx, c.Dir, "testdata/AdminCalls.java", strings.Join(bootstrap, ","), name, "group-"+name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,12 +139,12 @@ func brokersShown(ctx context.Context, addr string) (map[int32]bool, int32, erro
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(8)
 	req.Topics = []kmsg.MetadataRequestTopic{}
-	md, err := rawCall[*kmsg.MetadataResponse](ctx, addr, req)
+	md, err := harness.RawCall[*kmsg.MetadataResponse](ctx, addr, req)
 	if err != nil {
 		return nil, 0, err
 	}
 	describe := kmsg.NewPtrDescribeClusterRequest()
-	dc, err := rawCall[*kmsg.DescribeClusterResponse](ctx, addr, describe)
+	dc, err := harness.RawCall[*kmsg.DescribeClusterResponse](ctx, addr, describe)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // theirSettings are of a server.properties that is not Kafka's defaults.
@@ -32,23 +34,23 @@ var theirSettings = []string{
 func TestBrokersSettings(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
-	c := newClusterWith(t, clusterOpts{settings: func(*node) []string { return []string{"recovery.scrub_interval=2s"} },
-		prepare: func(t *testing.T, n *node) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return []string{"recovery.scrub_interval=2s"} },
+		Prepare: func(t *testing.T, n *harness.Node) {
 			compactsAtOnce(t, n)
-			n.broker.settings = append(n.broker.settings, theirSettings...)
+			n.Broker.Settings = append(n.Broker.Settings, theirSettings...)
 		}})
-	bare := makeBroker(t, filepath.Join(c.dir, "bare"), 77)
-	bare.settings = append(bare.settings, theirSettings...)
-	if err := errors.Join(bare.format(ctx), bare.start(ctx)); err != nil {
+	bare := harness.MakeBroker(t, filepath.Join(c.Dir, "bare"), 77)
+	bare.Settings = append(bare.Settings, theirSettings...)
+	if err := errors.Join(bare.Format(ctx), bare.Start(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	for _, addr := range []string{bare.addr(), c.node(2).kafkaAddr()} {
+	for _, addr := range []string{bare.Addr(), c.Node(2).KafkaAddr()} {
 		createWith(ctx, t, addr, "plain")
 		createWith(ctx, t, addr, "own", "cleanup.policy", "delete", "max.message.bytes", "300000", "segment.ms", " 1500 ")
 	}
-	c.waitLed("own", 1)
-	c.described(ctx, t, bare, "plain", "own")
-	sameJudgement(ctx, t, bare.addr(), c.node(3).kafkaAddr())
+	c.WaitLed("own", 1)
+	waitDescribed(c, ctx, t, bare, "plain", "own")
+	sameJudgement(ctx, t, bare.Addr(), c.Node(3).KafkaAddr())
 
 	for _, topic := range []string{"plain", "own"} {
 		for name, r := range map[string]*kgo.Record{
@@ -59,33 +61,33 @@ func TestBrokersSettings(t *testing.T) {
 			"good":            {Key: []byte("k"), Value: []byte("v")},
 		} {
 			r.Topic = topic
-			want, got := sendOne(ctx, []string{bare.addr()}, *r), sendOne(ctx, c.bootstrap(), *r)
+			want, got := sendOne(ctx, []string{bare.Addr()}, *r), sendOne(ctx, c.Bootstrap(), *r)
 			if kafkaCode(got) != kafkaCode(want) {
 				t.Errorf("a record %s for %s: %v, from a plain broker %v", name, topic, got, want)
 			}
 		}
 	}
 	k := newKeyed("plain")
-	k.produce(t, c.bootstrap(), 1, 600)
+	k.produce(t, c.Bootstrap(), 1, 600)
 	k.awaitHoles(ctx, t, c)
-	waitFor(t, "retention on every broker", time.Minute, func(ctx context.Context) error {
-		for _, n := range c.nodes {
-			if start, err := listOffset(ctx, n.broker.addr(), "own", 0, -2); err != nil || start == 0 {
-				return fmt.Errorf("broker %d begins at %d: %w", n.id, start, err)
+	harness.WaitFor(t, "retention on every broker", time.Minute, func(ctx context.Context) error {
+		for _, n := range c.Nodes {
+			if start, err := harness.ListOffset(ctx, n.Broker.Addr(), "own", 0, -2); err != nil || start == 0 {
+				return fmt.Errorf("broker %d begins at %d: %w", n.ID, start, err)
 			}
 		}
 		return nil
 	})
-	c.verify()
+	c.Verify()
 
-	for _, addr := range []string{bare.addr(), c.node(1).kafkaAddr()} {
+	for _, addr := range []string{bare.Addr(), c.Node(1).KafkaAddr()} {
 		alterBrokers(ctx, t, addr, map[string]string{"log.retention.ms": "900000", "message.max.bytes": "150000"})
 	}
-	c.described(ctx, t, bare, "plain", "own")
-	if err := sendOne(ctx, c.bootstrap(), kgo.Record{Topic: "plain", Key: []byte("k"), Value: make([]byte, 180_000)}); !errors.Is(err, kerr.MessageTooLarge) {
+	waitDescribed(c, ctx, t, bare, "plain", "own")
+	if err := sendOne(ctx, c.Bootstrap(), kgo.Record{Topic: "plain", Key: []byte("k"), Value: make([]byte, 180_000)}); !errors.Is(err, kerr.MessageTooLarge) {
 		t.Errorf("above the new message.max.bytes: %v", err)
 	}
-	c.notQuarantined()
+	notQuarantined(c)
 }
 
 // TestBrokersThatDiffer: where the brokers' files contradict each other, nothing is
@@ -99,48 +101,48 @@ func TestBrokersThatDiffer(t *testing.T) {
 		2: {"log.retention.ms=1000", "log.message.timestamp.before.max.ms=1000"},
 		3: {"message.max.bytes=3000000"},
 	}
-	c := newClusterWith(t, clusterOpts{settings: func(*node) []string { return []string{"recovery.scrub_interval=2s"} },
-		prepare: func(t *testing.T, n *node) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return []string{"recovery.scrub_interval=2s"} },
+		Prepare: func(t *testing.T, n *harness.Node) {
 			compactsAtOnce(t, n)
-			n.broker.settings = append(append(n.broker.settings, "log.roll.ms=1000"), files[n.id]...)
+			n.Broker.Settings = append(append(n.Broker.Settings, "log.roll.ms=1000"), files[n.ID]...)
 		}})
 	const partitions = 6 // led by all nodes
-	c.createTopic(c.node(1), "plain", partitions)
-	if err := sendKeyless(ctx, c.bootstrap(), "plain", partitions, 30); err != nil {
+	c.CreateTopic(c.Node(1), "plain", partitions)
+	if err := sendKeyless(ctx, c.Bootstrap(), "plain", partitions, 30); err != nil {
 		t.Error(err)
 	}
 	for p := range int32(partitions) {
-		if err := sendOne(ctx, c.bootstrap(), kgo.Record{Topic: "plain", Partition: p, Value: bytes.Repeat([]byte("x"), 2_000_000), Timestamp: time.Now().Add(-time.Hour)}); err != nil {
+		if err := sendOne(ctx, c.Bootstrap(), kgo.Record{Topic: "plain", Partition: p, Value: bytes.Repeat([]byte("x"), 2_000_000), Timestamp: time.Now().Add(-time.Hour)}); err != nil {
 			t.Errorf("partition %d: %v", p, err)
 		}
 	}
 	k := newKeyed("plain")
 	for range 4 {
-		k.produce(t, c.bootstrap(), partitions, 100)
+		k.produce(t, c.Bootstrap(), partitions, 100)
 		<-time.After(1200 * time.Millisecond) // the brokers cut a segment a second after its first record
 	}
-	c.waitBrokersHold(c.nodes, "plain", k.ends)
-	for id, d := range c.readBrokers(c.nodes, "plain", partitions) {
+	c.WaitBrokersHold(c.Nodes, "plain", k.ends)
+	for id, d := range c.ReadBrokers(c.Nodes, "plain", partitions) {
 		for p, end := range k.ends {
 			if int64(len(d[p])) != end {
 				t.Errorf("broker %d has %d records of %d in partition %d", id, len(d[p]), end, p)
 			}
 		}
 	}
-	first := describeTopic(ctx, t, c.node(1).kafkaAddr(), "plain")
-	for _, n := range c.nodes {
-		for name, said := range describeTopic(ctx, t, n.kafkaAddr(), "plain") {
+	first := describeTopic(ctx, t, c.Node(1).KafkaAddr(), "plain")
+	for _, n := range c.Nodes {
+		for name, said := range describeTopic(ctx, t, n.KafkaAddr(), "plain") {
 			if value, _, _ := strings.Cut(said, " "); !strings.HasPrefix(first[name], value+" ") {
-				t.Errorf("%s is %s on node %d and %s on node 1", name, said, n.id, first[name])
+				t.Errorf("%s is %s on node %d and %s on node 1", name, said, n.ID, first[name])
 			}
 		}
 	}
-	found := c.node(2).findings(ctx, t, 0)
+	found := c.Node(2).Findings(ctx, t, 0)
 	for _, name := range []string{"log.cleanup.policy", "message.max.bytes", "log.retention.ms", "log.message.timestamp.before.max.ms"} {
-		says(t, found, "warning", name+" differs: ")
+		harness.Says(t, found, "warning", name+" differs: ")
 	}
-	c.verify()
-	c.notQuarantined()
+	c.Verify()
+	notQuarantined(c)
 }
 
 // kafkaCode is the error code that a client was told, 0 if none.
@@ -152,23 +154,23 @@ func kafkaCode(err error) int16 {
 	return 0
 }
 
-func (c *cluster) notQuarantined() {
-	c.t.Helper()
+func notQuarantined(c *harness.Cluster) {
+	c.T.Helper()
 	for _, line := range []string{"partition quarantined", "refuses a committed batch"} {
-		if lines := c.logLines(line); len(lines) > 0 {
-			c.t.Errorf("%d times, first: %s", len(lines), lines[0])
+		if lines := c.LogLines(line); len(lines) > 0 {
+			c.T.Errorf("%d times, first: %s", len(lines), lines[0])
 		}
 	}
 }
 
-// described waits until every node describes topics as the plain broker does.
-func (c *cluster) described(ctx context.Context, t *testing.T, bare *broker, topics ...string) {
+// waitDescribed waits until every node describes topics as the plain broker does.
+func waitDescribed(c *harness.Cluster, ctx context.Context, t *testing.T, bare *harness.Broker, topics ...string) {
 	t.Helper()
 	for _, topic := range topics {
-		want := describeTopic(ctx, t, bare.addr(), topic)
-		for _, n := range c.nodes {
-			waitFor(t, fmt.Sprintf("node %d to describe %s as a plain broker", n.id, topic), 30*time.Second, func(ctx context.Context) error {
-				got := describeTopic(ctx, t, n.kafkaAddr(), topic)
+		want := describeTopic(ctx, t, bare.Addr(), topic)
+		for _, n := range c.Nodes {
+			harness.WaitFor(t, fmt.Sprintf("node %d to describe %s as a plain broker", n.ID, topic), 30*time.Second, func(ctx context.Context) error {
+				got := describeTopic(ctx, t, n.KafkaAddr(), topic)
 				for _, name := range slices.Sorted(maps.Keys(want)) {
 					if got[name] != want[name] {
 						return fmt.Errorf("%s is %s, a plain broker says %s", name, got[name], want[name])
@@ -189,7 +191,7 @@ func describeTopic(ctx context.Context, t *testing.T, addr, topic string) map[st
 	res := kmsg.NewDescribeConfigsRequestResource()
 	res.ResourceType, res.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	req.Resources = append(req.Resources, res)
-	resp, err := rawCall[*kmsg.DescribeConfigsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.DescribeConfigsResponse](ctx, addr, req)
 	if err != nil || len(resp.Resources) != 1 || resp.Resources[0].ErrorCode != 0 {
 		t.Fatalf("describe %s at %s: %+v, %v", topic, addr, resp, err)
 	}
@@ -209,8 +211,8 @@ func createWith(ctx context.Context, t *testing.T, addr, topic string, settings 
 	t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(5)
-	req.TimeoutMillis, req.Topics = 20_000, append(req.Topics, newTopic(topic, 1, settings...))
-	resp, err := rawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
+	req.TimeoutMillis, req.Topics = 20_000, append(req.Topics, harness.NewTopic(topic, 1, settings...))
+	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, addr, req)
 	if err != nil || resp.Topics[0].ErrorCode != 0 {
 		t.Fatalf("create %s at %s: %+v, %v", topic, addr, resp, err)
 	}
@@ -218,7 +220,7 @@ func createWith(ctx context.Context, t *testing.T, addr, topic string, settings 
 
 // sendOne sends one record and returns what the cluster has against it.
 func sendOne(ctx context.Context, bootstrap []string, r kgo.Record) error {
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(4<<20))...)
 	if err != nil {
 		return err
@@ -249,7 +251,7 @@ func alterResource(ctx context.Context, t *testing.T, addr string, kind kmsg.Con
 		res.Configs = append(res.Configs, cfg)
 	}
 	req.Resources = append(req.Resources, res)
-	resp, err := rawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
 	if err != nil || len(resp.Resources) != 1 {
 		t.Fatalf("alter %s at %s: %+v, %v", name, addr, resp, err)
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // clusterTool is one of Kafka's command line tools, and what it prints when all is
@@ -55,7 +57,7 @@ func (c clusterTool) run(t *testing.T, ctx context.Context, dir, addr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	out, err := kafka(t).tool(ctx, dir, c.class, append([]string{"--bootstrap-server", addr}, c.args...)...)
+	out, err := harness.Kafka(t).Tool(ctx, dir, c.class, append([]string{"--bootstrap-server", addr}, c.args...)...)
 	name := c.class[strings.LastIndexByte(c.class, '.')+1:] + " " + strings.Join(c.args, " ")
 	t.Logf("%s\n%s", name, out)
 	if err != nil {
@@ -75,27 +77,27 @@ func TestClusterToolsOfKafka(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	t.Run("kafka", func(t *testing.T) {
-		dir := runDir(t)
-		b := makeBroker(t, filepath.Join(dir, "plain"), 1)
-		startBrokers(t, b)
-		if err := createTopic(ctx, b.addr(), "tools", 1, 1); err != nil {
+		dir := harness.RunDir(t)
+		b := harness.MakeBroker(t, filepath.Join(dir, "plain"), 1)
+		harness.StartBrokers(t, b)
+		if err := harness.CreateTopic(ctx, b.Addr(), "tools", 1, 1); err != nil {
 			t.Fatal(err)
 		}
 		for _, tool := range clusterTools(t, dir, "1") {
-			tool.run(t, ctx, dir, b.addr())
+			tool.run(t, ctx, dir, b.Addr())
 		}
 	})
 	t.Run("lockstep", func(t *testing.T) {
-		c := newCluster(t) // its first topic has the replicas 1,2,3 in this order
-		c.createTopic(c.node(1), "tools", 1)
-		all := strings.Join(c.bootstrap(), ",")
-		for _, tool := range clusterTools(t, c.dir, "1,2,3") {
-			tool.run(t, ctx, c.dir, all)
+		c := harness.NewCluster(t) // its first topic has the replicas 1,2,3 in this order
+		c.CreateTopic(c.Node(1), "tools", 1)
+		all := strings.Join(c.Bootstrap(), ",")
+		for _, tool := range clusterTools(t, c.Dir, "1,2,3") {
+			tool.run(t, ctx, c.Dir, all)
 		}
-		c.killNode(3)
-		c.waitShown(c.others(3), c.others(3)...)
-		clusterTool{topicTool, []string{"--describe", "--topic", "tools"}, []string{"PartitionCount: 1", "Replicas: 1,2,3", "Isr: 1,2"}}.run(t, ctx, c.dir, all)
-		clusterTool{topicTool, []string{"--describe", "--under-replicated-partitions"}, []string{"Partition: 0"}}.run(t, ctx, c.dir, all)
-		clusterTool{quorumTool, []string{"describe", "--status"}, []string{"LeaderId:", "MaxFollowerLag:"}}.run(t, ctx, c.dir, all)
+		c.KillNode(3)
+		waitShown(c, c.Others(3), c.Others(3)...)
+		clusterTool{topicTool, []string{"--describe", "--topic", "tools"}, []string{"PartitionCount: 1", "Replicas: 1,2,3", "Isr: 1,2"}}.run(t, ctx, c.Dir, all)
+		clusterTool{topicTool, []string{"--describe", "--under-replicated-partitions"}, []string{"Partition: 0"}}.run(t, ctx, c.Dir, all)
+		clusterTool{quorumTool, []string{"describe", "--status"}, []string{"LeaderId:", "MaxFollowerLag:"}}.run(t, ctx, c.Dir, all)
 	})
 }

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
 )
 
 // compactsAtOnce makes a broker's cleaner quick.
-func compactsAtOnce(_ *testing.T, n *node) {
-	n.broker.settings = append(n.broker.settings, "log.cleaner.backoff.ms=500", "log.retention.check.interval.ms=1000")
+func compactsAtOnce(_ *testing.T, n *harness.Node) {
+	n.Broker.Settings = append(n.Broker.Settings, "log.cleaner.backoff.ms=500", "log.retention.check.interval.ms=1000")
 }
 
 // TestCompactionSwitched makes a topic that exists a compacted one, and back,
@@ -22,73 +24,73 @@ func compactsAtOnce(_ *testing.T, n *node) {
 // a key are in the log from before. In between a broker is killed, and another one
 // loses its disk and gets everything again, from the Raft log and from a peer.
 func TestCompactionSwitched(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{prepare: compactsAtOnce,
-		settings: func(n *node) []string { return append(shortLog(n), "recovery.scrub_interval=2s") }})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Prepare: compactsAtOnce,
+		Settings: func(n *harness.Node) []string { return append(shortLog(n), "recovery.scrub_interval=2s") }})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const partitions, topic = 3, "switched"
-	c.createTopic(c.node(1), topic, partitions)
-	alterTopic(t, ctx, c.node(1), topic, 0, map[string]string{"segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01", "max.compaction.lag.ms": "1000"})
+	c.CreateTopic(c.Node(1), topic, partitions)
+	alterTopic(t, ctx, c.Node(1), topic, 0, map[string]string{"segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01", "max.compaction.lag.ms": "1000"})
 	k := newKeyed(topic)
-	k.produce(t, c.bootstrap(), partitions, 300)
+	k.produce(t, c.Bootstrap(), partitions, 300)
 	keyless(ctx, t, c, topic, partitions, 300)
 
-	k.underLoad(t, c.bootstrap(), partitions, func() {
-		alterTopic(t, ctx, c.node(2), topic, 0, map[string]string{"cleanup.policy": "compact"})
-		if err := sendKeyless(ctx, c.bootstrap(), topic, partitions, 1); err == nil {
+	k.underLoad(t, c.Bootstrap(), partitions, func() {
+		alterTopic(t, ctx, c.Node(2), topic, 0, map[string]string{"cleanup.policy": "compact"})
+		if err := sendKeyless(ctx, c.Bootstrap(), topic, partitions, 1); err == nil {
 			t.Error("a compacted topic takes records without a key")
 		}
-		c.node(3).broker.kill9(t)
-		c.restartBrokerOf(c.node(3))
+		c.Node(3).Broker.Kill9(t)
+		c.RestartBrokerOf(c.Node(3))
 	})
 	k.awaitHoles(ctx, t, c)
-	c.waitHealthy()
-	c.verify()
+	c.WaitHealthy()
+	c.Verify()
 
-	k.underLoad(t, c.bootstrap(), partitions, func() { c.wipeBroker(ctx, c.node(2)) })
-	c.waitComplete(ctx, c.node(2), topic, k.ends)
-	c.waitHealthy()
-	c.verify()
+	k.underLoad(t, c.Bootstrap(), partitions, func() { wipeBroker(c, ctx, c.Node(2)) })
+	waitComplete(c, ctx, c.Node(2), topic, k.ends)
+	c.WaitHealthy()
+	c.Verify()
 
-	k.underLoad(t, c.bootstrap(), partitions, func() {
-		alterTopic(t, ctx, c.node(3), topic, 0, map[string]string{"cleanup.policy": "delete"})
-		c.killNode(1)
-		c.restartNode(1)
+	k.underLoad(t, c.Bootstrap(), partitions, func() {
+		alterTopic(t, ctx, c.Node(3), topic, 0, map[string]string{"cleanup.policy": "delete"})
+		c.KillNode(1)
+		c.RestartNode(1)
 	})
 	keyless(ctx, t, c, topic, partitions, 30)
 	// Whose copy is made now has no holes of its own making.
-	k.underLoad(t, c.bootstrap(), partitions, func() { c.wipeBroker(ctx, c.node(1)) })
-	c.waitComplete(ctx, c.node(1), topic, k.ends)
-	c.waitHealthy()
-	alterTopic(t, ctx, c.node(1), topic, 0, map[string]string{"cleanup.policy": "compact"})
-	k.produce(t, c.bootstrap(), partitions, 300)
-	c.waitBrokersHold(c.nodes, topic, k.ends)
-	c.verify()
-	k.newest(ctx, t, c.bootstrap())
-	if lines := c.logLines("partition quarantined"); len(lines) > 0 {
+	k.underLoad(t, c.Bootstrap(), partitions, func() { wipeBroker(c, ctx, c.Node(1)) })
+	waitComplete(c, ctx, c.Node(1), topic, k.ends)
+	c.WaitHealthy()
+	alterTopic(t, ctx, c.Node(1), topic, 0, map[string]string{"cleanup.policy": "compact"})
+	k.produce(t, c.Bootstrap(), partitions, 300)
+	c.WaitBrokersHold(c.Nodes, topic, k.ends)
+	c.Verify()
+	k.newest(ctx, t, c.Bootstrap())
+	if lines := c.LogLines("partition quarantined"); len(lines) > 0 {
 		t.Errorf("%d partitions were quarantined, first: %s", len(lines), lines[0])
 	}
-	if lines := c.logLines("refuses a committed batch"); len(lines) > 0 {
+	if lines := c.LogLines("refuses a committed batch"); len(lines) > 0 {
 		t.Errorf("committed batches were refused: %s", lines[0])
 	}
 }
 
 // wipeBroker kills a broker and starts it with an empty disk.
-func (c *cluster) wipeBroker(ctx context.Context, n *node) {
-	c.t.Helper()
-	n.broker.kill9(c.t)
-	if err := os.RemoveAll(n.broker.dataDir()); err != nil {
-		c.t.Fatal(err)
+func wipeBroker(c *harness.Cluster, ctx context.Context, n *harness.Node) {
+	c.T.Helper()
+	n.Broker.Kill9(c.T)
+	if err := os.RemoveAll(n.Broker.DataDir()); err != nil {
+		c.T.Fatal(err)
 	}
-	if err := n.broker.format(ctx); err != nil {
-		c.t.Fatal(err)
+	if err := n.Broker.Format(ctx); err != nil {
+		c.T.Fatal(err)
 	}
-	c.restartBrokerOf(n)
+	c.RestartBrokerOf(n)
 }
 
-func keyless(ctx context.Context, t *testing.T, c *cluster, topic string, partitions int32, n int) {
+func keyless(ctx context.Context, t *testing.T, c *harness.Cluster, topic string, partitions int32, n int) {
 	t.Helper()
-	if err := sendKeyless(ctx, c.bootstrap(), topic, partitions, n); err != nil {
+	if err := sendKeyless(ctx, c.Bootstrap(), topic, partitions, n); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -96,7 +98,7 @@ func keyless(ctx context.Context, t *testing.T, c *cluster, topic string, partit
 // sendKeyless sends n records without a key to each partition, every third with
 // one, so that batches have both.
 func sendKeyless(ctx context.Context, bootstrap []string, topic string, partitions int32, n int) error {
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond))...)
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond))...)
 	if err != nil {
 		return err
 	}
@@ -123,7 +125,7 @@ func (k *keyed) newest(ctx context.Context, t *testing.T, bootstrap []string) {
 	for p, end := range k.ends {
 		from[p], left[p] = kgo.NewOffset().AtStart(), end
 	}
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.topic: from}))...)
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.topic: from}))...)
 	if err != nil {
 		t.Fatal(err)
 	}

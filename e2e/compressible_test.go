@@ -10,17 +10,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestCompressibleRecords has Java's producer send records of 10 MB that fit a
 // topic's limit only compressed, a thousand to one, in every codec and, for zstd,
 // with the window of its highest level. Every broker takes them.
 func TestCompressibleRecords(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const records, size = 3, 10_000_000
-	payload := filepath.Join(c.dir, "payload")
+	payload := filepath.Join(c.Dir, "payload")
 	line := strings.Repeat(`{"level":"info","message":"nothing happened"},`, size/46+1)[:size]
 	if err := os.WriteFile(payload, []byte(line+"\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -30,30 +32,30 @@ func TestCompressibleRecords(t *testing.T) {
 		{"compression.type=zstd", "compression.zstd.level=22"},
 	} {
 		topic := strings.ReplaceAll(strings.Join(settings, "."), "=", "-")
-		c.createTopic(c.nodes[0], topic, 1)
-		args := append([]string{"--bootstrap-server", strings.Join(c.bootstrap(), ","), "--topic", topic, "--num-records", fmt.Sprint(records),
+		c.CreateTopic(c.Nodes[0], topic, 1)
+		args := append([]string{"--bootstrap-server", strings.Join(c.Bootstrap(), ","), "--topic", topic, "--num-records", fmt.Sprint(records),
 			"--throughput", "-1", "--payload-file", payload, "--command-property", "max.request.size=40000000", "buffer.memory=80000000",
 			"delivery.timeout.ms=60000", "request.timeout.ms=20000"}, settings...)
-		out, err := kafka(t).tool(ctx, c.dir, "org.apache.kafka.tools.ProducerPerformance", args...)
+		out, err := harness.Kafka(t).Tool(ctx, c.Dir, "org.apache.kafka.tools.ProducerPerformance", args...)
 		if err != nil {
 			t.Error(err)
 		}
-		addr, err := c.leaderAddr(ctx, topic, 0, 1)
+		addr, err := c.LeaderAddr(ctx, topic, 0, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end, err := endOffset(ctx, addr, topic, 0); err != nil || end != records {
-			t.Errorf("%s: %d records of %d are there, %v\n%s", topic, end, records, err, lastBytes(out, 1000))
+		if end, err := harness.EndOffset(ctx, addr, topic, 0); err != nil || end != records {
+			t.Errorf("%s: %d records of %d are there, %v\n%s", topic, end, records, err, harness.LastBytes(out, 1000))
 			continue
 		}
-		c.waitBrokersHold(c.nodes, topic, map[int32]int64{0: records})
-		for id, d := range c.readBrokers(c.nodes, topic, 1) {
+		c.WaitBrokersHold(c.Nodes, topic, map[int32]int64{0: records})
+		for id, d := range c.ReadBrokers(c.Nodes, topic, 1) {
 			for _, r := range d[0] {
-				if r.value != line {
-					t.Errorf("%s, broker of node %d: %d bytes stand at offset %d", topic, id, len(r.value), r.offset)
+				if r.Value != line {
+					t.Errorf("%s, broker of node %d: %d bytes stand at offset %d", topic, id, len(r.Value), r.Offset)
 				}
 			}
 		}
 	}
-	c.verify()
+	c.Verify()
 }

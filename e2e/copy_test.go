@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestCopyOfOffsetsThatNoRecordHas empties one broker that holds what no replay
@@ -22,58 +24,58 @@ import (
 // the others' log starts, also after a kill -9 that makes Kafka forget where its
 // logs begin; and who reads from it must see records of the cluster alone.
 func TestCopyOfOffsetsThatNoRecordHas(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: shortLog})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: shortLog})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const partitions = 6
-	c.createTopic(c.node(1), "begun", partitions)
+	c.CreateTopic(c.Node(1), "begun", partitions)
 	createCompacted(t, c, "kept", partitions)
 	begun, kept := newKeyed("begun"), newKeyed("kept")
-	begun.produce(t, c.bootstrap(), partitions, 1200)
-	kept.produce(t, c.bootstrap(), partitions, 1200)
-	c.waitBrokersHold(c.nodes, "begun", begun.ends)
+	begun.produce(t, c.Bootstrap(), partitions, 1200)
+	kept.produce(t, c.Bootstrap(), partitions, 1200)
+	c.WaitBrokersHold(c.Nodes, "begun", begun.ends)
 	starts := map[int32]int64{}
 	for p := range int32(partitions) {
 		starts[p] = begun.ends[p]/2 + int64(p)
 	}
 	starts[5] = begun.ends[5] // nothing is left of it
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		for p, start := range starts {
-			if err := deleteRecords(ctx, n.broker.addr(), "begun", p, start); err != nil {
+			if err := deleteRecords(ctx, n.Broker.Addr(), "begun", p, start); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	kept.awaitHoles(ctx, t, c)
 	// The logs must not reach back to any of this.
-	c.createTopic(c.node(1), "bulk", partitions)
-	bulk := fillTopic(t, c.bootstrap(), "bulk", partitions, 48<<20)
-	c.waitBrokersHold(c.nodes, "bulk", bulk)
-	c.verify()
+	c.CreateTopic(c.Node(1), "bulk", partitions)
+	bulk := fillTopic(t, c.Bootstrap(), "bulk", partitions, 48<<20)
+	c.WaitBrokersHold(c.Nodes, "bulk", bulk)
+	c.Verify()
 
-	victim := c.node(2)
-	victim.broker.kill9(t)
-	if err := os.RemoveAll(victim.broker.dataDir()); err != nil {
+	victim := c.Node(2)
+	victim.Broker.Kill9(t)
+	if err := os.RemoveAll(victim.Broker.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	if err := victim.broker.format(ctx); err != nil {
+	if err := victim.Broker.Format(ctx); err != nil {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	c.restartBrokerOf(victim)
-	c.waitComplete(ctx, victim, "begun", begun.ends)
-	c.waitComplete(ctx, victim, "kept", kept.ends)
-	c.waitComplete(ctx, victim, "bulk", bulk)
-	c.waitHealthy()
+	c.RestartBrokerOf(victim)
+	waitComplete(c, ctx, victim, "begun", begun.ends)
+	waitComplete(c, ctx, victim, "kept", kept.ends)
+	waitComplete(c, ctx, victim, "bulk", bulk)
+	c.WaitHealthy()
 	took := time.Since(begin)
-	d, err := readBroker(ctx, victim.broker.addr(), "kept", partitions)
+	d, err := harness.ReadBroker(ctx, victim.Broker.Addr(), "kept", partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
 	fillers := 0
 	for _, records := range d {
 		for _, r := range records {
-			if r.value == "" {
+			if r.Value == "" {
 				fillers++
 			}
 		}
@@ -82,33 +84,33 @@ func TestCopyOfOffsetsThatNoRecordHas(t *testing.T) {
 		t.Error("the copy of the compacted topic has no fillers: the test shows nothing")
 	}
 	t.Logf("complete again %s after the start; %d offsets of the compacted topic are filled", took.Round(100*time.Millisecond), fillers)
-	c.sameStarts(victim, "begun", starts)
-	if lines := c.logLines("raised the log start"); len(lines) == 0 {
+	sameStarts(c, victim, "begun", starts)
+	if lines := c.LogLines("raised the log start"); len(lines) == 0 {
 		t.Error("no log start was raised: were the logs copied at all?")
 	}
 
-	victim.broker.kill9(t)
-	c.restartBrokerOf(victim)
-	c.waitHealthy()
-	c.sameStarts(victim, "begun", starts)
-	c.verify()
+	victim.Broker.Kill9(t)
+	c.RestartBrokerOf(victim)
+	c.WaitHealthy()
+	sameStarts(c, victim, "begun", starts)
+	c.Verify()
 
 	// Everything is read from the broker that was empty.
-	c.killNode(1)
-	c.waitLed("kept", partitions)
-	waitFor(t, "the copied broker's node to lead", healthyWithin, func(ctx context.Context) error {
-		leaders, err := partitionLeaders(ctx, victim, "kept", partitions)
-		if err == nil && len(ledBy(leaders, victim.id)) == 0 {
+	c.KillNode(1)
+	c.WaitLed("kept", partitions)
+	harness.WaitFor(t, "the copied broker's node to lead", harness.HealthyWithin, func(ctx context.Context) error {
+		leaders, err := harness.PartitionLeaders(ctx, victim, "kept", partitions)
+		if err == nil && len(harness.LedBy(leaders, victim.ID)) == 0 {
 			err = errors.New("it leads none")
 		}
 		return err
 	})
-	alive := []string{victim.kafkaAddr(), c.node(3).kafkaAddr()}
+	alive := []string{victim.KafkaAddr(), c.Node(3).KafkaAddr()}
 	begun.produce(t, alive, partitions, 60)
 	kept.produce(t, alive, partitions, 60)
 	begun.consume(ctx, t, alive, starts)
 	kept.consume(ctx, t, alive, nil)
-	if lines := c.logLines("partition quarantined"); len(lines) > 0 {
+	if lines := c.LogLines("partition quarantined"); len(lines) > 0 {
 		t.Errorf("%d partitions were quarantined, first: %s", len(lines), lines[0])
 	}
 }
@@ -163,7 +165,7 @@ func (k *keyed) underLoad(t *testing.T, bootstrap []string, partitions int32, fn
 }
 
 func (k *keyed) send(ctx context.Context, bootstrap []string, partitions int32, n int) error {
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(200))...)
 	if err != nil {
 		return err
@@ -202,7 +204,7 @@ func (k *keyed) consume(ctx context.Context, t *testing.T, bootstrap []string, s
 	for p, end := range k.ends {
 		from[p], left[p] = kgo.NewOffset().At(starts[p]), end
 	}
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.topic: from}))...)
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{k.topic: from}))...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,7 +253,7 @@ func slicesOfKeys(m map[int32]int64) string { return fmt.Sprint(m) }
 
 // awaitHoles returns when every broker has compacted every partition. Only what
 // is not in the newest segment is compacted, so it goes on sending.
-func (k *keyed) awaitHoles(ctx context.Context, t *testing.T, c *cluster) {
+func (k *keyed) awaitHoles(ctx context.Context, t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	begin := time.Now()
 	roll := time.NewTicker(2 * time.Second) // segments are cut by time
@@ -262,11 +264,11 @@ func (k *keyed) awaitHoles(ctx context.Context, t *testing.T, c *cluster) {
 		case <-ctx.Done():
 			t.Fatal(context.Cause(ctx))
 		}
-		k.produce(t, c.bootstrap(), int32(len(k.ends)), 2)
-		c.waitBrokersHold(c.nodes, k.topic, k.ends)
+		k.produce(t, c.Bootstrap(), int32(len(k.ends)), 2)
+		c.WaitBrokersHold(c.Nodes, k.topic, k.ends)
 		full := 0
-		for _, n := range c.nodes {
-			d, err := readBroker(ctx, n.broker.addr(), k.topic, int32(len(k.ends)))
+		for _, n := range c.Nodes {
+			d, err := harness.ReadBroker(ctx, n.Broker.Addr(), k.topic, int32(len(k.ends)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -288,12 +290,12 @@ func (k *keyed) awaitHoles(ctx context.Context, t *testing.T, c *cluster) {
 
 // sameStarts waits until a node's broker begins its logs where they should: it
 // takes a moment until its proxy notices that it was away.
-func (c *cluster) sameStarts(n *node, topic string, starts map[int32]int64) {
-	c.t.Helper()
-	waitFor(c.t, fmt.Sprintf("the log starts on broker %d", n.id), healthyWithin, func(ctx context.Context) error {
+func sameStarts(c *harness.Cluster, n *harness.Node, topic string, starts map[int32]int64) {
+	c.T.Helper()
+	harness.WaitFor(c.T, fmt.Sprintf("the log starts on broker %d", n.ID), harness.HealthyWithin, func(ctx context.Context) error {
 		got := map[int32]int64{}
 		for p := range starts {
-			start, err := listOffset(ctx, n.broker.addr(), topic, p, -2)
+			start, err := harness.ListOffset(ctx, n.Broker.Addr(), topic, p, -2)
 			if err != nil {
 				return err
 			}
@@ -307,7 +309,7 @@ func (c *cluster) sameStarts(n *node, topic string, starts map[int32]int64) {
 }
 
 // createCompacted creates a topic that brokers compact as soon as they can.
-func createCompacted(t *testing.T, c *cluster, topic string, partitions int32) {
+func createCompacted(t *testing.T, c *harness.Cluster, topic string, partitions int32) {
 	t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.SetVersion(4)
@@ -321,14 +323,14 @@ func createCompacted(t *testing.T, c *cluster, topic string, partitions int32) {
 		tp.Configs = append(tp.Configs, cfg)
 	}
 	req.Topics = append(req.Topics, tp)
-	resp, err := rawCall[*kmsg.CreateTopicsResponse](t.Context(), c.node(1).kafkaAddr(), req)
+	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](t.Context(), c.Node(1).KafkaAddr(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != 0 {
-		t.Fatalf("create topic %s: %s", topic, topicError(resp.Topics))
+		t.Fatalf("create topic %s: %s", topic, harness.TopicError(resp.Topics))
 	}
-	c.waitLed(topic, partitions)
+	c.WaitLed(topic, partitions)
 }
 
 // deleteRecords raises a log start on one broker, as retention would.
@@ -341,7 +343,7 @@ func deleteRecords(ctx context.Context, addr, topic string, partition int32, off
 	tp := kmsg.NewDeleteRecordsRequestTopic()
 	tp.Topic, tp.Partitions = topic, append(tp.Partitions, p)
 	req.Topics = append(req.Topics, tp)
-	resp, err := rawCall[*kmsg.DeleteRecordsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.DeleteRecordsResponse](ctx, addr, req)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // scrubEvery is the scrub's period in these tests. What it finds must be out of
@@ -22,120 +24,120 @@ const scrubEvery = 3 * time.Second
 // wrong record must not reach a consumer, and the copy must be rebuilt from
 // the peers without anybody's help.
 func TestDivergence(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: func(n *node) []string {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(n *harness.Node) []string {
 		return append(shortLog(n), "recovery.scrub_interval="+scrubEvery.String(), "recovery.scrub_bytes_per_second=64MiB")
 	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "divergence", 3
-	c.createTopic(c.node(1), topic, partitions)
-	w := startWorkload(t, c.bootstrap(), topic, partitions, 50*time.Millisecond, "p1")
+	c.CreateTopic(c.Node(1), topic, partitions)
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 50*time.Millisecond, "p1")
 	settle := func() {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(ctx, settleWithin)
+		ctx, cancel := context.WithTimeout(ctx, harness.SettleWithin)
 		defer cancel()
-		if err := w.h.waitAcks(ctx, partitions, time.Now(), 20); err != nil {
+		if err := w.H.WaitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i, spoil := range []struct {
 		name   string
 		causes []string // labels of the metric
-		do     func(n *node, p int32)
+		do     func(n *harness.Node, p int32)
 	}{
-		{"a record that went around the proxy", []string{"foreign-write", "base-offset", "too-long"}, func(n *node, p int32) {
+		{"a record that went around the proxy", []string{"foreign-write", "base-offset", "too-long"}, func(n *harness.Node, p int32) {
 			ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 			defer cancel()
-			b := batch{producerID: -1, epoch: -1, sequence: -1, values: []string{"around the proxy"}}
-			if _, code, err := rawProduce(ctx, n.broker.addr(), topic, p, b); err != nil || code != 0 {
-				t.Fatalf("write to the broker of node %d: code %d, %v", n.id, code, err)
+			b := harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{"around the proxy"}}
+			if _, code, err := harness.RawProduce(ctx, n.Broker.Addr(), topic, p, b); err != nil || code != 0 {
+				t.Fatalf("write to the broker of node %d: code %d, %v", n.ID, code, err)
 			}
 		}},
-		{"a flipped bit in the middle of the log", []string{"corrupt", "divergent"}, func(n *node, p int32) {
-			n.broker.stop(t)
-			flipBit(t, filepath.Join(n.broker.dataDir(), fmt.Sprintf("%s-%d", topic, p), "00000000000000000000.log"))
-			c.restartBrokerOf(n)
+		{"a flipped bit in the middle of the log", []string{"corrupt", "divergent"}, func(n *harness.Node, p int32) {
+			n.Broker.Stop(t)
+			flipBit(t, filepath.Join(n.Broker.DataDir(), fmt.Sprintf("%s-%d", topic, p), "00000000000000000000.log"))
+			c.RestartBrokerOf(n)
 		}},
 	} {
 		settle()
 		p := int32(i)
-		n := c.follower(ctx, topic, p, partitions)
-		said := len(n.logLines("partition quarantined"))
+		n := followerOf(c, ctx, topic, p, partitions)
+		said := len(n.LogLines("partition quarantined"))
 		begin := time.Now()
 		spoil.do(n, p)
-		waitFor(t, "a quarantine", 60*time.Second, func(ctx context.Context) error {
-			if len(n.logLines("partition quarantined")) == said {
-				return fmt.Errorf("node %d noticed nothing", n.id)
+		harness.WaitFor(t, "a quarantine", 60*time.Second, func(ctx context.Context) error {
+			if len(n.LogLines("partition quarantined")) == said {
+				return fmt.Errorf("node %d noticed nothing", n.ID)
 			}
 			return nil
 		})
 		noticed := time.Since(begin)
 		settle() // another node serves, or this one again
-		c.waitHealthy()
+		c.WaitHealthy()
 		rebuilt := time.Since(begin)
 		named := 0.0
 		for _, cause := range spoil.causes {
-			named += metric(t, n, `lockstep_quarantines_total{cause="`+cause+`"}`)
+			named += harness.Metric(t, n, `lockstep_quarantines_total{cause="`+cause+`"}`)
 		}
 		if named < 1 {
-			t.Errorf("%s: no metric names a cause of %v; log: %v", spoil.name, spoil.causes, n.logLines("partition quarantined"))
+			t.Errorf("%s: no metric names a cause of %v; log: %v", spoil.name, spoil.causes, n.LogLines("partition quarantined"))
 		}
 		t.Logf("%s (node %d, partition %d): noticed after %s, healthy again after %s: %s",
-			spoil.name, n.id, p, noticed.Round(time.Millisecond), rebuilt.Round(time.Millisecond), n.logLines("partition quarantined")[said])
+			spoil.name, n.ID, p, noticed.Round(time.Millisecond), rebuilt.Round(time.Millisecond), n.LogLines("partition quarantined")[said])
 	}
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	c.verify()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.Verify()
 }
 
-// follower returns a node that does not lead a partition.
-func (c *cluster) follower(ctx context.Context, topic string, p, partitions int32) *node {
-	c.t.Helper()
-	leaders, err := partitionLeaders(ctx, c.nodes[0], topic, partitions)
+// followerOf returns a node that does not lead a partition.
+func followerOf(c *harness.Cluster, ctx context.Context, topic string, p, partitions int32) *harness.Node {
+	c.T.Helper()
+	leaders, err := harness.PartitionLeaders(ctx, c.Nodes[0], topic, partitions)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	return c.others(leaders[p])[0]
+	return c.Others(leaders[p])[0]
 }
 
 // TestOldBackup puts a broker's data directory back to what it was some time
 // ago: it must become what the others are.
 func TestOldBackup(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: shortLog})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: shortLog})
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	const topic, partitions = "backup", 6
-	c.createTopic(c.node(1), topic, partitions)
-	first := fillTopic(t, c.bootstrap(), topic, partitions, 16<<20)
-	c.waitBrokersHold(c.nodes, topic, first)
-	n := c.node(3)
-	n.broker.stop(t)
-	backup := filepath.Join(c.dir, "backup")
-	if out, err := exec.Command("cp", "-a", n.broker.dataDir(), backup).CombinedOutput(); err != nil {
+	c.CreateTopic(c.Node(1), topic, partitions)
+	first := fillTopic(t, c.Bootstrap(), topic, partitions, 16<<20)
+	c.WaitBrokersHold(c.Nodes, topic, first)
+	n := c.Node(3)
+	n.Broker.Stop(t)
+	backup := filepath.Join(c.Dir, "backup")
+	if out, err := exec.Command("cp", "-a", n.Broker.DataDir(), backup).CombinedOutput(); err != nil {
 		t.Fatalf("copy the data directory: %v: %s", err, out)
 	}
-	c.restartBrokerOf(n)
-	c.waitHealthy()
-	ends := fillTopic(t, c.bootstrap(), topic, partitions, 128<<20) // beyond what the logs keep
-	c.waitBrokersHold(c.nodes, topic, ends)
-	n.broker.stop(t)
-	if err := os.RemoveAll(n.broker.dataDir()); err != nil {
+	c.RestartBrokerOf(n)
+	c.WaitHealthy()
+	ends := fillTopic(t, c.Bootstrap(), topic, partitions, 128<<20) // beyond what the logs keep
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	n.Broker.Stop(t)
+	if err := os.RemoveAll(n.Broker.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(backup, n.broker.dataDir()); err != nil {
+	if err := os.Rename(backup, n.Broker.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	c.restartBrokerOf(n)
-	c.waitComplete(ctx, n, topic, ends)
-	c.waitHealthy()
-	c.trusted(ctx)
-	c.verify()
-	if len(n.logLines("copying it from a peer")) == 0 {
+	c.RestartBrokerOf(n)
+	waitComplete(c, ctx, n, topic, ends)
+	c.WaitHealthy()
+	c.Trusted(ctx)
+	c.Verify()
+	if len(n.LogLines("copying it from a peer")) == 0 {
 		t.Error("nothing was copied: the raft logs reached back to the backup, and the test shows nothing")
 	}
 }

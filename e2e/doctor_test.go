@@ -4,118 +4,67 @@ package e2e
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestDoctor plants mistakes in a real broker's settings and in a node's
 // configuration: the doctor names each of them, and none of a node that is well,
 // whether it runs or not.
 func TestDoctor(t *testing.T) {
-	dir := runDir(t)
+	dir := harness.RunDir(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	start := func(name string, settings ...string) *node {
-		n := &node{id: 1, bin: lockstepBinary(t), dir: filepath.Join(dir, name), broker: makeBroker(t, filepath.Join(dir, name, "kafka"), 7),
-			kafkaPort: freePort(t), raftPort: freePort(t), adminPort: freePort(t)}
-		n.broker.settings = append(n.broker.settings, settings...)
-		if err := n.broker.format(ctx); err != nil {
+	start := func(name string, settings ...string) *harness.Node {
+		n := &harness.Node{ID: 1, Bin: harness.LockstepBinary(t), Dir: filepath.Join(dir, name), Broker: harness.MakeBroker(t, filepath.Join(dir, name, "kafka"), 7),
+			KafkaPort: harness.FreePort(t), RaftPort: harness.FreePort(t), AdminPort: harness.FreePort(t)}
+		n.Broker.Settings = append(n.Broker.Settings, settings...)
+		if err := n.Broker.Format(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.broker.start(ctx); err != nil {
+		if err := n.Broker.Start(ctx); err != nil {
 			t.Fatal(err)
 		}
-		n.upstream = n.broker.addr()
-		if err := n.writeConfig([]*node{n}, "doctor", 1, "wal"); err != nil {
+		n.Upstream = n.Broker.Addr()
+		if err := n.WriteConfig([]*harness.Node{n}, "doctor", 1, "wal"); err != nil {
 			t.Fatal(err)
 		}
 		return n
 	}
 	well := start("well")
-	if found := well.doctor(ctx, t, 0); found["error broker"] || !found["ok broker"] || !found["ok broker's settings"] || !found["ok node"] {
+	if found := well.Doctor(ctx, t, 0); found["error broker"] || !found["ok broker"] || !found["ok broker's settings"] || !found["ok node"] {
 		t.Errorf("a node that is well, before its start: %v", found)
 	}
 	ill := start("ill", "min.insync.replicas=2", "auto.create.topics.enable=true", "delete.topic.enable=false")
-	found := ill.doctor(ctx, t, 1, "listeners=PLAINTEXT://"+well.broker.addr(), "advertised_listeners=PLAINTEXT://no-such-host.invalid:9092")
+	found := ill.Doctor(ctx, t, 1, "listeners=PLAINTEXT://"+well.Broker.Addr(), "advertised_listeners=PLAINTEXT://no-such-host.invalid:9092")
 	for _, want := range []string{"error broker's settings", "warning broker's settings", "error node", "error advertised no-such-host.invalid:9092"} {
 		if !found[want] {
 			t.Errorf("%s is not found: %v", want, found)
 		}
 	}
-	if err := ill.broker.proc.kill9(); err != nil {
+	if err := ill.Broker.Proc.Kill9(); err != nil {
 		t.Fatal(err)
 	}
-	if found := ill.doctor(ctx, t, 1); !found["error broker"] || !found["unknown broker's settings"] {
+	if found := ill.Doctor(ctx, t, 1); !found["error broker"] || !found["unknown broker's settings"] {
 		t.Errorf("without a broker: %v", found)
 	}
 
-	well.startProxy(t)
+	well.StartProxy(t)
 	t.Cleanup(func() {
-		if err := well.proc.kill9(); err != nil {
+		if err := well.Proc.Kill9(); err != nil {
 			t.Error(err)
 		}
 	})
-	waitFor(t, "the node to be ready", healthyWithin, well.ready)
-	if found := well.doctor(ctx, t, 0); !found["ok node"] {
+	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, well.Ready)
+	if found := well.Doctor(ctx, t, 0); !found["ok node"] {
 		t.Errorf("a node that is well, running: %v", found)
 	}
-}
-
-// finding is one line of "lockstep doctor -o json".
-type finding struct{ Check, Severity, What, Next string }
-
-// doctor runs the command and returns "severity check" of what it found.
-func (n *node) doctor(ctx context.Context, t *testing.T, want int, sets ...string) map[string]bool {
-	t.Helper()
-	var args []string
-	for _, s := range sets {
-		args = append(args, "--set", s)
-	}
-	found := map[string]bool{}
-	for _, f := range n.findings(ctx, t, want, args...) {
-		found[fmt.Sprintf("%s %s", f.Severity, f.Check)] = true
-	}
-	return found
-}
-
-// says fails the test unless a finding of that severity speaks of it.
-func says(t *testing.T, found []finding, severity, part string) {
-	t.Helper()
-	if !slices.ContainsFunc(found, func(f finding) bool { return f.Severity == severity && strings.Contains(f.What, part) }) {
-		t.Errorf("no %s speaks of %q: %+v", severity, part, found)
-	}
-}
-
-// findings runs the command and returns what it found.
-func (n *node) findings(ctx context.Context, t *testing.T, want int, more ...string) []finding {
-	t.Helper()
-	args := append([]string{"doctor", "--config", n.confFile(), "-o", "json"}, more...)
-	for _, s := range n.settings {
-		args = append(args, "--set", s)
-	}
-	cmd := exec.CommandContext(ctx, n.bin, args...)
-	out, err := cmd.Output()
-	if got := cmd.ProcessState.ExitCode(); got != want {
-		t.Errorf("lockstep doctor exits %d, want %d: %v\n%s", got, want, err, out)
-	}
-	var list []finding
-	if err := json.Unmarshal(out, &list); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	for _, f := range list {
-		if f.Severity != "ok" && f.Next == "" {
-			t.Errorf("%s: %q has no next step", f.Check, f.What)
-		}
-	}
-	return list
 }
 
 // TestDoctorBeforeTheFirstStart asks about brokers that hold topics already: what
@@ -124,77 +73,77 @@ func (n *node) findings(ctx context.Context, t *testing.T, want int, more ...str
 func TestDoctorBeforeTheFirstStart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	dir := runDir(t)
-	one, two := newBroker(t, filepath.Join(dir, "one"), 7), newBroker(t, filepath.Join(dir, "two"), 8)
-	for addr, topics := range map[string][]string{one.addr(): {"orders", "both", "nothing"}, two.addr(): {"both", "bills"}} {
+	dir := harness.RunDir(t)
+	one, two := harness.NewBroker(t, filepath.Join(dir, "one"), 7), harness.NewBroker(t, filepath.Join(dir, "two"), 8)
+	for addr, topics := range map[string][]string{one.Addr(): {"orders", "both", "nothing"}, two.Addr(): {"both", "bills"}} {
 		for _, topic := range topics {
-			if err := createTopic(ctx, addr, topic, 2, 1); err != nil {
+			if err := harness.CreateTopic(ctx, addr, topic, 2, 1); err != nil {
 				t.Fatal(err)
 			}
 			if topic != "nothing" {
-				produceAll(t, newHistory(topic), []string{addr}, "p", 2, 10+len(addr+topic)%7+len(topics))
+				harness.ProduceAll(t, harness.NewHistory(topic), []string{addr}, "p", 2, 10+len(addr+topic)%7+len(topics))
 			}
 		}
 	}
-	n := &node{id: 1, bin: lockstepBinary(t), dir: filepath.Join(dir, "node"), broker: one, upstream: one.addr(), kafkaPort: freePort(t), raftPort: freePort(t), adminPort: freePort(t)}
-	if err := n.writeConfig([]*node{n}, "before", 1, "wal"); err != nil {
+	n := &harness.Node{ID: 1, Bin: harness.LockstepBinary(t), Dir: filepath.Join(dir, "node"), Broker: one, Upstream: one.Addr(), KafkaPort: harness.FreePort(t), RaftPort: harness.FreePort(t), AdminPort: harness.FreePort(t)}
+	if err := n.WriteConfig([]*harness.Node{n}, "before", 1, "wal"); err != nil {
 		t.Fatal(err)
 	}
-	alone := n.findings(ctx, t, 0)
-	says(t, alone, "warning", "the broker of node 1 holds 2 topics from before lockstep")
-	both := n.findings(ctx, t, 0, "--brokers", "2="+two.addr()+",3="+loopback(freePort(t)))
-	says(t, both, "warning", "the broker of node 1 holds 2 topics from before lockstep")
-	says(t, both, "warning", "the broker of node 2 holds 2 topics from before lockstep")
-	says(t, both, "warning", "topic both is in conflict: the brokers of node 1 and node 2")
-	says(t, both, "unknown", "the broker of node 3 cannot be queried")
+	alone := n.Findings(ctx, t, 0)
+	harness.Says(t, alone, "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	both := n.Findings(ctx, t, 0, "--brokers", "2="+two.Addr()+",3="+harness.Loopback(harness.FreePort(t)))
+	harness.Says(t, both, "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	harness.Says(t, both, "warning", "the broker of node 2 holds 2 topics from before lockstep")
+	harness.Says(t, both, "warning", "topic both is in conflict: the brokers of node 1 and node 2")
+	harness.Says(t, both, "unknown", "the broker of node 3 cannot be queried")
 
-	n.startProxy(t)
+	n.StartProxy(t)
 	t.Cleanup(func() {
-		if err := n.proc.kill9(); err != nil {
+		if err := n.Proc.Kill9(); err != nil {
 			t.Error(err)
 		}
 	})
-	waitFor(t, "the node to be ready", healthyWithin, n.ready)
-	says(t, n.findings(ctx, t, 0), "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, n.Ready)
+	harness.Says(t, n.Findings(ctx, t, 0), "warning", "the broker of node 1 holds 2 topics from before lockstep")
 	if outcomes, err := adopt(ctx, t, n, "--all"); err != nil {
 		t.Fatalf("%+v: %v", outcomes, err)
 	}
-	if err := createTopic(ctx, n.kafkaAddr(), "own", 1, 1); err != nil {
+	if err := harness.CreateTopic(ctx, n.KafkaAddr(), "own", 1, 1); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "every topic to be served", healthyWithin, func(ctx context.Context) error {
-		_, err := n.cli(ctx, "status")
+	harness.WaitFor(t, "every topic to be served", harness.HealthyWithin, func(ctx context.Context) error {
+		_, err := n.CLI(ctx, "status")
 		return err
 	})
-	waitFor(t, "topics that are as they should be", time.Minute, func(ctx context.Context) error {
-		for _, f := range n.findings(ctx, t, 0) {
+	harness.WaitFor(t, "topics that are as they should be", time.Minute, func(ctx context.Context) error {
+		for _, f := range n.Findings(ctx, t, 0) {
 			if (f.Check == "topics" || f.Check == "quotas") && f.Severity != "ok" {
 				return fmt.Errorf("%s %s", f.Severity, f.What)
 			}
 		}
 		return nil
 	})
-	alterTopicAt(t, ctx, one.addr(), "own", 0, map[string]string{"compression.type": "gzip"})
-	alterTopicAt(t, ctx, one.addr(), "orders", 0, map[string]string{"min.insync.replicas": "2"})
+	alterTopicAt(t, ctx, one.Addr(), "own", 0, map[string]string{"compression.type": "gzip"})
+	alterTopicAt(t, ctx, one.Addr(), "orders", 0, map[string]string{"min.insync.replicas": "2"})
 	quota := kmsg.NewPtrAlterClientQuotasRequest()
 	quota.SetVersion(1)
-	quota.Entries = append(quota.Entries, quotaChange("producer_byte_rate", 1<<30, "client-id", "lockstep-applier"))
-	if resp, err := rawCall[*kmsg.AlterClientQuotasResponse](ctx, one.addr(), quota); err != nil || resp.Entries[0].ErrorCode != 0 {
+	quota.Entries = append(quota.Entries, harness.QuotaChange("producer_byte_rate", 1<<30, "client-id", "lockstep-applier"))
+	if resp, err := harness.RawCall[*kmsg.AlterClientQuotasResponse](ctx, one.Addr(), quota); err != nil || resp.Entries[0].ErrorCode != 0 {
 		t.Fatalf("give the applier a quota: %+v, %v", resp, err)
 	}
-	spoilt := n.findings(ctx, t, 1)
-	says(t, spoilt, "error", "compression.type is gzip in 1 topic of lockstep's on the broker: own")
-	says(t, spoilt, "error", "min.insync.replicas is 2 in 1 topic of lockstep's on the broker: orders")
-	says(t, spoilt, "warning", "producer_byte_rate is 1.073741824e+09 for lockstep's own connection")
+	spoilt := n.Findings(ctx, t, 1)
+	harness.Says(t, spoilt, "error", "compression.type is gzip in 1 topic of lockstep's on the broker: own")
+	harness.Says(t, spoilt, "error", "min.insync.replicas is 2 in 1 topic of lockstep's on the broker: orders")
+	harness.Says(t, spoilt, "warning", "producer_byte_rate is 1.073741824e+09 for lockstep's own connection")
 
-	n.stopProxy(t)
-	says(t, n.findings(ctx, t, 0), "unknown", "only a running node knows which")
-	n.startProxy(t)
-	waitFor(t, "a node that puts its topics right", healthyWithin, func(ctx context.Context) error {
-		if err := n.ready(ctx); err != nil {
+	n.StopProxy(t)
+	harness.Says(t, n.Findings(ctx, t, 0), "unknown", "only a running node knows which")
+	n.StartProxy(t)
+	harness.WaitFor(t, "a node that puts its topics right", harness.HealthyWithin, func(ctx context.Context) error {
+		if err := n.Ready(ctx); err != nil {
 			return err
 		}
-		config, err := topicConfig(ctx, one.addr(), "own")
+		config, err := topicConfig(ctx, one.Addr(), "own")
 		if err == nil && config["compression.type"] != "producer" {
 			err = fmt.Errorf("it has %v", config)
 		}
@@ -208,14 +157,14 @@ func TestDoctorAmongPeers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	const wrong = "no-such-host.invalid:9092"
-	c := newClusterWith(t, clusterOpts{embedded: true, settings: func(n *node) []string {
-		if n.id == 2 {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Settings: func(n *harness.Node) []string {
+		if n.ID == 2 {
 			return []string{"advertised_listeners=PLAINTEXT://" + wrong}
 		}
 		return nil
 	}})
-	found := c.node(2).findings(ctx, t, 1)
-	says(t, found, "error", "node 1 does not reach "+wrong)
-	says(t, found, "error", "node 3 does not reach "+wrong)
-	says(t, c.node(3).findings(ctx, t, 0), "ok", "2 other nodes reach what it advertises")
+	found := c.Node(2).Findings(ctx, t, 1)
+	harness.Says(t, found, "error", "node 1 does not reach "+wrong)
+	harness.Says(t, found, "error", "node 3 does not reach "+wrong)
+	harness.Says(t, c.Node(3).Findings(ctx, t, 0), "ok", "2 other nodes reach what it advertises")
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // leaderLine is the one log line of a leader change; its keys are a promise to
@@ -20,13 +22,13 @@ var leaderLine = regexp.MustCompile(`leader changed:.*\bgroup=(\d+)\b`)
 // leader, status and logs name the same one, leaders are spread over the nodes,
 // and nothing changes in 60 idle seconds.
 func TestElection(t *testing.T) {
-	c := newCluster(t)
-	groups := envInt(t, "E2E_GROUPS", 3)
+	c := harness.NewCluster(t)
+	groups := harness.EnvInt(t, "E2E_GROUPS", 3)
 
 	var leaders map[int]int
-	waitFor(t, "leaders spread over the nodes", 30*time.Second, func(ctx context.Context) error {
+	harness.WaitFor(t, "leaders spread over the nodes", 30*time.Second, func(ctx context.Context) error {
 		var err error
-		if leaders, err = c.leaders(ctx); err != nil {
+		if leaders, err = c.Leaders(ctx); err != nil {
 			return err
 		}
 		if len(leaders) != groups {
@@ -42,9 +44,9 @@ func TestElection(t *testing.T) {
 		return nil
 	})
 	t.Logf("leaders by group: %v", leaders)
-	waitFor(t, "readiness", 10*time.Second, func(ctx context.Context) error {
-		for _, n := range c.nodes {
-			if err := n.ready(ctx); err != nil {
+	harness.WaitFor(t, "readiness", 10*time.Second, func(ctx context.Context) error {
+		for _, n := range c.Nodes {
+			if err := n.Ready(ctx); err != nil {
 				return err
 			}
 		}
@@ -52,13 +54,13 @@ func TestElection(t *testing.T) {
 	})
 	checkLeaderLog(t, c, leaders)
 
-	s, err := c.nodes[0].status(t.Context())
+	s, err := c.Nodes[0].Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	termsBefore := s.terms()
+	termsBefore := s.Terms()
 	changes := map[string]bool{}
-	for _, line := range c.logLines("leader changed") {
+	for _, line := range c.LogLines("leader changed") {
 		changes[line] = true
 	}
 	select {
@@ -66,16 +68,16 @@ func TestElection(t *testing.T) {
 	case <-t.Context().Done():
 		t.Fatal(t.Context().Err())
 	}
-	if s, err = c.nodes[0].status(t.Context()); err != nil {
+	if s, err = c.Nodes[0].Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if !maps.Equal(s.leaders(), leaders) {
-		t.Errorf("leaders after 60 idle seconds: %v, before %v", s.leaders(), leaders)
+	if !maps.Equal(s.Leaders(), leaders) {
+		t.Errorf("leaders after 60 idle seconds: %v, before %v", s.Leaders(), leaders)
 	}
-	if !maps.Equal(s.terms(), termsBefore) {
-		t.Errorf("terms after 60 idle seconds: %v, before %v", s.terms(), termsBefore)
+	if !maps.Equal(s.Terms(), termsBefore) {
+		t.Errorf("terms after 60 idle seconds: %v, before %v", s.Terms(), termsBefore)
 	}
-	for _, line := range c.logLines("leader changed") {
+	for _, line := range c.LogLines("leader changed") {
 		if !changes[line] {
 			t.Errorf("a leader changed in 60 idle seconds: %s", line)
 		}
@@ -84,11 +86,11 @@ func TestElection(t *testing.T) {
 
 // checkLeaderLog requires that the log of every group's leader names it in the
 // group's last "leader changed" line, with all that an operator needs.
-func checkLeaderLog(t *testing.T, c *cluster, leaders map[int]int) {
+func checkLeaderLog(t *testing.T, c *harness.Cluster, leaders map[int]int) {
 	t.Helper()
 	for group, id := range leaders {
 		var last string
-		for _, line := range c.node(id).logLines("leader changed") {
+		for _, line := range c.Node(id).LogLines("leader changed") {
 			if m := leaderLine.FindStringSubmatch(line); m != nil && m[1] == strconv.Itoa(group) {
 				last = line
 			}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // The bounds of the promise: how long producing may stand still when the
@@ -22,16 +24,16 @@ const (
 // another node, under a running idempotent producer and a consumer, and proves
 // that nothing acknowledged was lost, moved or doubled on any broker.
 func TestFailover(t *testing.T) {
-	c := sharedCluster(t)
-	kills := envInt(t, "E2E_KILLS", 10)
+	c := harness.SharedCluster(t)
+	kills := harness.EnvInt(t, "E2E_KILLS", 10)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(2+kills)*2*time.Minute)
 	defer cancel()
 	const topic, javaTopic, partitions = "failover", "failover-java", 6
-	c.createTopic(c.node(1), topic, partitions)
-	c.createTopic(c.node(1), javaTopic, partitions)
-	java := startJavaProducer(t, c.dir, c.bootstrap(), javaTopic, 100)
-	w := startWorkload(t, c.bootstrap(), topic, partitions, 50*time.Millisecond, "p1", "p2")
-	if err := w.h.waitAcks(ctx, partitions, time.Time{}, 50); err != nil {
+	c.CreateTopic(c.Node(1), topic, partitions)
+	c.CreateTopic(c.Node(1), javaTopic, partitions)
+	java := harness.StartJavaProducer(t, c.Dir, c.Bootstrap(), javaTopic, 100)
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 50*time.Millisecond, "p1", "p2")
+	if err := w.H.WaitAcks(ctx, partitions, time.Time{}, 50); err != nil {
 		t.Fatal(err)
 	}
 
@@ -43,29 +45,29 @@ func TestFailover(t *testing.T) {
 
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Fatalf("wait for the last answers: %v", err)
 	}
-	if err := w.waitConsumed(flush); err != nil {
+	if err := w.WaitConsumed(flush); err != nil {
 		t.Errorf("consumer did not reach the last acknowledged record: %v", err)
 	}
-	javaAcks := java.stop(t)
-	c.waitHealthy()
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	sent, acked := w.h.counts()
+	javaAcks := java.Stop(t)
+	c.WaitHealthy()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	sent, acked := w.H.Counts()
 	t.Logf("%d records sent, %d acknowledged, %d left open", sent, acked, sent-acked)
 	if least := kills * 500; acked < least {
 		t.Errorf("only %d records acknowledged over %d kills: too few to prove anything (want %d)", acked, kills, least)
 	}
-	checkJava(t, javaAcks, c.readBrokers(c.nodes, javaTopic, partitions))
-	c.verify()
+	harness.CheckJava(t, javaAcks, c.ReadBrokers(c.Nodes, javaTopic, partitions))
+	c.Verify()
 }
 
 // failover is the loop over kills and what it measured.
 type failover struct {
-	c          *cluster
-	w          *workload
+	c          *harness.Cluster
+	w          *harness.Workload
 	topic      string
 	partitions int32
 	lastVictim int
@@ -77,47 +79,47 @@ type failover struct {
 // round kills one leader, waits until every partition is written again, brings
 // the node back and waits for health.
 func (f *failover) round(ctx context.Context) {
-	t := f.c.t
+	t := f.c.T
 	t.Helper()
 	victim, led := f.chooseVictim()
 	killed := time.Now()
-	f.c.killNode(victim)
+	f.c.KillNode(victim)
 	bounded, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := f.w.h.waitAcks(bounded, f.partitions, killed, 20); err != nil {
+	if err := f.w.H.WaitAcks(bounded, f.partitions, killed, 20); err != nil {
 		t.Fatalf("after the kill of node %d: %v", victim, err)
 	}
 	back := time.Now()
-	gap := f.w.h.worstGap(led, killed, back)
-	overall := f.w.h.longestGap(f.all(), killed, back)
-	f.c.restartNode(victim)
-	f.c.waitHealthy()
+	gap := f.w.H.WorstGap(led, killed, back)
+	overall := f.w.H.LongestGap(f.all(), killed, back)
+	f.c.RestartNode(victim)
+	f.c.WaitHealthy()
 	healthy := time.Now()
 	bounded, cancel = context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := f.w.h.waitAcks(bounded, f.partitions, healthy, 20); err != nil {
+	if err := f.w.H.WaitAcks(bounded, f.partitions, healthy, 20); err != nil {
 		t.Fatalf("after the return of node %d: %v", victim, err)
 	}
-	restart := f.w.h.worstGap(f.all(), back, time.Now())
+	restart := f.w.H.WorstGap(f.all(), back, time.Now())
 	f.gaps, f.overall, f.restarts = append(f.gaps, gap), append(f.overall, overall), append(f.restarts, restart)
 	f.lastVictim = victim
 	t.Logf("kill %d: node %d, leader of partitions %v: gap %s on the worst of them, %s over all partitions; healthy again %s after its restart, longest gap meanwhile %s",
-		len(f.gaps), victim, led, ms(gap), ms(overall), healthy.Sub(back).Round(100*time.Millisecond), ms(restart))
+		len(f.gaps), victim, led, harness.Ms(gap), harness.Ms(overall), healthy.Sub(back).Round(100*time.Millisecond), harness.Ms(restart))
 }
 
 // chooseVictim returns a node that leads a partition and was not the last one
 // killed, and the partitions it leads.
 func (f *failover) chooseVictim() (victim int, led []int32) {
-	f.c.t.Helper()
-	next := f.lastVictim%len(f.c.nodes) + 1
-	waitFor(f.c.t, "another node to lead a partition", 60*time.Second, func(ctx context.Context) error {
-		leaders, err := partitionLeaders(ctx, f.c.node(1), f.topic, f.partitions)
+	f.c.T.Helper()
+	next := f.lastVictim%len(f.c.Nodes) + 1
+	harness.WaitFor(f.c.T, "another node to lead a partition", 60*time.Second, func(ctx context.Context) error {
+		leaders, err := harness.PartitionLeaders(ctx, f.c.Node(1), f.topic, f.partitions)
 		if err != nil {
 			return err
 		}
-		for i := range len(f.c.nodes) - 1 {
-			victim = (next-1+i)%len(f.c.nodes) + 1
-			if led = ledBy(leaders, victim); len(led) > 0 && victim != f.lastVictim {
+		for i := range len(f.c.Nodes) - 1 {
+			victim = (next-1+i)%len(f.c.Nodes) + 1
+			if led = harness.LedBy(leaders, victim); len(led) > 0 && victim != f.lastVictim {
 				return nil
 			}
 		}
@@ -136,30 +138,23 @@ func (f *failover) all() []int32 {
 
 // summary prints every gap and holds median and worst to the bounds.
 func (f *failover) summary() {
-	t := f.c.t
+	t := f.c.T
 	t.Helper()
-	t.Logf("gaps of the partitions whose leader was killed: %s; median %s, worst %s", list(f.gaps), ms(median(f.gaps)), ms(slices.Max(f.gaps)))
-	t.Logf("gaps over all partitions together: %s; median %s, worst %s", list(f.overall), ms(median(f.overall)), ms(slices.Max(f.overall)))
-	t.Logf("gaps while the node came back: %s; median %s, worst %s", list(f.restarts), ms(median(f.restarts)), ms(slices.Max(f.restarts)))
-	if m := median(f.gaps); m > medianGap {
-		t.Errorf("median gap %s, want at most %s", ms(m), medianGap)
+	t.Logf("gaps of the partitions whose leader was killed: %s; median %s, worst %s", list(f.gaps), harness.Ms(harness.Median(f.gaps)), harness.Ms(slices.Max(f.gaps)))
+	t.Logf("gaps over all partitions together: %s; median %s, worst %s", list(f.overall), harness.Ms(harness.Median(f.overall)), harness.Ms(slices.Max(f.overall)))
+	t.Logf("gaps while the node came back: %s; median %s, worst %s", list(f.restarts), harness.Ms(harness.Median(f.restarts)), harness.Ms(slices.Max(f.restarts)))
+	if m := harness.Median(f.gaps); m > medianGap {
+		t.Errorf("median gap %s, want at most %s", harness.Ms(m), medianGap)
 	}
 	if m := slices.Max(f.gaps); m > worstGap {
-		t.Errorf("worst gap %s, want at most %s", ms(m), worstGap)
+		t.Errorf("worst gap %s, want at most %s", harness.Ms(m), worstGap)
 	}
 }
-
-func median(d []time.Duration) time.Duration {
-	s := slices.Sorted(slices.Values(d))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
-}
-
-func ms(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 
 func list(ds []time.Duration) string {
 	var s []string
 	for _, d := range ds {
-		s = append(s, ms(d).String())
+		s = append(s, harness.Ms(d).String())
 	}
 	return strings.Join(s, " ")
 }

@@ -11,55 +11,57 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
 )
 
 // TestFollowerReads: a consumer that names its rack reads from the node of that
 // rack, also what others lead; when that node is killed it reads on at the
 // leaders, and when it is back there again. It gets every record once, in order.
 func TestFollowerReads(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, partitions = "nearby", 3
-	c.createTopic(c.node(1), topic, partitions)
-	near := c.node(3)
-	leaders, err := partitionLeaders(ctx, c.node(1), topic, partitions)
+	c.CreateTopic(c.Node(1), topic, partitions)
+	near := c.Node(3)
+	leaders, err := harness.PartitionLeaders(ctx, c.Node(1), topic, partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(ledBy(leaders, near.id)) == partitions {
-		t.Fatalf("node %d leads everything: %v", near.id, leaders)
+	if len(harness.LedBy(leaders, near.ID)) == partitions {
+		t.Fatalf("node %d leads everything: %v", near.ID, leaders)
 	}
-	w := startWorkload(t, c.bootstrap(), topic, partitions, 50*time.Millisecond, "p1")
-	r := startRackReader(t, c.bootstrap(), topic, partitions, "c")
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 50*time.Millisecond, "p1")
+	r := startRackReader(t, c.Bootstrap(), topic, partitions, "c")
 
-	isNear := func(id int32) bool { return id == int32(near.id) }
-	isFar := func(id int32) bool { return id != int32(near.id) }
+	isNear := func(id int32) bool { return id == int32(near.ID) }
+	isFar := func(id int32) bool { return id != int32(near.ID) }
 	r.wait(ctx, "at the node of its rack", isNear)
 	before := r.count()
 	r.wait(ctx, "still there", isNear)
 	if from := r.since(before); slices.ContainsFunc(from, isFar) {
-		t.Errorf("partitions led by %v were read at %v, want node %d alone", leaders, from, near.id)
+		t.Errorf("partitions led by %v were read at %v, want node %d alone", leaders, from, near.ID)
 	}
 
-	c.killNode(near.id)
+	c.KillNode(near.ID)
 	killed := time.Now()
 	r.wait(ctx, "at the leaders, after the kill", isFar)
 	t.Logf("read every partition at its leader %s after the kill", time.Since(killed).Round(time.Millisecond))
 
-	c.restartNode(near.id)
-	c.waitHealthy()
+	c.RestartNode(near.ID)
+	c.WaitHealthy()
 	r.wait(ctx, "at the node of its rack, which is back", isNear)
 
-	if err := w.stopProducing(ctx); err != nil {
+	if err := w.StopProducing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.waitConsumed(ctx); err != nil {
+	if err := w.WaitConsumed(ctx); err != nil {
 		t.Errorf("the consumer without a rack did not reach the end: %v", err)
 	}
-	ends := w.h.ends()
-	c.waitBrokersHold(c.nodes, topic, ends)
-	dumps := c.readBrokers(c.nodes, topic, partitions)
+	ends := w.H.Ends()
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	dumps := c.ReadBrokers(c.Nodes, topic, partitions)
 	r.waitFor(ctx, "to the end", func() bool {
 		for p, log := range dumps[1] {
 			if len(r.got[p]) < len(log) {
@@ -68,9 +70,9 @@ func TestFollowerReads(t *testing.T) {
 		}
 		return true
 	})
-	w.h.check(dumps, partitions).report(t)
+	w.H.Check(dumps, partitions).Report(t)
 	r.check(dumps[1], partitions)
-	c.verify()
+	c.Verify()
 }
 
 // rackReader consumes a topic for a rack and notes which node each batch came
@@ -81,7 +83,7 @@ type rackReader struct {
 
 	mu      sync.Mutex
 	changed chan struct{}
-	got     map[int32][]stored
+	got     map[int32][]harness.Stored
 	batches []batchFrom
 }
 
@@ -89,12 +91,12 @@ type batchFrom struct{ partition, node int32 }
 
 func startRackReader(t *testing.T, bootstrap []string, topic string, partitions int32, rack string) *rackReader {
 	t.Helper()
-	r := &rackReader{t: t, partitions: partitions, changed: make(chan struct{}), got: map[int32][]stored{}}
+	r := &rackReader{t: t, partitions: partitions, changed: make(chan struct{}), got: map[int32][]harness.Stored{}}
 	starts := map[int32]kgo.Offset{}
 	for p := range partitions {
 		starts[p] = kgo.NewOffset().At(0)
 	}
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.ClientID("in-"+rack), kgo.Rack(rack), kgo.WithHooks(r),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.ClientID("in-"+rack), kgo.Rack(rack), kgo.WithHooks(r),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.FetchMaxWait(500*time.Millisecond),
 		// A replica that is gone does not end this client's choice of it,
@@ -115,7 +117,7 @@ func startRackReader(t *testing.T, bootstrap []string, topic string, partitions 
 			fetches.EachError(func(_ string, p int32, err error) { t.Errorf("consumer in rack %s, partition %d: %v", rack, p, err) })
 			fetches.EachRecord(func(rec *kgo.Record) {
 				r.edit(func() {
-					r.got[rec.Partition] = append(r.got[rec.Partition], stored{offset: rec.Offset, value: string(rec.Value)})
+					r.got[rec.Partition] = append(r.got[rec.Partition], harness.Stored{Offset: rec.Offset, Value: string(rec.Value)})
 				})
 			})
 		}
@@ -200,7 +202,7 @@ func (r *rackReader) waitFor(ctx context.Context, what string, ok func() bool) {
 }
 
 // check compares what was read with a broker's log.
-func (r *rackReader) check(log dump, partitions int32) {
+func (r *rackReader) check(log harness.Dump, partitions int32) {
 	r.t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -214,7 +216,7 @@ func (r *rackReader) check(log dump, partitions int32) {
 	r.t.Logf("%d records read in %d batches", total, len(r.batches))
 }
 
-func sameRecords(got, want []stored) error {
+func sameRecords(got, want []harness.Stored) error {
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
 			return fmt.Errorf("record %d is %v, the broker has %v", i, got[i], want[i])

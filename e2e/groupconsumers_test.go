@@ -16,13 +16,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // consumers is a consumer group that notes what it processed, what it committed,
 // and what other clients can read of that. Its fields are guarded by mu.
 type consumers struct {
 	t            *testing.T
-	c            *cluster
+	c            *harness.Cluster
 	topic, group string
 	partitions   int32
 	clients      []*kgo.Client
@@ -39,13 +41,13 @@ type consumers struct {
 	changed   chan struct{}
 }
 
-func startGroup(t *testing.T, c *cluster, topic, group string, partitions int32) *consumers {
+func startGroup(t *testing.T, c *harness.Cluster, topic, group string, partitions int32) *consumers {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &consumers{t: t, c: c, topic: topic, group: group, partitions: partitions, cancel: cancel,
 		processed: make(map[int32]map[int64]time.Time), floor: make(map[int32]int64), commits: make(map[int32][]time.Time), changed: make(chan struct{})}
 	for n := range groupMembers {
-		cl, err := kgo.NewClient(append(clientOpts(c.bootstrap()),
+		cl, err := kgo.NewClient(append(harness.ClientOpts(c.Bootstrap()),
 			kgo.ClientID(fmt.Sprint("member-", n)), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
 			kgo.SessionTimeout(groupSession), kgo.HeartbeatInterval(500*time.Millisecond), kgo.RebalanceTimeout(10*time.Second),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(500*time.Millisecond),
@@ -169,7 +171,7 @@ func (g *consumers) observe(ctx context.Context) {
 		node, err := findCoordinator(ctx, g.c, g.group)
 		if err == nil {
 			var got map[int32]int64
-			if got, err = committedOffsets(ctx, g.c.node(node).kafkaAddr(), g.group, g.topic, g.partitions); err == nil {
+			if got, err = harness.CommittedOffsets(ctx, g.c.Node(node).KafkaAddr(), g.group, g.topic, g.partitions); err == nil {
 				g.check(node, got, floor)
 			}
 		}
@@ -270,7 +272,7 @@ func (g *consumers) waitFor(ctx context.Context, ok func() bool) error {
 func (g *consumers) coordinator(ctx context.Context) int {
 	g.t.Helper()
 	var id int
-	waitFor(g.t, "a coordinator", 30*time.Second, func(context.Context) (err error) {
+	harness.WaitFor(g.t, "a coordinator", 30*time.Second, func(context.Context) (err error) {
 		id, err = findCoordinator(ctx, g.c, g.group)
 		return err
 	})
@@ -278,14 +280,14 @@ func (g *consumers) coordinator(ctx context.Context) int {
 }
 
 // findCoordinator asks one node after the other. Any goroutine may call it.
-func findCoordinator(ctx context.Context, c *cluster, group string) (int, error) {
+func findCoordinator(ctx context.Context, c *harness.Cluster, group string) (int, error) {
 	var errs error
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(3)
 		req.CoordinatorKey = group
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		resp, err := rawCall[*kmsg.FindCoordinatorResponse](ctx, n.kafkaAddr(), req)
+		resp, err := harness.RawCall[*kmsg.FindCoordinatorResponse](ctx, n.KafkaAddr(), req)
 		cancel()
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
@@ -296,34 +298,4 @@ func findCoordinator(ctx context.Context, c *cluster, group string) (int, error)
 		errs = errors.Join(errs, err)
 	}
 	return 0, errs
-}
-
-// committedOffsets reads a group's offsets at an address.
-func committedOffsets(ctx context.Context, addr, group, topic string, partitions int32) (map[int32]int64, error) {
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.SetVersion(5)
-	req.Group = group
-	t := kmsg.NewOffsetFetchRequestTopic()
-	t.Topic = topic
-	for p := range partitions {
-		t.Partitions = append(t.Partitions, p)
-	}
-	req.Topics = append(req.Topics, t)
-	resp, err := rawCall[*kmsg.OffsetFetchResponse](ctx, addr, req)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return nil, err
-	}
-	out := make(map[int32]int64)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, err
-			}
-			out[p.Partition] = p.Offset
-		}
-	}
-	return out, nil
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 const (
@@ -23,34 +25,34 @@ const (
 // timeout and 5 s, and no record may be skipped. The generation must not change, unless a
 // member gave its session up because it asked the dead node for the coordinator twice in a row.
 func TestCoordinatorKills(t *testing.T) {
-	rounds := envInt(t, "E2E_ROUNDS", 3)
-	c := sharedCluster(t)
+	rounds := harness.EnvInt(t, "E2E_ROUNDS", 3)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(4+rounds)*2*time.Minute)
 	defer cancel()
 	const topic, group = "coordinated", "group-of-five"
-	c.createTopic(c.node(1), topic, groupPartitions)
-	w := startWorkload(t, c.bootstrap(), topic, groupPartitions, 100*time.Millisecond, "p1")
+	c.CreateTopic(c.Node(1), topic, groupPartitions)
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, groupPartitions, 100*time.Millisecond, "p1")
 	g := startGroup(t, c, topic, group, groupPartitions)
 	g.waitProcessed(ctx, "at first", time.Now(), time.Minute)
 
-	waitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
+	harness.WaitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
 
 	var pauses []time.Duration
 	began := g.generations()
 	for round := range rounds {
 		victim := g.coordinator(ctx)
 		died := time.Now()
-		c.killNode(victim)
-		c.checkUnlisted(topic, victim)
+		c.KillNode(victim)
+		checkUnlisted(c, topic, victim)
 		pause := g.waitProcessed(ctx, fmt.Sprintf("after kill %d, of node %d", round+1, victim), died, time.Minute)
 		pauses = append(pauses, pause)
-		t.Logf("kill %d: node %d coordinated; every partition was read and committed after %s", round+1, victim, ms(pause))
+		t.Logf("kill %d: node %d coordinated; every partition was read and committed after %s", round+1, victim, harness.Ms(pause))
 		if pause > resumeWithin {
-			t.Errorf("kill %d: the group stood still for %s, more than %s", round+1, ms(pause), resumeWithin)
+			t.Errorf("kill %d: the group stood still for %s, more than %s", round+1, harness.Ms(pause), resumeWithin)
 		}
-		c.restartNode(victim)
-		c.waitHealthy()
-		waitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
+		c.RestartNode(victim)
+		c.WaitHealthy()
+		harness.WaitFor(t, "a balanced group", time.Minute, func(context.Context) error { return g.balanced() })
 		now, gaveUp := g.generations(), g.gaveUp.Swap(false)
 		if now != began && !gaveUp {
 			t.Errorf("kill %d: the members were %s and are %s", round+1, began, now)
@@ -59,25 +61,25 @@ func TestCoordinatorKills(t *testing.T) {
 	}
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	g.waitAll(ctx, w.h.ends())
+	g.waitAll(ctx, w.H.Ends())
 	reads := g.stop()
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, topic, groupPartitions), groupPartitions).report(t)
-	c.verify()
-	sent, acked := w.h.counts()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, topic, groupPartitions), groupPartitions).Report(t)
+	c.Verify()
+	sent, acked := w.H.Counts()
 	t.Logf("%d kills: pauses median %s, all %s; %d records sent, %d acknowledged, %d processed twice or more; offsets were read %d times, none went back",
-		rounds, ms(median(slices.Clone(pauses))), list(pauses), sent, acked, g.repeats, reads)
+		rounds, harness.Ms(harness.Median(slices.Clone(pauses))), list(pauses), sent, acked, g.repeats, reads)
 }
 
 // checkUnlisted checks that the first Metadata with new leaders does not list the dead node.
 // Clients do not ask again, and would keep waiting for it.
-func (c *cluster) checkUnlisted(topic string, dead int) {
-	c.t.Helper()
-	waitFor(c.t, "new leaders", time.Minute, func(ctx context.Context) error {
-		md, err := metadata(ctx, c.node(dead%len(c.nodes)+1).kafkaAddr(), topic)
+func checkUnlisted(c *harness.Cluster, topic string, dead int) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "new leaders", time.Minute, func(ctx context.Context) error {
+		md, err := harness.Metadata(ctx, c.Node(dead%len(c.Nodes)+1).KafkaAddr(), topic)
 		if err != nil {
 			return err
 		}
@@ -86,8 +88,8 @@ func (c *cluster) checkUnlisted(topic string, dead int) {
 				return fmt.Errorf("the leader of partition %d is %d", p.Partition, p.Leader)
 			}
 		}
-		if len(md.Brokers) == len(c.nodes) {
-			c.t.Errorf("Metadata names new leaders and still lists node %d", dead)
+		if len(md.Brokers) == len(c.Nodes) {
+			c.T.Errorf("Metadata names new leaders and still lists node %d", dead)
 		}
 		return nil
 	})

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"lockstep/e2e/harness"
 )
 
 // TestLab is make lab: three real brokers with a node before each, for trying
@@ -19,36 +21,36 @@ import (
 // command runs once for each node and decides the result; without it the
 // cluster stays until it is interrupted.
 func TestLab(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{
-		settings: func(*node) []string { return settingLines(os.Getenv("LAB_NODE")) },
-		prepare: func(_ *testing.T, n *node) {
-			n.broker.settings = append(n.broker.settings, settingLines(os.Getenv("LAB_BROKER"))...)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{
+		Settings: func(*harness.Node) []string { return settingLines(os.Getenv("LAB_NODE")) },
+		Prepare: func(_ *testing.T, n *harness.Node) {
+			n.Broker.Settings = append(n.Broker.Settings, settingLines(os.Getenv("LAB_BROKER"))...)
 		},
 	})
-	env := []string{"LOCKSTEP=" + c.nodes[0].bin, "KAFKA_LIBS=" + kafka(t).libs}
+	env := []string{"LOCKSTEP=" + c.Nodes[0].Bin, "KAFKA_LIBS=" + harness.Kafka(t).Libs}
 	var all []string
-	for _, n := range c.nodes {
-		all = append(all, n.kafkaAddr())
-		env = append(env, fmt.Sprintf("NODE%d=%s", n.id, n.kafkaAddr()), fmt.Sprintf("BROKER%d=%s", n.id, n.broker.addr()),
-			fmt.Sprintf("ADMIN%d=%s", n.id, n.adminAddr()))
+	for _, n := range c.Nodes {
+		all = append(all, n.KafkaAddr())
+		env = append(env, fmt.Sprintf("NODE%d=%s", n.ID, n.KafkaAddr()), fmt.Sprintf("BROKER%d=%s", n.ID, n.Broker.Addr()),
+			fmt.Sprintf("ADMIN%d=%s", n.ID, n.AdminAddr()))
 	}
 	env = append(env, "ALL="+strings.Join(all, ","))
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	command := strings.TrimSpace(os.Getenv("LAB_RUN")) // make leaves a blank
 	if command == "" {
-		fmt.Fprintf(os.Stdout, "ready; data and logs in %s\n%s\n", c.dir, strings.Join(env, "\n"))
+		fmt.Fprintf(os.Stdout, "ready; data and logs in %s\n%s\n", c.Dir, strings.Join(env, "\n"))
 		<-ctx.Done()
 		return
 	}
-	for _, n := range c.nodes {
-		fmt.Fprintf(os.Stdout, "--- through node %d\n", n.id)
+	for _, n := range c.Nodes {
+		fmt.Fprintf(os.Stdout, "--- through node %d\n", n.ID)
 		cmd := exec.CommandContext(ctx, "bash", "-c", command)
 		cmd.Dir = ".."
-		cmd.Env = append(os.Environ(), append(env, "NODE="+n.kafkaAddr(), "BROKER="+n.broker.addr())...)
+		cmd.Env = append(os.Environ(), append(env, "NODE="+n.KafkaAddr(), "BROKER="+n.Broker.Addr())...)
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		if err := cmd.Run(); err != nil {
-			t.Errorf("through node %d: %v", n.id, err)
+			t.Errorf("through node %d: %v", n.ID, err)
 		}
 	}
 }

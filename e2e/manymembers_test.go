@@ -16,6 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 const (
@@ -28,8 +30,8 @@ const (
 // connection of its own, join, read nothing and send heartbeats for half a minute. None of
 // these is written to the log. What the members cost is printed.
 func TestManyMembers(t *testing.T) {
-	count := envInt(t, "MEMBERS", 1000)
-	c := newClusterWith(t, clusterOpts{embedded: true, settings: func(*node) []string { return []string{"raft.snapshot_bytes=1MiB"} }})
+	count := harness.EnvInt(t, "MEMBERS", 1000)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Settings: func(*harness.Node) []string { return []string{"raft.snapshot_bytes=1MiB"} }})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	idle := manyCost(t, c)
@@ -37,7 +39,7 @@ func TestManyMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &manyMembers{addr: c.node(id).kafkaAddr()}
+	m := &manyMembers{addr: c.Node(id).KafkaAddr()}
 	defer m.close()
 	begin := time.Now()
 	if err := m.join(ctx, count); err != nil {
@@ -63,30 +65,30 @@ func TestManyMembers(t *testing.T) {
 	}
 	t.Logf("idle: %s", idle)
 	t.Logf("%d heartbeats in the same time: %s; answered after p50 %.1f ms, p99 %.1f ms; the newest snapshot has %d KiB",
-		lat.count(), busy, lat.at(0.5), lat.at(0.99), newestSnapshot(c.node(id))>>10)
+		lat.Count(), busy, lat.At(0.5), lat.At(0.99), newestSnapshot(c.Node(id))>>10)
 }
 
 // manyCost is what the busiest proxy uses in half a minute.
-func manyCost(t *testing.T, c *cluster) string {
+func manyCost(t *testing.T, c *harness.Cluster) string {
 	t.Helper()
 	const span = 30 * time.Second
 	var before []float64
-	for _, n := range c.nodes {
-		before = append(before, cpuSeconds(n.proc.pid))
+	for _, n := range c.Nodes {
+		before = append(before, harness.CPUSeconds(n.Proc.PID))
 	}
 	end := time.NewTimer(span)
 	defer end.Stop()
 	<-end.C
 	worst, memory := 0.0, int64(0)
-	for i, n := range c.nodes {
-		worst, memory = max(worst, cpuSeconds(n.proc.pid)-before[i]), max(memory, residentBytes(n.proc.pid))
+	for i, n := range c.Nodes {
+		worst, memory = max(worst, harness.CPUSeconds(n.Proc.PID)-before[i]), max(memory, harness.ResidentBytes(n.Proc.PID))
 	}
 	return fmt.Sprintf("%.1f %% of a core, %d MiB", worst/span.Seconds()*100, memory>>20)
 }
 
 // committedIndex is the end of the catalog's log.
-func committedIndex(ctx context.Context, c *cluster) (uint64, error) {
-	s, err := c.node(1).status(ctx)
+func committedIndex(ctx context.Context, c *harness.Cluster) (uint64, error) {
+	s, err := c.Node(1).Status(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -99,8 +101,8 @@ func committedIndex(ctx context.Context, c *cluster) (uint64, error) {
 
 // restingIndex waits until the catalog's log does not grow. Nodes tell each other of its end
 // four times a second, or later when the machine is busy.
-func restingIndex(ctx context.Context, c *cluster) (end uint64, err error) {
-	err = waitUntil(ctx, time.Second, func(ctx context.Context) error {
+func restingIndex(ctx context.Context, c *harness.Cluster) (end uint64, err error) {
+	err = harness.WaitUntil(ctx, time.Second, func(ctx context.Context) error {
 		last := end
 		if end, err = committedIndex(ctx, c); err == nil && end != last {
 			err = fmt.Errorf("the catalog's log grew from %d to %d", last, end)
@@ -110,8 +112,8 @@ func restingIndex(ctx context.Context, c *cluster) (end uint64, err error) {
 	return end, err
 }
 
-func newestSnapshot(n *node) int64 {
-	files, _ := filepath.Glob(filepath.Join(n.dataDir(), "raft", "group-0", "snapshots", "*", "state.bin")) // the pattern is good
+func newestSnapshot(n *harness.Node) int64 {
+	files, _ := filepath.Glob(filepath.Join(n.DataDir(), "raft", "group-0", "snapshots", "*", "state.bin")) // the pattern is good
 	var newest os.FileInfo
 	for _, f := range files {
 		if info, err := os.Stat(f); err == nil && (newest == nil || info.ModTime().After(newest.ModTime())) {
@@ -207,7 +209,7 @@ func manyAsk[R kmsg.Response](m *manyMember, req kmsg.Request) (none R, err erro
 	if _, err := m.conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("many")).AppendRequest(nil, req, 1)); err != nil {
 		return none, err
 	}
-	resp, err := (&rawConn{Conn: m.conn}).receive(req)
+	resp, err := (&harness.RawConn{Conn: m.conn}).Receive(req)
 	if err != nil {
 		return none, err
 	}
@@ -216,9 +218,9 @@ func manyAsk[R kmsg.Response](m *manyMember, req kmsg.Request) (none R, err erro
 
 // heartbeats has every member send them until stop is called, which returns how long the
 // answers took, and how many were not as they should be.
-func (m *manyMembers) heartbeats(ctx context.Context) (stop func() (*latencies, int64)) {
+func (m *manyMembers) heartbeats(ctx context.Context) (stop func() (*harness.Latencies, int64)) {
 	ctx, cancel := context.WithCancel(ctx)
-	all := new(latencies)
+	all := new(harness.Latencies)
 	var refused atomic.Int64
 	var wg sync.WaitGroup
 	for i, one := range m.all {
@@ -237,13 +239,13 @@ func (m *manyMembers) heartbeats(ctx context.Context) (stop func() (*latencies, 
 				req.Version, req.Group, req.MemberID, req.Generation = 2, one.group, one.id, one.generation
 				begin := time.Now()
 				resp, err := manyAsk[*kmsg.HeartbeatResponse](one, req)
-				if all.add(time.Since(begin)); err != nil || resp.ErrorCode != 0 {
+				if all.Add(time.Since(begin)); err != nil || resp.ErrorCode != 0 {
 					refused.Add(1)
 				}
 			}
 		})
 	}
-	return func() (*latencies, int64) {
+	return func() (*harness.Latencies, int64) {
 		cancel()
 		wg.Wait()
 		return all, refused.Load()

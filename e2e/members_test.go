@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // memberStep bounds one change of the membership, a kill included.
@@ -22,20 +24,20 @@ const memberStep = 3 * time.Minute
 // the time records are produced and read; in the end none is lost or repeated,
 // and every broker that is left has the same.
 func TestMembers(t *testing.T) {
-	most := envInt(t, "MEMBERS_MOST", 3)
+	most := harness.EnvInt(t, "MEMBERS_MOST", 3)
 	const topic, partitions = "members", 6
-	c := newClusterWith(t, clusterOpts{begin: 1, spare: most - 1})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Begin: 1, Spare: most - 1})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(most+4)*memberStep)
 	defer cancel()
-	if err := createTopic(ctx, c.node(1).kafkaAddr(), topic, partitions, 1); err != nil {
+	if err := harness.CreateTopic(ctx, c.Node(1).KafkaAddr(), topic, partitions, 1); err != nil {
 		t.Fatal(err)
 	}
-	c.waitLed(topic, partitions)
-	bootstrap := c.bootstrap()
-	for _, n := range c.spare {
-		bootstrap = append(bootstrap, n.kafkaAddr())
+	c.WaitLed(topic, partitions)
+	bootstrap := c.Bootstrap()
+	for _, n := range c.Spare {
+		bootstrap = append(bootstrap, n.KafkaAddr())
 	}
-	w := startWorkload(t, bootstrap, topic, partitions, 50*time.Millisecond, "p1")
+	w := harness.StartWorkload(t, bootstrap, topic, partitions, 50*time.Millisecond, "p1")
 	m := &membership{c: c, w: w, ctx: ctx, partitions: partitions}
 	for id := 2; id <= most; id++ {
 		m.grow(id)
@@ -46,103 +48,103 @@ func TestMembers(t *testing.T) {
 	m.replace(1)
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Fatalf("wait for the last answers: %v", err)
 	}
-	if err := w.waitConsumed(flush); err != nil {
+	if err := w.WaitConsumed(flush); err != nil {
 		t.Errorf("consumer did not reach the last acknowledged record: %v", err)
 	}
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	dumps := c.readBrokers(c.nodes, topic, partitions)
-	w.h.check(dumps, partitions).report(t)
-	c.verify()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	dumps := c.ReadBrokers(c.Nodes, topic, partitions)
+	w.H.Check(dumps, partitions).Report(t)
+	c.Verify()
 }
 
 // membership is a run of TestMembers.
 type membership struct {
-	c          *cluster
-	w          *workload
+	c          *harness.Cluster
+	w          *harness.Workload
 	ctx        context.Context
 	partitions int32
 }
 
 // flows returns when records are acknowledged in every partition again.
 func (m *membership) flows(what string) {
-	m.c.t.Helper()
+	m.c.T.Helper()
 	ctx, cancel := context.WithTimeout(m.ctx, memberStep)
 	defer cancel()
-	if err := m.w.h.waitAcks(ctx, m.partitions, time.Now(), 10); err != nil {
-		m.c.t.Fatalf("%s: %v", what, err)
+	if err := m.w.H.WaitAcks(ctx, m.partitions, time.Now(), 10); err != nil {
+		m.c.T.Fatalf("%s: %v", what, err)
 	}
 }
 
-func (m *membership) order(via *node, args ...string) {
-	m.c.t.Helper()
-	waitFor(m.c.t, fmt.Sprint("the order ", args), memberStep, func(ctx context.Context) error {
-		_, err := via.cli(ctx, append([]string{"members"}, args...)...)
+func (m *membership) order(via *harness.Node, args ...string) {
+	m.c.T.Helper()
+	harness.WaitFor(m.c.T, fmt.Sprint("the order ", args), memberStep, func(ctx context.Context) error {
+		_, err := via.CLI(ctx, append([]string{"members"}, args...)...)
 		return err
 	})
 }
 
 // bounce kills a node, broker and proxy, and starts it again.
-func (m *membership) bounce(n *node) {
-	m.c.t.Helper()
-	m.c.killNode(n.id)
-	m.c.restartNode(n.id)
+func (m *membership) bounce(n *harness.Node) {
+	m.c.T.Helper()
+	m.c.KillNode(n.ID)
+	m.c.RestartNode(n.ID)
 }
 
-func (m *membership) prepare(n *node, join bool) {
-	t := m.c.t
+func (m *membership) prepare(n *harness.Node, join bool) {
+	t := m.c.T
 	t.Helper()
-	ctx, cancel := context.WithTimeout(m.ctx, brokerReady)
+	ctx, cancel := context.WithTimeout(m.ctx, harness.BrokerReady)
 	defer cancel()
-	if err := n.broker.format(ctx); err != nil {
+	if err := n.Broker.Format(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.broker.start(ctx); err != nil {
+	if err := n.Broker.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if join {
-		n.settings = append(n.settings, "raft.join=true")
+		n.Settings = append(n.Settings, "raft.join=true")
 	}
 }
 
 // grow lets a node in, and kills the oldest one that is there meanwhile.
 func (m *membership) grow(id int) {
-	c, t := m.c, m.c.t
+	c, t := m.c, m.c.T
 	t.Helper()
 	begin := time.Now()
-	n, old := c.node(id), c.nodes[0]
+	n, old := c.Node(id), c.Nodes[0]
 	m.prepare(n, true)
-	n.upstream = n.broker.addr()
-	if err := n.writeConfig(append(slices.Clone(c.nodes), n), m.clusterID(old), envInt(t, "E2E_GROUPS", 3), envOr("E2E_LOG_STORE", "wal")); err != nil {
+	n.Upstream = n.Broker.Addr()
+	if err := n.WriteConfig(append(slices.Clone(c.Nodes), n), m.clusterID(old), harness.EnvInt(t, "E2E_GROUPS", 3), harness.EnvOr("E2E_LOG_STORE", "wal")); err != nil {
 		t.Fatal(err)
 	}
-	m.order(old, "add", strconv.Itoa(id), "--address", n.raftAddr())
-	n.startProxy(t)
+	m.order(old, "add", strconv.Itoa(id), "--address", n.RaftAddr())
+	n.StartProxy(t)
 	m.bounce(old)
 	m.is(old, id, "member")
-	c.nodes, c.spare = append(c.nodes, n), slices.DeleteFunc(slices.Clone(c.spare), func(s *node) bool { return s == n })
-	c.waitHealthyWithin(memberStep)
+	c.Nodes, c.Spare = append(c.Nodes, n), slices.DeleteFunc(slices.Clone(c.Spare), func(s *harness.Node) bool { return s == n })
+	c.WaitHealthyWithin(memberStep)
 	m.flows(fmt.Sprintf("after node %d came", id))
-	t.Logf("node %d came: a member after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.id)
+	t.Logf("node %d came: a member after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.ID)
 }
 
 // shrink takes a node out, and kills another one meanwhile.
 func (m *membership) shrink(id int) {
-	c, t := m.c, m.c.t
+	c, t := m.c, m.c.T
 	t.Helper()
 	begin := time.Now()
-	n, old := c.node(id), c.nodes[1]
-	m.order(c.nodes[0], "remove", strconv.Itoa(id))
+	n, old := c.Node(id), c.Nodes[1]
+	m.order(c.Nodes[0], "remove", strconv.Itoa(id))
 	m.bounce(old)
-	m.is(c.nodes[0], id, "gone")
-	c.nodes = slices.DeleteFunc(slices.Clone(c.nodes), func(s *node) bool { return s == n })
-	waitFor(t, "the removed node to be told", time.Minute, func(ctx context.Context) error {
-		if err := n.ready(ctx); err == nil {
+	m.is(c.Nodes[0], id, "gone")
+	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(s *harness.Node) bool { return s == n })
+	harness.WaitFor(t, "the removed node to be told", time.Minute, func(ctx context.Context) error {
+		if err := n.Ready(ctx); err == nil {
 			return fmt.Errorf("node %d calls itself ready", id)
 		}
-		s, err := n.status(ctx)
+		s, err := n.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -153,64 +155,64 @@ func (m *membership) shrink(id int) {
 		}
 		return fmt.Errorf("node %d does not know: %v", id, s.Problems)
 	})
-	n.stopProxy(t)
-	c.waitHealthyWithin(memberStep)
+	n.StopProxy(t)
+	c.WaitHealthyWithin(memberStep)
 	m.flows(fmt.Sprintf("after node %d went", id))
-	t.Logf("node %d went: gone after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.id)
+	t.Logf("node %d went: gone after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.ID)
 }
 
 // replace kills a node, empties both its disks, and lets it in again; the one
 // after it is killed meanwhile.
 func (m *membership) replace(id int) {
-	c, t := m.c, m.c.t
+	c, t := m.c, m.c.T
 	t.Helper()
 	begin := time.Now()
-	n, old := c.node(id), c.nodes[1]
-	c.killNode(id)
-	for _, dir := range []string{n.dataDir(), n.broker.dataDir()} {
+	n, old := c.Node(id), c.Nodes[1]
+	c.KillNode(id)
+	for _, dir := range []string{n.DataDir(), n.Broker.DataDir()} {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m.prepare(n, true)
 	// It began alone, and knows only itself from its configuration.
-	if err := n.writeConfig(c.nodes, m.clusterID(old), envInt(t, "E2E_GROUPS", 3), envOr("E2E_LOG_STORE", "wal")); err != nil {
+	if err := n.WriteConfig(c.Nodes, m.clusterID(old), harness.EnvInt(t, "E2E_GROUPS", 3), harness.EnvOr("E2E_LOG_STORE", "wal")); err != nil {
 		t.Fatal(err)
 	}
-	n.startProxy(t) // not let in before the order
+	n.StartProxy(t) // not let in before the order
 	m.order(old, "replace", strconv.Itoa(id))
 	m.bounce(old)
-	m.is(c.nodes[2], id, "member")
-	c.waitHealthyWithin(memberStep)
+	m.is(c.Nodes[2], id, "member")
+	c.WaitHealthyWithin(memberStep)
 	m.flows(fmt.Sprintf("after node %d was replaced", id))
-	t.Logf("node %d was replaced with empty disks: a member after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.id)
+	t.Logf("node %d was replaced with empty disks: a member after %s, with a kill of node %d meanwhile", id, time.Since(begin).Round(100*time.Millisecond), old.ID)
 }
 
-func (m *membership) clusterID(via *node) string {
-	m.c.t.Helper()
-	s, err := via.status(m.ctx)
+func (m *membership) clusterID(via *harness.Node) string {
+	m.c.T.Helper()
+	s, err := via.Status(m.ctx)
 	if err != nil {
-		m.c.t.Fatal(err)
+		m.c.T.Fatal(err)
 	}
 	return s.ClusterID
 }
 
 // is returns when a node says of another that it is in that state, and, of a
 // member, that it votes in every group.
-func (m *membership) is(via *node, id int, state string) {
-	m.c.t.Helper()
+func (m *membership) is(via *harness.Node, id int, state string) {
+	m.c.T.Helper()
 	m.isWith(via, id, state, func(votes []int) bool {
-		return state != "member" || len(votes) == envInt(m.c.t, "E2E_GROUPS", 3)
+		return state != "member" || len(votes) == harness.EnvInt(m.c.T, "E2E_GROUPS", 3)
 	})
 }
 
 // isWith is is, with what is wanted of the groups that it votes in.
-func (m *membership) isWith(via *node, id int, state string, wanted func(votes []int) bool) {
-	m.c.t.Helper()
-	waitFor(m.c.t, fmt.Sprintf("node %d to be %s", id, state), memberStep, func(ctx context.Context) error {
+func (m *membership) isWith(via *harness.Node, id int, state string, wanted func(votes []int) bool) {
+	m.c.T.Helper()
+	harness.WaitFor(m.c.T, fmt.Sprintf("node %d to be %s", id, state), memberStep, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		out, err := via.cli(ctx, "members", "list", "-o", "json")
+		out, err := via.CLI(ctx, "members", "list", "-o", "json")
 		if err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"lockstep/e2e/harness"
 	"lockstep/internal/testkit/testcert"
 )
 
@@ -28,30 +29,30 @@ import (
 // that it is about, and is gone when the cause is; none fires before. And every
 // metric of the tables in docs/operations.md takes more than one value.
 func TestMetrics(t *testing.T) {
-	ca, certs := testcert.NewCA(t, "nodes"), map[*node]*testcert.Cert{}
-	c := newClusterWith(t, clusterOpts{groups: 3, settings: func(n *node) []string {
-		certs[n] = n.certificateOf(t, ca)
-		return append(raftTLS(certs[n], ca.CertFile), "broker.log_dirs="+logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
+	ca, certs := testcert.NewCA(t, "nodes"), map[*harness.Node]*testcert.Cert{}
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Groups: 3, Settings: func(n *harness.Node) []string {
+		certs[n] = n.CertificateOf(t, ca)
+		return append(harness.RaftTLS(certs[n], ca.CertFile), "broker.log_dirs="+logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
 			"recovery.scrub_interval=5s", "recovery.scrub_bytes_per_second=64MiB", "recovery.copy_bytes_per_second=16MiB",
 			"recovery.rebuild=manual", "raft.leader_rebalance_delay=1s")
-	}, prepare: func(t *testing.T, n *node) {
-		if err := os.Mkdir(n.dir, 0o755); err != nil {
+	}, Prepare: func(t *testing.T, n *harness.Node) {
+		if err := os.Mkdir(n.Dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Symlink(n.broker.dataDir(), logDirs(n)); err != nil {
+		if err := os.Symlink(n.Broker.DataDir(), logDirs(n)); err != nil {
 			t.Fatal(err)
 		}
 	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	s := &situations{t: t, ctx: ctx, c: c, seen: watchMetrics(t, c), prom: startPrometheus(t, c)}
-	c.createTopic(c.node(1), watched, watchedPartitions)
-	s.w = startWorkload(t, c.bootstrap(), watched, watchedPartitions, 50*time.Millisecond, "p1")
+	c.CreateTopic(c.Node(1), watched, watchedPartitions)
+	s.w = harness.StartWorkload(t, c.Bootstrap(), watched, watchedPartitions, 50*time.Millisecond, "p1")
 	begin := time.Now()
 	s.take(600)                                 // at 50 a second
 	s.prom.quiet(time.Since(begin) - 6*scraped) // what it has seen of the topic's creation is older
 
-	s.certificateNearItsEnd(ca, certs[c.node(1)])
+	s.certificateNearItsEnd(ca, certs[c.Node(1)])
 	s.aboveQuota()
 	s.deadNode()
 	s.damage()
@@ -61,11 +62,11 @@ func TestMetrics(t *testing.T) {
 	s.failingFlush()
 	s.majorityGone()
 	s.prom.waitSilent(90 * time.Second)
-	c.waitHealthy()
+	c.WaitHealthy()
 
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := s.w.stopProducing(flush); err != nil {
+	if err := s.w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
 	s.seen.stop()
@@ -88,16 +89,16 @@ const (
 
 // logDirs is where a node finds its broker's log directory: by a link that can
 // be taken away.
-func logDirs(n *node) string { return filepath.Join(n.dir, "logdirs") }
+func logDirs(n *harness.Node) string { return filepath.Join(n.Dir, "logdirs") }
 
 // situations are what TestMetrics brings a cluster into, and out of.
 type situations struct {
 	t    *testing.T
 	ctx  context.Context
-	c    *cluster
+	c    *harness.Cluster
 	seen *metricsSeen
 	prom *prometheus
-	w    *workload
+	w    *harness.Workload
 }
 
 // more returns when every partition has taken records from now on.
@@ -111,61 +112,61 @@ func (s *situations) take(n int) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 	defer cancel()
-	if err := s.w.h.waitAcks(ctx, watchedPartitions, time.Now(), n); err != nil {
+	if err := s.w.H.WaitAcks(ctx, watchedPartitions, time.Now(), n); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
 // certificateNearItsEnd gives node 1 a certificate for ten days, and then one for a year.
 func (s *situations) certificateNearItsEnd(ca, inUse *testcert.Cert) {
-	n := s.c.node(1)
+	n := s.c.Node(1)
 	expires := alert{name: "LockstepCertificateExpires", of: n}
-	inUse.Replace(s.t, n.certificateOf(s.t, ca, testcert.Until(time.Now().AddDate(0, 0, 10))))
+	inUse.Replace(s.t, n.CertificateOf(s.t, ca, testcert.Until(time.Now().AddDate(0, 0, 10))))
 	s.prom.waitFiring(time.Minute, expires)
-	inUse.Replace(s.t, n.certificateOf(s.t, ca))
+	inUse.Replace(s.t, n.CertificateOf(s.t, ca))
 	s.prom.waitGone(time.Minute, expires)
 }
 
 // aboveQuota has a client write a little more than its quota allows at once.
 func (s *situations) aboveQuota() {
-	cl, err := kgo.NewClient(append(clientOpts(s.c.bootstrap()), kgo.ClientID("limited"), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	cl, err := kgo.NewClient(append(harness.ClientOpts(s.c.Bootstrap()), kgo.ClientID("limited"), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer cl.Close()
-	if err := errors.Join(createAs(s.ctx, cl, "limited"), alterQuotasAs(s.ctx, cl, s.c.node(1), quotaChange("producer_byte_rate", 10_000, "client-id", "limited"))); err != nil {
+	if err := errors.Join(harness.CreateAs(s.ctx, cl, "limited"), harness.AlterQuotasAs(s.ctx, cl, s.c.Node(1), harness.QuotaChange("producer_byte_rate", 10_000, "client-id", "limited"))); err != nil {
 		s.t.Fatal(err)
 	}
-	waitFor(s.t, "a throttle time", time.Minute, func(ctx context.Context) error {
-		return cmp.Or(sendAs(ctx, cl, "limited", strings.Repeat("x", 20_000)), s.seen.moved("lockstep_produce_throttle_seconds_total"))
+	harness.WaitFor(s.t, "a throttle time", time.Minute, func(ctx context.Context) error {
+		return cmp.Or(harness.SendAs(ctx, cl, "limited", strings.Repeat("x", 20_000)), s.seen.moved("lockstep_produce_throttle_seconds_total"))
 	})
 }
 
 // follower returns a node that does not lead a partition, and will not soon: the
 // leaders are at home.
-func (s *situations) follower(p int32) *node {
+func (s *situations) follower(p int32) *harness.Node {
 	s.t.Helper()
-	waitFor(s.t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
-		leaders, err := s.c.leaders(ctx)
+	harness.WaitFor(s.t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
+		leaders, err := s.c.Leaders(ctx)
 		if err == nil && !maps.Equal(leaders, map[int]int{0: 1, 1: 2, 2: 3}) {
 			err = fmt.Errorf("they are %v", leaders)
 		}
 		return err
 	})
-	s.c.waitLed(watched, watchedPartitions)
-	return s.c.follower(s.ctx, watched, p, watchedPartitions)
+	s.c.WaitLed(watched, watchedPartitions)
+	return followerOf(s.c, s.ctx, watched, p, watchedPartitions)
 }
 
 // rebuild orders that the topic is rebuilt on a node's broker, and returns when
 // it is.
-func (s *situations) rebuild(n *node) {
+func (s *situations) rebuild(n *harness.Node) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.ctx, 30*time.Second)
 	defer cancel()
-	if _, err := n.cli(ctx, "rebuild", watched); err != nil {
+	if _, err := n.CLI(ctx, "rebuild", watched); err != nil {
 		s.t.Fatal(err)
 	}
-	s.c.waitHealthy()
+	s.c.WaitHealthy()
 	s.more()
 }
 
@@ -173,7 +174,7 @@ func (s *situations) rebuild(n *node) {
 func (s *situations) damage() {
 	s.t.Helper()
 	n := s.follower(1)
-	flipBit(s.t, n.broker.dataDir()+"/"+watched+"-1/00000000000000000000.log")
+	flipBit(s.t, n.Broker.DataDir()+"/"+watched+"-1/00000000000000000000.log")
 	s.prom.waitFiring(time.Minute, alert{name: "LockstepScrubFoundDamage", of: n}, alert{name: "LockstepQuarantine", of: n})
 	s.rebuild(n) // that damage was found is told for an hour: see waitSilent
 	s.prom.waitGone(30*time.Second, alert{name: "LockstepQuarantine", of: n})
@@ -182,16 +183,16 @@ func (s *situations) damage() {
 // deadNode kills a proxy, which comes back with another limit.
 func (s *situations) deadNode() {
 	s.t.Helper()
-	n := s.c.node(2)
-	if err := n.proc.kill9(); err != nil {
+	n := s.c.Node(2)
+	if err := n.Proc.Kill9(); err != nil {
 		s.t.Fatal(err)
 	}
 	s.more()
 	dead := []alert{{name: "LockstepNotScraped", of: n}, {name: "LockstepNodeAway", labels: series{"node": "2"}}}
 	s.prom.waitFiring(30*time.Second, dead...)
-	n.settings = append(n.settings, "raft.log_limit_bytes=20MiB")
-	n.startProxy(s.t)
-	s.c.waitHealthy()
+	n.Settings = append(n.Settings, "raft.log_limit_bytes=20MiB")
+	n.StartProxy(s.t)
+	s.c.WaitHealthy()
 	s.prom.waitGone(30*time.Second, dead...)
 }
 
@@ -208,27 +209,27 @@ func (s *situations) flapping() {
 		last = time.Now()
 		ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
 		defer cancel()
-		leaders, err := s.c.leaders(ctx)
+		leaders, err := s.c.Leaders(ctx)
 		if err != nil || leaders[group] == 0 {
 			return // they do not agree yet
 		}
-		next := leaders[group]%len(s.c.nodes) + 1
-		if _, err := s.c.node(1).cli(ctx, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(next)); err != nil {
+		next := leaders[group]%len(s.c.Nodes) + 1
+		if _, err := s.c.Node(1).CLI(ctx, "transfer", "--group", strconv.Itoa(group), "--to", strconv.Itoa(next)); err != nil {
 			s.t.Logf("no transfer: %v", err)
 		}
 	}, flap)
 	s.more()
 	s.prom.waitGone(30*time.Second, flap)
-	s.c.waitHealthy()
+	s.c.WaitHealthy()
 }
 
 // foreignWrite puts a record into a follower's broker around the proxy.
 func (s *situations) foreignWrite() {
 	s.t.Helper()
 	n := s.follower(0)
-	b := batch{producerID: -1, epoch: -1, sequence: -1, values: []string{"around the proxy"}}
-	if _, code, err := rawProduce(s.ctx, n.broker.addr(), watched, 0, b); err != nil || code != 0 {
-		s.t.Fatalf("write to the broker of node %d: code %d, %v", n.id, code, err)
+	b := harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{"around the proxy"}}
+	if _, code, err := harness.RawProduce(s.ctx, n.Broker.Addr(), watched, 0, b); err != nil || code != 0 {
+		s.t.Fatalf("write to the broker of node %d: code %d, %v", n.ID, code, err)
 	}
 	foreign := alert{name: "LockstepQuarantine", of: n}
 	s.prom.waitFiring(time.Minute, foreign)
@@ -240,30 +241,30 @@ func (s *situations) foreignWrite() {
 // again there is no peer to copy from: the other brokers stand still.
 func (s *situations) brokerAway() {
 	s.t.Helper()
-	c, away := s.c, s.c.node(3)
-	away.broker.kill9(s.t)
-	c.createTopic(c.node(1), "bulk", 6)
-	ends := fillTopic(s.t, c.bootstrap(), "bulk", 6, 96<<20)
-	c.waitBrokersHold(c.others(away.id), "bulk", ends)
+	c, away := s.c, s.c.Node(3)
+	away.Broker.Kill9(s.t)
+	c.CreateTopic(c.Node(1), "bulk", 6)
+	ends := fillTopic(s.t, c.Bootstrap(), "bulk", 6, 96<<20)
+	c.WaitBrokersHold(c.Others(away.ID), "bulk", ends)
 	down, lags := alert{name: "LockstepBrokerDown", of: away}, alert{name: "LockstepBrokerLags", of: away}
 	s.prom.waitFiring(time.Minute, down, lags)
 
-	for _, n := range c.others(away.id) {
-		if err := n.broker.proc.signal(syscall.SIGSTOP); err != nil {
+	for _, n := range c.Others(away.ID) {
+		if err := n.Broker.Proc.Signal(syscall.SIGSTOP); err != nil {
 			s.t.Fatal(err)
 		}
 	}
-	c.restartBrokerOf(away)
+	c.RestartBrokerOf(away)
 	still := alert{name: "LockstepCopyStandsStill", of: away}
 	s.prom.waitFiring(time.Minute, still, alert{name: "LockstepPartitionsUnavailable"})
-	for _, n := range c.others(away.id) {
-		if err := n.broker.proc.signal(syscall.SIGCONT); err != nil {
+	for _, n := range c.Others(away.ID) {
+		if err := n.Broker.Proc.Signal(syscall.SIGCONT); err != nil {
 			s.t.Fatal(err)
 		}
 	}
 	s.prom.waitGone(time.Minute, still, down)
-	c.waitComplete(s.ctx, away, "bulk", ends)
-	c.waitHealthy()
+	waitComplete(c, s.ctx, away, "bulk", ends)
+	c.WaitHealthy()
 	s.prom.waitGone(30*time.Second, lags, alert{name: "LockstepPartitionsUnavailable"})
 	s.more()
 }
@@ -272,11 +273,11 @@ func (s *situations) brokerAway() {
 // writes is not trusted for a while, and under load its log is full soon.
 func (s *situations) failingFlush() {
 	s.t.Helper()
-	leaders, err := s.c.leaders(s.ctx)
+	leaders, err := s.c.Leaders(s.ctx)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	n := s.c.node(leaders[0])
+	n := s.c.Node(leaders[0])
 	if err := os.Remove(logDirs(n)); err != nil {
 		s.t.Fatal(err)
 	}
@@ -285,22 +286,22 @@ func (s *situations) failingFlush() {
 	s.prom.waitFiring(30*time.Second, alert{name: "LockstepBrokerFlushFails", of: n})
 	s.prom.waitFiring(30*time.Second, full...)
 	load.stop()
-	if err := os.Symlink(n.broker.dataDir(), logDirs(n)); err != nil {
+	if err := os.Symlink(n.Broker.DataDir(), logDirs(n)); err != nil {
 		s.t.Fatal(err)
 	}
 	s.prom.waitGone(time.Minute, full...)
 	s.prom.waitGone(30*time.Second, alert{name: "LockstepBrokerFlushFails", of: n})
-	s.c.waitHealthy()
+	s.c.WaitHealthy()
 	s.more()
 }
 
 // majorityGone kills two proxies of three.
 func (s *situations) majorityGone() {
 	s.t.Helper()
-	left := s.c.node(3)
+	left := s.c.Node(3)
 	var dead sync.WaitGroup
-	for _, n := range s.c.others(left.id) {
-		dead.Go(func() { _ = n.proc.kill9() })
+	for _, n := range s.c.Others(left.ID) {
+		dead.Go(func() { _ = n.Proc.Kill9() })
 	}
 	dead.Wait()
 	gone := []alert{{name: "LockstepPartitionsUnavailable"}}
@@ -308,10 +309,10 @@ func (s *situations) majorityGone() {
 		gone = append(gone, alert{name: "LockstepGroupWithoutLeader", labels: series{"group": fmt.Sprint(g)}})
 	}
 	s.prom.waitFiring(30*time.Second, gone...)
-	for _, n := range s.c.others(left.id) {
-		n.startProxy(s.t)
+	for _, n := range s.c.Others(left.ID) {
+		n.StartProxy(s.t)
 	}
-	s.c.waitHealthy()
+	s.c.WaitHealthy()
 	s.prom.waitGone(30*time.Second, gone...)
 	s.more()
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // documentedMetrics are those of the tables in docs/operations.md.
@@ -34,7 +36,7 @@ func documentedMetrics(t *testing.T) []string {
 // metricsSeen is which values every series of all nodes had.
 type metricsSeen struct {
 	t    *testing.T
-	c    *cluster
+	c    *harness.Cluster
 	quit chan struct{}
 	done chan struct{}
 	once sync.Once
@@ -45,7 +47,7 @@ type metricsSeen struct {
 
 // watchMetrics scrapes every node ten times a second until stop, or the test's
 // end.
-func watchMetrics(t *testing.T, c *cluster) *metricsSeen {
+func watchMetrics(t *testing.T, c *harness.Cluster) *metricsSeen {
 	s := &metricsSeen{t: t, c: c, quit: make(chan struct{}), done: make(chan struct{}), values: make(map[string]map[string]map[string]bool)}
 	go func() {
 		defer close(s.done)
@@ -57,7 +59,7 @@ func watchMetrics(t *testing.T, c *cluster) *metricsSeen {
 			case <-s.quit:
 				return
 			}
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				s.scrape(n)
 			}
 		}
@@ -72,8 +74,8 @@ func (s *metricsSeen) stop() {
 }
 
 // scrape takes one node's metrics; a node that is down has none.
-func (s *metricsSeen) scrape(n *node) {
-	resp, err := adminClient.Get("http://" + n.adminAddr() + "/metrics")
+func (s *metricsSeen) scrape(n *harness.Node) {
+	resp, err := harness.AdminClient.Get("http://" + n.AdminAddr() + "/metrics")
 	if err != nil {
 		return
 	}
@@ -94,7 +96,7 @@ func (s *metricsSeen) scrape(n *node) {
 		if s.values[name] == nil {
 			s.values[name] = make(map[string]map[string]bool)
 		}
-		key := string(rune('0'+n.id)) + series
+		key := string(rune('0'+n.ID)) + series
 		if s.values[name][key] == nil {
 			s.values[name][key] = make(map[string]bool)
 			// What Raft counts is there once it was counted.

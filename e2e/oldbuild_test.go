@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/e2e/harness"
 	"lockstep/fsm"
 )
 
@@ -24,49 +25,49 @@ const unknownCommand = "a command this build does not know: upgrade this node"
 // entry, says so, and does so again when it is started again; it never skips it. The others go
 // on serving. Upgraded, it goes on from there, and has what they have.
 func TestOldBuildStopsAtANewCommand(t *testing.T) {
-	old := olderBinary(t, lastRelease)
+	old := harness.OlderBinary(t, harness.LastRelease)
 	const topic, partitions, each, late = "mixed", 6, 50, 3
-	c := newCluster(t)
+	c := harness.NewCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	for _, n := range c.nodes { // the brokers stay, and have no topic yet
-		n.stopProxy(t)
-		if err := os.RemoveAll(n.dataDir()); err != nil {
+	for _, n := range c.Nodes { // the brokers stay, and have no topic yet
+		n.StopProxy(t)
+		if err := os.RemoveAll(n.DataDir()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	n, others := c.node(late), c.others(late)
+	n, others := c.Node(late), c.Others(late)
 	for _, o := range others {
-		o.startProxy(t)
+		o.StartProxy(t)
 	}
-	others[0].waitLevel(t, fsm.FeatureLevel)
-	if err := createTopic(ctx, others[0].kafkaAddr(), topic, partitions, -1); err != nil {
+	waitLevel(others[0], t, fsm.FeatureLevel)
+	if err := harness.CreateTopic(ctx, others[0].KafkaAddr(), topic, partitions, -1); err != nil {
 		t.Fatal(err)
 	}
-	h := newHistory(topic)
-	without := []string{others[0].kafkaAddr(), others[1].kafkaAddr()}
-	n.bin = old.get(t)
+	h := harness.NewHistory(topic)
+	without := []string{others[0].KafkaAddr(), others[1].KafkaAddr()}
+	n.Bin = old.Get(t)
 	for nth := 1; nth <= 2; nth++ {
-		n.startProxy(t)
-		n.stopsAtUnknown(t, ctx, nth)
-		produceAll(t, h, without, fmt.Sprint("without", nth), partitions, each)
+		n.StartProxy(t)
+		stopsAtUnknown(n, t, ctx, nth)
+		harness.ProduceAll(t, h, without, fmt.Sprint("without", nth), partitions, each)
 	}
-	c.waitBrokersHold(others, topic, h.ends())
+	c.WaitBrokersHold(others, topic, h.Ends())
 
-	n.bin = lockstepBinary(t)
-	n.startProxy(t)
-	c.waitHealthy()
-	produceAll(t, h, c.bootstrap(), "after", partitions, each)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	c.verify()
+	n.Bin = harness.LockstepBinary(t)
+	n.StartProxy(t)
+	c.WaitHealthy()
+	harness.ProduceAll(t, h, c.Bootstrap(), "after", partitions, each)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	h.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.Verify()
 }
 
 // waitLevel waits until a node reports a feature level.
-func (n *node) waitLevel(t *testing.T, level int) {
+func waitLevel(n *harness.Node, t *testing.T, level int) {
 	t.Helper()
-	waitFor(t, fmt.Sprint("feature level ", level), healthyWithin, func(ctx context.Context) error {
-		s, err := n.status(ctx)
+	harness.WaitFor(t, fmt.Sprint("feature level ", level), harness.HealthyWithin, func(ctx context.Context) error {
+		s, err := n.Status(ctx)
 		if err == nil && s.FeatureLevel != level {
 			err = fmt.Errorf("it is %d: %q", s.FeatureLevel, s.Problems)
 		}
@@ -75,27 +76,27 @@ func (n *node) waitLevel(t *testing.T, level int) {
 }
 
 // restartWith stops a node as planned, and starts it with another build.
-func (n *node) restartWith(t *testing.T, bin string) {
+func restartWith(n *harness.Node, t *testing.T, bin string) {
 	t.Helper()
-	n.stopProxy(t)
-	n.bin = bin
-	n.startProxy(t)
+	n.StopProxy(t)
+	n.Bin = bin
+	n.StartProxy(t)
 }
 
 // stopsAtUnknown returns when the node's process has ended by itself, with an
 // exit code and, for the nth time, a line that say why.
-func (n *node) stopsAtUnknown(t *testing.T, ctx context.Context, nth int) {
+func stopsAtUnknown(n *harness.Node, t *testing.T, ctx context.Context, nth int) {
 	t.Helper()
 	select {
-	case <-n.proc.done:
+	case <-n.Proc.Done:
 	case <-ctx.Done():
-		t.Fatalf("node %d goes on: %s", n.id, tail(n.logFile(), 20))
+		t.Fatalf("node %d goes on: %s", n.ID, harness.Tail(n.LogFile(), 20))
 	}
 	var exit *exec.ExitError
-	if !errors.As(n.proc.err, &exit) || exit.ExitCode() <= 0 {
-		t.Errorf("node %d ended with %v", n.id, n.proc.err)
+	if !errors.As(n.Proc.Err, &exit) || exit.ExitCode() <= 0 {
+		t.Errorf("node %d ended with %v", n.ID, n.Proc.Err)
 	}
-	said := n.logLines(unknownCommand)
+	said := n.LogLines(unknownCommand)
 	stops := 0
 	for _, line := range said {
 		if strings.HasPrefix(line, "lockstep: ") { // the last line of a process
@@ -103,29 +104,29 @@ func (n *node) stopsAtUnknown(t *testing.T, ctx context.Context, nth int) {
 		}
 	}
 	if stops != nth {
-		t.Errorf("node %d stopped %d times, and says %s", n.id, nth, fmt.Sprint(said))
+		t.Errorf("node %d stopped %d times, and says %s", n.ID, nth, fmt.Sprint(said))
 	}
-	t.Logf("node %d: %v; %s", n.id, n.proc.err, said[max(0, len(said)-1):])
+	t.Logf("node %d: %v; %s", n.ID, n.Proc.Err, said[max(0, len(said)-1):])
 }
 
 // TestOldBuildComesBackLater has a cluster of mixed builds keep its feature level
 // until all nodes are upgraded, and then one of them start with the older build
 // again. It stops, and says why; upgraded once more, it goes on.
 func TestOldBuildComesBackLater(t *testing.T) {
-	old := olderBinary(t, lastRelease)
-	c := newClusterWith(t, clusterOpts{program: old})
+	old := harness.OlderBinary(t, harness.LastRelease)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: old})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	for _, n := range c.nodes {
-		n.waitLevel(t, lastReleaseLevel)
-		n.restartWith(t, lockstepBinary(t))
-		c.waitHealthy()
+	for _, n := range c.Nodes {
+		waitLevel(n, t, harness.LastReleaseLevel)
+		restartWith(n, t, harness.LockstepBinary(t))
+		c.WaitHealthy()
 	}
-	n := c.node(3)
-	n.waitLevel(t, fsm.FeatureLevel)
-	n.restartWith(t, old.get(t))
-	n.stopsAtUnknown(t, ctx, 1)
-	n.bin = lockstepBinary(t)
-	n.startProxy(t)
-	c.waitHealthy()
+	n := c.Node(3)
+	waitLevel(n, t, fsm.FeatureLevel)
+	restartWith(n, t, old.Get(t))
+	stopsAtUnknown(n, t, ctx, 1)
+	n.Bin = harness.LockstepBinary(t)
+	n.StartProxy(t)
+	c.WaitHealthy()
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 const (
@@ -29,13 +31,13 @@ const (
 // is, no leadership moves, no record fails, none is lost or repeated, and a
 // consumer reads along.
 func TestOverload(t *testing.T) {
-	span := time.Duration(envInt(t, "OVERLOAD_SECONDS", 20)) * time.Second
-	c := newClusterWith(t, clusterOpts{prepare: func(_ *testing.T, n *node) {
-		n.broker.settings = append(n.broker.settings, "log.retention.check.interval.ms=5000")
+	span := time.Duration(harness.EnvInt(t, "OVERLOAD_SECONDS", 20)) * time.Second
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Prepare: func(_ *testing.T, n *harness.Node) {
+		n.Broker.Settings = append(n.Broker.Settings, "log.retention.check.interval.ms=5000")
 	}})
 	const topic = "overload"
 	overloadTopic(t, c, topic)
-	before, err := c.node(1).status(t.Context())
+	before, err := c.Node(1).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,11 +46,11 @@ func TestOverload(t *testing.T) {
 	reading, stopReading := context.WithCancel(t.Context())
 	defer stopReading()
 	read := make(chan error, 1)
-	go func() { read <- o.read(reading, c.bootstrap()) }()
-	o.produce(t.Context(), c.bootstrap(), span)
+	go func() { read <- o.read(reading, c.Bootstrap()) }()
+	o.produce(t.Context(), c.Bootstrap(), span)
 	_, memory := watch.stop()
 	sent := o.acked.Load()
-	waitFor(t, "the consumer", 2*time.Minute, func(context.Context) error {
+	harness.WaitFor(t, "the consumer", 2*time.Minute, func(context.Context) error {
 		if got := o.consumed.Load(); got != sent {
 			return fmt.Errorf("read %d of %d records", got, sent)
 		}
@@ -58,7 +60,7 @@ func TestOverload(t *testing.T) {
 	if err := <-read; err != nil {
 		t.Error(err)
 	}
-	after, err := c.node(1).status(t.Context())
+	after, err := c.Node(1).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,23 +68,23 @@ func TestOverload(t *testing.T) {
 		t.Log(line)
 	}
 	t.Logf("%s: %d records acknowledged and read in order, %.1f MiB/s, p50 %.0f ms, p99 %.0f ms, worst %.0f ms; %d failed; the reader's longest pause %s; largest proxy %d MiB",
-		span, sent, float64(sent)*overloadRecord/(1<<20)/span.Seconds(), o.lat.at(0.5), o.lat.at(0.99), o.lat.at(1), o.failed.Load(),
+		span, sent, float64(sent)*overloadRecord/(1<<20)/span.Seconds(), o.lat.At(0.5), o.lat.At(0.99), o.lat.At(1), o.failed.Load(),
 		time.Duration(o.pause.Load()).Round(time.Millisecond), memory>>20)
 	if n := o.failed.Load(); n > 0 {
 		t.Errorf("%d records failed", n)
 	}
-	if !maps.Equal(before.terms(), after.terms()) {
-		t.Errorf("leaders changed: terms %v before, %v after", before.terms(), after.terms())
+	if !maps.Equal(before.Terms(), after.Terms()) {
+		t.Errorf("leaders changed: terms %v before, %v after", before.Terms(), after.Terms())
 	}
 	if pause := time.Duration(o.pause.Load()); pause > overloadRecent {
 		t.Errorf("the consumer read nothing for %s", pause)
 	}
-	c.waitHealthy()
-	c.verifyWithin(3 * time.Minute)
+	c.WaitHealthy()
+	c.VerifyWithin(3 * time.Minute)
 }
 
 // overloadTopic makes a topic of which the disks keep a little.
-func overloadTopic(t *testing.T, c *cluster, topic string) {
+func overloadTopic(t *testing.T, c *harness.Cluster, topic string) {
 	t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 5, 30_000
@@ -92,14 +94,14 @@ func overloadTopic(t *testing.T, c *cluster, topic string) {
 		rt.Configs = append(rt.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(value)})
 	}
 	req.Topics = append(req.Topics, rt)
-	resp, err := rawCall[*kmsg.CreateTopicsResponse](t.Context(), c.node(1).kafkaAddr(), req)
+	resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](t.Context(), c.Node(1).KafkaAddr(), req)
 	if err == nil && resp.Topics[0].ErrorCode != 0 {
 		err = fmt.Errorf("error %d", resp.Topics[0].ErrorCode)
 	}
 	if err != nil {
 		t.Fatalf("make the topic: %v", err)
 	}
-	c.waitLed(topic, overloadPartitions)
+	c.WaitLed(topic, overloadPartitions)
 }
 
 type overloadStream struct {
@@ -114,7 +116,7 @@ type overload struct {
 	topic string
 
 	acked, failed, consumed, pause atomic.Int64
-	lat                            latencies
+	lat                            harness.Latencies
 
 	next map[overloadStream]uint64
 	end  map[int32]int64
@@ -126,7 +128,7 @@ func (o *overload) produce(ctx context.Context, seeds []string, span time.Durati
 	defer stop()
 	var wg sync.WaitGroup
 	for i := range overloadProducers {
-		cl, err := kgo.NewClient(append(clientOpts(seeds), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
+		cl, err := kgo.NewClient(append(harness.ClientOpts(seeds), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
 			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedRecords(4<<20/overloadRecord))...)
 		if err != nil {
 			o.t.Fatal(err)
@@ -144,7 +146,7 @@ func (o *overload) produce(ctx context.Context, seeds []string, span time.Durati
 						return
 					}
 					if o.acked.Add(1)%100 == 0 {
-						o.lat.add(time.Since(at))
+						o.lat.Add(time.Since(at))
 					}
 				})
 			}
@@ -163,7 +165,7 @@ func (o *overload) read(ctx context.Context, seeds []string) error {
 	for p := range int32(overloadPartitions) {
 		from[p] = kgo.NewOffset().At(0)
 	}
-	cl, err := kgo.NewClient(append(clientOpts(seeds), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{o.topic: from}),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(seeds), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{o.topic: from}),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
 	if err != nil {
 		return err

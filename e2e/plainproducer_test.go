@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // plainProducer sends each record once, acks=all and not idempotent, over a
@@ -15,16 +17,16 @@ import (
 // acknowledged.
 type plainProducer struct {
 	name    string
-	cluster *cluster
-	h       *history
+	cluster *harness.Cluster
+	h       *harness.History
 	stopCh  chan struct{}
 	senders sync.WaitGroup
 }
 
 // startPlainProducer sends one record after the other to each partition.
-func startPlainProducer(t *testing.T, c *cluster, topic string, partitions int32, name string) *plainProducer {
+func startPlainProducer(t *testing.T, c *harness.Cluster, topic string, partitions int32, name string) *plainProducer {
 	t.Helper()
-	p := &plainProducer{name: name, cluster: c, h: newHistory(topic), stopCh: make(chan struct{})}
+	p := &plainProducer{name: name, cluster: c, h: harness.NewHistory(topic), stopCh: make(chan struct{})}
 	for partition := range partitions {
 		p.senders.Go(func() { p.send(partition, partitions) })
 	}
@@ -48,13 +50,13 @@ func (p *plainProducer) send(partition, partitions int32) {
 			leader = p.lookUp(partition, partitions)
 			continue
 		}
-		counter := p.h.sent(p.name, partition)
+		counter := p.h.Sent(p.name, partition)
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-		b := batch{producerID: -1, epoch: -1, sequence: -1, values: []string{payload(p.name, counter, partition)}}
-		base, code, err := rawProduce(ctx, p.cluster.node(leader).kafkaAddr(), p.h.topic, partition, b)
+		b := harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{harness.Payload(p.name, counter, partition)}}
+		base, code, err := harness.RawProduce(ctx, p.cluster.Node(leader).KafkaAddr(), p.h.Topic, partition, b)
 		cancel()
 		if err == nil && code == 0 {
-			p.h.ack(p.name, counter, base, time.Now())
+			p.h.Ack(p.name, counter, base, time.Now())
 		} else {
 			leader = 0
 		}
@@ -64,9 +66,9 @@ func (p *plainProducer) send(partition, partitions int32) {
 // lookUp asks one proxy after the other who leads; 0 if none knows. What a node
 // listens on never changes, so this is safe beside the test's own goroutine.
 func (p *plainProducer) lookUp(partition, partitions int32) int {
-	for _, n := range p.cluster.nodes {
+	for _, n := range p.cluster.Nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		leaders, err := partitionLeaders(ctx, n, p.h.topic, partitions)
+		leaders, err := harness.PartitionLeaders(ctx, n, p.h.Topic, partitions)
 		cancel()
 		if err == nil {
 			return leaders[partition]
@@ -87,15 +89,15 @@ func (p *plainProducer) stop() {
 
 // check is the history's check without the order of records: one whose sender
 // gave up may be committed after the one that was sent next.
-func (p *plainProducer) check(dumps map[int]dump, partitions int32) findings {
-	all := p.h.check(dumps, partitions)
-	delete(all.byKind, "order")
-	kept := all.lines[:0]
-	for _, l := range all.lines {
+func (p *plainProducer) check(dumps map[int]harness.Dump, partitions int32) harness.Findings {
+	all := p.h.Check(dumps, partitions)
+	delete(all.ByKind, "order")
+	kept := all.Lines[:0]
+	for _, l := range all.Lines {
 		if len(l) < 6 || l[:6] != "order:" {
 			kept = append(kept, l)
 		}
 	}
-	all.lines = kept
+	all.Lines = kept
 	return all
 }

@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -18,6 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // poisonMarker makes the test build take a batch unchecked.
@@ -42,20 +42,12 @@ var poisons = map[string]struct {
 	"garbage":                             {records: []byte(poisonMarker + " and no records"), count: 1, code: 87},
 	"a record fewer than the header says": {records: append(record(0, poisonMarker), record(1, "b")...), count: 3, code: 87},
 	"a record more than the header says":  {records: append(record(0, poisonMarker), record(1, "b")...), count: 1, code: 87},
-	"gzip, a record fewer":                {records: append(gzipped(append(record(0, "a"), record(1, "b")...)), poisonMarker...), count: 3, attributes: 1, code: 87},
+	"gzip, a record fewer":                {records: append(harness.Gzipped(append(record(0, "a"), record(1, "b")...)), poisonMarker...), count: 3, attributes: 1, code: 87},
 	"gzip that is none":                   {records: []byte(poisonMarker + " and no gzip"), count: 1, attributes: 1, code: -1},
 	"snappy that is none":                 {records: []byte(poisonMarker + " and no snappy"), count: 1, attributes: 2, code: -1},
 	"lz4 that is none":                    {records: []byte(poisonMarker + " and no lz4"), count: 1, attributes: 3, code: -1},
 	"zstd that is none":                   {records: []byte(poisonMarker + " and no zstd"), count: 1, attributes: 4, code: -1},
 	"an unknown codec":                    {records: []byte(poisonMarker + " and no codec"), count: 1, attributes: 5, code: -1},
-}
-
-func gzipped(raw []byte) []byte {
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b)
-	_, _ = w.Write(raw)
-	_ = w.Close()
-	return b.Bytes()
 }
 
 // poisoned returns a batch of poisons, of no idempotent producer.
@@ -70,7 +62,7 @@ func poisoned(name string) []byte {
 	b.Records = p.records
 	raw := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-12))
-	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], castagnoli))
+	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], harness.Castagnoli))
 	return raw
 }
 
@@ -78,22 +70,22 @@ func poisoned(name string) []byte {
 // read: with a code that says that the batch is at fault, or where it has no code
 // for that, with UNKNOWN_SERVER_ERROR every time. None may be taken.
 func TestKafkaRefusesPoison(t *testing.T) {
-	b := newBroker(t, runDir(t)+"/kafka", 11)
+	b := harness.NewBroker(t, harness.RunDir(t)+"/kafka", 11)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	const topic = "facts"
-	if err := createLocalTopic(ctx, b.addr(), topic, 1); err != nil {
+	if err := harness.CreateLocalTopic(ctx, b.Addr(), topic, 1); err != nil {
 		t.Fatal(err)
 	}
 	for name, p := range poisons {
 		for range 2 {
-			base, code, _, err := rawProduceBytes(ctx, b.addr(), topic, 0, poisoned(name), 5*time.Second)
+			base, code, _, err := harness.RawProduceBytes(ctx, b.Addr(), topic, 0, poisoned(name), 5*time.Second)
 			if err != nil || code != p.code {
 				t.Errorf("%s: base offset %d, error %v, %v; want %v", name, base, kerr.ErrorForCode(code), err, kerr.ErrorForCode(p.code))
 			}
 		}
 	}
-	if end, err := endOffset(ctx, b.addr(), topic, 0); err != nil || end != 0 {
+	if end, err := harness.EndOffset(ctx, b.Addr(), topic, 0); err != nil || end != 0 {
 		t.Errorf("the log ends at %d, %v: something was taken", end, err)
 	}
 }
@@ -105,9 +97,9 @@ func TestKafkaRefusesPoison(t *testing.T) {
 type poisonRun struct {
 	t      *testing.T
 	ctx    context.Context
-	c      *cluster
-	w      *workload // of the poisoned topic's one partition
-	others *workload
+	c      *harness.Cluster
+	w      *harness.Workload // of the poisoned topic's one partition
+	others *harness.Workload
 }
 
 const (
@@ -119,10 +111,10 @@ const (
 // settle returns when every partition goes on.
 func (r *poisonRun) settle() {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(r.ctx, harness.SettleWithin)
 	defer cancel()
 	now := time.Now()
-	if err := errors.Join(r.w.h.waitAcks(ctx, 1, now, 10), r.others.h.waitAcks(ctx, otherParts, now, 10)); err != nil {
+	if err := errors.Join(r.w.H.WaitAcks(ctx, 1, now, 10), r.others.H.WaitAcks(ctx, otherParts, now, 10)); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -131,16 +123,16 @@ func (r *poisonRun) settle() {
 // other one that waited longest.
 func (r *poisonRun) gaps(begin time.Time) (own, others time.Duration) {
 	now := time.Now()
-	return r.w.h.worstGap([]int32{0}, begin, now), r.others.h.worstGap([]int32{0, 1, 2, 3, 4, 5}, begin, now)
+	return r.w.H.WorstGap([]int32{0}, begin, now), r.others.H.WorstGap([]int32{0, 1, 2, 3, 4, 5}, begin, now)
 }
 
 // leader returns the leader of the partition that gets the poison.
-func (r *poisonRun) leader() (n *node) {
+func (r *poisonRun) leader() (n *harness.Node) {
 	r.t.Helper()
-	waitFor(r.t, "a leader", 30*time.Second, func(ctx context.Context) error {
-		led, err := partitionLeaders(ctx, r.c.nodes[0], poisonTopic, 1)
+	harness.WaitFor(r.t, "a leader", 30*time.Second, func(ctx context.Context) error {
+		led, err := harness.PartitionLeaders(ctx, r.c.Nodes[0], poisonTopic, 1)
 		if err == nil {
-			n = r.c.node(led[0])
+			n = r.c.Node(led[0])
 		}
 		return err
 	})
@@ -151,12 +143,12 @@ var refusedOffset = regexp.MustCompile(`permanently refuses a committed batch.* 
 
 // refused returns when a node, whose log had so many lines that say so before,
 // says of another batch that its broker refuses it, and where.
-func (r *poisonRun) refused(n *node, before int) (offset string) {
+func (r *poisonRun) refused(n *harness.Node, before int) (offset string) {
 	r.t.Helper()
-	waitFor(r.t, "a refusal", 30*time.Second, func(context.Context) error {
-		lines := n.logLines("permanently refuses a committed batch")
+	harness.WaitFor(r.t, "a refusal", 30*time.Second, func(context.Context) error {
+		lines := n.LogLines("permanently refuses a committed batch")
 		if len(lines) <= before {
-			return fmt.Errorf("node %d says nothing", n.id)
+			return fmt.Errorf("node %d says nothing", n.ID)
 		}
 		m := refusedOffset.FindStringSubmatch(lines[len(lines)-1])
 		if m == nil {
@@ -171,12 +163,12 @@ func (r *poisonRun) refused(n *node, before int) (offset string) {
 // cutEverywhere returns when every node took the batch at an offset out.
 func (r *poisonRun) cutEverywhere(offset string) {
 	r.t.Helper()
-	waitFor(r.t, "the cut at offset "+offset, 30*time.Second, func(context.Context) error {
-		for _, n := range r.c.nodes {
-			if !slices.ContainsFunc(n.logLines("at a batch that all brokers reject"), func(s string) bool {
+	harness.WaitFor(r.t, "the cut at offset "+offset, 30*time.Second, func(context.Context) error {
+		for _, n := range r.c.Nodes {
+			if !slices.ContainsFunc(n.LogLines("at a batch that all brokers reject"), func(s string) bool {
 				return strings.HasSuffix(s, " offset="+offset)
 			}) {
-				return fmt.Errorf("node %d did not", n.id)
+				return fmt.Errorf("node %d did not", n.ID)
 			}
 		}
 		return nil
@@ -188,21 +180,21 @@ func (r *poisonRun) cutEverywhere(offset string) {
 // acknowledged is touched; a kill in between changes nothing. A batch that one
 // broker alone refuses costs that broker its copy, until it is rebuilt.
 func TestPoisonedBatch(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{program: &sabotaged})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: &harness.Sabotaged})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	c.createTopic(c.node(1), poisonTopic, 1)
-	c.createTopic(c.node(1), otherTopic, otherParts)
+	c.CreateTopic(c.Node(1), poisonTopic, 1)
+	c.CreateTopic(c.Node(1), otherTopic, otherParts)
 	r := &poisonRun{t: t, ctx: ctx, c: c}
-	r.w = startWorkload(t, c.bootstrap(), poisonTopic, 1, 50*time.Millisecond, "p1")
-	r.others = startWorkload(t, c.bootstrap(), otherTopic, otherParts, 50*time.Millisecond, "p2")
+	r.w = harness.StartWorkload(t, c.Bootstrap(), poisonTopic, 1, 50*time.Millisecond, "p1")
+	r.others = harness.StartWorkload(t, c.Bootstrap(), otherTopic, otherParts, 50*time.Millisecond, "p2")
 	r.settle()
 	begin := time.Now()
-	if err := r.others.h.waitAcks(ctx, otherParts, begin, 200); err != nil {
+	if err := r.others.H.WaitAcks(ctx, otherParts, begin, 200); err != nil {
 		t.Fatal(err)
 	}
 	own, others := r.gaps(begin)
-	t.Logf("longest gaps without poison: %s, others %s", ms(own), ms(others))
+	t.Logf("longest gaps without poison: %s, others %s", harness.Ms(own), harness.Ms(others))
 
 	for _, name := range []string{"garbage", "gzip that is none"} {
 		r.poison(name)
@@ -212,17 +204,17 @@ func TestPoisonedBatch(t *testing.T) {
 
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	for _, w := range []*workload{r.w, r.others} {
-		if err := w.stopProducing(flush); err != nil {
+	for _, w := range []*harness.Workload{r.w, r.others} {
+		if err := w.StopProducing(flush); err != nil {
 			t.Errorf("wait for the last answers: %v", err)
 		}
 	}
-	for topic, w := range map[string]*workload{poisonTopic: r.w, otherTopic: r.others} {
-		parts := int32(len(w.h.ends()))
-		c.waitBrokersHold(c.nodes, topic, w.h.ends())
-		w.h.check(c.readBrokers(c.nodes, topic, parts), parts).report(t)
+	for topic, w := range map[string]*harness.Workload{poisonTopic: r.w, otherTopic: r.others} {
+		parts := int32(len(w.H.Ends()))
+		c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+		w.H.Check(c.ReadBrokers(c.Nodes, topic, parts), parts).Report(t)
 	}
-	c.verify()
+	c.Verify()
 }
 
 // poisonLimit is the longest pause that poison may give to other partitions. The
@@ -233,13 +225,13 @@ func (r *poisonRun) poison(name string) {
 	t, want := r.t, poisons[name].code
 	t.Helper()
 	lead := r.leader()
-	before := len(lead.logLines("permanently refuses a committed batch"))
+	before := len(lead.LogLines("permanently refuses a committed batch"))
 	counted := map[int]float64{}
-	for _, n := range r.c.nodes {
-		counted[n.id] = metric(t, n, `lockstep_recoveries_total{path="cut"}`)
+	for _, n := range r.c.Nodes {
+		counted[n.ID] = harness.Metric(t, n, `lockstep_recoveries_total{path="cut"}`)
 	}
 	begin := time.Now()
-	_, code, msg, err := rawProduceBytes(r.ctx, lead.kafkaAddr(), poisonTopic, 0, poisoned(name), 25*time.Second)
+	_, code, msg, err := harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, poisoned(name), 25*time.Second)
 	if err != nil || code != want {
 		t.Fatalf("%s: answered %v %q, %v; want %v", name, kerr.ErrorForCode(code), msg, err, kerr.ErrorForCode(want))
 	}
@@ -249,15 +241,15 @@ func (r *poisonRun) poison(name string) {
 	r.settle()
 	own, others := r.gaps(begin)
 	if others > poisonLimit {
-		t.Errorf("%s: another partition paused for %s, want at most %s", name, ms(others), poisonLimit)
+		t.Errorf("%s: another partition paused for %s, want at most %s", name, harness.Ms(others), poisonLimit)
 	}
-	for _, n := range r.c.nodes {
-		if now := metric(t, n, `lockstep_recoveries_total{path="cut"}`); now != counted[n.id]+1 {
-			t.Errorf("%s: node %d counts %v cuts, before it were %v", name, n.id, now, counted[n.id])
+	for _, n := range r.c.Nodes {
+		if now := harness.Metric(t, n, `lockstep_recoveries_total{path="cut"}`); now != counted[n.ID]+1 {
+			t.Errorf("%s: node %d counts %v cuts, before it were %v", name, n.ID, now, counted[n.ID])
 		}
 	}
 	t.Logf("%s at offset %s: producer told %v after %s; longest gap of its partition %s, of others %s",
-		name, offset, kerr.ErrorForCode(code), ms(answered), ms(own), ms(others))
+		name, offset, kerr.ErrorForCode(code), harness.Ms(answered), harness.Ms(own), harness.Ms(others))
 }
 
 // killed kills the leader of the poisoned partition when it and another node
@@ -266,15 +258,15 @@ func (r *poisonRun) killed() {
 	t := r.t
 	t.Helper()
 	lead := r.leader()
-	two := r.c.others(lead.id)
+	two := r.c.Others(lead.ID)
 	awake, away := two[0], two[1]
 	before := map[int]int{}
-	for _, n := range r.c.nodes {
-		before[n.id] = len(n.logLines("permanently refuses a committed batch"))
+	for _, n := range r.c.Nodes {
+		before[n.ID] = len(n.LogLines("permanently refuses a committed batch"))
 	}
-	kill := func(n *node) {
+	kill := func(n *harness.Node) {
 		t.Helper()
-		if err := n.proc.kill9(); err != nil {
+		if err := n.Proc.Kill9(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -282,42 +274,42 @@ func (r *poisonRun) killed() {
 	lead, other := r.leaderAmong(lead, awake)
 	gone := make(chan error, 1)
 	go func() {
-		_, code, _, err := rawProduceBytes(r.ctx, lead.kafkaAddr(), poisonTopic, 0, poisoned("garbage"), 25*time.Second)
+		_, code, _, err := harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, poisoned("garbage"), 25*time.Second)
 		if err == nil {
 			err = fmt.Errorf("answered %w", kerr.ErrorForCode(code))
 		}
 		gone <- err
 	}()
-	offset := r.refused(lead, before[lead.id])
-	if same := r.refused(other, before[other.id]); same != offset {
-		t.Fatalf("refused at offset %s on node %d, %s on node %d", offset, lead.id, same, other.id)
+	offset := r.refused(lead, before[lead.ID])
+	if same := r.refused(other, before[other.ID]); same != offset {
+		t.Fatalf("refused at offset %s on node %d, %s on node %d", offset, lead.ID, same, other.ID)
 	}
-	if slices.ContainsFunc(lead.logLines("at a batch that all brokers reject"), func(s string) bool { return strings.HasSuffix(s, " offset="+offset) }) {
+	if slices.ContainsFunc(lead.LogLines("at a batch that all brokers reject"), func(s string) bool { return strings.HasSuffix(s, " offset="+offset) }) {
 		t.Fatal("cut although one node could not be asked")
 	}
 	kill(lead)
 	t.Logf("killed the leader after the refusal at offset %s: its producer got %v", offset, <-gone)
 	begin := time.Now()
-	lead.startProxy(t)
-	away.startProxy(t)
-	r.c.waitHealthy()
+	lead.StartProxy(t)
+	away.StartProxy(t)
+	r.c.WaitHealthy()
 	r.cutEverywhere(offset)
 	r.settle()
-	t.Logf("cut, healthy and going on %s after both were started", ms(time.Since(begin)))
+	t.Logf("cut, healthy and going on %s after both were started", harness.Ms(time.Since(begin)))
 }
 
 // leaderAmong returns which of two nodes leads the partition, and the other.
-func (r *poisonRun) leaderAmong(a, b *node) (lead, other *node) {
+func (r *poisonRun) leaderAmong(a, b *harness.Node) (lead, other *harness.Node) {
 	r.t.Helper()
-	waitFor(r.t, "a leader", 30*time.Second, func(ctx context.Context) error {
-		led, err := partitionLeaders(ctx, a, poisonTopic, 1)
+	harness.WaitFor(r.t, "a leader", 30*time.Second, func(ctx context.Context) error {
+		led, err := harness.PartitionLeaders(ctx, a, poisonTopic, 1)
 		if err != nil {
 			return err
 		}
 		switch lead, other = a, b; led[0] {
-		case a.id:
+		case a.ID:
 			return nil
-		case b.id:
+		case b.ID:
 			lead, other = b, a
 			return nil
 		}
@@ -332,37 +324,37 @@ func (r *poisonRun) oneRefuses() {
 	t := r.t
 	t.Helper()
 	lead := r.leader()
-	n := r.c.others(lead.id)[0]
-	if err := setTopic(r.ctx, n.broker.addr(), poisonTopic, "max.message.bytes", "50000"); err != nil {
+	n := r.c.Others(lead.ID)[0]
+	if err := setTopic(r.ctx, n.Broker.Addr(), poisonTopic, "max.message.bytes", "50000"); err != nil {
 		t.Fatal(err)
 	}
 	begin := time.Now()
-	b := batch{producerID: -1, epoch: -1, sequence: -1}
+	b := harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1}
 	for range 1000 {
-		b.values = append(b.values, payload("large", r.w.h.sent("large", 0), 0))
+		b.Values = append(b.Values, harness.Payload("large", r.w.H.Sent("large", 0), 0))
 	}
-	base, code, err := rawProduce(r.ctx, lead.kafkaAddr(), poisonTopic, 0, b)
+	base, code, err := harness.RawProduce(r.ctx, lead.KafkaAddr(), poisonTopic, 0, b)
 	if err != nil || code != 0 {
 		t.Fatalf("a batch that one broker refuses: answered %v, %v", kerr.ErrorForCode(code), err)
 	}
-	for i := range b.values {
-		r.w.h.ack("large", i, base+int64(i), time.Now())
+	for i := range b.Values {
+		r.w.H.Ack("large", i, base+int64(i), time.Now())
 	}
 	acked := time.Since(begin)
-	waitFor(t, "a quarantine", 30*time.Second, func(context.Context) error {
-		if len(n.logLines("partition quarantined")) == 0 {
-			return fmt.Errorf("node %d keeps its copy", n.id)
+	harness.WaitFor(t, "a quarantine", 30*time.Second, func(context.Context) error {
+		if len(n.LogLines("partition quarantined")) == 0 {
+			return fmt.Errorf("node %d keeps its copy", n.ID)
 		}
 		return nil
 	})
 	noticed := time.Since(begin)
-	if got := metric(t, n, `lockstep_quarantines_total{cause="refused"}`); got != 1 {
-		t.Errorf("node %d counts %v quarantines because of a refusal, want 1: %v", n.id, got, n.logLines("partition quarantined"))
+	if got := harness.Metric(t, n, `lockstep_quarantines_total{cause="refused"}`); got != 1 {
+		t.Errorf("node %d counts %v quarantines because of a refusal, want 1: %v", n.ID, got, n.LogLines("partition quarantined"))
 	}
 	r.settle()
-	r.c.waitHealthy()
+	r.c.WaitHealthy()
 	t.Logf("refused by node %d alone: acknowledged after %s, out of service after %s, rebuilt and healthy after %s",
-		n.id, ms(acked), ms(noticed), ms(time.Since(begin)))
+		n.ID, harness.Ms(acked), harness.Ms(noticed), harness.Ms(time.Since(begin)))
 }
 
 // setTopic changes one setting of a topic at one broker.
@@ -375,7 +367,7 @@ func setTopic(ctx context.Context, addr, topic, name, value string) error {
 	c.Name, c.Op, c.Value = name, kmsg.IncrementalAlterConfigOpSet, &value
 	res.Configs = append(res.Configs, c)
 	req.Resources = append(req.Resources, res)
-	resp, err := rawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.IncrementalAlterConfigsResponse](ctx, addr, req)
 	if err != nil {
 		return err
 	}

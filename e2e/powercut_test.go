@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestPowerCut keeps all three nodes, brokers and proxies, on one file system
@@ -21,13 +23,13 @@ import (
 // acknowledged must be on every broker afterwards, although the brokers
 // themselves lose what they had not synced.
 func TestPowerCut(t *testing.T) {
-	for name, settings := range map[string]func(*node) []string{
+	for name, settings := range map[string]func(*harness.Node) []string{
 		// The log is cut often and only flushing makes that safe.
-		"syncfs": func(n *node) []string {
-			return []string{"broker.log_dirs=" + n.broker.dataDir(), "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0", "raft.log_limit_bytes=64MiB"}
+		"syncfs": func(n *harness.Node) []string {
+			return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0", "raft.log_limit_bytes=64MiB"}
 		},
 		// The broker's own disk is not seen: age decides.
-		"age": func(*node) []string {
+		"age": func(*harness.Node) []string {
 			return []string{"broker.trust_after=60s", "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0"}
 		},
 	} {
@@ -35,94 +37,94 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-func powerCut(t *testing.T, settings func(*node) []string) {
+func powerCut(t *testing.T, settings func(*harness.Node) []string) {
 	d := mountDisk(t, 3<<30)
-	c := newClusterWith(t, clusterOpts{dir: d.dir, settings: settings})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Dir: d.dir, Settings: settings})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "power", 6
-	c.createTopic(c.node(1), topic, partitions)
+	c.CreateTopic(c.Node(1), topic, partitions)
 	// The installation and the topic are older than the last write-back.
 	if err := command("sync", "--file-system", d.dir); err != nil {
 		t.Fatal(err)
 	}
-	w := startWorkload(t, c.bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
-	for round := range envInt(t, "E2E_POWER_CUTS", 2) {
-		settle, cancelSettle := context.WithTimeout(ctx, settleWithin)
-		if err := w.h.waitAcks(settle, partitions, time.Now(), 800); err != nil {
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
+	for round := range harness.EnvInt(t, "E2E_POWER_CUTS", 2) {
+		settle, cancelSettle := context.WithTimeout(ctx, harness.SettleWithin)
+		if err := w.H.WaitAcks(settle, partitions, time.Now(), 800); err != nil {
 			t.Fatal(err)
 		}
 		cancelSettle()
-		before := c.endOffsets(topic, partitions)
-		w.brokenDisks.Store(true)
+		before := endOffsets(c, topic, partitions)
+		w.BrokenDisks.Store(true)
 		if err := d.cutPower(); err != nil {
 			t.Fatal(err)
 		}
-		for _, n := range c.nodes { // what still runs has no disk any more
-			if err := errors.Join(n.proc.kill9(), n.broker.proc.kill9()); err != nil {
+		for _, n := range c.Nodes { // what still runs has no disk any more
+			if err := errors.Join(n.Proc.Kill9(), n.Broker.Proc.Kill9()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		ends := w.h.ends()
+		ends := w.H.Ends()
 		if err := d.remount(); err != nil {
 			t.Fatal(err)
 		}
-		for _, n := range c.nodes {
-			c.restartBrokerOf(n)
+		for _, n := range c.Nodes {
+			c.RestartBrokerOf(n)
 		}
-		lost := c.lostOffsets(topic, before)
-		for _, n := range c.nodes {
-			n.startProxy(t)
+		lost := lostOffsets(c, topic, before)
+		for _, n := range c.Nodes {
+			n.StartProxy(t)
 		}
-		c.waitHealthy()
-		w.brokenDisks.Store(false)
-		c.waitBrokersHold(c.nodes, topic, ends)
-		c.trusted(ctx)
+		c.WaitHealthy()
+		w.BrokenDisks.Store(false)
+		c.WaitBrokersHold(c.Nodes, topic, ends)
+		c.Trusted(ctx)
 		t.Logf("power cut %d: the brokers had lost %d offsets that they had acknowledged; shorter or replayed: %d lines",
-			round+1, lost, len(c.logLines("filling it again")))
+			round+1, lost, len(c.LogLines("filling it again")))
 		if lost == 0 {
 			t.Errorf("power cut %d cost the brokers nothing: it proves nothing", round+1)
 		}
 	}
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	c.verify()
-	_, acked := w.h.counts()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.Verify()
+	_, acked := w.H.Counts()
 	t.Logf("%d records acknowledged", acked)
 }
 
 // endOffsets asks each broker directly.
-func (c *cluster) endOffsets(topic string, partitions int32) map[int]map[int32]int64 {
-	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
+func endOffsets(c *harness.Cluster, topic string, partitions int32) map[int]map[int32]int64 {
+	c.T.Helper()
+	ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Second)
 	defer cancel()
 	out := map[int]map[int32]int64{}
-	for _, n := range c.nodes {
-		out[n.id] = map[int32]int64{}
+	for _, n := range c.Nodes {
+		out[n.ID] = map[int32]int64{}
 		for p := range partitions {
-			end, err := endOffset(ctx, n.broker.addr(), topic, p)
+			end, err := harness.EndOffset(ctx, n.Broker.Addr(), topic, p)
 			if err != nil {
-				c.t.Fatal(err)
+				c.T.Fatal(err)
 			}
-			out[n.id][p] = end
+			out[n.ID][p] = end
 		}
 	}
 	return out
 }
 
 // lostOffsets returns by how much the brokers' logs are shorter than they were.
-func (c *cluster) lostOffsets(topic string, before map[int]map[int32]int64) (lost int64) {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		waitFor(c.t, "the broker's end offsets", healthyWithin, func(ctx context.Context) error {
+func lostOffsets(c *harness.Cluster, topic string, before map[int]map[int32]int64) (lost int64) {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		harness.WaitFor(c.T, "the broker's end offsets", harness.HealthyWithin, func(ctx context.Context) error {
 			sum := int64(0)
-			for p, was := range before[n.id] {
-				end, err := endOffset(ctx, n.broker.addr(), topic, p)
+			for p, was := range before[n.ID] {
+				end, err := harness.EndOffset(ctx, n.Broker.Addr(), topic, p)
 				if err != nil {
 					return err
 				}
@@ -135,16 +137,6 @@ func (c *cluster) lostOffsets(topic string, before map[int]map[int32]int64) (los
 	return lost
 }
 
-// restartBrokerOf starts a broker that was killed and waits until it serves.
-func (c *cluster) restartBrokerOf(n *node) {
-	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), brokerReady)
-	defer cancel()
-	if err := n.broker.start(ctx); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 // disk is an ext4 file system in a file, mounted for one test.
 type disk struct{ dir, image, loop string }
 
@@ -155,7 +147,7 @@ func mountDisk(t *testing.T, bytes int64) *disk {
 	if os.Geteuid() != 0 {
 		t.Skip("cannot run: a power cut needs root, to mount a file system and shut it down")
 	}
-	base := runDir(t)
+	base := harness.RunDir(t)
 	d := &disk{dir: filepath.Join(base, "disk"), image: filepath.Join(base, "disk.img")}
 	if err := errors.Join(os.Mkdir(d.dir, 0o755), os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, bytes)); err != nil {
 		t.Fatal(err)
@@ -191,7 +183,7 @@ func (d *disk) mount() error {
 func (d *disk) unmount() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	err := waitUntil(ctx, 50*time.Millisecond, func(context.Context) error { return syscall.Unmount(d.dir, 0) })
+	err := harness.WaitUntil(ctx, 50*time.Millisecond, func(context.Context) error { return syscall.Unmount(d.dir, 0) })
 	if err != nil {
 		return fmt.Errorf("unmount %s: %w", d.dir, err)
 	}

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 const (
@@ -38,23 +40,23 @@ type prometheus struct {
 }
 
 // startPrometheus runs Debian's prometheus until the test ends.
-func startPrometheus(t *testing.T, c *cluster) *prometheus {
+func startPrometheus(t *testing.T, c *harness.Cluster) *prometheus {
 	t.Helper()
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		t.Fatalf("%v: install Debian's prometheus", err)
 	}
-	dir := filepath.Join(c.dir, "prometheus")
+	dir := filepath.Join(c.Dir, "prometheus")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	p := &prometheus{t: t, addr: loopback(freePort(t)), fired: make(map[string]bool)}
+	p := &prometheus{t: t, addr: harness.Loopback(harness.FreePort(t)), fired: make(map[string]bool)}
 	rules := hastened(t)
 	for _, m := range regexp.MustCompile(`(?m)^ *- alert: (\w+)$`).FindAllStringSubmatch(rules, -1) {
 		p.alerts = append(p.alerts, m[1])
 	}
 	var targets []string
-	for _, n := range c.nodes {
-		targets = append(targets, n.adminAddr())
+	for _, n := range c.Nodes {
+		targets = append(targets, n.AdminAddr())
 	}
 	config := fmt.Sprintf("global: {scrape_interval: %[1]s, scrape_timeout: %[1]s, evaluation_interval: %[1]s}\n"+
 		"rule_files: [rules.yml]\nscrape_configs: [{job_name: lockstep, static_configs: [{targets: ['%[2]s']}]}]\n",
@@ -69,22 +71,22 @@ func startPrometheus(t *testing.T, c *cluster) *prometheus {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	server, err := startProcess("prometheus", commandTo(out, "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"),
+	server, err := harness.StartProcess("prometheus", harness.CommandTo(out, "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+p.addr))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := server.kill9(); err != nil {
+		if err := server.Kill9(); err != nil {
 			t.Error(err)
 		}
 	})
-	waitFor(t, "prometheus and its first look at every node", 30*time.Second, func(ctx context.Context) error {
-		if server.exited() {
-			return fmt.Errorf("it ended: %w\n%s", server.err, tail(out.Name(), 20))
+	harness.WaitFor(t, "prometheus and its first look at every node", 30*time.Second, func(ctx context.Context) error {
+		if server.Exited() {
+			return fmt.Errorf("it ended: %w\n%s", server.Err, harness.Tail(out.Name(), 20))
 		}
 		up, err := p.query(ctx, `up{job="lockstep"} == 1`)
-		if err == nil && len(up) != len(c.nodes) {
+		if err == nil && len(up) != len(c.Nodes) {
 			err = fmt.Errorf("it sees %v", up)
 		}
 		return err
@@ -134,7 +136,7 @@ func (p *prometheus) get(ctx context.Context, path string, data any) error {
 	if err != nil {
 		return err
 	}
-	resp, err := adminClient.Do(req)
+	resp, err := harness.AdminClient.Do(req)
 	if err != nil {
 		return err
 	}
@@ -206,14 +208,14 @@ func (p *prometheus) quiet(while time.Duration) {
 // other labels.
 type alert struct {
 	name   string
-	of     *node
+	of     *harness.Node
 	labels series
 }
 
 func (a alert) series() series {
 	s := series{"alertname": a.name}
 	if a.of != nil {
-		s["instance"] = a.of.adminAddr()
+		s["instance"] = a.of.AdminAddr()
 	}
 	for name, value := range a.labels {
 		s[name] = value
@@ -231,7 +233,7 @@ func (p *prometheus) waitFiring(limit time.Duration, want ...alert) {
 func (p *prometheus) waitFiringWhile(limit time.Duration, do func(), want ...alert) {
 	p.t.Helper()
 	begin := time.Now()
-	waitFor(p.t, "alerts", limit, func(ctx context.Context) error {
+	harness.WaitFor(p.t, "alerts", limit, func(ctx context.Context) error {
 		do()
 		got, err := p.firing(ctx)
 		if err != nil {
@@ -254,7 +256,7 @@ func (p *prometheus) waitFiringWhile(limit time.Duration, do func(), want ...ale
 func (p *prometheus) waitGone(limit time.Duration, want ...alert) {
 	p.t.Helper()
 	begin := time.Now()
-	waitFor(p.t, "the end of alerts", limit, func(ctx context.Context) error {
+	harness.WaitFor(p.t, "the end of alerts", limit, func(ctx context.Context) error {
 		got, err := p.firing(ctx)
 		if err != nil {
 			return err
@@ -272,7 +274,7 @@ func (p *prometheus) waitGone(limit time.Duration, want ...alert) {
 // waitSilent returns when nothing fires any more.
 func (p *prometheus) waitSilent(limit time.Duration) {
 	p.t.Helper()
-	waitFor(p.t, "silence", limit, func(ctx context.Context) error {
+	harness.WaitFor(p.t, "silence", limit, func(ctx context.Context) error {
 		got, err := p.firing(ctx)
 		if err == nil && len(got) > 0 {
 			err = fmt.Errorf("%v", got)

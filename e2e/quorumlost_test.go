@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestQuorumLost makes a cluster of the one node that is left, by the command
@@ -15,23 +17,23 @@ import (
 // there, it takes records, and a node of the old cluster that comes back with
 // its forked log is refused.
 func TestQuorumLost(t *testing.T) {
-	c := newCluster(t)
+	c := harness.NewCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, partitions = "quorum", 6
-	left, old := c.node(1), c.node(2)
-	c.createTopic(left, topic, partitions)
-	h := newHistory(topic)
-	produceAll(t, h, c.bootstrap(), "by-three", partitions, 100)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	c.killNode(2)
-	c.killNode(3)
-	c.killNode(1)
+	left, old := c.Node(1), c.Node(2)
+	c.CreateTopic(left, topic, partitions)
+	h := harness.NewHistory(topic)
+	harness.ProduceAll(t, h, c.Bootstrap(), "by-three", partitions, 100)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	c.KillNode(2)
+	c.KillNode(3)
+	c.KillNode(1)
 
 	recoverCmd := func(args ...string) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		out, err := exec.CommandContext(ctx, left.bin, append([]string{"recover", "--config", left.confFile()}, args...)...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, left.Bin, append([]string{"recover", "--config", left.ConfFile()}, args...)...).CombinedOutput()
 		return string(out), err
 	}
 	if out, err := recoverCmd(); err == nil {
@@ -42,28 +44,28 @@ func TestQuorumLost(t *testing.T) {
 		t.Fatalf("recover: %v: %s", err, out)
 	}
 	t.Log(out)
-	c.restartNode(1)
-	waitFor(t, "leaders on the node that is left", healthyWithin, func(ctx context.Context) error {
-		_, err := partitionLeaders(ctx, left, topic, partitions)
+	c.RestartNode(1)
+	harness.WaitFor(t, "leaders on the node that is left", harness.HealthyWithin, func(ctx context.Context) error {
+		_, err := harness.PartitionLeaders(ctx, left, topic, partitions)
 		return err
 	})
-	c.waitBrokersHold([]*node{left}, topic, h.ends())
-	produceAll(t, h, []string{left.kafkaAddr()}, "by-one", partitions, 100)
+	c.WaitBrokersHold([]*harness.Node{left}, topic, h.Ends())
+	harness.ProduceAll(t, h, []string{left.KafkaAddr()}, "by-one", partitions, 100)
 
-	c.restartNode(2)
-	waitFor(t, "the old node to be refused", healthyWithin, func(ctx context.Context) error {
-		if !old.proc.exited() {
-			if s, err := old.status(ctx); err == nil && len(s.leaders()) > 0 {
-				t.Fatalf("node 2 knows leaders %v", s.leaders())
+	c.RestartNode(2)
+	harness.WaitFor(t, "the old node to be refused", harness.HealthyWithin, func(ctx context.Context) error {
+		if !old.Proc.Exited() {
+			if s, err := old.Status(ctx); err == nil && len(s.Leaders()) > 0 {
+				t.Fatalf("node 2 knows leaders %v", s.Leaders())
 			}
 			return errors.New("node 2 runs")
 		}
-		if len(old.logLines("the cluster was recovered without this node")) == 0 {
+		if len(old.LogLines("the cluster was recovered without this node")) == 0 {
 			t.Fatal("node 2 ended and does not say why")
 		}
 		return nil
 	})
-	produceAll(t, h, []string{left.kafkaAddr()}, "after", partitions, 20)
-	c.waitBrokersHold([]*node{left}, topic, h.ends())
-	h.check(c.readBrokers([]*node{left}, topic, partitions), partitions).report(t)
+	harness.ProduceAll(t, h, []string{left.KafkaAddr()}, "after", partitions, 20)
+	c.WaitBrokersHold([]*harness.Node{left}, topic, h.Ends())
+	h.Check(c.ReadBrokers([]*harness.Node{left}, topic, partitions), partitions).Report(t)
 }

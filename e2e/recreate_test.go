@@ -6,51 +6,53 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestRecreate deletes a topic and creates it again under the same name while
 // one node is down. When the node is back, no record of the former topic is on
 // any broker or given to any client.
 func TestRecreate(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, partitions = "recreated", 6
 	const down = 3
-	c.createTopic(c.node(1), topic, partitions)
-	old := newHistory(topic)
-	produceAll(t, old, c.bootstrap(), "old", partitions, 200)
-	c.waitBrokersHold(c.nodes, topic, old.ends())
+	c.CreateTopic(c.Node(1), topic, partitions)
+	old := harness.NewHistory(topic)
+	harness.ProduceAll(t, old, c.Bootstrap(), "old", partitions, 200)
+	c.WaitBrokersHold(c.Nodes, topic, old.Ends())
 
-	c.killNode(down)
-	up := c.others(down)
-	c.waitLed(topic, partitions)
-	if err := deleteTopic(ctx, up[0].kafkaAddr(), topic); err != nil {
+	c.KillNode(down)
+	up := c.Others(down)
+	c.WaitLed(topic, partitions)
+	if err := harness.DeleteTopic(ctx, up[0].KafkaAddr(), topic); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the deletion", 20*time.Second, func(ctx context.Context) error {
+	harness.WaitFor(t, "the deletion", 20*time.Second, func(ctx context.Context) error {
 		for _, n := range up {
-			if _, err := metadata(ctx, n.kafkaAddr(), topic); !isUnknownTopic(err) {
-				return errNotYet(err)
+			if _, err := harness.Metadata(ctx, n.KafkaAddr(), topic); !harness.IsUnknownTopic(err) {
+				return harness.ErrNotYet(err)
 			}
 		}
 		return nil
 	})
-	c.createTopic(up[1], topic, partitions)
-	h := newHistory(topic)
-	produceAll(t, h, []string{up[0].kafkaAddr(), up[1].kafkaAddr()}, "new", partitions, 50)
+	c.CreateTopic(up[1], topic, partitions)
+	h := harness.NewHistory(topic)
+	harness.ProduceAll(t, h, []string{up[0].KafkaAddr(), up[1].KafkaAddr()}, "new", partitions, 50)
 
-	c.restartNode(down)
-	c.waitHealthy()
-	produceAll(t, h, c.bootstrap(), "newer", partitions, 50)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	for _, n := range c.nodes {
-		d, err := readTo(ctx, []string{n.kafkaAddr()}, topic, h.ends())
+	c.RestartNode(down)
+	c.WaitHealthy()
+	harness.ProduceAll(t, h, c.Bootstrap(), "newer", partitions, 50)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	h.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	for _, n := range c.Nodes {
+		d, err := harness.ReadTo(ctx, []string{n.KafkaAddr()}, topic, h.Ends())
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.check(map[int]dump{n.id: d}, partitions).report(t)
+		h.Check(map[int]harness.Dump{n.ID: d}, partitions).Report(t)
 	}
-	c.verify()
+	c.Verify()
 }

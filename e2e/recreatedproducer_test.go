@@ -14,6 +14,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"lockstep/e2e/harness"
 )
 
 // numberedAck is an acknowledgement of record number n of a producer.
@@ -59,34 +61,34 @@ const recreatedPause = 2 * time.Millisecond // between two records
 // producers have batches in flight. They go on: what the new topic acknowledged is
 // there, once and in order.
 func TestRecreatedUnderLoad(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: func(*node) []string { return []string{"topics.auto_create_topics_enable=false"} }})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string { return []string{"topics.auto_create_topics_enable=false"} }})
 	producers := []loadedProducer{{"franz", produceFranz}, {"sarama", produceSarama}}
 	const partitions = 3
 	for _, p := range producers {
-		c.createTopic(c.node(1), p.topic, partitions)
+		c.CreateTopic(c.Node(1), p.topic, partitions)
 	}
-	c.createTopic(c.node(1), "java", partitions)
+	c.CreateTopic(c.Node(1), "java", partitions)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	logs := make([]*ackLog, len(producers))
 	ended := make(chan error, len(producers))
 	for i, p := range producers {
 		logs[i] = &ackLog{}
-		go func() { ended <- p.run(ctx, c.bootstrap(), p.topic, logs[i]) }()
+		go func() { ended <- p.run(ctx, c.Bootstrap(), p.topic, logs[i]) }()
 	}
-	java := startJavaProducer(t, c.dir, c.bootstrap(), "java", 500, "linger.ms=0", "batch.size=200")
+	java := harness.StartJavaProducer(t, c.Dir, c.Bootstrap(), "java", 500, "linger.ms=0", "batch.size=200")
 
 	marks := make([]int, len(producers)) // acknowledgements from there on are the new topic's
 	javaMark := 0
 	goOn := func(records int) {
 		t.Helper()
-		waitFor(t, "records in the new topics", time.Minute, func(context.Context) error {
+		harness.WaitFor(t, "records in the new topics", time.Minute, func(context.Context) error {
 			for i, p := range producers {
 				if n := logs[i].count() - marks[i]; n < records {
 					return fmt.Errorf("%s: %d acknowledged", p.topic, n)
 				}
 			}
-			if n := len(java.stdout.snapshot()) - javaMark; n < records {
+			if n := len(java.Stdout.Snapshot()) - javaMark; n < records {
 				return fmt.Errorf("java: %d acknowledged", n)
 			}
 			return nil
@@ -95,11 +97,11 @@ func TestRecreatedUnderLoad(t *testing.T) {
 	for range 3 {
 		goOn(300)
 		for i, p := range producers {
-			c.recreate(p.topic, partitions)
+			recreateTopic(c, p.topic, partitions)
 			marks[i] = logs[i].count()
 		}
-		c.recreate("java", partitions)
-		javaMark = len(java.stdout.snapshot())
+		recreateTopic(c, "java", partitions)
+		javaMark = len(java.Stdout.Snapshot())
 	}
 	goOn(1000)
 	stop()
@@ -108,12 +110,12 @@ func TestRecreatedUnderLoad(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	acks := java.stop(t)
+	acks := java.Stop(t)
 	for i, p := range producers {
 		for _, err := range logs[i].errs {
 			t.Errorf("%s: %v", p.topic, err)
 		}
-		c.checkRecreated(p.topic, partitions, logs[i].acks, marks[i])
+		checkRecreated(c, p.topic, partitions, logs[i].acks, marks[i])
 	}
 	var numbered []numberedAck
 	for _, a := range acks {
@@ -123,42 +125,42 @@ func TestRecreatedUnderLoad(t *testing.T) {
 		}
 		numbered = append(numbered, numberedAck{n, a.Partition, a.Offset})
 	}
-	c.checkRecreated("java", partitions, numbered, javaMark)
-	c.verify()
+	checkRecreated(c, "java", partitions, numbered, javaMark)
+	c.Verify()
 }
 
-func (c *cluster) recreate(topic string, partitions int32) {
-	c.t.Helper()
-	if err := deleteTopic(c.t.Context(), c.node(1).kafkaAddr(), topic); err != nil {
-		c.t.Fatal(err)
+func recreateTopic(c *harness.Cluster, topic string, partitions int32) {
+	c.T.Helper()
+	if err := harness.DeleteTopic(c.T.Context(), c.Node(1).KafkaAddr(), topic); err != nil {
+		c.T.Fatal(err)
 	}
-	c.createTopic(c.node(2), topic, partitions)
+	c.CreateTopic(c.Node(2), topic, partitions)
 }
 
 // checkRecreated holds what each broker has against what was acknowledged after
 // the topic was created last. The first of those may still be the former topic's,
 // told late: one that stands nowhere must have been in flight then.
-func (c *cluster) checkRecreated(topic string, partitions int32, acks []numberedAck, mark int) {
-	c.t.Helper()
+func checkRecreated(c *harness.Cluster, topic string, partitions int32, acks []numberedAck, mark int) {
+	c.T.Helper()
 	ends := map[int32]int64{}
 	for _, a := range acks[min(mark+200, len(acks)):] {
 		ends[a.partition] = max(ends[a.partition], a.offset+1)
 	}
 	if len(ends) == 0 {
-		c.t.Errorf("%s: nothing was acknowledged after the topic was created again (%d before)", topic, len(acks))
+		c.T.Errorf("%s: nothing was acknowledged after the topic was created again (%d before)", topic, len(acks))
 		return
 	}
-	c.waitBrokersHold(c.nodes, topic, ends)
-	for id, d := range c.readBrokers(c.nodes, topic, partitions) {
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	for id, d := range c.ReadBrokers(c.Nodes, topic, partitions) {
 		at := map[int]numberedAck{}
 		for partition, records := range d {
 			last := -1
 			for _, r := range records {
-				n, err := strconv.Atoi(r.value)
+				n, err := strconv.Atoi(r.Value)
 				if err != nil || n <= last {
-					c.t.Errorf("%s, broker of node %d: %q stands at %d/%d after %d", topic, id, r.value, partition, r.offset, last)
+					c.T.Errorf("%s, broker of node %d: %q stands at %d/%d after %d", topic, id, r.Value, partition, r.Offset, last)
 				}
-				at[n], last = numberedAck{n, partition, r.offset}, n
+				at[n], last = numberedAck{n, partition, r.Offset}, n
 			}
 		}
 		lost := 0
@@ -168,16 +170,16 @@ func (c *cluster) checkRecreated(topic string, partitions int32, acks []numbered
 			}
 		}
 		if lost > 0 {
-			c.t.Errorf("%s, broker of node %d: %d of %d acknowledged records are not where they were acknowledged", topic, id, lost, len(acks)-mark)
+			c.T.Errorf("%s, broker of node %d: %d of %d acknowledged records are not where they were acknowledged", topic, id, lost, len(acks)-mark)
 		}
-		c.t.Logf("%s, broker of node %d: %d records, %d acknowledged since", topic, id, len(at), len(acks)-mark)
+		c.T.Logf("%s, broker of node %d: %d records, %d acknowledged since", topic, id, len(at), len(acks)-mark)
 	}
 }
 
 // produceFranz speaks versions without topic ids: with them franz-go gives a topic
 // up that was created again, through Kafka too.
 func produceFranz(ctx context.Context, bootstrap []string, topic string, log *ackLog) error {
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.MaxVersions(kversion.V2_7_0()), kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.MaxVersions(kversion.V2_7_0()), kgo.UnknownTopicRetries(-1), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))...)
 	if err != nil {
 		return err

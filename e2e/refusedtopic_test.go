@@ -12,38 +12,40 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // TestRefusedTopic: a broker holds a topic from before Lockstep, whose name Kafka
 // takes for the same as a new one's. The new one is refused at once, with the
 // name of the topic in the way, and nothing of it is left behind.
 func TestRefusedTopic(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{seed: func(c *cluster) {
-		if err := createTopic(t.Context(), c.node(2).broker.addr(), "orders.eu", 1, 1); err != nil {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Seed: func(c *harness.Cluster) {
+		if err := harness.CreateTopic(t.Context(), c.Node(2).Broker.Addr(), "orders.eu", 1, 1); err != nil {
 			t.Fatal(err)
 		}
 	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	begin := time.Now()
-	err := createTopic(ctx, c.node(1).kafkaAddr(), "orders_eu", 3, 3)
+	err := harness.CreateTopic(ctx, c.Node(1).KafkaAddr(), "orders_eu", 3, 3)
 	if err == nil || !strings.Contains(err.Error(), `node 2 holds a topic "orders.eu"`) {
 		t.Errorf("create it: %v", err)
 	}
 	if took := time.Since(begin); took > 10*time.Second {
 		t.Errorf("refused after %s", took)
 	}
-	if err := autoCreate(ctx, c.node(3).kafkaAddr(), "orders_eu"); !errors.Is(err, kerr.InvalidTopicException) {
+	if err := autoCreate(ctx, c.Node(3).KafkaAddr(), "orders_eu"); !errors.Is(err, kerr.InvalidTopicException) {
 		t.Errorf("create it by Metadata: %v", err)
 	}
-	for _, n := range c.nodes {
-		if _, err := metadata(ctx, n.kafkaAddr(), "orders_eu"); !isUnknownTopic(err) {
-			t.Errorf("node %d says of the refused topic: %v", n.id, err)
+	for _, n := range c.Nodes {
+		if _, err := harness.Metadata(ctx, n.KafkaAddr(), "orders_eu"); !harness.IsUnknownTopic(err) {
+			t.Errorf("node %d says of the refused topic: %v", n.ID, err)
 		}
 	}
-	c.createTopic(c.node(1), "orders_us", 3)
+	c.CreateTopic(c.Node(1), "orders_us", 3)
 	// The brokers do not know it, so only the catalog can refuse this one.
-	if err := createTopic(ctx, c.node(1).kafkaAddr(), "orders.us", 3, 3); err == nil {
+	if err := harness.CreateTopic(ctx, c.Node(1).KafkaAddr(), "orders.us", 3, 3); err == nil {
 		t.Error("two topics whose names are the same to Kafka")
 	}
 }
@@ -56,7 +58,7 @@ func autoCreate(ctx context.Context, addr, topic string) error {
 	rt := kmsg.NewMetadataRequestTopic()
 	rt.Topic = &topic
 	req.Topics = append(req.Topics, rt)
-	resp, err := rawCall[*kmsg.MetadataResponse](ctx, addr, req)
+	resp, err := harness.RawCall[*kmsg.MetadataResponse](ctx, addr, req)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"lockstep/e2e/harness"
 )
 
 // relay stands between a proxy and its broker. It can hold back what the
@@ -35,7 +37,7 @@ func openGate() *gate {
 // startRelay listens on a port of its own.
 func startRelay(t *testing.T, target string) *relay {
 	t.Helper()
-	ln, err := net.Listen("tcp", loopback(freePort(t)))
+	ln, err := net.Listen("tcp", harness.Loopback(harness.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)
 	}

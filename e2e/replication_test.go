@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestReplication: 100,000 records by Kafka's own verifiable producer through
@@ -15,33 +17,33 @@ import (
 // two brokers, asked directly, holds every record at its acknowledged offset.
 // Kafka's console consumer reads the same from a surviving proxy.
 func TestReplication(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "replicated", 6
-	count := envInt(t, "E2E_RECORDS", 100_000)
-	c.createTopic(c.node(1), topic, partitions)
+	count := harness.EnvInt(t, "E2E_RECORDS", 100_000)
+	c.CreateTopic(c.Node(1), topic, partitions)
 
 	begin := time.Now()
-	acks := verifiableProducer(t, ctx, c.dir, c.node(1).kafkaAddr(), topic, count)
+	acks := harness.VerifiableProducer(t, ctx, c.Dir, c.Node(1).KafkaAddr(), topic, count)
 	t.Logf("verifiable producer: %d records acknowledged in %s", len(acks), time.Since(begin).Round(time.Millisecond))
 	ends := map[int32]int64{}
 	for _, a := range acks {
 		ends[a.Partition] = max(ends[a.Partition], a.Offset+1)
 	}
 
-	leaders, err := partitionLeaders(ctx, c.node(1), topic, partitions)
+	leaders, err := harness.PartitionLeaders(ctx, c.Node(1), topic, partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
 	victim := leaders[0]
-	c.killNode(victim)
-	t.Logf("killed node %d, leader of partitions %v", victim, ledBy(leaders, victim))
+	c.KillNode(victim)
+	t.Logf("killed node %d, leader of partitions %v", victim, harness.LedBy(leaders, victim))
 
-	survivors := c.others(victim)
-	c.waitBrokersHold(survivors, topic, ends)
-	for id, d := range c.readBrokers(survivors, topic, partitions) {
-		if err := acksAt(acks, d); err != nil {
+	survivors := c.Others(victim)
+	c.WaitBrokersHold(survivors, topic, ends)
+	for id, d := range c.ReadBrokers(survivors, topic, partitions) {
+		if err := harness.AcksAt(acks, d); err != nil {
 			t.Errorf("broker of node %d: %v", id, err)
 		}
 		if err := eachOnce(d, count); err != nil {
@@ -49,38 +51,38 @@ func TestReplication(t *testing.T) {
 		}
 	}
 
-	c.waitLed(topic, partitions)
+	c.WaitLed(topic, partitions)
 	begin = time.Now()
-	out, err := kafka(t).tool(ctx, c.dir, "org.apache.kafka.tools.consumer.ConsoleConsumer",
-		"--bootstrap-server", survivors[0].kafkaAddr(), "--topic", topic, "--from-beginning",
+	out, err := harness.Kafka(t).Tool(ctx, c.Dir, "org.apache.kafka.tools.consumer.ConsoleConsumer",
+		"--bootstrap-server", survivors[0].KafkaAddr(), "--topic", topic, "--from-beginning",
 		"--max-messages", fmt.Sprint(count), "--timeout-ms", "60000")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("console consumer: %d records in %s", strings.Count(out, "\n"), time.Since(begin).Round(time.Millisecond))
-	consumed := dump{}
+	consumed := harness.Dump{}
 	for value := range strings.Lines(out) {
-		consumed[0] = append(consumed[0], stored{value: strings.TrimSpace(value)})
+		consumed[0] = append(consumed[0], harness.Stored{Value: strings.TrimSpace(value)})
 	}
 	if err := eachOnce(consumed, count); err != nil {
 		t.Errorf("console consumer: %v", err)
 	}
 
-	c.restartNode(victim)
-	c.waitHealthy()
-	c.readBrokers(c.nodes, topic, partitions)
-	c.verify()
+	c.RestartNode(victim)
+	c.WaitHealthy()
+	c.ReadBrokers(c.Nodes, topic, partitions)
+	c.Verify()
 }
 
 // eachOnce returns an error unless d holds the values 0 to count-1, each once.
-func eachOnce(d dump, count int) error {
+func eachOnce(d harness.Dump, count int) error {
 	seen := make(map[string]bool, count)
 	for p, records := range d {
 		for _, r := range records {
-			if seen[r.value] {
-				return fmt.Errorf("value %s stands twice, again at %d/%d", r.value, p, r.offset)
+			if seen[r.Value] {
+				return fmt.Errorf("value %s stands twice, again at %d/%d", r.Value, p, r.Offset)
 			}
-			seen[r.value] = true
+			seen[r.Value] = true
 		}
 	}
 	for i := range count {

@@ -11,114 +11,116 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestOlderDataDir: records are acknowledged by two nodes while the third is down, and
 // one of the two then gets an older copy of its data_dir. It and the third would be a
 // majority that never saw those records. Each node in turn is the one that is set back.
 func TestOlderDataDir(t *testing.T) {
-	c := newCluster(t)
+	c := harness.NewCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "older", 6
-	c.createTopic(c.node(1), topic, partitions)
-	h := newHistory(topic)
-	produceAll(t, h, c.bootstrap(), "before", partitions, 100)
-	for _, set := range c.nodes {
-		complete, behind := c.node(set.id%3+1), c.node((set.id+1)%3+1)
-		old, newest := filepath.Join(set.dir, "older"), filepath.Join(set.dir, "newest")
-		set.stopProxy(t)
-		copyDir(t, old, set.dataDir())
-		set.startProxy(t)
-		c.waitHealthy()
+	c.CreateTopic(c.Node(1), topic, partitions)
+	h := harness.NewHistory(topic)
+	harness.ProduceAll(t, h, c.Bootstrap(), "before", partitions, 100)
+	for _, set := range c.Nodes {
+		complete, behind := c.Node(set.ID%3+1), c.Node((set.ID+1)%3+1)
+		old, newest := filepath.Join(set.Dir, "older"), filepath.Join(set.Dir, "newest")
+		set.StopProxy(t)
+		copyDir(t, old, set.DataDir())
+		set.StartProxy(t)
+		c.WaitHealthy()
 
-		behind.stopProxy(t)
-		c.waitLed(topic, partitions)
-		produceAll(t, h, []string{complete.kafkaAddr(), set.kafkaAddr()}, fmt.Sprintf("without-%d", behind.id), partitions, 100)
-		c.waitBrokersHold([]*node{complete, set}, topic, h.ends())
-		set.stopProxy(t)
-		complete.stopProxy(t)
-		if err := os.Rename(set.dataDir(), newest); err != nil {
+		behind.StopProxy(t)
+		c.WaitLed(topic, partitions)
+		harness.ProduceAll(t, h, []string{complete.KafkaAddr(), set.KafkaAddr()}, fmt.Sprintf("without-%d", behind.ID), partitions, 100)
+		c.WaitBrokersHold([]*harness.Node{complete, set}, topic, h.Ends())
+		set.StopProxy(t)
+		complete.StopProxy(t)
+		if err := os.Rename(set.DataDir(), newest); err != nil {
 			t.Fatal(err)
 		}
-		copyDir(t, set.dataDir(), old)
+		copyDir(t, set.DataDir(), old)
 
-		set.startProxy(t)
-		behind.startProxy(t)
-		waitFor(t, "the node that was set back to say so", healthyWithin, func(ctx context.Context) error {
-			out, err := behind.cli(ctx, "status")
-			if !strings.Contains(out, fmt.Sprintf("node %d", set.id)) || !strings.Contains(out, "older than what this node's broker holds") || !strings.Contains(out, "restore the newest data_dir") {
-				return errors.Join(err, fmt.Errorf("status says: %s", lastBytes(out, 600)))
+		set.StartProxy(t)
+		behind.StartProxy(t)
+		harness.WaitFor(t, "the node that was set back to say so", harness.HealthyWithin, func(ctx context.Context) error {
+			out, err := behind.CLI(ctx, "status")
+			if !strings.Contains(out, fmt.Sprintf("node %d", set.ID)) || !strings.Contains(out, "older than what this node's broker holds") || !strings.Contains(out, "restore the newest data_dir") {
+				return errors.Join(err, fmt.Errorf("status says: %s", harness.LastBytes(out, 600)))
 			}
 			return nil
 		})
-		noLeader(t, []*node{set, behind}, 5*time.Second)
+		noLeader(t, []*harness.Node{set, behind}, 5*time.Second)
 		noAck(t, behind, topic)
 
-		complete.startProxy(t)
-		pair := []*node{complete, behind}
-		waitFor(t, "the other two to lead", healthyWithin, func(ctx context.Context) error {
+		complete.StartProxy(t)
+		pair := []*harness.Node{complete, behind}
+		harness.WaitFor(t, "the other two to lead", harness.HealthyWithin, func(ctx context.Context) error {
 			for _, n := range pair {
-				if _, err := partitionLeaders(ctx, n, topic, partitions); err != nil {
+				if _, err := harness.PartitionLeaders(ctx, n, topic, partitions); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
-		produceAll(t, h, []string{complete.kafkaAddr(), behind.kafkaAddr()}, fmt.Sprintf("beside-%d", set.id), partitions, 20)
-		c.waitBrokersHold(pair, topic, h.ends())
+		harness.ProduceAll(t, h, []string{complete.KafkaAddr(), behind.KafkaAddr()}, fmt.Sprintf("beside-%d", set.ID), partitions, 20)
+		c.WaitBrokersHold(pair, topic, h.Ends())
 
-		set.stopProxy(t)
-		if err := errors.Join(os.RemoveAll(set.dataDir()), os.Rename(newest, set.dataDir()), os.RemoveAll(old)); err != nil {
+		set.StopProxy(t)
+		if err := errors.Join(os.RemoveAll(set.DataDir()), os.Rename(newest, set.DataDir()), os.RemoveAll(old)); err != nil {
 			t.Fatal(err)
 		}
-		set.startProxy(t)
-		c.waitHealthy()
+		set.StartProxy(t)
+		c.WaitHealthy()
 	}
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	d, err := readTo(ctx, c.bootstrap(), topic, h.ends())
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	h.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	d, err := harness.ReadTo(ctx, c.Bootstrap(), topic, h.Ends())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.check(map[int]dump{0: d}, partitions).report(t)
-	c.verify()
+	h.Check(map[int]harness.Dump{0: d}, partitions).Report(t)
+	c.Verify()
 }
 
 // TestDataDirFromBeforeATopic: the older copy knows all records of the topics that it knows. A
 // copy of the newest data_dir is taken.
 func TestDataDirFromBeforeATopic(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{embedded: true})
-	n := c.node(1)
-	old, newest := filepath.Join(n.dir, "older"), filepath.Join(n.dir, "newest")
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true})
+	n := c.Node(1)
+	old, newest := filepath.Join(n.Dir, "older"), filepath.Join(n.Dir, "newest")
 	startFrom := func(dir string) {
-		if err := os.RemoveAll(n.dataDir()); err != nil {
+		if err := os.RemoveAll(n.DataDir()); err != nil {
 			t.Fatal(err)
 		}
-		copyDir(t, n.dataDir(), dir)
-		n.startProxy(t)
+		copyDir(t, n.DataDir(), dir)
+		n.StartProxy(t)
 	}
-	n.stopProxy(t)
-	copyDir(t, old, n.dataDir())
-	n.startProxy(t)
-	c.waitHealthy()
-	h := newHistory("newer")
-	c.createTopic(n, h.topic, 1)
-	produceAll(t, h, c.bootstrap(), "p", 1, 10)
-	c.waitBrokersHold(c.nodes, h.topic, h.ends())
-	n.stopProxy(t)
-	copyDir(t, newest, n.dataDir())
+	n.StopProxy(t)
+	copyDir(t, old, n.DataDir())
+	n.StartProxy(t)
+	c.WaitHealthy()
+	h := harness.NewHistory("newer")
+	c.CreateTopic(n, h.Topic, 1)
+	harness.ProduceAll(t, h, c.Bootstrap(), "p", 1, 10)
+	c.WaitBrokersHold(c.Nodes, h.Topic, h.Ends())
+	n.StopProxy(t)
+	copyDir(t, newest, n.DataDir())
 
 	startFrom(old)
-	waitFor(t, "the node that was set back to say so", time.Minute, func(ctx context.Context) error {
-		if out, err := c.node(2).cli(ctx, "status"); !strings.Contains(out, "lockstep wrote newer-0") {
-			return errors.Join(err, fmt.Errorf("status says: %s", lastBytes(out, 600)))
+	harness.WaitFor(t, "the node that was set back to say so", time.Minute, func(ctx context.Context) error {
+		if out, err := c.Node(2).CLI(ctx, "status"); !strings.Contains(out, "lockstep wrote newer-0") {
+			return errors.Join(err, fmt.Errorf("status says: %s", harness.LastBytes(out, 600)))
 		}
 		return nil
 	})
-	n.stopProxy(t)
+	n.StopProxy(t)
 	startFrom(newest)
-	c.waitHealthy()
+	c.WaitHealthy()
 }
 
 // copyDir makes a copy of a directory.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/e2e/harness"
 )
 
 // TestStaticMembers: a member with a name that comes back within its session
@@ -20,69 +22,69 @@ import (
 // coordinator, where the committed offset is the one of before. Kafka's own tool
 // gives one answer through each of the proxies all the while.
 func TestStaticMembers(t *testing.T) {
-	c := sharedCluster(t)
+	c := harness.SharedCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	const topic, group, name = "static", "static-group", "worker-1"
-	worker := groupMember{group: group, instance: name, topic: topic}
-	c.createTopic(c.node(1), topic, 1)
-	w := startWorkload(t, c.bootstrap(), topic, 1, 5*time.Millisecond, "p1")
-	waitFor(t, "records", 30*time.Second, func(context.Context) error {
-		if _, acked := w.h.counts(); acked < 50 {
+	worker := harness.GroupMember{Group: group, Instance: name, Topic: topic}
+	c.CreateTopic(c.Node(1), topic, 1)
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, 1, 5*time.Millisecond, "p1")
+	harness.WaitFor(t, "records", 30*time.Second, func(context.Context) error {
+		if _, acked := w.H.Counts(); acked < 50 {
 			return fmt.Errorf("%d acknowledged", acked)
 		}
 		return nil
 	})
-	if err := w.stopProducing(ctx); err != nil {
+	if err := w.StopProducing(ctx); err != nil {
 		t.Fatal(err)
 	}
 
 	first, old := memberAtCoordinator(t, ctx, c, worker)
-	if code := old.commit(t, topic, 10); code != 0 {
+	if code := old.Commit(t, topic, 10); code != 0 {
 		t.Fatalf("the first commit: %v", kerr.ErrorForCode(code))
 	}
-	old.close()
+	old.HangUp()
 	at, again := memberAtCoordinator(t, ctx, c, worker)
-	if at != first || again.generation != old.generation || !bytes.Equal(again.assignment, old.assignment) || again.id == old.id {
+	if at != first || again.Generation != old.Generation || !bytes.Equal(again.Assignment, old.Assignment) || again.ID == old.ID {
 		t.Errorf("back at node %d as %q, generation %d, with %q; was at node %d as %q, generation %d, with %q",
-			at.id, again.id, again.generation, again.assignment, first.id, old.id, old.generation, old.assignment)
+			at.ID, again.ID, again.Generation, again.Assignment, first.ID, old.ID, old.Generation, old.Assignment)
 	}
 	fenced(t, c, old, topic)
-	if code := again.commit(t, topic, 20); code != 0 {
+	if code := again.Commit(t, topic, 20); code != 0 {
 		t.Fatalf("a commit of the member that came back: %v", kerr.ErrorForCode(code))
 	}
-	c.groupToolAgrees(ctx, t, group, "20", "--offsets")
+	groupToolAgrees(c, ctx, t, group, "20", "--offsets")
 
-	c.killNode(first.id)
+	c.KillNode(first.ID)
 	second, moved := memberAtCoordinator(t, ctx, c, worker, first)
-	t.Logf("node %d coordinated, node %d does", first.id, second.id)
-	if err := offsetIs(ctx, second.kafkaAddr(), group, topic, 20); err != nil {
+	t.Logf("node %d coordinated, node %d does", first.ID, second.ID)
+	if err := offsetIs(ctx, second.KafkaAddr(), group, topic, 20); err != nil {
 		t.Error(err)
 	}
 	fenced(t, c, again, topic)
-	if code := moved.commit(t, topic, 30); code != 0 {
+	if code := moved.Commit(t, topic, 30); code != 0 {
 		t.Fatalf("a commit at the next coordinator: %v", kerr.ErrorForCode(code))
 	}
-	c.restartNode(first.id)
-	c.waitHealthy()
+	c.RestartNode(first.ID)
+	c.WaitHealthy()
 	fenced(t, c, again, topic)
-	c.groupToolAgrees(ctx, t, group, "30", "--offsets")
-	c.groupToolAgrees(ctx, t, group, name, "--members", "--verbose")
+	groupToolAgrees(c, ctx, t, group, "30", "--offsets")
+	groupToolAgrees(c, ctx, t, group, name, "--members", "--verbose")
 }
 
 // fenced asks the coordinator as a member of before, which must not be let through. A node that
 // has come back may take over at any time.
-func fenced(t *testing.T, c *cluster, before *groupMember, topic string) {
+func fenced(t *testing.T, c *harness.Cluster, before *harness.GroupMember, topic string) {
 	t.Helper()
-	waitFor(t, "the coordinator's answer", 30*time.Second, func(ctx context.Context) error {
-		id, err := findCoordinator(ctx, c, before.group)
+	harness.WaitFor(t, "the coordinator's answer", 30*time.Second, func(ctx context.Context) error {
+		id, err := findCoordinator(ctx, c, before.Group)
 		if err != nil {
 			return err
 		}
 		m := *before
-		m.rawConn = dialRaw(t, c.node(id).kafkaAddr())
-		defer m.close()
-		for what, code := range map[string]int16{"heartbeat": m.heartbeat(t), "commit": m.commit(t, topic, 5)} {
+		m.RawConn = dialRaw(t, c.Node(id).KafkaAddr())
+		defer m.HangUp()
+		for what, code := range map[string]int16{"heartbeat": m.Heartbeat(t), "commit": m.Commit(t, topic, 5)} {
 			switch code {
 			case kerr.FencedInstanceID.Code, kerr.UnknownMemberID.Code:
 			case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code:
@@ -97,15 +99,15 @@ func fenced(t *testing.T, c *cluster, before *groupMember, topic string) {
 
 // groupToolAgrees runs Kafka's kafka-consumer-groups through each of the
 // proxies: the rows are the same, and hold the given word.
-func (c *cluster) groupToolAgrees(ctx context.Context, t *testing.T, group, word string, what ...string) {
+func groupToolAgrees(c *harness.Cluster, ctx context.Context, t *testing.T, group, word string, what ...string) {
 	t.Helper()
 	const class = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 	var rows []string
-	for _, n := range c.nodes {
-		args := append([]string{"--bootstrap-server", n.kafkaAddr(), "--describe", "--group", group}, what...)
-		out, err := n.broker.dist.tool(ctx, c.dir, class, args...)
+	for _, n := range c.Nodes {
+		args := append([]string{"--bootstrap-server", n.KafkaAddr(), "--describe", "--group", group}, what...)
+		out, err := n.Broker.Dist.Tool(ctx, c.Dir, class, args...)
 		if err != nil {
-			t.Fatalf("node %d: kafka-consumer-groups %v: %v\n%s", n.id, what, err, out)
+			t.Fatalf("node %d: kafka-consumer-groups %v: %v\n%s", n.ID, what, err, out)
 		}
 		rows = append(rows, groupRows(out, group))
 	}

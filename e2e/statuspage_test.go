@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestStatusPage looks at node 1's status page in a real browser, which loads
@@ -23,33 +25,33 @@ import (
 // page shows what the proxies know. STATUS_PAGE_SHOTS names a directory for
 // screenshots.
 func TestStatusPage(t *testing.T) {
-	dir := filepath.Join(runDir(t), "orders-prod")
+	dir := filepath.Join(harness.RunDir(t), "orders-prod")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c := newClusterWith(t, clusterOpts{dir: dir, embedded: true, groups: 3, settings: func(n *node) []string {
-		return []string{"broker.log_dirs=" + n.broker.dataDir(), "raft.snapshot_bytes=1MiB", "raft.log_retain_bytes=1MiB",
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Dir: dir, Embedded: true, Groups: 3, Settings: func(n *harness.Node) []string {
+		return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=1MiB", "raft.log_retain_bytes=1MiB",
 			"recovery.copy_bytes_per_second=4MiB"}
 	}})
 	const topic, partitions, home = "orders", 6, 2
-	waitFor(t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
-		groups, err := c.leaders(ctx)
+	harness.WaitFor(t, "each group's leader at home", time.Minute, func(ctx context.Context) error {
+		groups, err := c.Leaders(ctx)
 		if err == nil && !maps.Equal(groups, map[int]int{0: 1, 1: 2, 2: 3}) {
 			err = fmt.Errorf("they are %v", groups)
 		}
 		return err
 	})
-	c.createTopic(c.node(1), topic, partitions)
-	ends := fillTopic(t, c.bootstrap(), topic, partitions, 32<<20)
-	c.waitBrokersHold(c.nodes, topic, ends)
-	c.waitHealthy()
-	w := &statusPage{browser: startBrowser(t, dir), from: c.node(1)}
-	w.open("http://" + w.from.adminAddr() + "/")
+	c.CreateTopic(c.Node(1), topic, partitions)
+	ends := fillTopic(t, c.Bootstrap(), topic, partitions, 32<<20)
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	c.WaitHealthy()
+	w := &statusPage{browser: startBrowser(t, dir), from: c.Node(1)}
+	w.open("http://" + w.from.AdminAddr() + "/")
 	w.screen(1200, false)
 
 	w.waitText("#verdict", "Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more")
 	w.waitText("#copies", "Nothing is being copied")
-	w.waitText("#nodes", "node 1 rack a", "node 2 rack b", "node 3 rack c", "raft "+c.node(3).raftAddr(), "kafka "+c.node(2).kafkaAddr())
+	w.waitText("#nodes", "node 1 rack a", "node 2 rack b", "node 3 rack c", "raft "+c.Node(3).RaftAddr(), "kafka "+c.Node(2).KafkaAddr())
 	w.waitText("#groups", "group 0", "group 1 ★ node 2", "group 2")
 	w.waitMatch("#changes", `group 1 (node \d → )?node 2 `, "first leader seen since this node started")
 	w.unnoticed()
@@ -57,7 +59,7 @@ func TestStatusPage(t *testing.T) {
 	w.shot("status-healthy")
 	w.narrow()
 
-	if err := c.node(home).proc.kill9(); err != nil {
+	if err := c.Node(home).Proc.Kill9(); err != nil {
 		t.Fatal(err)
 	}
 	w.waitText("#nodes", "node 2 rack b ✕ down silent for")
@@ -66,12 +68,12 @@ func TestStatusPage(t *testing.T) {
 	w.waitText("#verdict", "Needs attention 2 of 3 nodes are up", "node 2 is unreachable")
 	w.shot("status-failover")
 
-	c.node(home).broker.stop(t)
-	if err := os.RemoveAll(c.node(home).broker.dataDir()); err != nil {
+	c.Node(home).Broker.Stop(t)
+	if err := os.RemoveAll(c.Node(home).Broker.DataDir()); err != nil {
 		t.Fatal(err)
 	}
-	c.node(home).broker.restart(t)
-	c.node(home).startProxy(t)
+	c.Node(home).Broker.Restart(t)
+	c.Node(home).StartProxy(t)
 	w.waitMatch("#copies", `node 2 .*\d % · .*/s · .*left all: \d partitions? to go .*orders/\d node [13]`)
 	w.waitMatch("#verdict", `(Catching up|Needs attention) 3 of 3 nodes are up`)
 	w.shot("status-catchup")
@@ -85,9 +87,9 @@ func TestStatusPage(t *testing.T) {
 	w.unnoticed()
 
 	const evil = `<img src=x onerror=alert(1)><script>document.title="taken"</script>`
-	c.node(3).stopProxy(t)
-	c.node(3).settings = append(c.node(3).settings, "node.rack="+evil)
-	c.node(3).startProxy(t)
+	c.Node(3).StopProxy(t)
+	c.Node(3).Settings = append(c.Node(3).Settings, "node.rack="+evil)
+	c.Node(3).StartProxy(t)
 	w.waitText("#nodes", "rack "+evil)
 	w.waitText("#changes", "node 3 handed over: node 3 stops")
 	if title := w.title(); !strings.HasSuffix(title, " · orders-prod · Lockstep") {
@@ -100,7 +102,7 @@ func TestStatusPage(t *testing.T) {
 // statusPage is the status page of one node in a browser.
 type statusPage struct {
 	*browser
-	from *node
+	from *harness.Node
 }
 
 func (w *statusPage) title() (s string) {
@@ -120,11 +122,11 @@ func (w *statusPage) waitText(selector string, want ...string) {
 
 func (w *statusPage) waitMatch(selector string, want ...string) {
 	w.t.Helper()
-	waitFor(w.t, "the page's "+selector, healthyWithin, func(context.Context) error {
+	harness.WaitFor(w.t, "the page's "+selector, harness.HealthyWithin, func(context.Context) error {
 		text := w.text(selector)
 		for _, re := range want {
 			if !regexp.MustCompile(re).MatchString(text) {
-				return fmt.Errorf("it does not show %q: %s", re, lastBytes(text, 3000))
+				return fmt.Errorf("it does not show %q: %s", re, harness.LastBytes(text, 3000))
 			}
 		}
 		return nil
@@ -139,7 +141,7 @@ func (w *statusPage) unnoticed() {
 		w.t.Errorf("the browser's console: %s", line)
 	}
 	requests := w.requests()
-	own := "http://" + w.from.adminAddr() + "/"
+	own := "http://" + w.from.AdminAddr() + "/"
 	if !slices.Contains(requests, own) {
 		w.t.Errorf("the page did not ask %s again: %v", own, requests)
 	}
@@ -192,7 +194,7 @@ func (w *statusPage) stale(t *testing.T) {
 	if banner := w.text("#stale"); banner != "" {
 		t.Errorf("the banner says %q while the node answers", banner)
 	}
-	if err := w.from.proc.kill9(); err != nil {
+	if err := w.from.Proc.Kill9(); err != nil {
 		t.Fatal(err)
 	}
 	w.waitMatch("#stale", `node 1 does not respond.* What you see is ([4-9]|\d\d+) s old\.`)
@@ -200,9 +202,9 @@ func (w *statusPage) stale(t *testing.T) {
 		t.Errorf("the title is %q while the node does not answer", title)
 	}
 	w.shot("status-stale")
-	w.from.startProxy(t)
+	w.from.StartProxy(t)
 	begin := time.Now()
-	waitFor(t, "the banner to go", healthyWithin, func(context.Context) error {
+	harness.WaitFor(t, "the banner to go", harness.HealthyWithin, func(context.Context) error {
 		if banner := w.text("#stale"); banner != "" {
 			return fmt.Errorf("it says %q", banner)
 		}

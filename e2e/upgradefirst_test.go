@@ -5,95 +5,82 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/e2e/harness"
 	"lockstep/fsm"
 )
 
-// TestUpgradeOfTheFirstRelease takes both ways from firstRelease to this build, and the one that is
+// TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is
 // not meant to be taken. Records and committed offsets stay.
 func TestUpgradeOfTheFirstRelease(t *testing.T) {
-	first := olderBinary(t, firstRelease)
+	first := harness.OlderBinary(t, harness.FirstRelease)
 	t.Run("with all nodes stopped", func(t *testing.T) {
 		c := newFirstCluster(t, first)
-		for _, n := range c.nodes {
-			n.stopProxy(t)
-			n.bin = lockstepBinary(t)
+		for _, n := range c.Nodes {
+			n.StopProxy(t)
+			n.Bin = harness.LockstepBinary(t)
 		}
-		c.node(1).startProxy(t)
-		c.node(2).startProxy(t)
-		c.node(1).waitLevel(t, fsm.CoordinatorLevel) // although node 3 is down
+		c.Node(1).StartProxy(t)
+		c.Node(2).StartProxy(t)
+		waitLevel(c.Node(1), t, fsm.CoordinatorLevel) // although node 3 is down
 		c.hasOffset(t)
-		c.node(3).startProxy(t)
+		c.Node(3).StartProxy(t)
 		c.isUpgraded(t)
 	})
 	t.Run("through the last release", func(t *testing.T) {
-		last := olderBinary(t, lastRelease)
+		last := harness.OlderBinary(t, harness.LastRelease)
 		c := newFirstCluster(t, first)
-		for _, bin := range []string{last.get(t), lockstepBinary(t)} {
-			for _, n := range c.nodes {
-				n.restartWith(t, bin)
-				c.waitHealthy()
+		for _, bin := range []string{last.Get(t), harness.LockstepBinary(t)} {
+			for _, n := range c.Nodes {
+				restartWith(n, t, bin)
+				c.WaitHealthy()
 				c.hasOffset(t)
 			}
-			if bin == last.get(t) {
-				c.node(1).waitLevel(t, lastReleaseLevel)
+			if bin == last.Get(t) {
+				waitLevel(c.Node(1), t, harness.LastReleaseLevel)
 			}
 		}
 		c.isUpgraded(t)
 	})
 	t.Run("an old node is told both ways", func(t *testing.T) {
 		c := newFirstCluster(t, first)
-		c.node(1).restartWith(t, lockstepBinary(t))
-		for _, n := range c.nodes {
-			waitFor(t, fmt.Sprintf("both ways in log and status of node %d", n.id), time.Minute, n.namesBothWays)
+		restartWith(c.Node(1), t, harness.LockstepBinary(t))
+		for _, n := range c.Nodes {
+			harness.WaitFor(t, fmt.Sprintf("both ways in log and status of node %d", n.ID), time.Minute, n.NamesBothWays)
 		}
 		c.hasOffset(t) // the old nodes still coordinate
-		c.node(1).waitLevel(t, 0)
-		for _, n := range c.nodes {
-			n.stopProxy(t)
-			n.bin = lockstepBinary(t)
+		waitLevel(c.Node(1), t, 0)
+		for _, n := range c.Nodes {
+			n.StopProxy(t)
+			n.Bin = harness.LockstepBinary(t)
 		}
-		for _, n := range c.nodes {
-			n.startProxy(t)
+		for _, n := range c.Nodes {
+			n.StartProxy(t)
 		}
 		c.isUpgraded(t)
 	})
 }
 
-func (n *node) namesBothWays(ctx context.Context) error {
-	s, err := n.status(ctx)
-	if err != nil {
-		return err
-	}
-	for where, lines := range map[string][]string{"log": n.logLines("too old"), "status": s.Problems} {
-		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, lastRelease[:7]) {
-			return fmt.Errorf("its %s says %q", where, said)
-		}
-	}
-	return nil
-}
-
-// firstCluster is a cluster that firstRelease has written records and an offset to.
+// firstCluster is a cluster that harness.FirstRelease has written records and an offset to.
 type firstCluster struct {
-	*cluster
-	h *history
+	*harness.Cluster
+	h *harness.History
 }
 
 const firstTopic, firstGroup, firstPartitions, firstOffset = "kept", "readers", 3, 42
 
-func newFirstCluster(t *testing.T, first *program) firstCluster {
-	c := firstCluster{newClusterWith(t, clusterOpts{program: first}), newHistory(firstTopic)}
-	c.createTopic(c.node(1), firstTopic, firstPartitions)
-	produceAll(t, c.h, c.bootstrap(), "before", firstPartitions, 50)
+func newFirstCluster(t *testing.T, first *harness.Program) firstCluster {
+	c := firstCluster{harness.NewClusterWith(t, harness.ClusterOpts{Program: first}), harness.NewHistory(firstTopic)}
+	c.CreateTopic(c.Node(1), firstTopic, firstPartitions)
+	harness.ProduceAll(t, c.h, c.Bootstrap(), "before", firstPartitions, 50)
 	commit := &kmsg.OffsetCommitRequest{Version: 5, Group: firstGroup, Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{Topic: firstTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: firstOffset}}}}}
 	c.atCoordinator(t, "a commit", func(ctx context.Context, addr string) error {
-		resp, err := rawCall[*kmsg.OffsetCommitResponse](ctx, addr, commit)
+		resp, err := harness.RawCall[*kmsg.OffsetCommitResponse](ctx, addr, commit)
 		if err == nil && resp.Topics[0].Partitions[0].ErrorCode != 0 {
 			err = fmt.Errorf("%+v", resp)
 		}
@@ -105,10 +92,10 @@ func newFirstCluster(t *testing.T, first *program) firstCluster {
 // atCoordinator waits until try succeeds at any node. Only the coordinator lets it.
 func (c firstCluster) atCoordinator(t *testing.T, what string, try func(ctx context.Context, addr string) error) {
 	t.Helper()
-	waitFor(t, what, time.Minute, func(ctx context.Context) error {
+	harness.WaitFor(t, what, time.Minute, func(ctx context.Context) error {
 		var failed []error
-		for _, n := range c.nodes {
-			err := try(ctx, n.kafkaAddr())
+		for _, n := range c.Nodes {
+			err := try(ctx, n.KafkaAddr())
 			if err == nil {
 				return nil
 			}
@@ -121,7 +108,7 @@ func (c firstCluster) atCoordinator(t *testing.T, what string, try func(ctx cont
 func (c firstCluster) hasOffset(t *testing.T) {
 	t.Helper()
 	c.atCoordinator(t, "the committed offset", func(ctx context.Context, addr string) error {
-		resp, err := rawCall[*kmsg.OffsetFetchResponse](ctx, addr, &kmsg.OffsetFetchRequest{Version: 2, Group: firstGroup})
+		resp, err := harness.RawCall[*kmsg.OffsetFetchResponse](ctx, addr, &kmsg.OffsetFetchRequest{Version: 2, Group: firstGroup})
 		if err != nil || resp.ErrorCode != 0 {
 			return fmt.Errorf("%+v, %v", resp, err)
 		}
@@ -135,11 +122,11 @@ func (c firstCluster) hasOffset(t *testing.T) {
 // isUpgraded checks that the cluster reaches the newest level with all that it had.
 func (c firstCluster) isUpgraded(t *testing.T) {
 	t.Helper()
-	c.waitHealthy()
-	c.node(1).waitLevel(t, fsm.FeatureLevel)
+	c.WaitHealthy()
+	waitLevel(c.Node(1), t, fsm.FeatureLevel)
 	c.hasOffset(t)
-	produceAll(t, c.h, c.bootstrap(), "after", firstPartitions, 50)
-	c.waitBrokersHold(c.nodes, firstTopic, c.h.ends())
-	c.h.check(c.readBrokers(c.nodes, firstTopic, firstPartitions), firstPartitions).report(t)
-	c.verify()
+	harness.ProduceAll(t, c.h, c.Bootstrap(), "after", firstPartitions, 50)
+	c.WaitBrokersHold(c.Nodes, firstTopic, c.h.Ends())
+	c.h.Check(c.ReadBrokers(c.Nodes, firstTopic, firstPartitions), firstPartitions).Report(t)
+	c.Verify()
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
 )
 
 // weakButDeleting are the weaknesses of a broker that does delete topics.
@@ -30,43 +32,43 @@ func TestAdoptionAtWeakBrokers(t *testing.T) {
 	var single *adoptee
 	var copies []*adoptee
 	committed := map[int32]int64{0: 7, 1: 30}
-	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "", weak: weakButDeleting,
-		seed: func(c *cluster) {
-			single = plainAdoptee(ctx, t, c.node(2), "single")
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: os.Getenv("E2E_BROKER") == "", Weak: weakButDeleting,
+		Seed: func(c *harness.Cluster) {
+			single = plainAdoptee(ctx, t, c.Node(2), "single")
 			commitAtBroker(ctx, t, single, committed)
-			for _, n := range c.nodes {
+			for _, n := range c.Nodes {
 				copies = append(copies, plainAdoptee(ctx, t, n, "conflict"))
 			}
 		}})
 
-	outcomes, err := adopt(ctx, t, c.node(1), "--all")
+	outcomes, err := adopt(ctx, t, c.Node(1), "--all")
 	if err == nil || outcomes["conflict"].Error == "" || !slices.Equal(outcomes["single"].Result.Holders, []int{2}) {
 		t.Fatalf("adopt --all: %+v (%v), want single from node 2, and no choice for conflict", outcomes, err)
 	}
-	c.waitLed(single.topic, single.partitions)
+	c.WaitLed(single.topic, single.partitions)
 	group := &oldReaders{a: single, committed: maps.Clone(committed)}
-	group.goOn(ctx, t, c.bootstrap(), fillTopic(t, c.bootstrap(), single.topic, single.partitions, 1<<20))
+	group.goOn(ctx, t, c.Bootstrap(), fillTopic(t, c.Bootstrap(), single.topic, single.partitions, 1<<20))
 
-	outcomes, err = adopt(ctx, t, c.node(2), "conflict", "--from", "3", "--discard", "2")
+	outcomes, err = adopt(ctx, t, c.Node(2), "conflict", "--from", "3", "--discard", "2")
 	if err != nil || !slices.Equal(outcomes["conflict"].Result.Aside, []int{1}) {
 		t.Fatalf("adopt conflict from node 3: %+v (%v), want node 1's copy aside", outcomes, err)
 	}
 	aside, chosen := copies[0], copies[2]
-	c.restartForKeptOffsets(c.node(2), "node 2 cannot open or attach")
-	c.waitLed(chosen.topic, chosen.partitions)
-	ends := fillTopic(t, c.bootstrap(), chosen.topic, chosen.partitions, 1<<20)
-	c.waitComplete(ctx, c.node(2), chosen.topic, ends)
-	aside.same(ctx, t, "the copy kept aside", aside.on.broker.addr())
-	if _, err := c.node(1).cli(ctx, "rebuild", chosen.topic, "--force"); err != nil {
+	restartForKeptOffsets(c, c.Node(2), "node 2 cannot open or attach")
+	c.WaitLed(chosen.topic, chosen.partitions)
+	ends := fillTopic(t, c.Bootstrap(), chosen.topic, chosen.partitions, 1<<20)
+	waitComplete(c, ctx, c.Node(2), chosen.topic, ends)
+	aside.same(ctx, t, "the copy kept aside", aside.on.Broker.Addr())
+	if _, err := c.Node(1).CLI(ctx, "rebuild", chosen.topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
-	c.restartForKeptOffsets(c.node(1), "on node 1: rebuild: recreating the topic")
-	c.waitComplete(ctx, c.node(1), chosen.topic, ends)
-	c.waitHealthy()
-	c.verify()
+	restartForKeptOffsets(c, c.Node(1), "on node 1: rebuild: recreating the topic")
+	waitComplete(c, ctx, c.Node(1), chosen.topic, ends)
+	c.WaitHealthy()
+	c.Verify()
 	for _, a := range []*adoptee{single, chosen} {
-		for _, n := range c.nodes {
-			a.same(ctx, t, fmt.Sprintf("broker of node %d", n.id), n.broker.addr())
+		for _, n := range c.Nodes {
+			a.same(ctx, t, fmt.Sprintf("broker of node %d", n.ID), n.Broker.Addr())
 		}
 	}
 }
@@ -78,61 +80,61 @@ func TestRecreateAtWeakBrokers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	const topic, partitions = "again", 3
-	c := newClusterWith(t, clusterOpts{embedded: os.Getenv("E2E_BROKER") == "", weak: weakButDeleting})
-	c.createTopic(c.node(1), topic, partitions)
-	c.waitBrokersHold(c.nodes, topic, fillTopic(t, c.bootstrap(), topic, partitions, 1<<20))
-	if err := deleteTopic(ctx, c.node(2).kafkaAddr(), topic); err != nil {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: os.Getenv("E2E_BROKER") == "", Weak: weakButDeleting})
+	c.CreateTopic(c.Node(1), topic, partitions)
+	c.WaitBrokersHold(c.Nodes, topic, fillTopic(t, c.Bootstrap(), topic, partitions, 1<<20))
+	if err := harness.DeleteTopic(ctx, c.Node(2).KafkaAddr(), topic); err != nil {
 		t.Fatal(err)
 	}
-	if err := createTopic(ctx, c.node(3).kafkaAddr(), topic, partitions, 3); err == nil || !strings.Contains(err.Error(), "restart the broker") {
+	if err := harness.CreateTopic(ctx, c.Node(3).KafkaAddr(), topic, partitions, 3); err == nil || !strings.Contains(err.Error(), "restart the broker") {
 		t.Fatalf("create the topic again: %v, want to be told to restart the broker", err)
 	}
-	for _, n := range c.nodes {
-		n.broker.stop(t)
-		n.broker.restart(t)
-		c.waitHealthy()
+	for _, n := range c.Nodes {
+		n.Broker.Stop(t)
+		n.Broker.Restart(t)
+		c.WaitHealthy()
 	}
-	waitFor(t, "the name to be free", time.Minute, func(ctx context.Context) error {
-		return createTopic(ctx, c.node(3).kafkaAddr(), topic, partitions, 3)
+	harness.WaitFor(t, "the name to be free", time.Minute, func(ctx context.Context) error {
+		return harness.CreateTopic(ctx, c.Node(3).KafkaAddr(), topic, partitions, 3)
 	})
-	h := newHistory(topic)
-	produceAll(t, h, c.bootstrap(), "second", partitions, 20)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	c.verify()
+	h := harness.NewHistory(topic)
+	harness.ProduceAll(t, h, c.Bootstrap(), "second", partitions, 20)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	h.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.Verify()
 }
 
 // restartForKeptOffsets restarts a node's broker when lockstep status asks for that, in the line of
 // that problem. Other lines may quote what another node said earlier.
-func (c *cluster) restartForKeptOffsets(n *node, problem string) {
-	c.t.Helper()
+func restartForKeptOffsets(c *harness.Cluster, n *harness.Node, problem string) {
+	c.T.Helper()
 	asks := regexp.MustCompile(problem + ".*until it restarts: restart the broker")
-	waitFor(c.t, "status to ask for a restart of the broker", time.Minute, func(ctx context.Context) error {
+	harness.WaitFor(c.T, "status to ask for a restart of the broker", time.Minute, func(ctx context.Context) error {
 		// Its exit code says that the cluster is not healthy.
-		if out, _ := n.cli(ctx, "status"); !asks.MatchString(out) {
+		if out, _ := n.CLI(ctx, "status"); !asks.MatchString(out) {
 			return errors.New(out)
 		}
 		return nil
 	})
-	n.broker.stop(c.t)
-	n.broker.restart(c.t)
+	n.Broker.Stop(c.T)
+	n.Broker.Restart(c.T)
 }
 
 // plainAdoptee fills a topic on a node's broker, one batch at a time and without a producer id.
-func plainAdoptee(ctx context.Context, t *testing.T, on *node, topic string) *adoptee {
+func plainAdoptee(ctx context.Context, t *testing.T, on *harness.Node, topic string) *adoptee {
 	t.Helper()
 	a := &adoptee{topic: topic, on: on, partitions: 2}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.SetVersion(5) // Chronik's answer to version 4 is malformed
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: a.partitions, ReplicationFactor: 1}}
-	if resp, err := rawCall[*kmsg.CreateTopicsResponse](ctx, on.broker.addr(), create); err != nil || resp.Topics[0].ErrorCode != 0 {
-		t.Fatalf("create %s on the broker of node %d: %+v, %v", topic, on.id, resp, err)
+	if resp, err := harness.RawCall[*kmsg.CreateTopicsResponse](ctx, on.Broker.Addr(), create); err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatalf("create %s on the broker of node %d: %+v, %v", topic, on.ID, resp, err)
 	}
 	for i := range int32(40) {
-		value := fmt.Sprintf("%s %d of node %d", topic, i, on.id)
-		b := batch{producerID: -1, epoch: -1, sequence: -1, values: []string{value + "a", value + "b"}}
-		if _, code, err := rawProduce(ctx, on.broker.addr(), topic, i%a.partitions, b); err != nil || code != 0 {
-			t.Fatalf("write to the broker of node %d: code %d, %v", on.id, code, err)
+		value := fmt.Sprintf("%s %d of node %d", topic, i, on.ID)
+		b := harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{value + "a", value + "b"}}
+		if _, code, err := harness.RawProduce(ctx, on.Broker.Addr(), topic, i%a.partitions, b); err != nil || code != 0 {
+			t.Fatalf("write to the broker of node %d: code %d, %v", on.ID, code, err)
 		}
 	}
 	a.note(ctx, t)
@@ -145,10 +147,10 @@ func commitAtBroker(ctx context.Context, t *testing.T, a *adoptee, offsets map[i
 	for p, offset := range offsets {
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.SetVersion(7)
-		req.Group, req.Topics = oldGroup, commitOf(a.topic, p, offset)
-		resp, err := rawCall[*kmsg.OffsetCommitResponse](ctx, a.on.broker.addr(), req)
+		req.Group, req.Topics = oldGroup, harness.CommitOf(a.topic, p, offset)
+		resp, err := harness.RawCall[*kmsg.OffsetCommitResponse](ctx, a.on.Broker.Addr(), req)
 		if err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-			t.Fatalf("commit at the broker of node %d: %+v, %v", a.on.id, resp, err)
+			t.Fatalf("commit at the broker of node %d: %+v, %v", a.on.ID, resp, err)
 		}
 	}
 }

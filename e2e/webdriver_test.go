@@ -20,6 +20,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // browser is a headless Chromium with one window, driven by W3C WebDriver
@@ -38,24 +40,24 @@ func startBrowser(t *testing.T, dir string) *browser {
 			t.Fatalf("%v: install Debian's chromium and chromium-driver", err)
 		}
 	}
-	addr := loopback(freePort(t))
+	addr := harness.Loopback(harness.FreePort(t))
 	_, port, _ := strings.Cut(addr, ":")
 	out, err := os.Create(filepath.Join(dir, "chromedriver.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	driver, err := startProcess("chromedriver", commandTo(out, "chromedriver", "--port="+port, "--allowed-ips=127.0.0.1"))
+	driver, err := harness.StartProcess("chromedriver", harness.CommandTo(out, "chromedriver", "--port="+port, "--allowed-ips=127.0.0.1"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := driver.kill9(); err != nil {
+		if err := driver.Kill9(); err != nil {
 			t.Error(err)
 		}
 	})
 	b := &browser{t: t, session: "http://" + addr + "/session", client: http.Client{Timeout: time.Minute}}
-	waitFor(t, "chromedriver", 30*time.Second, func(ctx context.Context) error {
+	harness.WaitFor(t, "chromedriver", 30*time.Second, func(ctx context.Context) error {
 		var st struct {
 			Ready bool `json:"ready"`
 		}
@@ -108,7 +110,7 @@ func (b *browser) call(ctx context.Context, method, url string, in, out any) err
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("chromedriver: %s: %s", resp.Status, lastBytes(string(answer.Value), 1000))
+		return fmt.Errorf("chromedriver: %s: %s", resp.Status, harness.LastBytes(string(answer.Value), 1000))
 	}
 	if out == nil {
 		return nil

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestWiped: records are acknowledged by two nodes while the third is down; one
@@ -18,31 +20,31 @@ import (
 // would be a majority that never saw those records. So as long as the node that
 // has them is away there must be no leader, and afterwards nothing is missing.
 func TestWiped(t *testing.T) {
-	c := newCluster(t)
+	c := harness.NewCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	const topic, partitions = "wiped", 6
-	complete, behind, wiped := c.node(1), c.node(2), c.node(3)
-	c.createTopic(complete, topic, partitions)
-	h := newHistory(topic)
-	produceAll(t, h, c.bootstrap(), "by-three", partitions, 100)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
+	complete, behind, wiped := c.Node(1), c.Node(2), c.Node(3)
+	c.CreateTopic(complete, topic, partitions)
+	h := harness.NewHistory(topic)
+	harness.ProduceAll(t, h, c.Bootstrap(), "by-three", partitions, 100)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
 
-	c.killNode(behind.id)
-	c.waitLed(topic, partitions)
-	produceAll(t, h, []string{complete.kafkaAddr(), wiped.kafkaAddr()}, "by-two", partitions, 100)
-	c.killNode(wiped.id)
-	c.killNode(complete.id)
-	if err := os.RemoveAll(wiped.dataDir()); err != nil {
+	c.KillNode(behind.ID)
+	c.WaitLed(topic, partitions)
+	harness.ProduceAll(t, h, []string{complete.KafkaAddr(), wiped.KafkaAddr()}, "by-two", partitions, 100)
+	c.KillNode(wiped.ID)
+	c.KillNode(complete.ID)
+	if err := os.RemoveAll(wiped.DataDir()); err != nil {
 		t.Fatal(err)
 	}
 
-	c.restartNode(wiped.id)
-	c.restartNode(behind.id)
-	pair := []*node{behind, wiped}
-	waitFor(t, "the two nodes to answer", healthyWithin, func(ctx context.Context) error {
+	c.RestartNode(wiped.ID)
+	c.RestartNode(behind.ID)
+	pair := []*harness.Node{behind, wiped}
+	harness.WaitFor(t, "the two nodes to answer", harness.HealthyWithin, func(ctx context.Context) error {
 		for _, n := range pair {
-			if _, err := n.status(ctx); err != nil {
+			if _, err := n.Status(ctx); err != nil {
 				return err
 			}
 		}
@@ -52,41 +54,41 @@ func TestWiped(t *testing.T) {
 	for _, n := range pair {
 		noAck(t, n, topic)
 	}
-	waitFor(t, "the wiped node to be named", 20*time.Second, func(ctx context.Context) error { return names(ctx, behind, wiped) })
+	harness.WaitFor(t, "the wiped node to be named", 20*time.Second, func(ctx context.Context) error { return names(ctx, behind, wiped) })
 
-	c.restartNode(complete.id)
-	intact := []*node{complete, behind}
-	waitFor(t, "a leader in every group", healthyWithin, func(ctx context.Context) error {
+	c.RestartNode(complete.ID)
+	intact := []*harness.Node{complete, behind}
+	harness.WaitFor(t, "a leader in every group", harness.HealthyWithin, func(ctx context.Context) error {
 		for _, n := range intact {
-			if _, err := partitionLeaders(ctx, n, topic, partitions); err != nil {
+			if _, err := harness.PartitionLeaders(ctx, n, topic, partitions); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	c.waitBrokersHold(intact, topic, h.ends())
-	produceAll(t, h, []string{complete.kafkaAddr(), behind.kafkaAddr()}, "after", partitions, 20)
-	c.waitBrokersHold(intact, topic, h.ends())
-	h.check(c.readBrokers(intact, topic, partitions), partitions).report(t)
+	c.WaitBrokersHold(intact, topic, h.Ends())
+	harness.ProduceAll(t, h, []string{complete.KafkaAddr(), behind.KafkaAddr()}, "after", partitions, 20)
+	c.WaitBrokersHold(intact, topic, h.Ends())
+	h.Check(c.ReadBrokers(intact, topic, partitions), partitions).Report(t)
 	for _, n := range intact {
-		d, err := readTo(ctx, []string{n.kafkaAddr()}, topic, h.ends())
+		d, err := harness.ReadTo(ctx, []string{n.KafkaAddr()}, topic, h.Ends())
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.check(map[int]dump{n.id: d}, partitions).report(t)
+		h.Check(map[int]harness.Dump{n.ID: d}, partitions).Report(t)
 		if err := names(ctx, n, wiped); err != nil {
 			t.Error(err)
 		}
-		if _, err := n.cli(ctx, "status", "-o", "json"); err == nil {
-			t.Errorf("lockstep status against node %d exits 0 with a wiped node in the cluster", n.id)
+		if _, err := n.CLI(ctx, "status", "-o", "json"); err == nil {
+			t.Errorf("lockstep status against node %d exits 0 with a wiped node in the cluster", n.ID)
 		}
 	}
-	leaders, err := complete.status(ctx)
+	leaders, err := complete.Status(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for group, id := range leaders.leaders() {
-		if id == wiped.id {
+	for group, id := range leaders.Leaders() {
+		if id == wiped.ID {
 			t.Errorf("group %d is led by the wiped node", group)
 		}
 	}
@@ -96,51 +98,51 @@ func TestWiped(t *testing.T) {
 // withItsBroker lets the wiped node in again with what its broker holds. Without its
 // data_dir it cannot tell that this is the cluster's: it touches none of it until an
 // operator gives it up.
-func withItsBroker(ctx context.Context, t *testing.T, c *cluster, by, wiped *node, topic string, h *history) {
+func withItsBroker(ctx context.Context, t *testing.T, c *harness.Cluster, by, wiped *harness.Node, topic string, h *harness.History) {
 	t.Helper()
-	if _, err := by.cli(ctx, "members", "replace", strconv.Itoa(wiped.id)); err != nil {
+	if _, err := by.CLI(ctx, "members", "replace", strconv.Itoa(wiped.ID)); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the rebuild to wait for an operator", time.Minute, func(ctx context.Context) error {
-		if len(wiped.logLines("that lockstep did not create, and it holds records")) == 0 {
+	harness.WaitFor(t, "the rebuild to wait for an operator", time.Minute, func(ctx context.Context) error {
+		if len(wiped.LogLines("that lockstep did not create, and it holds records")) == 0 {
 			return errors.New("nothing is quarantined")
 		}
-		if out, err := wiped.cli(ctx, "status", "-o", "json"); !strings.Contains(out, "frozen") {
-			return errors.Join(err, fmt.Errorf("its status has no frozen rebuild: %s", lastBytes(out, 500)))
+		if out, err := wiped.CLI(ctx, "status", "-o", "json"); !strings.Contains(out, "frozen") {
+			return errors.Join(err, fmt.Errorf("its status has no frozen rebuild: %s", harness.LastBytes(out, 500)))
 		}
 		return nil
 	})
-	held, err := endOffset(ctx, wiped.broker.addr(), topic, 0)
+	held, err := harness.EndOffset(ctx, wiped.Broker.Addr(), topic, 0)
 	if err != nil || held == 0 {
 		t.Errorf("its broker holds %d records, %v", held, err)
 	}
-	if _, err := wiped.cli(ctx, "rebuild", topic, "--force"); err != nil {
+	if _, err := wiped.CLI(ctx, "rebuild", topic, "--force"); err != nil {
 		t.Fatal(err)
 	}
-	c.waitHealthyWithin(memberStep)
-	c.waitBrokersHold(c.nodes, topic, h.ends())
-	c.verify()
+	c.WaitHealthyWithin(memberStep)
+	c.WaitBrokersHold(c.Nodes, topic, h.Ends())
+	c.Verify()
 }
 
 // noLeader watches the nodes for the given time and fails when one of them
 // knows a leader of any group.
-func noLeader(t *testing.T, nodes []*node, watch time.Duration) {
+func noLeader(t *testing.T, nodes []*harness.Node, watch time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), watch)
 	defer cancel()
 	seen := 0
-	_ = waitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error {
+	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error {
 		for _, n := range nodes {
-			s, err := n.status(ctx)
+			s, err := n.Status(ctx)
 			if err != nil {
 				if ctx.Err() == nil {
-					t.Errorf("node %d stopped answering: %v", n.id, err)
+					t.Errorf("node %d stopped answering: %v", n.ID, err)
 				}
 				continue
 			}
 			seen++
-			if l := s.leaders(); len(l) > 0 {
-				t.Fatalf("node %d knows leaders %v, without a majority that has the log", n.id, l)
+			if l := s.Leaders(); len(l) > 0 {
+				t.Fatalf("node %d knows leaders %v, without a majority that has the log", n.ID, l)
 			}
 		}
 		return fmt.Errorf("watching")
@@ -152,28 +154,28 @@ func noLeader(t *testing.T, nodes []*node, watch time.Duration) {
 
 // noAck requires that the node does not acknowledge a record. A refusal, a
 // timeout and a closed connection are all right.
-func noAck(t *testing.T, n *node, topic string) {
+func noAck(t *testing.T, n *harness.Node, topic string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	base, code, err := rawProduce(ctx, n.kafkaAddr(), topic, 0, batch{producerID: -1, epoch: -1, sequence: -1, values: []string{"must not be acknowledged"}})
+	base, code, err := harness.RawProduce(ctx, n.KafkaAddr(), topic, 0, harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{"must not be acknowledged"}})
 	if err == nil && code == 0 {
-		t.Errorf("node %d acknowledged a record at offset %d without a majority", n.id, base)
+		t.Errorf("node %d acknowledged a record at offset %d without a majority", n.ID, base)
 	}
 }
 
 // names returns an error unless the status of one node reports a problem with
 // another.
-func names(ctx context.Context, n, wiped *node) error {
-	s, err := n.status(ctx)
+func names(ctx context.Context, n, wiped *harness.Node) error {
+	s, err := n.Status(ctx)
 	if err != nil {
 		return err
 	}
-	if s.node(wiped.id).Problem == "" {
-		return fmt.Errorf("node %d reports no problem with node %d, whose data directory was wiped", n.id, wiped.id)
+	if s.Node(wiped.ID).Problem == "" {
+		return fmt.Errorf("node %d reports no problem with node %d, whose data directory was wiped", n.ID, wiped.ID)
 	}
 	if s.Healthy {
-		return fmt.Errorf("node %d calls a cluster with a wiped node healthy", n.id)
+		return fmt.Errorf("node %d calls a cluster with a wiped node healthy", n.ID)
 	}
 	return nil
 }

@@ -7,20 +7,21 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
 )
 
 // shortLog makes the Raft logs so short that a broker which is behind needs its
 // peers.
-func shortLog(n *node) []string {
-	return []string{"broker.log_dirs=" + n.broker.dataDir(), "raft.snapshot_bytes=4MiB", "raft.log_retain_bytes=8MiB",
-		"raft.log_limit_bytes=" + envOr("E2E_LOG_LIMIT", "64MiB")}
+func shortLog(n *harness.Node) []string {
+	return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=4MiB", "raft.log_retain_bytes=8MiB",
+		"raft.log_limit_bytes=" + harness.EnvOr("E2E_LOG_LIMIT", "64MiB")}
 }
 
 // TestWipedBroker empties the data directory of one of three brokers while
@@ -28,29 +29,29 @@ func shortLog(n *node) []string {
 // complete and identical again, though the logs reach back only a little, and
 // the producers must hardly notice. E2E_WIPE_MIB sets the size.
 func TestWipedBroker(t *testing.T) {
-	c := newClusterWith(t, clusterOpts{settings: shortLog})
-	mib := envInt(t, "E2E_WIPE_MIB", 128)
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: shortLog})
+	mib := harness.EnvInt(t, "E2E_WIPE_MIB", 128)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute+time.Duration(mib)*time.Second/4)
 	defer cancel()
 	const topic, partitions = "bulk", 24
-	c.createTopic(c.node(1), topic, partitions)
-	ends := fillTopic(t, c.bootstrap(), topic, partitions, int64(mib)<<20)
-	c.waitBrokersHold(c.nodes, topic, ends)
-	c.createTopic(c.node(1), "checked", 6)
-	w := startWorkload(t, c.bootstrap(), "checked", 6, 100*time.Millisecond, "p1")
+	c.CreateTopic(c.Node(1), topic, partitions)
+	ends := fillTopic(t, c.Bootstrap(), topic, partitions, int64(mib)<<20)
+	c.WaitBrokersHold(c.Nodes, topic, ends)
+	c.CreateTopic(c.Node(1), "checked", 6)
+	w := harness.StartWorkload(t, c.Bootstrap(), "checked", 6, 100*time.Millisecond, "p1")
 
 	fg := startForeground(t, c, "foreground", 6)
 	// What is written meanwhile must be copied and verified, too. So small runs measure briefly.
 	window := time.Duration(min(1+mib/128, 15)) * time.Second
 	before := fg.rate(ctx, window)
-	victim := c.node(2)
-	c.wipeBrokerOf(ctx, victim)
+	victim := c.Node(2)
+	c.WipeBrokerOf(ctx, victim)
 	begin := time.Now()
 	complete := make(chan struct{})
 	var during float64
 	var measuring sync.WaitGroup
 	measuring.Go(func() { during = fg.rateUntil(ctx, complete) })
-	c.waitComplete(ctx, victim, topic, ends)
+	waitComplete(c, ctx, victim, topic, ends)
 	close(complete)
 	measuring.Wait()
 	took := time.Since(begin)
@@ -60,51 +61,38 @@ func TestWipedBroker(t *testing.T) {
 		mib, partitions, took.Round(time.Second), float64(mib)/took.Seconds(), before, during, 100*during/before, after)
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
 	// What the foreground wrote meanwhile is copied, too, as far as the short
 	// logs do not reach back.
-	c.waitHealthyWithin(healthyWithin + time.Duration(mib)*time.Second/8)
-	c.waitBrokersHold(c.nodes, "checked", w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, "checked", 6), 6).report(t)
-	c.trusted(ctx)
-	c.verifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
-	if lines := c.logLines("copy"); len(lines) == 0 {
+	c.WaitHealthyWithin(harness.HealthyWithin + time.Duration(mib)*time.Second/8)
+	c.WaitBrokersHold(c.Nodes, "checked", w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, "checked", 6), 6).Report(t)
+	c.Trusted(ctx)
+	c.VerifyWithin(5*time.Minute + time.Duration(mib)*time.Second/8)
+	if lines := c.LogLines("copy"); len(lines) == 0 {
 		t.Error("no node logged a copy")
 	}
 }
 
-// wipeBrokerOf kills a node's broker, and starts it again with nothing.
-func (c *cluster) wipeBrokerOf(ctx context.Context, n *node) {
-	c.t.Helper()
-	n.broker.kill9(c.t)
-	if err := os.RemoveAll(n.broker.dataDir()); err != nil {
-		c.t.Fatal(err)
-	}
-	if err := n.broker.format(ctx); err != nil {
-		c.t.Fatal(err)
-	}
-	c.restartBrokerOf(n)
-}
-
 // waitComplete returns when a node's broker has everything of a topic.
-func (c *cluster) waitComplete(ctx context.Context, n *node, topic string, ends map[int32]int64) {
-	c.t.Helper()
-	err := waitUntil(ctx, 200*time.Millisecond, func(ctx context.Context) error {
+func waitComplete(c *harness.Cluster, ctx context.Context, n *harness.Node, topic string, ends map[int32]int64) {
+	c.T.Helper()
+	err := harness.WaitUntil(ctx, 200*time.Millisecond, func(ctx context.Context) error {
 		for p, want := range ends {
-			got, err := endOffset(ctx, n.broker.addr(), topic, p)
+			got, err := harness.EndOffset(ctx, n.Broker.Addr(), topic, p)
 			if err != nil {
 				return err
 			}
 			if got < want {
-				return fmt.Errorf("broker of node %d ends at %d/%d, want %d", n.id, p, got, want)
+				return fmt.Errorf("broker of node %d ends at %d/%d, want %d", n.ID, p, got, want)
 			}
 		}
 		return nil
 	})
 	if err != nil {
-		c.t.Fatalf("wait for a complete broker: %v", err)
+		c.T.Fatalf("wait for a complete broker: %v", err)
 	}
 }
 
@@ -117,7 +105,7 @@ func fillTopic(t *testing.T, bootstrap []string, topic string, partitions int32,
 // fillTopicAt is fillTopic with records of a time; zero is the present.
 func fillTopicAt(t *testing.T, bootstrap []string, topic string, partitions int32, bytes int64, at time.Time) map[int32]int64 {
 	t.Helper()
-	cl, err := kgo.NewClient(append(clientOpts(bootstrap), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(512<<10), kgo.ProducerLinger(20*time.Millisecond),
 		kgo.MaxBufferedBytes(64<<20), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
@@ -159,16 +147,16 @@ type foreground struct {
 	wg     sync.WaitGroup
 }
 
-func startForeground(t *testing.T, c *cluster, topic string, partitions int32) *foreground {
+func startForeground(t *testing.T, c *harness.Cluster, topic string, partitions int32) *foreground {
 	t.Helper()
-	c.createTopic(c.node(1), topic, partitions)
+	c.CreateTopic(c.Node(1), topic, partitions)
 	ctx, cancel := context.WithCancel(t.Context())
 	f := &foreground{cancel: cancel}
 	t.Cleanup(f.stop)
 	value := make([]byte, 1<<10)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(value)
 	for range 3 { // this client has one idempotent request under way per broker
-		cl, err := kgo.NewClient(append(clientOpts(c.bootstrap()), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		cl, err := kgo.NewClient(append(harness.ClientOpts(c.Bootstrap()), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(256<<10), kgo.MaxBufferedBytes(8<<20), kgo.UnknownTopicRetries(-1))...)
 		if err != nil {
 			t.Fatal(err)

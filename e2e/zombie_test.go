@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // TestZombieAppend stops a broker (SIGSTOP) while records are produced, so that
@@ -14,25 +16,25 @@ import (
 // again, and lets the broker go on: what the dead proxy sent executes beside
 // what the new one sends. E2E_ZOMBIES sets how often.
 func TestZombieAppend(t *testing.T) {
-	c := sharedCluster(t)
-	rounds := envInt(t, "E2E_ZOMBIES", 6)
+	c := harness.SharedCluster(t)
+	rounds := harness.EnvInt(t, "E2E_ZOMBIES", 6)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(2+rounds/2)*time.Minute)
 	defer cancel()
 	const topic, partitions = "zombie", 6
-	c.createTopic(c.node(1), topic, partitions)
-	w := startWorkload(t, c.bootstrap(), topic, partitions, 50*time.Millisecond, "p1", "p2")
+	c.CreateTopic(c.Node(1), topic, partitions)
+	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 50*time.Millisecond, "p1", "p2")
 	settle := func(n int) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(ctx, settleWithin)
+		ctx, cancel := context.WithTimeout(ctx, harness.SettleWithin)
 		defer cancel()
-		if err := w.h.waitAcks(ctx, partitions, time.Now(), n); err != nil {
+		if err := w.H.WaitAcks(ctx, partitions, time.Now(), n); err != nil {
 			t.Fatal(err)
 		}
 	}
 	settle(5)
 	for round := range rounds {
-		n := c.nodes[round%len(c.nodes)]
-		if err := n.broker.proc.signal(syscall.SIGSTOP); err != nil {
+		n := c.Nodes[round%len(c.Nodes)]
+		if err := n.Broker.Proc.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		// Some rounds kill while the stopped broker's node still leads, some
@@ -42,49 +44,49 @@ func TestZombieAppend(t *testing.T) {
 		} else {
 			waitAny(t, ctx, w, 30)
 		}
-		if err := n.proc.kill9(); err != nil {
+		if err := n.Proc.Kill9(); err != nil {
 			t.Fatal(err)
 		}
-		n.startProxy(t)
+		n.StartProxy(t)
 		if round%2 == 0 {
-			waitFor(t, "the new proxy", healthyWithin, func(ctx context.Context) error {
-				_, err := n.status(ctx)
+			harness.WaitFor(t, "the new proxy", harness.HealthyWithin, func(ctx context.Context) error {
+				_, err := n.Status(ctx)
 				return err
 			})
 		}
-		if err := n.broker.proc.signal(syscall.SIGCONT); err != nil {
+		if err := n.Broker.Proc.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		settle(3)
-		c.waitHealthy()
-		c.waitBrokersHold(c.nodes, topic, w.h.ends())
-		c.trusted(ctx)
+		c.WaitHealthy()
+		c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+		c.Trusted(ctx)
 	}
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
-	if err := w.stopProducing(flush); err != nil {
+	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	c.waitBrokersHold(c.nodes, topic, w.h.ends())
-	w.h.check(c.readBrokers(c.nodes, topic, partitions), partitions).report(t)
-	c.verify()
-	_, acked := w.h.counts()
+	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.Verify()
+	_, acked := w.H.Counts()
 	t.Logf("%d rounds, %d records acknowledged", rounds, acked)
 }
 
 // waitAny returns when n more records were acknowledged, whatever the partition.
-func waitAny(t *testing.T, ctx context.Context, w *workload, n int) {
+func waitAny(t *testing.T, ctx context.Context, w *harness.Workload, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, harness.SettleWithin)
 	defer cancel()
 	count := func() (all int) {
-		for _, times := range w.h.ackTimes {
+		for _, times := range w.H.AckTimes {
 			all += len(times)
 		}
 		return all
 	}
 	first := -1
-	if err := w.h.waitFor(ctx, func() bool {
+	if err := w.H.WaitFor(ctx, func() bool {
 		if first < 0 {
 			first = count()
 		}

@@ -18,7 +18,7 @@ import (
 
 // The authorization matrix is every served API, on every route, in every state of a login, with every
 // answer of the broker. A request has passed if it changed something, or if its answer is the one
-// that a client with all rights gets. TestAuthorizationMatrix in e2e compares with real Kafka.
+// that a client with all rights gets. TestAuthorizationMatrix in e2e/protocol compares with real Kafka.
 
 var wholeMatrix = flag.Bool("matrix", false, "try every state and error code on every route, not each on one")
 

@@ -1,0 +1,227 @@
+//go:build e2e
+
+package compat
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
+)
+
+// compatApps are applications that people run beside a Kafka cluster. Each is
+// set up as its own documentation says, with its defaults, does a job, is
+// restarted once in the middle of it, and is held to what stands on the brokers.
+var compatApps = []*compatFeature{
+	{name: "Kafka Streams: word count and join, at_least_once", quick: true, install: needs(appJars), run: streamsApp},
+	{name: "Kafka Connect, distributed: file source and sink", quick: true, install: needs(appJars), run: connectDistributed},
+	{name: "Kafka Connect, standalone: file source and sink", install: needs(appJars), run: connectStandalone},
+	{name: "MirrorMaker 2: from a plain broker, and back", install: needs(appJars), run: mirrorMaker},
+	{name: "quixstreams: word count", install: needs(appVenv), run: quixStreams},
+	{name: "kafkatop: lag of a consumer group", install: needs(appVenv), run: lagMonitor},
+	{name: "OpenTelemetry Collector, kafkametrics: brokers, partitions, lag", install: needs(exporterProgram), run: metricsExporter},
+	{name: "Karapace: Avro schemas in two instances, the elected one killed", install: needs(karapacePython), run: schemaRegistry},
+}
+
+func needs[T any](get func() (T, error)) func() error {
+	return func() error {
+		_, err := get()
+		return err
+	}
+}
+
+// appTime bounds each wait for an application: some commit every 30 s only.
+const appTime = 2 * time.Minute
+
+// runningApp is an application at work.
+type runningApp struct {
+	name string
+	proc *harness.Process
+	said *harness.Lines
+}
+
+// appJars are the jars of Kafka's own applications, at the release that
+// compat/apps/pom.xml names.
+var appJars = sync.OnceValues(func() (*harness.KafkaDist, error) {
+	brokers, err := harness.SharedDist()
+	if err != nil {
+		return nil, err
+	}
+	pom, err := filepath.Abs("compat/apps/pom.xml")
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(pom)
+	if err != nil {
+		return nil, err
+	}
+	m := regexp.MustCompile(`<kafka.version>([^<]+)</kafka.version>`).FindSubmatch(text)
+	if m == nil {
+		return nil, fmt.Errorf("read %s: no kafka.version in it", pom)
+	}
+	d := &harness.KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
+	d.Libs, err = cached("apps", text, func(into string) error {
+		d.Libs = into
+		return d.FetchJars(pom)
+	})
+	return d, err
+})
+
+// startJavaApp starts one of Kafka's applications: a class, or a source file of
+// compat/apps.
+func (r *compatRun) startJavaApp(name, class string, args ...string) (*runningApp, error) {
+	d, err := appJars()
+	if err != nil {
+		return nil, err
+	}
+	a := &runningApp{name: name, said: harness.NewLines()}
+	a.proc, err = d.StartJava(r.c.Dir, class, a.said, a.said, args...)
+	return a, err
+}
+
+// until returns when ok is nil. It is an error when the application ends before.
+func (a *runningApp) until(ctx context.Context, ok func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, appTime)
+	defer cancel()
+	err := harness.WaitUntil(ctx, 500*time.Millisecond, func(ctx context.Context) error {
+		if a.proc.Exited() {
+			cancel()
+			return errors.New("the application ended")
+		}
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+		defer cancel()
+		return ok(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w; it said: %s", a.name, err, firstProblem(strings.Join(a.said.Snapshot(), "\n")))
+	}
+	return nil
+}
+
+// stop ends the application as an operator does. One that ended before is an error.
+func (a *runningApp) stop(ctx context.Context) error {
+	if a.proc.Exited() {
+		return fmt.Errorf("%s ended by itself: %s", a.name, firstProblem(strings.Join(a.said.Snapshot(), "\n")))
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return a.proc.Stop(ctx)
+}
+
+// callJSON asks an application's REST interface and decodes the answer.
+func callJSON(ctx context.Context, method, url string, body, answer any) error {
+	var sent []byte
+	if body != nil {
+		var err error
+		if sent, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(sent))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	said, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode >= 300 {
+		err = errors.New(resp.Status)
+	}
+	if err == nil {
+		err = json.Unmarshal(said, answer)
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w: %s", method, url, err, harness.LastBytes(string(said), 500))
+	}
+	return nil
+}
+
+// feed produces key-value pairs.
+func feed(ctx context.Context, bootstrap []string, topic string, pairs ...[2]string) error {
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), kgo.AllowAutoTopicCreation())...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	var records []*kgo.Record
+	for _, p := range pairs {
+		records = append(records, &kgo.Record{Topic: topic, Key: []byte(p[0]), Value: []byte(p[1])})
+	}
+	return cl.ProduceSync(ctx, records...).FirstErr()
+}
+
+// holds reads a topic on the broker of node 1 and says what want thinks of it.
+func (r *compatRun) holds(ctx context.Context, topic string, partitions int32, want func([]fullRecord) error) error {
+	records, err := readFull(ctx, r.c.Node(1).Broker.Addr(), topic, partitions)
+	if err != nil {
+		return err
+	}
+	return want(records)
+}
+
+// everywhere asks the same of all three brokers, once nothing writes any more.
+func (r *compatRun) everywhere(ctx context.Context, topic string, partitions int32, want func([]fullRecord) error) error {
+	_, total, err := endOffsets(ctx, r.c.Node(1).Broker.Addr(), topic, partitions)
+	if err != nil {
+		return err
+	}
+	records, err := onEveryBroker(ctx, r.c.Nodes, topic, partitions, int(total))
+	if err != nil {
+		return err
+	}
+	return want(records)
+}
+
+// cameOutOnce wants the records 0 to count-1, each once, and no other. The format
+// is that of key=value, given the record's number.
+func cameOutOnce(count int, format string) func([]fullRecord) error {
+	return func(records []fullRecord) error {
+		seen := map[string]int{}
+		for _, rec := range records {
+			seen[rec.key+"="+rec.id]++
+		}
+		for i := range count {
+			if n := seen[fmt.Sprintf(format, i)]; n != 1 {
+				return fmt.Errorf("record %d of %d came out %d times", i, count, n)
+			}
+		}
+		if len(seen) != count {
+			return fmt.Errorf("%d records came out, want %d", len(seen), count)
+		}
+		return nil
+	}
+}
+
+// appVersions names what was run.
+func appVersions() string {
+	d, err := appJars()
+	if err != nil {
+		return "(unknown)"
+	}
+	requirements, err := os.ReadFile("compat/apps/requirements.txt")
+	if err != nil {
+		return "(unknown)"
+	}
+	python := strings.ReplaceAll(strings.TrimSpace(string(requirements)), "==", " ")
+	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + d.Version + ", " + strings.ReplaceAll(python, "\n", ", ") +
+		", kafkametrics " + exporterVersion() + ", Karapace " + karapaceVersion()
+}

@@ -1,0 +1,252 @@
+//go:build e2e
+
+package harness
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// The configuration of one node, as an operator writes it. It is spelled out
+// here rather than taken from the configs package because the names of the keys
+// are a promise, and the tests stand outside.
+type (
+	nodeConfig struct {
+		Node                nodeSection   `yaml:"node"`
+		Cluster             clusterPart   `yaml:"cluster"`
+		DataDir             string        `yaml:"data_dir"`
+		Listeners           []string      `yaml:"listeners"`
+		AdvertisedListeners []string      `yaml:"advertised_listeners"`
+		Broker              brokerSection `yaml:"broker"`
+		Raft                raftSection   `yaml:"raft"`
+		Admin               listenSection `yaml:"admin"`
+		Log                 logSection    `yaml:"log"`
+	}
+	nodeSection struct {
+		ID   int    `yaml:"id"`
+		Rack string `yaml:"rack"`
+	}
+	clusterPart struct {
+		ID string `yaml:"id"`
+	}
+	brokerSection struct {
+		BootstrapServer string `yaml:"bootstrap_server"`
+	}
+	raftSection struct {
+		Listen    string     `yaml:"listen"`
+		Advertise string     `yaml:"advertise"`
+		Peers     []raftPeer `yaml:"peers"`
+		Groups    int        `yaml:"groups"`
+		LogStore  string     `yaml:"log_store"`
+	}
+	raftPeer struct {
+		ID      int    `yaml:"id"`
+		Address string `yaml:"address"`
+	}
+	listenSection struct {
+		Listen string `yaml:"listen"`
+	}
+	logSection struct {
+		Level  string `yaml:"level"`
+		Format string `yaml:"format"`
+	}
+)
+
+// Program is a binary of this run.
+type Program struct {
+	variable string // of the environment: a binary to use instead of building one
+	tags     string
+	command  string // in place of lockstep
+	once     sync.Once
+	dir      string
+	path     string
+	err      error
+}
+
+var (
+	Built = Program{variable: "LOCKSTEP_BIN"}
+	// Sabotaged can be killed at named places, be made to make mistakes, and
+	// takes marked batches unchecked.
+	Sabotaged = Program{variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
+	// BareRaftProgram is a node of hashicorp/raft alone.
+	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "bareraft"}
+	// ByteFloorProgram moves bytes as three proxies must, and does nothing else.
+	ByteFloorProgram = Program{variable: "BYTEFLOOR_BIN", command: "bytefloor"}
+)
+
+// LockstepBinary returns the binary under test; the first call builds it.
+func LockstepBinary(t *testing.T) string {
+	t.Helper()
+	return Built.Get(t)
+}
+
+func (p *Program) Get(t *testing.T) string {
+	t.Helper()
+	p.once.Do(func() { p.err = p.build() })
+	if p.err != nil {
+		t.Fatal(p.err)
+	}
+	return p.path
+}
+
+func (p *Program) build() (err error) {
+	if p.path = os.Getenv(p.variable); p.path != "" {
+		return nil
+	}
+	if p.dir, err = os.MkdirTemp("", "lockstep-bin-*"); err != nil {
+		return err
+	}
+	command := p.command
+	if command == "" {
+		command = "lockstep"
+	}
+	p.path = filepath.Join(p.dir, command)
+	args := []string{"build", "-o", p.path, "-tags", p.tags}
+	if os.Getenv("E2E_RACE") == "1" {
+		args = append(args, "-race")
+	}
+	cmd := exec.Command("go", append(args, "./cmd/"+command)...)
+	cmd.Dir = ".."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", command, err, out)
+	}
+	return nil
+}
+
+func removeBuilt() {
+	for _, p := range []*Program{&Built, &Sabotaged, &BareRaftProgram, &ByteFloorProgram} {
+		if p.dir != "" {
+			_ = os.RemoveAll(p.dir)
+		}
+	}
+}
+
+// Node is one broker and the Lockstep proxy in front of it. Its methods are
+// called from the test goroutine only.
+type Node struct {
+	ID        int
+	Dir       string
+	Bin       string
+	Broker    *Broker
+	Upstream  string                // where the proxy looks for its broker
+	Settings  []string              // key=value, given with --set
+	Env       []string              // added to the environment of the proxy
+	peerAddr  func(to *Node) string // where this node finds another; nil: where that one listens
+	Secure    *AdminTLS             // how its admin port is asked; nil: in plain HTTP
+	KafkaPort int
+	RaftPort  int
+	AdminPort int
+	Proc      *Process
+
+	loggedBefore int // bytes of the log from the tests that had the cluster before
+}
+
+func (n *Node) KafkaAddr() string { return Loopback(n.KafkaPort) }
+func (n *Node) AdminAddr() string { return Loopback(n.AdminPort) }
+func (n *Node) RaftAddr() string  { return Loopback(n.RaftPort) }
+func (n *Node) DataDir() string   { return filepath.Join(n.Dir, "data") }
+func (n *Node) LogFile() string   { return filepath.Join(n.Dir, "lockstep.log") }
+func (n *Node) ConfFile() string  { return filepath.Join(n.Dir, "lockstep.yaml") }
+func (n *Node) Running() bool     { return n.Proc != nil && !n.Proc.Exited() }
+
+// AdminTLS is how an admin port with TLS is asked: the files of commands, and a
+// client for reading.
+type AdminTLS struct {
+	Flags  []string
+	Client *http.Client
+}
+
+func (n *Node) AdminURL() string {
+	if n.Secure != nil {
+		return "https://" + n.AdminAddr()
+	}
+	return "http://" + n.AdminAddr()
+}
+
+func (n *Node) AdminClient() *http.Client {
+	if n.Secure != nil {
+		return n.Secure.Client
+	}
+	return AdminClient
+}
+
+// adminFlags are what a command that asks this node is given.
+func (n *Node) adminFlags() []string {
+	flags := []string{"--admin", n.AdminAddr()}
+	if n.Secure != nil {
+		flags = append(flags, n.Secure.Flags...)
+	}
+	return flags
+}
+
+// WriteConfig writes the node's YAML file; all nodes get the same peers.
+func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore string) error {
+	c := nodeConfig{
+		Node:                nodeSection{ID: n.ID, Rack: string(rune('a' + n.ID - 1))},
+		Cluster:             clusterPart{ID: clusterID},
+		DataDir:             n.DataDir(),
+		Listeners:           []string{"PLAINTEXT://" + n.KafkaAddr()},
+		AdvertisedListeners: []string{"PLAINTEXT://" + n.KafkaAddr()},
+		Broker:              brokerSection{BootstrapServer: n.Upstream},
+		Raft:                raftSection{Listen: n.RaftAddr(), Advertise: n.RaftAddr(), Groups: groups, LogStore: logStore},
+		Admin:               listenSection{Listen: n.AdminAddr()},
+		Log:                 logSection{Level: EnvOr("E2E_LOG_LEVEL", "info"), Format: "text"},
+	}
+	for _, p := range all {
+		at := p.RaftAddr()
+		if p != n && n.peerAddr != nil {
+			at = n.peerAddr(p)
+		}
+		c.Raft.Peers = append(c.Raft.Peers, raftPeer{ID: p.ID, Address: at})
+	}
+	b, err := yaml.Marshal(c)
+	if err != nil {
+		return fmt.Errorf("write configuration: %w", err)
+	}
+	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
+		return fmt.Errorf("write configuration: %w", err)
+	}
+	return os.WriteFile(n.ConfFile(), b, 0o644)
+}
+
+// StartProxy starts lockstep serve; its log is appended to over restarts.
+func (n *Node) StartProxy(t *testing.T) {
+	t.Helper()
+	out, err := os.OpenFile(n.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	args := []string{"serve", "--config", n.ConfFile()}
+	for _, set := range n.Settings {
+		args = append(args, "--set", set)
+	}
+	cmd := exec.Command(n.Bin, args...)
+	cmd.Env = append(os.Environ(), n.Env...)
+	cmd.Stdout, cmd.Stderr = out, out
+	if n.Proc, err = StartProcess(fmt.Sprintf("lockstep-%d", n.ID), cmd); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// StopProxy is a planned stop (SIGTERM), after which the exit code must be 0.
+func (n *Node) StopProxy(t *testing.T) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := n.Proc.Stop(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Proc.Err; err != nil {
+		t.Errorf("lockstep of node %d was stopped by SIGTERM and ended with %v\n%s", n.ID, err, Tail(n.LogFile(), 20))
+	}
+}

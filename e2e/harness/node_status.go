@@ -1,0 +1,174 @@
+//go:build e2e
+
+package harness
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Status is what /status and "lockstep status -o json" say.
+type Status struct {
+	ClusterID          string            `json:"cluster_id"`
+	NodeID             int               `json:"node_id"`
+	Nodes              []NodeStatus      `json:"nodes"`
+	Groups             []RaftGroupStatus `json:"groups"`
+	PartitionsNotReady int               `json:"partitions_not_ready"`
+	Healthy            bool              `json:"healthy"`
+	FeatureLevel       int               `json:"feature_level"`
+	Problems           []string          `json:"problems"`
+	Warnings           []string          `json:"warnings"`
+}
+
+type NodeStatus struct {
+	ID          int    `json:"id"`
+	Alive       bool   `json:"alive"`
+	Kafka       any    `json:"kafka"` // advertised addresses
+	Incarnation any    `json:"incarnation"`
+	Problem     string `json:"problem"`
+	Broker      struct {
+		State string `json:"state"`
+		Kind  string `json:"kind"`
+		Error string `json:"error"`
+	} `json:"broker"`
+}
+
+// RaftGroupStatus has leader 0 (or null, or -1) when there is none.
+type RaftGroupStatus struct {
+	Group   int    `json:"group"`
+	Leader  int    `json:"leader"`
+	Term    uint64 `json:"term"`
+	Members []struct {
+		Node               int    `json:"node"`
+		Role               string `json:"role"`
+		Term               uint64 `json:"term"`
+		CommitIndex        uint64 `json:"commit_index"`
+		AppliedIndex       uint64 `json:"applied_index"`
+		BrokerAppliedIndex uint64 `json:"broker_applied_index"`
+		Lag                int64  `json:"lag"`
+		Quarantined        any    `json:"quarantined"`
+	} `json:"members"`
+}
+
+// Node returns what is said of one node; a node not listed is not alive.
+func (s *Status) Node(id int) NodeStatus {
+	for _, n := range s.Nodes {
+		if n.ID == id {
+			return n
+		}
+	}
+	return NodeStatus{ID: id, Problem: "not listed"}
+}
+
+// Leaders maps group to leader for the groups that have one.
+func (s *Status) Leaders() map[int]int {
+	m := map[int]int{}
+	for _, g := range s.Groups {
+		if g.Leader > 0 {
+			m[g.Group] = g.Leader
+		}
+	}
+	return m
+}
+
+// Terms maps group to term.
+func (s *Status) Terms() map[int]uint64 {
+	m := map[int]uint64{}
+	for _, g := range s.Groups {
+		m[g.Group] = g.Term
+	}
+	return m
+}
+
+var AdminClient = &http.Client{Timeout: 3 * time.Second}
+
+// Status asks this node over HTTP.
+func (n *Node) Status(ctx context.Context) (*Status, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.AdminURL()+"/status", nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := n.AdminClient().Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("ask node %d for its status: %w", n.ID, err)
+	}
+	defer resp.Body.Close()
+	var s Status
+	if err := json.NewDecoder(resp.Body).Decode(&s); err != nil {
+		return nil, fmt.Errorf("read status of node %d (HTTP %d): %w", n.ID, resp.StatusCode, err)
+	}
+	return &s, nil
+}
+
+// CLI runs a lockstep command against this node and returns its standard
+// output; a non-zero exit is an error that holds standard error.
+func (n *Node) CLI(ctx context.Context, args ...string) (string, error) {
+	stdout, stderr := NewLines(), NewLines()
+	p, err := StartProcess("lockstep-"+args[0], func() *exec.Cmd {
+		cmd := exec.Command(n.Bin, append(args, n.adminFlags()...)...)
+		cmd.Stdout, cmd.Stderr = stdout, stderr
+		return cmd
+	}())
+	if err != nil {
+		return "", err
+	}
+	if err := p.Wait(ctx); err != nil {
+		return stdout.Text(), fmt.Errorf("lockstep %s against node %d: %w: %s", args[0], n.ID, err, LastBytes(stderr.Text()+stdout.Text(), 2000))
+	}
+	return stdout.Text(), nil
+}
+
+// Metric returns one value of the node's /metrics; 0 if it is not there.
+func Metric(t *testing.T, n *Node, name string) float64 {
+	t.Helper()
+	resp, err := n.AdminClient().Get(n.AdminURL() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
+	for lines.Scan() {
+		if value, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
+			v, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return v
+		}
+	}
+	if err := lines.Err(); err != nil {
+		t.Fatal(err)
+	}
+	return 0
+}
+
+// WaitCutPast returns when the log of the node's only group begins after
+// everything that stood in it at the call: Raft asks for more than may go.
+func (n *Node) WaitCutPast(t *testing.T) {
+	t.Helper()
+	const event = "compacting logs: "
+	before := len(n.LogLines(event))
+	WaitFor(t, "the log to be cut", time.Minute, func(context.Context) error {
+		lines := n.LogLines(event)[before:]
+		from, to := make([]int, len(lines)), make([]int, len(lines))
+		for i, line := range lines {
+			_, bounds, _ := strings.Cut(line, event)
+			if _, err := fmt.Sscanf(bounds, "from=%d to=%d", &from[i], &to[i]); err != nil {
+				return fmt.Errorf("%q: %w", line, err)
+			}
+		}
+		// The first may be for a snapshot that was taken before the call.
+		if n := len(lines); n < 3 || from[n-1] <= to[1] {
+			return fmt.Errorf("cut from %v to %v so far", from, to)
+		}
+		return nil
+	})
+}
