@@ -164,7 +164,7 @@ linters:
         foreigntopics:
           list-mode: lax
           files: ["${base-path}/internal/foreigntopics/**"]
-          allow: [lockstep/internal/foreigntopics, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
+          allow: [lockstep/internal/foreigntopics, lockstep/internal/testkit/samples, lockstep/internal/broker, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "foreigntopics reads the broker, and asks the applier through an interface of its own"}
         partlog:
@@ -340,6 +340,10 @@ linters:
       require-specific: true
   exclusions:
     rules:
+      # Raft is a name.
+      - source: '"Raft group '
+        linters: [staticcheck]
+        text: ST1005
       - path: ^cmd/
         linters: [forbidigo]
         text: fmt\.Print

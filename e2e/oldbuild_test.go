@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
-	"lockstep/fsm"
 )
 
 // unknownCommand is what a node says that stops before an entry which its build
@@ -40,7 +39,7 @@ func TestOldBuildStopsAtANewCommand(t *testing.T) {
 	for _, o := range others {
 		o.StartProxy(t)
 	}
-	waitLevel(others[0], t, fsm.FeatureLevel)
+	waitLevel(others[0], t, newestLevel)
 	if err := harness.CreateTopic(ctx, others[0].KafkaAddr(), topic, partitions, -1); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +122,7 @@ func TestOldBuildComesBackLater(t *testing.T) {
 		c.WaitHealthy()
 	}
 	n := c.Node(3)
-	waitLevel(n, t, fsm.FeatureLevel)
+	waitLevel(n, t, newestLevel)
 	restartWith(n, t, old.Get(t))
 	stopsAtUnknown(n, t, ctx, 1)
 	n.Bin = harness.LockstepBinary(t)

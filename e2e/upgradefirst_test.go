@@ -11,7 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/fsm"
+)
+
+// Feature levels.
+const (
+	coordinatorLevel = 2 // from which the catalog's leader coordinates
+	newestLevel      = 4
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is
@@ -26,7 +31,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 		}
 		c.Node(1).StartProxy(t)
 		c.Node(2).StartProxy(t)
-		waitLevel(c.Node(1), t, fsm.CoordinatorLevel) // although node 3 is down
+		waitLevel(c.Node(1), t, coordinatorLevel) // although node 3 is down
 		c.hasOffset(t)
 		c.Node(3).StartProxy(t)
 		c.isUpgraded(t)
@@ -110,7 +115,7 @@ func (c firstCluster) hasOffset(t *testing.T) {
 	c.atCoordinator(t, "the committed offset", func(ctx context.Context, addr string) error {
 		resp, err := harness.RawCall[*kmsg.OffsetFetchResponse](ctx, addr, &kmsg.OffsetFetchRequest{Version: 2, Group: firstGroup})
 		if err != nil || resp.ErrorCode != 0 {
-			return fmt.Errorf("%+v, %v", resp, err)
+			return fmt.Errorf("%+v, %w", resp, err)
 		}
 		if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].Offset != firstOffset {
 			t.Errorf("%s has lost the offset: %+v", addr, resp)
@@ -123,7 +128,7 @@ func (c firstCluster) hasOffset(t *testing.T) {
 func (c firstCluster) isUpgraded(t *testing.T) {
 	t.Helper()
 	c.WaitHealthy()
-	waitLevel(c.Node(1), t, fsm.FeatureLevel)
+	waitLevel(c.Node(1), t, newestLevel)
 	c.hasOffset(t)
 	harness.ProduceAll(t, c.h, c.Bootstrap(), "after", firstPartitions, 50)
 	c.WaitBrokersHold(c.Nodes, firstTopic, c.h.Ends())

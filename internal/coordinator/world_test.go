@@ -312,23 +312,6 @@ func (w *world) leave(m *consumer) int16 {
 // pass advances synctest's time.
 func pass(d time.Duration) { <-time.After(d) }
 
-// rejoin joins again as a member does when it is asked to. It returns the member's id
-// afterwards.
-func (m *consumer) rejoin() string {
-	m.join()
-	synctest.Wait()
-	if len(m.joins) == 1 && m.joined() == kerr.MemberIDRequired.Code {
-		m.join()
-		synctest.Wait()
-	}
-	for _, o := range m.w.members() {
-		if o.InstanceID != nil && m.instance != nil && *o.InstanceID == *m.instance || o.MemberID == m.id {
-			return o.MemberID
-		}
-	}
-	return ""
-}
-
 func (w *world) members() []kmsg.DescribeGroupsResponseGroupMember {
 	d, _ := w.coordinator().Describe("g")
 	return d.Members
