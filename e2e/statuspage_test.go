@@ -198,7 +198,7 @@ func (w *statusPage) stale(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.waitMatch("#stale", `node 1 does not respond.* What you see is ([4-9]|\d\d+) s old\.`)
-	if title := w.title(); !strings.HasPrefix(title, "No answer · ") {
+	if title := w.title(); !strings.HasPrefix(title, "No response · ") {
 		t.Errorf("the title is %q while the node does not answer", title)
 	}
 	w.shot("status-stale")

@@ -77,7 +77,7 @@ func ReadResponse(resp kmsg.Response, body []byte) error {
 		return fmt.Errorf("read response of %s version %d: %w", kmsg.NameForKey(key), version, w.err)
 	}
 	if err := resp.ReadFrom(body); err != nil {
-		return fmt.Errorf("read answer of %s version %d: %w: %w", kmsg.NameForKey(key), version, ErrMalformed, err)
+		return fmt.Errorf("read response of %s version %d: %w: %w", kmsg.NameForKey(key), version, ErrMalformed, err)
 	}
 	return nil
 }

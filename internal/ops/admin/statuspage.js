@@ -18,7 +18,7 @@
     banner.hidden = why === "";
     const text = why && why + " What you see is " + span(Date.now() - answered) + " old.";
     if (banner.textContent !== text) banner.textContent = text;
-    const shown = why ? "No answer · " + title : title;
+    const shown = why ? "No response · " + title : title;
     if (document.title !== shown) document.title = shown;
   };
 
@@ -58,7 +58,7 @@
       why = "";
     } catch (err) {
       why = err.message.startsWith("HTTP ")
-        ? name + " answers with an error (" + err.message + ")."
+        ? name + " responds with an error (" + err.message + ")."
         : name + " does not respond: its process or the network may be down. Try another node.";
     } finally {
       clearTimeout(limit);
