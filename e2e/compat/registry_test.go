@@ -39,7 +39,8 @@ func karapaceVersion() string {
 	if err != nil {
 		return "(unknown)"
 	}
-	return strings.TrimSpace(string(out))
+	release, _, _ := strings.Cut(strings.TrimSpace(string(out)), "+") // the rest names a checkout and a day
+	return release
 }
 
 // registry is an instance of Karapace.

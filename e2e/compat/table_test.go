@@ -158,11 +158,10 @@ func cellText(cl *compatClient, f *compatFeature, err error, ran bool, notes *fo
 	case errors.Is(err, errNotRun):
 		return "not run " + notes.add(err.Error())
 	}
-	why := "not a known gap"
 	if gap := gapOf(cl, f.name); gap != nil {
-		why = gap.why
+		return "**no** " + notes.add(gap.why+" ("+f.name+")")
 	}
-	return "**no** " + notes.add(why+" ("+f.name+"): `"+strings.ReplaceAll(firstLine(err.Error()), "|", "/")+"`")
+	return "**no** " + notes.add("not a known gap ("+f.name+"): `"+strings.ReplaceAll(firstLine(err.Error()), "|", "/")+"`")
 }
 
 func firstLine(s string) string {
