@@ -169,7 +169,7 @@ func TestPollEndsWithTheBroker(t *testing.T) {
 	}
 	heartbeat := kmsg.NewPtrHeartbeatRequest()
 	heartbeat.Group = "g"
-	if code := do[*kmsg.HeartbeatResponse](c, 4, heartbeat).ErrorCode; code != kerr.CoordinatorNotAvailable.Code {
+	if code := do[*kmsg.HeartbeatResponse](c, 4, heartbeat).ErrorCode; code != kerr.UnknownMemberID.Code {
 		t.Errorf("heartbeat: code %d", code)
 	}
 	c.alive()
@@ -177,7 +177,7 @@ func TestPollEndsWithTheBroker(t *testing.T) {
 	if got := do[*kmsg.MetadataResponse](c, 9, md); len(got.Topics) != 1 || got.Topics[0].Partitions[0].Leader != 1 {
 		t.Errorf("metadata: %+v", got.Topics)
 	}
-	if code := do[*kmsg.ListGroupsResponse](c, 4, kmsg.NewPtrListGroupsRequest()).ErrorCode; code != kerr.CoordinatorNotAvailable.Code {
+	if code := do[*kmsg.ListGroupsResponse](c, 4, kmsg.NewPtrListGroupsRequest()).ErrorCode; code != 0 {
 		t.Errorf("list groups: code %d", code)
 	}
 	handshake := kmsg.NewPtrSASLHandshakeRequest() // the client would not know what it was told
