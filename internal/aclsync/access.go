@@ -104,14 +104,15 @@ type Enforcer struct {
 	lacking  atomic.Pointer[findings]
 
 	// Only run uses these.
-	said    map[string]bool // warnings logged
-	written written
+	said     map[string]bool // warnings logged
+	hostACLs hostACLs
+	written  written
 }
 
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
 	cfg.Interval = cmp.Or(cfg.Interval, compareAgain)
-	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("access"), said: make(map[string]bool)}
+	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("access"), said: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 
 // Open starts to follow the catalog. It is called once.

@@ -66,6 +66,7 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 	if !a.cfg.NoACLs {
 		acls, err = a.cfg.Broker.ACLs(ctx)
 	}
+	asked := err == nil
 	switch {
 	case errors.Is(err, broker.ErrNoAuthorizer), errors.Is(err, broker.ErrUnsupported):
 		if slices.ContainsFunc(slices.Collect(maps.Values(want.ACLs)), func(r fsm.Rule) bool { return !r.Deleted }) {
@@ -80,7 +81,7 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 		}
 		return err
 	default:
-		if acls, err = a.changeACLs(ctx, want, acls); err != nil {
+		if acls, err = a.changeACLs(ctx, want, acls, s); err != nil {
 			return err
 		}
 		s.ACLs = direct(slices.Values(acls), want.ACLs, kafkawire.ACL.String)
@@ -88,13 +89,13 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 	if named := unenforceable(acls); named != "" {
 		s.warn("its broker sees every client at the node's address, so these ACLs do not work as written and may lock clients out: %s; replace them with ACLs for host *", named)
 	}
-	a.acls.Set(&knownACLs{hosts: hostrules.New(acls), read: read, run: s.run})
+	a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, asked, time.Now()), read: read, run: s.run})
 	return nil
 }
 
 // changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
 // another, the client always has one. It returns the broker's ACLs afterwards.
-func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL) ([]kafkawire.ACL, error) {
+func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *survey) ([]kafkawire.ACL, error) {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	for _, acl := range acls {
 		has[acl] = true
@@ -110,7 +111,12 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 			has[acl] = true
 		}
 	}
+	if k := a.acls.Get(); len(create) > 0 && k.valid() { // a host must be denied before the broker allows it
+		a.acls.Set(&knownACLs{hosts: a.hostACLs.rules(acls, want, false, time.Now()), read: k.read, run: k.run})
+	}
+	var refusals []string
 	refused := func(acl kafkawire.ACL, err error) {
+		refusals = append(refusals, acl.String())
 		if delete(has, acl); want.ACLs[acl].Deleted {
 			has[acl] = true
 		}
@@ -127,7 +133,10 @@ func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafk
 			return nil, err
 		}
 	}
-	if len(create)+len(remove) > 0 {
+	if len(refusals) > 0 {
+		s.problem("its broker refuses to create or delete these ACLs: %s; make Lockstep's user one of its super.users, and compare the brokers' releases", some(refusals))
+	}
+	if len(create)+len(remove) > len(refusals) {
 		a.log.Info("changed the broker's ACLs", "created", len(create), "deleted", len(remove), "revision", want.Revision)
 	}
 	return slices.Collect(maps.Keys(has)), nil

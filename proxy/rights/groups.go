@@ -3,6 +3,7 @@ package rights
 import (
 	"context"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,6 +41,8 @@ func (j Judge) Groups(ctx context.Context, op Operations, names []string) Verdic
 	for _, name := range distinct(names) {
 		if _, ok := j.groups.get(groupRight{op, name}, now); ok {
 			vs.each[name] = yes
+		} else if op == Describe && !utf8.ValidString(name) { // the broker would answer about another name
+			vs.each[name] = noGroup
 		} else {
 			missing = append(missing, name)
 		}
