@@ -16,7 +16,7 @@ import (
 // Feature levels.
 const (
 	coordinatorLevel = 2 // from which the catalog's leader coordinates
-	newestLevel      = 4
+	newestLevel      = 5
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is
