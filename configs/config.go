@@ -138,6 +138,8 @@ type Topics struct {
 	NumPartitions          int  `yaml:"num_partitions"`
 	MaxMessageBytes        Size `yaml:"max_message_bytes"`
 
+	RetentionCheckInterval time.Duration `yaml:"retention_check_interval"`
+
 	Adopt string `yaml:"adopt"`
 }
 

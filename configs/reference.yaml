@@ -329,6 +329,11 @@ topics:
   # message.max.bytes counts.
   max_message_bytes: 1048588
 
+  # How often the leaders look for records that retention.ms or retention.bytes
+  # delete. At 0s the brokers' log.retention.check.interval.ms counts, which is 5
+  # minutes by default.
+  retention_check_interval: 0s
+
   # What happens to topics that the brokers held before Lockstep. ask: nothing,
   # until the operator adopts them with the adopt command. auto: the cluster
   # adopts topics that only one broker has, or that several have with the same

@@ -47,8 +47,8 @@ func TestAdminReplicated(t *testing.T) {
 	ends := produceTo(10)
 	c.WaitBrokersHold(c.Nodes, topic, ends)
 
-	alterTopic(t, ctx, via, topic, 0, map[string]string{"retention.ms": "700000000", "max.message.bytes": "300000"})
-	brokersSay(c, topic, map[string]string{"retention.ms": "700000000"}, c.Nodes...)
+	alterTopic(t, ctx, via, topic, 0, map[string]string{"retention.ms": "700000000", "segment.ms": "700000000", "max.message.bytes": "300000"})
+	brokersSay(c, topic, map[string]string{"retention.ms": "-1", "segment.ms": "700000000"}, c.Nodes...)
 
 	down.Broker.Kill9(t)
 	waitLedBut(c, topic, partitions, down)
@@ -57,7 +57,7 @@ func TestAdminReplicated(t *testing.T) {
 	alterTopic(t, ctx, via, topic, kerr.InvalidConfig.Code, map[string]string{"retention.ms": "soon"})
 	alterTopic(t, ctx, via, topic, kerr.InvalidConfig.Code, map[string]string{"retention.msec": "1"})
 	alterTopic(t, ctx, via, "nowhere", kerr.UnknownTopicOrPartition.Code, map[string]string{"retention.ms": "1"})
-	brokersSay(c, topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.Others(down.ID)...)
+	brokersSay(c, topic, map[string]string{"retention.ms": "-1", "segment.ms": "86400000"}, c.Others(down.ID)...)
 
 	// Clients are told of the limits that the proxy enforces, not of the
 	// broker's permissive copy, and are held to them.
@@ -91,7 +91,7 @@ func TestAdminReplicated(t *testing.T) {
 	down.Broker.Restart(t)
 	c.WaitHealthy()
 	c.WaitBrokersHold(c.Nodes, topic, ends)
-	brokersSay(c, topic, map[string]string{"retention.ms": "800000000", "segment.ms": "86400000"}, c.Nodes...)
+	brokersSay(c, topic, map[string]string{"retention.ms": "-1", "segment.ms": "86400000"}, c.Nodes...)
 	for p, want := range map[int32]int64{0: 4, 1: 10, 2: 10} {
 		harness.WaitFor(t, "every broker's log start", 60*time.Second, func(ctx context.Context) error {
 			for _, n := range c.Nodes {

@@ -21,6 +21,9 @@ func TestLeaving(t *testing.T) {
 	const topic, partitions, each = "left", 3, 200
 	c := harness.NewCluster(t)
 	c.CreateTopic(c.Node(1), topic, partitions)
+	alterTopic(t, ctx, c.Node(1), topic, 0, map[string]string{"retention.bytes": "9000000000"})
+	createWith(ctx, t, c.Node(1).KafkaAddr(), "keyed", "cleanup.policy", "compact")
+	brokersSay(c, "keyed", map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "-1"}, c.Nodes...)
 	harness.ProduceAll(t, harness.NewHistory(topic), c.Bootstrap(), "p", partitions, each)
 	a := &adoptee{topic: topic, partitions: partitions, starts: map[int32]int64{}, ends: map[int32]int64{}}
 	for p := range int32(partitions) {
@@ -45,6 +48,8 @@ func TestLeaving(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.StopProxy(t)
 	}
+	brokersSay(c, topic, map[string]string{"retention.ms": "604800000", "retention.bytes": "9000000000"}, c.Nodes...)
+	brokersSay(c, "keyed", map[string]string{"cleanup.policy": "compact"}, c.Nodes...)
 	before := harness.Dump{}
 	for i, n := range c.Nodes {
 		addr := n.Broker.Addr()

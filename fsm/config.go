@@ -7,7 +7,7 @@ import "github.com/twmb/franz-go/pkg/kerr"
 // time could undo each other. Then the catalog's leader proposes the settings to the
 // topic's groups. In each group they take effect at their entry in the group's log.
 
-// CodeStaleRevision is the code of an AlterTopicConfig whose proposer saw older settings.
+// CodeStaleRevision is the code of an AlterTopicConfig or a LogStart whose proposer saw older settings.
 // No client ever sees it.
 const CodeStaleRevision = -1001
 

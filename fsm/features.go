@@ -21,11 +21,8 @@ import (
 //	2  the catalog's leader coordinates consumer groups
 //	3  members of consumer groups may use the consumer protocol
 //	4  SCRAM users; idle producers are dropped
-//	5  the leader decides what retention deletes
+//	5  partitions remember the age and the size of their logs
 const FeatureLevel = 5
-
-// RetentionLevel is the feature level from which no broker deletes records by time or size.
-const RetentionLevel = 5
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

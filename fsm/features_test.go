@@ -5,7 +5,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -79,6 +81,14 @@ func TestLeveledStateFormat(t *testing.T) {
 		p.expiredBelow = uint64(ClientProducerBase)
 	}
 	compareWithFile(t, g, "testdata/state-v8.hex")
+
+	g.Catalog.FeatureLevel = RetentionLevel
+	m := &machine{t: t, Group: g}
+	m.applyOne(Control(KindKeepSpans, KeepSpans{}))
+	for _, tp := range slices.SortedFunc(maps.Keys(g.Partitions), TP.Compare) {
+		m.entry(1500, AppendCommand(tp, stamped(1_700_000_000_000, 10)), AppendCommand(tp, stamped(-1, 20)))
+	}
+	compareWithFile(t, g, "testdata/state-v9.hex")
 }
 
 func compareWithFile(t *testing.T, g *Group, file string) {

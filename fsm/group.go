@@ -97,6 +97,8 @@ type Group struct {
 	// now on. Brokers refuse what an applier with an older number still sends.
 	Recovery int16
 
+	KeepsSpans bool // see KeepSpans
+
 	Partitions map[TP]*Partition
 	Topics     map[uint64]*Open // the newest Open of each topic that has partitions here; never modified
 	Catalog    *Catalog         // nil except in group 0
@@ -117,7 +119,7 @@ func NewGroup(id uint32) *Group {
 // that partition's commands the same verdicts, because no verdict depends on another
 // partition. It ignores the catalog's commands.
 func (g *Group) OnlyPartition(tp TP) *Group {
-	c := &Group{ID: g.ID, Index: g.Index, ClockMs: g.ClockMs, CatalogIndex: g.CatalogIndex, Recovery: g.Recovery,
+	c := &Group{ID: g.ID, Index: g.Index, ClockMs: g.ClockMs, CatalogIndex: g.CatalogIndex, Recovery: g.Recovery, KeepsSpans: g.KeepsSpans,
 		Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), onlyPartition: &tp}
 	if p, ok := g.Partitions[tp]; ok {
 		c.Partitions[tp] = p.clone()
@@ -141,6 +143,7 @@ func (g *Group) ApplyInTerm(term, index uint64, data []byte) ([]Result, error) {
 
 // gains collects the items of one command, if anybody wants them.
 type gains struct {
+	group *Group
 	at    LogPosition
 	items *[]Item
 }
@@ -151,6 +154,9 @@ func (g gains) append(p *Partition, it partlog.Item) {
 		*g.items = append(*g.items, Item{Item: it, TP: p.TP, Command: g.at, HashBefore: p.Hash})
 	}
 	p.append(it)
+	if g.group.KeepsSpans {
+		p.addToSpans(it, g.group.ClockMs)
+	}
 }
 
 func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Result, error) {
@@ -175,7 +181,7 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 	results := make([]Result, 0, len(cmds))
 	for i, c := range cmds {
 		at := LogPosition{Index: index, Nth: i}
-		r := g.apply(decoded[i], gains{at, items})
+		r := g.apply(decoded[i], gains{g, at, items})
 		r.At, r.Kind = at, c.Kind
 		results = append(results, r)
 	}
@@ -200,6 +206,8 @@ func (g *Group) apply(args any, log gains) Result {
 		return g.config(a)
 	case *ExpireProducers:
 		return g.expireProducers()
+	case *KeepSpans:
+		return g.keepSpans()
 	}
 	if g.onlyPartition != nil {
 		return Result{}
@@ -254,6 +262,9 @@ func (g *Group) open(a *Open) Result {
 		}
 		if _, ok := g.Partitions[tp]; !ok {
 			g.Partitions[tp] = openPartition(a, tp, g.Recovery)
+			if g.KeepsSpans {
+				g.Partitions[tp].beginSpans(g.ClockMs)
+			}
 			r.Partitions = append(r.Partitions, tp)
 		}
 	}

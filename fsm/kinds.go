@@ -16,6 +16,7 @@ const (
 	KindRecover         Kind = 6  // continue after the group lost its quorum
 	KindConfig          Kind = 7  // change a topic's settings in this group
 	KindExpireProducers Kind = 8  // drop idle producers
+	KindKeepSpans       Kind = 9  // begin to remember the age and the size of logs
 	KindOpenAdopted     Kind = 33 // as KindOpen, for an adopted topic
 )
 
@@ -82,6 +83,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindConfig:          decodeJSON[Config],
 	KindOpenAdopted:     decodeJSON[Open],
 	KindExpireProducers: decodeJSON[ExpireProducers],
+	KindKeepSpans:       decodeJSON[KeepSpans],
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],

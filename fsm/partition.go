@@ -43,6 +43,8 @@ type Partition struct {
 	HashPoints []partlog.HashPoint // ascending, at most MaxHashPoints
 	spacing    hashPointSpacing    // when the next hash point is due
 
+	Spans []Span // from LogStart to NextOffset, if the group keeps spans
+
 	truncateIndex uint64 // Raft index of the last truncation: requests that name an earlier entry are void
 
 	producers       map[int64]*list.Element // of *producer
@@ -73,7 +75,7 @@ func newPartition(tp TP, name string, epoch int16) *Partition {
 // clone returns a deep copy.
 func (p *Partition) clone() *Partition {
 	c := *p
-	c.HashPoints = slices.Clone(p.HashPoints)
+	c.HashPoints, c.Spans = slices.Clone(p.HashPoints), slices.Clone(p.Spans)
 	c.producers = make(map[int64]*list.Element, len(p.producers))
 	c.recent = list.New()
 	for e := p.recent.Front(); e != nil; e = e.Next() {

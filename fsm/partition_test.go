@@ -230,6 +230,7 @@ func dumpPartition(p *Partition) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "%s %s next %d seq %d hash %x known %d forgot %v\n", p.TP, p.Name, p.NextOffset, p.Sequence, p.Hash, len(p.producers), p.forgotProducers)
 	fmt.Fprintf(&s, "  start %d epoch %d from %d last %+v checkpoints %+v %+v cut %d\n", p.LogStart, p.Epoch, p.EpochStart, p.LastBatch, p.HashPoints, p.spacing, p.truncateIndex)
+	fmt.Fprintf(&s, "  spans %+v\n", p.Spans)
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		pr := e.Value.(*producer)
 		if p.producers[pr.id] != e {

@@ -14,10 +14,12 @@ import (
 // their length before them.
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
-//	          feature level if the catalog has one; at least 8 if producers have expired
+//	          feature level if the catalog has one; at least 8 if producers have expired, and
+//	          9 if the group keeps spans
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
+//	byte      1 if the group keeps spans (from version 9 on)
 //	count     topics, sorted by id: the newest Open as JSON
-//	count     partitions, sorted: see statepartition.go
+//	count     partitions, sorted: see statepartition.go; each followed by its spans: see spans.go
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
 //	          consumer groups: see offsetscodec.go (from version 2 on)
 //	          ACLs, quotas and users: see accesscodec.go (from version 3 on)
@@ -33,10 +35,11 @@ const StateVersion = placesStateVersion + FeatureLevel
 // The format versions that added something.
 const (
 	oldestStateVersion   = 1
-	offsetsStateVersion  = 2                                  // consumer groups
-	accessStateVersion   = 3                                  // ACLs and quotas
-	placesStateVersion   = 4                                  // placements
-	identityStateVersion = placesStateVersion + IdentityLevel // SCRAM users, expired producers
+	offsetsStateVersion  = 2                                   // consumer groups
+	accessStateVersion   = 3                                   // ACLs and quotas
+	placesStateVersion   = 4                                   // placements
+	identityStateVersion = placesStateVersion + IdentityLevel  // SCRAM users, expired producers
+	spansStateVersion    = placesStateVersion + RetentionLevel // spans
 )
 
 const stateMagic = "LSG"
@@ -57,13 +60,17 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (g *Group) Encode() []byte {
 	b := make([]byte, 0, g.encodedSize())
 	b = append(b, stateMagic...)
-	b = append(b, g.stateVersion())
+	version := g.stateVersion()
+	b = append(b, version)
 	b = binary.AppendUvarint(b, uint64(g.ID))
 	b = binary.AppendUvarint(b, g.Index)
 	b = binary.AppendUvarint(b, uint64(g.ClockMs))
 	b = binary.AppendUvarint(b, g.CatalogIndex)
 	b = binary.AppendUvarint(b, g.PartitionsVersion)
 	b = binary.AppendUvarint(b, uint64(g.Recovery))
+	if version >= spansStateVersion {
+		b = append(b, flag(g.KeepsSpans))
+	}
 	b = binary.AppendUvarint(b, uint64(len(g.Topics)))
 	for _, id := range slices.Sorted(maps.Keys(g.Topics)) {
 		b = appendBytes(b, mustJSON(g.Topics[id]))
@@ -71,6 +78,9 @@ func (g *Group) Encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(g.Partitions)))
 	for _, tp := range slices.SortedFunc(maps.Keys(g.Partitions), TP.Compare) {
 		b = g.Partitions[tp].appendTo(b, g.ClockMs)
+		if g.KeepsSpans {
+			b = g.Partitions[tp].appendSpans(b, g.ClockMs)
+		}
 	}
 	if g.Catalog == nil {
 		b = append(b, 0)
@@ -87,6 +97,8 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < RetentionLevel) && g.KeepsSpans:
+		return spansStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < IdentityLevel) && g.hasExpiredProducers():
 		return identityStateVersion
 	case g.Catalog != nil && g.Catalog.FeatureLevel > 0:
@@ -110,7 +122,7 @@ func (g *Group) encodedSize() int {
 		}
 	}
 	for _, p := range g.Partitions {
-		n += 128 + 16*len(p.HashPoints) + 48*len(p.producers)
+		n += 128 + 16*len(p.HashPoints) + 24*len(p.Spans) + 48*len(p.producers)
 	}
 	return n
 }
@@ -145,6 +157,7 @@ func decodeGroup(data []byte) (*Group, error) {
 	g.CatalogIndex = r.number("level", 1<<64-1)
 	g.PartitionsVersion = r.number("shape", 1<<64-1)
 	g.Recovery = int16(r.number("recovery number", 1<<15-1))
+	g.KeepsSpans = version >= spansStateVersion && r.number("keeps spans", 1) == 1
 	g.decodeTopics(r)
 	g.decodePartitions(r)
 	g.decodeCatalog(r, version)
@@ -172,6 +185,9 @@ func (g *Group) decodePartitions(r *stateReader) {
 	held := make(map[uint64]struct{})
 	for range r.each("partitions", minPartitionSize) {
 		p := r.partition(g.ClockMs)
+		if g.KeepsSpans {
+			r.spans(p, g.ClockMs)
+		}
 		switch {
 		case last != nil && last.TP.Compare(p.TP) >= 0:
 			r.fail("partition %s follows %s: not sorted", p.TP, last.TP)

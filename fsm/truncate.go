@@ -14,6 +14,9 @@ import (
 type LogStart struct {
 	TP     TP    `json:"tp"`
 	Offset int64 `json:"offset"`
+	// Revision is set if retention deletes the records: that of the topic's settings by which they
+	// have expired. If the group has other settings by now, the command is refused.
+	Revision *uint64 `json:"revision,omitempty"`
 }
 
 // Truncate removes a partition's log from Offset on. It is proposed if the broker of every
@@ -45,6 +48,11 @@ func (g *Group) logStart(a *LogStart) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
+	if now := g.Topics[a.TP.Topic].Revision; a.Revision != nil && *a.Revision != now {
+		r := rejected(CodeStaleRevision, "the topic's settings are at revision %d, not %d", now, *a.Revision)
+		r.TP = a.TP
+		return r
+	}
 	if a.Offset > p.NextOffset {
 		r := rejected(kerr.OffsetOutOfRange.Code, "offset %d is beyond the log end offset %d", a.Offset, p.NextOffset)
 		r.TP = a.TP
@@ -53,6 +61,7 @@ func (g *Group) logStart(a *LogStart) Result {
 	if a.Offset > p.LogStart {
 		p.LogStart = a.Offset
 		p.dropHashPointsBelow(a.Offset)
+		p.dropSpansBelow(a.Offset)
 	}
 	return Result{TP: a.TP, BaseOffset: p.LogStart}
 }
@@ -172,6 +181,7 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 	end, epochStart := p.End().Rewind(a.Offset, p.EpochStart)
 	end.Hash, p.EpochStart = a.Hash, epochStart
 	p.setEnd(end)
+	p.truncateSpans()
 	p.LastBatch = partlog.Header{}
 	p.truncateIndex = index
 	for e := p.recent.Front(); e != nil; {

@@ -46,6 +46,13 @@ func (p *FetchResponsePartition) SetErrorCode(code int16) {
 	binary.BigEndian.PutUint16(p.head[respErrorCode:], uint16(code))
 }
 
+// RaiseLogStart raises the log start offset, if the version has one and the broker has told it.
+func (p *FetchResponsePartition) RaiseLogStart(start int64) {
+	if field := p.head[respLogStartOffset:]; len(field) > 0 && binary.BigEndian.Uint64(field) < uint64(start) {
+		binary.BigEndian.PutUint64(field, uint64(start))
+	}
+}
+
 // PreferredReadReplica is the node a consumer should read from (KIP-392), -1
 // if none is named.
 func (p *FetchResponsePartition) PreferredReadReplica() int32 {

@@ -50,6 +50,10 @@ type Cluster interface {
 	// records below. Beyond the log end offset the error is OFFSET_OUT_OF_RANGE.
 	DeleteRecords(ctx context.Context, topic *Topic, partition int32, offset int64) (int64, error)
 
+	// LogStart returns a partition's committed log start offset, as far as this node has applied its
+	// log. The local broker may still have records below it.
+	LogStart(partition TopicPartition) int64
+
 	// TopicHere returns when this node's broker has the topic, or is not expected to get it
 	// soon, or ctx is over. The broker may get a new topic after View shows it.
 	TopicHere(ctx context.Context, topic *Topic)

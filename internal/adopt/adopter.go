@@ -26,6 +26,8 @@ type Config struct {
 	Broker func() monitor.BrokerReport
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets OffsetBroker
+	// HandBackRetention gives the local broker the retention of its topics; nil: it has it.
+	HandBackRetention func(ctx context.Context) error
 
 	Logger hclog.Logger
 

@@ -17,7 +17,7 @@ import (
 
 // When Lockstep is removed, every broker has all records. But the offsets that consumer groups
 // have committed are in the catalog, and a broker only has those that it accepted itself. So
-// each node commits the rest to its broker first.
+// each node commits the rest to its broker first, and gives it the topics' retention back.
 
 // OffsetBroker is the part of the local broker's consumer group API that commits offsets. Any
 // goroutine; a call may take as long as its context allows.
@@ -71,6 +71,9 @@ func (c *Adopter) handleLeave(ctx context.Context, _ transport.Hello, _ []byte) 
 
 func (c *Adopter) leaveHere(ctx context.Context) LeaveReport {
 	r, err := c.commitToBroker(ctx)
+	if c.cfg.HandBackRetention != nil {
+		err = errors.Join(err, c.cfg.HandBackRetention(ctx))
+	}
 	if err != nil {
 		r.Error = err.Error()
 	}

@@ -141,6 +141,9 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	if a.scrubber != nil {
 		a.wg.Go(func() { a.scrubber.Run(a.ctx) })
 	}
+	if c, copies := a.copier.(*repair.Copier); copies && a.scrubber != nil {
+		a.wg.Go(func() { a.scrubber.RunKeys(a.ctx, c) })
+	}
 	return nil
 }
 
@@ -181,6 +184,15 @@ func (a *Applier) lane(tp fsm.TP) *lane {
 func (a *Applier) Ready(tp fsm.TP, required int64) bool {
 	l := a.lane(tp)
 	return l != nil && l.ready(required)
+}
+
+// Served returns the offset up to which the local broker is known to have a partition's committed
+// log, and whether it is served.
+func (a *Applier) Served(tp fsm.TP) (end int64, serves bool) {
+	if l := a.lane(tp); l != nil {
+		return repairLane{l}.ServedEnd()
+	}
+	return 0, false
 }
 
 // WhenVisible calls fn once, when the local broker serves the partition and holds everything

@@ -69,6 +69,7 @@ func (at *attachment) readBroker(ctx context.Context) error {
 	if start, err = at.restoreLogStart(ctx, start, end); err != nil {
 		return err
 	}
+	l.noteBrokerStart(start, true)
 	at.end, at.moment = end, l.f.now()
 	if end == start {
 		return nil

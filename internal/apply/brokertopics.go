@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"context"
+
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 )
@@ -26,3 +28,9 @@ func (a *Applier) Compacted(topic uint64) bool { return a.topics.Compacted(topic
 
 // SetTopicDefaults sets the defaults of topic settings: the local broker's, and the cluster's.
 func (a *Applier) SetTopicDefaults(own, all map[string]string) { a.topics.SetDefaults(own, all) }
+
+// SetBrokerDeletes says whether the broker shall delete by the topics' retention itself.
+func (a *Applier) SetBrokerDeletes(deletes bool) { a.topics.SetBrokerDeletes(deletes) }
+
+// AwaitConfigured returns when the broker has the newest settings of all its topics.
+func (a *Applier) AwaitConfigured(ctx context.Context) error { return a.topics.AwaitConfigured(ctx) }

@@ -29,45 +29,45 @@ func (w *world) brokerSays(name, value string) {
 // Changed settings reach the broker as soon as it is reachable, and stay.
 func TestConfigReachesTheBroker(t *testing.T) {
 	w := oldTopic(t)
-	w.setConfig(1, 1, map[string]string{"retention.ms": "1000000", "segment.ms": "7000"}, 1, 2)
-	w.brokerSays("retention.ms", "1000000")
+	w.setConfig(1, 1, map[string]string{"delete.retention.ms": "1000000", "segment.ms": "7000"}, 1, 2)
+	w.brokerSays("delete.retention.ms", "1000000")
 	w.brokerSays("segment.ms", "7000")
 
 	// The broker is down during the change, the applier runs.
 	w.broker.stop()
-	w.setConfig(1, 2, map[string]string{"retention.ms": "2000000"}, 1)
+	w.setConfig(1, 2, map[string]string{"delete.retention.ms": "2000000"}, 1)
 	w.broker.start()
-	w.brokerSays("retention.ms", "2000000")
+	w.brokerSays("delete.retention.ms", "2000000")
 	w.await("segment.ms is the default again", func() bool {
 		got, err := w.local.TopicConfig(t.Context(), "a")
 		return err == nil && got["segment.ms"] != "7000"
 	})
-	w.setConfig(1, 2, map[string]string{"retention.ms": "2000000"}, 2) // the other group, later
+	w.setConfig(1, 2, map[string]string{"delete.retention.ms": "2000000"}, 2) // the other group, later
 	w.settled()
 
 	// The broker is down, and the applier restarts.
 	w.broker.stop()
-	w.setConfig(1, 3, map[string]string{"retention.ms": "3000000"}, 1, 2)
+	w.setConfig(1, 3, map[string]string{"delete.retention.ms": "3000000"}, 1, 2)
 	w.stop()
 	w.broker.start()
 	w.start()
-	w.brokerSays("retention.ms", "3000000")
+	w.brokerSays("delete.retention.ms", "3000000")
 
 	// The checkpoint is after the entry, and the broker got other settings meanwhile.
 	w.stop()
 	for _, l := range w.logs {
 		l.snapshot(t)
 	}
-	if err := w.local.ConfigureTopic(t.Context(), "a", map[string]string{"retention.ms": "5"}); err != nil {
+	if err := w.local.ConfigureTopic(t.Context(), "a", map[string]string{"delete.retention.ms": "5"}); err != nil {
 		t.Fatal(err)
 	}
 	w.start()
-	w.brokerSays("retention.ms", "3000000")
+	w.brokerSays("delete.retention.ms", "3000000")
 
 	// One group opens more partitions before the other reads the new settings.
 	w.open(1, 1, "a", 3)
-	w.setConfig(1, 4, map[string]string{"retention.ms": "4000000"}, 2)
-	w.brokerSays("retention.ms", "4000000")
+	w.setConfig(1, 4, map[string]string{"delete.retention.ms": "4000000"}, 2)
+	w.brokerSays("delete.retention.ms", "4000000")
 	w.send(tpA, 3)
 	w.settled()
 }

@@ -83,7 +83,10 @@ func (l inlet) raiseLogStart(offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if offset > l.start.want {
-		l.start.want = offset
+		inDoubt := l.start.inDoubt()
+		if l.start.want = offset; inDoubt {
+			l.a.bump()
+		}
 		watch.Signal(l.requests.wake)
 	}
 }

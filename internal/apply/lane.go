@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -96,6 +97,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l.quarantine.pending = q.Reason
 	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
 	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
+	l.copying.keys.due = f.a.notes.unproved.Has(tp)
 	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
 	if part == nil && o.Adopted != nil {
 		part = o.AdoptedState(tp, f.machine.Recovery)
@@ -172,7 +174,7 @@ func (l *lane) whyNoWait() error {
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.serves() && l.progress.acked >= max(required, l.progress.required)
+	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
 }
 
 // serves reports whether the broker's copy is right as far as it goes. A refusal or a pending
@@ -220,6 +222,10 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	state, reason, since := l.shown.state, l.shown.reason, l.shown.since
+	if state == StateReady && l.start.inDoubt() {
+		state, since = StateAttaching, l.start.aheadAt.At
+		reason = fmt.Sprintf("the broker's log starts at offset %d, and the committed one at %d", l.start.ahead, l.start.want)
+	}
 	if state == StateReady {
 		// The lane attaches again, and oldest is unknown until then.
 		if l.progress.compared && !l.requests.restart {

@@ -43,11 +43,15 @@ type laneCopy struct {
 	err           string // why copying waits, empty if it does not
 	startIndex    uint64 // the lane's batches begin after this entry, or with a copy of the state there
 	completeIndex uint64 // a copy may have brought the batches of skipped entries up to it
+	keys          keyProof
 }
 
 // reason describes why the lane copies. acked is the broker's log end.
 func (c *laneCopy) reason(acked int64) string {
 	s := fmt.Sprintf("the broker holds offsets up to %d, and the raft log begins at %d", acked, c.target)
+	if acked >= c.target {
+		s = "the copy has holes, so its keys are compared with another broker's"
+	}
 	if c.err != "" {
 		s += "; " + c.err
 	}

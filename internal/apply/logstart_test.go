@@ -82,10 +82,10 @@ func TestCheckpointKeepsSettingsAndLogStart(t *testing.T) {
 	w.stop()
 	restore := w.broker.saved()
 	w.start()
-	w.setConfig(1, 1, map[string]string{"retention.ms": "1000000"}, 1)
+	w.setConfig(1, 1, map[string]string{"delete.retention.ms": "1000000"}, 1)
 	w.deleteBelow(tpA, 5)
 	w.startsAt(5)
-	w.brokerSays("retention.ms", "1000000")
+	w.brokerSays("delete.retention.ms", "1000000")
 	w.based(1)
 	w.stop()
 	w.broker.stop()
@@ -96,5 +96,5 @@ func TestCheckpointKeepsSettingsAndLogStart(t *testing.T) {
 	}
 	w.start()
 	w.startsAt(5)
-	w.brokerSays("retention.ms", "1000000")
+	w.brokerSays("delete.retention.ms", "1000000")
 }

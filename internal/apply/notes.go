@@ -3,6 +3,7 @@ package apply
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply/store"
@@ -24,6 +25,9 @@ type notes struct {
 	// before the partition is served.
 	copied      *store.Table[fsm.TP, uint64]
 	quarantines *store.Quarantines
+	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
+	unproved *store.Table[fsm.TP, struct{}]
+	proving  sync.Mutex // held while a lane's keyProof and unproved change together
 }
 
 // open opens the file and reads the notes. The caller closes the file, also after an error.
@@ -40,11 +44,14 @@ func (n *notes) open(path string) (err error) {
 	if n.copied, err = store.OpenTable[fsm.TP](n.file, "wholes", store.Binary[uint64]()); err != nil {
 		return err
 	}
+	if n.unproved, err = store.OpenTable[fsm.TP](n.file, "unproved", store.Binary[struct{}]()); err != nil {
+		return err
+	}
 	n.quarantines, err = store.OpenQuarantines(n.file)
 	return err
 }
 
 // forgetClosed deletes the notes about closed partitions, in one write for each kind.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
-	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...))
+	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...))
 }

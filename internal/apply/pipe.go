@@ -75,13 +75,13 @@ func (p *pipe) flow(ctx context.Context, at *attachment) error {
 		return err
 	}
 	for {
-		leaderReported, err := p.step(ctx, at)
+		awaited, err := p.step(ctx, at)
 		if err != nil {
 			return err
 		}
 		select {
 		case <-p.l.requests.wake:
-		case <-leaderReported:
+		case <-awaited:
 		case r := <-at.results:
 			if err := p.answered(&r, at); err != nil {
 				return err
@@ -96,9 +96,9 @@ func (p *pipe) flow(ctx context.Context, at *attachment) error {
 	}
 }
 
-// step does what is due now. If the next step depends on a leader's applied index, leaderReported
-// is closed when a leader reports it.
-func (p *pipe) step(ctx context.Context, at *attachment) (leaderReported <-chan struct{}, err error) {
+// step does what is due now. If the next step depends on a leader's applied index or on the topic's
+// settings, awaited is closed when there is news of them.
+func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
 	if p.hasRequests() {
 		return nil, errReattach
 	}
@@ -109,26 +109,28 @@ func (p *pipe) step(ctx context.Context, at *attachment) (leaderReported <-chan 
 		if err := p.deleteRecords(ctx); err != nil {
 			return nil, err
 		}
-		if err := p.updateState(); err != nil {
+		if err := p.updateState(ctx); err != nil {
 			return nil, err
 		}
 		if p.oldRefusal {
-			_, leaderReported = p.l.f.leaderApplied.Changed()
+			_, awaited = p.l.f.leaderApplied.Changed()
 		}
-		p.send(at)
+		if settings := p.send(at); settings != nil {
+			awaited = settings
+		}
 	} else {
-		_, leaderReported = p.l.f.leaderApplied.Changed()
+		_, awaited = p.l.f.leaderApplied.Changed()
 		if err := at.checkExcess(); err != nil {
 			return nil, err
 		}
 	}
 	startCatchUp(p.l) // last, because comparing frees memory that the catch-up may need
-	return leaderReported, nil
+	return awaited, nil
 }
 
 // updateState shows the lane as ready, copying or refused. If a copy began with fillers, it
 // asks for another attach, which raises the broker's log start above them.
-func (p *pipe) updateState() error {
+func (p *pipe) updateState(ctx context.Context) error {
 	l := p.l
 	missing := l.f.log.Missing()
 	l.mu.Lock()
@@ -137,7 +139,7 @@ func (p *pipe) updateState() error {
 	switch {
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
-	case l.progress.acked < l.copying.target:
+	case l.progress.acked < l.copying.target || l.copying.keys.due:
 		state, reason = StateCopying, l.copying.reason(l.progress.acked)
 	}
 	done := state == StateReady && l.copying.target > 0
@@ -162,26 +164,35 @@ func (p *pipe) updateState() error {
 		return errReattach
 	}
 	l.setState(state, reason)
+	if state == StateCopying {
+		startKeyProof(ctx, l)
+	}
 	return nil
 }
 
-// send sends as many batches as may be in flight.
-func (p *pipe) send(at *attachment) {
+// send sends as many batches as may be in flight. If the broker must get the topic's settings first,
+// it returns a channel to wait on.
+func (p *pipe) send(at *attachment) (settings <-chan struct{}) {
 	l, now := p.l, time.Now()
 	for p.sent < maxInFlight {
 		if p.sent == len(p.pending) {
 			p.pending = append(p.pending, p.take()...)
 			if p.sent == len(p.pending) {
-				return
+				return nil
 			}
 		}
 		if p.sent > 0 && !p.canPipeline(at, now) {
-			return
+			return nil
+		}
+		if l.compacted.Load() && !mutant.On(mutant.BrokersDelete) {
+			if settings = l.a.topics.SettingsAwaited(l.tp.Topic); settings != nil {
+				return settings
+			}
 		}
 		p.dropKeyless(p.sent)
 		it := &p.pending[p.sent]
 		if p.mayBeTruncated(it) {
-			return
+			return nil
 		}
 		p.sent++
 		if at.results == nil { // most lanes never send anything
@@ -192,6 +203,7 @@ func (p *pipe) send(at *attachment) {
 		at.sess.Append(broker.Append{Topic: l.name, Partition: l.tp.Partition, Head: head, Body: body},
 			func(r broker.Result) { results <- r })
 	}
+	return nil
 }
 
 // canPipeline reports whether the broker would refuse the next batch if it refused the one

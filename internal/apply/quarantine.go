@@ -76,6 +76,9 @@ func (a *Applier) Release(tp fsm.TP) error {
 	case !found:
 		return ErrNotQuarantined
 	}
+	if err := l.waiveKeyProof(); err != nil {
+		return err
+	}
 	a.log.Warn("an operator released a quarantined partition: only the end of its log is compared now, the rest by the next scrub",
 		"topic", l.name, "partition", tp.Partition)
 	l.endQuarantine()

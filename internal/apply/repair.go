@@ -16,6 +16,9 @@ type copier interface {
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
 	Progress() repair.CopyProgress
+	Peek(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error)
+	ProveKeys(ctx context.Context, p repair.CopyTarget) error
+	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }
 
 // CopyFrom sets up copying. It is called at most once, before Open.

@@ -27,16 +27,18 @@ func (r repairLane) Topic() string                 { return r.l.name }
 func (r repairLane) Compacted() bool               { return r.l.compacted.Load() }
 func (r repairLane) AsCommitted(raw []byte) []byte { return r.l.adopted.asCommitted(r.l.tp.Topic, raw) }
 func (r repairLane) ShowCopyError(reason string)   { r.l.setCopyError(reason) }
+func (r repairLane) NoteHole() error               { return r.l.noteHole() }
+func (r repairLane) NoteLogStart(start int64)      { r.l.noteBrokerStart(start, false) }
 func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason) }
 
-// Settings returns the topic's settings, nil if the log closed the topic.
-func (r repairLane) Settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
+// settings returns the topic's settings, nil if the log closed the topic.
+func (r repairLane) settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
 func (r repairLane) AllowHoles() error {
 	if r.l.compacted.Load() {
 		return nil
 	}
-	open := r.Settings()
+	open := r.settings()
 	if open == nil {
 		return ErrClosed
 	}
@@ -44,7 +46,7 @@ func (r repairLane) AllowHoles() error {
 }
 
 func (r repairLane) SettingsAllowHoles() bool {
-	open := r.Settings()
+	open := r.settings()
 	return open == nil || broker.NamesCompact(open.Config)
 }
 

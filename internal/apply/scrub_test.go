@@ -107,11 +107,6 @@ func TestScrubFinds(t *testing.T) {
 			weak.set(func() { weak.ends = func(start, end int64) (int64, int64) { return start, end + 2 } })
 			go w.concluding()
 		}, "too-long: offset 15: the broker's log ends at offset 17"},
-		"deleted history": {func(w *world, _ *weakBroker) {
-			if err := w.broker.cluster.DeleteRecords("a", 0, 5); err != nil {
-				w.t.Error(err)
-			}
-		}, "divergent: offset 0: the broker's log starts at offset 5: it deleted what its topic keeps forever"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -47,4 +48,11 @@ func newLogStart(resp *kmsg.DeleteRecordsResponse, topic string, partition int32
 		}
 	}
 	return 0, fmt.Errorf("%w: DeleteRecords without the partition", ErrMalformed)
+}
+
+// RefusesDeletion reports whether an error of DeleteRecords means that the broker keeps the records
+// until it, or the topic's settings, are changed.
+func RefusesDeletion(err error) bool {
+	return errors.Is(err, ErrPolicy) || errors.Is(err, ErrUnsupported) ||
+		hasCode(err, kerr.UnsupportedVersion, kerr.InvalidRequest, kerr.TopicAuthorizationFailed)
 }

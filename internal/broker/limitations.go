@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +21,8 @@ var (
 		Effect: "if a topic is deleted and created again on the broker itself, lockstep does not notice"}
 	noTopicConfig = Limitation{What: "the broker does not keep topic configurations",
 		Effect: "retention, compaction and segment sizes on this broker are its own defaults"}
+	noDeleteRecords = Limitation{What: "the broker does not delete records on request",
+		Effect: "it applies retention by itself, and keeps records that were deleted with DeleteRecords; clients do not see them"}
 	// NoDeletion is the limitation of a broker that keeps deleted topics.
 	NoDeletion = Limitation{What: "deleted topics stay on the broker",
 		Effect: "if a topic is deleted and created again, this node cannot serve it until an operator deletes the old one on the broker"}
@@ -60,6 +63,10 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	if config["retention.ms"] != testRetention {
 		found = append(found, noTopicConfig)
 	}
+	// The policy is no defect: it is the broker's default, and lockstep's topics set their own.
+	if _, err := a.DeleteRecords(ctx, name, 0, 0); RefusesDeletion(err) && !errors.Is(err, ErrPolicy) {
+		found = append(found, noDeleteRecords)
+	}
 	if !stays {
 		stays, err = a.keepsDeleted(ctx, name)
 	}
@@ -78,6 +85,14 @@ func (a *Admin) Limitations(ctx context.Context, suffix string) ([]Limitation, e
 	}
 	return found, err
 }
+
+// DeletesByItself reports whether retention cannot be taken from a broker with these limitations.
+func DeletesByItself(found []Limitation) bool {
+	return slices.Contains(found, noTopicConfig) || KeepsDeletedRecords(found)
+}
+
+// KeepsDeletedRecords reports whether a broker with these limitations ignores DeleteRecords.
+func KeepsDeletedRecords(found []Limitation) bool { return slices.Contains(found, noDeleteRecords) }
 
 // deletionTimeout is how long a deleted topic may stay in the broker's metadata.
 const deletionTimeout = 10 * time.Second

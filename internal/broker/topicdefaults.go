@@ -51,6 +51,7 @@ var topicDefaults = map[string][]brokerSetting{
 	"preallocate":                     {{name: "log.preallocate"}},
 	"retention.bytes":                 {{name: "log.retention.bytes"}},
 	"retention.ms":                    {{name: "log.retention.ms"}, {"log.retention.minutes", minute}, {"log.retention.hours", hour}},
+	RetentionCheckInterval:            {{name: RetentionCheckInterval}},
 	"segment.bytes":                   {{name: "log.segment.bytes"}},
 	"segment.index.bytes":             {{name: "log.index.size.max.bytes"}},
 	"segment.jitter.ms":               {{name: "log.roll.jitter.ms"}, {"log.roll.jitter.hours", hour}},
@@ -61,6 +62,9 @@ var topicDefaults = map[string][]brokerSetting{
 // ReplicationFactor is the broker's default for new topics. Kafka's own default, 1, says
 // nothing about what the operator wants. So the setting counts only if it was set.
 const ReplicationFactor = "default.replication.factor"
+
+// RetentionCheckInterval is how often a broker looks for expired records. The leaders do so in its place.
+const RetentionCheckInterval = "log.retention.check.interval.ms"
 
 // Limits of consumer groups.
 const (

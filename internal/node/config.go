@@ -131,6 +131,6 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
 			UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
-			Broker: n.broker.Report, Offsets: n.broker, Logger: n.log},
+			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention, Logger: n.log},
 	}
 }

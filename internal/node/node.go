@@ -25,6 +25,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/internal/requests"
+	"lockstep/internal/retention"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy/server"
 	"lockstep/transport"
@@ -47,6 +48,8 @@ type Node struct {
 	admin   *admin.Server
 	certs   certificates
 	parts   *parts.Parts
+
+	retention *retention.Enforcer
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults
@@ -85,6 +88,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		return nil, err
 	}
 	n.parts = parts.Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, foreigntopics.New(cfg.Node.ID, n.applier, n.broker))
+	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
@@ -149,7 +153,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	}
 	return admin.New(admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
 		Self: n.cfg.Node.ID, Version: n.version, Logger: n.log.Named("admin"), Log: recentLog,
-		Compacted:   n.applier.Compacted,
+		Compacted: n.applier.Compacted, CompareKeys: n.applier.CompareKeys, KeepsDeletedRecords: n.broker.keepsDeletedRecords,
 		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
 		Metrics:     append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs)},
 		&admin.Cluster{Monitor: n.parts.Monitor, Controller: n.parts.Controller, Adopter: n.parts.Adopter}, n.raft, n.broker), nil
@@ -199,6 +203,7 @@ func (n *Node) Open() error {
 	n.stopPassing = cancel
 	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
 	n.parts.Open()
+	n.retention.Open()
 	if err := n.admin.Open(); err != nil {
 		return err
 	}
@@ -239,6 +244,7 @@ func (n *Node) Close() error {
 	n.passing.Wait()
 	n.topics.Close()
 	errs = append(errs, n.admin.Close())
+	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()
 	errs = append(errs, n.access.Close(), n.applier.Close(), n.raft.Close(), n.broker.Close())

@@ -61,6 +61,7 @@ type Copier struct {
 	limiter   *rateLimiter
 	slots     chan struct{} // one token for each lane that copies
 	answering chan struct{} // one token for each request that is being answered
+	comparing chan struct{} // a token while keys are compared
 
 	mu         sync.Mutex // guards what follows
 	runs       map[fsm.TP]*copyRun
@@ -73,7 +74,7 @@ type Copier struct {
 // NewCopier returns a Copier that answers other nodes until ctx ends.
 func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
 	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
-		slots: make(chan struct{}, copyingLanes), answering: make(chan struct{}, answersAtOnce),
+		slots: make(chan struct{}, copyingLanes), answering: make(chan struct{}, answersAtOnce), comparing: make(chan struct{}, 1),
 		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64)}
 }
 
@@ -144,10 +145,12 @@ func (w *badPeerLog) Error() string { return w.reason }
 
 func badPeerLogf(format string, args ...any) error { return &badPeerLog{fmt.Sprintf(format, args...)} }
 
+const noCompletePeer = "no other node says that it holds all of the partition"
+
 // tryPeers asks each complete peer once, until everything is copied. If no peer had everything,
 // problem says why. An error ends the copy.
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
-	problem = "no other node says that it holds all of the partition"
+	problem = noCompletePeer
 	asked, against := 0, 0
 	for _, node := range r.c.cfg.Peers.Complete(r.p.TP()) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
@@ -210,32 +213,38 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 // ask requests batches from a node, from an offset on. It waits as long as the rate limit
 // requires.
 func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (copyAnswer, error) {
-	call, cancel := context.WithTimeout(ctx, copyCallTimeout)
-	raw, err := r.c.cfg.Peers.Call(call, node, r.c.cfg.Method, copyRequest{tp: r.p.TP(), from: from, max: most}.encode())
-	cancel()
+	answer, err := r.c.ask(ctx, node, copyRequest{tp: r.p.TP(), from: from, max: most})
 	if err != nil {
-		return copyAnswer{}, fmt.Errorf("ask for the log from offset %d: %w", from, err)
+		return copyAnswer{}, err
 	}
-	r.showBytes(len(raw))
+	size := copyAnswerLen + len(answer.batches)
+	r.showBytes(size)
+	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
+		return copyAnswer{}, err
+	}
+	if answer.status == copyHoles {
+		return answer, r.p.AllowHoles()
+	}
+	return answer, nil
+}
+
+// ask sends one request to a node. It returns an error if the node does not serve the partition.
+func (c *Copier) ask(ctx context.Context, node int32, req copyRequest) (copyAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, copyCallTimeout)
+	defer cancel()
+	raw, err := c.cfg.Peers.Call(ctx, node, c.cfg.Method, req.encode())
+	if err != nil {
+		return copyAnswer{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
+	}
 	answer, err := decodeCopyAnswer(raw)
-	if err != nil {
+	switch {
+	case err != nil:
 		return copyAnswer{}, err
-	}
-	if err := r.c.limiter.take(ctx, int64(len(raw))); err != nil {
-		return copyAnswer{}, err
-	}
-	switch answer.status {
-	case copyHoles:
-		if err := r.p.AllowHoles(); err != nil {
-			return copyAnswer{}, err
-		}
-	case copyBelowStart:
-		if answer.start <= from {
-			return copyAnswer{}, fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, from, answer.start)
-		}
-	case copyNotReady:
+	case answer.status == copyBelowStart && answer.start <= req.from:
+		return copyAnswer{}, fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, answer.start)
+	case answer.status == copyNotReady:
 		return copyAnswer{}, errors.New("the partition is not ready there")
-	case copyUnknown:
+	case answer.status == copyUnknown:
 		return copyAnswer{}, errors.New("the partition is unknown there")
 	}
 	return answer, nil

@@ -52,6 +52,7 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 type memPartition struct {
 	w         *copyWorld
 	compacted atomic.Bool
+	holes     int
 	findings  []string // reasons of quarantines
 }
 
@@ -65,7 +66,9 @@ func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }
 func (p *memPartition) Committed() *fsm.Partition    { return p.w.want() }
-func (p *memPartition) Settings() *fsm.Open          { return nil }
+func (p *memPartition) NoteLogStart(int64)           {}
+func (p *memPartition) NoteHole() error              { p.holes++; return nil }
+func (p *memPartition) ServedEnd() (int64, bool)     { return p.w.local.end, true }
 func (p *memPartition) AwaitAppends(context.Context) {}
 func (p *memPartition) Now() Moment                  { return Moment{At: time.Now()} }
 func (p *memPartition) ReadUpTo(Moment) bool         { return true }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/kafkawire"
 )
 
@@ -12,6 +13,11 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	runs, err := s.at.Gap(to)
 	if err != nil {
 		return badPeerLogf("%v", err)
+	}
+	if len(runs) > 0 && s.at.Offset > 0 && s.r.p.Compacted() && !mutant.On(mutant.ContinueCopy) {
+		if err := s.r.p.NoteHole(); err != nil {
+			return &pushError{err}
+		}
 	}
 	for _, run := range runs {
 		if err := s.fillers(ctx, run); err != nil {

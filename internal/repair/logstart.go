@@ -49,8 +49,8 @@ func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, st
 	}
 	now, err := c.cfg.Broker.DeleteRecords(ctx, p.Topic(), p.TP().Partition, least)
 	switch {
-	case errors.Is(err, broker.ErrPolicy):
-		return start, nil // a compacted topic keeps the fillers, which clients do not see
+	case broker.RefusesDeletion(err):
+		return start, nil // clients do not see what is below the committed log start
 	case err != nil:
 		return start, fmt.Errorf("raise the broker's log start: %w", err)
 	}

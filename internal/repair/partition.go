@@ -18,7 +18,9 @@ type Partition interface {
 
 // CopyTarget is a partition whose broker lacks batches.
 type CopyTarget interface {
-	Partition
+	KeySource
+	// NoteHole notes that the copy passes a hole of a compacted log, so that ProveKeys must follow.
+	NoteHole() error
 	// AllowHoles notes that the partition is copied from a log that may have holes.
 	AllowHoles() error
 	// ShowCopyError notes why copying waits, empty if it does not.

@@ -132,25 +132,3 @@ func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	r.chained, r.Hash, r.anchor = true, hash, next
 	return nil
 }
-
-// firstRevision returns the revision of a topic's first settings.
-func firstRevision(o *fsm.Open) uint64 {
-	if o.Adopted != nil {
-		return 1
-	}
-	return 0
-}
-
-// checkLogStart returns a finding if the broker deleted records that the topic's settings keep.
-// It checks only topics that keep everything and whose settings never changed: earlier settings
-// may have allowed the deletion. So may the brokers' defaults, now or earlier, unless the topic
-// sets both limits itself.
-func checkLogStart(want *fsm.Partition, start int64, o *fsm.Open) *finding {
-	if o == nil || start <= want.LogStart || o.Revision > firstRevision(o) {
-		return nil
-	}
-	if o.Config["retention.ms"] != "-1" || o.Config["retention.bytes"] != "-1" {
-		return nil
-	}
-	return newFinding(CauseDivergent, want.LogStart, "the broker's log starts at offset %d: it deleted what its topic keeps forever", start)
-}

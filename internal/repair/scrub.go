@@ -48,15 +48,15 @@ type ScrubBroker interface {
 
 // ScrubTarget is a partition that the scrub compares with the committed log.
 type ScrubTarget interface {
-	Partition
+	KeySource
 	// View returns the partition's view, the offset up to which the broker's log was compared,
 	// and whether this node serves the partition.
 	View() (v View, acked int64, serves bool)
 	// Committed returns the committed state: the log start and end, the last batch and the hash
 	// points. It is a copy, nil if this node does not hold the partition.
 	Committed() *fsm.Partition
-	// Settings returns the topic's settings, nil if they are unknown.
-	Settings() *fsm.Open
+	// NoteLogStart notes where the broker's log starts. The applier compares it with the committed one.
+	NoteLogStart(start int64)
 	// AwaitAppends waits briefly until the broker has every committed batch.
 	AwaitAppends(ctx context.Context)
 	// Now returns the current moment, for ReadUpTo.
@@ -175,14 +175,13 @@ func (s *Scrubber) Run(ctx context.Context) {
 	if s.cfg.Interval <= 0 {
 		return
 	}
-	pace := min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
 	var tookBefore time.Duration
 	for ctx.Err() == nil {
 		begin := time.Now()
 		all := s.all()
 		s.checkEnds(ctx, all)
 		took := time.Since(begin)
-		next := time.Now().Add(max(pace, checkEndsRest*min(took, tookBefore)))
+		next := time.Now().Add(max(s.pace(), checkEndsRest*min(took, tookBefore)))
 		tookBefore = took
 		for queue := s.due(all); len(queue) > 0 && time.Now().Before(next); {
 			sl := queue[0]
@@ -195,6 +194,11 @@ func (s *Scrubber) Run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// pace is the shortest pause between two looks at all partitions.
+func (s *Scrubber) pace() time.Duration {
+	return min(max(s.cfg.Interval/20, 10*time.Millisecond), 10*time.Second)
 }
 
 // scrubPart reads a part of a log, unless another goroutine reads it.

@@ -49,9 +49,6 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 	if err != nil {
 		return false, err
 	}
-	if f == nil {
-		f = checkLogStart(want, start, p.Settings())
-	}
 	if f == nil && (budget > 0 || sl.complete) {
 		f, err = s.readOn(ctx, sl, want, start, to, max(budget, scrubBytes))
 	}
@@ -62,6 +59,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		sl.read = nil
 		return false, errNotServed
 	}
+	p.NoteLogStart(start)
 	if f != nil {
 		return true, s.countFinding(sl, f)
 	}
@@ -107,13 +105,20 @@ func (s *Scrubber) countFinding(sl *scrubbedLog, f *finding) error {
 		return nil
 	}
 	s.mu.Lock()
-	s.stats.Findings++
-	s.stats.LastFinding = fmt.Sprintf("%s/%d: %s", sl.p.Topic(), sl.p.TP().Partition, f.reason())
-	s.stats.LastFindingAt = time.Now()
 	sl.proof = proof{}
 	s.mu.Unlock()
-	sl.p.Quarantine(f.reason())
+	s.report(sl.p, f)
 	return errNotServed
+}
+
+// report quarantines a partition because of a finding.
+func (s *Scrubber) report(p ScrubTarget, f *finding) {
+	s.mu.Lock()
+	s.stats.Findings++
+	s.stats.LastFinding = fmt.Sprintf("%s/%d: %s", p.Topic(), p.TP().Partition, f.reason())
+	s.stats.LastFindingAt = time.Now()
+	s.mu.Unlock()
+	p.Quarantine(f.reason())
 }
 
 // readOn continues the read, up to offset to.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/proxy"
 )
 
@@ -51,4 +52,16 @@ func (c *Requests) DeleteRecords(ctx context.Context, topic *proxy.Topic, partit
 	case <-c.ctx.Done():
 		return 0, errClosing
 	}
+}
+
+// LogStart implements proxy.Cluster.
+func (c *Requests) LogStart(p proxy.TopicPartition) (start int64) {
+	if g := c.view.GroupOf(p.Topic, p.Partition); g != nil && !mutant.On(mutant.BrokersDelete) {
+		g.Read(func(s *fsm.Group) {
+			if part := s.Partitions[fsm.TP{Topic: p.Topic, Partition: p.Partition}]; part != nil {
+				start = part.LogStart
+			}
+		})
+	}
+	return start
 }

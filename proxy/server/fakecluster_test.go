@@ -20,18 +20,19 @@ type fakeCluster struct {
 	elsewhere func(*proxy.View) // changes that this node has not heard of; guarded by mu
 	upstream  string
 
-	mu      sync.Mutex
-	view    *proxy.View
-	changed chan struct{}
-	nextID  uint64
-	nextPID int64
-	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
-	verify  func(partitionKey) (int64, error)
-	create  func(proxy.TopicSpec) error // before a topic is created
-	here    func(*proxy.Topic)          // called for what is waited for
-	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
-	gone    int32                       // a node whose process has ended
-	reads   fakeReads
+	mu        sync.Mutex
+	view      *proxy.View
+	changed   chan struct{}
+	nextID    uint64
+	logStarts map[proxy.TopicPartition]int64
+	nextPID   int64
+	ends      map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
+	verify    func(partitionKey) (int64, error)
+	create    func(proxy.TopicSpec) error // before a topic is created
+	here      func(*proxy.Topic)          // called for what is waited for
+	catalog   *fakeCatalog                // coordinates consumer groups; nil: not yet
+	gone      int32                       // a node whose process has ended
+	reads     fakeReads
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
@@ -266,6 +267,12 @@ func (c *fakeCluster) DeleteRecords(ctx context.Context, topic *proxy.Topic, par
 		return 0, &proxy.KafkaError{Code: got.ErrorCode}
 	}
 	return got.LowWatermark, nil
+}
+
+func (c *fakeCluster) LogStart(p proxy.TopicPartition) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.logStarts[p]
 }
 
 func (c *fakeCluster) ProducerID(context.Context) (int64, error) {

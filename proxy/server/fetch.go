@@ -44,6 +44,7 @@ type fetching struct {
 
 	followed  bool                 // a partition is served as a follower
 	compacted bool                 // a topic may hold fillers
+	deleted   bool                 // a partition's log starts above 0
 	next      int                  // index in parts at which find looks first
 	places    map[partitionKey]int // indexes in parts; nil until find needs them
 
@@ -58,6 +59,7 @@ type fetchPart struct {
 	topic     *proxy.Topic // as the View had it; nil if it did not
 	partition int32
 	offset    int64
+	start     int64 // committed log start offset, if it is served here
 	code      int16 // why this node does not serve it, 0 if it does
 
 	followed bool  // served, and led by another node
@@ -77,6 +79,7 @@ func handleFetch(r *request) error {
 		return err
 	}
 	f.useFollowers()
+	f.hideDeleted()
 	f.judgeHosts()
 	f.confirmEnds()
 	served := 0
@@ -162,6 +165,20 @@ func (f *fetching) deny() {
 		if p := &f.parts[i]; p.code != 0 {
 			p.code = cmp.Or(allowed.May(rights.Read, p.name).Code(kerr.NotLeaderForPartition), p.code)
 		}
+	}
+}
+
+// hideDeleted refuses offsets below the committed log start, whatever the local broker still has.
+func (f *fetching) hideDeleted() {
+	for i := range f.parts {
+		p := &f.parts[i]
+		if !p.served() {
+			continue
+		}
+		if p.start = f.r.Cluster.LogStart(p.topic.At(p.partition)); p.start > 0 && p.offset < p.start {
+			p.code = kerr.OffsetOutOfRange.Code
+		}
+		f.deleted = f.deleted || p.start > 0
 	}
 }
 

@@ -27,7 +27,7 @@ func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bo
 	if err != nil {
 		return false
 	}
-	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body)
+	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body, f.parts[0].start)
 	if epochs == nil {
 		return false
 	}
@@ -99,7 +99,13 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 	}
 	decode := f.ids != nil
 	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) {
-		decode = decode || f.hasFiller(p)
+		if f.compacted || f.deleted {
+			asked := f.find(string(p.Topic), p.Partition)
+			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
+			if asked != nil {
+				p.RaiseLogStart(asked.start)
+			}
+		}
 		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
 		if a.first == 0 {
@@ -155,6 +161,9 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 					p.LogStartOffset = start
 				}
 			}
+			if asked != nil && p.ErrorCode == 0 && p.LogStartOffset >= 0 {
+				p.LogStartOffset = max(p.LogStartOffset, asked.start)
+			}
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
@@ -195,10 +204,6 @@ func (f *fetching) mayHaveFillers(p *fetchPart) bool {
 	return f.compacted && p != nil && p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
 
-func (f *fetching) hasFiller(p *kafkawire.FetchResponsePartition) bool {
-	return f.compacted && len(p.Records) > 0 && f.mayHaveFillers(f.find(string(p.Topic), p.Partition)) && kafkawire.HasFiller(p.Records)
-}
-
 // addOthers adds the partitions that this node does not serve to an answer.
 func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	a := fetchReply{FetchResponse: resp}
@@ -226,6 +231,9 @@ func (a *fetchReply) add(p *fetchPart, code int16, end int64) {
 	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = end, end, -1, -1
 	if p.replica != 0 {
 		fp.PreferredReadReplica = p.replica
+	}
+	if p.followed && code == kerr.OffsetOutOfRange.Code {
+		fp.LogStartOffset = p.start // see outOfRange
 	}
 	// Empty as Kafka's: some clients do not expect null.
 	fp.RecordBatches = []byte{}

@@ -30,6 +30,7 @@ const (
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
 	resp := &offsetsAnswer{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	refused := s.refusedOffsets(r, req)
+	starts := committedStarts(r, req)
 	question := *req
 	question.Topics = nil
 	question.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
@@ -66,10 +67,32 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}
+			if p.ErrorCode == 0 && p.Offset >= 0 { // the broker may still have deleted records
+				p.Offset = max(p.Offset, starts[partitionKey{t.Topic, p.Partition}])
+			}
 			resp.add(t.Topic, p)
 		}
 	}
 	return resp.ListOffsetsResponse, nil
+}
+
+// committedStarts returns the log start offsets above 0 of the partitions in which a request looks for
+// the earliest offset or for a time.
+func committedStarts(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int64 {
+	v := r.Cluster.View()
+	starts := make(map[partitionKey]int64)
+	for _, t := range req.Topics {
+		topic := v.Topics[t.Topic]
+		for _, p := range t.Partitions {
+			if !topic.Has(p.Partition) || p.Timestamp < 0 && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp {
+				continue
+			}
+			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 {
+				starts[partitionKey{t.Topic, p.Partition}] = start
+			}
+		}
+	}
+	return starts
 }
 
 // refusedOffsets returns the errors of the partitions for which the broker is not asked. A

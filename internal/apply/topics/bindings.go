@@ -18,6 +18,9 @@ type Binding struct {
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
 	HasCleanupPolicy bool `json:"told,omitempty"`
+	// Revision is that of the settings which the broker got last. It never gets older ones: by them it
+	// might compact records that came later.
+	Revision uint64 `json:"revision,omitempty"`
 }
 
 // Binding returns the binding of a topic.

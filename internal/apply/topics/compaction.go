@@ -60,15 +60,15 @@ func setsCleanupPolicy(config map[string]string) bool {
 	return set
 }
 
-// noteCleanupPolicy stores whether the broker's topic got a cleanup policy of its own. The name
-// is locked.
-func (k *Keeper) noteCleanupPolicy(id uint64, config map[string]string) error {
-	b, bound := k.bound.Get(id)
-	if !bound || b.HasCleanupPolicy == setsCleanupPolicy(config) {
+// noteConfigSent stores which settings the broker's topic got. The name is locked.
+func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
+	old, bound := k.bound.Get(o.Topic)
+	b := old
+	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
+	if !bound || b == old {
 		return nil
 	}
-	b.HasCleanupPolicy = !b.HasCleanupPolicy
-	return k.bind(id, b)
+	return k.bind(o.Topic, b)
 }
 
 // Compacted reports whether the local broker's copy of a topic may have holes or fillers.
@@ -93,4 +93,22 @@ func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
 		since = s.at
 	}
 	return broker.NamesCompact(config), since
+}
+
+// SettingsAwaited returns nil if the broker may get more records of a topic that is or was
+// compacted. Otherwise it still has older settings, by which it might compact records that the log's
+// settings keep. The channel is closed when that may have changed.
+func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	want := k.want[id]
+	if s, seen := k.seenConfigs[id]; want == nil || seen && s.has(want.Revision, k.defaults.number) {
+		return nil
+	}
+	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
+	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
+		return nil
+	}
+	_, changed := k.configChanged.Changed()
+	return changed
 }

@@ -54,6 +54,10 @@ func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	if s.has(want.Revision, number) && time.Since(s.at) < configAgain {
 		return nil
 	}
+	if b, _ := k.bound.Get(want.Topic); want.Revision < b.Revision {
+		k.noteConfigSeen(want, number) // the log is read again after a restart, and newer settings follow
+		return nil
+	}
 	changed, defaults, known, err := k.applyConfig(ctx, want)
 	if err != nil || !known {
 		return err
@@ -81,7 +85,7 @@ func (k *Keeper) applyConfig(ctx context.Context, want *fsm.Open) (changed bool,
 	if err != nil {
 		return false, 0, true, fmt.Errorf("set the topic's configuration: %w", err)
 	}
-	return changed, defaults, true, k.noteCleanupPolicy(want.Topic, config)
+	return changed, defaults, true, k.noteConfigSent(want, config)
 }
 
 // noteConfigSeen notes that the broker has a topic's settings, with these defaults.
@@ -89,6 +93,7 @@ func (k *Keeper) noteConfigSeen(want *fsm.Open, defaults uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.seenConfigs[want.Topic] = seenConfig{want.Revision, defaults, time.Now()}
+	k.configChanged.Set(k.configChanged.Get() + 1)
 }
 
 // reconfigure sends new settings to the broker in the background, until it has them. If the
@@ -131,6 +136,7 @@ func (k *Keeper) configDone(id uint64, done bool) bool {
 	later := k.awaitDefaults && k.defaults.number == 0 // SetDefaults will reconfigure the topic
 	if want == nil || !bound || b.Gone || done && (later || k.seenConfigs[id].has(want.Revision, k.defaults.number)) {
 		delete(k.configuring, id)
+		k.configChanged.Set(k.configChanged.Get() + 1)
 		return true
 	}
 	return false
@@ -178,6 +184,8 @@ type brokerDefaults struct {
 	own    map[string]string // on the local broker
 	all    map[string]string // in the cluster
 	number uint64            // counts the changes; 0: unknown yet
+
+	brokerDeletes bool // see SetBrokerDeletes
 }
 
 // SetDefaults sets the defaults of topic settings: own are the local broker's, all are the
@@ -188,34 +196,47 @@ func (k *Keeper) SetDefaults(own, all map[string]string) {
 	if k.defaults.number > 0 && maps.Equal(k.defaults.own, own) && maps.Equal(k.defaults.all, all) {
 		return
 	}
-	k.defaults = brokerDefaults{own, all, k.defaults.number + 1}
+	k.defaults.own, k.defaults.all = own, all
+	k.reconfigureAll()
+}
+
+// reconfigureAll notes that the defaults have changed. k.mu is held.
+func (k *Keeper) reconfigureAll() {
+	k.defaults.number++
+	k.configChanged.Set(k.configChanged.Get() + 1)
 	for id := range k.want {
 		k.reconfigure(id)
 	}
 }
 
 // configOf returns the settings that the broker's topic shall have, and the number of the
-// defaults that they use; known is false if the defaults are not known yet. The cleanup policy
-// is always set, so that the broker begins to compact only when this node knows it. Other
-// settings are set if the broker's own default differs.
+// defaults that they use; known is false if the defaults are not known yet.
 func (k *Keeper) configOf(o *fsm.Open) (config map[string]string, number uint64, known bool) {
 	k.mu.Lock()
 	d := k.defaults
 	k.mu.Unlock()
-	if !k.awaitDefaults {
-		return o.Config, 0, true
+	if config = o.Config; k.awaitDefaults {
+		config = d.complete(config)
 	}
-	config = maps.Clone(o.Config)
-	if config == nil {
-		config = make(map[string]string)
+	if !d.brokerDeletes {
+		config = withoutRetention(config)
 	}
+	return config, d.number, d.number > 0 || !k.awaitDefaults
+}
+
+// complete adds the cluster's defaults to a topic's settings. The cleanup policy is always set, so
+// that the broker begins to compact only when this node knows it. Other settings are set if the
+// broker's own default differs.
+func (d *brokerDefaults) complete(own map[string]string) map[string]string {
+	config := make(map[string]string)
+	maps.Copy(config, own)
 	for name, value := range d.all {
-		if _, set := o.Config[name]; !set && broker.PassedOn(name) && (d.own[name] != value || broker.NeedsSetting(name, value)) {
+		if _, set := own[name]; !set && broker.PassedOn(name) && (d.own[name] != value || broker.NeedsSetting(name, value)) {
 			config[name] = value
 		}
 	}
 	if _, set := config["cleanup.policy"]; !set && d.number == 0 {
 		config["cleanup.policy"] = "" // until the defaults are known, nothing is deleted
 	}
-	return config, d.number, d.number > 0
+	return config
 }

@@ -75,6 +75,7 @@ type Keeper struct {
 
 	seenConfigs   map[uint64]seenConfig // settings that the broker was seen to have
 	configuring   map[uint64]bool       // topics whose new settings are being sent
+	configChanged watch.Index           // grows when one of these two changes
 	catalogTopics map[uint64]int32      // partition counts that CreateCatalogTopics has handled
 }
 
@@ -211,7 +212,7 @@ func (k *Keeper) create(ctx context.Context, id uint64, want *fsm.Open) error {
 		return fmt.Errorf("create the topic: %w", err)
 	}
 	failpoint.Hit(failpoint.TopicCreateAfter)
-	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config)}); err != nil {
+	if err := k.bind(id, Binding{Name: want.Name, UUID: info.UUID, HasCleanupPolicy: setsCleanupPolicy(config), Revision: want.Revision}); err != nil {
 		return err
 	}
 	failpoint.Hit(failpoint.TopicBindAfter)

@@ -127,14 +127,14 @@ func TestSettingsThatChangeWhileTheTopicIsCreated(t *testing.T) {
 		k.NoteOpened(&fsm.Open{Topic: 1, Name: "a", Total: 1})
 		created := ensure(t, k, 1)
 		<-b.creating
-		k.NoteOpened(&fsm.Open{Topic: 1, Name: "a", Total: 1, Revision: 1, Config: map[string]string{"retention.ms": "1000"}})
+		k.NoteOpened(&fsm.Open{Topic: 1, Name: "a", Total: 1, Revision: 1, Config: map[string]string{"segment.ms": "1000"}})
 		synctest.Wait() // the keeper has found no topic to configure
 		close(b.create)
 		if err := <-created; err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if len(b.configured) != 1 || (<-b.configured)["retention.ms"] != "1000" {
+		if len(b.configured) != 1 || (<-b.configured)["segment.ms"] != "1000" {
 			t.Error("the broker did not get the newer settings")
 		}
 	})

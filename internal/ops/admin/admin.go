@@ -19,11 +19,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/controller"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
 	"lockstep/internal/topicdefaults"
 )
 
@@ -50,6 +52,10 @@ type Config struct {
 	// other brokers still have.
 	Compacted func(topic uint64) bool
 
+	// CompareKeys compares the last values of a partition's keys with those on another node's broker.
+	CompareKeys func(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error)
+	// KeepsDeletedRecords reports whether the local broker ignores DeleteRecords.
+	KeepsDeletedRecords func() bool
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
@@ -97,6 +103,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /status", serveJSON(func() monitor.Status { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
 	mux.HandleFunc("GET /digest", s.digest)
+	mux.HandleFunc("GET /keys", s.keys)
 	mux.HandleFunc("GET /partitions", s.partitions)
 	mux.HandleFunc("POST /rebuild", s.rebuild)
 	mux.HandleFunc("GET /foreign", s.foreign)

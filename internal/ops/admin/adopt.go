@@ -127,7 +127,7 @@ func (s *Server) asCommitted(topic string, partition int32) func(raw []byte) []b
 // Foreign returns the topics that brokers hold and the catalog does not have.
 func (c *Client) Foreign(ctx context.Context, addr string) (*adopt.ForeignReport, error) {
 	out := new(adopt.ForeignReport)
-	if err := c.decode(ctx, out, http.MethodGet, addr, "/foreign"); err != nil {
+	if err := c.decode(ctx, out, http.MethodGet, addr, "/foreign", nil); err != nil {
 		return nil, fmt.Errorf("ask %s what the brokers hold: %w", addr, err)
 	}
 	return out, nil

@@ -106,7 +106,7 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 // Leave writes the committed offsets of consumer groups to every broker.
 func (c *Client) Leave(ctx context.Context, addr string) (map[int32]adopt.LeaveReport, error) {
 	out := make(map[int32]adopt.LeaveReport)
-	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave"); err != nil {
+	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", nil); err != nil {
 		return nil, fmt.Errorf("have %s tell the brokers what was committed: %w", addr, err)
 	}
 	return out, nil
@@ -145,8 +145,8 @@ func (c *Client) ask(ctx context.Context, addr, path string, q url.Values) ([]by
 }
 
 // decode reads the JSON answer to a request that may take longer than askTimeout.
-func (c *Client) decode(ctx context.Context, out any, method, addr, path string) error {
-	resp, err := c.do(ctx, method, addr, path, nil)
+func (c *Client) decode(ctx context.Context, out any, method, addr, path string, q url.Values) error {
+	resp, err := c.do(ctx, method, addr, path, q)
 	if err != nil {
 		return err
 	}

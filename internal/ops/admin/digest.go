@@ -20,11 +20,16 @@ type PartitionInfo struct {
 	TopicID   uint64 `json:"topic_id"`
 	Partition int32  `json:"partition"`
 	Group     uint32 `json:"group"`
-	End       int64  `json:"end"`  // log end offset
-	Hash      string `json:"hash"` // of the log below End
+	Start     int64  `json:"start"` // committed log start offset
+	End       int64  `json:"end"`   // log end offset
+	Hash      string `json:"hash"`  // of the log below End
 	// Compacted is true if brokers may have removed records of the topic, each at its own
 	// time.
 	Compacted bool `json:"compacted,omitempty"`
+	// ComparesKeys is true if the partition is compacted and the node has /keys.
+	ComparesKeys bool `json:"compares_keys,omitempty"`
+	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
+	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
 }
 
 // BatchDigest is one batch of a broker's log, without its leader epoch, which differs
@@ -57,12 +62,13 @@ type LogDigest struct {
 
 // partitions lists the partitions of this node's state machines.
 func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
-	out := []PartitionInfo{}
+	out, keeps := []PartitionInfo{}, s.cfg.KeepsDeletedRecords()
 	for _, g := range s.node.Groups() {
 		g.Read(func(st *fsm.Group) {
 			for tp, p := range st.Partitions {
-				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition,
-					Group: st.ID, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: s.cfg.Compacted(tp.Topic)})
+				compacted := s.cfg.Compacted(tp.Topic)
+				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition, Group: st.ID,
+					Start: p.LogStart, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps})
 			}
 		})
 	}

@@ -63,7 +63,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 		}
 		logs = append(logs, &log{node: n.id, digest: d})
 		p.Nodes = append(p.Nodes, n.id)
-		p.run.ends[n.id] = d.End
+		p.run.starts[n.id], p.run.ends[n.id] = d.Start, d.End
 	}
 	if len(logs) > 0 {
 		compare := p.overlap
@@ -74,6 +74,9 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 			p.run.problem("%v", err)
 			unreadable = true
 		}
+	}
+	if p.run.compacted && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
+		r.compareKeys(ctx, p)
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.run.lateWhy)) {
 		p.run.problem("node %d is behind: %s", n, p.run.lateWhy[n])

@@ -27,8 +27,9 @@ type fakeNode struct {
 	start   int64
 	end     int64
 	batches []admin.BatchDigest
-	fail    string // ends the digest with this error
-	asked   int    // for partitions
+	fail    string                    // ends the digest with this error
+	asked   int                       // for partitions
+	keys    map[string]map[string]any // responses to /keys, by the other node
 	onAsk   func(n *fakeNode)
 }
 
@@ -47,6 +48,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			n.onAsk(n)
 		}
 		_ = lines.Encode([]admin.PartitionInfo{n.info})
+	case "/keys":
+		_ = lines.Encode(n.keys[r.URL.Query().Get("node")])
 	case "/digest":
 		_ = lines.Encode(admin.LogDigest{Start: n.start, End: n.end})
 		if r.URL.Query().Get("ends") != "" {

@@ -22,8 +22,8 @@ type reading struct {
 }
 
 // survivors compares the records that compaction has kept. If two brokers have a record
-// at the same offset, it must be the same one. Nothing else can be compared: each broker
-// compacts at its own time, and a copy of a compacted log has other batches.
+// at the same offset, it must be the same one. Batches cannot be compared: each broker
+// compacts at its own time, and a copy of a compacted log has other ones.
 func (p *Partition) survivors(logs []*log) error {
 	p.bound(logs)
 	var all []*reading

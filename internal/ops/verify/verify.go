@@ -50,7 +50,7 @@ type Config struct {
 const (
 	Identical  = "identical"
 	Differs    = "differs"
-	Behind     = "behind"     // the overlap is identical, but a broker lacks committed records
+	Behind     = "behind"     // the overlap is identical, but a broker lacks committed records or deletions
 	Unreadable = "unreadable" // a log could not be read to its end
 	// Quarantined: no difference was found, but a node has quarantined its copy.
 	Quarantined = "quarantined"
@@ -85,16 +85,19 @@ type Partition struct {
 
 // comparison is the state of a partition during the comparison.
 type comparison struct {
-	group       uint32
-	compacted   bool
-	committed   int64                // highest end of any state machine when the comparison began
-	marks       map[int64]mark       // state machines' hashes, by end offset
-	met         map[int64]bool       // marks at which a batch of the brokers ends
-	lateWhy     map[int32]string     // nodes that lack committed records, with the reason
-	ends        map[int32]int64      // of the brokers' logs
-	differences int                  // found so far; the first is FirstDiff
-	problem     func(string, ...any) // adds a problem to the report
-	reached     func(offset int64)   // reports the progress
+	group        uint32
+	compacted    bool
+	committed    int64                // highest end of any state machine when the comparison began
+	start        int64                // and their highest log start
+	starts       map[int32]int64      // of the brokers' logs
+	comparesKeys map[int32]bool       // nodes that can
+	marks        map[int64]mark       // state machines' hashes, by end offset
+	met          map[int64]bool       // marks at which a batch of the brokers ends
+	lateWhy      map[int32]string     // nodes that lack committed records, with the reason
+	ends         map[int32]int64      // of the brokers' logs
+	differences  int                  // found so far; the first is FirstDiff
+	problem      func(string, ...any) // adds a problem to the report
+	reached      func(offset int64)   // reports the progress
 }
 
 // mark is the hash of a node's state machine at an offset.
@@ -162,6 +165,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 		return Run(ctx, client, cfg)
 	}
 	r.checkCommitted(fsms)
+	r.checkLogStarts(fsms)
 	if err := r.noteQuarantines(ctx); err != nil {
 		return nil, err
 	}
@@ -222,14 +226,15 @@ func (r *run) begin(fsms map[int32]state) {
 			if p == nil {
 				p = &Partition{Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, Nodes: []int32{},
 					run: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool),
-						lateWhy: make(map[int32]string), ends: make(map[int32]int64)}}
+						lateWhy: make(map[int32]string), ends: make(map[int32]int64), starts: make(map[int32]int64), comparesKeys: make(map[int32]bool)}}
 				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
 				}
 				p.run.reached = func(offset int64) { r.progress(min(offset, p.run.committed), p) }
 				r.parts[k] = p
 			}
-			p.run.committed = max(p.run.committed, i.End)
+			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
+			p.run.comparesKeys[n.id] = i.ComparesKeys
 			p.run.compacted = p.run.compacted || i.Compacted
 		}
 	}
@@ -334,6 +339,8 @@ func (r *run) late(ctx context.Context, n target, p *Partition, i admin.Partitio
 		return err.Error()
 	case ends.End < p.run.committed:
 		return fmt.Sprintf("its broker's log ends at %d of %d", ends.End, p.run.committed)
+	case ends.Start < p.run.start && !i.KeepsDeleted:
+		return fmt.Sprintf("its broker still has the deleted records from offset %d to %d", ends.Start, p.run.start-1)
 	}
 	return ""
 }

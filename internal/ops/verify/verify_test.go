@@ -105,14 +105,21 @@ func TestLogsThatEndEarly(t *testing.T) {
 	}
 }
 
-// Retention moves on by itself on each broker: what both have is compared.
+// The brokers obey a deletion one after the other: what all have is compared.
 func TestLogsThatStartDifferently(t *testing.T) {
 	nodes := three(t)
 	nodes[1].start, nodes[1].batches = 4, nodes[1].batches[2:]
 	for i := range nodes[1].batches {
 		nodes[1].batches[i].Hash = ""
 	}
-	nodes[2].start = 1 // inside a batch, which still comes whole
+	nodes[2].start = 1                   // inside a batch, which still comes whole
+	nodes[1].onAsk = func(n *fakeNode) { // it is committed during the comparison
+		if n.asked%2 == 0 {
+			n.info.Start = 4
+		} else {
+			n.info.Start = 0
+		}
+	}
 	r := check(t, nodes, nil)
 	if p := r.Partitions[0]; !r.Identical || p.Start != 4 || p.Batches != 2 {
 		t.Fatalf("problems %q, partition %+v", r.Problems, p)
@@ -131,10 +138,6 @@ func TestLogsWithEverythingDeleted(t *testing.T) {
 	}
 	if r := check(t, nodes, nil); !r.Identical || r.Partitions[0].Start != 10 || r.Partitions[0].End != 10 {
 		t.Errorf("problems %q, partition %+v", r.Problems, r.Partitions[0])
-	}
-	nodes[1].start = 3
-	if r := check(t, nodes, nil); !r.Identical {
-		t.Errorf("one log is left, and nothing to compare it with: %q", r.Problems)
 	}
 }
 

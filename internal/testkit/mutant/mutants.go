@@ -29,6 +29,10 @@ const (
 	TimeoutIsFailure Mutant = "timeout-is-failure"
 	// StartOverOnEmptyBroker appends new batches to a broker that lost its log.
 	StartOverOnEmptyBroker Mutant = "start-over-on-empty-broker"
+	// BrokersDelete leaves retention to the brokers, and serves what is below the committed log start.
+	BrokersDelete Mutant = "brokers-delete"
+	// ContinueCopy continues the copy of a compacted log that may have missed a tombstone.
+	ContinueCopy Mutant = "continue-copy"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
@@ -52,5 +56,5 @@ func Simulated() []Mutant {
 // List returns every other mutant.
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
-		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker}
+		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy}
 }

@@ -1,0 +1,170 @@
+package fsm
+
+import (
+	"math"
+	"slices"
+
+	"lockstep/fsm/partlog"
+)
+
+// RetentionLevel is the feature level with KeepSpans, and with LogStart.Revision.
+const RetentionLevel = 5
+
+// KeepSpans makes a group's partitions remember the age and the size of their logs from now on.
+// Later ones only keep the clock of a quiet group going.
+type KeepSpans struct{}
+
+// A Span is a stretch of a partition's log, from the end of the span before it. By spans the
+// leader knows what retention deletes, without reading a broker.
+type Span struct {
+	End int64
+	// Unread says that the records are older than KeepSpans, or were adopted. Only End and UntimedMs
+	// are known. No span but the first is unread.
+	Unread bool
+	// Bytes is the size before compaction, with what is below the log start offset. It is too
+	// low after a truncation.
+	Bytes    int64
+	FirstMs  int64 // max timestamp of the first batch; 0 if it has none
+	NewestMs int64 // the highest timestamp
+	BeganMs  int64 // the group's clock at the first batch
+	// UntimedMs is the group's clock, plus 1, at the newest batch without a timestamp; 0 if there
+	// is none. Such a batch ages by this clock.
+	UntimedMs int64
+}
+
+// A span ends at a 32nd of the log's size or age. So there are few, and retention by whole spans
+// keeps a few percent more than it must.
+const (
+	maxSpans     = 64
+	spanFraction = 32
+	minSpanBytes = 64 << 10
+	minSpanMs    = 1000
+)
+
+func (g *Group) keepSpans() Result {
+	if !g.KeepsSpans {
+		g.KeepsSpans = true
+		for _, p := range g.Partitions {
+			p.beginSpans(g.ClockMs)
+		}
+	}
+	return Result{}
+}
+
+// beginSpans covers the records that the partition has.
+func (p *Partition) beginSpans(nowMs int64) {
+	if p.NextOffset > p.LogStart {
+		p.Spans = []Span{UnreadSpan(p.NextOffset, nowMs)}
+	}
+}
+
+// UnreadSpan stands for records up to end that were in the log when the group's clock showed nowMs.
+func UnreadSpan(end, nowMs int64) Span {
+	return Span{End: end, Unread: true, BeganMs: nowMs, UntimedMs: nowMs + 1}
+}
+
+// addToSpans notes the item at the log end.
+func (p *Partition) addToSpans(it partlog.Item, nowMs int64) {
+	stamp := it.Batch.MaxTimestamp()
+	s := Span{End: it.End(), Bytes: int64(it.Length), FirstMs: max(stamp, 0), NewestMs: max(stamp, 0), BeganMs: nowMs}
+	if stamp < 0 {
+		s.UntimedMs = nowMs + 1
+	}
+	if n := len(p.Spans); n > 0 && !p.lastSpanIsFull(nowMs) {
+		p.Spans[n-1].join(s)
+		return
+	}
+	if len(p.Spans) == maxSpans {
+		p.joinSmallestSpans(nowMs)
+	}
+	p.Spans = append(p.Spans, s)
+}
+
+// join extends a span by the one that follows it.
+func (s *Span) join(next Span) {
+	s.End, s.Bytes = next.End, s.Bytes+next.Bytes
+	s.NewestMs, s.UntimedMs = max(s.NewestMs, next.NewestMs), max(s.UntimedMs, next.UntimedMs)
+}
+
+// spanLimits returns the size and the duration at which a span is full.
+func (p *Partition) spanLimits(nowMs int64) (bytes, ms int64) {
+	for i := range p.Spans {
+		bytes += p.Spans[i].Bytes
+	}
+	return max(bytes/spanFraction, minSpanBytes), max((nowMs-p.Spans[0].BeganMs)/spanFraction, minSpanMs)
+}
+
+func (p *Partition) lastSpanIsFull(nowMs int64) bool {
+	last := &p.Spans[len(p.Spans)-1]
+	bytes, ms := p.spanLimits(nowMs)
+	return last.Unread || last.Bytes >= bytes || nowMs-last.BeganMs >= ms
+}
+
+// joinSmallestSpans joins the two neighbours that together are least full.
+func (p *Partition) joinSmallestSpans(nowMs int64) {
+	bytes, ms := p.spanLimits(nowMs)
+	best, least := 0, int64(math.MaxInt64)
+	for i := 0; i+2 < len(p.Spans); i++ {
+		a, b := &p.Spans[i], &p.Spans[i+1]
+		full := max((a.Bytes+b.Bytes)/(bytes/100), (p.Spans[i+2].BeganMs-a.BeganMs)/(ms/100)) // in percent
+		if full < least && !a.Unread {
+			best, least = i, full
+		}
+	}
+	p.Spans[best].join(p.Spans[best+1])
+	p.Spans = slices.Delete(p.Spans, best+1, best+2)
+}
+
+// dropSpansBelow drops the spans that have no record at or above start.
+func (p *Partition) dropSpansBelow(start int64) {
+	if p.Spans = slices.DeleteFunc(p.Spans, func(s Span) bool { return s.End <= start }); len(p.Spans) == 0 {
+		p.Spans = nil
+	}
+}
+
+// truncateSpans ends the spans at the log end. What is left of a span counts no bytes, so that
+// retention by size never deletes too much.
+func (p *Partition) truncateSpans() {
+	i := slices.IndexFunc(p.Spans, func(s Span) bool { return s.End >= p.NextOffset })
+	if i < 0 {
+		return
+	}
+	if s := &p.Spans[i]; s.End > p.NextOffset {
+		s.End, s.Bytes = p.NextOffset, 0
+	}
+	p.Spans = p.Spans[:i+1]
+	p.dropSpansBelow(p.LogStart)
+}
+
+// The encoding of a partition's spans: their count, and for each its offsets, 1 if it is unread,
+// Bytes, FirstMs, NewestMs minus FirstMs, the clock minus BeganMs, and UntimedMs.
+
+const minSpanSize = 7
+
+func (p *Partition) appendSpans(b []byte, nowMs int64) []byte {
+	b = appendNumbers(b, int64(len(p.Spans)))
+	from := p.LogStart
+	for _, s := range p.Spans {
+		b = appendNumbers(b, s.End-from, int64(flag(s.Unread)), s.Bytes, s.FirstMs, s.NewestMs-s.FirstMs, nowMs-s.BeganMs, s.UntimedMs)
+		from = s.End
+	}
+	return b
+}
+
+func (r *stateReader) spans(p *Partition, nowMs int64) {
+	n, from := r.count("spans", minSpanSize), p.LogStart
+	for i := 0; i < min(n, maxSpans) && r.err == nil; i++ {
+		s := Span{End: from + int64(r.number("offsets of a span", uint64(p.NextOffset-from))), Unread: r.number("unread span", 1) == 1}
+		s.Bytes, s.FirstMs = int64(r.number("bytes of a span", math.MaxInt64/(2*maxSpans))), r.int63("first timestamp of a span")
+		s.NewestMs = s.FirstMs + int64(r.number("newest timestamp of a span", uint64(math.MaxInt64-s.FirstMs)))
+		s.BeganMs = nowMs - int64(r.number("age of a span", uint64(nowMs)))
+		s.UntimedMs = int64(r.number("untimed batch of a span", uint64(nowMs)+1))
+		if s.End == from || s.Unread && i > 0 {
+			r.fail("span %d of %s is empty, or unread and not the first", i, p.TP)
+		}
+		p.Spans, from = append(p.Spans, s), s.End
+	}
+	if n > maxSpans || from != p.NextOffset {
+		r.fail("the %d spans of %s end at %d, the log at %d", n, p.TP, from, p.NextOffset)
+	}
+}

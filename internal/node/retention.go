@@ -1,0 +1,26 @@
+package node
+
+import (
+	"context"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/retention"
+)
+
+// newRetention returns the part that deletes what has expired.
+func (n *Node) newRetention() *retention.Enforcer {
+	return retention.New(retention.Config{Self: n.cfg.Node.ID, CheckInterval: n.cfg.Topics.RetentionCheckInterval,
+		Defaults: func() (map[string]string, bool) {
+			s := n.topics.State()
+			return s.Merged, s.Complete
+		},
+		Limitations: n.broker.limitations.Get, Away: n.parts.Monitor.Away,
+		Broker: n.broker, Applier: n.applier, Proposer: n.parts.Requests, Logger: n.log}, n.raft)
+}
+
+// handBackRetention is for the adopter, which exists before the enforcer.
+func (n *Node) handBackRetention(ctx context.Context) error { return n.retention.HandBack(ctx) }
+
+func (b *localBroker) keepsDeletedRecords() bool {
+	return broker.KeepsDeletedRecords(b.limitations.Get())
+}

@@ -1,0 +1,172 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/watch"
+)
+
+// beyondEveryLog is an offset for reads that only want to know where a log starts and ends.
+const beyondEveryLog = math.MaxInt64
+
+// KeySource is a partition whose keys are compared with a peer's.
+type KeySource interface {
+	Partition
+	// ServedEnd is that of CopySource.
+	ServedEnd() (end int64, serves bool)
+}
+
+// localKeys is the local broker's log.
+type localKeys struct {
+	broker  CopyBroker
+	p       KeySource
+	limiter *rateLimiter
+	isCopy  bool // it is not served until its keys are compared
+}
+
+func (l localKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
+	end, serves := l.p.ServedEnd()
+	if !serves && !l.isCopy {
+		return nil, 0, 0, errNotServed
+	}
+	if from >= end {
+		start, _, err = l.broker.LogEnd(ctx, l.p.Topic(), l.p.TP().Partition)
+		return nil, start, end, err
+	}
+	batches, start, err = l.broker.Range(ctx, l.p.Topic(), l.p.TP().Partition, from, end, maxBytes)
+	if errors.Is(err, broker.ErrNoBatch) && start > from {
+		return nil, start, end, nil
+	}
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	return l.p.AsCommitted(batches), start, end, l.limiter.take(ctx, int64(len(batches)))
+}
+
+// peerKeys is the log of another node's broker.
+type peerKeys struct {
+	c       *Copier
+	tp      fsm.TP
+	node    int32
+	limiter *rateLimiter
+}
+
+func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches []byte, start, end int64, err error) {
+	answer, err := l.c.ask(ctx, l.node, copyRequest{tp: l.tp, from: from, max: maxBytes})
+	if err != nil {
+		return nil, 0, 0, fmt.Errorf("node %d: %w", l.node, err)
+	}
+	return answer.batches, answer.start, answer.end, l.limiter.take(ctx, int64(len(answer.batches)))
+}
+
+// Peek returns where a partition's log starts on another node's broker, and its first batch from an
+// offset on, if any. Any goroutine may call it.
+func (c *Copier) Peek(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error) {
+	answer, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: 1})
+	return answer.start, answer.batches, err
+}
+
+// CompareKeys returns how the last values of a served partition's keys differ from those on a node's
+// broker, nil if they do not. Any goroutine may call it.
+func (c *Copier) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
+	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, false}, node)
+}
+
+// compareInTurn waits for other comparisons, to bound the memory. Only the scrub's runs beside it.
+func (c *Copier) compareInTurn(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+	select {
+	case c.comparing <- struct{}{}:
+		defer func() { <-c.comparing }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	return c.compare(ctx, here, node)
+}
+
+func (c *Copier) compare(ctx context.Context, here localKeys, node int32) (*KeyDifference, error) {
+	return compareKeys(ctx, here, peerKeys{c, here.p.TP(), node, here.limiter}, maxKeys)
+}
+
+// ProveKeys returns nil when a peer has shown that a copy with holes missed no tombstone, and a
+// QuarantineError if it missed one. It asks until ctx ends.
+func (c *Copier) ProveKeys(ctx context.Context, p CopyTarget) error {
+	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
+		problem := noCompletePeer
+		for _, node := range c.cfg.Peers.Complete(p.TP()) {
+			d, err := c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, true}, node)
+			if err != nil {
+				problem = err.Error()
+				continue
+			}
+			if d != nil && d.outdated() {
+				return CauseDivergent.Errorf("offset %d: %s: this broker missed a tombstone, which compaction has removed since",
+					d.Offset(), d.Describe("this broker", fmt.Sprint("that of node ", node)))
+			}
+			p.ShowCopyError("")
+			return nil
+		}
+		p.ShowCopyError(problem)
+		if !watch.Pause(ctx, backoff) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// keysEvery is after how many intervals the scrub compares keys again. Unlike the rest of the scrub,
+// that sends a peer's log over the network.
+const keysEvery = 24
+
+// RunKeys compares the keys of compacted partitions with the peers', after the start and then
+// regularly, until the context ends.
+func (s *Scrubber) RunKeys(ctx context.Context, c *Copier) {
+	if s.cfg.Interval <= 0 || mutant.On(mutant.ContinueCopy) {
+		return
+	}
+	compared := make(map[ScrubTarget]time.Time)
+	for watch.Pause(ctx, s.pace()) {
+		before := compared
+		compared = make(map[ScrubTarget]time.Time)
+		for _, p := range s.host.Partitions() {
+			if !p.Compacted() {
+				continue
+			}
+			if compared[p] = before[p]; time.Since(before[p])/keysEvery >= s.cfg.Interval && s.scrubKeys(ctx, c, p) {
+				compared[p] = time.Now()
+			}
+		}
+	}
+}
+
+// scrubKeys quarantines a partition whose keys differ from those of all peers, if they are a
+// majority. It reports false if that could not be found out now.
+func (s *Scrubber) scrubKeys(ctx context.Context, c *Copier, p ScrubTarget) bool {
+	view, _, serves := p.View()
+	peers := c.cfg.Peers.Complete(p.TP())
+	if !serves || len(peers) < 2 {
+		return false
+	}
+	var found *finding
+	for _, node := range peers {
+		d, err := c.compare(ctx, localKeys{c.cfg.Broker, p, s.limiter, false}, node)
+		if err != nil {
+			s.log.Trace("cannot compare the keys of a partition now", "topic", p.Topic(), "partition", p.TP().Partition, "reason", err)
+			return false
+		}
+		if d == nil {
+			return true
+		}
+		found = newFinding(CauseDivergent, d.Offset(), "%s, and no other broker agrees with this one", d.Describe("this broker", fmt.Sprint("that of node ", node)))
+	}
+	if now, _, still := p.View(); !still || now != view {
+		return false
+	}
+	s.report(p, found)
+	return true
+}

@@ -1,0 +1,245 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// Mostly a partition's spans say what has expired. The broker's log is read in three cases: the
+// oldest span is unread; it is so long that keeping it would exceed the retention by an eighth, as
+// after the retention was lowered; or compaction has made the log smaller than its spans say.
+const (
+	leeway = 8
+
+	readBytes  = 1 << 20
+	firstBytes = 16 << 10 // often the first batch has not expired
+	// roundBytes is how much is read of one partition before the others have their turn.
+	roundBytes = 32 << 20
+)
+
+// partitionLog is a partition as one check sees it.
+type partitionLog struct {
+	tp        fsm.TP
+	topic     string
+	revision  uint64 // of the settings
+	limits    limits
+	start     int64      // committed
+	spans     []fsm.Span // not empty
+	end       int64      // the local broker has everything below it
+	compacted bool
+}
+
+// piece is a stretch of a log that ends at an offset, and its size.
+type piece struct{ end, bytes int64 }
+
+// readings are what the leader has read of a partition, so that it need not read it again. They stay
+// true, because only what a broker has is read, and that is never truncated.
+type readings struct {
+	// The oldest batch that had not expired: its offsets, and its max timestamp.
+	firstFrom, firstEnd, firstMs int64
+
+	pieces []piece // from the log start on
+	sizing sizing  // for which they were read
+	stale  bool    // compaction may have made them smaller since
+}
+
+type sizing struct {
+	limit     int64
+	compacted bool
+}
+
+// expiry finds what retention deletes of one partition.
+type expiry struct {
+	*partitionLog
+	*readings
+	broker Broker
+	now    moment
+	budget int64 // bytes that may still be read
+}
+
+// errMore means that the budget was spent, and more may have expired.
+var errMore = errors.New("more is to be read")
+
+// newStart returns the offset below which everything has expired. It is valid with an error, too.
+func (x *expiry) newStart(ctx context.Context) (int64, error) {
+	byTime, timeErr := x.byTime(ctx)
+	if byTime >= x.end {
+		return x.end, nil
+	}
+	bySize, sizeErr := x.bySize(ctx)
+	return min(max(x.start, byTime, bySize), x.end), errors.Join(timeErr, sizeErr)
+}
+
+func (x *expiry) byTime(ctx context.Context) (start int64, err error) {
+	if start = x.start; x.limits.ms < 0 {
+		return start, nil
+	}
+	for _, s := range x.spans {
+		if !s.Unread && x.limits.expired(s.NewestMs, x.now) && x.limits.untimedExpired(s.UntimedMs, x.now) {
+			start = s.End
+			continue
+		}
+		if overdueMs := x.now.wallMs - s.FirstMs - x.limits.ms; !s.Unread && overdueMs <= x.limits.ms/leeway {
+			break
+		}
+		if start, err = x.readByTime(ctx, start, s); start < s.End {
+			break
+		}
+	}
+	return start, err
+}
+
+// readByTime returns where the first batch of a span begins that has not expired.
+func (x *expiry) readByTime(ctx context.Context, start int64, s fsm.Span) (int64, error) {
+	if x.firstFrom <= start && start < x.firstEnd && !x.limits.expired(x.firstMs, x.now) {
+		return start, nil
+	}
+	return x.read(ctx, start, min(s.End, x.end), func(b kafkawire.Batch) bool {
+		if x.limits.batchExpired(b, s.UntimedMs, x.now) {
+			start = partlog.LastOffset(b) + 1
+			return true
+		}
+		x.firstFrom, x.firstEnd, x.firstMs = start, partlog.LastOffset(b)+1, b.MaxTimestamp()
+		return false
+	})
+}
+
+// waitsForClock reports whether the log begins with a batch that ages by the group's clock.
+func (x *expiry) waitsForClock() bool {
+	first := x.spans[0]
+	return x.limits.ms >= 0 && (!first.Unread && first.UntimedMs > 0 || x.firstEnd > x.start && x.firstMs < 0)
+}
+
+func (x *expiry) bySize(ctx context.Context) (int64, error) {
+	limit := x.limits.bytes
+	if now := (sizing{limit, x.compacted}); x.sizing != now {
+		x.pieces, x.sizing, x.stale = nil, now, false
+	}
+	if limit < 0 {
+		return x.start, nil
+	}
+	all := make([]piece, len(x.spans))
+	for i, s := range x.spans {
+		all[i] = piece{s.End, s.Bytes}
+	}
+	if x.compacted {
+		if !x.spans[0].Unread && size(all) <= limit {
+			return x.start, nil
+		}
+		return x.compactedBySize(ctx)
+	}
+	start, kept := cut(x.start, all, limit)
+	if len(kept) == 0 {
+		return start, nil
+	}
+	oldest := x.spans[len(all)-len(kept)]
+	if !oldest.Unread && (oldest.Bytes <= limit/leeway || size(kept) <= limit+limit/leeway) {
+		return start, nil
+	}
+	err := x.measure(ctx, start, min(oldest.End, x.end))
+	start, _ = cut(start, slices.Concat(x.pieces, kept[1:]), limit)
+	return start, err
+}
+
+// compactedBySize deletes only by sizes that were just read. Older ones tell when to read again.
+func (x *expiry) compactedBySize(ctx context.Context) (int64, error) {
+	limit := x.limits.bytes
+	if err := x.measure(ctx, x.start, x.end); err != nil {
+		return x.start, err
+	}
+	if x.stale && size(x.pieces) <= limit+limit/leeway {
+		return x.start, nil
+	}
+	if x.stale {
+		x.pieces, x.stale = nil, false
+		return x.compactedBySize(ctx)
+	}
+	x.stale = true
+	start, _ := cut(x.start, x.pieces, limit)
+	return start, nil
+}
+
+// measure makes pieces cover the log between two offsets.
+func (x *expiry) measure(ctx context.Context, from, to int64) error {
+	x.pieces = slices.DeleteFunc(x.pieces, func(p piece) bool { return p.end <= from || p.end > to })
+	if n := len(x.pieces); n > 0 {
+		from = x.pieces[n-1].end
+	}
+	most := max(x.limits.bytes/(4*leeway), firstBytes/4)
+	_, err := x.read(ctx, from, to, func(b kafkawire.Batch) bool {
+		if n := len(x.pieces); n == 0 || x.pieces[n-1].bytes >= most {
+			x.pieces = append(x.pieces, piece{})
+		}
+		last := &x.pieces[len(x.pieces)-1]
+		last.end, last.bytes = partlog.LastOffset(b)+1, last.bytes+int64(len(b))
+		return true
+	})
+	if len(x.pieces) > maxPieces {
+		x.pieces = joinOldest(x.pieces, x.limits.bytes)
+	}
+	return err
+}
+
+// maxPieces is more than a log within its limit has.
+const maxPieces = 8 * leeway
+
+// joinOldest makes one piece of all that the limit does not keep.
+func joinOldest(pieces []piece, limit int64) []piece {
+	end, kept := cut(0, pieces, limit)
+	if len(kept) == len(pieces) {
+		return pieces
+	}
+	return slices.Concat([]piece{{end, size(pieces) - size(kept)}}, kept)
+}
+
+// cut drops the oldest pieces while the rest has at least limit bytes, as Kafka drops segments. The
+// first piece's own size does not matter, so it may be unknown or partly deleted.
+func cut(start int64, pieces []piece, limit int64) (newStart int64, kept []piece) {
+	for rest := size(pieces); len(pieces) > 0 && rest-pieces[0].bytes >= limit; pieces = pieces[1:] {
+		start, rest = pieces[0].end, rest-pieces[0].bytes
+	}
+	return start, pieces
+}
+
+func size(pieces []piece) (bytes int64) {
+	for _, p := range pieces {
+		bytes += p.bytes
+	}
+	return bytes
+}
+
+// read calls visit for the local broker's batches between two offsets, until it returns false. It
+// returns the offset after the last batch that visit took.
+func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.Batch) bool) (int64, error) {
+	for most := int32(firstBytes); from < to; most = readBytes {
+		if x.budget <= 0 {
+			return from, errMore
+		}
+		raw, _, err := x.broker.Range(ctx, x.topic, x.tp.Partition, from, to, most)
+		switch x.budget -= int64(len(raw)); {
+		case err != nil:
+			return from, err
+		case len(raw) == 0 && x.compacted: // compaction removed the rest
+			return to, nil
+		case len(raw) == 0:
+			return from, fmt.Errorf("the broker has no batch at offset %d", from)
+		}
+		for len(raw) > 0 {
+			b, rest, err := kafkawire.ParseBatch(raw)
+			if err != nil {
+				return from, fmt.Errorf("read the batch at offset %d: %w", from, err)
+			}
+			if !visit(b) {
+				return from, nil
+			}
+			from, raw = partlog.LastOffset(b)+1, rest
+		}
+	}
+	return from, nil
+}

@@ -1,0 +1,61 @@
+package retention
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// takeBackAfter is how long the brokers keep retention although the cluster is written to. Operators
+// also run lockstep leave before a backup, which takes the topics' settings from a broker.
+const takeBackAfter = 10 * time.Minute
+
+// handBack is the state after lockstep leave. A restart ends it, too.
+type handBack struct {
+	mu      sync.Mutex
+	since   time.Time // zero: the leaders apply retention
+	offsets int64     // sum of the log end offsets then
+}
+
+// HandBack gives the local broker the topics' own retention, for the time after Lockstep. Any
+// goroutine may call it after Open.
+func (e *Enforcer) HandBack(ctx context.Context) error {
+	now := time.Now()
+	e.handBack.mu.Lock()
+	e.handBack.since, e.handBack.offsets = now, e.sumOfEnds()
+	e.handBack.mu.Unlock()
+	e.tellBroker(now)
+	if err := e.cfg.Applier.AwaitConfigured(ctx); err != nil {
+		return fmt.Errorf("give the broker the topics' retention: %w", err)
+	}
+	e.log.Info("the broker applies the topics' retention itself, until this node restarts or the cluster is written to again")
+	return nil
+}
+
+// tellBroker says who applies retention.
+func (e *Enforcer) tellBroker(now time.Time) {
+	h := &e.handBack
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.since.IsZero() && now.Sub(h.since) >= takeBackAfter && e.sumOfEnds() != h.offsets {
+		h.since = time.Time{}
+		e.log.Info("the cluster is still in use after lockstep leave, so the leaders apply retention again",
+			"next", "if you stop using lockstep, stop the clients and run lockstep leave again")
+	}
+	e.cfg.Applier.SetBrokerDeletes(!h.since.IsZero() || broker.KeepsDeletedRecords(e.cfg.Limitations()))
+}
+
+func (e *Enforcer) sumOfEnds() (sum int64) {
+	for _, g := range e.node.Groups() {
+		g.Read(func(s *fsm.Group) {
+			for _, p := range s.Partitions {
+				sum += p.NextOffset
+			}
+		})
+	}
+	return sum
+}

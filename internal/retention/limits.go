@@ -1,0 +1,83 @@
+package retention
+
+import (
+	"strconv"
+	"strings"
+
+	"lockstep/kafkawire"
+)
+
+// Kafka's defaults, for brokers that do not tell theirs.
+const (
+	kafkasRetentionMs     = 7 * 24 * 60 * 60 * 1000
+	kafkasCheckIntervalMs = 5 * 60 * 1000
+)
+
+// maxCheckIntervalMs keeps the interval within a time.Duration.
+const maxCheckIntervalMs = 1 << 40
+
+// limits are a topic's retention. A negative one is none.
+type limits struct{ ms, bytes int64 }
+
+// limitsOf returns the retention of a topic with its own settings and the brokers' defaults.
+func limitsOf(own, defaults map[string]string) limits {
+	if policy, set := setting("cleanup.policy", own, defaults); set && !strings.Contains(policy, "delete") {
+		return limits{-1, -1}
+	}
+	return limits{number("retention.ms", kafkasRetentionMs, own, defaults), number("retention.bytes", -1, own, defaults)}
+}
+
+func (l limits) none() bool { return l.ms < 0 && l.bytes < 0 }
+
+// setting returns the value from the first source that has one.
+func setting(name string, sources ...map[string]string) (value string, set bool) {
+	for _, source := range sources {
+		if value, set = source[name]; set {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+// number is setting for a limit. One that cannot be read is no limit.
+func number(name string, unset int64, sources ...map[string]string) int64 {
+	value, set := setting(name, sources...)
+	if !set {
+		return unset
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
+}
+
+// moment is the time of a check on both clocks.
+type moment struct {
+	wallMs  int64 // for records with timestamps
+	clockMs int64 // of the Raft group, for those without
+}
+
+// expired reports whether a timestamp is older than retention.ms.
+func (l limits) expired(timestampMs int64, now moment) bool {
+	return l.ms >= 0 && now.wallMs-timestampMs > l.ms
+}
+
+// untimedExpired reports whether the batches of a span that have no timestamp are older than
+// retention.ms. See fsm.Span.UntimedMs.
+func (l limits) untimedExpired(untimedMs int64, now moment) bool {
+	return untimedMs == 0 || l.ms >= 0 && now.clockMs-untimedMs >= l.ms
+}
+
+// batchExpired reports whether a batch of a span is older than retention.ms.
+func (l limits) batchExpired(b kafkawire.Batch, untimedMs int64, now moment) bool {
+	switch {
+	case l.ms < 0:
+		return false
+	case b.Count() == 0: // compaction removed its records
+		return true
+	case b.MaxTimestamp() < 0:
+		return untimedMs > 0 && l.untimedExpired(untimedMs, now)
+	}
+	return l.expired(b.MaxTimestamp(), now)
+}
