@@ -39,12 +39,8 @@ func TestCopyOfOffsetsThatNoRecordHas(t *testing.T) {
 		starts[p] = begun.ends[p]/2 + int64(p)
 	}
 	starts[5] = begun.ends[5] // nothing is left of it
-	for _, n := range c.Nodes {
-		for p, start := range starts {
-			if err := deleteRecords(ctx, n.Broker.Addr(), "begun", p, start); err != nil {
-				t.Fatal(err)
-			}
-		}
+	for p, start := range starts {
+		deleteThrough(t, ctx, c, "begun", p, start, 0)
 	}
 	kept.awaitHoles(ctx, t, c)
 	// The logs must not reach back to any of this.

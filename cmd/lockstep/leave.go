@@ -17,13 +17,13 @@ import (
 
 // errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer
 // groups.
-var errIncompleteLeave = errors.New("some brokers lack committed offsets: see above, then run the command again; it does not change correct offsets")
+var errIncompleteLeave = errors.New("some brokers lack committed offsets or retention: see above, then run the command again; it does not change correct offsets")
 
 func leaveCommand() *cobra.Command {
 	var f adminFlags
 	cmd := &cobra.Command{
 		Use:   "leave",
-		Short: "Write the committed offsets of all consumer groups to every broker, before you stop using lockstep",
+		Short: "Give every broker the committed offsets and the retention of its topics, before you stop using lockstep",
 		Long: `Write the committed offsets of all consumer groups to every broker, before you stop using
 lockstep.
 
@@ -31,6 +31,10 @@ Each broker has every record at the same offset. The committed offsets are in lo
 catalog, and a broker only has those that it accepted itself. First stop the clients:
 consumer groups with members are skipped and listed. After this command, stop the proxies
 and connect the clients to a broker. Consumers continue at their offsets.
+
+The brokers also get the retention of their topics back, which lockstep applies for them. A
+node takes it again when it is restarted, or when ten minutes have passed and the cluster
+was written to.
 
 Any node accepts the command and forwards it to the others. You may repeat it. The cluster
 continues to work.`,

@@ -2,6 +2,8 @@ package apply
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
@@ -34,3 +36,14 @@ func (a *Applier) SetBrokerDeletes(deletes bool) { a.topics.SetBrokerDeletes(del
 
 // AwaitConfigured returns when the broker has the newest settings of all its topics.
 func (a *Applier) AwaitConfigured(ctx context.Context) error { return a.topics.AwaitConfigured(ctx) }
+
+// FreeEmptied lets the broker remove the last segments of a topic whose records are all deleted.
+func (a *Applier) FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error {
+	return a.topics.FreeEmptied(ctx, topic, ends, within, func() bool {
+		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return !l.serves() || l.queue.load.batches > 0 || l.progress.acked > l.start.want
+		})
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
@@ -173,4 +174,55 @@ func TestCopyWithAHoleWaitsForItsKeys(t *testing.T) {
 		w.restart()
 		w.settled() // nobody gives another verdict
 	}
+}
+
+// While the broker may delete everything of a topic, the topic has no records and gets none.
+func TestEmptiedTopicIsFreed(t *testing.T) {
+	w := newTrustingWorld(t, 1, nil)
+	w.open(1, 1, "a", 0, 1)
+	free := func(within time.Duration, want string) {
+		t.Helper()
+		if err := w.applier.FreeEmptied(t.Context(), 1, w.end(tpA)+w.end(tpB), within); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := w.local.TopicConfig(t.Context(), "a"); err != nil || got["retention.bytes"] != want {
+			t.Fatalf("retention.bytes=%s, want %s: %v", got["retention.bytes"], want, err)
+		}
+	}
+	empty := func(tp fsm.TP) {
+		t.Helper()
+		w.deleteBelow(tp, w.end(tp))
+		started := make(chan error, 1)
+		w.applier.WhenStarted(tp, w.end(tp), func(err error) { started <- err })
+		if err := <-started; err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(tp fsm.TP) {
+		t.Helper()
+		w.send(tp, 1)
+		if err := w.visible(tp, w.end(tp)); err != nil {
+			t.Fatal(err)
+		}
+		free(time.Hour, "-1")
+	}
+	write(tpA)
+	write(tpB)
+	empty(tpA)
+	free(time.Hour, "-1")
+	empty(tpB)
+	free(time.Hour, "0")
+	write(tpA)
+
+	empty(tpA)
+	free(time.Hour, "0")
+	w.restart()
+	write(tpB)
+
+	empty(tpB)
+	if err := w.applier.FreeEmptied(t.Context(), 1, w.end(tpA)+w.end(tpB), 0); err != nil {
+		t.Fatal(err)
+	}
+	w.await("the end", func() bool { return w.applier.topics.SettingsAwaited(1) == nil })
+	w.brokerSays("retention.bytes", "-1")
 }

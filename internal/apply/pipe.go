@@ -184,10 +184,8 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}) {
 		if p.sent > 0 && !p.canPipeline(at, now) {
 			return nil
 		}
-		if l.compacted.Load() && !mutant.On(mutant.BrokersDelete) {
-			if settings = l.a.topics.SettingsAwaited(l.tp.Topic); settings != nil {
-				return settings
-			}
+		if settings = l.a.topics.SettingsAwaited(l.tp.Topic); settings != nil {
+			return settings
 		}
 		p.dropKeyless(p.sent)
 		it := &p.pending[p.sent]

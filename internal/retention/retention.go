@@ -35,6 +35,7 @@ type Applier interface {
 	AcceptStart(tp fsm.TP)
 	QuarantineStart(tp fsm.TP, start int64, reason string)
 	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error)
+	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error
 	SetBrokerDeletes(deletes bool)
 	AwaitConfigured(ctx context.Context) error
 }
@@ -100,6 +101,7 @@ func (e *Enforcer) Open() {
 		e.wg.Go(func() { (&leader{e: e, g: g, checked: time.Now()}).run(ctx) })
 	}
 	e.wg.Go(func() { e.settleLoop(ctx) })
+	e.wg.Go(func() { e.emptiedLoop(ctx) })
 	e.wg.Go(func() {
 		for watch.Pause(ctx, lookEvery) {
 			e.tellBroker(time.Now())
@@ -115,8 +117,11 @@ func (e *Enforcer) Close() {
 
 // checkInterval is the time between two looks for expired records.
 func (e *Enforcer) checkInterval(defaults map[string]string) time.Duration {
-	ms := number(broker.RetentionCheckInterval, kafkasCheckIntervalMs, defaults)
-	return cmp.Or(e.cfg.CheckInterval, time.Duration(min(ms, maxCheckIntervalMs))*time.Millisecond)
+	return cmp.Or(e.cfg.CheckInterval, brokersInterval(defaults))
+}
+
+func brokersInterval(defaults map[string]string) time.Duration {
+	return time.Duration(min(number(broker.RetentionCheckInterval, kafkasCheckIntervalMs, defaults), maxCheckIntervalMs)) * time.Millisecond
 }
 
 func (e *Enforcer) submit(ctx context.Context, group uint32, kind fsm.Kind, body any) error {

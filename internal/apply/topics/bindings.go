@@ -21,6 +21,10 @@ type Binding struct {
 	// Revision is that of the settings which the broker got last. It never gets older ones: by them it
 	// might compact records that came later.
 	Revision uint64 `json:"revision,omitempty"`
+	// Freeing says that the broker's topic may have retention.bytes=0. Freed is the sum of its log end
+	// offsets when it had that for long enough. See emptied.go.
+	Freeing bool  `json:"freeing,omitempty"`
+	Freed   int64 `json:"freed,omitempty"`
 }
 
 // Binding returns the binding of a topic.

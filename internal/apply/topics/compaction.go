@@ -64,7 +64,7 @@ func setsCleanupPolicy(config map[string]string) bool {
 func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
 	old, bound := k.bound.Get(o.Topic)
 	b := old
-	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
+	b.HasCleanupPolicy, b.Revision, b.Freeing = setsCleanupPolicy(config), o.Revision, false
 	if !bound || b == old {
 		return nil
 	}
@@ -93,22 +93,4 @@ func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
 		since = s.at
 	}
 	return broker.NamesCompact(config), since
-}
-
-// SettingsAwaited returns nil if the broker may get more records of a topic that is or was
-// compacted. Otherwise it still has older settings, by which it might compact records that the log's
-// settings keep. The channel is closed when that may have changed.
-func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	want := k.want[id]
-	if s, seen := k.seenConfigs[id]; want == nil || seen && s.has(want.Revision, k.defaults.number) {
-		return nil
-	}
-	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
-	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
-		return nil
-	}
-	_, changed := k.configChanged.Changed()
-	return changed
 }

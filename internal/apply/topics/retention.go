@@ -6,6 +6,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/watch"
 )
 
 // The log decides what is deleted, so the broker's topics keep everything until they get
@@ -55,4 +56,29 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// SettingsAwaited returns nil if the broker may get more records of a topic. Otherwise it has settings
+// by which it might delete them, or compact records that the log's settings keep. The channel is closed
+// when that may have changed.
+func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if f := k.freeing[id]; f != nil {
+		watch.Signal(f.needed)
+		return f.over
+	}
+	want, mark := k.want[id], k.compacted[id]
+	if want == nil || mark == nil || !mark.Load() || mutant.On(mutant.BrokersDelete) {
+		return nil
+	}
+	if s, seen := k.seenConfigs[id]; seen && s.has(want.Revision, k.defaults.number) {
+		return nil
+	}
+	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
+	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
+		return nil
+	}
+	_, changed := k.configChanged.Changed()
+	return changed
 }

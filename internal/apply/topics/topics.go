@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply/store"
@@ -34,6 +35,7 @@ type Broker interface {
 	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
 	ExtendTopic(ctx context.Context, name string, total int32) error
 	DeleteTopic(ctx context.Context, name string) error
+	AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string, config map[string]*string) error
 	// EnsureTopicConfig gives the topic the settings that CreateTopic would give it. It reports
 	// whether the topic had others.
 	EnsureTopicConfig(ctx context.Context, name string, config map[string]string) (changed bool, err error)
@@ -72,6 +74,7 @@ type Keeper struct {
 	uuids     map[[16]byte]int   // how many bindings have an id of the broker, Gone or not
 	defaults  brokerDefaults
 	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
+	freeing   map[uint64]*freeing     // see emptied.go
 
 	seenConfigs   map[uint64]seenConfig // settings that the broker was seen to have
 	configuring   map[uint64]bool       // topics whose new settings are being sent
@@ -84,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), uuids: make(map[[16]byte]int),
+		live: make(map[uint64]Binding), freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
 		seenConfigs: make(map[uint64]seenConfig), configuring: make(map[uint64]bool), catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
@@ -98,6 +101,14 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	for tp := range k.marks.All() {
 		k.compacted[tp.Topic] = new(atomic.Bool)
 		k.compacted[tp.Topic].Store(true)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, b := range k.live {
+		if b.Freeing {
+			k.freeing[id] = newFreeing()
+			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
+		}
 	}
 	return k, nil
 }
