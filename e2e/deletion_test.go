@@ -177,7 +177,7 @@ func TestDeletionIsReplicated(t *testing.T) {
 	})
 
 	away.StartProxy(t)
-	d.WaitHealthyWithin(3 * time.Minute)
+	d.lead(away, "keyed")
 	if len(away.LogLines("missed a tombstone")) == 0 {
 		t.Error("node 3 did not miss the tombstone, or did not notice")
 	}

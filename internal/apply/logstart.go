@@ -110,13 +110,13 @@ func (a *Applier) QuarantineStart(tp fsm.TP, start int64, reason string) {
 	}
 }
 
-// PeerLog returns where a partition's log starts on another node's broker, and its first batch from
-// an offset on, if any. Any goroutine may call it after Open.
-func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error) {
+// PeerLog returns where a partition's log starts on another node's broker, and some of its batches from
+// an offset on. Any goroutine may call it after Open.
+func (a *Applier) PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
 	if a.copier == nil {
 		return 0, nil, errors.New("copying is not set up on this node")
 	}
-	return a.copier.Peek(ctx, node, tp, from)
+	return a.copier.Peek(ctx, node, tp, from, maxBytes)
 }
 
 // restoreLogStart raises the broker's log start to the committed one, and above the fillers of a

@@ -16,7 +16,7 @@ type copier interface {
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
 	Progress() repair.CopyProgress
-	Peek(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error)
+	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	ProveKeys(ctx context.Context, p repair.CopyTarget) error
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }

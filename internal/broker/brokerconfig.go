@@ -114,6 +114,11 @@ func (a *Admin) configureOneByOne(ctx context.Context, name string, config map[s
 	for _, s := range settings {
 		values[s.name] = s.values
 	}
+	// With a part of these the broker would delete what neither the old nor the new settings delete.
+	together := map[string]*string{"cleanup.policy": config["cleanup.policy"], "retention.ms": config["retention.ms"], "retention.bytes": config["retention.bytes"]}
+	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, together); err != nil && !refusedConfig(err) {
+		return err
+	}
 	for n, first := range config {
 		tries := []*string{first}
 		for _, v := range values[n][min(1, len(values[n])):] {

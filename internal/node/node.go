@@ -90,7 +90,8 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.parts = parts.Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, foreigntopics.New(cfg.Node.ID, n.applier, n.broker))
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles})
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles,
+		Alone: func() bool { return len(n.raft.Peers()) == 1 }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {

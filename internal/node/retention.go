@@ -18,8 +18,9 @@ func (n *Node) newRetention() *retention.Enforcer {
 		Broker: n.broker, Applier: n.applier, Proposer: n.parts.Requests, Logger: n.log}, n.raft)
 }
 
-// handBackRetention is for the adopter, which exists before the enforcer.
-func (n *Node) handBackRetention(ctx context.Context) error { return n.retention.HandBack(ctx) }
+// The adopter and the monitor exist before the enforcer.
+func (n *Node) retentionFindings() (problems, warnings []string) { return n.retention.Findings() }
+func (n *Node) handBackRetention(ctx context.Context) error      { return n.retention.HandBack(ctx) }
 
 func (b *localBroker) keepsDeletedRecords() bool {
 	return broker.KeepsDeletedRecords(b.limitations.Get())

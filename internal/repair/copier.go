@@ -39,6 +39,8 @@ type CopyConfig struct {
 	// HolesKnown reports whether every node understands the answer that a log may have holes.
 	// nil: no. Any goroutine may call it.
 	HolesKnown func() bool
+	// Alone reports whether this node is the only member. nil: no. Any goroutine may call it.
+	Alone func() bool
 }
 
 const (
@@ -99,7 +101,10 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 	if last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // a batch made here, without its offset
 	}
-	r := &copyRun{c: c, p: p, want: want, push: push, last: last}
+	r := &copyRun{c: c, p: p, want: want, push: push, last: last, failed: make(map[int32]bool)}
+	if from == 0 {
+		c.forgetLogStart(p.TP())
+	}
 	r.register(from)
 	defer r.unregister()
 	if err := r.anchor(ctx, from); err != nil {
@@ -175,6 +180,9 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", bad.reason)
 		case errors.Is(err, errUndecided):
 			against++
+		}
+		if !errors.Is(err, errStartsLater) {
+			r.failed[node] = true
 		}
 		asked++
 		problem = fmt.Sprintf("node %d: %v", node, err)

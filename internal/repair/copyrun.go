@@ -20,6 +20,8 @@ type copyRun struct {
 	push func(base int64, b kafkawire.Batch) error
 	last kafkawire.Batch // the local broker's last batch, not compared yet; nil if none
 
+	failed map[int32]bool // nodes from which copying has failed
+
 	at        logPoint          // after the last pushed batch
 	hashPoint partlog.HashPoint // the newest one at or below at.Offset; at.Hash continues it
 	proved    bool              // everything between hashPoint and at.Offset is known to be right

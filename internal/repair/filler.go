@@ -14,15 +14,24 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	if err != nil {
 		return badPeerLogf("%v", err)
 	}
-	if len(runs) > 0 && s.at.Offset > 0 && s.r.p.Compacted() && !mutant.On(mutant.ContinueCopy) {
-		if err := s.r.p.NoteHole(); err != nil {
-			return &pushError{err}
-		}
-	}
 	for _, run := range runs {
+		if err := s.noteHole(); err != nil {
+			return err
+		}
 		if err := s.fillers(ctx, run); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// noteHole notes that the copy goes on with offsets that no record has.
+func (s *peerCopy) noteHole() error {
+	if s.at.Offset == 0 || !s.r.p.Compacted() || mutant.On(mutant.ContinueCopy) {
+		return nil
+	}
+	if err := s.r.p.NoteHole(); err != nil {
+		return &pushError{err}
 	}
 	return nil
 }
@@ -54,6 +63,11 @@ func (s *peerCopy) fillers(ctx context.Context, run partlog.Run) error {
 // otherwise the others would change when the cleaner removes one.
 func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, s.r.want.NextOffset
+	if it.Kind == partlog.Filler { // the peer's log is a copy, too
+		if err := s.noteHole(); err != nil {
+			return err
+		}
+	}
 	if partlog.IsComplete(b) && b.BaseOffset() >= s.at.Offset && it.End() <= end && !b.TimesMoved() {
 		if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
 			return err

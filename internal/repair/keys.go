@@ -66,10 +66,10 @@ func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches
 	return answer.batches, answer.start, answer.end, l.limiter.take(ctx, int64(len(answer.batches)))
 }
 
-// Peek returns where a partition's log starts on another node's broker, and its first batch from an
-// offset on, if any. Any goroutine may call it.
-func (c *Copier) Peek(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error) {
-	answer, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: 1})
+// Peek returns where a partition's log starts on another node's broker, and some of its batches from an
+// offset on. Any goroutine may call it.
+func (c *Copier) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error) {
+	answer, err := c.ask(ctx, node, copyRequest{tp: tp, from: from, max: maxBytes})
 	return answer.start, answer.batches, err
 }
 
@@ -98,6 +98,11 @@ func (c *Copier) compare(ctx context.Context, here localKeys, node int32) (*KeyD
 // QuarantineError if it missed one. It asks until ctx ends.
 func (c *Copier) ProveKeys(ctx context.Context, p CopyTarget) error {
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
+		if c.cfg.Alone != nil && c.cfg.Alone() {
+			c.log.Warn("a copy of a compacted log is served without comparing its keys, because no other node is left",
+				"topic", p.Topic(), "partition", p.TP().Partition, "effect", "a key that was deleted meanwhile may have its old value")
+			return nil
+		}
 		problem := noCompletePeer
 		for _, node := range c.cfg.Peers.Complete(p.TP()) {
 			d, err := c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, true}, node)

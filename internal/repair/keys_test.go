@@ -81,11 +81,43 @@ func TestCopyThatMissedATombstoneIsQuarantined(t *testing.T) {
 			t.Errorf("compared with node %d: %v", node, err)
 		}
 	}
+	w.peers.order, w.c.cfg.Alone = nil, func() bool { return true }
+	if err := w.c.ProveKeys(t.Context(), w.p); err != nil {
+		t.Errorf("as the only member: %v", err)
+	}
 	w.local.empty()
-	w.peers.order = []int32{2, 3}
+	w.peers.order, w.c.cfg.Alone = []int32{2, 3}, nil
 	if err := errors.Join(w.fill(t.Context()), w.c.ProveKeys(t.Context(), w.p)); err != nil {
 		t.Errorf("a new copy: %v", err)
 	}
+}
+
+func TestFillerOfAPeerIsAHole(t *testing.T) {
+	w := missTombstone(t)
+	w.peers.logs[2].become(w.local, w.local.end)
+	w.local.become(w.full, 2)
+	w.p.holes = 0
+	if err := w.fill(t.Context()); err != nil || w.p.holes == 0 {
+		t.Errorf("%d holes were noted: %v", w.p.holes, err)
+	}
+}
+
+// A copy does not take over what one peer's broker has deleted by itself, and a new copy forgets it.
+func TestCopyPrefersTheLongestLog(t *testing.T) {
+	w := newCopyWorld(t, false)
+	w.many(6)
+	if _, err := w.peer(2).DeleteRecords(t.Context(), "", 0, w.full.batches[3].BaseOffset()); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.fill(t.Context()); err != nil || !w.c.StartsAboveZero(copyTP) {
+		t.Fatalf("from the only peer: %v", err)
+	}
+	w.local.empty()
+	whole := w.peer(3)
+	if err := w.fill(t.Context()); err != nil || w.c.StartsAboveZero(copyTP) {
+		t.Fatalf("starts above zero %t: %v", w.c.StartsAboveZero(copyTP), err)
+	}
+	w.same(whole)
 }
 
 func TestScrubComparesKeysWithAMajority(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
@@ -18,6 +19,28 @@ func (c *Copier) noteLogStart(tp fsm.TP, start int64) {
 	if start > c.logStarts[tp] { // most logs begin at 0, and need no entry
 		c.logStarts[tp] = start
 	}
+}
+
+// forgetLogStart is called before a new copy.
+func (c *Copier) forgetLogStart(tp fsm.TP) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.logStarts, tp)
+}
+
+// errStartsLater means that a peer lacks records which another one has. Its broker may have deleted them
+// by itself.
+var errStartsLater = errors.New("another node's log starts earlier")
+
+// anotherStartsBelow reports whether the log of another peer than node starts below an offset.
+func (r *copyRun) anotherStartsBelow(ctx context.Context, node int32, offset int64) bool {
+	return slices.ContainsFunc(r.c.cfg.Peers.Complete(r.p.TP()), func(other int32) bool {
+		if other == node || r.failed[other] {
+			return false
+		}
+		start, _, err := r.c.Peek(ctx, other, r.p.TP(), beyondEveryLog, 1)
+		return err == nil && start < offset
+	})
 }
 
 // StartsAboveZero reports whether the partition was copied, since the start, from a log that began

@@ -34,6 +34,9 @@ func (s *peerCopy) run(ctx context.Context) error {
 			return err
 		}
 		if answer.status == copyBelowStart {
+			if s.r.anotherStartsBelow(ctx, s.node, min(answer.start, end)) {
+				return errStartsLater
+			}
 			s.r.c.noteLogStart(s.r.p.TP(), min(answer.start, end))
 			s.nextAsk, s.hole = min(answer.start, end), true
 			continue

@@ -58,9 +58,14 @@ type sizing struct {
 type expiry struct {
 	*partitionLog
 	*readings
-	broker Broker
+	broker ranger
 	now    moment
 	budget int64 // bytes that may still be read
+}
+
+// ranger reads a broker's log.
+type ranger interface {
+	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
 }
 
 // errMore means that the budget was spent, and more may have expired.
@@ -221,19 +226,20 @@ func (x *expiry) read(ctx context.Context, from, to int64, visit func(kafkawire.
 		if x.budget <= 0 {
 			return from, errMore
 		}
-		raw, _, err := x.broker.Range(ctx, x.topic, x.tp.Partition, from, to, most)
+		raw, _, err := x.broker.Range(ctx, x.topic, x.tp.Partition, from, x.end, most)
 		switch x.budget -= int64(len(raw)); {
 		case err != nil:
 			return from, err
-		case len(raw) == 0 && x.compacted: // compaction removed the rest
-			return to, nil
-		case len(raw) == 0:
-			return from, fmt.Errorf("the broker has no batch at offset %d", from)
+		case len(raw) == 0: // compaction removed the rest, or the broker has just lost it
+			return from, nil
 		}
-		for len(raw) > 0 {
+		for len(raw) > 0 && from < to {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
 				return from, fmt.Errorf("read the batch at offset %d: %w", from, err)
+			}
+			if b.BaseOffset() >= to {
+				return to, nil
 			}
 			if !visit(b) {
 				return from, nil

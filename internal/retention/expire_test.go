@@ -31,7 +31,7 @@ func (l *memLog) Range(_ context.Context, _ string, _ int32, from, to int64, max
 	if from < l.start {
 		return nil, l.start, broker.ErrNoBatch
 	}
-	for _, b := range l.batches[from:to] {
+	for _, b := range l.batches[min(from, int64(len(l.batches))):min(to, int64(len(l.batches)))] {
 		if len(out) > 0 && len(out)+len(b) > int(maxBytes) {
 			break
 		}
@@ -178,7 +178,7 @@ func TestUnreadLogIsNotReadThrough(t *testing.T) {
 	}
 	w.keepSpans()
 	for range 5 {
-		if start := w.check(nil); start != 0 || w.log.read > firstBytes {
+		if start := w.check(retention(1000, -1)); start != 0 || w.log.read > firstBytes {
 			t.Fatalf("the log starts at %d, and %d bytes were read", start, w.log.read)
 		}
 	}
@@ -228,13 +228,24 @@ func TestCompactedLogCountsWithItsPresentSize(t *testing.T) {
 	}
 }
 
+// A broker that has just lost its log answers as if compaction had removed everything.
+func TestEmptyReadDeletesNothing(t *testing.T) {
+	w := newWorld(t, false)
+	w.write(w.nowMs(), 10)
+	w.compacted = true
+	clear(w.log.batches)
+	if start := w.check(retention(1000, 1000)); start != 0 {
+		t.Errorf("the log starts at %d", start)
+	}
+}
+
 func TestLimits(t *testing.T) {
 	defaults := map[string]string{"retention.ms": "5", "retention.bytes": "6", "cleanup.policy": "delete"}
 	for _, c := range []struct {
 		own, defaults map[string]string
 		want          limits
 	}{
-		{nil, nil, limits{kafkasRetentionMs, -1}},
+		{nil, nil, limits{-1, -1}},
 		{nil, defaults, limits{5, 6}},
 		{map[string]string{"retention.ms": " 7 "}, defaults, limits{7, 6}},
 		{map[string]string{"retention.ms": "soon"}, defaults, limits{-1, 6}},
@@ -251,7 +262,7 @@ func TestLimits(t *testing.T) {
 // peerMemLogs are the other nodes' brokers; one that is missing is down.
 type peerMemLogs map[int32]*memLog
 
-func (p peerMemLogs) PeerLog(ctx context.Context, node int32, _ fsm.TP, from int64) (int64, []byte, error) {
+func (p peerMemLogs) PeerLog(ctx context.Context, node int32, _ fsm.TP, from int64, maxBytes int32) (int64, []byte, error) {
 	l := p[node]
 	if l == nil {
 		return 0, nil, errors.New("it is down")
@@ -259,7 +270,7 @@ func (p peerMemLogs) PeerLog(ctx context.Context, node int32, _ fsm.TP, from int
 	if from >= int64(len(l.batches)) {
 		return l.start, nil, nil
 	}
-	batches, _, err := l.Range(ctx, "", 0, from, from+1, 1)
+	batches, _, err := l.Range(ctx, "", 0, from, int64(len(l.batches)), maxBytes)
 	return l.start, batches, err
 }
 
@@ -269,6 +280,12 @@ func TestWhichDeletionsOfBrokersAreCommitted(t *testing.T) {
 		w.write(w.nowMs(), 930)
 		w.pass(1000)
 	}
+	backdated, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: 5, Payload: append([]byte{1, 0xc4, 0x0e}, make([]byte, 931)...)}}, -1, -1, -1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	binary.BigEndian.PutUint64(backdated, 99)
+	w.log.batches[99] = backdated // it does not take the ones before it along
 	const down, always = -1, 1 << 60
 	size := int64(len(w.log.batches[0]))
 	for name, c := range map[string]struct {

@@ -7,11 +7,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Kafka's defaults, for brokers that do not tell theirs.
-const (
-	kafkasRetentionMs     = 7 * 24 * 60 * 60 * 1000
-	kafkasCheckIntervalMs = 5 * 60 * 1000
-)
+// kafkasCheckIntervalMs is Kafka's default, for brokers that do not tell theirs.
+const kafkasCheckIntervalMs = 5 * 60 * 1000
 
 // maxCheckIntervalMs keeps the interval within a time.Duration.
 const maxCheckIntervalMs = 1 << 40
@@ -19,12 +16,13 @@ const maxCheckIntervalMs = 1 << 40
 // limits are a topic's retention. A negative one is none.
 type limits struct{ ms, bytes int64 }
 
-// limitsOf returns the retention of a topic with its own settings and the brokers' defaults.
+// limitsOf returns the retention of a topic with its own settings and the brokers' defaults. A default
+// that no broker tells deletes nothing.
 func limitsOf(own, defaults map[string]string) limits {
 	if policy, set := setting("cleanup.policy", own, defaults); set && !strings.Contains(policy, "delete") {
 		return limits{-1, -1}
 	}
-	return limits{number("retention.ms", kafkasRetentionMs, own, defaults), number("retention.bytes", -1, own, defaults)}
+	return limits{number("retention.ms", -1, own, defaults), number("retention.bytes", -1, own, defaults)}
 }
 
 func (l limits) none() bool { return l.ms < 0 && l.bytes < 0 }

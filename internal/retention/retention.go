@@ -24,7 +24,7 @@ import (
 // Broker reads the local broker's logs. Any goroutine may call its methods.
 type Broker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
-	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+	ranger
 }
 
 // Applier is apply.Applier, which describes the methods.
@@ -34,7 +34,7 @@ type Applier interface {
 	StartsAhead() map[fsm.TP]int64
 	AcceptStart(tp fsm.TP)
 	QuarantineStart(tp fsm.TP, start int64, reason string)
-	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error)
+	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	FreeEmptied(ctx context.Context, topic uint64, ends int64, within time.Duration) error
 	SetBrokerDeletes(deletes bool)
 	AwaitConfigured(ctx context.Context) error
@@ -107,6 +107,15 @@ func (e *Enforcer) Open() {
 			e.tellBroker(time.Now())
 		}
 	})
+}
+
+// Findings returns what status shall say. Any goroutine may call it.
+func (e *Enforcer) Findings() (problems, warnings []string) {
+	if defaults, known := e.cfg.Defaults(); known && defaults["retention.ms"] == "" && e.cfg.Limitations() != nil && !broker.DeletesByItself(e.cfg.Limitations()) {
+		warnings = append(warnings, "no broker tells its log.retention.ms, so topics without their own retention.ms keep their records for ever: "+
+			"allow lockstep's user to describe the broker's configs")
+	}
+	return nil, warnings
 }
 
 // Close returns when all goroutines have ended.

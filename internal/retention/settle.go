@@ -114,6 +114,9 @@ func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string
 	if err := s.askStarts(ctx); err != nil {
 		return false, err
 	}
+	if s.highest() > u.end { // this broker must catch up first
+		return false, nil
+	}
 	if s.highest() <= u.start {
 		e.cfg.Applier.AcceptStart(u.tp)
 		return len(s.starts) > 1 || len(u.voters) == 1, nil
@@ -129,22 +132,36 @@ func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string
 			e.log.Info("committed a deletion that brokers made by themselves", "topic", u.topic, "partition", u.tp.Partition, "from", u.start, "to", start)
 		}
 	}
-	switch holder, held := s.holder(u.ahead - 1); {
+	switch holder := s.longest(); {
 	case err != nil:
 		return false, err
 	case u.ahead <= start:
 	case limitations == nil || broker.DeletesByItself(limitations): // a new copy might lose the same records
 		e.cfg.Applier.AcceptStart(u.tp)
-	case held && holder != e.cfg.Self:
+	case s.starts[holder] < u.ahead && holder != e.cfg.Self:
 		e.cfg.Applier.QuarantineStart(u.tp, u.ahead, repair.CauseDivergent.Reasonf(
 			"offset %d: the broker's log starts at offset %d: it deleted records that the topic's settings keep, and that node %d has", start, u.ahead, holder))
+	case 2*len(s.starts) > len(u.voters): // only a node that is down may have more
+		e.cfg.Applier.AcceptStart(u.tp)
 	}
 	return true, nil
 }
 
 // peerLogs reads other nodes' brokers.
 type peerLogs interface {
-	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64) (start int64, batches []byte, err error)
+	PeerLog(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
+}
+
+// peerRanger reads one partition on another node's broker.
+type peerRanger struct {
+	peers peerLogs
+	node  int32
+	tp    fsm.TP
+}
+
+func (p peerRanger) Range(ctx context.Context, _ string, _ int32, from, _ int64, maxBytes int32) (batches []byte, start int64, err error) {
+	start, batches, err = p.peers.PeerLog(ctx, p.node, p.tp, from, maxBytes)
+	return batches, start, err
 }
 
 // settlement compares the log starts of one partition.
@@ -165,7 +182,7 @@ func (s *settlement) askStarts(ctx context.Context) error {
 	}
 	others := slices.DeleteFunc(slices.Clone(s.voters), func(id int32) bool { return id == s.self })
 	s.starts = watch.Gather(others, func(id int32) int64 {
-		if start, _, err := s.peers.PeerLog(ctx, id, s.tp, math.MaxInt64); err == nil {
+		if start, _, err := s.peers.PeerLog(ctx, id, s.tp, math.MaxInt64, 1); err == nil {
 			return start
 		}
 		return -1
@@ -177,14 +194,15 @@ func (s *settlement) askStarts(ctx context.Context) error {
 
 func (s *settlement) highest() int64 { return slices.Max(slices.Collect(maps.Values(s.starts))) }
 
-// holder returns a node whose broker has an offset, this one if it can.
-func (s *settlement) holder(offset int64) (node int32, held bool) {
-	for _, id := range append([]int32{s.self}, s.voters...) {
-		if start, known := s.starts[id]; known && start <= offset {
-			return id, true
+// longest returns the node whose broker has most, this one if it can.
+func (s *settlement) longest() int32 {
+	node := s.self
+	for _, id := range s.voters {
+		if start, known := s.starts[id]; known && start < s.starts[node] {
+			node = id
 		}
 	}
-	return 0, false
+	return node
 }
 
 // rightStart returns the highest log start of a broker that may be committed.
@@ -199,34 +217,39 @@ func (s *settlement) rightStart(ctx context.Context, now moment) (int64, error) 
 	if n := len(ofVoters); n > 0 {
 		right = max(right, ofVoters[n-1], min(ofVoters[n/2], s.brokersJob))
 	}
+	expired, err := s.expiredUpTo(ctx, right, now)
+	if err != nil {
+		return 0, err
+	}
 	for _, start := range slices.Backward(slices.Sorted(maps.Values(s.starts))) {
-		if start <= right {
-			break
+		if start <= max(right, expired) {
+			return max(right, start), nil
 		}
-		if expired, err := s.expiredBelow(ctx, start, now); expired || err != nil {
+		if tooLarge, err := s.fullFrom(ctx, start); tooLarge || err != nil {
 			return start, err
 		}
 	}
 	return right, nil
 }
 
-// expiredBelow reports whether today's settings delete what is below a broker's log start. The last
-// batch there decides about the time: that broker has found the ones before it expired with it.
-func (s *settlement) expiredBelow(ctx context.Context, start int64, now moment) (expired bool, err error) {
-	if node, held := s.holder(start - 1); held && s.limits.ms >= 0 {
-		var raw []byte
-		if node == s.self {
-			raw, _, err = s.broker.Range(ctx, s.topic, s.tp.Partition, start-1, start, 1)
-		} else {
-			_, raw, err = s.peers.PeerLog(ctx, node, s.tp, start-1)
-		}
-		if err != nil {
-			return false, err
-		}
-		if b, _, err := kafkawire.ParseBatch(raw); err == nil && s.limits.batchExpired(b, 0, now) {
-			return true, nil
-		}
+// expiredUpTo returns where the first batch from an offset on begins that has not expired by time. It
+// reads no further than to the highest log start.
+func (s *settlement) expiredUpTo(ctx context.Context, from int64, now moment) (int64, error) {
+	node := s.longest()
+	x := &expiry{partitionLog: &s.partitionLog, broker: s.broker, budget: math.MaxInt64}
+	if node != s.self {
+		x.broker = peerRanger{s.peers, node, s.tp}
 	}
+	begin := max(from, s.starts[node])
+	end, err := x.read(ctx, begin, s.highest(), func(b kafkawire.Batch) bool { return s.limits.batchExpired(b, 0, now) })
+	if end == begin { // nothing is known of what lies before it
+		return from, err
+	}
+	return end, err
+}
+
+// fullFrom reports whether the log has at least retention.bytes from an offset on.
+func (s *settlement) fullFrom(ctx context.Context, start int64) (full bool, err error) {
 	if s.limits.bytes < 0 || s.starts[s.self] > start {
 		return false, nil
 	}

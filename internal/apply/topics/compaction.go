@@ -64,7 +64,7 @@ func setsCleanupPolicy(config map[string]string) bool {
 func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
 	old, bound := k.bound.Get(o.Topic)
 	b := old
-	b.HasCleanupPolicy, b.Revision, b.Freeing = setsCleanupPolicy(config), o.Revision, false
+	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
 	if !bound || b == old {
 		return nil
 	}

@@ -16,8 +16,11 @@ import (
 // its own retention removes that one. So a topic without any record gets retention.bytes=0 for a
 // while. Nothing is appended until the broker has the old value again, so it has nothing to lose.
 
-// settleTime is how long a broker may take to act on a setting that it has confirmed.
+// settleTime is how long a broker may take to act on a setting that it shows.
 const settleTime = 250 * time.Millisecond
+
+// showTimeout bounds one change of that setting.
+const showTimeout = time.Minute
 
 // freeing is a topic to which nothing may be appended.
 type freeing struct {
@@ -87,11 +90,21 @@ func (h *Held) emptyOnTheBroker(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
+// setRetentionBytes returns when the broker shows the value. It confirms a change before it has it.
 func (k *Keeper) setRetentionBytes(ctx context.Context, topic, value string) error {
-	if err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{"retention.bytes": &value}); err != nil {
-		return fmt.Errorf("set retention.bytes=%s for topic %s: %w", value, topic, err)
+	ctx, cancel := context.WithTimeout(ctx, showTimeout)
+	defer cancel()
+	err := k.broker.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, topic, map[string]*string{"retention.bytes": &value})
+	for err == nil {
+		var own map[string]string
+		if own, err = k.broker.OwnTopicConfig(ctx, topic); err == nil && own["retention.bytes"] == value {
+			return nil
+		}
+		if !watch.Pause(ctx, minBackoff) {
+			err = context.Cause(ctx)
+		}
 	}
-	return nil
+	return fmt.Errorf("set retention.bytes=%s for topic %s: %w", value, topic, err)
 }
 
 // endFreeing makes the broker keep the topic's records again, and lets the lanes go on.
@@ -104,6 +117,11 @@ func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	defer k.mu.Unlock()
 	close(k.freeing[id].over)
 	delete(k.freeing, id)
+	if k.defaults.brokerDeletes { // it gets the topic's own value
+		delete(k.seenConfigs, id)
+		k.reconfigure(id)
+	}
+	k.configChanged.Set(k.configChanged.Get() + 1)
 }
 
 func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
@@ -116,15 +134,21 @@ func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {
 	}
 	defer o.unlock()
 	b, _ := k.bound.Get(id)
-	if !b.Freeing || b.Gone { // the topic has got all its settings meanwhile, or is another one
+	if !b.Freeing || b.Gone { // the topic was created again, or deleted
 		return nil
 	}
+	var own map[string]string
 	if _, err = k.broker.Topic(k.ctx, name); err == nil {
+		own, err = k.broker.OwnTopicConfig(k.ctx, name)
+	}
+	if err == nil {
 		err = k.setRetentionBytes(k.ctx, name, "-1")
 	}
 	if err != nil && !errors.Is(err, broker.ErrNoTopic) {
 		return err
 	}
-	b.Freeing, b.Freed = false, freed
+	if b.Freeing = false; own["retention.bytes"] == "0" { // otherwise new settings have cut the time short
+		b.Freed = freed
+	}
 	return k.bind(id, b)
 }

@@ -35,6 +35,9 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 		return
 	}
 	k.defaults.brokerDeletes = deletes
+	for _, f := range k.freeing {
+		watch.Signal(f.needed)
+	}
 	if k.defaults.number > 0 || !k.awaitDefaults { // otherwise SetDefaults follows
 		k.reconfigureAll()
 	}
@@ -45,7 +48,7 @@ func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 	for {
 		k.mu.Lock()
 		_, changed := k.configChanged.Changed()
-		done := len(k.configuring) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
+		done := len(k.configuring)+len(k.freeing) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
 		k.mu.Unlock()
 		if done {
 			return nil

@@ -36,6 +36,7 @@ type Broker interface {
 	ExtendTopic(ctx context.Context, name string, total int32) error
 	DeleteTopic(ctx context.Context, name string) error
 	AlterConfig(ctx context.Context, kind kmsg.ConfigResourceType, name string, config map[string]*string) error
+	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
 	// EnsureTopicConfig gives the topic the settings that CreateTopic would give it. It reports
 	// whether the topic had others.
 	EnsureTopicConfig(ctx context.Context, name string, config map[string]string) (changed bool, err error)
