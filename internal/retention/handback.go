@@ -21,6 +21,15 @@ type handBack struct {
 	offsets int64     // sum of the log end offsets then
 }
 
+// end ends the state if the cluster is still in use, and reports whether it did. h.mu is held.
+func (h *handBack) end(now time.Time, sumOfEnds func() int64) bool {
+	if h.since.IsZero() || now.Sub(h.since) < takeBackAfter || sumOfEnds() == h.offsets {
+		return false
+	}
+	h.since = time.Time{}
+	return true
+}
+
 // HandBack gives the local broker the topics' own retention, for the time after Lockstep. Any
 // goroutine may call it after Open.
 func (e *Enforcer) HandBack(ctx context.Context) error {
@@ -41,8 +50,7 @@ func (e *Enforcer) tellBroker(now time.Time) {
 	h := &e.handBack
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.since.IsZero() && now.Sub(h.since) >= takeBackAfter && e.sumOfEnds() != h.offsets {
-		h.since = time.Time{}
+	if h.end(now, e.sumOfEnds) {
 		e.log.Info("the cluster is still in use after lockstep leave, so the leaders apply retention again",
 			"next", "if you stop using lockstep, stop the clients and run lockstep leave again")
 	}
