@@ -20,19 +20,18 @@ type fakeCluster struct {
 	elsewhere func(*proxy.View) // changes that this node has not heard of; guarded by mu
 	upstream  string
 
-	mu        sync.Mutex
-	view      *proxy.View
-	changed   chan struct{}
-	nextID    uint64
-	logStarts map[proxy.TopicPartition]int64
-	nextPID   int64
-	ends      map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
-	verify    func(partitionKey) (int64, error)
-	create    func(proxy.TopicSpec) error // before a topic is created
-	here      func(*proxy.Topic)          // called for what is waited for
-	catalog   *fakeCatalog                // coordinates consumer groups; nil: not yet
-	gone      int32                       // a node whose process has ended
-	reads     fakeReads
+	mu      sync.Mutex
+	view    *proxy.View
+	changed chan struct{}
+	nextID  uint64
+	nextPID int64
+	ends    map[partitionKey]int64 // EndOffset; what is missing is asked of the broker
+	verify  func(partitionKey) (int64, error)
+	create  func(proxy.TopicSpec) error // before a topic is created
+	here    func(*proxy.Topic)          // called for what is waited for
+	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
+	gone    int32                       // a node whose process has ended
+	reads   fakeReads
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
@@ -42,6 +41,7 @@ type fakeReads struct {
 	deposed map[uint64]bool                                              // topics whose leadership no majority confirms
 	asked   []proxy.TopicPartition                                       // of Confirmed
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
+	starts  map[proxy.TopicPartition]int64                               // committed log starts
 	follows map[proxy.TopicPartition]bool                                // what is left out, not
 }
 
@@ -272,7 +272,7 @@ func (c *fakeCluster) DeleteRecords(ctx context.Context, topic *proxy.Topic, par
 func (c *fakeCluster) LogStart(p proxy.TopicPartition) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.logStarts[p]
+	return c.reads.starts[p]
 }
 
 func (c *fakeCluster) ProducerID(context.Context) (int64, error) {

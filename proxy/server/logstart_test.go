@@ -19,7 +19,7 @@ func TestCommittedLogStartCounts(t *testing.T) {
 	f.fill("orders", 0, strings.Repeat("large enough to be streamed", 20_000))
 	f.fill("orders", 1, "other")
 	orders := f.cluster.View().Topics["orders"]
-	f.cluster.behave(func() { f.cluster.logStarts = map[proxy.TopicPartition]int64{orders.At(0): 2} })
+	f.cluster.behave(func() { f.cluster.reads.starts = map[proxy.TopicPartition]int64{orders.At(0): 2} })
 	c := f.dial()
 	first, other := partitionKey{"orders", 0}, fetchPart{name: "orders", partition: 1}
 

@@ -89,7 +89,7 @@ func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {
 	config, defaults, known := k.configOf(want)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if s := k.seenConfigs[id]; known && s.has(want.Revision, defaults) {
+	if s := k.configs.seen[id]; known && s.has(want.Revision, defaults) {
 		since = s.at
 	}
 	return broker.NamesCompact(config), since

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/watch"
 )
 
 // configAgain is how long settings that the broker had are not checked again when a lane
@@ -26,6 +27,15 @@ type seenConfig struct {
 func (s seenConfig) has(revision, defaults uint64) bool {
 	return s.revision >= revision && s.defaults >= defaults
 }
+
+// configProgress says which settings the broker has. The keeper's mu guards it.
+type configProgress struct {
+	seen    map[uint64]seenConfig
+	sending map[uint64]bool // topics whose new settings are being sent
+	changed watch.Index
+}
+
+func (c *configProgress) noteChange() { c.changed.Set(c.changed.Get() + 1) }
 
 // configuringAtOnce is how many topics' settings are changed at the same time. A change of the
 // brokers' defaults affects all topics.
@@ -49,7 +59,7 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 // directly. The name is locked, and the topic is bound.
 func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	k.mu.Lock()
-	s, number := k.seenConfigs[want.Topic], k.defaults.number
+	s, number := k.configs.seen[want.Topic], k.defaults.number
 	k.mu.Unlock()
 	if s.has(want.Revision, number) && time.Since(s.at) < configAgain {
 		return nil
@@ -92,17 +102,17 @@ func (k *Keeper) applyConfig(ctx context.Context, want *fsm.Open) (changed bool,
 func (k *Keeper) noteConfigSeen(want *fsm.Open, defaults uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.seenConfigs[want.Topic] = seenConfig{want.Revision, defaults, time.Now()}
-	k.configChanged.Set(k.configChanged.Get() + 1)
+	k.configs.seen[want.Topic] = seenConfig{want.Revision, defaults, time.Now()}
+	k.configs.noteChange()
 }
 
 // reconfigure sends new settings to the broker in the background, until it has them. If the
 // broker lacks the topic, it gets them when the topic is created. k.mu is held.
 func (k *Keeper) reconfigure(id uint64) {
-	if k.configuring[id] {
+	if k.configs.sending[id] {
 		return // the running one will send the newest settings
 	}
-	k.configuring[id] = true
+	k.configs.sending[id] = true
 	try := func() error {
 		for { // newer settings may come meanwhile
 			err := k.reconfigureOnce(k.ctx, id)
@@ -134,9 +144,9 @@ func (k *Keeper) configDone(id uint64, done bool) bool {
 	want := k.want[id]
 	b, bound := k.bound.Get(id)
 	later := k.awaitDefaults && k.defaults.number == 0 // SetDefaults will reconfigure the topic
-	if want == nil || !bound || b.Gone || done && (later || k.seenConfigs[id].has(want.Revision, k.defaults.number)) {
-		delete(k.configuring, id)
-		k.configChanged.Set(k.configChanged.Get() + 1)
+	if want == nil || !bound || b.Gone || done && (later || k.configs.seen[id].has(want.Revision, k.defaults.number)) {
+		delete(k.configs.sending, id)
+		k.configs.noteChange()
 		return true
 	}
 	return false
@@ -203,7 +213,7 @@ func (k *Keeper) SetDefaults(own, all map[string]string) {
 // reconfigureAll notes that the defaults have changed. k.mu is held.
 func (k *Keeper) reconfigureAll() {
 	k.defaults.number++
-	k.configChanged.Set(k.configChanged.Get() + 1)
+	k.configs.noteChange()
 	for id := range k.want {
 		k.reconfigure(id)
 	}

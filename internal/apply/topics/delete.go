@@ -37,7 +37,7 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 // forget drops what only a topic on the broker needs. The binding and the name stay: a log that
 // is read again must not create the topic, and the survey must not call it foreign. k.mu is held.
 func (k *Keeper) forget(id uint64) {
-	delete(k.seenConfigs, id)
+	delete(k.configs.seen, id)
 	delete(k.catalogTopics, id)
 	if !k.marks.Has(fsm.TP{Topic: id}) {
 		delete(k.compacted, id)

@@ -118,10 +118,10 @@ func (k *Keeper) endFreeing(id uint64, name string, freed int64) {
 	close(k.freeing[id].over)
 	delete(k.freeing, id)
 	if k.defaults.brokerDeletes { // it gets the topic's own value
-		delete(k.seenConfigs, id)
+		delete(k.configs.seen, id)
 		k.reconfigure(id)
 	}
-	k.configChanged.Set(k.configChanged.Get() + 1)
+	k.configs.noteChange()
 }
 
 func (k *Keeper) keepAgain(id uint64, name string, freed int64) error {

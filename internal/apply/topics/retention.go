@@ -47,8 +47,8 @@ func (k *Keeper) SetBrokerDeletes(deletes bool) {
 func (k *Keeper) AwaitConfigured(ctx context.Context) error {
 	for {
 		k.mu.Lock()
-		_, changed := k.configChanged.Changed()
-		done := len(k.configuring)+len(k.freeing) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
+		_, changed := k.configs.changed.Changed()
+		done := len(k.configs.sending)+len(k.freeing) == 0 && (k.defaults.number > 0 || !k.awaitDefaults)
 		k.mu.Unlock()
 		if done {
 			return nil
@@ -75,13 +75,13 @@ func (k *Keeper) SettingsAwaited(id uint64) <-chan struct{} {
 	if want == nil || mark == nil || !mark.Load() || mutant.On(mutant.BrokersDelete) {
 		return nil
 	}
-	if s, seen := k.seenConfigs[id]; seen && s.has(want.Revision, k.defaults.number) {
+	if s, seen := k.configs.seen[id]; seen && s.has(want.Revision, k.defaults.number) {
 		return nil
 	}
 	// Until the defaults are known no settings are sent. Unchanged ones that compact need not wait.
 	if k.awaitDefaults && k.defaults.number == 0 && k.live[id].Revision >= want.Revision && broker.NamesCompact(want.Config) {
 		return nil
 	}
-	_, changed := k.configChanged.Changed()
+	_, changed := k.configs.changed.Changed()
 	return changed
 }

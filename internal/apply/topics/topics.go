@@ -77,10 +77,8 @@ type Keeper struct {
 	compacted map[uint64]*atomic.Bool // topics whose log may have holes; see compaction.go
 	freeing   map[uint64]*freeing     // see emptied.go
 
-	seenConfigs   map[uint64]seenConfig // settings that the broker was seen to have
-	configuring   map[uint64]bool       // topics whose new settings are being sent
-	configChanged watch.Index           // grows when one of these two changes
-	catalogTopics map[uint64]int32      // partition counts that CreateCatalogTopics has handled
+	configs       configProgress
+	catalogTopics map[uint64]int32 // partition counts that CreateCatalogTopics has handled
 }
 
 // Open reads the stored bindings. Work in the background ends with the context.
@@ -89,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
-		seenConfigs: make(map[uint64]seenConfig), configuring: make(map[uint64]bool), catalogTopics: make(map[uint64]int32)}
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool)}, catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
