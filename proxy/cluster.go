@@ -97,7 +97,7 @@ type Producer interface {
 
 // AppendResult is the outcome of one Append.
 type AppendResult struct {
-	Code           int16  // Kafka error code; 0 means committed, durable and visible
+	Code           int16  // 0: committed, durable and visible; REQUEST_TIMED_OUT: unknown; others: not written
 	Message        string // for the client, may be empty
 	BaseOffset     int64  // -1 unless Code is 0
 	LogStartOffset int64  // -1 if unknown

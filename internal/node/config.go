@@ -124,7 +124,6 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
-			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed,
 			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
 		Controller: controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,

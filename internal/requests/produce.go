@@ -1,12 +1,8 @@
 package requests
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +13,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -26,6 +23,7 @@ type pendingAppend struct {
 	done       func(proxy.AppendResult)
 	stageStart time.Time // start of the present stage
 	timer      *time.Timer
+	idempotent bool // the next leader recognises the batch if it is sent again
 	answered   atomic.Bool
 	withdraw   atomic.Pointer[func()] // withdraws the proposal; nil before it was made
 }
@@ -33,7 +31,7 @@ type pendingAppend struct {
 // expired answers at the deadline. It also withdraws the proposal if it is not on its way into
 // the log yet, because the caller no longer accounts for its memory.
 func (a *pendingAppend) expired() {
-	a.fail(kerr.RequestTimedOut.Code, "not committed and visible in time; it may still be")
+	a.unknown("not committed and visible in time; it may still be")
 	if withdraw := a.withdraw.Load(); withdraw != nil {
 		(*withdraw)()
 	}
@@ -46,19 +44,27 @@ func (a *pendingAppend) answer(r proxy.AppendResult) {
 	}
 }
 
+func (a *pendingAppend) acknowledge(base int64) {
+	a.answer(proxy.AppendResult{BaseOffset: base, LogStartOffset: -1})
+}
+
+// unknown answers for a batch that is or may be in the log. REQUEST_TIMED_OUT is the only error
+// for that: after any other, clients and their users may take the batch for not written.
+func (a *pendingAppend) unknown(message string) { a.fail(kerr.RequestTimedOut.Code, message) }
+
 func (a *pendingAppend) fail(code int16, message string) {
 	a.answer(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 }
 
 // Append implements proxy.Producer. It proposes the batch, waits until it is committed, then
 // until this node's broker has it. A batch is acknowledged when both are true. A node that lost
-// leadership may still acknowledge it.
+// leadership may still acknowledge it, also when only the new leader's broker has it
+// (stranded.go).
 //
-// If the outcome stays unknown, an idempotent producer gets NOT_LEADER_OR_FOLLOWER, because the
-// next leader recognises its batch by producer id and sequence. Other producers get
-// REQUEST_TIMED_OUT. Both errors are retriable.
+// If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
+// this call added nothing to the partition's log.
 func (c *Requests) Append(topic *proxy.Topic, partition int32, batch []byte, deadline time.Time, done func(proxy.AppendResult)) {
-	a := &pendingAppend{done: done, stageStart: time.Now()}
+	a := &pendingAppend{done: done, stageStart: time.Now(), idempotent: idempotent(batch)}
 	armed := make(chan struct{}) // the timer may fire before a.timer is set
 	a.timer = time.AfterFunc(time.Until(deadline), func() {
 		<-armed
@@ -89,10 +95,8 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch []byte, dea
 			a.fail(kerr.NotLeaderForPartition.Code, "")
 		case err != nil && mutant.On(mutant.TimeoutIsFailure):
 			a.fail(kerr.InvalidRecord.Code, "")
-		case err != nil && idempotent(batch):
-			a.fail(kerr.NotLeaderForPartition.Code, "leadership was lost while the batch was in flight")
 		case err != nil:
-			a.fail(kerr.RequestTimedOut.Code, "leadership was lost while the batch was in flight; it may be committed")
+			a.unknown("leadership was lost while the batch was in flight; it may be committed")
 		case r.Verdict == fsm.Rejected:
 			a.fail(r.Code, r.Message)
 		default:
@@ -124,24 +128,30 @@ func outcomeTimeout(batch []byte, deadline time.Time) time.Duration {
 
 // answerWhenVisible answers when this node's broker has the committed batch.
 func (c *Requests) answerWhenVisible(g *raftnode.Group, tp fsm.TP, r *fsm.Result, a *pendingAppend) {
-	c.brokerWaiters.add(g.ID, a)
-	base := r.BaseOffset
-	c.applier.WhenBatchVisible(tp, r.EndOffset(), r.At, func(err error) {
-		c.brokerWaiters.remove(g.ID, a)
+	ws := c.brokerWaiters[g.ID]
+	w := &brokerWaiter{pendingAppend: a, base: r.BaseOffset, batch: committedBatch{TP: tp, End: r.EndOffset(), At: r.At}}
+	ws.add(w)
+	c.applier.WhenBatchVisible(tp, w.batch.End, w.batch.At, func(err error) {
+		if errors.Is(err, apply.ErrQuarantined) || errors.Is(err, apply.ErrSkipped) {
+			ws.strand(w)
+			return
+		}
+		ws.remove(w)
 		var cut *apply.CutError
-		if errors.As(err, &cut) && cut.Offset == base && cut.Code != 0 {
+		switch {
+		case err == nil:
+			observeSince(c.stages.visible, a.stageStart)
+			a.acknowledge(w.base)
+		case !errors.As(err, &cut):
+			a.unknown("committed, but " + err.Error())
+		case cut.Offset == w.base && cut.Code != 0:
 			a.fail(refusalCode(cut.Code), "every broker refuses the batch: "+cut.Message)
-			return
-		}
-		if err != nil {
+		default: // truncated with an earlier batch
 			a.fail(kerr.NotLeaderForPartition.Code, err.Error())
-			return
 		}
-		observeSince(c.stages.visible, a.stageStart)
-		a.answer(proxy.AppendResult{BaseOffset: base, LogStartOffset: -1})
 	})
 	if g.Leading.Get() == nil {
-		c.releaseStranded(g)
+		watch.Signal(ws.wake)
 	}
 }
 
@@ -153,64 +163,4 @@ func refusalCode(code int16) int16 {
 		return kerr.InvalidRecord.Code
 	}
 	return code
-}
-
-// releaseStranded answers clients whose batches are committed, but which this node cannot
-// acknowledge: it no longer leads, and its broker is down. The next leader recognises their
-// batches by producer id and sequence.
-func (c *Requests) releaseStranded(g *raftnode.Group) {
-	if c.cfg.Broker().Up {
-		return // it will have the batches in a moment
-	}
-	for _, a := range c.brokerWaiters.take(g.ID) {
-		a.fail(kerr.NotLeaderForPartition.Code, "committed, but this node's broker is unreachable and another node leads now")
-	}
-}
-
-// watchStranded calls releaseStranded when this node no longer leads a group, and at every change of
-// its broker from then on.
-func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
-	for {
-		leading, leadershipChanged := g.Leading.Changed()
-		brokerChanged := c.cfg.BrokerChanged()
-		if leading == nil {
-			c.releaseStranded(g)
-		}
-		select {
-		case <-leadershipChanged:
-		case <-brokerChanged:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// brokerWaiters holds the batches that wait for the local broker, by group.
-type brokerWaiters struct {
-	mu      sync.Mutex
-	waiting map[uint32]map[*pendingAppend]struct{}
-}
-
-func (v *brokerWaiters) add(group uint32, a *pendingAppend) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.waiting[group] == nil {
-		v.waiting[group] = make(map[*pendingAppend]struct{})
-	}
-	v.waiting[group][a] = struct{}{}
-}
-
-func (v *brokerWaiters) remove(group uint32, a *pendingAppend) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	delete(v.waiting[group], a)
-}
-
-// take removes and returns the waiting batches of a group.
-func (v *brokerWaiters) take(group uint32) []*pendingAppend {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	out := slices.Collect(maps.Keys(v.waiting[group]))
-	delete(v.waiting, group)
-	return out
 }

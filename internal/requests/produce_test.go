@@ -104,13 +104,13 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 	lead.Applier.Mu.Lock()
 	lead.Applier.Held = true
 	lead.Applier.Mu.Unlock()
-	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "quarantined"), time.Now().Add(clustertest.Wait), take)
+	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "closed"), time.Now().Add(clustertest.Wait), take)
 	for waiting() < 1 {
 		r.Submit(lead.Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 	}
-	lead.Applier.Release(apply.ErrQuarantined)
-	if a := <-got; a.Code != kerr.NotLeaderForPartition.Code {
-		t.Errorf("quarantined: %+v", a)
+	lead.Applier.Release(apply.ErrClosed)
+	if a := <-got; a.Code != kerr.RequestTimedOut.Code {
+		t.Errorf("committed, and the node stops: %+v", a)
 	}
 	if n := answers.Load(); n != 4 {
 		t.Errorf("%d answers to 4 batches", n)
@@ -139,12 +139,16 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	for i := range n {
 		old.Cluster.Append(topic, 0, clustertest.Batch(pid, int32(i)+1, "lost?"), time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { got <- a })
 	}
-	acked := 0
+	acked, denied := 0, 0
 	for range n {
 		select {
 		case a := <-got:
-			if a.Code == 0 {
+			switch a.Code {
+			case 0:
 				acked++ // acknowledged before the cut
+			case kerr.RequestTimedOut.Code:
+			default:
+				denied++
 			}
 		case <-time.After(2 * clustertest.Wait):
 			t.Fatal("a batch was never answered")
@@ -164,10 +168,13 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	if err != nil || end < int64(1+acked) {
 		t.Fatalf("%d batches were acknowledged, the new leader has %d, %v", 1+acked, end, err)
 	}
+	if end > int64(1+n-denied) {
+		t.Fatalf("%d of %d batches were called not written, and the new leader has %d", denied, n, end-1)
+	}
 	// The client sends everything again.
 	for i := range n {
 		a := r.Produce(next, topic, 0, clustertest.Batch(pid, int32(i)+1, "lost?"))
-		for a.Code == kerr.NotLeaderForPartition.Code { // as clients do: the leader may have changed again
+		for a.Code == kerr.NotLeaderForPartition.Code || a.Code == kerr.RequestTimedOut.Code { // as clients do: the leader may have changed again
 			var id int32
 			r.Sees(next, "a leader", func(s *monitor.Published) bool { id = s.Leaders[group]; return id > 0 && id != old.ID })
 			next = r.Members[id]

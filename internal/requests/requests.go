@@ -28,11 +28,6 @@ type Config struct {
 
 	MaxBatchBytes int // a larger batch is refused before it is proposed
 
-	// Broker reports on the local broker. Any goroutine.
-	Broker func() monitor.BrokerReport
-	// BrokerChanged returns a channel that is closed at the next change of the report.
-	BrokerChanged func() <-chan struct{}
-
 	// GroupSettings returns the local broker's settings for consumer groups.
 	GroupSettings func() coordinator.Settings
 	// OffsetsRetention is how long offsets are kept after the consumer group's last commit and
@@ -52,6 +47,7 @@ type Config struct {
 
 // Applier says when the local broker has what is committed.
 type Applier interface {
+	Ready(tp fsm.TP, required int64) bool
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
 	WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error))
 	WhenStarted(tp fsm.TP, offset int64, fn func(error))
@@ -90,7 +86,7 @@ type Requests struct {
 
 	stages        stages
 	producerIDs   producerIDs
-	brokerWaiters brokerWaiters
+	brokerWaiters map[uint32]*brokerWaiters // by group
 	catalogCheck  *sharedCheck
 	leaderChecks  map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator   groupCoordinator
@@ -112,10 +108,11 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	log := cfg.Logger.Named("cluster")
 	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
-		brokerWaiters: brokerWaiters{waiting: make(map[uint32]map[*pendingAppend]struct{})},
+		brokerWaiters: newBrokerWaiters(n.Groups()),
 		catalogCheck:  newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
+	n.Handle(transport.MethodVisible, c.handleVisible)
 	return c
 }
 

@@ -9,57 +9,120 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
-// If a node has lost its broker and its leadership, clients of committed batches are sent to
-// the new leader at once. While it has either, they wait.
-func TestStrandedBatchIsSentOn(t *testing.T) {
+// stranding is a committed batch at offset 1 that no broker has yet.
+type stranding struct {
+	*clustertest.Rig
+	topic *proxy.Topic
+	lead  *clustertest.Member
+	got   chan proxy.AppendResult
+}
+
+func strand(t *testing.T, idempotent bool) *stranding {
+	r := clustertest.Running(t, nil)
+	s := &stranding{Rig: r, topic: r.Create(r.Members[1], "t", 1), got: make(chan proxy.AppendResult, 2)}
+	s.lead = r.LeaderOf(clustertest.TopicGroup(s.topic, 0))
+	pid := int64(-1)
+	if idempotent {
+		pid = fsm.ClientProducerBase
+	}
+	r.Produce(s.lead, s.topic, 0, clustertest.Batch(pid, 0, "first"))
+	s.brokersEndAt(1)
+	s.lead.Applier.Edit(func() { s.lead.Applier.Held = true })
+	s.lead.Cluster.Append(s.topic, 0, clustertest.Batch(pid, 1, "stranded"), time.Now().Add(time.Hour), func(a proxy.AppendResult) { s.got <- a })
+	r.Until("the batch is committed", func() bool {
+		s.lead.Applier.Mu.Lock()
+		defer s.lead.Applier.Mu.Unlock()
+		return len(s.lead.Applier.Waiters) > 0
+	})
+	return s
+}
+
+func (s *stranding) brokersEndAt(end int64) {
+	for _, m := range s.Members {
+		m.Applier.Edit(func() { m.Applier.Ends = map[fsm.TP]int64{{Topic: s.topic.ID}: end} })
+	}
+}
+
+// handOver stops the leader's broker, and returns when another node leads.
+func (s *stranding) handOver() {
+	s.lead.Broker.Set(monitor.BrokerReport{Error: "connection refused"})
+	s.Sees(s.lead, "another leader", func(p *monitor.Published) bool {
+		id := p.Leaders[clustertest.TopicGroup(s.topic, 0)]
+		return id > 0 && id != s.lead.ID
+	})
+}
+
+func (s *stranding) answer() proxy.AppendResult {
+	s.T.Helper()
+	select {
+	case a := <-s.got:
+		return a
+	case <-s.Ctx().Done():
+		s.T.Fatal("the client waits for a broker that is gone")
+		return proxy.AppendResult{}
+	}
+}
+
+// A committed batch that the leader's broker never reports is acknowledged when the next leader's
+// broker has it, and no sooner.
+func TestStrandedBatchIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	const group = 1
-	down := monitor.BrokerReport{Error: "connection refused"}
-	for _, c := range []struct {
-		name        string
-		leads, up   bool
-		then        func(m *clustertest.Member, g *raftnode.Group)
-		waitsBefore bool
-	}{
-		{"neither is there when it is committed", false, false, func(*clustertest.Member, *raftnode.Group) {}, false},
-		{"the broker goes last", false, true, func(m *clustertest.Member, _ *raftnode.Group) { m.Broker.Set(down) }, true},
-		{"leadership goes last", true, false, func(_ *clustertest.Member, g *raftnode.Group) { g.Leading.Set(nil) }, true},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	for name, local := range map[string]error{"broker stops": nil, "quarantine": apply.ErrQuarantined, "snapshot": apply.ErrSkipped} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := clustertest.NewRig(t, nil)
-			m := r.Join(1, r.NewNode(1)) // Raft never runs: the test decides who leads
-			m.Applier.Held = true
-			if !c.up {
-				m.Broker.Set(down)
+			s := strand(t, false)
+			if local != nil {
+				s.lead.Applier.Release(local)
 			}
-			g := m.Node.Group(group)
-			if c.leads {
-				g.Leading.Set(new(raftnode.Leadership))
+			s.handOver()
+			if len(s.got) > 0 {
+				t.Fatalf("told %+v before any broker has the batch", <-s.got)
 			}
-			got := make(chan proxy.AppendResult, 2)
-			m.Cluster.AnswerWhenVisible(g, fsm.TP{Topic: 1}, 7, func(r proxy.AppendResult) { got <- r })
-			if c.waitsBefore && len(got) > 0 {
-				t.Fatalf("told %+v, with the broker up: %v, leading: %v", <-got, c.up, c.leads)
+			s.brokersEndAt(2)
+			if a := s.answer(); a.Code != 0 || a.BaseOffset != 1 {
+				t.Errorf("told %+v, want offset 1", a)
 			}
-			m.Cluster.WatchStranded(g)
-			c.then(m, g)
-			select {
-			case told := <-got:
-				if told.Code != kerr.NotLeaderForPartition.Code {
-					t.Errorf("told %+v, want to look for the leader", told)
+			s.lead.Applier.Release(apply.ErrClosed) // a late answer of the broker
+			if len(s.got) > 0 {
+				t.Errorf("told a second time: %+v", <-s.got)
+			}
+		})
+	}
+}
+
+// Whatever keeps a node from acknowledging a batch that is or may be committed, the error is the
+// one that leaves the outcome open.
+func TestUnknownIsNeverCalledNotWritten(t *testing.T) {
+	t.Parallel()
+	for name, happen := range map[string]func(*stranding){
+		"no broker gets it":          (*stranding).handOver,
+		"quarantine, no hand-over":   func(s *stranding) { s.lead.Applier.Release(apply.ErrQuarantined) },
+		"the node gave up the group": func(s *stranding) { s.lead.Applier.Release(apply.ErrNotOpen) },
+		"the majority goes before the commit": func(s *stranding) {
+			s.Stop(monitor.Without([]int32{1, 2, 3}, s.lead.ID)[0])
+			s.lead.Applier.Release(nil)
+			s.answer()
+			s.Members[monitor.Without([]int32{1, 2, 3}, s.lead.ID)[1]].Node.DisableRaft()
+			log := s.lead.Node.Group(clustertest.TopicGroup(s.topic, 0))
+			before := log.LogStatus().LastIndex
+			s.lead.Cluster.Append(s.topic, 0, clustertest.Batch(fsm.ClientProducerBase, 2, "in doubt"), time.Now().Add(time.Hour), func(a proxy.AppendResult) {
+				if log.LogStatus().LastIndex == before { // the lease ended first: "not written" is true
+					a.Code = kerr.RequestTimedOut.Code
 				}
-			case <-time.After(clustertest.Wait):
-				t.Fatal("the client waits for a broker that is gone")
-			}
-			m.Applier.Release(apply.ErrClosed) // a late answer of the broker
-			if len(got) > 0 {
-				t.Errorf("told a second time: %+v", <-got)
+				s.got <- a
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := strand(t, true)
+			happen(s)
+			if a := s.answer(); a.Code != kerr.RequestTimedOut.Code {
+				t.Errorf("told %+v, want REQUEST_TIMED_OUT", a)
 			}
 		})
 	}

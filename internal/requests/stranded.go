@@ -1,0 +1,199 @@
+package requests
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// A committed batch is stranded if this node's broker lacks it, and either this node no longer
+// leads or its copy of the partition is of no use. Any error would make a plain producer store
+// the batch twice. So the node asks the new leader, and acknowledges the batch when that node's
+// broker has it.
+
+const (
+	askStrandedEvery   = 50 * time.Millisecond
+	askStrandedTimeout = time.Second
+	maxAsked           = 4096 // batches in one question
+
+	// leadingTimeout is how long a stranded batch waits for this node to hand over. If no other
+	// node is better off, it never does, and later answers on the connection wait too.
+	leadingTimeout = 5 * time.Second
+)
+
+// committedBatch names a batch in a group's log. It is a peer message.
+type committedBatch struct {
+	TP  fsm.TP          `json:"tp"`
+	End int64           `json:"end"`
+	At  fsm.LogPosition `json:"at"`
+}
+
+// brokerWaiter is a committed batch that waits for a broker.
+type brokerWaiter struct {
+	*pendingAppend
+	batch committedBatch
+	base  int64
+
+	// guarded by the mu of brokerWaiters
+	notHere  bool      // this node's broker will not report it
+	stranded time.Time // since when; zero if it is not
+}
+
+// brokerWaiters holds the batches of one group that wait for a broker.
+type brokerWaiters struct {
+	wake chan struct{} // a batch may be stranded; capacity 1
+
+	mu      sync.Mutex
+	waiting map[*brokerWaiter]struct{}
+}
+
+func newBrokerWaiters(groups []*raftnode.Group) map[uint32]*brokerWaiters {
+	out := make(map[uint32]*brokerWaiters, len(groups))
+	for _, g := range groups {
+		out[g.ID] = &brokerWaiters{wake: make(chan struct{}, 1), waiting: make(map[*brokerWaiter]struct{})}
+	}
+	return out
+}
+
+func (ws *brokerWaiters) add(w *brokerWaiter) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.waiting[w] = struct{}{}
+}
+
+func (ws *brokerWaiters) remove(w *brokerWaiter) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	delete(ws.waiting, w)
+}
+
+// strand notes that only another node's broker can report a batch.
+func (ws *brokerWaiters) strand(w *brokerWaiter) {
+	ws.mu.Lock()
+	w.notHere = true
+	ws.mu.Unlock()
+	watch.Signal(ws.wake)
+}
+
+// stranded returns the stranded batches that go on waiting, and those that have waited long
+// enough. It drops those that have their answer.
+func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting, overdue []*brokerWaiter) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for w := range ws.waiting {
+		if w.answered.Load() {
+			delete(ws.waiting, w)
+			continue
+		}
+		if leading && !w.notHere {
+			w.stranded = time.Time{}
+			continue
+		}
+		if w.stranded.IsZero() {
+			w.stranded = now
+		}
+		if waited := now.Sub(w.stranded); w.idempotent && waited > idempotentTimeout || leading && waited > leadingTimeout {
+			overdue = append(overdue, w)
+		} else {
+			waiting = append(waiting, w)
+		}
+	}
+	return waiting, overdue
+}
+
+// watchStranded answers the stranded batches of a group until the context ends.
+func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
+	ws := c.brokerWaiters[g.ID]
+	for {
+		leading, leadershipChanged := g.Leading.Changed()
+		waiting, overdue := ws.stranded(leading != nil, time.Now())
+		for _, w := range overdue {
+			w.unknown("committed, but no leader's broker has reported the batch yet")
+		}
+		if len(waiting) > 0 {
+			// Not while this node leads: its consumers would not find what was acknowledged.
+			if leading == nil {
+				c.askLeader(ctx, g, waiting[:min(len(waiting), maxAsked)])
+			}
+			if !watch.Pause(ctx, askStrandedEvery) {
+				return
+			}
+			continue
+		}
+		select {
+		case <-leadershipChanged:
+		case <-ws.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// askLeader acknowledges the batches that the broker of the group's leader has. No later leader
+// serves a partition without them, and no truncation removes what a broker has.
+func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*brokerWaiter) {
+	leader := g.Leader.Get()
+	if leader == 0 || leader == c.cfg.Self {
+		return
+	}
+	batches := make([]committedBatch, len(waiting))
+	for i, w := range waiting {
+		batches[i] = w.batch
+	}
+	visible, err := c.visibleAt(ctx, leader, batches)
+	if err != nil { // also from an older build, which does not know the question
+		c.log.Trace("cannot ask the leader about committed batches", "group", g.ID, "node", leader, "error", err)
+		return
+	}
+	for i, w := range waiting {
+		if visible[i] {
+			w.acknowledge(w.base)
+		}
+	}
+}
+
+// visibleAt asks a node which of the batches its broker has.
+func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askStrandedTimeout)
+	defer cancel()
+	raw, err := json.Marshal(batches)
+	if err == nil {
+		raw, err = c.node.Call(ctx, node, transport.MethodVisible, raw)
+	}
+	if err == nil {
+		err = json.Unmarshal(raw, &visible)
+	}
+	if err == nil && len(visible) != len(batches) {
+		err = fmt.Errorf("%d responses to %d questions", len(visible), len(batches))
+	}
+	return visible, err
+}
+
+// handleVisible answers transport.MethodVisible. It does not wait for the broker.
+func (c *Requests) handleVisible(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+	var batches []committedBatch
+	if err := json.Unmarshal(payload, &batches); err != nil {
+		return nil, fmt.Errorf("read a question about committed batches: %w", err)
+	}
+	visible := make([]bool, len(batches))
+	for i, b := range batches {
+		if !c.applier.Ready(b.TP, b.End) {
+			continue
+		}
+		outcome := make(chan error, 1) // after a truncation another batch may have the offsets
+		c.applier.WhenBatchVisible(b.TP, b.End, b.At, func(err error) { outcome <- err })
+		select {
+		case err := <-outcome:
+			visible[i] = err == nil
+		default: // it stopped being ready just now
+		}
+	}
+	return json.Marshal(visible)
+}
