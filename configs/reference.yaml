@@ -230,7 +230,7 @@ raft:
   log_limit_bytes: 4GiB
 
   # How long a node must have been healthy again before it gets back its
-  # leaderships.
+  # leaderships. Its broker must also have caught up.
   leader_rebalance_delay: 10s
 
   # After this time without contact to any other node, a member is removed from

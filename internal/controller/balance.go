@@ -13,9 +13,9 @@ import (
 	"lockstep/internal/raftnode"
 )
 
-// A leader hands over when its broker is down, when its node stops, and when the group's
-// preferred leader is healthy again. The preferred leader of group g is the g-th node, so that
-// leaders are spread.
+// A leader hands over when its broker is down or slow, when its node stops, and when the group's
+// preferred leader is healthy and current again. The preferred leader of group g is the g-th node,
+// so that leaders are spread.
 
 const (
 	balanceEvery = 250 * time.Millisecond
@@ -89,6 +89,9 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
 		return c.bestFollower(g, announced), "the broker of node " + itoa(c.cfg.Self) + " is unreachable"
 	}
+	if to, why := c.fasterFollower(g, announced, healthySince); to != 0 {
+		return to, why
+	}
 	if mine := announced[c.cfg.Self]; mine != nil && own.Up && mine.Groups[g.ID].Unsound > 0 {
 		return c.sounderFollower(g, &mine.Groups[g.ID], announced, healthySince)
 	}
@@ -110,7 +113,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return 0, ""
 	}
 	since, ok := healthySince[preferred]
-	if !ok || time.Since(since) < delay || !monitor.CaughtUp(g, announced[preferred]) || announced[preferred].Groups[g.ID].Unsound > 0 {
+	if !ok || time.Since(since) < delay || !current(g, announced[preferred], announced[c.cfg.Self]) {
 		return 0, ""
 	}
 	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"

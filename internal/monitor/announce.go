@@ -83,6 +83,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
 	l := g.Leading.Get()
+	rep.Pace = c.ownPace(&rep, l != nil)
 	if l == nil {
 		return rep
 	}

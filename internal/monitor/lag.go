@@ -60,3 +60,12 @@ func (c *Monitor) lagSeconds(group uint32, held, applied uint64) (seconds float6
 	m.note(now, applied)
 	return m.age(now, held).Seconds()
 }
+
+// appliedAt returns an index that was applied at a time, 0 if none is known.
+func (m *commitMarks) appliedAt(at time.Time) uint64 {
+	i := sort.Search(len(m.marks), func(i int) bool { return m.marks[i].at.After(at) })
+	if i == 0 {
+		return 0
+	}
+	return m.marks[i-1].applied
+}

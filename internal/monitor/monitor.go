@@ -99,6 +99,7 @@ type announcer struct {
 	announceDue chan struct{}     // capacity 1
 	outboxes    map[int32]*outbox // by peer; owned by announceLoop
 	commitMarks []commitMarks     // by group; owned by announceLoop
+	paces       []pace            // by group; owned by announceLoop
 }
 
 // publisher is what views are made from, beside the announcements. Its last fields belong to
@@ -118,7 +119,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	host, _ := os.Hostname() // only shown to operators, and may be empty
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
 		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
-			commitMarks: make([]commitMarks, len(n.Groups()))},
+			commitMarks: make([]commitMarks, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
 		views:     publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
 		roster:    newRoster(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}

@@ -93,6 +93,7 @@ type MemberStatus struct {
 	Trusted     uint64   `json:"trusted_index"` // the broker holds every entry up to this one on disk
 	Lag         uint64   `json:"lag"`
 	LagReport            // as the node itself reports it
+	Slow        bool     `json:"slow,omitempty"` // the broker has been late for some seconds
 	Quarantined []string `json:"quarantined,omitempty"`
 	// QuarantinedCount includes those that Quarantined has no room for. A node knows only its own.
 	QuarantinedCount int `json:"-"`
@@ -100,7 +101,8 @@ type MemberStatus struct {
 	// are many, some are missing.
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
 
-	stuck string // as in GroupReport
+	stuck     string        // as in GroupReport
+	recentLag time.Duration // the same
 }
 
 // Status reports on the cluster as this node sees it. Any goroutine.
@@ -227,8 +229,8 @@ func (s *Status) addGroupProblems(g *GroupStatus) {
 		if g.Leader > 0 && m.Role != "leader" && m.Role != "follower" {
 			s.Problems = append(s.Problems, "node "+itoa(m.Node)+" does not follow Raft group "+itoa(int32(g.Group))+": its role is "+m.Role)
 		}
-		if m.Lag > FarBehind {
-			s.Problems = append(s.Problems, "the broker of node "+itoa(m.Node)+" lags in Raft group "+itoa(int32(g.Group)))
+		if p := m.lagProblem(g.Group); p != "" {
+			s.Problems = append(s.Problems, p)
 		}
 	}
 }
@@ -244,7 +246,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 		newest = max(newest, rep.AppliedIndex)
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Term: rep.Term, Commit: rep.CommitIndex,
-			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport,
+			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
 			Quarantined: rep.Quarantined, QuarantinedCount: rep.quarantinedCount, Troubled: rep.Troubled, stuck: rep.Stuck})
 	}
 	for i := range out.Members {

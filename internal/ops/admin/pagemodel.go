@@ -277,6 +277,8 @@ func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup 
 			}
 			if s.Lag > monitor.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")
+			} else if s.Slow {
+				m.Chip = warn(s.Role + ", slow")
 			}
 		}
 		out.Members = append(out.Members, m)

@@ -1,0 +1,117 @@
+package monitor
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+const (
+	// Late is the lag from which a broker does not count as current.
+	Late = 500 * time.Millisecond
+	// slowAfter: a broker is slow if it is late again and again for so long, and until it has not
+	// been late for as long. One pause does not make it slow.
+	slowAfter = 3 * time.Second
+	// peakHalfLife is how fast a lag is forgotten. A broker that is slow at every request has
+	// no lag just after each response.
+	peakHalfLife = time.Second
+
+	// A node that gave up a group for a slow broker rests before it leads it again, twice as long
+	// each time. Its broker may keep up only while it serves no consumers, or nobody writes.
+	firstRest   = 5 * time.Second
+	longestRest = 5 * time.Minute
+	forgetRests = 15 * time.Minute // after the end of the last one
+
+	// maxRaftLag is how long after the leader a follower may apply an entry, and still keep up.
+	maxRaftLag = time.Second
+)
+
+// PaceReport says, in time, how well a node's broker has lately kept up with a group. Older builds
+// do not send it.
+type PaceReport struct {
+	Slow    bool    `json:"slow,omitempty"`
+	Resting bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
+	Peak    float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
+
+	// AppliedBefore is the node's applied index of maxRaftLag ago. A node knows only its own.
+	AppliedBefore uint64 `json:"-"`
+}
+
+// RecentLag is the lag of the node's broker, now or a moment ago.
+func (rep *GroupReport) RecentLag() time.Duration {
+	return time.Duration(min(max(rep.LagSeconds, rep.Pace.Peak), 1e9) * float64(time.Second))
+}
+
+// KeepsUpWith says whether a follower's state machine keeps up with that of this node, whose
+// report is own. The lag that a follower reports does not count entries that it has not received.
+func (rep *GroupReport) KeepsUpWith(own *GroupReport) bool {
+	return rep.Role == "follower" && rep.AppliedIndex >= own.Pace.AppliedBefore
+}
+
+// pace judges the lags of the local broker in one group. The goroutine that announces owns it.
+type pace struct {
+	peak   float64
+	peakAt time.Time
+
+	firstLate, lastLate time.Time
+	ledSlowly           bool // at the last sample
+	rest                time.Duration
+	restEnds            time.Time
+}
+
+// note takes a sample. It counts towards Slow only if the broker is serving: up, and with no
+// partition that is being opened, compared or copied. Those have their own limits.
+func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceReport {
+	p.peak = max(lag, p.peak*math.Exp2(-float64(now.Sub(p.peakAt))/float64(peakHalfLife)))
+	p.peakAt = now
+	if p.peak < .001 {
+		p.peak = 0
+	}
+	lately := now.Sub(p.lastLate) < slowAfter
+	if serving && lag >= Late.Seconds() {
+		if !lately {
+			p.firstLate = now
+		}
+		p.lastLate, lately = now, true
+	}
+	slow := lately && p.lastLate.Sub(p.firstLate) >= slowAfter
+	if p.ledSlowly && !leading {
+		if now.Sub(p.restEnds) > forgetRests {
+			p.rest = 0
+		}
+		p.rest = min(max(2*p.rest, firstRest), longestRest)
+		p.restEnds = now.Add(p.rest)
+	}
+	p.ledSlowly = slow && leading
+	return PaceReport{Slow: slow, Resting: now.Before(p.restEnds), Peak: p.peak}
+}
+
+// ownPace completes this node's report on a group.
+func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
+	now := time.Now()
+	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && len(rep.Troubled) == 0, leading)
+	out.AppliedBefore = c.own.commitMarks[rep.Group].appliedAt(now.Add(-maxRaftLag))
+	return out
+}
+
+// LagsAsFollower says whether this node follows a group with a broker that does not keep up. No
+// producer waits for that broker. Any goroutine.
+func (c *Monitor) LagsAsFollower(group uint32) bool {
+	own := c.Announcements()[c.cfg.Self]
+	if own == nil || int(group) >= len(own.Groups) {
+		return false
+	}
+	rep := &own.Groups[group]
+	return rep.Role == "follower" && rep.LagSeconds >= slowAfter.Seconds()
+}
+
+// lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
+func (m *MemberStatus) lagProblem(group uint32) string {
+	switch {
+	case m.Slow:
+		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
+	case m.Lag > FarBehind:
+		return fmt.Sprintf("the broker of node %d lags in Raft group %d", m.Node, group)
+	}
+	return ""
+}
