@@ -224,9 +224,10 @@ raft:
 
   # How much log all Raft groups together may hold that is not yet durable on this
   # node's broker. Above this limit the node flushes. If that does not help, it
-  # slows its producers. If its broker is down, it discards the log once a
-  # majority of the other nodes has the data, and later copies from another node's
-  # broker. At least log_retain_bytes and snapshot_bytes.
+  # slows the producers of Raft groups that it leads, or that have no majority
+  # without it. If its broker is down, or slow while it follows, it discards the log
+  # once a majority of the other nodes has the data, and later copies from another
+  # node's broker. At least log_retain_bytes and snapshot_bytes.
   log_limit_bytes: 4GiB
 
   # How long a node must have been healthy again before it gets back its

@@ -65,8 +65,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} accepts no new records in {{ $value }} Raft groups"
-          description: "Its log is at raft.log_limit_bytes. Bring its broker back, or move the leaderships with lockstep transfer."
+          summary: "{{ $labels.instance }} has a full log in {{ $value }} Raft groups"
+          description: "Its log is at raft.log_limit_bytes. Producers wait if it leads, or if there is no majority without it. Bring its broker back, or the nodes that are away."
       - alert: LockstepLeadersFlap
         expr: max by (group) (changes(lockstep_raft_term[10m])) > 5
         labels: {severity: warning}

@@ -52,6 +52,10 @@ type Config struct {
 	// entries durably up to an index. Only then may this node give up entries that its own
 	// broker lacks; nil forbids it. One goroutine calls it, and it must not block.
 	OthersDurable func(group uint32, index uint64) bool
+	// LagsAsFollower reports whether the broker does not keep up with a group that another node
+	// leads. Nothing slows the producers then, so entries are given up as if it were down. nil:
+	// never. It is called as OthersDurable is.
+	LagsAsFollower func(group uint32) bool
 
 	Logger hclog.Logger
 }

@@ -235,8 +235,9 @@ func (f *feeder) giveUpEntries() {
 		return
 	}
 	up := f.a.brokerUp()
+	lags := f.a.cfg.LagsAsFollower != nil && f.a.cfg.LagsAsFollower(f.id)
 	var chosen *pendingCheckpoint
-	for _, c := range f.stalledCandidates(up) {
+	for _, c := range f.stalledCandidates(up && !lags) {
 		if allowed(f.id, c.index) { // without a lock, because it may call this applier
 			chosen = c
 			break

@@ -98,3 +98,32 @@ func TestEntriesAreGivenUpOnlyWithPermission(t *testing.T) {
 	w.settled()
 	w.paths(map[Path]uint64{PathCopy: 1})
 }
+
+// No producer waits for a follower's broker. If that is too slow, the node gives up entries at the
+// limit, and the broker gets everything all the same.
+func TestSlowFollowerGivesUpEntries(t *testing.T) {
+	t.Parallel()
+	w := newTrustingWorld(t, 1, func(c *Config) {
+		c.OthersDurable = func(uint32, uint64) bool { return true }
+		c.LagsAsFollower = func(uint32) bool { return true }
+		c.LaneBytes = 1 // so that the lane depends on the log
+	})
+	w.open(1, 1, "a", 0)
+	w.send(tpA, 3)
+	w.settled()
+	w.based(1)
+	w.local.setFate(func(broker.Append) fate { return held })
+	w.logs[1].mu.Lock()
+	w.logs[1].limit = 1
+	w.logs[1].mu.Unlock()
+	for range 20 {
+		w.send(tpA, 1)
+	}
+	w.await("the checkpoint moves", func() bool { return w.applier.Status(1).CheckpointIndex == w.heads[1].Index })
+	if w.applier.Status(1).DurableIndex != 0 {
+		t.Error("what was given up is called durable")
+	}
+	w.local.setFate(nil)
+	w.step()
+	w.settled()
+}

@@ -83,11 +83,13 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
 	l := g.Leading.Get()
+	rep.Log.Room = new(g.LogRoom())
 	rep.Pace = c.ownPace(&rep, l != nil)
 	if l == nil {
 		return rep
 	}
 	rep.Leading, rep.Term = true, l.Term
+	rep.Log.HeldFor = g.HeldFor()
 	rep.NotReady = c.ownNotReady(g, l)
 	rep.ReconciledIndex = c.changes.ReconciledIndex(g.ID)
 	rep.Servers = make(map[int32]bool)
@@ -137,6 +139,7 @@ func (c *Monitor) sendAnnouncement() {
 	}
 	c.roster.add(a)
 	c.noteLeadersApplied(a)
+	c.noteFollowers()
 	for _, box := range c.peerOutboxes() {
 		select {
 		case <-box.pending: // drop an older one that was not sent yet
@@ -204,6 +207,7 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 	if fresh {
 		c.tellIfOutdated(a)
 		c.noteLeadersApplied(a)
+		c.noteFollowers()
 		c.refreshView()
 	}
 	return nil, nil

@@ -48,7 +48,8 @@ type GroupReport struct {
 	BrokerIndex  uint64 `json:"broker"`  // the broker has every entry up to this one
 	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
 	LagReport
-	Pace PaceReport `json:"pace,omitzero"`
+	Pace PaceReport     `json:"pace,omitzero"`
+	Log  GroupLogReport `json:"log,omitzero"`
 	// NotReady are the partitions that this leader cannot serve.
 	NotReady    []fsm.TP `json:"not_ready,omitempty"`
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"

@@ -139,6 +139,7 @@ func (c *Monitor) Open(changes Changes) {
 	c.changes = changes
 	for _, g := range c.node.Groups() {
 		c.wg.Go(func() { c.watchGroup(c.ctx, g) })
+		c.wg.Go(func() { c.announceChanges(c.ctx, g.LogFullChanged) })
 	}
 	c.suspension.begin()
 	c.wg.Go(func() { c.watchSuspensions(c.ctx) })

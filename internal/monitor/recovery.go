@@ -27,7 +27,7 @@ type LogReport struct {
 	Held  int64 `json:"held"`  // of those, entries that the broker does not hold on disk yet
 	Limit int64 `json:"limit"` // of Held
 	Disk  int64 `json:"disk"`  // used on disk
-	// Throttled are the groups that accept no new entries until Held is smaller.
+	// Throttled are the groups whose logs are over their part of the limit.
 	Throttled []uint32 `json:"throttled,omitempty"`
 }
 
@@ -65,9 +65,6 @@ func Report(a *apply.Applier, log LogReport) RecoveryReport {
 func (s *Status) addRecovery(id int32, r *RecoveryReport) {
 	if r == nil {
 		return
-	}
-	if len(r.Log.Throttled) > 0 {
-		s.Problems = append(s.Problems, "node "+itoa(id)+" slows producers: its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker")
 	}
 	if r.Unflushed {
 		s.Problems = append(s.Problems, "node "+itoa(id)+" cannot flush its broker's log directories, and trusts what is old enough: see its log")

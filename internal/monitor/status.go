@@ -120,6 +120,9 @@ func (c *Monitor) Status() Status {
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
+		if p := fullLogProblem(announced[id], announced); p != "" {
+			out.Problems = append(out.Problems, p)
+		}
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = append(out.Problems, sharedBrokers(announced)...)

@@ -81,8 +81,9 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true,
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.
-		OthersDurable: func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
-		Logger:        log})
+		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
+		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
+		Logger:         log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.raft, log)
 	if n.access, err = n.newAccess(); err != nil {
 		return nil, err

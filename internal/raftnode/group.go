@@ -28,6 +28,8 @@ type Group struct {
 	disk    diskUse
 	batcher *batcher
 
+	followers atomic.Pointer[followers] // nil before this node first leads
+
 	// Leading is nil unless this node leads the group and has applied every earlier
 	// entry.
 	Leading watch.Value[*Leadership]
@@ -72,13 +74,13 @@ func newGroup(n *Node, id uint32) *Group {
 // share is this group's part of a limit for all groups.
 func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups), 1) }
 
-// recordsHeld reports whether records must wait because the log is over its limit. Only
-// a leader holds them: any other node rejects them at once, so that clients go to the
-// leader.
+// recordsHeld reports whether records must wait because a log is over its limit: this
+// node's, or that of a follower which the majority needs. Only a leader holds them: any
+// other node rejects them at once, so that clients go to the leader.
 func (g *Group) recordsHeld() (held bool, roomChanged, leadingChanged <-chan struct{}) {
 	full, roomChanged := g.limiter.full.Changed()
 	leads, leadingChanged := g.Leading.Changed()
-	return full && leads != nil, roomChanged, leadingChanged
+	return leads != nil && (full || len(g.HeldFor()) > 0), roomChanged, leadingChanged
 }
 
 // Raft returns the running instance, nil before the node is a member.

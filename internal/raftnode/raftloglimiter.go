@@ -76,7 +76,7 @@ func (l *raftLogLimiter) updateFull() {
 	if full := held > limit || wasFull && held > limit-margin; full != wasFull {
 		if now := time.Now(); full && now.Sub(l.warnedAt) >= warnAgain {
 			l.warned, l.warnedAt = true, now
-			l.log.Warn("the raft log is over its limit: new records wait until the broker has what is committed on its disk",
+			l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
 				"held", held, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
 		} else if !full && l.warned {
 			l.warned = false

@@ -38,7 +38,7 @@ var metrics = []struct {
 	{"raft_log_held_bytes", "Of those, the entries that are not yet durable on this node's broker.", nil},
 	{"raft_log_limit_bytes", "How much may be held before producers are slowed.", nil},
 	{"raft_disk_bytes", "What the Raft directories take on the disk.", nil},
-	{"raft_groups_throttled", "Raft groups that accept no new records until the Raft log shrinks.", nil},
+	{"raft_groups_throttled", "Raft groups whose log is over its limit. Producers wait if this node leads, or if there is no majority without it.", nil},
 	{"copy_partitions", "Partitions that are still copied from a peer's broker.", nil},
 	{"copy_received_bytes_total", "Bytes received for copies.", nil},
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},

@@ -60,13 +60,14 @@ type Member struct {
 // Rig is three nodes in one process: real Raft over real sockets, brokers that
 // the test plays.
 type Rig struct {
-	T       *testing.T
-	Dir     string
-	Host    *testaddr.Host
-	Peers   map[int32]string
-	Edit    func(*Config)
-	Members map[int32]*Member
-	Clients map[int32]string // advertised to clients; the default is a port that no node listens on
+	T        *testing.T
+	Dir      string
+	Host     *testaddr.Host
+	Peers    map[int32]string
+	Edit     func(*Config)
+	Members  map[int32]*Member
+	LogLimit int64            // raft.log_limit_bytes; 0: the default
+	Clients  map[int32]string // advertised to clients; the default is a port that no node listens on
 }
 
 // NewRig returns a rig of three nodes that do not run yet. edit may change each node's settings.
@@ -118,8 +119,9 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,
 			StoreTimeout: 20 * time.Second, JoinGrace: 500 * time.Millisecond},
-		Self:   fsm.CatalogNode{Rack: RackOf(id), Raft: r.Peers[id], Listeners: map[string]string{"PLAINTEXT": cmp.Or(r.Clients[id], fmt.Sprintf("localhost:%d", 9091+id))}},
-		Logger: logger(id)})
+		Retention: raftnode.Retention{LogLimitBytes: r.LogLimit},
+		Self:      fsm.CatalogNode{Rack: RackOf(id), Raft: r.Peers[id], Listeners: map[string]string{"PLAINTEXT": cmp.Or(r.Clients[id], fmt.Sprintf("localhost:%d", 9091+id))}},
+		Logger:    logger(id)})
 	if err := n.Init(); err != nil {
 		r.T.Fatal(err)
 	}

@@ -1,0 +1,77 @@
+package monitor
+
+import (
+	"fmt"
+	"slices"
+
+	"lockstep/internal/raftnode"
+)
+
+// noteFollowers tells the groups that this node leads how much room their followers' logs have.
+// Any goroutine.
+func (c *Monitor) noteFollowers() {
+	announced := c.Announcements()
+	own := announced[c.cfg.Self]
+	if own == nil {
+		return
+	}
+	for _, g := range c.node.Groups() {
+		if g.Leading.Get() == nil {
+			continue
+		}
+		voters := g.Voters()
+		var heard []raftnode.Follower
+		for _, id := range Without(voters, c.cfg.Self) {
+			if a := announced[id]; a != nil && !c.Gone(id) {
+				heard = append(heard, raftnode.Follower{Node: id, Room: a.room(g.ID), KeepsUp: a.Groups[g.ID].KeepsUpWith(&own.Groups[g.ID])})
+			}
+		}
+		g.NoteFollowers(len(voters), heard)
+	}
+}
+
+// room returns the room in a node's log of a group. An older build only says when it is full.
+func (a *Announcement) room(group uint32) *raftnode.LogRoom {
+	if r := a.Groups[group].Log.Room; r != nil {
+		return r
+	}
+	if a.Recovery != nil && slices.Contains(a.Recovery.Log.Throttled, group) {
+		return &raftnode.LogRoom{Bytes: -1}
+	}
+	return nil
+}
+
+// GroupLogReport is a node's report on its Raft log of one group.
+type GroupLogReport struct {
+	Room *raftnode.LogRoom `json:"room,omitempty"`
+	// HeldFor are the followers for whose full logs this leader holds records.
+	HeldFor []int32 `json:"held_for,omitempty"`
+}
+
+// fullLogProblem describes a node with a full Raft log, and says whether producers wait for it.
+// It is empty if all its logs have room. a is nil if the node is silent.
+func fullLogProblem(a *Announcement, announced map[int32]*Announcement) string {
+	if a == nil {
+		return ""
+	}
+	var full, leads, needed bool
+	for i := range a.Groups {
+		rep := &a.Groups[i]
+		if r := a.room(rep.Group); r == nil || r.Bytes >= 0 {
+			continue
+		}
+		_, leader := AnnouncedLeader(rep.Group, announced)
+		full, leads = true, leads || rep.Leading
+		needed = needed || leader != nil && slices.Contains(leader.Log.HeldFor, a.Node)
+	}
+	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
+	switch {
+	case needed:
+		return fmt.Sprintf("node %d slows producers: %s; there is no majority without it: bring back its broker, or the nodes that are away", a.Node, cause)
+	case leads:
+		return fmt.Sprintf("node %d slows producers: %s", a.Node, cause)
+	case full:
+		return fmt.Sprintf("node %d: %s; producers are not slowed, so the log grows until a majority of the other brokers has the data: check its broker and theirs", a.Node, cause)
+	}
+	return ""
+}
