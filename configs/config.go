@@ -70,6 +70,7 @@ type Raft struct {
 	Listen               string        `yaml:"listen"`
 	Advertise            string        `yaml:"advertise"`
 	Peers                []Peer        `yaml:"peers"`
+	Founders             []int32       `yaml:"founders"`
 	Join                 bool          `yaml:"join"`
 	Groups               int           `yaml:"groups"`
 	LogStore             string        `yaml:"log_store"`

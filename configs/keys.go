@@ -97,6 +97,8 @@ func (l leaf) setText(c *Config, text string) error {
 		return setScalar(field, text, parseDuration)
 	case *[]string:
 		return setList(field, text, func(s string) (string, error) { return s, nil })
+	case *[]int32:
+		return setList(field, text, parseInt32)
 	case *[]Listener:
 		return setList(field, text, ParseListener)
 	case *[]Peer:

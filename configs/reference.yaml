@@ -151,13 +151,18 @@ raft:
   # raft.peers. If set, it must be the same. Names are resolved at every dial.
   advertise: 127.0.0.1:7400
 
-  # The nodes that start the cluster, the same list on each of them. Required. A
+  # The nodes of the cluster, the same list on each of its founders. Required. A
   # node that is added later (lockstep members add) lists itself and at least one
   # running node, which tells it the others.
   peers:
     - {id: 1, address: 127.0.0.1:7400}
     - {id: 2, address: 127.0.0.1:7401}
     - {id: 3, address: 127.0.0.1:7402}
+
+  # The ids of the nodes that start the cluster, such as [1, 2, 3], the same on all
+  # nodes. Every other node only joins, after lockstep members add, so raft.peers
+  # may grow. Empty means all of raft.peers.
+  founders: []
 
   # This node joins an existing cluster and never starts a new one. Set it on
   # nodes that are added or replaced.

@@ -49,6 +49,7 @@ func (c Config) Validate() error {
 	c.validateBroker(p)
 	c.validateBrokerSecurity(p)
 	c.validatePeers(p)
+	c.validateFounders(p)
 	c.validateRaftTraffic(p)
 	c.validateRaftTiming(p)
 	sizesOK := c.validateRaftSizes(p)
@@ -237,6 +238,22 @@ func (c Config) validatePeers(p *problems) {
 	}
 	if c.Raft.Advertise != own.Address {
 		p.add("raft.advertise", c.Raft.Advertise, "raft.peers has "+own.Address+" for this node", "remove raft.advertise, or make the two the same")
+	}
+}
+
+// validateFounders checks raft.founders. A node that only joins need not list the founders among its
+// peers: they may have left long ago.
+func (c Config) validateFounders(p *problems) {
+	founders := c.Raft.Founders
+	for i, id := range founders {
+		switch listed := slices.ContainsFunc(c.Raft.Peers, func(peer Peer) bool { return peer.ID == id }); {
+		case id < 1:
+			p.add("raft.founders", id, "node ids start at 1", "list the ids of the nodes that begin the cluster")
+		case slices.Contains(founders[:i], id):
+			p.add("raft.founders", id, "listed twice", "list every founder once")
+		case !listed && !c.Raft.Join && slices.Contains(founders, c.Node.ID):
+			p.add("raft.founders", id, "not among raft.peers "+formatList(c.Raft.Peers), "a founder needs the addresses of all founders: add that node to raft.peers")
+		}
 	}
 }
 

@@ -26,6 +26,9 @@ type Config struct {
 	TLS    func() *tls.Config // nil: plaintext
 	Join   bool               // enter an existing cluster, never found one
 
+	// Founders are those of Peers that begin the cluster; empty: all. The others only join.
+	Founders []int32
+
 	Groups   uint32
 	LogStore string // StoreWAL or StoreBoltDB
 

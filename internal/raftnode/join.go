@@ -18,10 +18,10 @@ import (
 	"lockstep/transport"
 )
 
-// A node without state asks every peer. If a majority answers and none has state,
-// they found a cluster of the configured peers. If a peer answers that it is a member,
-// this node waits until the cluster knows its incarnation: from the founding, or from
-// a committed registration.
+// A node without state asks every peer. If a majority of the founders answers, no peer
+// has state and none refuses to talk, they found a cluster of the founders. If a peer
+// answers that it is a member, this node waits until the cluster knows its incarnation:
+// from the founding, or from a committed registration.
 //
 // A node that comes back with a new incarnation lost its disk. hashicorp/raft would let
 // it vote with an empty log, against records that it acknowledged. So it gets no Raft
@@ -45,7 +45,7 @@ type joinRequest struct {
 
 type joinAnswer struct {
 	Incarnation string  `json:"incarnation"` // of the node that answers
-	Peers       []int32 `json:"peers"`       // its raft.peers
+	Peers       []int32 `json:"peers"`       // the founders, by its settings
 	Member      bool    `json:"member"`
 	Admitted    bool    `json:"admitted"`
 	// Changed: before the cluster was founded, the caller was seen with another
@@ -71,6 +71,7 @@ type founding struct {
 	mu        sync.Mutex // guards what follows
 	done      bool       // this node enters a cluster, and no longer answers that it has no state
 	sightings map[int32]sighting
+	obstacles map[int32]obstacle // by peer
 }
 
 // sighting is what was seen of a node before the cluster was founded.
@@ -118,20 +119,27 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 			return n.enterExisting(ctx, answers)
 		}
 	}
-	reached := len(answers) + 1
-	if n.cfg.Join {
-		n.setJoinProblem("waiting for a member of the cluster: with raft.join this node does not start a new cluster")
+	if why := n.founding.firstObstacle(); why != "" {
+		*majoritySince = time.Time{}
+		n.setJoinProblem(why)
 		return false, nil
 	}
-	if 2*reached <= len(n.cfg.Peers) {
+	if setting := n.onlyJoins(); setting != "" {
+		n.setJoinProblem("waiting for a member of the cluster: " + setting + " this node does not start a new cluster")
+		return false, nil
+	}
+	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(answers)
+	maps.DeleteFunc(answers, func(id int32, _ joinAnswer) bool { return !slices.Contains(founders, id) })
+	reached := len(answers) + 1
+	if 2*reached <= len(founders) {
 		*majoritySince = time.Time{}
-		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers: %d of %d are reached", reached, len(n.cfg.Peers)))
+		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached", reached, len(founders)))
 		return false, nil
 	}
 	if majoritySince.IsZero() {
 		*majoritySince = time.Now()
 	}
-	if reached < len(n.cfg.Peers) && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
+	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
 	}
 	return n.foundCluster(ctx, answers)
@@ -220,6 +228,7 @@ func (n *Node) ask(ctx context.Context, id int32, raw []byte) (joinAnswer, error
 	if err == nil {
 		err = json.Unmarshal(body, &a)
 	}
+	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
 		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter
 	}
@@ -229,9 +238,10 @@ func (n *Node) ask(ctx context.Context, id int32, raw []byte) (joinAnswer, error
 // foundCluster makes this node a founder. All founders write the same first
 // configuration, so their number does not matter.
 func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (done bool, err error) {
+	founders := n.founders()
 	for id, a := range answers {
-		if !slices.Equal(a.Peers, n.Peers()) {
-			n.setJoinProblem(fmt.Sprintf("raft.peers differ: nodes %v here, %v on node %d; make them equal on all nodes", n.Peers(), a.Peers, id))
+		if !slices.Equal(a.Peers, founders) {
+			n.setJoinProblem(fmt.Sprintf("raft.founders or raft.peers differ: nodes %v would found the cluster here, %v on node %d; make them equal on all nodes", founders, a.Peers, id))
 			return false, nil
 		}
 	}
@@ -241,10 +251,10 @@ func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (
 		return false, nil
 	}
 	conf := &raft.Configuration{}
-	for _, id := range n.Peers() {
+	for _, id := range founders {
 		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
 	}
-	n.log.Info("no peer has state: founding the cluster", "reached", len(answers)+1, "peers", len(n.cfg.Peers), "groups", n.cfg.Groups)
+	n.log.Info("no peer has state: founding the cluster", "reached", len(answers)+1, "peers", len(founders), "groups", n.cfg.Groups)
 	return n.enter(ctx, joinAnswer{Known: known}, conf)
 }
 
@@ -258,14 +268,15 @@ func (n *Node) fixFounders(answers map[int32]joinAnswer) (known map[int32]string
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	known = make(map[int32]string)
-	all := len(answers)+1 == len(n.cfg.Peers)
+	founders := n.founders()
+	all := len(answers)+1 == len(founders)
 	for id, a := range answers {
 		if a.Changed && !all {
 			return nil, fmt.Sprintf("node %d has seen this node with another data_dir: waiting for all peers, because the cluster may have been founded with that one", id)
 		}
 	}
 	for id, s := range f.sightings {
-		if id == n.cfg.NodeID {
+		if id == n.cfg.NodeID || !slices.Contains(founders, id) {
 			continue
 		}
 		if a, ok := answers[id]; ok && a.Incarnation != s.incarnation {

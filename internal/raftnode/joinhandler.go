@@ -25,7 +25,7 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, fmt.Errorf("read a join request: %w", err)
 	}
-	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.Peers()}
+	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders()}
 	if !n.Member() {
 		s, err := n.founding.see(from.NodeID, from.Incarnation)
 		if err != nil {

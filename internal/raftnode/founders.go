@@ -1,0 +1,92 @@
+package raftnode
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+
+	"lockstep/transport"
+)
+
+// founders returns the nodes that begin the cluster, by ascending id.
+func (n *Node) founders() []int32 {
+	if len(n.cfg.Founders) == 0 {
+		return slices.Sorted(maps.Keys(n.cfg.Peers))
+	}
+	return slices.Sorted(slices.Values(n.cfg.Founders))
+}
+
+// onlyJoins returns the setting that keeps this node from founding a cluster, empty if none does.
+func (n *Node) onlyJoins() string {
+	switch {
+	case n.cfg.Join:
+		return "with raft.join"
+	case !slices.Contains(n.founders(), n.cfg.NodeID):
+		return fmt.Sprintf("with raft.founders %v", n.founders())
+	}
+	return ""
+}
+
+// outsider reports whether raft.peers lists a node that is no founder, and that this member's
+// cluster has not added. The cluster neither waits for it nor misses it.
+func (n *Node) outsider(id int32) bool {
+	own := n.identity.Load()
+	if len(n.cfg.Founders) == 0 || own == nil || !own.Member || id == n.cfg.NodeID {
+		return false
+	}
+	return n.cfg.Peers[id] != "" && !slices.Contains(n.cfg.Founders, id) && own.Known[id] == "" && own.Peers[id] == ""
+}
+
+// isRefusal reports whether a question failed because a node is there and one side would not talk
+// to the other. That node may be a member of a cluster.
+func isRefusal(err error) bool {
+	var refused *transport.RefusedError
+	var untrusted *tls.CertificateVerificationError
+	var alert *net.OpError
+	return errors.As(err, &refused) || errors.As(err, &untrusted) || errors.As(err, &alert) && alert.Op == "remote error"
+}
+
+// obstacle is why a peer keeps this node from founding a cluster.
+type obstacle struct {
+	why     string
+	passing bool // it ends if the peer falls silent
+}
+
+// noteOutcome notes how a question to a peer ended. A peer that refused, or was a member, is an
+// obstacle until it answers that it has no state: if it falls silent, it may only be restarting.
+func (n *Node) noteOutcome(id int32, a joinAnswer, err error) {
+	f := &n.founding
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.obstacles == nil {
+		f.obstacles = make(map[int32]obstacle)
+	}
+	var busy *transport.RemoteError
+	switch {
+	case err == nil && a.Member:
+		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id)}
+	case isRefusal(err):
+		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
+			err = refused
+		}
+		f.obstacles[id] = obstacle{why: fmt.Sprintf("%v; node %d may belong to a cluster already, so none is founded until it accepts this node: "+
+			"to join its cluster, run `lockstep members add %d --address %s` there; otherwise correct the settings that differ", err, id, n.cfg.NodeID, n.cfg.Peers[n.cfg.NodeID])}
+	case errors.As(err, &busy):
+		f.obstacles[id] = obstacle{why: busy.Error(), passing: true}
+	case err == nil, f.obstacles[id].passing:
+		delete(f.obstacles, id)
+	}
+}
+
+// firstObstacle returns why a peer keeps this node from founding a cluster, empty if none does.
+func (f *founding) firstObstacle() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.obstacles) == 0 {
+		return ""
+	}
+	return f.obstacles[slices.Min(slices.Collect(maps.Keys(f.obstacles)))].why
+}

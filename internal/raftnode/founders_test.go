@@ -1,0 +1,117 @@
+package raftnode
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// foundsNothing runs a round of questions on each node, long after its grace has ended. The node
+// must stay outside, and name the reason.
+func (c *testCluster) foundsNothing(reason string, ids ...int32) {
+	c.t.Helper()
+	for _, id := range ids {
+		n := c.nodes[id]
+		c.waitProblem(n, reason)
+		since := time.Now().Add(-time.Hour)
+		if done, err := n.joinRound(c.ctx(), &since); done || err != nil || n.Member() {
+			c.t.Fatalf("node %d: member %v, error %v, problem %q", id, n.Member(), err, n.Problem())
+		}
+	}
+}
+
+// admits adds a node as an operator does, and waits until it is a member.
+func (c *testCluster) admits(via *Node, id int32) {
+	c.t.Helper()
+	c.submit(via, fsm.KindAddNode, fsm.AddNode{ID: id, Raft: c.peers[id]})
+	c.eventually("the added node is a member", func() (bool, string) { return c.nodes[id].Member(), c.nodes[id].Problem() })
+	c.waitState(via.Catalog(), "it joined this cluster", func(s *fsm.Group) bool {
+		return s.Catalog.Nodes[id].Incarnation == c.nodes[id].Incarnation()
+	})
+}
+
+// Node 1 runs alone, and refuses nodes that it does not know. They are a majority of their own
+// list, and found no second cluster, also while node 1 restarts.
+func TestRefusalStopsAFounding(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) {
+		if cfg.NodeID == 1 {
+			cfg.Peers = map[int32]string{1: cfg.Peers[1]}
+		}
+	})
+	c.start(1)
+	c.waitReady()
+	c.start(2, 3)
+	c.foundsNothing("node 1 refused this node", 2, 3)
+	c.stop(1)
+	c.foundsNothing("lockstep members add", 2, 3)
+	c.start(1)
+	c.admits(c.leader(0), 2)
+}
+
+// Node 1 is a cluster of one that knows the addresses of the others, and does not let them in. They
+// do not forget it when it stops.
+func TestSilentMemberStopsAFounding(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) {
+		if cfg.NodeID == 1 {
+			cfg.Founders = []int32{1}
+		}
+	})
+	c.start(1)
+	c.waitReady()
+	c.start(2, 3)
+	c.foundsNothing("no operator added", 2, 3)
+	c.stop(1)
+	c.foundsNothing("node 1 is a member of a cluster", 2, 3)
+}
+
+// A peer with other settings stops the founding until they are corrected.
+func TestFoundingGoesOnAfterARefusal(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	wrong := c.config(1)
+	wrong.ClusterID, wrong.DataDir = "other", t.TempDir()
+	if _, err := c.openAs(1, wrong); err != nil {
+		t.Fatal(err)
+	}
+	c.start(2, 3)
+	c.foundsNothing("cluster ids differ", 2, 3)
+	c.stop(1)
+	c.start(1)
+	c.waitReady()
+}
+
+// All nodes have one configuration. Those that are no founders wait, however many they are, and
+// the cluster does not miss them until they are added.
+func TestOnlyFoundersFound(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Founders = []int32{1} })
+	c.start(2, 3)
+	c.foundsNothing("raft.founders", 2, 3)
+	c.start(1)
+	one := c.leader(0)
+	c.createTopic(one, "t")
+	c.foundsNothing("no operator added", 2, 3)
+	if voters, peers := one.Catalog().Voters(), one.Peers(); !slices.Equal(voters, []int32{1}) || !slices.Equal(peers, []int32{1}) {
+		t.Errorf("voters %v and peers %v, want node 1 alone", voters, peers)
+	}
+	c.admits(one, 2)
+	for _, id := range []int32{1, 2} {
+		c.eventually("both know each other", func() (bool, string) { return slices.Equal(c.nodes[id].Peers(), []int32{1, 2}), "" })
+	}
+}
+
+// Nodes that disagree on the founders would write different first configurations.
+func TestFoundersMustAgree(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(cfg *Config) {
+		if cfg.NodeID == 1 {
+			cfg.Founders = []int32{1, 2}
+		}
+	})
+	c.start(1, 2)
+	c.foundsNothing("raft.founders or raft.peers differ", 1, 2)
+}
