@@ -83,13 +83,13 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
 	l := g.Leading.Get()
-	rep.Log.Room = new(g.LogRoom())
 	rep.Pace = c.ownPace(&rep, l != nil)
+	rep.Pace.Room = new(g.LogRoom())
 	if l == nil {
 		return rep
 	}
 	rep.Leading, rep.Term = true, l.Term
-	rep.Log.HeldFor = g.HeldFor()
+	rep.Pace.HeldFor = g.HeldFor()
 	rep.NotReady = c.ownNotReady(g, l)
 	rep.ReconciledIndex = c.changes.ReconciledIndex(g.ID)
 	rep.Servers = make(map[int32]bool)

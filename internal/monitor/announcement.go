@@ -48,8 +48,7 @@ type GroupReport struct {
 	BrokerIndex  uint64 `json:"broker"`  // the broker has every entry up to this one
 	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
 	LagReport
-	Pace PaceReport     `json:"pace,omitzero"`
-	Log  GroupLogReport `json:"log,omitzero"`
+	Pace PaceReport `json:"pace,omitzero"`
 	// NotReady are the partitions that this leader cannot serve.
 	NotReady    []fsm.TP `json:"not_ready,omitempty"`
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
@@ -66,8 +65,6 @@ type GroupReport struct {
 	Troubled []apply.PartitionStatus `json:"troubled,omitempty"`
 	// Stuck is the first partition that keeps failing to open or to attach: "topic/partition: reason".
 	Stuck string `json:"stuck,omitempty"`
-
-	quarantinedCount int // not bounded by maxTroubled, and not sent
 }
 
 // LagReport is how far a node's broker is behind the node's state machine of a group.
@@ -180,15 +177,11 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
 			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
 		}
-		quarantined := apply.State(p.State) == apply.StateQuarantined
-		if quarantined {
-			rep.quarantinedCount++
-		}
 		if len(rep.Troubled) == maxTroubled {
 			continue
 		}
 		rep.Troubled = append(rep.Troubled, *p)
-		if quarantined {
+		if apply.State(p.State) == apply.StateQuarantined {
 			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
 		}
 	}

@@ -32,20 +32,13 @@ func (c *Monitor) noteFollowers() {
 
 // room returns the room in a node's log of a group. An older build only says when it is full.
 func (a *Announcement) room(group uint32) *raftnode.LogRoom {
-	if r := a.Groups[group].Log.Room; r != nil {
+	if r := a.Groups[group].Pace.Room; r != nil {
 		return r
 	}
 	if a.Recovery != nil && slices.Contains(a.Recovery.Log.Throttled, group) {
 		return &raftnode.LogRoom{Bytes: -1}
 	}
 	return nil
-}
-
-// GroupLogReport is a node's report on its Raft log of one group.
-type GroupLogReport struct {
-	Room *raftnode.LogRoom `json:"room,omitempty"`
-	// HeldFor are the followers for whose full logs this leader holds records.
-	HeldFor []int32 `json:"held_for,omitempty"`
 }
 
 // fullLogProblem describes a node with a full Raft log, and says whether producers wait for it.
@@ -62,7 +55,7 @@ func fullLogProblem(a *Announcement, announced map[int32]*Announcement) string {
 		}
 		_, leader := AnnouncedLeader(rep.Group, announced)
 		full, leads = true, leads || rep.Leading
-		needed = needed || leader != nil && slices.Contains(leader.Log.HeldFor, a.Node)
+		needed = needed || leader != nil && slices.Contains(leader.Pace.HeldFor, a.Node)
 	}
 	const cause = "its raft log has reached raft.log_limit_bytes and the data is not yet durable on its broker"
 	switch {

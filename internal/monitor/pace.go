@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"lockstep/internal/raftnode"
 )
 
 const (
@@ -26,12 +28,16 @@ const (
 	maxRaftLag = time.Second
 )
 
-// PaceReport says, in time, how well a node's broker has lately kept up with a group. Older builds
-// do not send it.
+// PaceReport says how well a node keeps up with a group: its broker in time, and its Raft log in
+// bytes. Older builds do not send it.
 type PaceReport struct {
 	Slow    bool    `json:"slow,omitempty"`
 	Resting bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
 	Peak    float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
+
+	Room *raftnode.LogRoom `json:"room,omitempty"`
+	// HeldFor are the followers for whose full logs this leader holds records.
+	HeldFor []int32 `json:"held_for,omitempty"`
 
 	// AppliedBefore is the node's applied index of maxRaftLag ago. A node knows only its own.
 	AppliedBefore uint64 `json:"-"`

@@ -44,7 +44,7 @@ func TestWhatIsSlow(t *testing.T) {
 		if last, ever := r.run(c.lasts, c.serving, false, c.lag); last.Slow != c.want || ever != c.want {
 			t.Errorf("%s: slow at the end: %v, ever: %v; want %v", c.name, last.Slow, ever, c.want)
 		}
-		if last, _ := r.run(20*time.Second, true, false, noLag); last != (PaceReport{}) {
+		if last, _ := r.run(20*time.Second, true, false, noLag); last.Slow || last.Peak > 0 {
 			t.Errorf("%s: after it has caught up: %+v", c.name, last)
 		}
 	}

@@ -135,6 +135,7 @@ func (c *Monitor) Status() Status {
 			_, said := AnnouncedLeader(g.ID, announced)
 			gs.Placed = placedReplicas(p, said, listed)
 		}
+		c.countQuarantined(&gs)
 		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
 	}
@@ -155,6 +156,20 @@ func (c *Monitor) Status() Status {
 	}
 	out.Healthy = len(out.Problems) == 0
 	return out
+}
+
+// countQuarantined counts this node's quarantined partitions of a group. Its announcement lists
+// only some.
+func (c *Monitor) countQuarantined(gs *GroupStatus) {
+	own := slices.IndexFunc(gs.Members, func(m MemberStatus) bool { return m.Node == c.cfg.Self })
+	if own < 0 || len(gs.Members[own].Quarantined) == 0 {
+		return
+	}
+	for _, p := range c.applier.Status(gs.Group).Troubled {
+		if apply.State(p.State) == apply.StateQuarantined {
+			gs.Members[own].QuarantinedCount++
+		}
+	}
 }
 
 // strangers returns the nodes that any live node keeps out, with the reason.
@@ -250,7 +265,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 		out.Term = max(out.Term, rep.Term)
 		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
-			Quarantined: rep.Quarantined, QuarantinedCount: rep.quarantinedCount, Troubled: rep.Troubled, stuck: rep.Stuck})
+			Quarantined: rep.Quarantined, Troubled: rep.Troubled, stuck: rep.Stuck})
 	}
 	for i := range out.Members {
 		m := &out.Members[i]

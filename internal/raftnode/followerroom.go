@@ -52,14 +52,14 @@ func (g *Group) LogFullChanged() <-chan struct{} {
 
 // NoteFollowers tells a leader of the voters that it hears, of so many in all. Any goroutine.
 func (g *Group) NoteFollowers(voters int, heard []Follower) {
-	g.followers.Store(&followers{needed: voters / 2, heard: heard})
+	g.limiter.followers.Store(&followers{needed: voters / 2, heard: heard})
 	watch.Signal(g.batcher.wake)
 }
 
 // HeldFor returns the followers whose full logs make this leader hold records: without them it has
 // no majority. Any goroutine.
 func (g *Group) HeldFor() (full []int32) {
-	fs := g.followers.Load()
+	fs := g.limiter.followers.Load()
 	if fs == nil {
 		return nil
 	}

@@ -28,8 +28,6 @@ type Group struct {
 	disk    diskUse
 	batcher *batcher
 
-	followers atomic.Pointer[followers] // nil before this node first leads
-
 	// Leading is nil unless this node leads the group and has applied every earlier
 	// entry.
 	Leading watch.Value[*Leadership]
