@@ -37,6 +37,7 @@ type GroupTransport struct {
 	heartbeats      chan *raft.AppendEntriesRequest // to forwardHeartbeats
 	heartbeatMutant heartbeatMutant
 	installing      chan struct{} // full while a snapshot is received
+	stored          StoredFunc    // nil before ReportStored
 
 	mu      sync.Mutex // guards what follows
 	pool    map[raftTarget][]*raftPeer
@@ -171,7 +172,11 @@ func (g *GroupTransport) callWith(id raft.ServerID, target raft.ServerAddress, t
 
 // AppendEntries implements raft.Transport.
 func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return g.call(id, target, args, resp)
+	err := g.call(id, target, args, resp)
+	if err == nil {
+		g.stored.note(NodeOf(id), args, resp)
+	}
+	return err
 }
 
 // RequestVote implements raft.Transport. After a peer's restart the pool holds up to
@@ -322,7 +327,7 @@ func (g *GroupTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, fmt.Errorf("open an append pipeline: %w", err)
 	}
-	pl := &raftPipeline{peer: p, sent: make(chan *raftFuture), answered: make(chan raft.AppendFuture), done: make(chan struct{})}
+	pl := &raftPipeline{peer: p, stored: g.stored, sent: make(chan *raftFuture), answered: make(chan raft.AppendFuture), done: make(chan struct{})}
 	go pl.read() // ends when the pipeline is closed
 	return pl, nil
 }

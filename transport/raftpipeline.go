@@ -18,6 +18,7 @@ import (
 // otherwise the sender would wait for ever, and the follower would get no more entries.
 type raftPipeline struct {
 	peer     *raftPeer
+	stored   StoredFunc
 	sent     chan *raftFuture
 	answered chan raft.AppendFuture
 	done     chan struct{}
@@ -65,6 +66,7 @@ func (p *raftPipeline) read() {
 		if f.err != nil {
 			return
 		}
+		p.stored.note(p.peer.target.node, f.req, f.resp)
 		select {
 		case p.answered <- f:
 		case <-p.done:

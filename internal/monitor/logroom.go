@@ -7,31 +7,28 @@ import (
 	"lockstep/internal/raftnode"
 )
 
-// noteFollowers tells the groups that this node leads how much room their followers' logs have.
-// Any goroutine.
+// noteFollowers tells the groups that this node leads how much room their followers' logs have. An
+// expired announcement counts, because its node may still be storing entries. Any goroutine.
 func (c *Monitor) noteFollowers() {
-	announced := c.Announcements()
-	own := announced[c.cfg.Self]
-	if own == nil {
-		return
-	}
+	announced := c.roster.latest()
 	for _, g := range c.node.Groups() {
 		if g.Leading.Get() == nil {
 			continue
 		}
-		voters := g.Voters()
-		var heard []raftnode.Follower
-		for _, id := range Without(voters, c.cfg.Self) {
-			if a := announced[id]; a != nil && !c.Gone(id) {
-				heard = append(heard, raftnode.Follower{Node: id, Room: a.room(g.ID), KeepsUp: a.Groups[g.ID].KeepsUpWith(&own.Groups[g.ID])})
-			}
+		rooms := make(map[int32]*raftnode.LogRoom)
+		for _, id := range Without(g.Voters(), c.cfg.Self) {
+			rooms[id] = announced[id].room(g.ID)
 		}
-		g.NoteFollowers(len(voters), heard)
+		g.NoteFollowers(rooms)
 	}
 }
 
-// room returns the room in a node's log of a group. An older build only says when it is full.
+// room returns the room in a node's log of a group, nil if it is not known. An older build only
+// says when it is full.
 func (a *Announcement) room(group uint32) *raftnode.LogRoom {
+	if a == nil {
+		return nil
+	}
 	if r := a.Groups[group].Pace.Room; r != nil {
 		return r
 	}

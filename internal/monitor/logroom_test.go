@@ -67,8 +67,7 @@ func TestLeaderHoldsForTheFollowerThatItNeeds(t *testing.T) {
 	t.Parallel()
 	f := newFullFollower(t)
 	f.Stop(3)
-	f.reports("node 3 is unreachable")
-	offered := f.offer()
+	offered := f.offer() // while its last announcement still holds
 	f.reports("node 2 slows producers")
 	for range 3 { // records that were not held would get in between
 		f.Submit(f.Members[1].Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})

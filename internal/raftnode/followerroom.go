@@ -2,6 +2,8 @@ package raftnode
 
 import (
 	"slices"
+	"sync"
+	"time"
 
 	"lockstep/internal/watch"
 )
@@ -17,17 +19,17 @@ type LogRoom struct {
 	Bytes int64  `json:"bytes"` // negative: the log is full
 }
 
-// Follower is what a leader has lately heard from another voter.
-type Follower struct {
-	Node    int32
-	Room    *LogRoom // nil: not known
-	KeepsUp bool     // else commits do not get its vote in time
-}
+// lastingHold is how long records must have been held before it is reported. They are also held for
+// moments, whenever a full follower is quicker than the others.
+const lastingHold = 500 * time.Millisecond
 
-// followers is a leader's picture of the other voters. It is never changed.
+// followers is a leader's picture of the other voters.
 type followers struct {
-	needed int // for a majority, beside the leader
-	heard  []Follower
+	mu        sync.Mutex         // guards what follows
+	rooms     map[int32]*LogRoom // of every other voter; nil: not known
+	stored    map[int32]uint64   // the last entry that each has acknowledged
+	heldFor   []int32
+	heldSince time.Time
 }
 
 // LogRoom returns the room in this node's log. Any goroutine.
@@ -50,39 +52,63 @@ func (g *Group) LogFullChanged() <-chan struct{} {
 	return changed
 }
 
-// NoteFollowers tells a leader of the voters that it hears, of so many in all. Any goroutine.
-func (g *Group) NoteFollowers(voters int, heard []Follower) {
-	g.limiter.followers.Store(&followers{needed: voters / 2, heard: heard})
+// NoteFollowers tells a leader the other voters, each with the room that it last reported, or nil.
+// Any goroutine.
+func (g *Group) NoteFollowers(rooms map[int32]*LogRoom) {
+	fs := &g.limiter.followers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.rooms = rooms
 	watch.Signal(g.batcher.wake)
 }
 
-// HeldFor returns the followers whose full logs make this leader hold records: without them it has
-// no majority. Any goroutine.
-func (g *Group) HeldFor() (full []int32) {
-	fs := g.limiter.followers.Load()
-	if fs == nil {
-		return nil
+// noteStored implements transport.StoredFunc.
+func (g *Group) noteStored(node int32, index uint64) {
+	fs := &g.limiter.followers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.stored == nil {
+		fs.stored = make(map[int32]uint64)
 	}
-	withRoom := 0
-	for _, f := range fs.heard {
-		switch {
-		case f.Room != nil && g.bytesAfter(f.Room.After) > f.Room.Bytes:
-			full = append(full, f.Node)
-		case f.KeepsUp:
-			withRoom++
-		}
+	fs.stored[node] = index
+	if len(fs.heldFor) > 0 {
+		watch.Signal(g.batcher.wake)
 	}
-	if withRoom >= fs.needed {
-		return nil
-	}
-	slices.Sort(full)
-	return full
 }
 
-func (g *Group) bytesAfter(index uint64) int64 {
-	disk := g.machine.disk.Load()
-	if disk == nil {
-		return 0
+// needsFullFollower reports whether a follower's log is full, and what is committed is not on a
+// majority without it. So a node that dies is missed at once. The batcher calls it.
+func (g *Group) needsFullFollower() bool {
+	fs, sizes, committed := &g.limiter.followers, &g.limiter.disk.sizes, g.Raft().CommitIndex()
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	var full []int32
+	copies := 1 // the leader's
+	for node, room := range fs.rooms {
+		switch {
+		case room != nil && sizes.bytesAfter(room.After) > room.Bytes:
+			full = append(full, node)
+		case fs.stored[node] >= committed:
+			copies++
+		}
 	}
-	return disk.sizes.bytesAfter(index)
+	if 2*copies > len(fs.rooms)+1 {
+		full = nil
+	}
+	if len(full) > 0 && len(fs.heldFor) == 0 {
+		fs.heldSince = time.Now()
+	}
+	fs.heldFor = full
+	return len(full) > 0
+}
+
+// HeldFor returns the followers whose full logs make this leader hold records. Any goroutine.
+func (g *Group) HeldFor() []int32 {
+	fs := &g.limiter.followers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if time.Since(fs.heldSince) < lastingHold {
+		return nil
+	}
+	return slices.Sorted(slices.Values(fs.heldFor))
 }

@@ -78,7 +78,7 @@ func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups
 func (g *Group) recordsHeld() (held bool, roomChanged, leadingChanged <-chan struct{}) {
 	full, roomChanged := g.limiter.full.Changed()
 	leads, leadingChanged := g.Leading.Changed()
-	return leads != nil && (full || len(g.HeldFor()) > 0), roomChanged, leadingChanged
+	return leads != nil && (g.needsFullFollower() || full), roomChanged, leadingChanged
 }
 
 // Raft returns the running instance, nil before the node is a member.
@@ -139,6 +139,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		}
 	}()
 	g.limiter.attach(g.machine, s)
+	trans.ReportStored(g.noteStored)
 	notify := make(chan bool, 16)
 	var hooked raft.Transport = trans
 	if hook := g.n.hooks.trans; hook != nil {

@@ -32,7 +32,7 @@ type raftLogLimiter struct {
 	warned        bool
 	warnedAt      time.Time
 	full          watch.Value[bool]
-	followers     atomic.Pointer[followers] // nil before this node first leads
+	followers     followers
 }
 
 func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLimiter {
