@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/watch"
 )
 
 // startBrake returns the address of a relay to a broker. While on is set, each Produce takes a
@@ -41,7 +40,7 @@ func startBrake(t *testing.T, broker string, on *atomic.Bool) string {
 				return
 			}
 			if binary.BigEndian.Uint16(head[4:]) == 0 && on.Load() {
-				watch.Pause(t.Context(), time.Second)
+				<-time.After(time.Second)
 			}
 			if _, err = to.Write(head); err == nil {
 				_, err = io.CopyN(to, node, int64(binary.BigEndian.Uint32(head))-2)
