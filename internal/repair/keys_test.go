@@ -189,6 +189,27 @@ func TestLastValuesOfLivingLogs(t *testing.T) {
 	}
 }
 
+// A read may pass a value, and then miss its tombstone because the cleaner has removed both.
+func TestTombstoneThatGoesDuringTheComparison(t *testing.T) {
+	for at := range 20 {
+		w := &keyedWorld{copyWorld: newCopyWorld(t, true)}
+		for _, key := range []string{"k", "-k", "other"} {
+			w.put(key)
+		}
+		here, there := w.full.copyOf(3), w.full.copyOf(3)
+		w.clean(there, 3, 3)
+		reads := 0
+		step := func() {
+			if reads++; reads == at {
+				w.clean(here, 3, 3)
+			}
+		}
+		if d, err := compareKeys(t.Context(), livingLog{w, here, step}, livingLog{w, there, step}, maxKeys); d != nil || err != nil {
+			t.Errorf("cleaned before read %d: %+v, %v", at, d, err)
+		}
+	}
+}
+
 // live lets one thing happen to a log.
 func (w *keyedWorld) live(logs []*partLog, more func(), stale int64, faulty bool) {
 	side := w.rng.IntN(2)
