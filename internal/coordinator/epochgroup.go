@@ -101,7 +101,7 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 		m.session.set(c.settings().ConsumerSession)
 	}
 	e.release(m)
-	waited := len(m.Revoking) > 0
+	revoking := m.Revoking
 	m.EpochMember = *committed
 	e.members[id] = m
 	if m.Instance != "" {
@@ -113,7 +113,7 @@ func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
 	switch {
 	case len(m.Revoking) == 0:
 		m.revoke.stop()
-	case !waited:
+	case !slices.Equal(m.Revoking, revoking): // one heartbeat may end a revocation and begin the next
 		m.revoke.set(ms(m.RebalanceMs))
 	}
 }
