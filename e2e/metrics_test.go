@@ -54,6 +54,7 @@ func TestMetrics(t *testing.T) {
 
 	s.certificateNearItsEnd(ca, certs[c.Node(1)])
 	s.aboveQuota()
+	s.outdatedClient()
 	s.deadNode()
 	s.damage()
 	s.flapping()

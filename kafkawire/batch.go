@@ -77,6 +77,9 @@ func ParseBatch(b []byte) (batch Batch, rest []byte, err error) {
 	return batch, b[size:], nil
 }
 
+// IsMessageSet reports whether records are in message format 0 or 1, which preceded batches.
+func IsMessageSet(records []byte) bool { return len(records) > offMagic && records[offMagic] < 2 }
+
 func (b Batch) int16(off int) int16 { return int16(binary.BigEndian.Uint16(b[off:])) }
 func (b Batch) int32(off int) int32 { return int32(binary.BigEndian.Uint32(b[off:])) }
 func (b Batch) int64(off int) int64 { return int64(binary.BigEndian.Uint64(b[off:])) }

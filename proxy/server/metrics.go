@@ -24,6 +24,7 @@ type metrics struct {
 	in, out   *prometheus.CounterVec
 	seconds   *prometheus.HistogramVec
 	throttled prometheus.Counter
+	outdated  prometheus.Counter
 
 	mu   sync.Mutex // taken to add to seen
 	seen atomic.Pointer[map[kindOfAnswer]*answered]
@@ -56,6 +57,8 @@ func newMetrics() *metrics {
 		out:      counter("response_bytes_total", "Bytes of responses to clients.", "api"),
 		throttled: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "produce_throttle_seconds_total",
 			Help: "Throttle times that producers were given for exceeding producer_byte_rate."}),
+		outdated: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "lockstep", Name: "outdated_requests_total",
+			Help: "Requests that were refused because their version or message format is older than Kafka 4 accepts."}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: "lockstep", Name: "request_seconds",
 			Help:    "From the last byte of a request until the response is written; a Fetch may wait for records.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
@@ -137,7 +140,7 @@ func (s *Server) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled}
+	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated}
 }
 
 // firstError returns the first error code in an answer, 0 if there is none.

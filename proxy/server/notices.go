@@ -22,6 +22,7 @@ type notices struct {
 
 	mu   sync.Mutex
 	seen map[noticeKey]*noticeState
+	told map[noticeKey]bool // by once
 }
 
 type noticeKey struct{ host, reason string }
@@ -32,7 +33,7 @@ type noticeState struct {
 }
 
 func newNotices(log hclog.Logger) *notices {
-	return &notices{log: log, now: time.Now, seen: make(map[noticeKey]*noticeState)}
+	return &notices{log: log, now: time.Now, seen: make(map[noticeKey]*noticeState), told: make(map[noticeKey]bool)}
 }
 
 // warn logs event for the host, unless the same reason was logged for it within noticeEvery. The
@@ -58,6 +59,25 @@ func (n *notices) warn(host, reason, event string, args ...any) {
 	st.at, st.suppressed = now, 0
 	n.mu.Unlock()
 	n.log.Warn(event, args...)
+}
+
+// once logs event the first time for a host and a subject. When it remembers maxNotices of them, it
+// logs as warn does, for all hosts together: made-up subjects fill neither the memory nor the log.
+func (n *notices) once(host, subject, event string, args ...any) {
+	key := noticeKey{host, subject}
+	n.mu.Lock()
+	told, full := n.told[key], len(n.told) >= maxNotices
+	if !full {
+		n.told[key] = true
+	}
+	n.mu.Unlock()
+	switch {
+	case told:
+	case full:
+		n.warn("", event, event, args...)
+	default:
+		n.log.Warn(event, args...)
+	}
 }
 
 // makeRoomLocked forgets what has expired, or all if nothing has: a line too many does no harm.

@@ -79,6 +79,9 @@ func handleProduce(r *request) error {
 			// while the next waits for some.
 			batch, refused := p.check(topic, part.Partition, part.Records)
 			if refused != nil {
+				if kafkawire.IsMessageSet(part.Records) {
+					r.noteOutdated()
+				}
 				p.refuseBatch(out, t.Topic, refused)
 				continue
 			}

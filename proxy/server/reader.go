@@ -153,6 +153,10 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 		if h.Key == int16(kmsg.ApiVersions) {
 			return r.unsupportedAPIVersions()
 		}
+		if err == nil && h.Version < api.Min {
+			r.noteOutdated()
+			return errOutdated
+		}
 		return &client.Violation{Reason: "API version is not supported", Err: fmt.Errorf("%s version %d, served are %d to %d", api.Name, h.Version, api.Min, api.Max)}
 	}
 	if err := r.checkAdmitted(); err != nil {
