@@ -13,11 +13,18 @@ type BatchEpochs struct {
 	at     int    // position in the current batch's header
 	length uint32 // of that batch, as far as it was read
 	ahead  int64  // bytes before the next batch
+	fill   byte   // each byte of the epoch
 }
 
-// clearEpochs patches the first piece of records. It leaves older formats than batches alone:
-// they have their checksum in that place.
-func clearEpochs(first []byte) (e BatchEpochs) {
+// HideEpochs sets the leader epoch of every batch to −1, which stands for none.
+func HideEpochs(records []byte) { fillEpochs(records, 0xff) }
+
+// clearEpochs patches the first piece of records.
+func clearEpochs(first []byte) BatchEpochs { return fillEpochs(first, 0) }
+
+// fillEpochs leaves older formats than batches alone: they have their checksum in that place.
+func fillEpochs(first []byte, fill byte) BatchEpochs {
+	e := BatchEpochs{fill: fill}
 	if len(first) <= offMagic || first[offMagic] != 2 {
 		e.ahead = math.MaxInt64
 	}
@@ -36,7 +43,7 @@ func (e *BatchEpochs) Clear(piece []byte) {
 		if e.at < offLeaderEpoch {
 			e.length = e.length<<8 | uint32(piece[0]) // the base offset is shifted out
 		} else {
-			piece[0] = 0
+			piece[0] = e.fill
 		}
 		piece = piece[1:]
 		if e.at++; e.at == offMagic {

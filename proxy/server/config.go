@@ -125,13 +125,6 @@ func (l Limits) withDefaults() Limits {
 // maxRequestsInFlight bounds the pipelined requests of one connection.
 const maxRequestsInFlight = 64
 
-// A Fetch may return its share of the memory for answers, within these bounds. Clients on slow
-// links hold much memory for long, and must not keep it from the others.
-const (
-	minFetchBytes = 128 << 10
-	maxFetchBytes = 8 << 20
-)
-
 // Topics are the node's defaults for topics (Kafka: auto.create.topics.enable, num.partitions,
 // message.max.bytes).
 type Topics struct {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
@@ -27,6 +26,7 @@ import (
 // a commit or the broker, finishes its slot from another goroutine.
 type conn struct {
 	client.Conn // Context is done when the connection takes no more work
+	habits
 
 	srv  *Server
 	nc   net.Conn      // with TLS, if the listener has it
@@ -47,10 +47,9 @@ type conn struct {
 
 	// Owned by the reader.
 	session      session
-	mutedUntil   time.Time                      // by a quota; zero: not muted
-	sentAway     map[proxy.TopicPartition]int64 // fetch offset at which the client was sent to a follower
-	knowsTopics  bool                           // from Metadata
-	offsetWrites []<-chan struct{}              // doneCh of requests that change committed offsets; see awaitOffsetWrites
+	mutedUntil   time.Time         // by a quota; zero: not muted
+	knowsTopics  bool              // from Metadata
+	offsetWrites []<-chan struct{} // doneCh of requests that change committed offsets; see awaitOffsetWrites
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
@@ -81,7 +80,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Rights = rights.Client{Addr: from.Addr(), HostRules: s.cfg.HostRules, Offered: s.brokerOffers}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
 	c.Broker = &upstream.Conn{Addr: s.cfg.Upstream, TLS: s.cfg.UpstreamTLS, Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
-		Responses: s.responses, Own: memory.NewBudget(minFetchBytes), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
+		Responses: s.responses.Budget, Own: memory.NewBudget(memory.MinFetch), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
 	if !l.SASL && !s.cfg.UpstreamLogin {
 		c.session.login = loginOptional
 	}
@@ -107,6 +106,7 @@ func (c *conn) serve(l Listener) {
 	c.kill(err)
 	c.Broker.Wait()
 	c.work.Wait()
+	c.srv.responses.Drop(&c.claim)
 	c.explain(err)
 }
 

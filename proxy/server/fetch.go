@@ -45,6 +45,7 @@ type fetching struct {
 	followed  bool                 // a partition is served as a follower
 	compacted bool                 // a topic may hold fillers
 	deleted   bool                 // a partition's log starts above 0
+	noEpochs  bool                 // see hidesEpochs
 	next      int                  // index in parts at which find looks first
 	places    map[partitionKey]int // indexes in parts; nil until find needs them
 
@@ -71,7 +72,7 @@ type fetchPart struct {
 func (p *fetchPart) served() bool { return p.code == 0 && p.replica == 0 }
 
 func handleFetch(r *request) error {
-	f := &fetching{r: r, view: r.Cluster.View()}
+	f := &fetching{r: r, view: r.Cluster.View(), noEpochs: r.hidesEpochs()}
 	if err := f.nameTopics(); err != nil {
 		return err
 	}
@@ -118,21 +119,11 @@ func (f *fetching) readParts() error {
 		return &client.Violation{Reason: "request is malformed", Err: err}
 	}
 	f.req = req
-	if most := f.r.c.srv.fetchShare(); req.MaxBytes > most {
+	if most := f.r.c.srv.responses.Claim(&f.r.c.claim, f.r.slot, int64(req.MaxBytes)); int64(req.MaxBytes) > most {
 		// In all versions served, max_bytes follows replica id, max wait and min bytes.
 		binary.BigEndian.PutUint32(f.r.Body[12:], uint32(most))
 	}
 	return nil
-}
-
-// fetchShare is how many bytes one Fetch may bring, so that every connection can have an
-// answer in memory and half of the memory is left.
-func (s *Server) fetchShare() int32 {
-	s.mu.Lock()
-	conns := len(s.conns)
-	s.mu.Unlock()
-	share := s.cfg.Limits.MaxResponseBytes / (2 * max(conns, 1))
-	return int32(min(max(share, minFetchBytes), maxFetchBytes))
 }
 
 // forward has the broker answer the whole request. The answer runs on the goroutine that
@@ -144,8 +135,8 @@ func (f *fetching) forward() {
 		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
 	}
 	c := &upstream.Call{Frame: f.r.frame, Timeout: wait + f.r.BrokerTimeout, LostBy: f.lostBy, Done: f.answerWhole}
-	// Fillers, topic ids and LogAppendTime are patched in a whole answer, so those are not streamed.
-	if len(f.parts) == 1 && !f.compacted && f.ids == nil && !f.r.Settings.LeaderStamps(f.parts[0].topic) {
+	// Fillers, topic ids, hidden epochs and LogAppendTime are patched in a whole answer, so those are not streamed.
+	if len(f.parts) == 1 && !f.compacted && f.ids == nil && !f.noEpochs && !f.r.Settings.LeaderStamps(f.parts[0].topic) {
 		c.Offer = f.answerStream
 	}
 	f.r.Forward(c)

@@ -106,6 +106,9 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 				p.RaiseLogStart(asked.start)
 			}
 		}
+		if f.noEpochs {
+			kafkawire.HideEpochs(p.Records)
+		}
 		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
 		if a.first == 0 {
@@ -167,7 +170,9 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
-			kafkawire.ShowBatches(p.RecordBatches)
+			if kafkawire.ShowBatches(p.RecordBatches); f.noEpochs {
+				kafkawire.HideEpochs(p.RecordBatches)
+			}
 			p.PreferredReadReplica = -1
 			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
+	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )
 
@@ -200,7 +201,7 @@ func TestOffsetOutOfRangeBeforeALargeAnswer(t *testing.T) {
 	f.createTopic("orders", 2, nil)
 	f.fill("orders", 0, "a", "b", "c", "d", "e")
 	f.deleteRecords("orders", 0, 2)
-	f.fill("orders", 1, strings.Repeat("x", 3*minFetchBytes))
+	f.fill("orders", 1, strings.Repeat("x", 3*memory.MinFetch))
 	f.cluster.behave(func() { f.cluster.ends[partitionKey{"orders", 0}] = 5 })
 	c := f.dial()
 	first, second := fetchOf(0, fetchPart{name: "orders", offset: 1}), fetchOf(0, fetchPart{name: "orders", partition: 1})
@@ -211,7 +212,7 @@ func TestOffsetOutOfRangeBeforeALargeAnswer(t *testing.T) {
 	if p.ErrorCode != kerr.OffsetOutOfRange.Code {
 		t.Errorf("the first is answered with code %d", p.ErrorCode)
 	}
-	if p = fetched(receive[*kmsg.FetchResponse](c, two, second))[partitionKey{"orders", 1}]; p.ErrorCode != 0 || len(p.RecordBatches) < 3*minFetchBytes {
+	if p = fetched(receive[*kmsg.FetchResponse](c, two, second))[partitionKey{"orders", 1}]; p.ErrorCode != 0 || len(p.RecordBatches) < 3*memory.MinFetch {
 		t.Errorf("the second is answered with code %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
 	}
 }

@@ -34,8 +34,8 @@ type Server struct {
 	notices  *notices
 	metrics  *metrics
 
-	requests  *memory.Requests // request bytes of all connections
-	responses *memory.Budget   // bytes of the broker's answers on their way to clients
+	requests  *memory.Requests  // request bytes of all connections
+	responses *memory.Responses // bytes of the broker's answers on their way to clients
 	auto      *autoCreator
 	produced  *quota.Meter
 
@@ -64,7 +64,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		notices:   newNotices(cfg.Logger),
 		metrics:   newMetrics(),
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
-		responses: memory.NewBudget(int64(cfg.Limits.MaxResponseBytes)),
+		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
 		groups:    groupapi.New(),

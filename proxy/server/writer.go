@@ -10,6 +10,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/kafkawire"
 	"lockstep/proxy/memory"
@@ -72,6 +74,9 @@ func (c *conn) answer(w *bufio.Writer, s *slot) error {
 	}
 	if err != nil {
 		return err
+	}
+	if s.key == int16(kmsg.Fetch) {
+		c.srv.responses.Answered(&c.claim, s, max(len(s.resp), s.size))
 	}
 	failpoint.Hit(failpoint.AnswerWritten)
 	c.lastDone.Store(time.Now().UnixNano())
@@ -161,7 +166,7 @@ const (
 )
 
 func (c *conn) newWriter() *bufio.Writer {
-	w := &progressWriter{nc: c.nc, piece: writePiece, timeout: c.srv.cfg.Limits.WriteTimeout, answers: c.srv.responses}
+	w := &progressWriter{nc: c.nc, piece: writePiece, timeout: c.srv.cfg.Limits.WriteTimeout, answers: c.srv.responses.Budget}
 	if c.nc != c.raw {
 		w.piece = tlsPiece
 	}
