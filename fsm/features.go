@@ -21,7 +21,7 @@ import (
 //	2  the catalog's leader coordinates consumer groups
 //	3  members of consumer groups may use the consumer protocol
 //	4  SCRAM users; idle producers are dropped
-//	5  partitions remember the age and the size of their logs
+//	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 const FeatureLevel = 5
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.

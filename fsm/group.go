@@ -192,6 +192,8 @@ func (g *Group) apply(args any, log gains) Result {
 	switch a := args.(type) {
 	case appendArgs:
 		return g.append(a, log)
+	case *RefusedBatch:
+		return g.refusedBatch(a)
 	case *Open:
 		return g.open(a)
 	case *Close:

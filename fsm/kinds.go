@@ -17,6 +17,7 @@ const (
 	KindConfig          Kind = 7  // change a topic's settings in this group
 	KindExpireProducers Kind = 8  // drop idle producers
 	KindKeepSpans       Kind = 9  // begin to remember the age and the size of logs
+	KindRefusedBatch    Kind = 10 // a producer may go on after a batch that was refused
 	KindOpenAdopted     Kind = 33 // as KindOpen, for an adopted topic
 )
 
@@ -68,9 +69,10 @@ func (k Kind) OfConsumerGroup() bool {
 	return k >= KindCommitOffsets && k <= KindReplaceMember || k == KindUpdateMembers
 }
 
-// OfPartition says whether a command may add items to a partition's log. Those of one partition
-// are committed in the order in which they were proposed, and wait while the Raft log is full.
-func (k Kind) OfPartition() bool { return k == KindAppend }
+// OfPartition says whether a command may add items to a partition's log, or decides about the next
+// ones. Those of one partition are committed in the order in which they were proposed, and wait while
+// the Raft log is full.
+func (k Kind) OfPartition() bool { return k == KindAppend || k == KindRefusedBatch }
 
 // decoders read the body of each command.
 var decoders = map[Kind]func(body []byte) (any, error){
@@ -81,6 +83,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindTruncate:        decodeJSON[Truncate],
 	KindRecover:         decodeJSON[Recover],
 	KindConfig:          decodeJSON[Config],
+	KindRefusedBatch:    decodeJSON[RefusedBatch],
 	KindOpenAdopted:     decodeJSON[Open],
 	KindExpireProducers: decodeJSON[ExpireProducers],
 	KindKeepSpans:       decodeJSON[KeepSpans],

@@ -51,6 +51,7 @@ type Partition struct {
 	recent          *list.List              // most recently used first
 	forgotProducers bool                    // an unknown producer may have written before
 	expiredBelow    uint64                  // so may one with a lower id than this: see ExpireProducers
+	lateStarts      []lateStart             // oldest first: see RefusedBatch
 }
 
 type producer struct {
@@ -76,6 +77,7 @@ func newPartition(tp TP, name string, epoch int16) *Partition {
 func (p *Partition) clone() *Partition {
 	c := *p
 	c.HashPoints, c.Spans = slices.Clone(p.HashPoints), slices.Clone(p.Spans)
+	c.lateStarts = slices.Clone(p.lateStarts)
 	c.producers = make(map[int64]*list.Element, len(p.producers))
 	c.recent = list.New()
 	for e := p.recent.Front(); e != nil; e = e.Next() {
@@ -148,8 +150,9 @@ func (p *Partition) checkProducer(b kafkawire.Batch, nowMs int64) (dup *keptBatc
 		// rejected its first batch. If the next one, already in flight, were appended, the
 		// first could never follow (KAFKA-15591). An unknown producer may start with any
 		// sequence, as in Kafka, only if it may have written before: the partition has
-		// forgotten producers, or a deleted topic had the same name.
-		if b.BaseSequence() != 0 && !p.mayHaveForgotten(b.ProducerID()) {
+		// forgotten producers, or a deleted topic had the same name. If its first batches
+		// were refused for good, it may start after them.
+		if !p.mayBegin(b.ProducerID(), b.BaseSequence()) && !p.mayHaveForgotten(b.ProducerID()) {
 			return nil, kerr.OutOfOrderSequenceNumber.Code
 		}
 		return nil, 0
@@ -204,6 +207,7 @@ func (p *Partition) noteBatch(b kafkawire.Batch, nowMs int64) {
 			pr.maxDropped = p.NextOffset - 1
 		}
 		p.producers[pr.id] = p.recent.PushFront(pr)
+		p.dropLateStart(pr.id)
 	}
 	if b.ProducerEpoch() != pr.epoch {
 		pr.epoch, pr.kept, pr.maxDropped = b.ProducerEpoch(), nil, -1

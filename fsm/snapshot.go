@@ -97,7 +97,7 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
-	case (g.Catalog == nil || g.Catalog.FeatureLevel < RetentionLevel) && g.KeepsSpans:
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < RetentionLevel) && (g.KeepsSpans || g.hasLateStarts()):
 		return spansStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < IdentityLevel) && g.hasExpiredProducers():
 		return identityStateVersion

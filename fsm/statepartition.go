@@ -16,7 +16,8 @@ import (
 //	last batch: count; if not 0: base, 4 bytes CRC, sequence, epoch
 //	count of hash points; each: offset minus the last one's, 8 bytes hash, sequence
 //	flags: 1 if a producer was forgotten; 2 if producers have expired (from version 8 on),
-//	  followed by their highest id plus 1
+//	  followed by their highest id plus 1; 8 if there are late starts (from version 9 on),
+//	  followed by their count, and each one's producer and sequence
 //	count of producers, the most recent first; each:
 //	  id, epoch, last sequence, clock minus last use, highest dropped offset plus 1
 //	  count of kept batches, the newest first; each:
@@ -52,9 +53,10 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		b = appendNumbers(b, int64(c.Sequence))
 		before = c.Offset
 	}
-	if b = append(b, flag(p.forgotProducers)|flag(p.expiredBelow > 0)<<1); p.expiredBelow > 0 {
+	if b = append(b, flag(p.forgotProducers)|flag(p.expiredBelow > 0)<<1|flag(len(p.lateStarts) > 0)*lateStartsFlag); p.expiredBelow > 0 {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
+	b = p.appendLateStarts(b)
 	b = appendNumbers(b, int64(p.recent.Len()))
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		b = e.Value.(*producer).appendTo(b, p.NextOffset, nowMs)
@@ -124,11 +126,17 @@ func (r *stateReader) lastBatch(l *partlog.Header) bool {
 }
 
 func (r *stateReader) producers(p *Partition, nowMs int64) {
-	flags := r.number("forgotten producers", 3)
+	flags := r.number("forgotten producers", 3|lateStartsFlag)
+	if flags&4 != 0 {
+		r.fail("%s has unknown flags", p.TP)
+	}
 	if p.forgotProducers = flags&1 != 0; flags&2 != 0 {
 		if p.expiredBelow = r.number("expired producers", 1<<63); p.expiredBelow == 0 {
 			r.fail("%s has expired producers without an id", p.TP)
 		}
+	}
+	if flags&lateStartsFlag != 0 {
+		r.lateStarts(p)
 	}
 	n := r.count("producers", minProducerSize)
 	if n > MaxProducers {

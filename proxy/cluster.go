@@ -93,6 +93,18 @@ type Producer interface {
 	// call on, and is never modified. Append does not block, so the caller must bound the bytes
 	// in flight.
 	Append(topic *Topic, partition int32, batch []byte, deadline time.Time, done func(AppendResult))
+
+	// Refused notes that a batch will never be taken, so that its producer may go on without it. It
+	// keeps its order with Append. done is called as Append's is; noted says that the client may
+	// be told, because every later leader knows.
+	Refused(b RefusedBatch, deadline time.Time, done func(noted bool))
+}
+
+// RefusedBatch is a batch of an idempotent producer.
+type RefusedBatch struct {
+	Partition       TopicPartition
+	Producer        int64
+	Sequence, Count int32
 }
 
 // AppendResult is the outcome of one Append.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 // sequenceStep is one batch of a producer.
 type sequenceStep struct {
 	epoch      int16
-	seq, count int32
+	seq, count int32 // a negative count: so many records, in a batch that is too large
 }
 
 // producerScripts are what one producer sends to one partition, by what they
@@ -44,6 +45,9 @@ func producerScripts() map[string][]sequenceStep {
 		"newer epoch, refused":      {{0, 0, 1}, {1, 5, 1}, {0, 1, 1}, {1, 0, 1}},
 		"highest epoch":             {{math.MaxInt16, 0, 1}, {0, 0, 1}, {math.MaxInt16, 1, 1}},
 		"first epoch is not 0":      {{7, 0, 1}, {7, 1, 1}, {6, 2, 1}},
+		"first too large":           {{0, 0, -2}, {0, 2, -1}, {0, 3, 1}, {0, 4, 1}},
+		"first too large, again":    {{0, 0, -2}, {0, 0, 1}, {0, 2, 1}, {0, 1, 1}},
+		"a later one too large":     {{0, 0, 1}, {0, 1, -1}, {0, 2, 1}, {0, 1, 1}},
 		"highest sequences refused": {{0, 0, 1}, {0, math.MaxInt32, 1}, {0, math.MaxInt32 - 1, 5}, {0, 1, 1}},
 	}
 }
@@ -62,6 +66,9 @@ func (p *oneProducer) send(ctx context.Context, version int16, s sequenceStep) (
 	b := harness.Batch{ProducerID: p.pid, Epoch: s.epoch, Sequence: s.seq}
 	for i := range s.count {
 		b.Values = append(b.Values, fmt.Sprint("value ", i))
+	}
+	for range -s.count {
+		b.Values = append(b.Values, strings.Repeat("x", 1<<20))
 	}
 	raw := b.Encode()
 	err = harness.WaitUntil(ctx, 50*time.Millisecond, func(ctx context.Context) error {
@@ -96,7 +103,8 @@ func (p *oneProducer) send(ctx context.Context, version int16, s sequenceStep) (
 // Produce. In the middle of every script a proxy that leads is killed and started
 // again. (The bare broker is not: after that it knows the last batch of a
 // producer and no others.) The difference that is meant is a producer that is
-// new to a partition and does not begin with sequence 0.
+// new to a partition and begins neither with sequence 0 nor after batches that
+// were refused for good.
 func TestProducerScriptsLikeKafka(t *testing.T) {
 	bare := harness.NewBroker(t, harness.RunDir(t)+"/kafka", 11)
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true})

@@ -24,6 +24,8 @@ type fakeProducer struct {
 	once    sync.Once
 	wg      sync.WaitGroup
 	calls   []appendCall
+	refused []proxy.RefusedBatch
+	deposed bool // refusals are not noted
 	// hold, if set, takes the completion instead of its being called.
 	hold func(call appendCall, complete func())
 }

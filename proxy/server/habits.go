@@ -9,9 +9,10 @@ import (
 
 // habits are what a connection has shown of its client. The reader owns them, but for claim.
 type habits struct {
-	java     bool                           // the client is Kafka's own, as far as ApiVersions tells
-	sentAway map[proxy.TopicPartition]int64 // fetch offset at which the client was sent to a follower
-	claim    memory.Claim                   // of its newest Fetch
+	java     bool                                        // the client is Kafka's own, as far as ApiVersions tells
+	sentAway map[proxy.TopicPartition]int64              // fetch offset at which the client was sent to a follower
+	denied   map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
+	claim    memory.Claim                                // of its newest Fetch
 }
 
 // noteSoftware recognises Kafka's Java client. It names itself from release 2.4 on. Releases 0.11 to

@@ -73,8 +73,10 @@ func handleProduce(r *request) error {
 			topic, code := v.Serves(t.Topic, part.Partition)
 			if refused := p.rejection(topic, part.Partition, may, code); refused != nil {
 				setProduceError(out, refused.Code, refused.Message)
+				p.noteDenial(topic, part.Records, out)
 				continue
 			}
+			p.tellDenials(topic.At(part.Partition))
 			// One batch is proposed before the next is checked, so that it holds no memory
 			// while the next waits for some.
 			batch, refused := p.check(topic, part.Partition, part.Records)
@@ -83,6 +85,7 @@ func handleProduce(r *request) error {
 					r.noteOutdated()
 				}
 				p.refuseBatch(out, t.Topic, refused)
+				p.noteRefusal(topic, part.Records, r.c.java, out)
 				continue
 			}
 			if p.open.Load() == 1 {
@@ -157,6 +160,7 @@ func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic s
 func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.ProduceResponseTopicPartition) {
 	p.open.Add(1)
 	p.r.slot.request.Retain()
+	java := p.r.c.java
 	p.r.c.srv.producer.Append(topic, out.Partition, b.bytes, p.deadline, func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer checkMemory.Release(b.held)
@@ -165,6 +169,8 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 			out.LogStartOffset = res.LogStartOffset
 			if res.Code == 0 {
 				out.BaseOffset, out.LogAppendTime = res.BaseOffset, b.appendTime
+			} else if res.Code == kerr.MessageTooLarge.Code { // for a Raft entry
+				p.noteRefusal(topic, b.bytes, java, out)
 			}
 			p.answered()
 		})

@@ -1,0 +1,91 @@
+package fsm
+
+import "slices"
+
+// RefusedBatch says that a producer was told that a batch will never be taken. Some clients go on
+// with the next sequence then. If the batch was the producer's first for the partition, it may begin
+// with that sequence, or with 0 again. Any other would overtake a batch that is still to come.
+//
+// For a producer that has written, nothing changes: Kafka refuses the gap, too. Only from
+// RetentionLevel on.
+type RefusedBatch struct {
+	TP       TP    `json:"tp"`
+	Producer int64 `json:"producer"`
+	Sequence int32 `json:"sequence"` // of its first record
+	Count    int32 `json:"count"`
+}
+
+// lateStart is the sequence with which a producer may begin, because all before it was refused.
+type lateStart struct {
+	producer int64
+	sequence int32
+}
+
+// maxLateStarts bounds those of a partition. Many producers never use theirs.
+const maxLateStarts = 256
+
+// lateStartsFlag is set among a partition's flags of producers if it has late starts.
+const lateStartsFlag = 8
+
+func (g *Group) refusedBatch(a *RefusedBatch) Result {
+	p, ok := g.Partitions[a.TP]
+	if !ok {
+		return g.notOpen(a.TP)
+	}
+	if a.Producer >= 0 && a.Count > 0 && p.AwaitsFirstBatch(a.Producer) && p.mayBegin(a.Producer, a.Sequence) {
+		p.dropLateStart(a.Producer)
+		p.lateStarts = append(p.lateStarts, lateStart{a.Producer, addSequence(a.Sequence, a.Count)})
+	}
+	if len(p.lateStarts) > maxLateStarts { // the oldest may then begin anywhere, as an expired one
+		p.expiredBelow = max(p.expiredBelow, uint64(p.lateStarts[0].producer)+1)
+		p.lateStarts = slices.Delete(p.lateStarts, 0, 1)
+	}
+	return Result{TP: a.TP}
+}
+
+// AwaitsFirstBatch reports whether a producer has surely written nothing to the partition.
+func (p *Partition) AwaitsFirstBatch(id int64) bool {
+	return p.producers[id] == nil && !p.mayHaveForgotten(id)
+}
+
+// mayBegin reports whether the first batch of a producer may have a sequence.
+func (p *Partition) mayBegin(id int64, sequence int32) bool {
+	return sequence == 0 || slices.Contains(p.lateStarts, lateStart{id, sequence})
+}
+
+func (p *Partition) dropLateStart(id int64) {
+	if p.lateStarts = slices.DeleteFunc(p.lateStarts, func(s lateStart) bool { return s.producer == id }); len(p.lateStarts) == 0 {
+		p.lateStarts = nil
+	}
+}
+
+// hasLateStarts reports whether the state has what builds below RetentionLevel cannot read.
+func (g *Group) hasLateStarts() bool {
+	for _, p := range g.Partitions {
+		if len(p.lateStarts) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// appendLateStarts writes their count, and each producer and sequence; nothing if there is none.
+func (p *Partition) appendLateStarts(b []byte) []byte {
+	if len(p.lateStarts) > 0 {
+		b = appendNumbers(b, int64(len(p.lateStarts)))
+	}
+	for _, s := range p.lateStarts {
+		b = appendNumbers(b, s.producer, int64(s.sequence))
+	}
+	return b
+}
+
+func (r *stateReader) lateStarts(p *Partition) {
+	n := r.number("late starts", maxLateStarts)
+	if n == 0 {
+		r.fail("%s has late starts without a producer", p.TP)
+	}
+	for range n {
+		p.lateStarts = append(p.lateStarts, lateStart{r.int63("producer id"), r.int31("late start")})
+	}
+}

@@ -1,0 +1,17 @@
+package raftnode
+
+import (
+	"time"
+
+	"lockstep/fsm"
+)
+
+// ProposeRefused is ProposeBatch for the news of a refused batch. It keeps its place among the
+// partition's batches.
+func (g *Group) ProposeRefused(b fsm.RefusedBatch, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
+	if g.Leading.Get() == nil {
+		go done(fsm.Result{}, ErrNotLeader)
+		return func() {}
+	}
+	return g.batcher.propose(b.TP, fsm.Control(fsm.KindRefusedBatch, b), outcomeTimeout, done)
+}

@@ -1,0 +1,36 @@
+package requests
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/proxy"
+)
+
+// Refused implements proxy.Producer. Only a producer's first batches for a partition cost an entry.
+func (c *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
+	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
+	g, first := c.view.GroupOf(tp.Topic, tp.Partition), false
+	if g != nil && monitor.FeatureLevel(c.node) >= fsm.RetentionLevel {
+		g.Read(func(s *fsm.Group) { first = s.Partitions[tp] == nil || s.Partitions[tp].AwaitsFirstBatch(b.Producer) })
+	}
+	if !first {
+		go done(true)
+		return
+	}
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	var once sync.Once
+	answer := func(noted bool) { once.Do(func() { done(noted) }) }
+	withdraw := g.ProposeRefused(fsm.RefusedBatch{TP: tp, Producer: b.Producer, Sequence: b.Sequence, Count: b.Count}, idempotentTimeout,
+		func(r fsm.Result, err error) {
+			answer(err == nil && r.Verdict != fsm.Rejected)
+			cancel()
+		})
+	context.AfterFunc(ctx, func() {
+		answer(false)
+		withdraw()
+	})
+}
