@@ -29,7 +29,7 @@ type Cluster interface {
 	UpToDate(ctx context.Context) error
 
 	// CreateTopic adds a topic to the catalog. It returns when every partition's Raft group has
-	// it and View shows it.
+	// it and View shows it. The partitions may get their leaders later.
 	CreateTopic(ctx context.Context, spec TopicSpec) error
 
 	// DeleteTopic removes a topic, and returns when every Raft group has closed it. If another

@@ -94,10 +94,16 @@ func unsound(s apply.State) bool {
 const (
 	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
 	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
+	// maxCreating replaces maxOpening while nothing has failed. A slow broker needs long for many
+	// partitions, and the group's other partitions gain nothing if leadership moves for that.
+	maxCreating = 2 * time.Minute
 )
 
 func stuck(p *apply.PartitionStatus, b BrokerReport) bool {
 	state, waited := apply.State(p.State), min(time.Since(b.Since), time.Since(p.Since))
+	if state == apply.StateOpening && p.Reason == "" {
+		return b.Up && waited > maxCreating
+	}
 	return b.Up && (state == apply.StateOpening && waited > maxOpening || state == apply.StateAttaching && waited > maxAttaching)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -22,6 +21,9 @@ const (
 	// leaderlessFor is how long a new topic may have no leaders before the brokers are asked
 	// again.
 	leaderlessFor = 3 * time.Second
+	// fewLeaderless is how many partitions brokers open in a moment. If more have no leader,
+	// the creator of a topic does not wait for its leaders.
+	fewLeaderless = 100
 )
 
 // checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under
@@ -41,26 +43,36 @@ func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) e
 	return nil
 }
 
-// awaitLeaders waits until a new topic has its leaders. If a broker turns out to refuse it, the
-// topic is deleted again.
-func (c *Requests) awaitLeaders(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
-	led := func(s *monitor.Published) bool {
-		t := s.Topic(id, spec.Name)
-		return t != nil && len(t.Partitions) >= int(spec.Partitions) &&
-			!slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
-	}
-	first, cancel := context.WithTimeout(ctx, leaderlessFor)
-	defer cancel()
-	err := c.awaitTopic(first, id, led)
-	if first.Err() == nil || c.topics == nil {
+// awaitDecided waits until a new topic's groups have it: then it is decided, and brokers get it in
+// their own time. If they have little to do, it also waits a moment for the leaders, which spares
+// the client a retry. If a broker turns out to refuse the topic, it is deleted again.
+func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.TopicSpec) error {
+	if err := c.AwaitPartitions(ctx, id, spec.Name, int(spec.Partitions)); err != nil {
 		return err
+	}
+	led, wait := false, leaderlessFor
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2) // the answer must come before the client gives up
+	}
+	moment, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	err := c.awaitTopic(moment, id, func(s *monitor.Published) bool {
+		t := s.Topic(id, spec.Name)
+		led = t != nil && leaderless(t) == 0
+		return led || brokersBusy(s.View)
+	})
+	switch {
+	case led, err != nil && moment.Err() == nil:
+		return err
+	case c.topics == nil:
+		return nil
 	}
 	// Not the client's context: the topic must be removed even if the client has gone.
 	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
 	defer cancel()
 	why := c.topics.Obstacle(ask, spec)
 	if why == nil {
-		return c.awaitTopic(ctx, id, led)
+		return nil
 	}
 	if err := c.removeUnwritten(id, spec.Name); err != nil {
 		why.Message += "; the topic was created anyway and stays, for " + err.Error()
@@ -68,6 +80,24 @@ func (c *Requests) awaitLeaders(ctx context.Context, id uint64, spec proxy.Topic
 	}
 	c.log.Warn("deleted a new topic that a broker refuses", "topic", spec.Name, "topic-id", id, "error", why)
 	return why
+}
+
+func leaderless(t *proxy.Topic) (n int) {
+	for i := range t.Partitions {
+		if t.Partitions[i].Leader < 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// brokersBusy reports whether so many partitions wait for their brokers that a new one may wait long.
+func brokersBusy(v *proxy.View) bool {
+	n := 0
+	for _, t := range v.Topics {
+		n += leaderless(t)
+	}
+	return n > fewLeaderless
 }
 
 // removeUnwritten deletes a new topic that no client can have written to.

@@ -92,7 +92,7 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 	if err != nil {
 		return err
 	}
-	return c.awaitLeaders(ctx, r.Topic, spec)
+	return c.awaitDecided(ctx, r.Topic, spec)
 }
 
 // DeleteTopic implements proxy.Cluster.

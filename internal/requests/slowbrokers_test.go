@@ -1,0 +1,40 @@
+package requests_test
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
+)
+
+// Topics and partitions are created although no broker has them yet, and get their leaders later.
+func TestCreationDoesNotWaitForBrokers(t *testing.T) {
+	t.Parallel()
+	r, _ := clustertest.ForeignRig(t)
+	for _, m := range r.Members {
+		m.Applier.Edit(func() {
+			for p := range int32(700) {
+				m.Applier.Unready[fsm.TP{Topic: 1, Partition: p}] = true
+				m.Applier.Unready[fsm.TP{Topic: 2, Partition: p}] = true
+			}
+		})
+	}
+	via := r.Members[1]
+	large, small := r.Create(via, "large", 600), r.Create(via, "small", 1)
+	if err := via.Cluster.CreatePartitions(r.Ctx(), "large", 700); err != nil || large.ID != 1 || small.ID != 2 {
+		t.Fatalf("topics %d and %d; %v", large.ID, small.ID, err)
+	}
+	for _, m := range r.Members {
+		r.Sees(m, "partitions without leaders", func(s *monitor.Published) bool {
+			_, code := s.View.Serves("large", 699)
+			return clustertest.Leads(s, "large", 699) == -1 && clustertest.Leads(s, "small", 0) == -1 && code == kerr.NotLeaderForPartition.Code
+		})
+	}
+	for _, m := range r.Members {
+		m.Applier.Edit(func() { clear(m.Applier.Unready) })
+	}
+	r.Sees(via, "leaders", func(s *monitor.Published) bool { return clustertest.Leads(s, "large", 699) > 0 })
+}
