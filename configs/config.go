@@ -234,7 +234,7 @@ func Default() Config {
 		},
 		// Kafka's default of message.max.bytes: 1 MiB, and 12 bytes for the header of the
 		// old format.
-		Topics: Topics{AutoCreateTopicsEnable: true, NumPartitions: 1, MaxMessageBytes: MiB + 12, Adopt: AdoptAsk},
+		Topics: Topics{AutoCreateTopicsEnable: true, MaxMessageBytes: MiB + 12, Adopt: AdoptAsk},
 		Reads:  ReadsLeader,
 		Groups: Groups{OffsetsRetention: 7 * 24 * time.Hour},
 		Admin:  Admin{Listen: "127.0.0.1:7501"},

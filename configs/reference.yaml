@@ -325,10 +325,12 @@ limits:
 
 topics:
   # Whether a request for the metadata of an unknown topic creates the topic.
+  # The brokers' own auto.create.topics.enable must be false, and does not count.
   auto_create_topics_enable: true
 
-  # How many partitions a new topic has if its creator does not say.
-  num_partitions: 1
+  # How many partitions a new topic has if its creator does not say. 0 means the
+  # brokers' own num.partitions.
+  num_partitions: 0
 
   # The largest record batch of topics without their own limit. It must fit into
   # max_entry_bytes and max_frame_bytes. At 1048588, the default, the brokers' own

@@ -372,7 +372,7 @@ func (c Config) validateMemory(p *problems) {
 
 func (c Config) validateRest(p *problems) {
 	t := c.Topics
-	between(p, "topics.num_partitions", t.NumPartitions, 1, maxPartitions)
+	between(p, "topics.num_partitions", t.NumPartitions, 0, maxPartitions)
 	largest := min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes) - entryHeadroom
 	if t.MaxMessageBytes < 1 {
 		p.add("topics.max_message_bytes", t.MaxMessageBytes, "too small", "set it to at least 1")

@@ -97,7 +97,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"connections", []string{"limits.max_connections=0"}, []string{"limits.max_connections"}},
 		{"idle", []string{"limits.idle_timeout=1ms"}, []string{"limits.idle_timeout"}},
 		{"partial", []string{"limits.partial_request_timeout=1ms"}, []string{"limits.partial_request_timeout"}},
-		{"partitions", []string{"topics.num_partitions=0"}, []string{"topics.num_partitions"}},
+		{"partitions", []string{"topics.num_partitions=-1"}, []string{"topics.num_partitions"}},
 		{"message", []string{"topics.max_message_bytes=8MiB"}, []string{"topics.max_message_bytes", "lower it to at most 8188KiB"}},
 		{"message none", []string{"topics.max_message_bytes=0"}, []string{"topics.max_message_bytes", "too small"}},
 		{"reads", []string{"reads=stale"}, []string{"reads", "use one of leader, linearizable"}},

@@ -25,12 +25,22 @@ type BrokerSettings interface {
 	// that they may have fillers.
 	Compacted(topic uint64) bool
 
+	// Overrides returns the settings of this node's broker that are not what clients get, by their
+	// names. The caller owns the map.
+	Overrides(v *View) map[string]Override
+
 	// AlterDefaults changes the defaults of all brokers: Kafka's broker resource without a name.
 	// With replace, settings that are not named are reset to the configuration files.
 	AlterDefaults(ctx context.Context, replace bool, settings []SettingEdit) error
 
 	// Altered notes that a client changed the settings of this node's broker.
 	Altered()
+}
+
+// Override is what is in effect in place of a broker's setting.
+type Override struct {
+	Value *string // nil: as if it were not set
+	Fixed bool    // the node decides, so no change of a broker has an effect
 }
 
 // SettingEdit is one operation on a setting.

@@ -11,6 +11,7 @@ type View struct {
 	Controller int32  // a live node; -1 if none is known
 	Nodes      []Node // every member, by ascending id
 	Topics     map[string]*Topic
+	Replicas   int32 // how many nodes hold a new partition
 
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
 	// if there is none, or if the catalog is below fsm.CoordinatorLevel.

@@ -24,6 +24,7 @@ var topicDefaults = map[string][]brokerSetting{
 	"compression.lz4.level":           {{name: "compression.lz4.level"}},
 	"compression.type":                {{name: "compression.type"}},
 	ReplicationFactor:                 {{name: ReplicationFactor}}, // not a topic's setting, but a default of new topics
+	"num.partitions":                  {{name: "num.partitions"}},
 	GroupInitialDelay:                 {{name: GroupInitialDelay}}, // the settings of consumer groups travel with the others
 	GroupConsumerHeartbeat:            {{name: GroupConsumerHeartbeat}},
 	GroupConsumerInterval:             {{name: GroupConsumerInterval}},

@@ -15,6 +15,7 @@ func TestDefaultsOf(t *testing.T) {
 			map[string]string{"retention.ms": "604800000", "segment.ms": "7200000", "cleanup.policy": "compact"}},
 		{map[string]string{"log.retention.hours": "168", "log.retention.minutes": "3"}, map[string]string{"retention.ms": "180000"}},
 		{map[string]string{"log.retention.minutes": "3", "log.retention.ms": "5"}, map[string]string{"retention.ms": "5"}},
+		{map[string]string{"num.partitions": "3"}, map[string]string{"num.partitions": "3"}},
 		{map[string]string{"log.retention.minutes": "-1"}, map[string]string{"retention.ms": "-1"}},
 		{map[string]string{"log.roll.hours": "2147483647"}, map[string]string{"segment.ms": "7730941129200000"}},
 		{map[string]string{"log.flush.scheduler.interval.ms": "7", "message.max.bytes": "5"}, map[string]string{"flush.ms": "7", "max.message.bytes": "5"}},

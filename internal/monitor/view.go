@@ -113,7 +113,7 @@ func (c *Monitor) buildView() *Published {
 			replicas = placedReplicas(p, report, replicas)
 		}
 		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
-		s.Leaders = append(s.Leaders, leader)
+		s.Leaders, v.Replicas = append(s.Leaders, leader), max(v.Replicas, int32(len(replicas)))
 		from.notReady = append(from.notReady, c.notReadyIn(g, leader, report)...)
 		if g.ID == fsm.CatalogGroup {
 			v.CatalogReady = c.views.catalogSeen.reached(leader, report, g.Log().Applied().Get())

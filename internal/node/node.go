@@ -110,7 +110,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
-	cfg.Brokers = brokerSettings{n.topics, n.applier}
+	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err

@@ -58,6 +58,7 @@ func passTopicDefaults(ctx context.Context, d *topicdefaults.Defaults, a *apply.
 type brokerSettings struct {
 	defaults *topicdefaults.Defaults
 	applier  *apply.Applier
+	fixed    map[string]proxy.Override
 }
 
 // TopicDefaults implements proxy.BrokerSettings.

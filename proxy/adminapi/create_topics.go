@@ -182,7 +182,10 @@ func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 		spec.Replicas = int32(len(t.ReplicaAssignment[0].Replicas))
 	} else {
 		if t.NumPartitions == -1 {
-			spec.Partitions = s.NumPartitions
+			var known bool
+			if spec.Partitions, known = s.DefaultPartitions(); !known {
+				return spec, proxy.Errorf(kerr.NotController, "no broker has reported its num.partitions yet")
+			}
 		}
 		if spec.Partitions < 1 {
 			return spec, proxy.Errorf(kerr.InvalidPartitions, "the number of partitions must be at least 1, or -1 for the default")

@@ -20,7 +20,8 @@ import (
 // the client may see. Its copy of a topic is permissive: what it says of the topic's own
 // settings is replaced by the catalog's, and its defaults by the cluster's. The broker
 // has a node id of its own, so a resource that names this node is renamed on the way
-// there and back. One that names another node is refused.
+// there and back. One that names another node is refused. Of the broker's own
+// settings, those that clients do not get are replaced (describe_broker.go).
 func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
@@ -75,9 +76,12 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 	v := r.Cluster.View()
 	for i := range resources {
 		res := &resources[i]
-		switch {
-		case isBroker(res.ResourceType) && res.ResourceName == brokerID && brokerID != "":
+		if isBroker(res.ResourceType) && res.ResourceName == brokerID && brokerID != "" {
 			res.ResourceName = strconv.Itoa(int(v.Self))
+		}
+		switch {
+		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
+			describeBroker(r.Settings, v, res)
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
 			describeTopic(r.Settings, v, res)
 		}

@@ -129,7 +129,7 @@ const maxRequestsInFlight = 64
 // message.max.bytes).
 type Topics struct {
 	AutoCreate      bool
-	NumPartitions   int32
+	NumPartitions   int32 // 0: the brokers'
 	MaxMessageBytes int
 }
 
@@ -150,9 +150,6 @@ func (c *Config) complete() error {
 	}
 	if frame := int64(c.Limits.MaxFrameBytes); c.Limits.MaxInflightBytes < frame {
 		return fmt.Errorf("in-flight limit %d: must hold one frame of %d bytes", c.Limits.MaxInflightBytes, frame)
-	}
-	if c.Topics.NumPartitions <= 0 {
-		c.Topics.NumPartitions = 1
 	}
 	if c.Topics.MaxMessageBytes <= 0 {
 		c.Topics.MaxMessageBytes = topicsettings.MaxMessageBytes

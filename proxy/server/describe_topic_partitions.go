@@ -9,12 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
+	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
 
 // maxDescribedPartitions is Kafka's max.request.partition.size.limit.
-const maxDescribedPartitions = 2000
+const maxDescribedPartitions = adminapi.MaxDescribedPartitions
 
 // errCatalogUnknown is the cause when a topic may exist without this node knowing it.
 var errCatalogUnknown = errors.New("this node has not heard from the catalog's leader yet")

@@ -22,6 +22,10 @@ func (noSettings) TopicDefaults() (all, own map[string]string) { return nil, map
 func (noSettings) Compacted(uint64) bool                       { return false }
 func (noSettings) Altered()                                    {}
 
+func (noSettings) Overrides(*proxy.View) map[string]proxy.Override {
+	return map[string]proxy.Override{}
+}
+
 func (noSettings) AlterDefaults(context.Context, bool, []proxy.SettingEdit) error {
 	return proxy.Errorf(kerr.InvalidRequest, "the default of all brokers cannot be altered here")
 }

@@ -11,7 +11,7 @@ import (
 // the node's configuration, the brokers' settings, Kafka's default.
 type Effective struct {
 	Brokers         proxy.BrokerSettings
-	NumPartitions   int32 // of a topic whose creator names none
+	NumPartitions   int32 // of the node's configuration; 0 if it sets none
 	MaxMessageBytes int   // of the node's configuration; MaxMessageBytes if it sets none
 }
 
@@ -76,6 +76,19 @@ func (e *Effective) MayHaveFillers(t *proxy.Topic) bool {
 // LeaderStamps reports whether the leader gives records the time of their append.
 func (e *Effective) LeaderStamps(t *proxy.Topic) bool {
 	return e.Get(t, "message.timestamp.type") == "LogAppendTime"
+}
+
+// DefaultPartitions is how many partitions a topic has whose creator names no number. It reports
+// false while no broker has said its num.partitions.
+func (e *Effective) DefaultPartitions() (n int32, known bool) {
+	if e.NumPartitions > 0 {
+		return e.NumPartitions, true
+	}
+	all, own := e.Brokers.TopicDefaults()
+	if n, err := strconv.ParseInt(all["num.partitions"], 10, 32); err == nil && n > 0 {
+		return int32(n), true
+	}
+	return 1, own != nil || len(all) > 0
 }
 
 // DefaultReplicas is how many replicas clients are shown of a topic whose creator names

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"lockstep/configs"
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/topicdefaults"
+	"lockstep/proxy"
+)
+
+// Overrides implements proxy.BrokerSettings.
+func (b brokerSettings) Overrides(v *proxy.View) map[string]proxy.Override {
+	all := othersSettings(b.defaults.State(), v.Coordinator)
+	maps.Copy(all, b.fixed)
+	return all
+}
+
+// othersSettings returns the settings of other brokers that count in place of the local one's.
+func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.Override {
+	all := make(map[string]proxy.Override)
+	for name, value := range s.Merged {
+		if strings.HasPrefix(name, "group.") { // see groupSettings
+			value = s.Nodes[coordinator][name]
+			if value == "" {
+				continue
+			}
+		}
+		if s.Own == nil || value == s.Own[name] {
+			continue
+		}
+		for behind, value := range broker.SettingsBehind(name, value) {
+			all[behind] = proxy.Override{Value: value}
+		}
+	}
+	return all
+}
+
+// privateSettings tell of the broker's own ids, addresses and listeners, and have no counterpart in a node.
+var privateSettings = []string{
+	"advertised.host.name", "advertised.port", "host.name", "port", "zookeeper.connect",
+	"control.plane.listener.name", "controller.listener.names", "controller.quorum.bootstrap.servers", "controller.quorum.voters",
+	"early.start.listeners", "inter.broker.listener.name", "max.connections.per.ip.overrides",
+	"ssl.keystore.location", "ssl.truststore.location",
+}
+
+// fixedSettings returns what a node's configuration and its build decide, under Kafka's names.
+func fixedSettings(cfg configs.Config) map[string]proxy.Override {
+	all := make(map[string]proxy.Override)
+	for name, value := range map[string]any{
+		"node.id":                        cfg.Node.ID,
+		"broker.id":                      cfg.Node.ID,
+		"broker.rack":                    cfg.Node.Rack,
+		"listeners":                      joinListeners(cfg.Listeners, configs.Listener.String),
+		"advertised.listeners":           joinListeners(cfg.AdvertisedListeners, configs.Listener.String),
+		"listener.security.protocol.map": joinListeners(cfg.Listeners, withProtocol),
+		"ssl.client.auth":                cfg.SSL.ClientAuth,
+
+		"auto.create.topics.enable": cfg.Topics.AutoCreateTopicsEnable,
+		"connections.max.idle.ms":   cfg.Limits.IdleTimeout.Milliseconds(),
+		"max.connections":           cfg.Limits.MaxConnections,
+		"queued.max.request.bytes":  int64(cfg.Limits.MaxInflightBytes),
+		"socket.request.max.bytes":  int64(cfg.Limits.MaxFrameBytes),
+		"offsets.retention.minutes": int64(cfg.Groups.OffsetsRetention / time.Minute),
+
+		"auto.leader.rebalance.enable":              true,
+		"group.consumer.assignors":                  "uniform,range",
+		"group.consumer.migration.policy":           "disabled",
+		"group.coordinator.rebalance.protocols":     "classic,consumer",
+		"group.share.enable":                        false,
+		"max.incremental.fetch.session.cache.slots": 0,
+		"offset.metadata.max.bytes":                 fsm.MaxOffsetMetadata,
+		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
+		"remote.log.storage.system.enable":          false,
+	} {
+		o := proxy.Override{Fixed: true}
+		if text := fmt.Sprint(value); text != "" {
+			o.Value = &text
+		}
+		all[name] = o
+	}
+	for _, name := range privateSettings {
+		all[name] = proxy.Override{Fixed: true}
+	}
+	return all
+}
+
+func joinListeners(listeners []configs.Listener, text func(configs.Listener) string) string {
+	var all []string
+	for _, l := range listeners {
+		all = append(all, text(l))
+	}
+	return strings.Join(all, ",")
+}
+
+func withProtocol(l configs.Listener) string {
+	if l.Encrypted() || l.Authenticated() {
+		return l.Name + ":" + l.Name
+	}
+	return l.Name + ":" + configs.ProtocolPlaintext
+}

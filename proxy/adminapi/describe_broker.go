@@ -1,0 +1,82 @@
+package adminapi
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+	"lockstep/proxy/memory"
+	"lockstep/proxy/topicsettings"
+)
+
+// MaxDescribedPartitions is the most that a page of DescribeTopicPartitions has.
+const MaxDescribedPartitions = 2000
+
+// describeBroker replaces what the broker says of itself by what clients get from this node. A
+// resource without a name has only the defaults that were set for all brokers.
+func describeBroker(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
+	res.Configs = slices.DeleteFunc(res.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		setByLockstep := res.ResourceName == "" && c.Name == "producer.id.expiration.ms"
+		return setByLockstep || strings.HasPrefix(c.Name, "listener.name.")
+	})
+	if res.ResourceName == "" {
+		return
+	}
+	all := overrides(s, v)
+	for i := range res.Configs {
+		c := &res.Configs[i]
+		if o, ok := all[c.Name]; ok && !(c.Name == "fetch.max.bytes" && below(c.Value, memory.MaxFetch)) {
+			override(c, o)
+		}
+	}
+}
+
+// overrides adds what the proxy decides to BrokerSettings.Overrides.
+func overrides(s *topicsettings.Effective, v *proxy.View) map[string]proxy.Override {
+	all := s.Brokers.Overrides(v)
+	set := func(name string, n int, fixed bool) {
+		all[name] = proxy.Override{Value: new(strconv.Itoa(n)), Fixed: fixed}
+	}
+	if s.NumPartitions > 0 {
+		set("num.partitions", int(s.NumPartitions), true)
+	}
+	if s.MaxMessageBytes != topicsettings.MaxMessageBytes {
+		set("message.max.bytes", s.MaxMessageBytes, true)
+	}
+	set("default.replication.factor", int(min(cmp.Or(s.DefaultReplicas(v), v.Replicas), v.Replicas)), false)
+	set("offsets.topic.replication.factor", int(v.Replicas), true)
+	set("fetch.max.bytes", memory.MaxFetch, true)
+	set("max.request.partition.size.limit", MaxDescribedPartitions, true)
+	return all
+}
+
+func below(value *string, limit int) bool {
+	if value == nil {
+		return false
+	}
+	n, err := strconv.Atoi(*value)
+	return err == nil && n < limit
+}
+
+// override describes a setting as if the broker's configuration file had the value. One that a client
+// has set keeps its source, because tools delete only what they see as set.
+func override(c *kmsg.DescribeConfigsResponseResourceConfig, o proxy.Override) {
+	if c.Value == nil && o.Value == nil || c.Value != nil && o.Value != nil && *c.Value == *o.Value {
+		return
+	}
+	dynamic := c.Source == kmsg.ConfigSourceDynamicBrokerConfig || c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig
+	c.Value, c.ConfigSynonyms, c.ReadOnly = o.Value, nil, c.ReadOnly || o.Fixed
+	switch {
+	case o.Value == nil:
+		c.Source = kmsg.ConfigSourceDefaultConfig
+	case o.Fixed || !dynamic:
+		c.Source = kmsg.ConfigSourceStaticBrokerConfig
+	}
+	if c.IsDefault = o.Value == nil; !c.IsDefault {
+		c.ConfigSynonyms = append(c.ConfigSynonyms, synonym(c.Name, *o.Value, c.Source))
+	}
+}
