@@ -149,17 +149,21 @@ func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
 // broker lists the topic and can append to every partition.
 //
 // If the broker does not know a setting, CreateTopic logs it and leaves it out. If the
-// topic exists, the error is a *CodeError. After ErrConnLost it may or may not exist.
+// topic exists, the error is a *CodeError. After other errors it may exist, with fewer partitions.
 func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, clientConfig map[string]string) (TopicInfo, error) {
 	if a.keptOffsets.has(name) {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, errKeptOffsets)
 	}
+	first, err := a.firstStep(ctx, partitions)
+	if err != nil {
+		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
+	}
 	settings := topicSettings(clientConfig)
-	err := a.createTopic(ctx, changeCreate, name, partitions, firstValues(settings))
+	err = a.createTopic(ctx, changeCreate, name, first, firstValues(settings))
 	if refusedConfig(err) {
 		var accepted map[string]string
 		if accepted, err = a.acceptedSettings(ctx, name, partitions, settings); err == nil {
-			err = a.createTopic(ctx, changeCreate, name, partitions, accepted)
+			err = a.createTopic(ctx, changeCreate, name, first, accepted)
 		}
 	}
 	if err != nil {
@@ -167,7 +171,10 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	}
 	ctx, cancel := withGrace(ctx)
 	defer cancel()
-	info, err := a.awaitLed(ctx, name, partitions)
+	info, err := a.awaitLed(ctx, name, first)
+	if err == nil && first < partitions {
+		info, err = a.extendInSteps(ctx, name, first, partitions)
+	}
 	if err == nil {
 		err = a.checkBeginsAtZero(ctx, info)
 	}
@@ -233,11 +240,12 @@ func (a *Admin) createTopic(ctx context.Context, kind changeKind, name string, p
 // more, ExtendTopic returns an error.
 func (a *Admin) ExtendTopic(ctx context.Context, name string, total int32) error {
 	info, err := a.Topic(ctx, name)
-	if err == nil && info.Partitions != total {
-		err = a.createPartitions(ctx, name, total)
-	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case info.Partitions == total:
 		_, err = a.awaitLed(ctx, name, total)
+	default:
+		_, err = a.extendInSteps(ctx, name, info.Partitions, total)
 	}
 	if err != nil {
 		return fmt.Errorf("extend topic %s to %d partitions: %w", name, total, err)

@@ -1,0 +1,42 @@
+package broker
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Kafka opens new logs one after the other, and every later change of a topic waits for them. So a
+// large topic is made in steps, between which other topics have their turn.
+
+const (
+	leastStep = 32 // partitions
+	// mostSteps bounds the work of a very large topic: each step asks about all of its partitions.
+	mostSteps = 64
+)
+
+func stepOf(total int32) int32 { return max(leastStep, total/mostSteps) }
+
+// firstStep returns with how many of its partitions a topic is created: all, if the broker cannot add any.
+func (a *Admin) firstStep(ctx context.Context, total int32) (int32, error) {
+	if total <= stepOf(total) {
+		return total, nil
+	}
+	offered, err := a.ApiVersions(ctx)
+	if slices.ContainsFunc(offered, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == int16(kmsg.CreatePartitions) }) {
+		return stepOf(total), nil
+	}
+	return total, err
+}
+
+// extendInSteps returns when the broker can append to total partitions of a topic that has another number.
+func (a *Admin) extendInSteps(ctx context.Context, name string, have, total int32) (info TopicInfo, err error) {
+	for err == nil && have != total {
+		have = min(have+stepOf(total), total)
+		if err = a.createPartitions(ctx, name, have); err == nil {
+			info, err = a.awaitLed(ctx, name, have)
+		}
+	}
+	return info, err
+}
