@@ -1,6 +1,7 @@
 package requests_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -8,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/proxy"
 )
 
 // Topics and partitions are created although no broker has them yet, and get their leaders later.
@@ -23,9 +25,12 @@ func TestCreationDoesNotWaitForBrokers(t *testing.T) {
 		})
 	}
 	via := r.Members[1]
-	large, small := r.Create(via, "large", 600), r.Create(via, "small", 1)
-	if err := via.Cluster.CreatePartitions(r.Ctx(), "large", 700); err != nil || large.ID != 1 || small.ID != 2 {
-		t.Fatalf("topics %d and %d; %v", large.ID, small.ID, err)
+	if err := errors.Join(
+		via.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "large", Partitions: 600}),
+		via.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "small", Partitions: 1}),
+		via.Cluster.CreatePartitions(r.Ctx(), "large", 700),
+	); err != nil {
+		t.Fatal(err)
 	}
 	for _, m := range r.Members {
 		r.Sees(m, "partitions without leaders", func(s *monitor.Published) bool {

@@ -23,7 +23,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	if r.Version >= 3 && !(softwareName.MatchString(req.ClientSoftwareName) && softwareName.MatchString(req.ClientSoftwareVersion)) {
 		return client.AnswerCode(req, kerr.InvalidRequest.Code), nil
 	}
-	r.c.noteSoftware(req)
+	r.c.habits.noteSoftware(req)
 	return kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered()), nil
 }
 

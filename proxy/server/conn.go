@@ -26,7 +26,6 @@ import (
 // a commit or the broker, finishes its slot from another goroutine.
 type conn struct {
 	client.Conn // Context is done when the connection takes no more work
-	habits
 
 	srv  *Server
 	nc   net.Conn      // with TLS, if the listener has it
@@ -46,6 +45,7 @@ type conn struct {
 	inFlight atomic.Int32         // slots that the writer has not released
 
 	// Owned by the reader.
+	habits       habits
 	session      session
 	mutedUntil   time.Time         // by a quota; zero: not muted
 	knowsTopics  bool              // from Metadata
@@ -106,7 +106,7 @@ func (c *conn) serve(l Listener) {
 	c.kill(err)
 	c.Broker.Wait()
 	c.work.Wait()
-	c.srv.responses.Drop(&c.claim)
+	c.srv.responses.Drop(&c.habits.claim)
 	c.explain(err)
 }
 

@@ -119,7 +119,7 @@ func (f *fetching) readParts() error {
 		return &client.Violation{Reason: "request is malformed", Err: err}
 	}
 	f.req = req
-	if most := f.r.c.srv.responses.Claim(&f.r.c.claim, f.r.slot, int64(req.MaxBytes)); int64(req.MaxBytes) > most {
+	if most := f.r.c.srv.responses.Claim(&f.r.c.habits.claim, f.r.slot, int64(req.MaxBytes)); int64(req.MaxBytes) > most {
 		// In all versions served, max_bytes follows replica id, max wait and min bytes.
 		binary.BigEndian.PutUint32(f.r.Body[12:], uint32(most))
 	}

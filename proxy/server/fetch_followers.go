@@ -71,8 +71,8 @@ func (f *fetching) redirectToRack(rack string) {
 			continue
 		}
 		key := p.topic.At(p.partition)
-		if offset, sent := c.sentAway[key]; sent && offset == p.offset {
-			delete(c.sentAway, key)
+		if offset, sent := c.habits.sentAway[key]; sent && offset == p.offset {
+			delete(c.habits.sentAway, key)
 			continue
 		}
 		led, keys = append(led, p), append(keys, key)
@@ -101,10 +101,10 @@ func (f *fetching) redirectToRack(rack string) {
 		if p.replica == 0 {
 			continue
 		}
-		if c.sentAway == nil || len(c.sentAway) >= maxSentAway {
-			c.sentAway = make(map[proxy.TopicPartition]int64)
+		if c.habits.sentAway == nil || len(c.habits.sentAway) >= maxSentAway {
+			c.habits.sentAway = make(map[proxy.TopicPartition]int64)
 		}
-		c.sentAway[keys[i]] = p.offset
+		c.habits.sentAway[keys[i]] = p.offset
 	}
 }
 

@@ -7,7 +7,8 @@ import (
 	"lockstep/proxy/memory"
 )
 
-// habits are what a connection has shown of its client. The reader owns them, but for claim.
+// habits are what a connection has shown of its client. The reader owns them; memory.Responses
+// guards the claim.
 type habits struct {
 	java     bool                                        // the client is Kafka's own, as far as ApiVersions tells
 	sentAway map[proxy.TopicPartition]int64              // fetch offset at which the client was sent to a follower
@@ -24,4 +25,4 @@ func (h *habits) noteSoftware(req *kmsg.ApiVersionsRequest) {
 // hidesEpochs reports whether the batches of a Fetch must have no leader epoch. Java's consumer
 // commits with the epoch of the batch. In releases that fetch in version 11 it takes that for news if
 // Metadata has named none: after each commit it stops fetching, and asks for Metadata.
-func (r *request) hidesEpochs() bool { return r.c.java && r.Version == 11 }
+func (r *request) hidesEpochs() bool { return r.c.habits.java && r.Version == 11 }

@@ -85,7 +85,7 @@ func handleProduce(r *request) error {
 					r.noteOutdated()
 				}
 				p.refuseBatch(out, t.Topic, refused)
-				p.noteRefusal(topic, part.Records, r.c.java, out)
+				p.noteRefusal(topic, part.Records, r.c.habits.java, out)
 				continue
 			}
 			if p.open.Load() == 1 {
@@ -160,7 +160,7 @@ func (p *producing) refuseBatch(out *kmsg.ProduceResponseTopicPartition, topic s
 func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.ProduceResponseTopicPartition) {
 	p.open.Add(1)
 	p.r.slot.request.Retain()
-	java := p.r.c.java
+	java := p.r.c.habits.java
 	p.r.c.srv.producer.Append(topic, out.Partition, b.bytes, p.deadline, func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer checkMemory.Release(b.held)

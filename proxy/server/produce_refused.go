@@ -70,8 +70,8 @@ func (p *producing) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.Pro
 
 // tellDenials passes on what noteDenial remembers of a partition, before the next batch.
 func (p *producing) tellDenials(partition proxy.TopicPartition) {
-	if b, known := p.r.c.denied[partition]; known {
-		delete(p.r.c.denied, partition)
+	if b, known := p.r.c.habits.denied[partition]; known {
+		delete(p.r.c.habits.denied, partition)
 		p.r.c.srv.producer.Refused(b, p.deadline, func(bool) {})
 	}
 }

@@ -76,7 +76,7 @@ func (c *conn) answer(w *bufio.Writer, s *slot) error {
 		return err
 	}
 	if s.key == int16(kmsg.Fetch) {
-		c.srv.responses.Answered(&c.claim, s, max(len(s.resp), s.size))
+		c.srv.responses.Answered(&c.habits.claim, s, max(len(s.resp), s.size))
 	}
 	failpoint.Hit(failpoint.AnswerWritten)
 	c.lastDone.Store(time.Now().UnixNano())

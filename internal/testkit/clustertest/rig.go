@@ -192,12 +192,16 @@ func (r *Rig) Submit(n *raftnode.Node, group uint32, kind fsm.Kind, body any) fs
 	return res
 }
 
-// Create creates a topic at a member.
+// Create creates a topic at a member, and waits until that member sees its leaders.
 func (r *Rig) Create(m *Member, name string, partitions int32) *proxy.Topic {
 	r.T.Helper()
 	if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: partitions}); err != nil {
 		r.T.Fatalf("create %s at node %d: %v", name, m.ID, err)
 	}
+	r.Sees(m, "the leaders of "+name, func(s *monitor.Published) bool {
+		t := s.View.Topics[name]
+		return t != nil && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
+	})
 	return m.Cluster.View().Topics[name]
 }
 
