@@ -83,6 +83,9 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		}
 		all[name] = o
 	}
+	if every := cfg.Topics.RetentionCheckInterval; every > 0 {
+		all[broker.RetentionCheckInterval] = proxy.Override{Value: new(fmt.Sprint(every.Milliseconds())), Fixed: true}
+	}
 	for _, name := range privateSettings {
 		all[name] = proxy.Override{Fixed: true}
 	}

@@ -35,12 +35,14 @@ func TestOtherBrokersSettingsAreDescribed(t *testing.T) {
 func TestTheNodesSettingsAreDescribed(t *testing.T) {
 	cfg := configs.Default()
 	cfg.Node.ID, cfg.Groups.OffsetsRetention = 2, 2*time.Hour
+	cfg.Topics.RetentionCheckInterval = time.Second
 	cfg.Listeners = []configs.Listener{{Name: "INSIDE", Host: "a", Port: 1}, {Name: "SASL_SSL", Host: "b", Port: 2}}
 	got := shown(fixedSettings(cfg.Resolve()))
 	for name, want := range map[string]string{
 		"node.id": "2", "broker.rack": "null", "controller.quorum.voters": "null", "auto.create.topics.enable": "true",
 		"advertised.listeners": "INSIDE://a:1,SASL_SSL://b:2", "listener.security.protocol.map": "INSIDE:PLAINTEXT,SASL_SSL:SASL_SSL",
-		"offsets.retention.minutes": "120", "socket.request.max.bytes": "104857600", "producer.id.expiration.ms": "86400000",
+		broker.RetentionCheckInterval: "1000",
+		"offsets.retention.minutes":   "120", "socket.request.max.bytes": "104857600", "producer.id.expiration.ms": "86400000",
 	} {
 		if got[name] != want {
 			t.Errorf("%s is %q, want %q", name, got[name], want)
