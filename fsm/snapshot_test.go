@@ -276,7 +276,7 @@ func checkDecode(t *testing.T, raw []byte) *Group {
 
 // A count that is too high allocates no memory.
 func TestCountsAreCheckedBeforeMemoryIsTaken(t *testing.T) {
-	head := []byte{'L', 'S', 'G', StateVersion, 1, 0, 0, 0, 0, 0}
+	head := []byte{'L', 'S', 'G', StateVersion, 1, 0, 0, 0, 0, 0, 0}
 	huge := binary.AppendUvarint(nil, 1<<40)
 	open := appendBytes([]byte{1}, mustJSON(&Open{Topic: 1, Name: "t"}))
 	partition := []byte{1, 0, 1, 't', 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0}
@@ -309,6 +309,8 @@ func TestCountsAreCheckedBeforeMemoryIsTaken(t *testing.T) {
 
 func FuzzDecodeGroup(f *testing.F) {
 	for _, g := range []*Group{NewGroup(0), NewGroup(1), fullState(f)} {
+		f.Add(g.Encode())
+		(&machine{t: f, Group: g}).applyOne(Control(KindKeepSpans, KeepSpans{})) // for the newest format
 		raw := g.Encode()
 		f.Add(raw[4 : len(raw)-4])
 	}

@@ -48,8 +48,8 @@ func (g *Group) logStart(a *LogStart) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
-	if now := g.Topics[a.TP.Topic].Revision; a.Revision != nil && *a.Revision != now {
-		r := rejected(CodeStaleRevision, "the topic's settings are at revision %d, not %d", now, *a.Revision)
+	if o := g.Topics[a.TP.Topic]; a.Revision != nil && *a.Revision != o.Revision {
+		r := rejected(CodeStaleRevision, "the topic's settings are at revision %d, not %d", o.Revision, *a.Revision)
 		r.TP = a.TP
 		return r
 	}
