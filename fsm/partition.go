@@ -152,7 +152,7 @@ func (p *Partition) checkProducer(b kafkawire.Batch, nowMs int64) (dup *keptBatc
 		// sequence, as in Kafka, only if it may have written before: the partition has
 		// forgotten producers, or a deleted topic had the same name. If its first batches
 		// were refused for good, it may start after them.
-		if !p.mayBegin(b.ProducerID(), b.BaseSequence()) && !p.mayHaveForgotten(b.ProducerID()) {
+		if !p.mayBegin(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()) && !p.mayHaveForgotten(b.ProducerID()) {
 			return nil, kerr.OutOfOrderSequenceNumber.Code
 		}
 		return nil, 0

@@ -11,6 +11,7 @@ import "slices"
 type RefusedBatch struct {
 	TP       TP    `json:"tp"`
 	Producer int64 `json:"producer"`
+	Epoch    int16 `json:"epoch,omitempty"`
 	Sequence int32 `json:"sequence"` // of its first record
 	Count    int32 `json:"count"`
 }
@@ -18,6 +19,7 @@ type RefusedBatch struct {
 // lateStart is the sequence with which a producer may begin, because all before it was refused.
 type lateStart struct {
 	producer int64
+	epoch    int16 // in a later one it begins with 0
 	sequence int32
 }
 
@@ -32,12 +34,11 @@ func (g *Group) refusedBatch(a *RefusedBatch) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
-	if a.Producer >= 0 && a.Count > 0 && p.AwaitsFirstBatch(a.Producer) && p.mayBegin(a.Producer, a.Sequence) {
+	if a.Producer >= 0 && a.Epoch >= 0 && a.Count > 0 && p.AwaitsFirstBatch(a.Producer) && p.mayBegin(a.Producer, a.Epoch, a.Sequence) {
 		p.dropLateStart(a.Producer)
-		p.lateStarts = append(p.lateStarts, lateStart{a.Producer, addSequence(a.Sequence, a.Count)})
+		p.lateStarts = append(p.lateStarts, lateStart{a.Producer, a.Epoch, addSequence(a.Sequence, a.Count)})
 	}
-	if len(p.lateStarts) > maxLateStarts { // the oldest may then begin anywhere, as an expired one
-		p.expiredBelow = max(p.expiredBelow, uint64(p.lateStarts[0].producer)+1)
+	if len(p.lateStarts) > maxLateStarts {
 		p.lateStarts = slices.Delete(p.lateStarts, 0, 1)
 	}
 	return Result{TP: a.TP}
@@ -49,8 +50,8 @@ func (p *Partition) AwaitsFirstBatch(id int64) bool {
 }
 
 // mayBegin reports whether the first batch of a producer may have a sequence.
-func (p *Partition) mayBegin(id int64, sequence int32) bool {
-	return sequence == 0 || slices.Contains(p.lateStarts, lateStart{id, sequence})
+func (p *Partition) mayBegin(id int64, epoch int16, sequence int32) bool {
+	return sequence == 0 || slices.Contains(p.lateStarts, lateStart{id, epoch, sequence})
 }
 
 func (p *Partition) dropLateStart(id int64) {
@@ -69,13 +70,13 @@ func (g *Group) hasLateStarts() bool {
 	return false
 }
 
-// appendLateStarts writes their count, and each producer and sequence; nothing if there is none.
+// appendLateStarts writes their count, and each producer, epoch and sequence; nothing if there is none.
 func (p *Partition) appendLateStarts(b []byte) []byte {
 	if len(p.lateStarts) > 0 {
 		b = appendNumbers(b, int64(len(p.lateStarts)))
 	}
 	for _, s := range p.lateStarts {
-		b = appendNumbers(b, s.producer, int64(s.sequence))
+		b = appendNumbers(b, s.producer, int64(s.epoch), int64(s.sequence))
 	}
 	return b
 }
@@ -86,6 +87,6 @@ func (r *stateReader) lateStarts(p *Partition) {
 		r.fail("%s has late starts without a producer", p.TP)
 	}
 	for range n {
-		p.lateStarts = append(p.lateStarts, lateStart{r.int63("producer id"), r.int31("late start")})
+		p.lateStarts = append(p.lateStarts, lateStart{r.int63("producer id"), r.int15("producer epoch"), r.int31("late start")})
 	}
 }

@@ -59,7 +59,7 @@ func TestLateStartsInTheState(t *testing.T) {
 	m := openMachine(t)
 	m.refuse(pid, 0, 3)
 	state := m.Encode()
-	flagged := []byte{lateStartsFlag, 1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x20, 3, 0}
+	flagged := []byte{lateStartsFlag, 1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x20, 0, 3, 0}
 	if version := state[len(stateMagic)]; version != 9 || !bytes.Contains(state, flagged) {
 		t.Errorf("version %d: %x", version, state)
 	}
@@ -72,8 +72,11 @@ func TestLateStartsInTheState(t *testing.T) {
 	if m.Group = reload(t, m.Group); len(m.Partitions[testTP].lateStarts) != maxLateStarts {
 		t.Errorf("%d late starts", len(m.Partitions[testTP].lateStarts))
 	}
-	if r := m.send(batchSpec{pid: pid + 1, seq: 1}); r.Verdict != Appended {
+	if r := m.send(batchSpec{pid: pid + 1, seq: 1}); r.Verdict != Rejected {
 		t.Errorf("a producer whose late start was dropped: %+v", r)
+	}
+	if r := m.send(batchSpec{pid: pid + 2*maxLateStarts, epoch: 1, seq: 1}); r.Verdict != Rejected {
+		t.Errorf("the second batch of a producer that began again in its next epoch: %+v", r)
 	}
 	if r := m.send(batchSpec{pid: pid + 3*maxLateStarts, seq: 1}); r.Verdict != Rejected {
 		t.Errorf("a new producer's second batch: %+v", r)

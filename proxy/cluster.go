@@ -104,6 +104,7 @@ type Producer interface {
 type RefusedBatch struct {
 	Partition       TopicPartition
 	Producer        int64
+	Epoch           int16
 	Sequence, Count int32
 }
 

@@ -95,6 +95,9 @@ func (t *Transport) acceptHandshake(c *conn) (opening, error) {
 		c.Conn = secured
 	}
 	o, err := readOpening(c)
+	if errors.Is(err, errSpeaksTLS) { // the peer cannot read the reason, but sees that a node is here
+		return o, refusal{err}
+	}
 	if err != nil {
 		return o, err
 	}
@@ -236,7 +239,11 @@ func (t *Transport) dialHandshake(ctx context.Context, c *conn, node int32, kind
 	}
 	if t.cfg.TLS != nil {
 		secured := tls.Client(c.raw, clientTLS(t.cfg.TLS))
-		if err := secured.HandshakeContext(ctx); err != nil {
+		err := secured.HandshakeContext(ctx)
+		if plain, is := errors.AsType[tls.RecordHeaderError](err); is && string(plain.RecordHeader[:len(magic)]) == magic {
+			return Hello{}, &RefusedError{Node: node, Reason: "it has no TLS on its internode port; enable it on all nodes or on none", ByPeer: true}
+		}
+		if err != nil {
 			return Hello{}, fmt.Errorf("tls handshake: %w", err)
 		}
 		if err := t.checkCertificate(secured, node); err != nil {

@@ -213,6 +213,8 @@ func readHello(r io.Reader, n int) (Hello, error) {
 	return h, nil
 }
 
+var errSpeaksTLS = fmt.Errorf("%w: it speaks TLS and this port does not; enable TLS on all nodes or on none", errNotLockstep)
+
 // readMagic reads the first four bytes of a handshake. If they are not magic, its error guesses
 // what connected, for the operator.
 func readMagic(r io.Reader) error {
@@ -224,7 +226,7 @@ func readMagic(r io.Reader) error {
 	case string(b) == magic:
 		return nil
 	case b[0] == 0x16 && b[1] == 3, b[0] == 0x15 && b[1] == 3:
-		return fmt.Errorf("%w: it speaks TLS and this port does not; enable TLS on all nodes or on none", errNotLockstep)
+		return errSpeaksTLS
 	case slices.Contains([]string{"HTTP", "GET ", "POST", "HEAD", "PUT ", "PRI "}, string(b)):
 		return fmt.Errorf("%w: it speaks HTTP; this is the internode port, the admin port is another one", errNotLockstep)
 	case b[0] == 0 && b[1] == 0:

@@ -138,7 +138,7 @@ func TestTLS(t *testing.T) {
 		{"not for servers", ca.withTLS(t, one, ca), ca.withTLS(t, x509.Certificate{
 			DNSNames: two.DNSNames, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}, ca), "key usage"},
 		{"dialler in plaintext", func(*Config) {}, ca.withTLS(t, two, ca), "this node requires TLS"},
-		{"acceptor in plaintext", ca.withTLS(t, one, ca), func(*Config) {}, "tls handshake"},
+		{"acceptor in plaintext", ca.withTLS(t, one, ca), func(*Config) {}, "it has no TLS"},
 		// both nodes have the host 127.0.0.1, so it identifies neither
 		{"host of two nodes", ca.withTLS(t, x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}, ca), ca.withTLS(t, two, ca), "not that of node 1"},
 	}

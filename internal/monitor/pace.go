@@ -3,8 +3,10 @@ package monitor
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
+	"lockstep/internal/apply"
 	"lockstep/internal/raftnode"
 )
 
@@ -95,9 +97,17 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 // ownPace completes this node's report on a group.
 func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	now := time.Now()
-	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && len(rep.Troubled) == 0, leading)
+	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
 	out.AppliedBefore = c.own.commitMarks[rep.Group].appliedAt(now.Add(-maxRaftLag))
 	return out
+}
+
+// waitsForAPartition reports whether a partition in trouble may be the cause of a lag. One in
+// quarantine gets no batches.
+func (rep *GroupReport) waitsForAPartition() bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
+		return apply.State(p.State) != apply.StateQuarantined && apply.State(p.State) != apply.StateRebuilding
+	})
 }
 
 // LagsAsFollower says whether this node follows a group with a broker that does not keep up. No

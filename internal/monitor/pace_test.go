@@ -3,6 +3,8 @@ package monitor
 import (
 	"testing"
 	"time"
+
+	"lockstep/internal/apply"
 )
 
 // paceRun gives a pace four samples a second, in simulated time.
@@ -78,5 +80,14 @@ func TestRestsGrow(t *testing.T) {
 	r.run(forgetRests, true, true, noLag)
 	if got := rest(); got != firstRest {
 		t.Errorf("rests for %s after a long good time, want %s", got, firstRest)
+	}
+}
+
+// A quarantine may last for days, and must not hide a slow broker.
+func TestOnlyPartitionsThatGetBatchesExplainALag(t *testing.T) {
+	for state, explains := range map[apply.State]bool{apply.StateQuarantined: false, apply.StateRebuilding: false, apply.StateCopying: true, apply.StateOpening: true} {
+		if rep := (GroupReport{Troubled: []apply.PartitionStatus{{State: string(state)}}}); rep.waitsForAPartition() != explains {
+			t.Errorf("%s: explains a lag is not %t", state, explains)
+		}
 	}
 }

@@ -1,11 +1,14 @@
 package raftnode
 
 import (
+	"crypto/tls"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/testcert"
 )
 
 // foundsNothing runs a round of questions on each node, long after its grace has ended. The node
@@ -114,4 +117,26 @@ func TestFoundersMustAgree(t *testing.T) {
 	})
 	c.start(1, 2)
 	c.foundsNothing("raft.founders or raft.peers differ", 1, 2)
+}
+
+// Node 1 runs alone, and the others cannot even greet it.
+func TestTLSThatDoesNotFitStopsAFounding(t *testing.T) {
+	t.Parallel()
+	ours, theirs := testcert.NewCA(t, "ours"), testcert.NewCA(t, "theirs")
+	for reason, ofNodeOne := range map[string]*testcert.Cert{"unknown authority": ours, "it has no TLS": nil} {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			ca := theirs
+			if cfg.NodeID == 1 {
+				ca, cfg.Peers = ofNodeOne, map[int32]string{1: cfg.Peers[1]}
+			}
+			if ca == nil {
+				return
+			}
+			own := ca.Issue(t, fmt.Sprint("lockstep-node-", cfg.NodeID))
+			files := &tls.Config{Certificates: []tls.Certificate{own.Certificate}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
+			cfg.TLS = func() *tls.Config { return files }
+		})
+		c.start(1, 2, 3)
+		c.foundsNothing(reason, 2, 3)
+	}
 }

@@ -67,7 +67,22 @@ func (c *Requests) awaitDecided(ctx context.Context, id uint64, spec proxy.Topic
 	case c.topics == nil:
 		return nil
 	}
-	// Not the client's context: the topic must be removed even if the client has gone.
+	refused := make(chan error, 1)
+	go func() { refused <- c.removeIfRefused(id, spec) }()
+	var late <-chan time.Time
+	if deadline, ok := ctx.Deadline(); ok {
+		late = time.After(time.Until(deadline) / 2)
+	}
+	select {
+	case err := <-refused:
+		return err
+	case <-late:
+		return nil
+	}
+}
+
+// removeIfRefused deletes a new topic if a broker refuses it, also if the client has its answer.
+func (c *Requests) removeIfRefused(id uint64, spec proxy.TopicSpec) error {
 	ask, cancel := context.WithTimeout(c.ctx, guardTimeout)
 	defer cancel()
 	why := c.topics.Obstacle(ask, spec)

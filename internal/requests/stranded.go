@@ -3,6 +3,7 @@ package requests
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -148,7 +149,13 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 		batches[i] = w.batch
 	}
 	visible, err := c.visibleAt(ctx, leader, batches)
-	if err != nil { // also from an older build, which does not know the question
+	if errors.Is(err, transport.ErrUnknownMethod) { // an older build leads, and waiting would not help
+		for _, w := range waiting {
+			w.unknown("committed, but the new leader cannot tell whether its broker has the batch")
+		}
+		return
+	}
+	if err != nil {
 		c.log.Trace("cannot ask the leader about committed batches", "group", g.ID, "node", leader, "error", err)
 		return
 	}

@@ -24,7 +24,7 @@ func refusedBatch(topic *proxy.Topic, partition int32, records []byte) (proxy.Re
 	if topic == nil || err != nil || b.ProducerID() < 0 || b.BaseSequence() < 0 || b.Count() < 1 {
 		return proxy.RefusedBatch{}, false
 	}
-	return proxy.RefusedBatch{Partition: topic.At(partition), Producer: b.ProducerID(), Sequence: b.BaseSequence(), Count: b.Count()}, true
+	return proxy.RefusedBatch{Partition: topic.At(partition), Producer: b.ProducerID(), Epoch: b.ProducerEpoch(), Sequence: b.BaseSequence(), Count: b.Count()}, true
 }
 
 // noteRefusal holds the answer back until the cluster knows of the error in out, if the client will
@@ -62,7 +62,7 @@ func (p *producing) noteDenial(topic *proxy.Topic, records []byte, out *kmsg.Pro
 			h.denied = make(map[proxy.TopicPartition]proxy.RefusedBatch)
 		}
 		h.denied[b.Partition] = b
-	case known && all.Producer == b.Producer && all.Count == b.Sequence && b.Count <= math.MaxInt32-all.Count:
+	case known && all.Producer == b.Producer && all.Epoch == b.Epoch && all.Count == b.Sequence && b.Count <= math.MaxInt32-all.Count:
 		all.Count += b.Count
 		h.denied[b.Partition] = all
 	}
