@@ -28,6 +28,10 @@ type Cluster interface {
 	// the call.
 	UpToDate(ctx context.Context) error
 
+	// AboutToLead reports whether other nodes may already name this one as a partition's leader:
+	// it leads the Raft group, and its broker has the partition or is creating it.
+	AboutToLead(partition TopicPartition) bool
+
 	// CreateTopic adds a topic to the catalog. It returns when every partition's Raft group has
 	// it and View shows it. The partitions may get their leaders later.
 	CreateTopic(ctx context.Context, spec TopicSpec) error

@@ -22,7 +22,26 @@ type View struct {
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.
 	CatalogReady bool
+	// Contact says what this node can know of the others.
+	Contact Contact
+	// Growing are the topics whose partitions are being opened, sorted. Topics lacks these
+	// partitions, and another node may have them.
+	Growing []string
 }
+
+// Contact is how well a node is connected with the others, from best to worst.
+type Contact uint8
+
+const (
+	// InTouch is a node that follows the catalog's leader, or takes part in its election.
+	InTouch Contact = iota
+	// CatalogOutOfReach is a node that hears of the catalog's leader only through others. It
+	// knows nodes and leaders, but no new topics.
+	CatalogOutOfReach
+	// CutOff is a node that hears no majority. Its View has the leaders that it last knew, and
+	// all other members as alive, so that clients go there.
+	CutOff
+)
 
 // Node is a member as clients see it.
 type Node struct {
@@ -100,7 +119,7 @@ func (t *Topic) At(partition int32) TopicPartition {
 func (v *View) Serves(topic string, partition int32) (*Topic, int16) {
 	t := v.Topics[topic]
 	switch {
-	case t == nil && !v.CatalogReady: // it may exist; clients ask Metadata again
+	case !t.Has(partition) && !v.CatalogReady: // it may exist; clients ask Metadata again
 		return nil, kerr.NotLeaderForPartition.Code
 	case !t.Has(partition):
 		return nil, kerr.UnknownTopicOrPartition.Code

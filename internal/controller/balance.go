@@ -29,6 +29,7 @@ const (
 // balancer hands groups over that another node should lead.
 type balancer struct {
 	links
+	contacts contacts
 }
 
 func (c *balancer) balanceLoop(ctx context.Context) {
@@ -43,6 +44,7 @@ func (c *balancer) balanceLoop(ctx context.Context) {
 			return
 		}
 		c.noteHealthy(healthySince)
+		c.contacts.note(c.cfg.Self, c.view.Known(), time.Now())
 		for _, g := range c.node.Groups() {
 			l := g.Leading.Get()
 			if l == nil || time.Since(moved[g.ID]) < handOverPause {
@@ -102,6 +104,9 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		}
 		return 0, ""
 	}
+	if to := c.betterConnected(g); to != 0 {
+		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(c.cfg.Self)
+	}
 	preferred := c.preferredLeader(g)
 	delay := c.cfg.RebalanceDelay
 	g.Read(func(s *fsm.Group) {
@@ -109,7 +114,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 			delay = 0 // no partitions, so no client is disturbed
 		}
 	})
-	if preferred == c.cfg.Self || time.Since(l.Since) < delay {
+	if preferred == c.cfg.Self || time.Since(l.Since) < delay || c.contacts.worse(preferred, c.cfg.Self, delay) {
 		return 0, ""
 	}
 	since, ok := healthySince[preferred]

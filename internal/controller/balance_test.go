@@ -76,6 +76,7 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 type announcements map[int32]*monitor.Announcement
 
 func (a announcements) Announcements() map[int32]*monitor.Announcement { return a }
+func (a announcements) Known() map[int32]*monitor.Announcement         { return a }
 func (a announcements) Announce()                                      {}
 func (a announcements) AnnounceStop()                                  {}
 func (a announcements) GroupOf(uint64, int32) *raftnode.Group          { return nil }

@@ -42,6 +42,7 @@ type Config struct {
 // View is what this node knows about the others (monitor.Monitor).
 type View interface {
 	Announcements() map[int32]*monitor.Announcement
+	Known() map[int32]*monitor.Announcement
 	Announce()
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group

@@ -60,7 +60,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 	if a.Problem == "" {
 		a.Problem = c.outdatedProblem(announced)
 	}
-	a.Hears = slices.Sorted(maps.Keys(announced))
+	a.Hears, a.Misses = slices.Sorted(maps.Keys(announced)), c.missedPeers(announced)
 	rebuilds := c.changes.Rebuilds()
 	a.Rebuilds = rebuilds[:min(maxRebuilds, len(rebuilds))]
 	return a
@@ -183,7 +183,12 @@ func (c *Monitor) send(ctx context.Context, peer int32, mail <-chan []byte) {
 		select {
 		case raw := <-mail:
 			call, cancel := context.WithTimeout(ctx, announcementTTL)
-			if _, err := c.node.Call(call, peer, transport.MethodAnnounce, raw); err != nil {
+			asked := time.Now()
+			response, err := c.node.Call(call, peer, transport.MethodAnnounce, raw)
+			if err == nil {
+				err = c.takeRelayed(peer, asked, response)
+			}
+			if err != nil {
 				c.log.Trace("an announcement was not delivered", "node", peer, "error", err)
 			}
 			cancel()
@@ -199,7 +204,7 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 	if err != nil {
 		return nil, err
 	}
-	a.applied = c.appliedIndexes()
+	a.noted.applied = c.appliedIndexes()
 	fresh := c.roster.add(a)
 	if why := c.roster.duplicate(a.Node); why != "" {
 		c.node.KeepOut(a.Node, why)
@@ -210,7 +215,7 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 		c.noteFollowers()
 		c.refreshView()
 	}
-	return nil, nil
+	return c.relay(a)
 }
 
 // noteLeadersApplied tells the applier how far the present leaders have applied their groups. A

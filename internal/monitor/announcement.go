@@ -127,6 +127,8 @@ type Announcement struct {
 	// Hears are the nodes with an unexpired announcement at this node. The node itself is
 	// always one of them.
 	Hears []int32 `json:"hears,omitempty"`
+	// Misses are the nodes whose announcements the receiver is asked to relay.
+	Misses []int32 `json:"misses,omitempty"`
 	// FormerTopics are topics on the broker that an earlier cluster wrote, at most
 	// maxFormerTopics.
 	FormerTopics []string `json:"former_topics,omitempty"`
@@ -134,8 +136,15 @@ type Announcement struct {
 	FeatureLevel int      `json:"feature_level,omitempty"`
 	Findings     Findings `json:"findings,omitzero"`
 
-	receivedAt      time.Time // owned by the roster
-	replicaProgress           // of another node; owned by the roster
+	receivedAt time.Time // owned by the roster
+	noted      receipt   // owned by the roster
+}
+
+// receipt is what the receiver of an announcement notes about it.
+type receipt struct {
+	replicaProgress           // of another node
+	heardSince      time.Time // no announcement of the node has expired since
+	relayed         bool
 }
 
 // ParseAnnouncement reads an announcement that came from a node of a cluster with that many groups.

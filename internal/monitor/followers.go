@@ -24,27 +24,27 @@ type replicaProgress struct {
 // noteProgress compares an announcement with the previous one of the node, nil if there was
 // none.
 func (a *Announcement) noteProgress(old *Announcement) {
-	if len(a.applied) != len(a.Groups) {
+	if len(a.noted.applied) != len(a.Groups) {
 		return // this node's own
 	}
-	a.caughtUp = make([]time.Time, len(a.Groups))
-	same := old != nil && old.Process == a.Process && len(old.caughtUp) == len(a.Groups)
+	a.noted.caughtUp = make([]time.Time, len(a.Groups))
+	same := old != nil && old.Process == a.Process && len(old.noted.caughtUp) == len(a.Groups)
 	for g := range a.Groups {
 		broker := a.Groups[g].BrokerIndex
 		switch {
-		case broker >= a.applied[g]:
-			a.caughtUp[g] = a.receivedAt
-		case same && broker >= old.applied[g]:
-			a.caughtUp[g] = old.receivedAt
+		case broker >= a.noted.applied[g]:
+			a.noted.caughtUp[g] = a.receivedAt
+		case same && broker >= old.noted.applied[g]:
+			a.noted.caughtUp[g] = old.receivedAt
 		case same:
-			a.caughtUp[g] = old.caughtUp[g]
+			a.noted.caughtUp[g] = old.noted.caughtUp[g]
 		}
 	}
 }
 
 // canServe says whether consumers can read a partition from that node's broker.
 func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
-	if int(group) >= len(a.caughtUp) || time.Since(a.caughtUp[group]) > maxFollowerLag {
+	if int(group) >= len(a.noted.caughtUp) || time.Since(a.noted.caughtUp[group]) > maxFollowerLag {
 		return false
 	}
 	rep := &a.Groups[group]
@@ -88,8 +88,8 @@ func (c *Monitor) ReadReplicas(rack string, partitions []proxy.TopicPartition) [
 
 // Follows implements proxy.Cluster.
 func (c *Monitor) Follows(p proxy.TopicPartition) bool {
-	if g := c.GroupOf(p.Topic, p.Partition); g != nil && c.Away(g) {
-		return false
+	if g := c.GroupOf(p.Topic, p.Partition); g != nil && (c.Away(g) || g.Leader.Get() == 0) {
+		return false // without a leader this node may be cut off, and its log old
 	}
 	return c.cfg.Broker().Up && c.applier.Ready(fsm.TP{Topic: p.Topic, Partition: p.Partition}, 0)
 }
@@ -118,7 +118,10 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 }
 
 // Gone implements proxy.ConsumerGroups.
-func (c *Monitor) Gone(node int32) bool { return c.node.DiedAt(node).After(c.Heard(node)) }
+func (c *Monitor) Gone(node int32) bool {
+	died, last := c.node.DiedAt(node), c.roster.lastKnown()[node] // a firewall refuses connections too
+	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
+}
 
 // Without returns a copy of ids without one node, which need not be among them.
 func Without(ids []int32, node int32) []int32 {

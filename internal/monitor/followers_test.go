@@ -28,14 +28,14 @@ func TestReplicaProgress(t *testing.T) {
 		{"b", 70, 80, 7},
 	} {
 		a := &Announcement{Process: tc.boot, Groups: []GroupReport{{BrokerIndex: tc.broker}}, receivedAt: at.Add(time.Duration(i) * time.Second)}
-		a.applied = []uint64{tc.applied}
+		a.noted.applied = []uint64{tc.applied}
 		a.noteProgress(old)
 		want := at.Add(time.Duration(tc.caughtUp) * time.Second)
 		if tc.caughtUp < 0 {
 			want = time.Time{}
 		}
-		if !a.caughtUp[0].Equal(want) {
-			t.Errorf("step %d: caught up at %v, want %v", i, a.caughtUp[0], want)
+		if !a.noted.caughtUp[0].Equal(want) {
+			t.Errorf("step %d: caught up at %v, want %v", i, a.noted.caughtUp[0], want)
 		}
 		old = a
 	}

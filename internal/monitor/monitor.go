@@ -111,6 +111,7 @@ type publisher struct {
 	catalogSeen catalogMark
 	lastTopics  *publishedTopics
 	presence    presence
+	wasCutOff   bool // after it had been in touch
 }
 
 // New returns a Monitor that does nothing until Open. It registers its peer calls, so
@@ -226,7 +227,8 @@ func (c *Monitor) publishLoop(ctx context.Context) {
 	for {
 		begin, confirmed := time.Now(), c.suspension.confirmedCount()
 		s := c.buildView()
-		if !s.same(c.views.published.Get()) {
+		if old := c.views.published.Get(); !s.same(old) {
+			c.logContact(old.View, s.View)
 			c.views.published.Set(s)
 		}
 		c.suspension.notePublished(confirmed)

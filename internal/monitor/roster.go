@@ -10,11 +10,12 @@ import (
 type roster struct {
 	mu            sync.Mutex
 	announcements map[int32]*Announcement
+	relayed       map[int32]*Announcement // by other nodes
 	processes     map[int32]*nodeProcesses
 }
 
 func newRoster() *roster {
-	return &roster{announcements: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
+	return &roster{announcements: make(map[int32]*Announcement), relayed: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
 }
 
 // add stores an announcement. It returns false if it already has a newer one of the same
@@ -28,6 +29,9 @@ func (r *roster) add(a *Announcement) bool {
 	if old != nil && old.Process == a.Process && old.Number >= a.Number {
 		return false
 	}
+	if a.noted.heardSince = a.receivedAt; old != nil && old.Process == a.Process && a.receivedAt.Sub(old.receivedAt) < announcementTTL {
+		a.noted.heardSince = old.noted.heardSince
+	}
 	a.noteProgress(old)
 	r.announcements[a.Node] = a
 	return true
@@ -37,9 +41,13 @@ func (r *roster) add(a *Announcement) bool {
 func (r *roster) unexpired() (map[int32]*Announcement, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := make(map[int32]*Announcement, len(r.announcements))
+	return unexpired(r.announcements)
+}
+
+func unexpired(all map[int32]*Announcement) (map[int32]*Announcement, time.Time) {
+	out := make(map[int32]*Announcement, len(all))
 	var next time.Time
-	for id, a := range r.announcements {
+	for id, a := range all {
 		until := a.receivedAt.Add(announcementTTL)
 		if time.Until(until) <= 0 {
 			continue

@@ -125,7 +125,7 @@ func (c *Monitor) Status() Status {
 		}
 		out.addRecovery(id, n.Recovery)
 	}
-	out.Problems = append(out.Problems, sharedBrokers(announced)...)
+	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.cfg.Self))
 	if s.View.CatalogReady { // else the level may be out of date
 		out.addLevelProblem(c.node, registered, announced)
 	}
@@ -139,14 +139,7 @@ func (c *Monitor) Status() Status {
 		out.addGroupProblems(&gs)
 		out.Groups = append(out.Groups, gs)
 	}
-	for _, t := range s.View.Topics {
-		for _, p := range t.Partitions {
-			if p.Leader < 0 {
-				out.NotReady++
-			}
-		}
-	}
-	if out.NotReady > 0 {
+	if out.NotReady = s.unserved(); out.NotReady > 0 {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
 	out.LeaderChanges = c.node.LeaderChanges()

@@ -43,6 +43,8 @@ type publishedTopics struct {
 	inputs topicInputs
 	topics map[string]*proxy.Topic
 	routes map[uint64][]uint32 // group by partition, by topic id
+
+	growing []string
 }
 
 // topicInputs is everything that publishedTopics are built from.
@@ -53,13 +55,15 @@ type topicInputs struct {
 	leaders       []int32             // by group
 	replicas      []int32
 	isr           []int32
+	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
 	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
 	notReady      []fsm.TP  // sorted
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
 	return f.version == old.version && slices.Equal(f.leaders, old.leaders) && slices.Equal(f.replicas, old.replicas) &&
-		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady)
+		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
+		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -81,8 +85,9 @@ func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
 // buildView builds a view from the catalog and the announcements. Only New calls it, and then
 // the goroutine of publishLoop.
 func (c *Monitor) buildView() *Published {
-	announced, expires := c.roster.unexpired()
-	s := &Published{expires: expires, heard: len(announced)}
+	last := c.roster.lastKnown()
+	announced, expires := unexpired(last)
+	s := &Published{expires: expires, heard: len(c.Announcements())}
 	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1}
 	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{}
@@ -106,29 +111,16 @@ func (c *Monitor) buildView() *Published {
 		from.replicas = append(from.replicas, v.Nodes[i].ID)
 	}
 	c.views.presence.hideNodes(v.Nodes, announced)
-	for _, g := range c.node.Groups() {
-		leader, report := c.groupLeader(g, places[g.ID], announced)
-		replicas := from.replicas
-		if p := places[g.ID]; p != nil {
-			replicas = placedReplicas(p, report, replicas)
-		}
-		from.groupReplicas = append(from.groupReplicas, preferredFirst(replicas, int(g.ID)))
-		s.Leaders, v.Replicas = append(s.Leaders, leader), max(v.Replicas, int32(len(replicas)))
-		from.notReady = append(from.notReady, c.notReadyIn(g, leader, report)...)
-		if g.ID == fsm.CatalogGroup {
-			v.CatalogReady = c.views.catalogSeen.reached(leader, report, g.Log().Applied().Get())
-		}
-	}
-	v.Controller = controllerNode(v.Nodes, s.Leaders[fsm.CatalogGroup])
+	c.addGroups(s, &from, places, last, announced)
+	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
 	if coordinates {
 		v.Coordinator = s.Leaders[fsm.CatalogGroup]
 	}
-	from.leaders = s.Leaders
 	slices.SortFunc(from.notReady, fsm.TP.Compare)
 	if c.views.lastTopics == nil || !from.same(&c.views.lastTopics.inputs) {
 		c.views.lastTopics = from.build(c.previousSettings)
 	}
-	s.topics, v.Topics = c.views.lastTopics, c.views.lastTopics.topics
+	s.topics, v.Topics, v.Growing = c.views.lastTopics, c.views.lastTopics.topics, c.views.lastTopics.growing
 	return s
 }
 
@@ -194,6 +186,7 @@ func (c *Monitor) previousSettings(t *fsm.CatalogTopic) func(int32) (map[string]
 // build builds the topics that clients see.
 func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[string]string, bool)) *publishedTopics {
 	out := &publishedTopics{inputs: *f, topics: make(map[string]*proxy.Topic, len(f.catalog)), routes: make(map[uint64][]uint32, len(f.catalog))}
+	out.growing = growingTopics(f.catalog)
 	for _, t := range f.catalog {
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
@@ -250,8 +243,11 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		if int(g) < len(f.groupReplicas) && f.groupReplicas[g] != nil {
 			p.Replicas = f.groupReplicas[g]
 		}
+		if int(g) < len(f.groupISR) {
+			p.ISR = f.groupISR[g]
+		}
 		if len(p.Replicas) < len(f.replicas) {
-			p.ISR = intersect(f.isr, p.Replicas)
+			p.ISR = intersect(p.ISR, p.Replicas)
 		}
 		if _, bad := slices.BinarySearchFunc(f.notReady, fsm.TP{Topic: t.ID, Partition: int32(n)}, fsm.TP.Compare); bad {
 			p.Leader = -1
@@ -308,12 +304,13 @@ func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 
 // heldGroupLeader returns the leader of a group that this node holds, with its report. Of all
 // nodes that announce themselves as the leader, the one with the highest term counts, and this
-// node's own Raft must agree.
+// node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
 func (c *Monitor) heldGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, said := AnnouncedLeader(g.ID, announced)
 	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
 		own := g.Leading.Get() != nil
-		if (leader == c.cfg.Self) != own || g.Leader.Get() != leader {
+		elsewhere := said != nil && announced[leader].noted.relayed && g.Leader.Get() == 0 && !outdatedTerm(g, said)
+		if (leader == c.cfg.Self) != own || g.Leader.Get() != leader && !elsewhere {
 			return -1, nil
 		}
 	}

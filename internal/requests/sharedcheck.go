@@ -120,17 +120,18 @@ func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int3
 	return binary.BigEndian.Uint64(answer), nil
 }
 
-// confirmedIndex returns this node's applied index in the catalog, if a majority confirms
-// afterwards that the node still leads. Every earlier acknowledgement is within that index.
+// confirmedIndex returns this node's applied index in the catalog, once a majority has confirmed
+// that the node still leads. Every earlier acknowledgement is within that index. It is read last,
+// because a follower may have applied an entry, and shown it to clients, before this node.
 func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
 	if g.Leading.Get() == nil {
 		return 0, raftnode.ErrNotLeader
 	}
-	var index uint64
-	g.Read(func(s *fsm.Group) { index = s.Index })
 	if err := c.confirmLeader(ctx, g); err != nil {
 		return 0, err
 	}
+	var index uint64
+	g.Read(func(s *fsm.Group) { index = s.Index })
 	return index, nil
 }
 

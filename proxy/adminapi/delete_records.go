@@ -22,7 +22,7 @@ func deleteRecords(r *client.Request, req *kmsg.DeleteRecordsRequest) (kmsg.Resp
 	defer cancel()
 	// Kafka answers by partition: a topic without any is not in the answer.
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.DeleteRecordsRequestTopic) bool { return len(t.Partitions) == 0 })
-	v := r.Cluster.View()
+	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	allowed := r.May().Topics(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	client.Outline(resp, req)

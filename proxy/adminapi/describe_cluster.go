@@ -54,5 +54,5 @@ func describeCluster(r *client.Request, req *kmsg.DescribeClusterRequest) (kmsg.
 			return nil, r.Unanswered(err)
 		}
 	}
-	return resp, nil
+	return resp, r.SendAwayBy(v)
 }

@@ -29,7 +29,7 @@ func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Respon
 	if denied != nil {
 		return client.Refuse(req, denied), nil
 	}
-	v := r.Cluster.View()
+	v := r.ViewWith(client.PartitionsOf(req))
 	all := req.Topics == nil
 	if all {
 		for _, name := range slices.Sorted(maps.Keys(v.Topics)) {
@@ -60,7 +60,7 @@ func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Respon
 // shownPartition finds a partition by the name of its topic.
 func shownPartition(v *proxy.View, topic string, partition int32) (*proxy.Partition, *proxy.KafkaError) {
 	t := v.Topics[topic]
-	if t == nil {
+	if t == nil || !t.Has(partition) && !v.CatalogReady {
 		return nil, v.MissingTopic()
 	}
 	if !t.Has(partition) {

@@ -24,7 +24,7 @@ func alterPartitionReassignments(r *client.Request, req *kmsg.AlterPartitionAssi
 	client.Outline(resp, req)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	resp.ErrorCode, resp.ErrorMessage = denied.Wire()
-	v := r.Cluster.View()
+	v := r.ViewWith(client.PartitionsOf(req))
 	for i, t := range req.Topics {
 		for j := range t.Partitions {
 			p := denied

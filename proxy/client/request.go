@@ -137,16 +137,6 @@ func (r *Request) CloseAfterReply(cause error) error {
 	return fmt.Errorf("%w: %w", ErrSentAway, cause)
 }
 
-// ViewFor returns a View that satisfies fits, or else the newest one. Another node may
-// have told the client of a change that this node has not heard of yet.
-func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *proxy.View {
-	v := r.Cluster.View()
-	if fits(v) || r.Cluster.UpToDate(ctx) != nil {
-		return v
-	}
-	return r.Cluster.View()
-}
-
 // AwaitView reports whether a View satisfies fits within the timeout, and before the connection
 // ends.
 func (r *Request) AwaitView(timeout time.Duration, fits func(*proxy.View) bool) bool {

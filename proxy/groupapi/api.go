@@ -72,6 +72,14 @@ func coordinatorFor(r *client.Request, op rights.Operations, group string) (prox
 	return c, code
 }
 
+// missingPartition is the error of a partition that the View does not have.
+func missingPartition(v *proxy.View) int16 {
+	if !v.CatalogReady {
+		return kerr.CoordinatorNotAvailable.Code
+	}
+	return kerr.UnknownTopicOrPartition.Code
+}
+
 // groupRights returns the error of each consumer group for a client that needs a right on it. If
 // there is an error code already, the broker is not asked.
 func groupRights(r *client.Request, code int16, op rights.Operations, groups []string) func(group string) int16 {

@@ -20,8 +20,9 @@ const (
 )
 
 // FindCoordinator 0 to 6. If the broker does not say whether the client may ask, the
-// coordinator is not available, and the client is sent to another node. Deviation from
-// Kafka: transactions have no coordinator (client.NoTransactions).
+// coordinator is not available, and the client is sent to another node. A node that is cut off
+// closes the connection. Deviation from Kafka:
+// transactions have no coordinator (client.NoTransactions).
 func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	keys := req.CoordinatorKeys
 	if r.Version < 4 {
@@ -40,6 +41,9 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		denied = refusedTransactions(r, keys)
 	}
 	v := r.Cluster.View()
+	if v.Contact == proxy.CutOff { // the majority may have one; see awaitCoordinator
+		return nil, r.SendAwayBy(v)
+	}
 	nodes := reachableNodes(r, v)
 	resp := kmsg.NewPtrFindCoordinatorResponse()
 	for _, key := range keys {
@@ -70,7 +74,7 @@ const electionWait = 1500 * time.Millisecond
 func awaitCoordinator(r *client.Request) {
 	r.AwaitView(electionWait, func(v *proxy.View) bool {
 		_, p := findCoordinator(v, reachableNodes(r, v), coordinatorOfGroup)
-		return p == nil
+		return p == nil || v.Contact == proxy.CutOff
 	})
 }
 
@@ -91,7 +95,7 @@ func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8) (
 	default:
 		return -1, proxy.Errorf(kerr.InvalidRequest, "unknown coordinator type")
 	}
-	if _, ok := nodes[id]; !ok || !v.CatalogReady { // else the view may be out of date
+	if _, ok := nodes[id]; !ok || !v.CatalogReady && v.Contact == proxy.InTouch { // it is still catching up
 		return -1, proxy.Errorf(kerr.CoordinatorNotAvailable, "no live node coordinates this consumer group yet")
 	}
 	return id, nil

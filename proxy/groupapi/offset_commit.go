@@ -24,7 +24,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	resp := committing(req, func(topic string, _ int32) int16 {
 		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
 	})
-	offsets, codes := toCommit(r.Cluster.View(), req, resp)
+	offsets, codes := toCommit(r.ViewWith(client.PartitionsOf(req)), req, resp)
 	if len(offsets) == 0 {
 		return resp, nil
 	}
@@ -62,7 +62,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			switch {
 			case *code != 0:
 			case !topic.Has(p.Partition):
-				*code = kerr.UnknownTopicOrPartition.Code
+				*code = missingPartition(v)
 			default:
 				o := proxy.OffsetToCommit{Partition: proxy.TopicPartition{Topic: topic.ID, Partition: p.Partition}, Offset: p.Offset}
 				if p.Metadata != nil {

@@ -15,7 +15,7 @@ func offsetDelete(r *client.Request, req *kmsg.OffsetDeleteRequest) (kmsg.Respon
 	if code != 0 {
 		return &kmsg.OffsetDeleteResponse{ErrorCode: code}, nil
 	}
-	v := r.Cluster.View()
+	v := r.ViewWith(client.PartitionsOf(req))
 	resp := deletableOffsets(r, v, req)
 	if resp.ErrorCode != 0 {
 		return resp, nil
@@ -60,7 +60,7 @@ func deletableOffsets(r *client.Request, v *proxy.View, req *kmsg.OffsetDeleteRe
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			if p.ErrorCode = denied; p.ErrorCode == 0 && !topic.Has(p.Partition) {
-				p.ErrorCode = kerr.UnknownTopicOrPartition.Code
+				p.ErrorCode = missingPartition(v)
 			}
 		}
 	}

@@ -105,6 +105,7 @@ type Limits struct {
 	WriteTimeout            time.Duration // without progress while an answer is written
 	UpstreamTimeout         time.Duration // for the broker to dial and to answer, beyond any wait the client asked for
 	RightsTimeout           time.Duration // for the broker to say what the client may do, if it answers nothing else first
+	CutOffWait              time.Duration // of a Produce on a node that is cut off; after a shorter cut it gets its real outcome
 }
 
 func (l Limits) withDefaults() Limits {
@@ -119,6 +120,7 @@ func (l Limits) withDefaults() Limits {
 		WriteTimeout:            cmp.Or(l.WriteTimeout, 30*time.Second),
 		UpstreamTimeout:         cmp.Or(l.UpstreamTimeout, 30*time.Second),
 		RightsTimeout:           cmp.Or(l.RightsTimeout, 5*time.Second),
+		CutOffWait:              cmp.Or(l.CutOffWait, 5*time.Second),
 	}
 }
 

@@ -27,7 +27,7 @@ var errCatalogUnknown = errors.New("this node has not heard from the catalog's l
 // if this node does not know a topic yet, or the broker does not say whether the client may see
 // it, the connection is closed, and the client asks again.
 func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
-	v := r.Cluster.View()
+	v := r.viewToList(func(*proxy.View) ([]string, bool) { return client.TopicNames(req), len(req.Topics) == 0 })
 	names, valid := describedTopics(v, req)
 	if !valid {
 		return invalidCursor(req), nil
@@ -52,7 +52,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 		}
 	}
 	page.resp.Topics = append(page.resp.Topics, denied...)
-	return page.resp, nil
+	return page.resp, r.SendAwayBy(v)
 }
 
 // describedTopics returns the topics of the request, each once and in order, from the cursor's

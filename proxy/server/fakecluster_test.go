@@ -38,6 +38,7 @@ type fakeCluster struct {
 
 // fakeReads decides who may serve reads.
 type fakeReads struct {
+	lag     fakeLag
 	deposed map[uint64]bool                                              // topics whose leadership no majority confirms
 	asked   []proxy.TopicPartition                                       // of Confirmed
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
@@ -118,9 +119,12 @@ func (c *fakeCluster) Changed() (*proxy.View, <-chan struct{}) {
 // UpToDate brings what other nodes have told their clients.
 func (c *fakeCluster) UpToDate(context.Context) error {
 	c.mu.Lock()
-	news := c.elsewhere
+	news, err := c.elsewhere, c.reads.lag.unreachable
 	c.elsewhere = nil
 	c.mu.Unlock()
+	if err != nil {
+		return err
+	}
 	if news != nil {
 		c.update(news)
 	}

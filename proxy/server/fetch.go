@@ -79,6 +79,7 @@ func handleFetch(r *request) error {
 	if err := f.readParts(); err != nil {
 		return err
 	}
+	f.catchUp()
 	f.useFollowers()
 	f.hideDeleted()
 	f.judgeHosts()
@@ -108,9 +109,8 @@ func (f *fetching) readParts() error {
 		if string(p.Topic) != name {
 			name = string(p.Topic)
 		}
-		t, code := f.view.Serves(name, p.Partition)
-		f.parts = append(f.parts, fetchPart{name: name, topic: t, partition: p.Partition, offset: p.FetchOffset, code: code})
-		f.compacted = f.compacted || t != nil && f.r.Settings.MayHaveFillers(t)
+		f.parts = append(f.parts, fetchPart{name: name, partition: p.Partition, offset: p.FetchOffset})
+		f.judge(&f.parts[len(f.parts)-1])
 	})
 	switch {
 	case errors.Is(err, kafkawire.ErrFollowerFetch):
@@ -124,6 +124,12 @@ func (f *fetching) readParts() error {
 		binary.BigEndian.PutUint32(f.r.Body[12:], uint32(most))
 	}
 	return nil
+}
+
+// judge looks a partition up in the View.
+func (f *fetching) judge(p *fetchPart) {
+	p.topic, p.code = f.view.Serves(p.name, p.partition)
+	f.compacted = f.compacted || p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
 
 // forward has the broker answer the whole request. The answer runs on the goroutine that

@@ -51,7 +51,6 @@ func (f *fetching) follow() {
 		if p.code != kerr.NotLeaderForPartition.Code || p.topic == nil {
 			continue
 		}
-		// Without a leader this node may be cut off, and its log old.
 		if leader := p.topic.Partitions[p.partition].Leader; leader >= 0 && leader != f.view.Self && f.follows(p) {
 			p.code, p.followed, f.followed = 0, true, true
 		}

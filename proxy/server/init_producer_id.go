@@ -7,11 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
 
-const producerIDTimeout = 10 * time.Second
+const (
+	producerIDTimeout = 10 * time.Second
+	// outOfTouchTimeout is enough for an id of a block that the node has.
+	outOfTouchTimeout = 500 * time.Millisecond
+)
 
 // InitProducerId 0 to 4 (5 is the second transaction protocol).
 //
@@ -46,14 +51,18 @@ func initProducerID(r *client.Request, req *kmsg.InitProducerIDRequest) (kmsg.Re
 	if resp.ErrorCode != 0 {
 		return resp, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context, producerIDTimeout)
+	timeout := producerIDTimeout
+	if r.Cluster.View().Contact != proxy.InTouch {
+		timeout = outOfTouchTimeout
+	}
+	ctx, cancel := context.WithTimeout(r.Context, timeout)
 	defer cancel()
 	id, err := r.Cluster.ProducerID(ctx)
 	if err != nil {
 		// Kafka's code while it has no block of ids. Clients retry.
 		resp.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 		r.Warn("", "producer id", "cannot allocate a producer id; idempotent producers wait", "error", err)
-		return resp, nil
+		return resp, r.CloseAfterReply(client.ErrOutOfTouch) // another node may reach the catalog
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0
 	return resp, nil

@@ -98,7 +98,7 @@ func committedStarts(r *client.Request, req *kmsg.ListOffsetsRequest) map[partit
 // refusedOffsets returns the errors of the partitions for which the broker is not asked. A
 // client that may not describe a topic is told so, and nothing else.
 func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int16 {
-	v := r.Cluster.View()
+	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	refused := make(map[partitionKey]int16)
 	var led []partitionKey
 	var ids []proxy.TopicPartition

@@ -22,12 +22,13 @@ import (
 // unknown topic is LEADER_NOT_AVAILABLE, which clients retry; a new topic is shown with its
 // leaders if they are there within autoCreateWait. The broker decides what the client may see.
 // While it does not say, topics are LEADER_NOT_AVAILABLE, and the client is sent to another
-// node, without an answer if it knows topics.
+// node, without an answer if it knows topics. A node that is out of touch answers what it knows,
+// and closes the connection.
 func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if invalidNames(r.Version, req) {
 		return invalidMetadata(req), nil
 	}
-	v := r.Cluster.View()
+	v := r.viewToList(namesInMetadata(r.Version, req))
 	asked := askedTopics(v, r.Version, req)
 	allowed := r.May().Topics(r.Context, asked.names)
 	silent := allowed.Unknown()
@@ -72,7 +73,7 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	if silent != nil {
 		return resp, r.CloseAfterReply(silent)
 	}
-	return resp, nil
+	return resp, r.SendAwayBy(v)
 }
 
 func metadataOfCluster(v *proxy.View, listener string) *kmsg.MetadataResponse {
@@ -191,8 +192,12 @@ type topicsAsked struct {
 	unknown []kmsg.MetadataResponseTopic // answers about ids that no topic has
 }
 
+func asksForAll(version int16, req *kmsg.MetadataRequest) bool {
+	return req.Topics == nil || version == 0 && len(req.Topics) == 0
+}
+
 func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a topicsAsked) {
-	if req.Topics == nil || version == 0 && len(req.Topics) == 0 {
+	if asksForAll(version, req) {
 		return topicsAsked{names: slices.Sorted(maps.Keys(v.Topics)), all: true}
 	}
 	// If a request has an id, its names do not count (KafkaApis.handleTopicMetadataRequest).

@@ -17,7 +17,7 @@ import (
 // end offset. Deviation from Kafka: current leader epochs are not checked; replica ids are
 // refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
-	v := r.Cluster.View()
+	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
 	defer cancel()
 	allowed := r.May().LogEnds(ctx, client.TopicNames(req))

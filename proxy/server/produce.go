@@ -61,10 +61,7 @@ func handleProduce(r *request) error {
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
-	// After a suspension, View hides this node's leaderships for a moment. That could reject one
-	// of several pipelined requests, and so reorder their records. Changed hides nothing, and
-	// Raft checks leadership when the batch is proposed.
-	v, _ := r.Cluster.Changed()
+	v := r.viewToProduce(req)
 	allowed := r.May().Topics(r.Context, client.TopicNames(req))
 	for i, t := range req.Topics {
 		may := allowed.May(rights.Write, t.Topic)

@@ -119,6 +119,7 @@ func (s *Server) Serve() error {
 			s.log.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
 		}
 		s.wg.Go(s.recheckCalls)
+		s.wg.Go(s.releaseProducers)
 	}
 	s.mu.Unlock()
 	<-s.stopCtx.Done()

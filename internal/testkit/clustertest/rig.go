@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,6 +67,8 @@ type Rig struct {
 	Members  map[int32]*Member
 	LogLimit int64            // raft.log_limit_bytes; 0: the default
 	Clients  map[int32]string // advertised to clients; the default is a port that no node listens on
+
+	links map[[2]int32]*link // by who dials whom; nil: the nodes connect directly
 }
 
 // NewRig returns a rig of three nodes that do not run yet. edit may change each node's settings.
@@ -89,7 +90,11 @@ func NewRig(t *testing.T, edit func(*Config)) *Rig {
 // led by node g+1.
 func Running(t *testing.T, edit func(*Config)) *Rig {
 	t.Helper()
-	r := NewRig(t, edit)
+	return NewRig(t, edit).run()
+}
+
+func (r *Rig) run() *Rig {
+	r.T.Helper()
 	r.Start(1, 2, 3)
 	for _, m := range r.Members {
 		r.Sees(m, "three nodes and a catalog", func(s *monitor.Published) bool {
@@ -114,7 +119,7 @@ func logger(id int32) hclog.Logger {
 func (r *Rig) NewNode(id int32) *raftnode.Node {
 	r.T.Helper()
 	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
-		Listen: r.Peers[id], Peers: maps.Clone(r.Peers), Groups: Groups, LogStore: raftnode.StoreWAL,
+		Listen: r.Peers[id], Peers: r.peersOf(id), Groups: Groups, LogStore: raftnode.StoreWAL,
 		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
 		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,

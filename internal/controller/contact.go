@@ -1,0 +1,66 @@
+package controller
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+)
+
+// If only the link between two nodes is cut, each keeps its groups with the third node's vote. But
+// neither gets the other's entries, and no topic can be opened in the groups of both. So leaders
+// hand over to a node that is in contact with more nodes, and never to a preferred leader that is
+// in contact with fewer.
+
+// betterFor is how long a node must have had more contacts. Nodes notice a death or a start at
+// different times, within two announcements' lifetime.
+const betterFor = 3 * time.Second
+
+// contacts compares the other nodes' contacts with this node's. It belongs to balanceLoop.
+type contacts struct {
+	count       map[int32]int
+	betterSince map[int32]time.Time // of the nodes that have more now
+	worseAt     map[int32]time.Time // when a node that was heard of last had fewer
+}
+
+func (k *contacts) note(self int32, known map[int32]*monitor.Announcement, now time.Time) {
+	if k.count == nil {
+		k.betterSince, k.worseAt = make(map[int32]time.Time), make(map[int32]time.Time)
+	}
+	k.count = monitor.Contacts(known)
+	maps.DeleteFunc(k.betterSince, func(id int32, _ time.Time) bool { return k.count[id] <= k.count[self] })
+	for id := range known {
+		if _, noted := k.betterSince[id]; !noted && k.count[id] > k.count[self] {
+			k.betterSince[id] = now
+		}
+		if k.count[id] < k.count[self] {
+			k.worseAt[id] = now
+		}
+	}
+}
+
+// worse says whether a node has fewer contacts than this one, or had within the last delay.
+func (k *contacts) worse(id, self int32, delay time.Duration) bool {
+	at, was := k.worseAt[id]
+	return k.count[id] < k.count[self] || was && time.Since(at) < delay
+}
+
+// betterConnected returns the follower with the most contacts among those that have long had
+// more than this node and can serve the group at once, 0 if there is none.
+func (c *balancer) betterConnected(g *raftnode.Group) (best int32) {
+	k := &c.contacts
+	if len(k.betterSince) == 0 {
+		return 0
+	}
+	known, candidates := c.view.Known(), c.onlyPlaced(g.ID, monitor.Remaining(c.node, g.Voters()))
+	for _, id := range slices.Sorted(maps.Keys(k.betterSince)) {
+		a := known[id]
+		able := slices.Contains(candidates, id) && monitor.Healthy(a) && current(g, a, known[c.cfg.Self])
+		if able && time.Since(k.betterSince[id]) >= betterFor && k.count[id] > k.count[best] {
+			best = id
+		}
+	}
+	return best
+}

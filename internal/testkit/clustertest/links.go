@@ -1,0 +1,143 @@
+package clustertest
+
+import (
+	"maps"
+	"net"
+	"sync"
+	"testing"
+)
+
+// link passes on the connections that one node makes to another.
+type link struct {
+	ln net.Listener
+	wg sync.WaitGroup
+
+	mu    sync.Mutex
+	cut   bool
+	ended bool
+	conns []net.Conn
+}
+
+// Linked is Running, with links between the nodes that the test can cut.
+func Linked(t *testing.T, edit func(*Config)) *Rig {
+	t.Helper()
+	r := NewRig(t, edit)
+	r.links = make(map[[2]int32]*link)
+	for from := range r.Peers {
+		for to, target := range r.Peers {
+			if from != to {
+				r.links[[2]int32{from, to}] = newLink(t, r.Host.Free(t), target)
+			}
+		}
+	}
+	return r.run()
+}
+
+// peersOf returns the addresses at which a node looks for the others.
+func (r *Rig) peersOf(id int32) map[int32]string {
+	peers := maps.Clone(r.Peers)
+	for way, l := range r.links {
+		if way[0] == id {
+			peers[way[1]] = l.ln.Addr().String()
+		}
+	}
+	return peers
+}
+
+// CutFrom silently loses all that is sent on the connections that from makes to the others.
+func (r *Rig) CutFrom(from int32, to ...int32) {
+	for _, id := range to {
+		l := r.links[[2]int32{from, id}]
+		l.mu.Lock()
+		l.cut = true
+		l.mu.Unlock()
+	}
+}
+
+// Cut is CutFrom both ways.
+func (r *Rig) Cut(id int32, others ...int32) {
+	for _, other := range others {
+		r.CutFrom(id, other)
+		r.CutFrom(other, id)
+	}
+}
+
+// Heal ends all cuts, and the connections that lost bytes.
+func (r *Rig) Heal() {
+	for _, l := range r.links {
+		l.mu.Lock()
+		if l.cut {
+			l.cut = false
+			l.closeConns()
+		}
+		l.mu.Unlock()
+	}
+}
+
+func newLink(t *testing.T, address, target string) *link {
+	ln, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := &link{ln: ln}
+	l.wg.Go(func() {
+		for {
+			in, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			l.connect(in, target)
+		}
+	})
+	t.Cleanup(func() {
+		_ = ln.Close()
+		l.mu.Lock()
+		l.ended = true
+		l.closeConns()
+		l.mu.Unlock()
+		l.wg.Wait()
+	})
+	return l
+}
+
+func (l *link) connect(in net.Conn, target string) {
+	out, err := net.Dial("tcp", target)
+	if err != nil {
+		_ = in.Close()
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conns = append(l.conns, in, out); l.ended {
+		l.closeConns()
+	}
+	l.wg.Go(func() { l.pump(out, in) })
+	l.wg.Go(func() { l.pump(in, out) })
+}
+
+// closeConns is called with l.mu held.
+func (l *link) closeConns() {
+	for _, c := range l.conns {
+		_ = c.Close()
+	}
+	l.conns = nil
+}
+
+func (l *link) pump(to, from net.Conn) {
+	buf := make([]byte, 16<<10)
+	for {
+		n, err := from.Read(buf)
+		l.mu.Lock()
+		cut := l.cut
+		l.mu.Unlock()
+		if err == nil && !cut {
+			_, err = to.Write(buf[:n])
+		}
+		if err != nil {
+			if !cut {
+				_ = to.Close()
+			}
+			return
+		}
+	}
+}

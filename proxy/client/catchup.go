@@ -1,0 +1,109 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"reflect"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+)
+
+// No node denies what another has announced. A client may have heard of a topic, a partition or
+// a leader from a node that was a moment ahead. A denial loses the record of a producer with acks
+// 0, and ends a commit. So a node catches up before it denies anything.
+
+// catchUpTimeout bounds that wait. It outlasts an election, and ends before clients' timeouts.
+const catchUpTimeout = 4 * time.Second
+
+// Partitions are partitions by the name of their topic.
+type Partitions = iter.Seq2[string, int32]
+
+// PartitionsOf returns the partitions that a request names.
+func PartitionsOf(req kmsg.Request) Partitions {
+	return func(yield func(string, int32) bool) {
+		topics := reflect.ValueOf(req).Elem().FieldByName("Topics")
+		for i := range topics.Len() {
+			name, partitions := topics.Index(i).FieldByName("Topic").String(), topics.Index(i).FieldByName("Partitions")
+			for j := range partitions.Len() {
+				p := partitions.Index(j)
+				if p.Kind() == reflect.Struct {
+					p = p.FieldByName("Partition")
+				}
+				if !yield(name, int32(p.Int())) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ViewFor returns a View that satisfies fits, or else the newest one. If this node cannot find
+// out whether its View is the newest, the View says that the catalog is out of reach.
+func (r *Request) ViewFor(ctx context.Context, fits func(*proxy.View) bool) *proxy.View {
+	return r.viewFor(ctx, r.Cluster.View, fits)
+}
+
+func (r *Request) viewFor(ctx context.Context, look func() *proxy.View, fits func(*proxy.View) bool) *proxy.View {
+	v := look()
+	if fits(v) || v.Contact != proxy.InTouch {
+		return v
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	err := r.Cluster.UpToDate(ctx)
+	if v = look(); err == nil {
+		return v
+	}
+	doubtful := *v
+	doubtful.CatalogReady, doubtful.Contact = false, max(v.Contact, proxy.CatalogOutOfReach)
+	return &doubtful
+}
+
+// ViewWith is ViewFor a View that has all of the partitions.
+func (r *Request) ViewWith(asked Partitions) *proxy.View { return r.ViewFor(r.Context, hasAll(asked)) }
+
+func hasAll(asked Partitions) func(*proxy.View) bool {
+	return func(v *proxy.View) bool {
+		for topic, partition := range asked {
+			if !v.Topics[topic].Has(partition) {
+				return false
+			}
+		}
+		return true
+	}
+}
+
+// ViewServing is ViewWith, and also waits for the partitions that this node is about to lead.
+// look returns the present View.
+func (r *Request) ViewServing(look func() *proxy.View, asked Partitions) *proxy.View {
+	settled := func(v *proxy.View) bool {
+		for topic, partition := range asked {
+			if t := v.Topics[topic]; t.Has(partition) && !v.Leads(t, partition) && r.Cluster.AboutToLead(t.At(partition)) {
+				return false
+			}
+		}
+		return true
+	}
+	v := r.viewFor(r.Context, look, hasAll(asked))
+	if settled(v) {
+		return v
+	}
+	r.AwaitView(catchUpTimeout, settled)
+	return r.viewFor(r.Context, look, hasAll(asked))
+}
+
+// ErrOutOfTouch is the cause when a client is sent away by a node that cannot follow the cluster.
+var ErrOutOfTouch = errors.New("this node does not hear the catalog's leader")
+
+// SendAwayBy returns the error that closes the connection after an answer that is made from v,
+// nil if this node is in touch. A client asks a node again for as long as it is connected to it.
+func (r *Request) SendAwayBy(v *proxy.View) error {
+	if v.Contact == proxy.InTouch {
+		return nil
+	}
+	return r.CloseAfterReply(ErrOutOfTouch)
+}
