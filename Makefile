@@ -54,7 +54,7 @@ ROUNDS   ?=
 ROWS     ?=
 MATRIX   ?=
 OLD      ?=
-LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss)$$
+LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
 CORE     := ^(TestReplication|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
@@ -79,7 +79,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators chaos failpoints mutants bench compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
+.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff chaos failpoints mutants bench compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -116,6 +116,9 @@ e2e: ## against real Kafka brokers
 coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=10 ONLY=franz NATIVE=1
 	E2E_ROUNDS='$(ROUNDS)' LOSS_ONLY='$(ONLY)' LOSS_NATIVE='$(NATIVE)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 3h -run '^TestCoordinatorLoss$$' ./e2e/compat
+
+cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
+	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
 
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
 	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \

@@ -60,6 +60,9 @@ command -v prometheus >/dev/null && command -v promtool >/dev/null || packages+=
 python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3 python3-venv)
 command -v node >/dev/null || packages+=(nodejs)
 command -v npm >/dev/null || packages+=(npm)
+# TestCutOff joins network namespaces and drops packets between them.
+PATH=$PATH:/usr/sbin command -v ip >/dev/null || packages+=(iproute2)
+PATH=$PATH:/usr/sbin command -v nft >/dev/null || packages+=(nftables)
 # systemd-analyze reads deploy/systemd.
 command -v systemd-analyze >/dev/null || packages+=(systemd)
 # TestKerberos needs a KDC, kadmin.local to fill it, and kinit and a SASL module for kcat.

@@ -34,6 +34,7 @@ type Broker struct {
 	Users          []string // with SCRAM, as kafka-storage format --add-scram takes them
 	other          string   // the command that runs another broker than Kafka, as otherCommand has it; empty: Kafka
 	at             string   // where that broker listens, if it cannot be told
+	Machine        *Machine // on which it runs, with its node
 	Proc           *Process
 }
 
@@ -100,14 +101,14 @@ func (b *Broker) otherCommand() string {
 // is says whether a broker's id is this one's. Others than Kafka have ids of their own.
 func (b *Broker) is(id int32) bool { return id == int32(b.NodeID) || b.other != "" && id >= 0 }
 
-func (b *Broker) Addr() string    { return cmp.Or(b.at, Loopback(b.Port)) }
+func (b *Broker) Addr() string    { return cmp.Or(b.at, b.Machine.Addr(b.Port)) }
 func (b *Broker) DataDir() string { return filepath.Join(b.Dir, "data") }
 func (b *Broker) OutFile() string { return filepath.Join(b.Dir, "broker.out.log") }
 
 // properties are Kafka's defaults but for what one node alone needs and what
 // shortens a start.
 func (b *Broker) properties() string {
-	controller := Loopback(b.ControllerPort)
+	controller := b.Machine.Addr(b.ControllerPort)
 	lines := []string{
 		"process.roles=broker,controller",
 		fmt.Sprintf("node.id=%d", b.NodeID),
@@ -190,11 +191,11 @@ func (b *Broker) Spawn() error {
 
 func (b *Broker) command() *exec.Cmd {
 	if b.other != "" {
-		return exec.Command("sh", "-c", b.otherCommand())
+		return b.Machine.Command("sh", "-c", b.otherCommand())
 	}
 	flags := append(slices.Clone(b.ExtraFlags), b.Dist.JVMFlags(384, filepath.Join(b.Dir, "broker.log"))...)
 	flags = append(flags, b.Tuning...)
-	return exec.Command(b.Dist.Java, append(flags, "kafka.Kafka", filepath.Join(b.Dir, "server.properties"))...)
+	return b.Machine.Command(b.Dist.Java, append(flags, "kafka.Kafka", filepath.Join(b.Dir, "server.properties"))...)
 }
 
 // waitReady returns when the broker lists itself, which it does once it is

@@ -38,13 +38,20 @@ var BenchJVM = []string{"-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=4", "-XX:
 // gives what else each broker, 1 to 3, has in its configuration.
 func Native(t *testing.T, name, what string, config map[string]string, with ...func(id int) []string) *Contestant {
 	t.Helper()
+	return NativeOn(t, make(Machines, 4), name, what, config, with...)
+}
+
+// NativeOn is Native with brokers on machines 1 to 3.
+func NativeOn(t *testing.T, machines Machines, name, what string, config map[string]string, with ...func(id int) []string) *Contestant {
+	t.Helper()
 	dir := filepath.Join(RunDir(t), name)
 	var brokers []*Broker
 	var voters []string
 	for id := 1; id <= 3; id++ {
 		b := NewBenchBroker(t, filepath.Join(dir, strconv.Itoa(id)), id)
+		b.Machine = machines[id]
 		brokers = append(brokers, b)
-		voters = append(voters, fmt.Sprintf("%d@%s", id, Loopback(b.ControllerPort)))
+		voters = append(voters, fmt.Sprintf("%d@%s", id, b.Machine.Addr(b.ControllerPort)))
 	}
 	id := newClusterID()
 	for _, b := range brokers {

@@ -150,9 +150,9 @@ type Node struct {
 	loggedBefore int // bytes of the log from the tests that had the cluster before
 }
 
-func (n *Node) KafkaAddr() string { return Loopback(n.KafkaPort) }
-func (n *Node) AdminAddr() string { return Loopback(n.AdminPort) }
-func (n *Node) RaftAddr() string  { return Loopback(n.RaftPort) }
+func (n *Node) KafkaAddr() string { return n.machine().Addr(n.KafkaPort) }
+func (n *Node) AdminAddr() string { return n.machine().Addr(n.AdminPort) }
+func (n *Node) RaftAddr() string  { return n.machine().Addr(n.RaftPort) }
 func (n *Node) DataDir() string   { return filepath.Join(n.Dir, "data") }
 func (n *Node) LogFile() string   { return filepath.Join(n.Dir, "lockstep.log") }
 func (n *Node) ConfFile() string  { return filepath.Join(n.Dir, "lockstep.yaml") }
@@ -230,7 +230,7 @@ func (n *Node) StartProxy(t *testing.T) {
 	for _, set := range n.Settings {
 		args = append(args, "--set", set)
 	}
-	cmd := exec.Command(n.Bin, args...)
+	cmd := n.machine().Command(n.Bin, args...)
 	cmd.Env = append(os.Environ(), n.Env...)
 	cmd.Stdout, cmd.Stderr = out, out
 	if n.Proc, err = StartProcess(fmt.Sprintf("lockstep-%d", n.ID), cmd); err != nil {
