@@ -22,6 +22,11 @@ import (
 //	watermark      a high watermark went down without a restart of the node (S9)
 //	gap            a broker's offsets are not consecutive
 //	stale          an end offset is below one that was acknowledged before the request (S11)
+//	early          a record is missing, and no setting, DeleteRecords or later record allows it yet
+//	returned       a reader got a record below a log start that had been told before
+//	start-back     a log start is below one that had been told before
+//	key-returned   a reader got a deleted key's value, and not its tombstone
+//	overdue        records outlast their retention
 //	reported       a finding of the harness itself, for example a quarantined partition
 
 type tp struct {
@@ -44,11 +49,20 @@ const (
 )
 
 type op struct {
+	ref
 	tp     tp
 	state  outcome
 	sends  int
 	offset int64
 	floor  int64 // highest offset that the partition had acknowledged before the first send, -1 if none
+
+	sent, ackedAt time.Duration
+	key           string
+	tombstone     bool
+	bytes         int
+	placed        bool // its offset is known; only in topics from which records leave
+	gone          bool // it was missing, and that is judged
+	cleaned       bool // it is a tombstone that a broker has removed
 }
 
 type producer struct {
@@ -61,6 +75,7 @@ type part struct {
 	at       map[int64]ref // the first value seen at each offset
 	maxAcked int64         // -1 if none
 	held     map[int]*held // by node, read at the end
+	aging    *aging
 }
 
 // held is one broker's copy of a partition.
@@ -87,8 +102,9 @@ type fault struct {
 
 // Need is the minimum that a run must contain to prove something. Zero means no minimum.
 type Need struct {
-	Acked int // acknowledged records
-	Info  int // records whose outcome the producer does not know
+	Acked    int // acknowledged records
+	Info     int // records whose outcome the producer does not know
+	Deletion Deletion
 }
 
 // Checker checks the rows of a history one by one. One goroutine at a time may use it.
@@ -104,13 +120,16 @@ type Checker struct {
 	faults    map[int]*fault
 	leaders   []time.Duration // when a leader changed
 	infos     int
+	changes   map[string]changes    // by topic
+	backups   map[int]time.Duration // by node
 }
 
 // New returns a checker without any rows.
 func New(need Need) *Checker {
 	return &Checker{need: need, producers: make(map[string]*producer), parts: make(map[tp]*part),
 		sessions: make(map[string]map[tp]*session), asked: make(map[string]map[tp]int64),
-		marks: make(map[string]map[tp]int64), faults: make(map[int]*fault)}
+		marks: make(map[string]map[tp]int64), faults: make(map[int]*fault),
+		changes: make(map[string]changes), backups: make(map[int]time.Duration)}
 }
 
 func (c *Checker) part(k tp) *part {
@@ -164,6 +183,23 @@ func (c *Checker) Add(e Event) {
 		c.holding(k, e.Node).end = e.Offset
 	case Expect:
 		c.expects = append(c.expects, e)
+	case Alter:
+		c.alter(e)
+	case Altered, Unsure:
+		c.altered(e)
+	case Delete, Deleted, Look, Start, Seen, Scan, Due:
+		c.deletionRow(k, e)
+	default:
+		c.faultRow(e)
+	}
+}
+
+func (c *Checker) faultRow(e Event) {
+	switch e.Kind {
+	case Backup:
+		c.backups[e.Node] = e.At
+	case Restore:
+		c.r.Counts.Deletion.Missed += c.Missed(e.Node)
 	case Fault:
 		c.faults[e.Seq] = &fault{at: e.At, lasts: e.Lasts, kind: e.Text, leading: e.Leading}
 	case Landed:
@@ -192,8 +228,11 @@ func (c *Checker) send(k tp, e Event) {
 	}
 	o := p.ops[e.Seq]
 	if o == nil {
-		o = &op{tp: k, floor: c.part(k).maxAcked}
+		o = &op{ref: ref{e.Producer, e.Seq}, tp: k, floor: c.part(k).maxAcked, sent: e.At, key: e.Key, tombstone: e.Tombstone, bytes: e.Bytes}
 		p.ops[e.Seq] = o
+		if a := c.aging(k); a != nil {
+			a.sent(o)
+		}
 	}
 	o.sends++
 }
@@ -210,25 +249,27 @@ func (c *Checker) outcome(k tp, e Event) {
 		c.infos++
 	case e.Kind == Fail:
 		if o.state == open && o.sends == 1 {
-			o.state = refused
+			c.refuse(o)
 		}
 	default:
-		o.state, o.offset = acked, e.Offset
+		o.state, o.ackedAt = acked, e.At
 		if e.Offset <= o.floor {
 			c.r.add("real-time", "%s record %d got offset %d of %s/%d, when %d had been acknowledged before it was sent", e.Producer, e.Seq, e.Offset, k.topic, k.partition, o.floor)
 		}
 		p := c.part(k)
 		p.maxAcked = max(p.maxAcked, e.Offset)
-		c.see(k, e.Offset, ref{e.Producer, e.Seq}, "the acknowledgement")
+		c.see(k, e, "the acknowledgement")
+		o.offset = e.Offset
 	}
 }
 
 // see records the value at an offset. If an earlier reader saw another one, that is a finding.
-func (c *Checker) see(k tp, offset int64, r ref, who string) {
-	p := c.part(k)
+func (c *Checker) see(k tp, e Event, who string) {
+	p, offset, r := c.part(k), e.Offset, ref{e.Producer, e.Seq}
 	before, ok := p.at[offset]
 	if !ok {
 		p.at[offset] = r
+		c.place(k, offset, r, e.At)
 	} else if before != r {
 		c.r.add("inconsistent", "at %d of %s/%d %s has %s record %d, before it was %s record %d", offset, k.topic, k.partition, who, r.producer, r.seq, before.producer, before.seq)
 	}
@@ -259,7 +300,7 @@ func (c *Checker) session(by string, k tp) *session {
 func (c *Checker) poll(k tp, e Event) {
 	c.r.Counts.Polled++
 	if c.known(k, e, e.By) {
-		c.see(k, e.Offset, ref{e.Producer, e.Seq}, e.By)
+		c.see(k, e, e.By)
 	}
 	s := c.session(e.By, k)
 	switch {
@@ -286,7 +327,7 @@ func (c *Checker) stored(k tp, e Event) {
 	h.offsets = append(h.offsets, e.Offset)
 	r := ref{e.Producer, e.Seq}
 	if c.known(k, e, nodeName(e.Node)) {
-		c.see(k, e.Offset, r, nodeName(e.Node))
+		c.see(k, e, nodeName(e.Node))
 	} else {
 		r = ref{"?" + e.Text, e.Seq}
 	}
@@ -315,5 +356,6 @@ func (c *Checker) Finish() Report {
 		}
 	}
 	c.finishFaults()
+	c.finishDeletion()
 	return c.r
 }

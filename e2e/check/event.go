@@ -40,11 +40,29 @@ const (
 	Expect Kind = "expect" // consumer By must have read the partition to its end
 )
 
+// Rows of topics from which records leave. A topic is one from its first Alter row on. Each
+// of its records is a batch of its own, and is sent once.
+const (
+	Alter   Kind = "alter"   // change number Seq to Settings is about to be requested
+	Altered Kind = "altered" // it is acknowledged
+	Unsure  Kind = "unsure"  // it ended otherwise, and may have been made
+	Delete  Kind = "delete"  // DeleteRecords below Offset is about to be requested
+	Deleted Kind = "deleted" // it is acknowledged
+	Look    Kind = "look"    // By is about to ask; it is another reader for each connection
+	Start   Kind = "start"   // the API Text told By the log start Offset; Leading: on the leader
+	Seen    Kind = "seen"    // By got a record, which it had not got at this offset before
+	Scan    Kind = "scan"    // By read node Node's copy from Offset on: Reading
+	Due     Kind = "due"     // what is beyond the retention now must be gone in the end
+)
+
 // Rows of faults.
 const (
 	Fault  Kind = "fault"  // a fault of kind Text begins and lasts Lasts
 	Landed Kind = "landed" // fault number Seq had its effect
 	Leader Kind = "leader" // a group has another leader: Node
+
+	Backup  Kind = "backup"  // the broker of node Node is stopped, to be copied
+	Restore Kind = "restore" // that copy takes the place of its data
 )
 
 // Event is one row. The kind determines which fields it uses.
@@ -63,6 +81,12 @@ type Event struct {
 	Lasts     time.Duration `json:"lasts,omitempty"`  // of a fault
 	Text      string        `json:"text,omitempty"`   // a foreign value, or a fault's kind
 	Broken    bool          `json:"broken,omitempty"` // the value is not a payload of this run
+	Key       string        `json:"key,omitempty"`
+	Tombstone bool          `json:"tombstone,omitempty"`
+	Bytes     int           `json:"bytes,omitempty"`   // of the record's batch
+	Current   bool          `json:"current,omitempty"` // the answer must know of all deletions before the Look
+	Settings  *Settings     `json:"settings,omitempty"`
+	Reading   *Reading      `json:"reading,omitempty"`
 }
 
 // Log writes rows to a file and passes them to a checker in the same order. Any goroutine
@@ -89,6 +113,13 @@ func (l *Log) Add(e Event) {
 	e.At = time.Since(l.began)
 	l.err = errors.Join(l.err, l.enc.Encode(e))
 	l.checker.Add(e)
+}
+
+// Consult calls f with the checker, between two rows.
+func (l *Log) Consult(f func(*Checker)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f(l.checker)
 }
 
 // Flush writes buffered rows. It returns the first error of any write.

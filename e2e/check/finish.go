@@ -17,6 +17,9 @@ func compareTP(a, b tp) int {
 
 // finishPart checks each broker's copy, and compares it with the first broker's.
 func (c *Checker) finishPart(k tp, p *part) {
+	if p.aging != nil {
+		c.finishAging(k, p.aging)
+	}
 	nodes := slices.Sorted(maps.Keys(p.held))
 	for _, n := range nodes {
 		h := p.held[n]
@@ -169,5 +172,15 @@ func (c *Checker) finishFaults() {
 	}
 	if leading > 0 && changed < leading {
 		c.r.doubt("%d faults hit a leader, and after %d of them no leader changed", leading, leading-changed)
+	}
+}
+
+// finishDeletion doubts a run in which too little left the logs.
+func (c *Checker) finishDeletion() {
+	need := c.need.Deletion.figures()
+	for i, got := range c.r.Counts.Deletion.figures() {
+		if got.n < need[i].n {
+			c.r.doubt("%d %s, want %d", got.n, got.what, need[i].n)
+		}
 	}
 }

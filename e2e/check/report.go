@@ -33,6 +33,35 @@ type Counts struct {
 	Polled, Stored             int            // records given to consumers, read from brokers
 	Faults                     map[string]int // by kind
 	LeaderChanges              int
+	Deletion                   Deletion
+}
+
+// Deletion counts what left the logs, and what was done to see it.
+type Deletion struct {
+	Expired, Trimmed, Erased int // records, by retention.ms, retention.bytes and DeleteRecords
+	Compacted, Cleaned       int // overwritten records, and tombstones
+	Missed                   int // cleaned tombstones of keys that a restored backup has
+	Changes, Scans           int
+}
+
+type figure struct {
+	n    int
+	what string
+}
+
+func (d Deletion) figures() []figure {
+	return []figure{{d.Expired, "records expired by time"}, {d.Trimmed, "records expired by size"}, {d.Erased, "records deleted by request"},
+		{d.Compacted, "records compacted away"}, {d.Cleaned, "tombstones cleaned"}, {d.Missed, "cleaned tombstones missed by a backup"},
+		{d.Changes, "changes of settings"}, {d.Scans, "scans"}}
+}
+
+// String lists all counts.
+func (d Deletion) String() string {
+	var all []string
+	for _, f := range d.figures() {
+		all = append(all, fmt.Sprint(f.n, " ", f.what))
+	}
+	return strings.Join(all, ", ")
 }
 
 const linesPerKind = 5
@@ -77,6 +106,9 @@ func (r *Report) String() string {
 	c := r.Counts
 	fmt.Fprintf(&b, "records: %d sent, %d acknowledged, %d refused, %d open; %d polled, %d read from brokers; %d leader changes\n",
 		c.Sent, c.Acked, c.Refused, c.Open, c.Polled, c.Stored, c.LeaderChanges)
+	if c.Deletion != (Deletion{}) {
+		fmt.Fprintf(&b, "deletion: %s\n", c.Deletion)
+	}
 	for _, k := range slices.Sorted(maps.Keys(c.Faults)) {
 		fmt.Fprintf(&b, "fault %s: %d\n", k, c.Faults[k])
 	}
