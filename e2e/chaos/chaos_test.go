@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime/pprof"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -60,7 +61,10 @@ type chaos struct {
 	log     *check.Log
 	disks   map[int]bool // nodes that have a small disk of their own
 	began   time.Time
-	lasts   time.Duration // the schedule
+	cfg     chaosConfig
+	d       *deletion
+	loss    loss
+	raises  int // of raisedTopic's retention, so far
 	active  []*running
 	pending []action
 }
@@ -77,12 +81,26 @@ func (x *chaos) after(d time.Duration, do func()) {
 	slices.SortStableFunc(x.pending, func(a, b action) int { return cmp.Compare(a.at, b.at) })
 }
 
+// afterwards is after for what the schedule's end need not wait for.
+func (x *chaos) afterwards(d time.Duration, do func()) {
+	if time.Since(x.began)+d < x.cfg.Duration {
+		x.after(d, do)
+	}
+}
+
 // runChaos runs a schedule on a cluster of its own.
 func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
-	x := &chaos{t: t, net: harness.NewNetwork(t), disks: map[int]bool{}, lasts: cfg.Duration}
-	x.c = harness.NewClusterWith(t, harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings,
-		Prepare: func(_ *testing.T, n *harness.Node) { x.smallDisk(n) }})
+	x := &chaos{t: t, net: harness.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
+	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings,
+		Prepare: func(_ *testing.T, n *harness.Node) {
+			x.smallDisk(n)
+			n.Broker.Settings = eagerKafka
+		}}
+	if cfg.Broker == "embedded" {
+		opts.Seed = eagerEmbedded
+	}
+	x.c = harness.NewClusterWith(t, opts)
 	raw, err := json.MarshalIndent(cfg, "", " ")
 	if err == nil {
 		err = os.WriteFile(filepath.Join(x.c.Dir, "schedule.json"), raw, 0o644)
@@ -96,9 +114,10 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	}
 	defer file.Close()
 	// Twenty a second are far below what is sent.
-	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3)})
+	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed()})
 	x.log = check.NewLog(file, checker)
 	x.start(max(cfg.Load, 1), cfg.Poll)
+	x.startDeletion()
 	x.began = time.Now()
 	for i, s := range cfg.Steps {
 		x.pending = append(x.pending, action{s.At, func() { x.begin(i, s) }})
@@ -216,8 +235,10 @@ func (x *chaos) heal() {
 
 // finish drains and reads everything.
 func (x *chaos) finish(checker *check.Checker) {
-	ctx, cancel := context.WithTimeout(x.t.Context(), 3*time.Minute+x.lasts) // the longer it took, the more there is to read
+	ctx, cancel := context.WithTimeout(x.t.Context(), 3*time.Minute+x.cfg.Duration) // the longer it took, the more there is to read
 	defer cancel()
+	var deleting sync.WaitGroup
+	deleting.Go(func() { x.d.finish(ctx, time.Minute, x.cfg.other() == "") }) // another broker may delete nothing
 	flush, cancelFlush := context.WithTimeout(ctx, 30*time.Second)
 	defer cancelFlush()
 	if err := x.l.finishProducing(flush); err != nil {
@@ -228,19 +249,20 @@ func (x *chaos) finish(checker *check.Checker) {
 	if err := harness.WaitUntil(hold, 200*time.Millisecond, func(ctx context.Context) error { return x.l.brokersHold(ctx, x.c.Nodes) }); err != nil {
 		x.l.fatal("brokers do not come up to date: %v", err)
 	}
-	members, cancelMembers := context.WithTimeout(ctx, 2*time.Minute+x.lasts/4)
+	members, cancelMembers := context.WithTimeout(ctx, 2*time.Minute+x.cfg.Duration/4)
 	defer cancelMembers()
 	x.l.awaitGroup(members)
-	reading, cancelReading := context.WithTimeout(ctx, 30*time.Second+x.lasts/4)
+	reading, cancelReading := context.WithTimeout(ctx, 30*time.Second+x.cfg.Duration/4)
 	defer cancelReading()
 	x.l.finishReading(reading)
 	if err := x.l.dump(ctx, x.c.Nodes); err != nil {
 		x.l.fatal("brokers cannot be read: %v", err)
 	}
+	deleting.Wait()
 	if out, err := x.c.Nodes[0].CLI(ctx, "verify", "-o", "json"); err != nil {
 		x.l.fatal("lockstep verify: %v %s", err, harness.LastBytes(out, 500))
 	}
-	if lines := x.c.LogLines("partition quarantined"); len(lines) > 0 {
+	if lines := x.quarantines(); len(lines) > 0 {
 		x.l.fatal("%d times a partition was quarantined, first: %s", len(lines), lines[0])
 	}
 	x.l.report(checker)

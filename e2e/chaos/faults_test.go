@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,11 @@ type chaosKind struct {
 	everyNode bool
 	once      bool // a second time could take the last good copy
 	uses      uses
+	loses     bool // it is about the one broker whose data faults take
+	// fixed: every run has it, first after this part of its first minute, and it overlaps no other.
+	fixed *float64
+	lasts time.Duration       // 0: at random
+	ready func(x *chaos) bool // it waits for that; may be nil
 	// deposes is how long it must last for a leader that it hits to be
 	// replaced, 0 if it need not be.
 	deposes time.Duration
@@ -51,7 +57,13 @@ type chaosKind struct {
 // the leader in the eyes of all.
 const certainly = 2500 * time.Millisecond
 
+const backUpBroker, restoreBroker = "back-up-broker", "restore-broker"
+
 var chaosKinds = []chaosKind{
+	{name: backUpBroker, fixed: new(0.0), lasts: 3 * time.Second, once: true, loses: true, uses: usesBroker, ready: (*chaos).mayBackUp, begin: (*chaos).backUp},
+	{name: "stop-across-change", fixed: new(0.15), lasts: 5 * time.Second, uses: usesProxy, deposes: certainly, begin: (*chaos).stopAcrossChange},
+	{name: restoreBroker, fixed: new(0.4), lasts: 3 * time.Second, loses: true, uses: usesBroker, ready: (*chaos).mayRestore, begin: (*chaos).restore},
+	{name: "slow-broker", lasts: 7 * time.Second, uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.slow(n.Broker.Proc) }},
 	{name: "kill-proxy", uses: usesProxy, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.down(syscall.SIGKILL, n.Proc), n.Proc.Exited
 	}},
@@ -78,11 +90,12 @@ var chaosKinds = []chaosKind{
 		})
 		return undo, func() bool { return landed() || dead.Exited() }
 	}},
-	{name: "wipe-broker", once: true, uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
+	{name: "wipe-broker", once: true, loses: true, uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		undo := x.down(syscall.SIGTERM, n.Broker.Proc)
 		return func() {
 			undo()
 			x.wipe(n.Broker)
+			x.loss.outdated = true
 		}, n.Broker.Proc.Exited
 	}},
 	{name: "fill-disk", uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.fillDisk(n) }},
@@ -124,6 +137,20 @@ var chaosKinds = []chaosKind{
 				return nil
 			}
 			return []func(){x.net.OneWay(n.ID, o.ID)}
+		})
+	}},
+	{name: "swallow", uses: usesLinks, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
+		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.Swallow(n.ID, o.ID), x.net.Swallow(o.ID, n.ID)} })
+	}},
+	{name: "swallow-one-way", uses: usesLinks, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
+		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.Swallow(o.ID, n.ID)} })
+	}},
+	{name: "swallow-link", uses: usesLinks, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
+		return x.links(n, func(o *harness.Node) []func() {
+			if o.ID != n.ID%3+1 {
+				return nil
+			}
+			return []func(){x.net.Swallow(n.ID, o.ID), x.net.Swallow(o.ID, n.ID)}
 		})
 	}},
 	{name: "slow-links", uses: usesLinks, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
@@ -180,6 +207,29 @@ func (x *chaos) pause(p *harness.Process) (undo func(), landed func() bool) {
 			x.t.Fatal(err)
 		}
 	}, stopped
+}
+
+// slow lets a process run for a twentieth of each second: it answers, and falls behind.
+func (x *chaos) slow(p *harness.Process) (undo func(), landed func() bool) {
+	ctx, cancel := context.WithCancel(x.t.Context())
+	var pauses atomic.Int64
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for err == nil && pause(ctx, 50*time.Millisecond) {
+			err = p.Signal(syscall.SIGSTOP)
+			pause(ctx, 950*time.Millisecond)
+			err = errors.Join(err, p.Signal(syscall.SIGCONT))
+			pauses.Add(1)
+		}
+		done <- err
+	}()
+	return func() {
+		cancel()
+		if err := <-done; err != nil {
+			x.t.Fatal(err)
+		}
+	}, func() bool { return pauses.Load() > 0 }
 }
 
 // wipe gives a broker that was stopped an empty disk.

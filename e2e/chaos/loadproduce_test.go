@@ -4,11 +4,11 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -110,12 +110,8 @@ func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) 
 					return
 				case <-ticker.C:
 				}
-				if leader.Conn == nil {
-					id := l.lookUp(topic, p)
-					if id == 0 {
-						continue
-					}
-					leader.Addr = l.c.Node(id).KafkaAddr()
+				if !l.findLeader(topic, p, leader) {
+					continue
 				}
 				if kind := l.sendPlain(name, seq, topic.name, p, leader, timeout); kind != check.OK {
 					leader.Close()
@@ -126,57 +122,63 @@ func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) 
 	}
 }
 
+// findLeader points a connection that is not open at a partition's leader, if there is one.
+func (l *load) findLeader(topic loadTopic, p int32, leader *harness.KeptConn) bool {
+	if leader.Conn != nil {
+		return true
+	}
+	id := l.lookUp(topic, p)
+	if id != 0 {
+		leader.Addr = l.c.Node(id).KafkaAddr()
+	}
+	return id != 0
+}
+
 // sendPlain sends one record to a node and writes its rows.
 func (l *load) sendPlain(name string, seq int, topic string, p int32, leader *harness.KeptConn, timeout time.Duration) check.Kind {
-	e := check.Event{Kind: check.Send, Topic: topic, Partition: p, Producer: name, Seq: seq}
-	l.log.Add(e)
-	ctx, cancel := context.WithTimeout(context.Background(), timeout+500*time.Millisecond)
-	defer cancel()
-	value := check.Payload(name, seq, topic, p, 80)
-	base, code, err := rawProduceWithin(ctx, leader, topic, p, harness.Batch{ProducerID: -1, Epoch: -1, Sequence: -1, Values: []string{value}}, timeout)
-	switch {
-	case err == nil && code == 0:
-		e.Kind, e.Offset = check.OK, base
+	batch := harness.FixedBatch(check.Payload(name, seq, topic, p, 80))
+	e := l.sendOnce(check.Event{Topic: topic, Partition: p, Producer: name, Seq: seq}, leader, batch.Encode, timeout)
+	if e.Kind == check.OK {
 		l.batches.Add(1)
-	case err == nil && definite(code):
-		e.Kind = check.Fail
-	default:
-		e.Kind = check.Info
 	}
 	l.outcome(e)
 	return e.Kind
 }
 
-// definite says whether an error code promises that nothing was written. A
-// leader that is lost and a time that is up promise nothing.
+// sendOnce writes a record's Send row, sends its batch, and returns the row of the outcome.
+// The node is told the timeout.
+func (l *load) sendOnce(e check.Event, to *harness.KeptConn, batch func() []byte, timeout time.Duration) check.Event {
+	e.Kind = check.Send
+	l.log.Add(e)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout+500*time.Millisecond)
+	defer cancel()
+	e.Kind = check.Info
+	answer, err := to.RoundTrip(ctx, harness.RawProduceRequest(e.Topic, e.Partition, batch(), timeout))
+	if err != nil {
+		return e
+	}
+	topics := answer.(*kmsg.ProduceResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
+		l.fatal("the answer to %s record %d does not name the one partition asked for", e.Producer, e.Seq)
+		return e
+	}
+	switch got := topics[0].Partitions[0]; {
+	case got.ErrorCode == 0:
+		e.Kind, e.Offset = check.OK, got.BaseOffset
+	case definite(got.ErrorCode):
+		e.Kind, e.Text = check.Fail, harness.CodeName(got.ErrorCode)
+	}
+	return e
+}
+
+// definite says whether an error code promises that nothing was written. Clients send a
+// record again after NOT_LEADER_OR_FOLLOWER, and count on that promise.
 func definite(code int16) bool {
 	switch code {
-	case 5, 6, 7, 13, 14, 15, 16, 19, 20, 41, 56, -1:
+	case kerr.RequestTimedOut.Code, kerr.NotEnoughReplicasAfterAppend.Code, kerr.NetworkException.Code, kerr.KafkaStorageError.Code, kerr.UnknownServerError.Code:
 		return false
 	}
 	return true
-}
-
-// rawProduceWithin is harness.RawProduce with a timeout that the server is told.
-func rawProduceWithin(ctx context.Context, to *harness.KeptConn, topic string, partition int32, b harness.Batch, timeout time.Duration) (base int64, code int16, err error) {
-	req := kmsg.NewPtrProduceRequest()
-	req.SetVersion(9)
-	req.Acks, req.TimeoutMillis = -1, int32(timeout.Milliseconds())
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, b.Encode()
-	tp := kmsg.NewProduceRequestTopic()
-	tp.Topic, tp.Partitions = topic, append(tp.Partitions, p)
-	req.Topics = append(req.Topics, tp)
-	answer, err := to.RoundTrip(ctx, req)
-	if err != nil {
-		return 0, 0, err
-	}
-	resp := answer.(*kmsg.ProduceResponse)
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, 0, errors.New("produce answer does not name the one partition asked for")
-	}
-	got := resp.Topics[0].Partitions[0]
-	return got.BaseOffset, got.ErrorCode, nil
 }
 
 func (l *load) lookUp(topic loadTopic, p int32) int {

@@ -26,6 +26,7 @@ type mutantRun struct {
 	net   *harness.Network
 	l     *load
 	log   *check.Log
+	d     *deletion // nil unless the schedule is about deletion
 	topic loadTopic
 	seq   int // of the directed producer
 }
@@ -37,7 +38,7 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	w := harness.NewNetwork(t)
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Groups: 1, Program: &harness.Sabotaged, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
 		n.Env = []string{mutantVariable + "=" + mutant}
 	}, Settings: func(n *harness.Node) []string {
 		s := []string{"recovery.rebuild=manual"}
@@ -77,6 +78,9 @@ func (m *mutantRun) finish(checker *check.Checker, quarantineExpected bool) {
 		ctx, cancel := context.WithTimeout(ctx, d)
 		defer cancel()
 		return harness.WaitUntil(ctx, 100*time.Millisecond, f)
+	}
+	if m.d != nil {
+		m.d.finish(ctx, 20*time.Second, true)
 	}
 	if err := within(5*time.Second, func(ctx context.Context) error { return m.l.finishProducing(ctx) }); err != nil {
 		m.l.fatal("producers got no answer: %v", err)

@@ -30,7 +30,8 @@ type mutantCase struct {
 	// quarantine: the schedule damages a broker, so that a product without
 	// mistakes takes a partition there out of service.
 	quarantine bool
-	prepare    func(m *mutantRun) // what is there before the schedule begins; may be nil
+	seed       func(c *harness.Cluster) // what is done to the brokers before the nodes start; may be nil
+	prepare    func(m *mutantRun)       // what is there before the schedule begins; may be nil
 	run        func(m *mutantRun)
 }
 
@@ -157,6 +158,8 @@ var mutantCases = []mutantCase{
 		f.StartProxy(m.t)
 		m.acks(10)
 	}},
+	brokersDelete,
+	continueCopy,
 }
 
 // TestMutants: for each mistake that a test build can be made to make there is

@@ -44,6 +44,9 @@ func (x *chaos) begin(number int, s step) {
 	}
 	r := &running{step: s, kind: k, number: number}
 	for _, n := range x.targets(s.Target) {
+		if k.loses && x.loss.node != nil && n != x.loss.node || k.ready != nil && !k.ready(x) {
+			continue
+		}
 		if !x.busy(n, k.uses) && (k.everyNode || len(r.nodes) == 0) {
 			x.fatalIfEnded(n)
 			x.revive(n)
@@ -51,12 +54,15 @@ func (x *chaos) begin(number int, s step) {
 		}
 	}
 	if len(r.nodes) == 0 { // all are busy, some perhaps until the schedule's end
-		if time.Since(x.began) < x.lasts {
+		if time.Since(x.began) < x.cfg.Duration {
 			x.after(time.Second, func() { x.begin(number, s) })
 		} else {
 			x.t.Logf("%6.1f s: left out, no node is free for it: %s", time.Since(x.began).Seconds(), s.Kind)
 		}
 		return
+	}
+	if k.loses {
+		x.loss.node = r.nodes[0]
 	}
 	if s.Lasts > 0 {
 		x.after(s.Lasts, func() { x.end(number) })

@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -70,6 +71,9 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 // fake says whether the brokers are the demo's, which forget producers on kill -9.
 func (c *chaosConfig) fake() bool { return c.Broker == "embedded" || c.Broker == "weak" }
 
+// compacts says whether the brokers are known to compact.
+func (c *chaosConfig) compacts() bool { return c.Broker == "embedded" || c.Broker == "kafka" }
+
 func (c *chaosConfig) weak() string {
 	if c.Broker == "weak" {
 		return "all"
@@ -88,33 +92,65 @@ func (c *chaosConfig) other() string {
 func (c *chaosConfig) kinds() (names []string) {
 	wanted := regexp.MustCompile(c.Faults)
 	for _, k := range chaosKinds {
-		if (!k.realOnly || !c.fake()) && wanted.MatchString(k.name) {
+		if (!k.realOnly || !c.fake()) && (wanted.MatchString(k.name) || k.name == backUpBroker && wanted.MatchString(restoreBroker)) {
 			names = append(names, k.name)
 		}
 	}
 	return names
 }
 
-// chaosSchedule draws faults of 2 to 7 s. A third begin before the one before
-// is over; one in ten lasts until the end, but none that takes all nodes. Every kind comes once before any
-// comes again.
-func chaosSchedule(cfg chaosConfig) (steps []step) {
-	rnd := rand.New(rand.NewPCG(cfg.Seed, 1))
-	var kinds []string
-	for at := 2 * time.Second; ; {
-		if len(kinds) == 0 {
-			all := cfg.kinds()
-			for _, i := range rnd.Perm(len(all)) {
-				kinds = append(kinds, all[i])
+// deck deals the kinds of a schedule's faults.
+type deck struct {
+	cfg   chaosConfig
+	rnd   *rand.Rand
+	left  []string
+	dealt map[string]bool
+}
+
+// next returns the kind of a fault that begins at a time: a fixed one that is due, or else any,
+// each once before any comes again. It returns nil if none may come now.
+func (d *deck) next(at time.Duration) *chaosKind {
+	all := d.cfg.kinds()
+	for _, name := range all {
+		if k := chaosKindOf(name); k.fixed != nil && !d.dealt[name] && at.Seconds() >= *k.fixed*min(d.cfg.Duration, time.Minute).Seconds() {
+			d.dealt[name] = true
+			return k
+		}
+	}
+	if len(d.left) == 0 {
+		for _, i := range d.rnd.Perm(len(all)) {
+			// A fixed kind has had its turn in the first round.
+			if k := chaosKindOf(all[i]); d.dealt[k.name] && !k.once || !d.dealt[k.name] && k.fixed == nil {
+				d.left = append(d.left, k.name)
 			}
 		}
-		if k := chaosKindOf(kinds[0]); k.once && slices.ContainsFunc(steps, func(s step) bool { return s.Kind == k.name }) {
-			kinds = kinds[1:]
+	}
+	if len(d.left) == 0 {
+		return nil
+	}
+	k := chaosKindOf(d.left[0])
+	d.left, d.dealt[k.name] = d.left[1:], true
+	return k
+}
+
+// chaosSchedule draws faults of 2 to 7 s. A third begin before the one before
+// is over; one in ten lasts until the end, but none that takes all nodes.
+func chaosSchedule(cfg chaosConfig) (steps []step) {
+	rnd := rand.New(rand.NewPCG(cfg.Seed, 1))
+	kinds := deck{cfg: cfg, rnd: rnd, dealt: map[string]bool{}}
+	var quiet time.Duration // when the faults so far are over
+	for at := 2 * time.Second; at < cfg.Duration; {
+		k := kinds.next(at)
+		if k == nil {
+			at += time.Second
 			continue
 		}
-		s := step{At: at, Kind: kinds[0], Lasts: 2*time.Second + time.Duration(rnd.IntN(5000))*time.Millisecond}
-		if kinds = kinds[1:]; at+s.Lasts > cfg.Duration {
-			return steps
+		if k.fixed != nil {
+			at = max(at, quiet+time.Second)
+		}
+		s := step{At: at, Kind: k.name, Lasts: cmp.Or(k.lasts, 2*time.Second+time.Duration(rnd.IntN(5000))*time.Millisecond)}
+		if at+s.Lasts > cfg.Duration {
+			break
 		}
 		s.Target = fmt.Sprintf("node:%d", 1+rnd.IntN(3))
 		if rnd.IntN(2) == 0 {
@@ -123,7 +159,9 @@ func chaosSchedule(cfg chaosConfig) (steps []step) {
 		switch pause := time.Duration(1000+rnd.IntN(3000)) * time.Millisecond; {
 		case cfg.Every > 0:
 			at += cfg.Every
-		case rnd.IntN(10) == 0 && at > cfg.Duration*3/4 && !chaosKindOf(s.Kind).everyNode:
+		case k.fixed != nil:
+			at += s.Lasts + time.Second
+		case rnd.IntN(10) == 0 && at > cfg.Duration*3/4 && !k.everyNode:
 			s.Lasts = 0
 			at += pause
 		case rnd.IntN(3) == 0:
@@ -131,8 +169,9 @@ func chaosSchedule(cfg chaosConfig) (steps []step) {
 		default:
 			at += s.Lasts + pause
 		}
-		steps = append(steps, s)
+		steps, quiet = append(steps, s), max(quiet, s.At+s.Lasts)
 	}
+	return steps
 }
 
 // TestChaosSchedule: the same seed gives the same faults, another one others;
@@ -156,11 +195,29 @@ func TestChaosSchedule(t *testing.T) {
 		if len(a) < 6 {
 			t.Errorf("seed %d gives %d faults in a minute", seed, len(a))
 		}
+		for _, k := range chaosKinds {
+			if k.fixed != nil && !slices.ContainsFunc(a, func(s step) bool { return s.Kind == k.name }) {
+				t.Errorf("seed %d gives no %s", seed, k.name)
+			}
+		}
 		for _, s := range a {
 			k := chaosKindOf(s.Kind)
 			if k == nil || k.realOnly || s.At+s.Lasts > cfg.Duration {
 				t.Errorf("seed %d: %+v", seed, s)
 			}
+		}
+	}
+}
+
+// TestChaosScheduleOfOneKind: a restore comes with its backup, and a kind that may come once does.
+func TestChaosScheduleOfOneKind(t *testing.T) {
+	for faults, want := range map[string][]string{"wipe": {"wipe-broker"}, "restore": {backUpBroker, restoreBroker}} {
+		var got []string
+		for _, s := range chaosSchedule(chaosConfig{Duration: time.Minute, Broker: "kafka", Faults: faults}) {
+			got = append(got, s.Kind)
+		}
+		if got = slices.Compact(got); !slices.Equal(got, want) {
+			t.Errorf("FAULTS=%s gives %v, want %v", faults, got, want)
 		}
 	}
 }

@@ -120,8 +120,8 @@ type Checker struct {
 	faults    map[int]*fault
 	leaders   []time.Duration // when a leader changed
 	infos     int
-	changes   map[string]changes    // by topic
-	backups   map[int]time.Duration // by node
+	changes   map[string]changes // by topic
+	backups   map[int]Event      // by node
 }
 
 // New returns a checker without any rows.
@@ -129,7 +129,7 @@ func New(need Need) *Checker {
 	return &Checker{need: need, producers: make(map[string]*producer), parts: make(map[tp]*part),
 		sessions: make(map[string]map[tp]*session), asked: make(map[string]map[tp]int64),
 		marks: make(map[string]map[tp]int64), faults: make(map[int]*fault),
-		changes: make(map[string]changes), backups: make(map[int]time.Duration)}
+		changes: make(map[string]changes), backups: make(map[int]Event)}
 }
 
 func (c *Checker) part(k tp) *part {
@@ -197,7 +197,7 @@ func (c *Checker) Add(e Event) {
 func (c *Checker) faultRow(e Event) {
 	switch e.Kind {
 	case Backup:
-		c.backups[e.Node] = e.At
+		c.backups[e.Node] = e
 	case Restore:
 		c.r.Counts.Deletion.Missed += c.Missed(e.Node)
 	case Fault:

@@ -61,7 +61,7 @@ const (
 	Landed Kind = "landed" // fault number Seq had its effect
 	Leader Kind = "leader" // a group has another leader: Node
 
-	Backup  Kind = "backup"  // the broker of node Node is stopped, to be copied
+	Backup  Kind = "backup"  // the broker of node Node is copied; it was told to stop Lasts ago
 	Restore Kind = "restore" // that copy takes the place of its data
 )
 

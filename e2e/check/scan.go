@@ -3,7 +3,6 @@ package check
 import (
 	"maps"
 	"slices"
-	"time"
 )
 
 // Reading is what one pass over a partition gave, from the row's Offset on. Seen rows say
@@ -142,22 +141,22 @@ func (c *Checker) compareFinals(k tp, a *aging, x, y final) {
 // Missed counts the keys that had a value at the node's last Backup row, and whose later
 // tombstone a broker has cleaned away since.
 func (c *Checker) Missed(node int) (keys int) {
-	at, ok := c.backups[node]
+	backup, ok := c.backups[node]
 	if !ok {
 		return 0
 	}
 	for _, p := range c.parts {
 		if p.aging != nil {
-			keys += p.aging.deletedSince(at)
+			keys += p.aging.deletedSince(backup)
 		}
 	}
 	return keys
 }
 
-func (a *aging) deletedSince(at time.Duration) (keys int) {
+func (a *aging) deletedSince(backup Event) (keys int) {
 	for key, ops := range a.keys {
-		before := func(o *op) bool { return o.state == acked && o.ackedAt < at && o.offset >= a.told }
-		if last := a.last(key); last != nil && last.cleaned && last.sent > at && slices.ContainsFunc(ops, before) {
+		before := func(o *op) bool { return o.state == acked && o.ackedAt < backup.At-backup.Lasts && o.offset >= a.told }
+		if last := a.last(key); last != nil && last.cleaned && last.sent > backup.At && slices.ContainsFunc(ops, before) {
 			keys++
 		}
 	}

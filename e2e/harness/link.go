@@ -51,6 +51,18 @@ func (w *Network) OneWay(from, to int) (undo func()) {
 	})
 }
 
+// Swallow drops all that from sends to to, and tells neither. undo ends the connections
+// that have lost bytes.
+func (w *Network) Swallow(from, to int) (undo func()) {
+	a, b := w.Link(from, to), w.Link(to, from)
+	a.change(func() { a.swallow[0]++ })
+	b.change(func() { b.swallow[1]++ })
+	return sync.OnceFunc(func() {
+		a.change(func() { a.swallow[0]-- })
+		b.change(func() { b.swallow[1]-- })
+	})
+}
+
 // Reset ends the connections between two nodes and refuses new ones.
 func (w *Network) Reset(x, y int) (undo func()) {
 	a, b := w.Link(x, y), w.Link(y, x)
@@ -99,6 +111,7 @@ type Link struct {
 
 	mu      sync.Mutex
 	shut    [2]int // how many faults hold back what goes to the target, and what comes from it
+	swallow [2]int // how many drop it
 	refuse  int    // how many faults refuse connections
 	delay   time.Duration
 	changed chan struct{} // closed and replaced at every change
@@ -161,6 +174,9 @@ func (l *Link) pump(dir int, to, from net.Conn) {
 	b := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(b)
+		if l.swallowed(dir, from) {
+			return
+		}
 		if n > 0 {
 			if !l.pass(dir) {
 				return
@@ -176,6 +192,29 @@ func (l *Link) pump(dir int, to, from net.Conn) {
 			// The end of a stream is held back like the rest of it.
 			l.pass(dir)
 			return
+		}
+	}
+}
+
+// swallowed reports whether what was just read is dropped. If so it drops all that follows,
+// the end of the stream too, and returns when the fault is over.
+func (l *Link) swallowed(dir int, from net.Conn) (dropped bool) {
+	for {
+		l.mu.Lock()
+		swallows, changed := l.swallow[dir] > 0, l.changed
+		l.mu.Unlock()
+		if !swallows {
+			return dropped
+		}
+		if !dropped {
+			dropped = true
+			l.felt.Add(1)
+			l.wg.Go(func() { _, _ = io.Copy(io.Discard, from) }) // until pump closes it
+		}
+		select {
+		case <-changed:
+		case <-l.closed:
+			return true
 		}
 	}
 }

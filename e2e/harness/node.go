@@ -153,6 +153,7 @@ type Node struct {
 func (n *Node) KafkaAddr() string { return n.machine().Addr(n.KafkaPort) }
 func (n *Node) AdminAddr() string { return n.machine().Addr(n.AdminPort) }
 func (n *Node) RaftAddr() string  { return n.machine().Addr(n.RaftPort) }
+func (n *Node) Rack() string      { return string(rune('a' + n.ID - 1)) }
 func (n *Node) DataDir() string   { return filepath.Join(n.Dir, "data") }
 func (n *Node) LogFile() string   { return filepath.Join(n.Dir, "lockstep.log") }
 func (n *Node) ConfFile() string  { return filepath.Join(n.Dir, "lockstep.yaml") }
@@ -191,7 +192,7 @@ func (n *Node) adminFlags() []string {
 // WriteConfig writes the node's YAML file; all nodes get the same peers.
 func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore string) error {
 	c := nodeConfig{
-		Node:                nodeSection{ID: n.ID, Rack: string(rune('a' + n.ID - 1))},
+		Node:                nodeSection{ID: n.ID, Rack: n.Rack()},
 		Cluster:             clusterPart{ID: clusterID},
 		DataDir:             n.DataDir(),
 		Listeners:           []string{"PLAINTEXT://" + n.KafkaAddr()},

@@ -1,0 +1,188 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/check"
+	"lockstep/e2e/harness"
+)
+
+// tombstonesStay is longer than most faults, and short enough for a backup to miss some.
+const tombstonesStay = 10 * time.Second
+
+const keysTopic = "chaos-keys"
+
+var (
+	keepAll      = check.Settings{Delete: true}
+	compactOnly  = check.Settings{Compact: true, Tombstones: tombstonesStay}
+	shortestKept = keepFor(time.Second)
+
+	// raisedTopic keeps little, except while a node is stopped for that.
+	raisedTopic = &agingTopic{name: "chaos-raised", first: keepFor(3 * time.Second), last: shortestKept}
+)
+
+func keepFor(age time.Duration) check.Settings { return check.Settings{Delete: true, Age: age} }
+func keepBytes(n int) check.Settings           { return check.Settings{Delete: true, Bytes: n} }
+
+// eagerKafka makes Kafka delete and compact within a second.
+var eagerKafka = []string{"log.retention.check.interval.ms=500", "log.initial.task.delay.ms=500", "log.cleaner.backoff.ms=1000",
+	"log.cleaner.min.cleanable.ratio=0.001", "log.segment.delete.delay.ms=1000"}
+
+// eagerEmbedded does so for embedded brokers, before they have topics.
+func eagerEmbedded(c *harness.Cluster) {
+	for _, n := range c.Nodes {
+		req := alterRequest(kmsg.ConfigResourceTypeBroker, "", map[string]string{"log.cleaner.backoff.ms": "500"})
+		if resp, err := harness.RawRoundTrip(c.T.Context(), n.Broker.Addr(), req); err != nil || !wasAltered(resp) {
+			c.T.Fatalf("make the broker of node %d compact: %+v, %v", n.ID, resp, err)
+		}
+	}
+}
+
+// startDeletion begins the load on topics from which records leave, 60 batches a second.
+func (x *chaos) startDeletion() {
+	byTime := &agingTopic{name: "chaos-time", first: keepFor(4 * time.Second), last: shortestKept}
+	bySize := &agingTopic{name: "chaos-size", first: keepBytes(24 << 10), last: keepBytes(16 << 10), valueBytes: 1000}
+	keys := &agingTopic{name: keysTopic, first: compactOnly, keys: heldUntil(&x.loss.copied)}
+	erased := &agingTopic{name: "chaos-erased", first: compactOnly, last: compactOnly, keys: shortLives}
+	if x.cfg.fake() { // it moves its log start when it compacts the first record
+		erased.keys = uniqueKeys
+	}
+	x.d = newDeletion(x.l, byTime, bySize, keys, erased, raisedTopic)
+	for _, topic := range x.d.topics {
+		x.d.produce(topic, 80*time.Millisecond)
+	}
+	x.d.operate(byTime,
+		[]chore{{set: keepAll, stay: 2 * time.Second}, {set: shortestKept, stay: time.Second}, {set: keepAll}}, // the usual purge
+		[]chore{{set: keepFor(2 * time.Second), stay: 3 * time.Second}, {set: keepFor(time.Hour)}},
+		[]chore{{delete: true}, {set: keepFor(4 * time.Second), stay: 3 * time.Second}})
+	x.d.operate(bySize,
+		[]chore{{set: keepAll, stay: 2 * time.Second}, {set: keepBytes(16 << 10), stay: time.Second}},
+		[]chore{{set: keepBytes(64 << 10), stay: 3 * time.Second}})
+	erase := []chore{{set: check.Settings{Delete: true, Tombstones: tombstonesStay}, delete: true}, {set: compactOnly, stay: 3 * time.Second}}
+	x.d.operate(erased, erase, erase,
+		[]chore{{set: check.Settings{Compact: true, Delete: true, Age: 4 * time.Second, Tombstones: tombstonesStay}, stay: 2 * time.Second}, {set: compactOnly}})
+}
+
+// deletionNeed is what must leave the logs in a run.
+func (c *chaosConfig) deletionNeed() check.Deletion {
+	need := check.Deletion{Expired: 1}
+	if c.Duration < time.Minute {
+		return need
+	}
+	need = check.Deletion{Expired: 50, Trimmed: 50, Erased: 1, Changes: 10, Scans: 100}
+	if c.compacts() {
+		need.Compacted, need.Cleaned = 20, 5
+		need.Missed = harness.BoolInt(slices.ContainsFunc(c.Steps, func(s step) bool { return s.Kind == restoreBroker }))
+	}
+	return need
+}
+
+// stopAcrossChange stops a node, whose broker runs on, and raises a retention meanwhile.
+func (x *chaos) stopAcrossChange(n *harness.Node) (undo func(), landed func() bool) {
+	stopped, raised := n.Proc, new(atomic.Bool)
+	awaitStop := x.down(syscall.SIGTERM, stopped)
+	lasting, over := context.WithCancel(x.d.working)
+	x.raises++
+	raise := x.raises
+	x.d.workers.Go(func() {
+		select {
+		case <-stopped.Done:
+			raised.Store(x.d.insist(lasting, raisedTopic, keepAll))
+		case <-lasting.Done():
+		}
+	})
+	return func() {
+			awaitStop()
+			over()
+			// Once the node's copy could be read again.
+			x.afterwards(8*time.Second, func() {
+				if x.raises == raise {
+					x.d.workers.Go(func() { x.d.insist(x.d.working, raisedTopic, raisedTopic.first) })
+				}
+			})
+		}, func() bool {
+			return raised.Load() || stopped.Exited() && len(x.active) > 1 // the others may have no majority
+		}
+}
+
+// loss is what faults have done to the one broker whose data they take. With a second one
+// they could take the last good copy.
+type loss struct {
+	node     *harness.Node
+	backup   string      // its directory
+	copied   atomic.Bool // keys that it has may be deleted now
+	outdated bool        // the broker was wiped since, and has made its topics again
+	foreign  bool        // such a backup was restored
+}
+
+// mayBackUp reports whether there are keys for a backup to keep.
+func (x *chaos) mayBackUp() bool { return x.d.ends[keysTopic].Load() > heldKeys }
+
+// backUp stops a broker, and copies its data before it starts again.
+func (x *chaos) backUp(n *harness.Node) (undo func(), landed func() bool) {
+	began := time.Now()
+	awaitStop := x.down(syscall.SIGTERM, n.Broker.Proc)
+	return func() {
+		awaitStop()
+		x.loss.backup, x.loss.outdated = n.Broker.Dir+"/backup", false
+		x.replace(x.loss.backup, n.Broker.DataDir())
+		x.log.Add(check.Event{Kind: check.Backup, Node: n.ID, Lasts: time.Since(began)})
+		x.loss.copied.Store(true)
+	}, awaited
+}
+
+// mayRestore reports whether there is a backup, and it is old enough to lack a tombstone that
+// is cleaned. The load has replaced the Raft log many times by then.
+func (x *chaos) mayRestore() bool {
+	return x.loss.backup != "" && (!x.cfg.compacts() || x.d.missed(x.loss.node) > 0 || time.Since(x.began) > x.cfg.Duration-8*time.Second)
+}
+
+// restore stops a broker, and starts it from its backup.
+func (x *chaos) restore(n *harness.Node) (undo func(), landed func() bool) {
+	awaitStop := x.down(syscall.SIGTERM, n.Broker.Proc)
+	return func() {
+		awaitStop()
+		x.replace(n.Broker.DataDir(), x.loss.backup)
+		x.loss.foreign = x.loss.foreign || x.loss.outdated
+		x.log.Add(check.Event{Kind: check.Restore, Node: n.ID})
+	}, awaited
+}
+
+// awaited says of a fault that it landed, because its undo fails unless it has.
+func awaited() bool { return true }
+
+func (x *chaos) replace(dir, by string) {
+	if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(by))); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+// quarantines returns the lines of the nodes' logs about quarantines that no fault explains. A
+// copy of a compacted topic is rebuilt if it missed a tombstone.
+func (x *chaos) quarantines() (lines []string) {
+	for _, n := range x.c.Nodes {
+		all := n.LogLines("partition quarantined")
+		if len(all) > 0 {
+			x.t.Logf("node %d quarantined %d partitions, first: %s", n.ID, len(all), all[0])
+		}
+		if n != x.loss.node || !x.loss.foreign {
+			lines = append(lines, slices.DeleteFunc(all, x.d.compacted)...)
+		}
+	}
+	return lines
+}
+
+// names reports whether a line of a node's log is about a topic.
+func names(line, topic string) bool { return strings.Contains(line, fmt.Sprintf(" topic=%s ", topic)) }
