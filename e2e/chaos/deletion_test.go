@@ -161,24 +161,27 @@ func shortLives(step int) (key string, tombstone bool) {
 	return fmt.Sprint("key-", n), tombstone
 }
 
-// heldUntil is shortLives after some keys that are deleted when released says so.
-func heldUntil(released *atomic.Bool) func(step int) (key string, tombstone bool) {
-	from := -1 // the step of the first tombstone
-	return func(step int) (string, bool) {
-		if step <= heldKeys {
-			return fmt.Sprint("held-", step), false
-		}
-		if from < 0 && released.Load() {
-			from = step
-		}
-		if from >= 0 && step < from+heldKeys {
-			return fmt.Sprint("held-", 1+step-from), true
-		}
-		return shortLives(step)
-	}
+// heldKeys are some keys that are written first, and deleted when they are released.
+type heldKeys struct {
+	written, released atomic.Bool
+	deleted           int // the step of the first tombstone
 }
 
-const heldKeys = 3
+// keys is shortLives around them.
+func (h *heldKeys) keys(step int) (key string, tombstone bool) {
+	const count = 3
+	if step <= count {
+		return fmt.Sprint("held-", step), false
+	}
+	h.written.Store(true)
+	if h.deleted == 0 && h.released.Load() {
+		h.deleted = step
+	}
+	if step < h.deleted+count {
+		return fmt.Sprint("held-", 1+step-h.deleted), true
+	}
+	return shortLives(step)
+}
 
 func uniqueKeys(step int) (key string, tombstone bool) { return fmt.Sprint("key-", step), false }
 

@@ -22,8 +22,6 @@ import (
 // tombstonesStay is longer than most faults, and short enough for a backup to miss some.
 const tombstonesStay = 10 * time.Second
 
-const keysTopic = "chaos-keys"
-
 var (
 	keepAll      = check.Settings{Delete: true}
 	compactOnly  = check.Settings{Compact: true, Tombstones: tombstonesStay}
@@ -54,7 +52,7 @@ func eagerEmbedded(c *harness.Cluster) {
 func (x *chaos) startDeletion() {
 	byTime := &agingTopic{name: "chaos-time", first: keepFor(4 * time.Second), last: shortestKept}
 	bySize := &agingTopic{name: "chaos-size", first: keepBytes(24 << 10), last: keepBytes(16 << 10), valueBytes: 1000}
-	keys := &agingTopic{name: keysTopic, first: compactOnly, keys: heldUntil(&x.loss.copied)}
+	keys := &agingTopic{name: "chaos-keys", first: compactOnly, keys: x.loss.held.keys}
 	erased := &agingTopic{name: "chaos-erased", first: compactOnly, last: compactOnly, keys: shortLives}
 	if x.cfg.fake() { // it moves its log start when it compacts the first record
 		erased.keys = uniqueKeys
@@ -121,14 +119,14 @@ func (x *chaos) stopAcrossChange(n *harness.Node) (undo func(), landed func() bo
 // they could take the last good copy.
 type loss struct {
 	node     *harness.Node
-	backup   string      // its directory
-	copied   atomic.Bool // keys that it has may be deleted now
-	outdated bool        // the broker was wiped since, and has made its topics again
-	foreign  bool        // such a backup was restored
+	backup   string   // its directory
+	held     heldKeys // until the backup has them
+	outdated bool     // the broker was wiped since, and has made its topics again
+	foreign  bool     // such a backup was restored
 }
 
 // mayBackUp reports whether there are keys for a backup to keep.
-func (x *chaos) mayBackUp() bool { return x.d.ends[keysTopic].Load() > heldKeys }
+func (x *chaos) mayBackUp() bool { return x.loss.held.written.Load() }
 
 // backUp stops a broker, and copies its data before it starts again.
 func (x *chaos) backUp(n *harness.Node) (undo func(), landed func() bool) {
@@ -139,7 +137,7 @@ func (x *chaos) backUp(n *harness.Node) (undo func(), landed func() bool) {
 		x.loss.backup, x.loss.outdated = n.Broker.Dir+"/backup", false
 		x.replace(x.loss.backup, n.Broker.DataDir())
 		x.log.Add(check.Event{Kind: check.Backup, Node: n.ID, Lasts: time.Since(began)})
-		x.loss.copied.Store(true)
+		x.loss.held.released.Store(true)
 	}, awaited
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,13 +41,13 @@ var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, prep
 var continueCopy = mutantCase{name: "continue-copy", quarantine: true, seed: eagerEmbedded, settings: func(n *harness.Node) []string {
 	return []string{"recovery.rebuild=auto", "raft.snapshot_bytes=64KiB", "raft.log_retain_bytes=1", "broker.log_dirs=" + n.Broker.DataDir(), "log.level=debug"}
 }, prepare: func(m *mutantRun) {
-	released := new(atomic.Bool)
-	topic := &agingTopic{name: "aging", first: check.Settings{Compact: true, Tombstones: time.Second}, keys: heldUntil(released)}
+	held := new(heldKeys)
+	topic := &agingTopic{name: "aging", first: check.Settings{Compact: true, Tombstones: time.Second}, keys: held.keys}
 	m.age(topic)
 	leader := m.leader()
 	f := m.c.Others(leader.ID)[0]
 	m.kill(f)
-	released.Store(true)
+	held.released.Store(true)
 	for _, n := range m.c.Others(f.ID) {
 		r := m.d.readersOf(n, "cleaner", true)[1]
 		harness.WaitFor(m.t, "the tombstones to be cleaned", 30*time.Second, func(ctx context.Context) error {
