@@ -161,7 +161,7 @@ func dumpAfter(d time.Duration) (stop func() bool) {
 // on the others by flush.
 func chaosSettings(n *harness.Node) []string {
 	s := []string{"raft.snapshot_bytes=128KiB", "raft.log_retain_bytes=512KiB", "broker.trust_after=3s",
-		"raft.max_entry_bytes=2MiB", "raft.segment_bytes=2MiB"}
+		"raft.max_entry_bytes=2MiB", "raft.segment_bytes=2MiB", "topics.retention_check_interval=500ms"}
 	if n.ID != 2 {
 		s = append(s, "broker.log_dirs="+n.Broker.DataDir())
 	}

@@ -16,7 +16,9 @@ import (
 )
 
 // brokersDelete: the retention is raised while a follower is down, and its broker runs.
-var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, prepare: func(m *mutantRun) {
+var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, settings: func(*harness.Node) []string {
+	return []string{"topics.retention_check_interval=500ms"}
+}, prepare: func(m *mutantRun) {
 	m.age(&agingTopic{name: "aging", first: keepFor(3 * time.Second)})
 }, run: func(m *mutantRun) {
 	topic := m.d.topics[0]
