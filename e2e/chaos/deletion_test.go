@@ -163,8 +163,8 @@ func shortLives(step int) (key string, tombstone bool) {
 
 // heldKeys are some keys that are written first, and deleted when they are released.
 type heldKeys struct {
-	written, released atomic.Bool
-	deleted           int // the step of the first tombstone
+	written, released, deleted atomic.Bool
+	from                       int // the step of the first tombstone
 }
 
 // keys is shortLives around them.
@@ -174,12 +174,13 @@ func (h *heldKeys) keys(step int) (key string, tombstone bool) {
 		return fmt.Sprint("held-", step), false
 	}
 	h.written.Store(true)
-	if h.deleted == 0 && h.released.Load() {
-		h.deleted = step
+	if h.from == 0 && h.released.Load() {
+		h.from = step
 	}
-	if step < h.deleted+count {
-		return fmt.Sprint("held-", 1+step-h.deleted), true
+	if step < h.from+count {
+		return fmt.Sprint("held-", 1+step-h.from), true
 	}
+	h.deleted.Store(h.from > 0)
 	return shortLives(step)
 }
 

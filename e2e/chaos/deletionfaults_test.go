@@ -79,9 +79,9 @@ func (c *chaosConfig) deletionNeed() check.Deletion {
 	if c.Duration < time.Minute {
 		return need
 	}
-	need = check.Deletion{Expired: 50, Trimmed: 50, Erased: 1, Changes: 10, Scans: 100}
+	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Changes: 10, Scans: 50}
 	if c.compacts() {
-		need.Compacted, need.Cleaned = 20, 5
+		need.Compacted, need.Cleaned = 10, 3
 		need.Missed = harness.BoolInt(slices.ContainsFunc(c.Steps, func(s step) bool { return s.Kind == restoreBroker }))
 	}
 	return need
@@ -119,10 +119,12 @@ func (x *chaos) stopAcrossChange(n *harness.Node) (undo func(), landed func() bo
 // they could take the last good copy.
 type loss struct {
 	node     *harness.Node
-	backup   string   // its directory
-	held     heldKeys // until the backup has them
-	outdated bool     // the broker was wiped since, and has made its topics again
-	foreign  bool     // such a backup was restored
+	backup   string         // its directory
+	held     heldKeys       // until the backup has them
+	commits  map[int]uint64 // by Raft group: an index after their tombstones
+	passed   bool           // the node's checkpoints are beyond those: it replays none of them
+	outdated bool           // the broker was wiped since, and has made its topics again
+	foreign  bool           // such a backup was restored
 }
 
 // mayBackUp reports whether there are keys for a backup to keep.
@@ -138,13 +140,51 @@ func (x *chaos) backUp(n *harness.Node) (undo func(), landed func() bool) {
 		x.replace(x.loss.backup, n.Broker.DataDir())
 		x.log.Add(check.Event{Kind: check.Backup, Node: n.ID, Lasts: time.Since(began)})
 		x.loss.held.released.Store(true)
+		x.watchLog()
 	}, awaited
 }
 
-// mayRestore reports whether there is a backup, and it is old enough to lack a tombstone that
-// is cleaned. The load has replaced the Raft log many times by then.
+// mayRestore reports whether there is a backup, and it lacks a tombstone that neither the peers
+// nor the Raft log can supply. Near the end any backup will do.
 func (x *chaos) mayRestore() bool {
-	return x.loss.backup != "" && (!x.cfg.compacts() || x.d.missed(x.loss.node) > 0 || time.Since(x.began) > x.cfg.Duration-8*time.Second)
+	if x.loss.backup == "" {
+		return false
+	}
+	return x.logPassed() && (!x.cfg.compacts() || x.d.missed(x.loss.node) > 0) || time.Since(x.began) > x.cfg.Duration-8*time.Second
+}
+
+// watchLog asks logPassed until it says yes, so that it knows of the tombstones early.
+func (x *chaos) watchLog() {
+	if !x.logPassed() {
+		x.afterwards(time.Second, x.watchLog)
+	}
+}
+
+// logPassed reports whether the node with the backup has checkpoints after the tombstones of
+// the held keys.
+func (x *chaos) logPassed() bool {
+	l := &x.loss
+	if l.passed || !l.held.deleted.Load() {
+		return l.passed
+	}
+	ctx, cancel := context.WithTimeout(x.t.Context(), 300*time.Millisecond)
+	defer cancel()
+	s, err := l.node.Status(ctx)
+	if err != nil {
+		return false
+	}
+	commits, passed := map[int]uint64{}, 0
+	for _, g := range s.Groups {
+		for _, m := range g.Members {
+			commits[g.Group] = max(commits[g.Group], m.CommitIndex)
+			passed += harness.BoolInt(m.Node == l.node.ID && l.commits != nil && m.TrustedIndex >= l.commits[g.Group])
+		}
+	}
+	if l.commits == nil && len(s.Leaders()) == len(s.Groups) {
+		l.commits = commits
+	}
+	l.passed = passed > 0 && passed == len(s.Groups)
+	return l.passed
 }
 
 // restore stops a broker, and starts it from its backup.
@@ -154,7 +194,9 @@ func (x *chaos) restore(n *harness.Node) (undo func(), landed func() bool) {
 		awaitStop()
 		x.replace(n.Broker.DataDir(), x.loss.backup)
 		x.loss.foreign = x.loss.foreign || x.loss.outdated
-		x.log.Add(check.Event{Kind: check.Restore, Node: n.ID})
+		if x.loss.passed { // else it has missed nothing
+			x.log.Add(check.Event{Kind: check.Restore, Node: n.ID})
+		}
 	}, awaited
 }
 

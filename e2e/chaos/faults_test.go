@@ -44,9 +44,10 @@ type chaosKind struct {
 	uses      uses
 	loses     bool // it is about the one broker whose data faults take
 	// fixed: every run has it, first after this part of its first minute, and it overlaps no other.
-	fixed *float64
-	lasts time.Duration       // 0: at random
-	ready func(x *chaos) bool // it waits for that; may be nil
+	fixed   *float64
+	patient bool                // it lasts up to twice as long again, until it has landed
+	lasts   time.Duration       // 0: at random
+	ready   func(x *chaos) bool // it waits for that; may be nil
 	// deposes is how long it must last for a leader that it hits to be
 	// replaced, 0 if it need not be.
 	deposes time.Duration
@@ -61,7 +62,7 @@ const backUpBroker, restoreBroker = "back-up-broker", "restore-broker"
 
 var chaosKinds = []chaosKind{
 	{name: backUpBroker, fixed: new(0.0), lasts: 3 * time.Second, once: true, loses: true, uses: usesBroker, ready: (*chaos).mayBackUp, begin: (*chaos).backUp},
-	{name: "stop-across-change", fixed: new(0.15), lasts: 5 * time.Second, uses: usesProxy, deposes: certainly, begin: (*chaos).stopAcrossChange},
+	{name: "stop-across-change", fixed: new(0.15), lasts: 5 * time.Second, patient: true, uses: usesProxy, deposes: certainly, begin: (*chaos).stopAcrossChange},
 	{name: restoreBroker, fixed: new(0.4), lasts: 3 * time.Second, loses: true, uses: usesBroker, ready: (*chaos).mayRestore, begin: (*chaos).restore},
 	{name: "slow-broker", lasts: 7 * time.Second, uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.slow(n.Broker.Proc) }},
 	{name: "kill-proxy", uses: usesProxy, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {

@@ -65,7 +65,7 @@ func (x *chaos) begin(number int, s step) {
 		x.loss.node = r.nodes[0]
 	}
 	if s.Lasts > 0 {
-		x.after(s.Lasts, func() { x.end(number) })
+		x.after(s.Lasts, func() { x.endWhenLanded(r, 2*s.Lasts) })
 	}
 	e := check.Event{Kind: check.Fault, Seq: number, Text: s.Kind, Lasts: s.Lasts}
 	for _, n := range r.nodes {
@@ -90,6 +90,19 @@ func nodeNames(nodes []*harness.Node) string {
 	return "node " + strings.Join(ids, ",")
 }
 
+// endWhenLanded ends a fault. One that is patient gets more time for its effect.
+func (x *chaos) endWhenLanded(r *running, more time.Duration) {
+	if r.kind.patient && more > 0 && !r.hasLanded() {
+		x.after(time.Second, func() { x.endWhenLanded(r, more-time.Second) })
+		return
+	}
+	x.end(r.number)
+}
+
+func (r *running) hasLanded() bool {
+	return slices.ContainsFunc(r.landed, func(landed func() bool) bool { return landed() })
+}
+
 // end undoes a fault and starts what it left dead.
 func (x *chaos) end(number int) {
 	i := slices.IndexFunc(x.active, func(r *running) bool { return r.number == number })
@@ -97,7 +110,7 @@ func (x *chaos) end(number int) {
 		return
 	}
 	r := x.active[i]
-	if slices.ContainsFunc(r.landed, func(landed func() bool) bool { return landed() }) {
+	if r.hasLanded() {
 		x.log.Add(check.Event{Kind: check.Landed, Seq: number})
 	}
 	for _, f := range r.undo {

@@ -62,7 +62,7 @@ const (
 	Leader Kind = "leader" // a group has another leader: Node
 
 	Backup  Kind = "backup"  // the broker of node Node is copied; it was told to stop Lasts ago
-	Restore Kind = "restore" // that copy takes the place of its data
+	Restore Kind = "restore" // that copy takes the place of its data, and the Raft log has gone on
 )
 
 // Event is one row. The kind determines which fields it uses.

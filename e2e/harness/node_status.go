@@ -53,6 +53,7 @@ type RaftGroupStatus struct {
 		CommitIndex        uint64 `json:"commit_index"`
 		AppliedIndex       uint64 `json:"applied_index"`
 		BrokerAppliedIndex uint64 `json:"broker_applied_index"`
+		TrustedIndex       uint64 `json:"trusted_index"`
 		Lag                int64  `json:"lag"`
 		Quarantined        any    `json:"quarantined"`
 	} `json:"members"`
