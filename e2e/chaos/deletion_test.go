@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -224,9 +225,6 @@ func (d *deletion) finish(ctx context.Context, within time.Duration, direct bool
 func (d *deletion) expire(ctx context.Context, topic *agingTopic, within time.Duration, direct bool) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	if topic.last == (check.Settings{}) {
-		return
-	}
 	// What is missing early must be seen before the last settings allow it.
 	for _, n := range d.l.c.Nodes {
 		for _, r := range d.readersOf(n, "before", direct) {
@@ -234,11 +232,11 @@ func (d *deletion) expire(ctx context.Context, topic *agingTopic, within time.Du
 			r.conn.Close()
 		}
 	}
-	if !d.insist(ctx, topic, topic.last) {
+	if topic.last != (check.Settings{}) && !d.insist(ctx, topic, topic.last) {
 		d.l.fatal("the settings of %s cannot be changed after the last fault", topic.name)
 		return
 	}
-	pause(ctx, topic.last.Age)
+	pause(ctx, cmp.Or(topic.last, topic.first).Age)
 	d.l.log.Add(check.Event{Kind: check.Due, Topic: topic.name})
 	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(context.Context) error { // else a finding of the checker
 		if floor, due := d.starts(topic); floor < due {

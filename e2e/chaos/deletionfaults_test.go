@@ -50,6 +50,10 @@ func eagerEmbedded(c *harness.Cluster) {
 
 // startDeletion begins the load on topics from which records leave, 60 batches a second.
 func (x *chaos) startDeletion() {
+	if !x.cfg.compacts() {
+		x.startFixedDeletion()
+		return
+	}
 	byTime := &agingTopic{name: "chaos-time", first: keepFor(4 * time.Second), last: shortestKept}
 	bySize := &agingTopic{name: "chaos-size", first: keepBytes(24 << 10), last: keepBytes(16 << 10), valueBytes: 1000}
 	keys := &agingTopic{name: "chaos-keys", first: compactOnly, keys: x.loss.held.keys}
@@ -73,15 +77,26 @@ func (x *chaos) startDeletion() {
 		[]chore{{set: check.Settings{Compact: true, Delete: true, Age: 4 * time.Second, Tombstones: tombstonesStay}, stay: 2 * time.Second}, {set: compactOnly}})
 }
 
+// startFixedDeletion is startDeletion for brokers that may refuse every change of settings.
+func (x *chaos) startFixedDeletion() {
+	erased := &agingTopic{name: "chaos-erased", first: keepAll, keys: x.loss.held.keys}
+	x.d = newDeletion(x.l, erased, &agingTopic{name: "chaos-time", first: keepFor(3 * time.Second)},
+		&agingTopic{name: "chaos-size", first: keepBytes(24 << 10), valueBytes: 1000})
+	for _, topic := range x.d.topics {
+		x.d.produce(topic, 80*time.Millisecond)
+	}
+	x.d.operate(erased, []chore{{delete: true}})
+}
+
 // deletionNeed is what must leave the logs in a run.
 func (c *chaosConfig) deletionNeed() check.Deletion {
 	need := check.Deletion{Expired: 1}
 	if c.Duration < time.Minute {
 		return need
 	}
-	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Changes: 10, Scans: 50}
+	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Scans: 50}
 	if c.compacts() {
-		need.Compacted, need.Cleaned = 10, 3
+		need.Compacted, need.Cleaned, need.Changes = 10, 3, 10
 		need.Missed = harness.BoolInt(slices.ContainsFunc(c.Steps, func(s step) bool { return s.Kind == restoreBroker }))
 	}
 	return need

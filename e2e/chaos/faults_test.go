@@ -42,6 +42,7 @@ type chaosKind struct {
 	everyNode bool
 	once      bool // a second time could take the last good copy
 	uses      uses
+	alters    bool // settings
 	loses     bool // it is about the one broker whose data faults take
 	// fixed: every run has it, first after this part of its first minute, and it overlaps no other.
 	fixed   *float64
@@ -62,7 +63,7 @@ const backUpBroker, restoreBroker = "back-up-broker", "restore-broker"
 
 var chaosKinds = []chaosKind{
 	{name: backUpBroker, fixed: new(0.0), lasts: 3 * time.Second, once: true, loses: true, uses: usesBroker, ready: (*chaos).mayBackUp, begin: (*chaos).backUp},
-	{name: "stop-across-change", fixed: new(0.15), lasts: 5 * time.Second, patient: true, uses: usesProxy, deposes: certainly, begin: (*chaos).stopAcrossChange},
+	{name: "stop-across-change", fixed: new(0.15), lasts: 5 * time.Second, patient: true, alters: true, uses: usesProxy, deposes: certainly, begin: (*chaos).stopAcrossChange},
 	{name: restoreBroker, fixed: new(0.4), lasts: 3 * time.Second, loses: true, uses: usesBroker, ready: (*chaos).mayRestore, begin: (*chaos).restore},
 	{name: "slow-broker", lasts: 7 * time.Second, uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.slow(n.Broker.Proc) }},
 	{name: "kill-proxy", uses: usesProxy, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {

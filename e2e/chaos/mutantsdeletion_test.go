@@ -19,7 +19,7 @@ import (
 var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, settings: func(*harness.Node) []string {
 	return []string{"topics.retention_check_interval=500ms"}
 }, prepare: func(m *mutantRun) {
-	m.age(&agingTopic{name: "aging", first: keepFor(3 * time.Second)})
+	m.age(&agingTopic{name: "aging", first: keepFor(3 * time.Second), last: keepAll})
 }, run: func(m *mutantRun) {
 	topic := m.d.topics[0]
 	f := m.c.Others(m.leader().ID)[0]

@@ -71,7 +71,7 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 // fake says whether the brokers are the demo's, which forget producers on kill -9.
 func (c *chaosConfig) fake() bool { return c.Broker == "embedded" || c.Broker == "weak" }
 
-// compacts says whether the brokers are known to compact.
+// compacts says whether the brokers are known to compact, and to take changes of settings.
 func (c *chaosConfig) compacts() bool { return c.Broker == "embedded" || c.Broker == "kafka" }
 
 func (c *chaosConfig) weak() string {
@@ -92,7 +92,7 @@ func (c *chaosConfig) other() string {
 func (c *chaosConfig) kinds() (names []string) {
 	wanted := regexp.MustCompile(c.Faults)
 	for _, k := range chaosKinds {
-		if (!k.realOnly || !c.fake()) && (wanted.MatchString(k.name) || k.name == backUpBroker && wanted.MatchString(restoreBroker)) {
+		if (!k.realOnly || !c.fake()) && (!k.alters || c.compacts()) && (wanted.MatchString(k.name) || k.name == backUpBroker && wanted.MatchString(restoreBroker)) {
 			names = append(names, k.name)
 		}
 	}
