@@ -258,7 +258,9 @@ func (x *chaos) finish(checker *check.Checker) {
 	if err := x.l.dump(ctx, x.c.Nodes); err != nil {
 		x.l.fatal("brokers cannot be read: %v", err)
 	}
+	read := time.Now()
 	deleting.Wait()
+	x.t.Logf("the checks of deletion took %s longer than the others", harness.Ms(time.Since(read)))
 	if out, err := x.c.Nodes[0].CLI(ctx, "verify", "-o", "json"); err != nil {
 		x.l.fatal("lockstep verify: %v %s", err, harness.LastBytes(out, 500))
 	}
