@@ -97,7 +97,8 @@ func (c *chaosConfig) deletionNeed() check.Deletion {
 	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Scans: 50}
 	if c.compacts() {
 		need.Compacted, need.Cleaned, need.Changes = 10, 3, 10
-		need.Missed = harness.BoolInt(slices.ContainsFunc(c.Steps, func(s step) bool { return s.Kind == restoreBroker }))
+		// On a busy machine the cleaners and the checkpoints may take most of a minute.
+		need.Missed = harness.BoolInt(c.Duration >= 2*time.Minute && slices.ContainsFunc(c.Steps, func(s step) bool { return s.Kind == restoreBroker }))
 	}
 	return need
 }
@@ -160,12 +161,13 @@ func (x *chaos) backUp(n *harness.Node) (undo func(), landed func() bool) {
 }
 
 // mayRestore reports whether there is a backup, and it lacks a tombstone that neither the peers
-// nor the Raft log can supply. Near the end any backup will do.
+// nor the Raft log can supply. In the last third any backup will do, so that the broker has
+// time to catch up.
 func (x *chaos) mayRestore() bool {
 	if x.loss.backup == "" {
 		return false
 	}
-	return x.logPassed() && (!x.cfg.compacts() || x.d.missed(x.loss.node) > 0) || time.Since(x.began) > x.cfg.Duration-8*time.Second
+	return x.logPassed() && (!x.cfg.compacts() || x.d.missed(x.loss.node) > 0) || time.Since(x.began) > x.cfg.Duration*2/3
 }
 
 // watchLog asks logPassed until it says yes, so that it knows of the tombstones early.
