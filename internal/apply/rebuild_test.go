@@ -128,6 +128,27 @@ func TestRebuild(t *testing.T) {
 	}
 }
 
+// A backup from before a rebuild has the topic under its earlier id. That is no foreign topic.
+func TestBackupFromBeforeARebuild(t *testing.T) {
+	w, _ := quarantinedWorld(t)
+	w.stop()
+	restore := w.broker.saved()
+	w.start()
+	for _, words := range []string{"", "an earlier replica"} {
+		w.wantQuarantine(tpA, words)
+		if err := w.applier.Rebuild(t.Context(), 1, false); err != nil {
+			t.Fatal(err)
+		}
+		w.back(tpA)
+		w.settled()
+		w.stop()
+		w.broker.stop()
+		restore()
+		w.broker.start()
+		w.start()
+	}
+}
+
 // Wherever a rebuild is interrupted, it is done again: after the same process's
 // error, or after a restart.
 func TestRebuildIsDoneAgain(t *testing.T) {

@@ -15,6 +15,9 @@ type Binding struct {
 	Name string   `json:"name"`
 	UUID [16]byte `json:"uuid"` // the broker's topic id, zero if it has none
 	Gone bool     `json:"gone"` // the topic was deleted and must not be created again
+	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A
+	// backup may bring one back.
+	Former [][16]byte `json:"former,omitempty"`
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
 	HasCleanupPolicy bool `json:"told,omitempty"`
@@ -27,12 +30,29 @@ type Binding struct {
 	Freed   int64 `json:"freed,omitempty"`
 }
 
+// maxFormer bounds Binding.Former.
+const maxFormer = 64
+
+// wasBoundTo reports whether a topic on the broker is an earlier replica of the bound one.
+func (b *Binding) wasBoundTo(info broker.TopicInfo) bool { return slices.Contains(b.Former, info.UUID) }
+
+func (b *Binding) uuids() [][16]byte { return append([][16]byte{b.UUID}, b.Former...) }
+
+// withFormer returns b as the successor of old.
+func (b Binding) withFormer(old Binding) Binding {
+	if b.Former = old.Former; old.UUID != b.UUID && old.UUID != [16]byte{} {
+		b.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.UUID)
+	}
+	return b
+}
+
 // Binding returns the binding of a topic.
 func (k *Keeper) Binding(id uint64) (b Binding, bound bool) { return k.bound.Get(id) }
 
 // bind stores the binding of a topic. The name is locked.
 func (k *Keeper) bind(id uint64, b Binding) error {
 	old, bound := k.bound.Get(id)
+	b = b.withFormer(old)
 	if err := k.bound.Put(id, b); err != nil {
 		return fmt.Errorf("store the binding of topic %s: %w", b.Name, err)
 	}
@@ -51,7 +71,9 @@ func (k *Keeper) bind(id uint64, b Binding) error {
 // index notes a stored binding, so that nothing walks the bindings of deleted topics. k.mu is
 // held, or no other goroutine knows k yet.
 func (k *Keeper) index(id uint64, b Binding) {
-	k.uuids[b.UUID]++
+	for _, uuid := range b.uuids() {
+		k.uuids[uuid]++
+	}
 	o := k.owner(b.Name, id)
 	if !b.Gone {
 		k.live[id], o.live = b, append(o.live, id)
@@ -60,8 +82,10 @@ func (k *Keeper) index(id uint64, b Binding) {
 
 // unindex is the inverse of index. k.mu is held.
 func (k *Keeper) unindex(id uint64, b Binding) {
-	if k.uuids[b.UUID]--; k.uuids[b.UUID] == 0 {
-		delete(k.uuids, b.UUID)
+	for _, uuid := range b.uuids() {
+		if k.uuids[uuid]--; k.uuids[uuid] == 0 {
+			delete(k.uuids, uuid)
+		}
 	}
 	o := k.names[b.Name]
 	o.live = slices.DeleteFunc(o.live, func(other uint64) bool { return other == id })

@@ -65,7 +65,7 @@ func (k *Keeper) noteConfigSent(o *fsm.Open, config map[string]string) error {
 	old, bound := k.bound.Get(o.Topic)
 	b := old
 	b.HasCleanupPolicy, b.Revision = setsCleanupPolicy(config), o.Revision
-	if !bound || b == old {
+	if !bound || b.HasCleanupPolicy == old.HasCleanupPolicy && b.Revision == old.Revision {
 		return nil
 	}
 	return k.bind(o.Topic, b)

@@ -103,7 +103,7 @@ func (k *Keeper) deleteLocked(ctx context.Context, name string, id uint64) error
 	switch {
 	case err != nil && !missing:
 		return fmt.Errorf("look the topic up: %w", err)
-	case missing || info.UUID == b.UUID:
+	case missing || info.UUID == b.UUID || b.wasBoundTo(info):
 		failpoint.Hit(failpoint.TopicDeleteBefore)
 		if err := k.broker.DeleteTopic(ctx, name); err != nil {
 			return fmt.Errorf("delete the topic: %w", err)

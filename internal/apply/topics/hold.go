@@ -95,6 +95,8 @@ func (h *Held) MayDelete(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
+	case h.binding.wasBoundTo(info):
+		return nil
 	case h.bound:
 		if ours, err := k.matchesBinding(ctx, h.binding, want, info, 0); ours || err != nil {
 			return err

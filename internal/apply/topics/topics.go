@@ -248,6 +248,10 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 			return fmt.Errorf("read the log end offset: %w", err)
 		}
 	}
+	if b, _ := k.bound.Get(id); b.wasBoundTo(info) && foreigntopics.HasRecords(ends) {
+		// It may be the very replica that was rebuilt because it was wrong.
+		return repair.CauseDivergent.Errorf("the broker has an earlier replica of the topic again, as after the restore of a backup")
+	}
 	if done, err := k.takeAdopted(ctx, id, want, info, ends); done || err != nil {
 		return err
 	}
