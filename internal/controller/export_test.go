@@ -46,8 +46,8 @@ func (c *Controller) CheckLeave(id int32) error { return c.checkLeave(id) }
 
 func (c *Controller) ReconciledSince(index uint64) bool { return c.reconciledSince(index) }
 
-// BalanceBy gives the balancer other announcements than the node's own.
-func (c *Controller) BalanceBy(v View) { c.balancer.view = v }
+// BalanceBy gives the balancer other announcements than the node's own, and has it forget those.
+func (c *Controller) BalanceBy(v View) { c.balancer.view, c.contacts = v, contacts{} }
 
 func (c *Controller) TransferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	return c.transferTarget(g, l, healthySince)
