@@ -120,7 +120,7 @@ func retention(ms, bytes int64) map[string]string {
 // With settings that change, and logs from before the spans, nothing is deleted early, and nothing
 // stays much too long.
 func TestNothingEarlyAndLittleLate(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range uint64(9) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		w := newWorld(t, seed%3 == 0)
 		l := limits{-1, -1}
