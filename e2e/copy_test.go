@@ -81,8 +81,8 @@ func TestCopyOfOffsetsThatNoRecordHas(t *testing.T) {
 	}
 	t.Logf("complete again %s after the start; %d offsets of the compacted topic are filled", took.Round(100*time.Millisecond), fillers)
 	sameStarts(c, victim, "begun", starts)
-	if lines := c.LogLines("raised the log start"); len(lines) == 0 {
-		t.Error("no log start was raised: were the logs copied at all?")
+	if lines := victim.LogLines("copying it from a peer's broker: topic=begun"); len(lines) == 0 {
+		t.Error("the logs that start above 0 were not copied")
 	}
 
 	victim.Broker.Kill9(t)

@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"lockstep/internal/repair"
+	"lockstep/internal/watch"
 )
 
 // Equal batches are not enough. A consumer must also find the same log start through every node, and
@@ -44,11 +47,23 @@ func (r *run) compareKeys(ctx context.Context, p *Partition) {
 		if other.id == read[i].id {
 			continue
 		}
-		d, err := r.client.CompareKeys(ctx, read[i].addr, p.TopicID, p.Partition, other.id)
+		d, err := r.askKeys(ctx, p, read[i], other)
 		if err != nil {
 			p.run.lateWhy[other.id] = err.Error()
 		} else if d != nil {
 			p.differ(d.Offset(), "%s", d.Describe(fmt.Sprint("node ", read[i].id), fmt.Sprint("node ", other.id)))
 		}
+	}
+}
+
+// askKeys asks again while a node does not serve the partition, as after a restart of its broker. All
+// partitions together wait as long as for a node that is behind.
+func (r *run) askKeys(ctx context.Context, p *Partition, n, other target) (*repair.KeyDifference, error) {
+	for {
+		d, err := r.client.CompareKeys(ctx, n.addr, p.TopicID, p.Partition, other.id)
+		if err == nil || r.waitedForKeys >= r.cfg.Wait || !watch.Pause(ctx, askAgain) {
+			return d, err
+		}
+		r.waitedForKeys += askAgain
 	}
 }

@@ -31,6 +31,10 @@ func TestWhatConsumersWouldGet(t *testing.T) {
 		"a missed tombstone": {func(nodes []*fakeNode) {
 			compacted(nodes, map[string]any{"difference": repair.KeyDifference{Here: -1, There: 4}})
 		}, Differs, "offset 4: a key has no value on node 2, and the value at offset 4 on node 3"},
+		"keys that can be read soon": {func(nodes []*fakeNode) {
+			compacted(nodes, map[string]any{"error": "not ready"})
+			nodes[1].keysOnce = true
+		}, Identical, ""},
 		"keys that cannot be read": {func(nodes []*fakeNode) { compacted(nodes, map[string]any{"error": "not ready"}) }, Behind, "not ready"},
 	} {
 		nodes := three(t)

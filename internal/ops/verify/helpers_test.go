@@ -21,16 +21,17 @@ type fakeNode struct {
 	id     int32
 	server *httptest.Server
 
-	mu      sync.Mutex
-	st      monitor.Status
-	info    admin.PartitionInfo
-	start   int64
-	end     int64
-	batches []admin.BatchDigest
-	fail    string                    // ends the digest with this error
-	asked   int                       // for partitions
-	keys    map[string]map[string]any // responses to /keys, by the other node
-	onAsk   func(n *fakeNode)
+	mu       sync.Mutex
+	st       monitor.Status
+	info     admin.PartitionInfo
+	start    int64
+	end      int64
+	batches  []admin.BatchDigest
+	fail     string                    // ends the digest with this error
+	asked    int                       // for partitions
+	keys     map[string]map[string]any // responses to /keys, by the other node
+	keysOnce bool                      // after the first about node 3, the keys agree
+	onAsk    func(n *fakeNode)
 }
 
 func (n *fakeNode) addr() string { return strings.TrimPrefix(n.server.URL, "http://") }
@@ -50,6 +51,9 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = lines.Encode([]admin.PartitionInfo{n.info})
 	case "/keys":
 		_ = lines.Encode(n.keys[r.URL.Query().Get("node")])
+		if n.keysOnce && r.URL.Query().Get("node") == "3" {
+			n.keys = nil
+		}
 	case "/digest":
 		_ = lines.Encode(admin.LogDigest{Start: n.start, End: n.end})
 		if r.URL.Query().Get("ends") != "" {

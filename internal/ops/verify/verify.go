@@ -128,6 +128,7 @@ type run struct {
 	report Report
 
 	passed, total int64 // offsets: of compared partitions, and of all
+	waitedForKeys time.Duration
 }
 
 // Run compares the logs. It returns an error if nothing could be compared. Differences
