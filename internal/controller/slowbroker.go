@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"lockstep/internal/monitor"
@@ -12,7 +13,8 @@ const (
 	// fasterBy is how many times less lag a node must have to take over from a slow one. So a group
 	// stays where it is while all brokers are about as slow.
 	fasterBy = 4
-	// unbearableLag is the leader's lag from which a node takes over although it is resting.
+	// unbearableLag is the leader's lag from which a node takes over although it is resting, or
+	// has been late itself.
 	unbearableLag = 10 * time.Second
 )
 
@@ -35,11 +37,17 @@ func (c *balancer) fasterFollower(g *raftnode.Group, announced map[int32]*monito
 			continue
 		}
 		rep := &announced[id].Groups[g.ID]
-		if rep.KeepsUpWith(mine) && rep.Unsound <= mine.Unsound && rep.RecentLag() < least && (!rep.Pace.Resting || lag >= unbearableLag) {
+		if rep.KeepsUpWith(mine) && rep.Unsound <= mine.Unsound && rep.RecentLag() < least && (!rep.Pace.Resting && steady(announced[id]) || lag >= unbearableLag) {
 			best, least = id, rep.RecentLag()
 		}
 	}
 	return best, fmt.Sprintf("the broker of node %d is slow: it lags by %.1f s", c.cfg.Self, mine.LagSeconds)
+}
+
+// steady says whether a node's broker has kept up in all groups for a while. In an overloaded cluster
+// the brokers take turns in being late, and a hand-over would gain nothing.
+func steady(a *monitor.Announcement) bool {
+	return !slices.ContainsFunc(a.Groups, func(rep monitor.GroupReport) bool { return rep.Pace.Unsteady })
 }
 
 // current says whether a node's broker is so close behind that no client would notice if the node

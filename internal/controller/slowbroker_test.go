@@ -46,6 +46,7 @@ func TestTransferTargetByLag(t *testing.T) {
 	}
 	slowBy := func(s float64) report { return lags(s, s, true) }
 	resting := report{Pace: monitor.PaceReport{Resting: true}}
+	unsteady := report{Pace: monitor.PaceReport{Unsteady: true}}
 	ahead := slowBy(1)
 	ahead.Pace.AppliedBefore = 1 << 40
 	long := time.Now().Add(-time.Hour)
@@ -60,6 +61,8 @@ func TestTransferTargetByLag(t *testing.T) {
 		{"was slow, has caught up", 0, lags(0, 5, true), report{}, report{}, 0},
 		{"all are slow", 0, slowBy(38), slowBy(20), slowBy(12), 0},
 		{"all are slow, others between two requests", 0, slowBy(1), lags(0, .6, true), lags(0, .6, false), 0},
+		{"all are overloaded, and late in turn", 0, slowBy(3), unsteady, unsteady, 0},
+		{"others were late, but here it is worse", 0, slowBy(38), unsteady, slowBy(38), 2},
 		{"others are far less slow", 0, slowBy(38), slowBy(2), slowBy(1), 3},
 		{"others were slow when they led", 0, slowBy(2), resting, resting, 0},
 		{"one was, but here it is worse", 0, slowBy(38), resting, slowBy(38), 2},

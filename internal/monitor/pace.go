@@ -16,6 +16,8 @@ const (
 	// slowAfter: a broker is slow if it is late again and again for so long, and until it has not
 	// been late for as long. One pause does not make it slow.
 	slowAfter = 3 * time.Second
+	// steadyAfter: a broker is unsteady until it has not been late for so long.
+	steadyAfter = 10 * time.Second
 	// peakHalfLife is how fast a lag is forgotten. A broker that is slow at every request has
 	// no lag just after each response.
 	peakHalfLife = time.Second
@@ -33,9 +35,10 @@ const (
 // PaceReport says how well a node keeps up with a group: its broker in time, and its Raft log in
 // bytes. Older builds do not send it.
 type PaceReport struct {
-	Slow    bool    `json:"slow,omitempty"`
-	Resting bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
-	Peak    float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
+	Slow     bool    `json:"slow,omitempty"`
+	Unsteady bool    `json:"unsteady,omitempty"`
+	Resting  bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
+	Peak     float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
 
 	Room *raftnode.LogRoom `json:"room,omitempty"`
 	// HeldFor are the followers for whose full logs this leader holds records.
@@ -91,7 +94,7 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 		p.restEnds = now.Add(p.rest)
 	}
 	p.ledSlowly = slow && leading
-	return PaceReport{Slow: slow, Resting: now.Before(p.restEnds), Peak: p.peak}
+	return PaceReport{Slow: slow, Unsteady: now.Sub(p.lastLate) < steadyAfter, Resting: now.Before(p.restEnds), Peak: p.peak}
 }
 
 // ownPace completes this node's report on a group.
