@@ -70,8 +70,8 @@ func TestQuestionsDoNotVisitDeletedTopics(t *testing.T) {
 	}
 }
 
-// A topic that is created again on the broker has another id there. Without ids, the name is bound
-// until the topic is deleted.
+// A topic that is created again on the broker has another id there, and a backup may bring back the
+// earlier one. Without ids, the name is bound until the topic is deleted.
 func TestIsBoundFollowsTheBinding(t *testing.T) {
 	k, _, _ := newKeeper(t)
 	for _, step := range []struct {
@@ -79,9 +79,9 @@ func TestIsBoundFollowsTheBinding(t *testing.T) {
 		want    []bool // by the first byte of the broker's id
 	}{
 		{Binding{Name: "a", UUID: [16]byte{1}}, []bool{false, true, false}},
-		{Binding{Name: "a", UUID: [16]byte{2}}, []bool{false, false, true}},
-		{Binding{Name: "a"}, []bool{true, false, false}},
-		{Binding{Name: "a", Gone: true}, []bool{false, false, false}},
+		{Binding{Name: "a", UUID: [16]byte{2}}, []bool{false, true, true}},
+		{Binding{Name: "a"}, []bool{true, true, true}},
+		{Binding{Name: "a", Gone: true}, []bool{false, true, true}},
 	} {
 		if err := k.bind(1, step.binding); err != nil {
 			t.Fatal(err)
