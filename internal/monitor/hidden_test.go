@@ -25,7 +25,7 @@ func TestNodeWithoutBrokerIsNotShown(t *testing.T) {
 						alive = append(alive, n.ID)
 					}
 				}
-				return slices.Equal(alive, want) && slices.Contains(want, s.View.Controller)
+				return slices.Equal(alive, want) && slices.Contains(want, s.View.Controller) && s.View.Topics["t"] != nil
 			})
 		}
 	}

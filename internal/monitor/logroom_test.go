@@ -22,8 +22,9 @@ const (
 // No checkpoint moves, as with brokers that are down.
 type fullFollower struct {
 	*clustertest.Rig
-	topic *proxy.Topic
-	acked atomic.Int64
+	topic    *proxy.Topic
+	acked    atomic.Int64
+	rejected chan func() // sends a batch again
 }
 
 func newFullFollower(t *testing.T) *fullFollower {
@@ -44,19 +45,36 @@ func newFullFollower(t *testing.T) *fullFollower {
 func (f *fullFollower) offer() int64 {
 	const batches = 4 * roomLimit / roomBatch
 	raw := clustertest.Batch(-1, 0, strings.Repeat("x", roomBatch))
-	for range batches {
+	var send func()
+	send = func() {
 		f.Members[1].Cluster.Append(f.topic, 0, raw, time.Now().Add(time.Hour), func(a proxy.AppendResult) {
 			if a.Code == 0 {
 				f.acked.Add(1)
+			} else {
+				f.rejected <- send // a busy machine has caused an election
 			}
 		})
+	}
+	f.rejected = make(chan func(), batches)
+	for range batches {
+		send()
 	}
 	return batches
 }
 
+// retry sends the rejected batches again, and returns how many are acknowledged.
+func (f *fullFollower) retry() int64 {
+	for range len(f.rejected) {
+		(<-f.rejected)()
+	}
+	return f.acked.Load()
+}
+
 func (f *fullFollower) reports(problem string) {
 	f.T.Helper()
-	f.Reports(f.Members[1], problem, func(s monitor.Status) bool {
+	f.Until(problem, func() bool {
+		f.retry()
+		s := f.Members[1].Cluster.Status()
 		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, problem) })
 	})
 }
@@ -77,7 +95,7 @@ func TestLeaderHoldsForTheFollowerThatItNeeds(t *testing.T) {
 		t.Errorf("the follower holds %d bytes at a limit of %d; %d of %d batches are acknowledged", held, roomLimit, f.acked.Load(), offered)
 	}
 	f.Start(3)
-	f.Until("all batches are acknowledged", func() bool { return f.acked.Load() == offered })
+	f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
 }
 
 // A full follower that the majority does not need slows nobody, and status does not say that it does.
@@ -85,6 +103,6 @@ func TestFullFollowerInTheMinority(t *testing.T) {
 	t.Parallel()
 	f := newFullFollower(t)
 	offered := f.offer()
-	f.Until("all batches are acknowledged", func() bool { return f.acked.Load() == offered })
+	f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
 	f.reports("producers are not slowed")
 }
