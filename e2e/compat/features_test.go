@@ -170,7 +170,7 @@ func createTopicFeature(ctx context.Context, r *compatRun) error {
 }
 
 // onBrokers waits until each broker itself has the topic with this many
-// partitions and, if one is named, this retention.
+// partitions and, if one is named, each node this retention. Brokers have none.
 func (r *compatRun) onBrokers(ctx context.Context, topic string, partitions int, retention string) error {
 	return soon(ctx, 30*time.Second, func(ctx context.Context) error {
 		for _, n := range r.c.Nodes {
@@ -181,12 +181,12 @@ func (r *compatRun) onBrokers(ctx context.Context, topic string, partitions int,
 			if got := len(md.Topics[0].Partitions); got != partitions {
 				return fmt.Errorf("broker of node %d has %d partitions of %s, want %d", n.ID, got, topic, partitions)
 			}
-			got, err := compatTopicConfig(ctx, n.Broker.Addr(), topic, "retention.ms")
+			got, err := compatTopicConfig(ctx, n.KafkaAddr(), topic, "retention.ms")
 			if err != nil {
 				return err
 			}
 			if retention != "" && got != retention {
-				return fmt.Errorf("broker of node %d has retention.ms=%s for %s, want %s", n.ID, got, topic, retention)
+				return fmt.Errorf("node %d has retention.ms=%s for %s, want %s", n.ID, got, topic, retention)
 			}
 		}
 		return nil
