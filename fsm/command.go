@@ -72,27 +72,36 @@ func (c Command) Size() int { return 1 + binary.MaxVarintLen32 + len(c.Body) + l
 // AppendCommand encodes the append of one checked record batch. The caller must not change
 // the batch until EncodeEntry has copied it.
 func AppendCommand(tp TP, batch []byte) Command {
-	body := make([]byte, 0, binary.MaxVarintLen64+binary.MaxVarintLen32)
-	body = binary.AppendUvarint(body, tp.Topic)
-	body = binary.AppendUvarint(body, uint64(uint32(tp.Partition)))
+	body := appendTP(make([]byte, 0, binary.MaxVarintLen64+binary.MaxVarintLen32), tp)
 	return Command{Kind: KindAppend, Body: body, batch: batch}
 }
 
-// decodeAppend is the inverse of AppendCommand. The batch aliases body.
-func decodeAppend(body []byte) (any, error) {
+func appendTP(b []byte, tp TP) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(b, tp.Topic), uint64(uint32(tp.Partition)))
+}
+
+func decodeTP(body []byte) (tp TP, rest []byte, err error) {
 	topic, n := uvarint(body)
 	if n <= 0 {
-		return nil, fmt.Errorf("append: topic: %w", ErrCorruptEntry)
+		return tp, nil, fmt.Errorf("topic: %w", ErrCorruptEntry)
 	}
 	body = body[n:]
 	partition, n := uvarint(body)
 	if n <= 0 || partition > math.MaxInt32 {
-		return nil, fmt.Errorf("append: partition: %w", ErrCorruptEntry)
+		return tp, nil, fmt.Errorf("partition: %w", ErrCorruptEntry)
 	}
-	tp := TP{Topic: topic, Partition: int32(partition)}
-	batch, rest, err := kafkawire.ParseBatch(body[n:])
+	return TP{Topic: topic, Partition: int32(partition)}, body[n:], nil
+}
+
+// decodeAppend is the inverse of AppendCommand. The batch aliases body.
+func decodeAppend(body []byte) (any, error) {
+	tp, body, err := decodeTP(body)
+	if err != nil {
+		return nil, fmt.Errorf("append: %w", err)
+	}
+	batch, rest, err := kafkawire.ParseBatch(body)
 	if err != nil || len(rest) != 0 {
-		return nil, fmt.Errorf("append to %s: batch of %d bytes: %w", tp, len(body)-n, ErrCorruptEntry)
+		return nil, fmt.Errorf("append to %s: batch of %d bytes: %w", tp, len(body), ErrCorruptEntry)
 	}
 	return appendArgs{tp, batch}, nil
 }

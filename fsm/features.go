@@ -22,7 +22,8 @@ import (
 //	3  members of consumer groups may use the consumer protocol
 //	4  SCRAM users; idle producers are dropped
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
-const FeatureLevel = 5
+//	6  small batches are merged
+const FeatureLevel = 6
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

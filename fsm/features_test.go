@@ -89,6 +89,9 @@ func TestLeveledStateFormat(t *testing.T) {
 		m.entry(1500, AppendCommand(tp, stamped(1_700_000_000_000, 10)), AppendCommand(tp, stamped(-1, 20)))
 	}
 	compareWithFile(t, g, "testdata/state-v9.hex")
+
+	g.Catalog.FeatureLevel = MergeLevel
+	compareWithFile(t, g, "testdata/state-v10.hex")
 }
 
 func compareWithFile(t *testing.T, g *Group, file string) {

@@ -41,6 +41,10 @@ type Result struct {
 	Count      int32  // Appended, Duplicate: how many offsets the batch takes
 	Hash       uint64 // Done of KindTruncate: Partition.Hash of the log below BaseOffset
 
+	// KindAppendMerged is Appended if one of its parts is. See Part.
+	PartCount int32
+	Parts     []PartResult // nil if all parts have the command's verdict
+
 	Open       *Open  // KindOpen, KindOpenAdopted; KindConfig: with the new settings, nil if nothing changed
 	Close      *Close // KindClose
 	Partitions []TP   // KindOpen, KindOpenAdopted: those that were opened; KindClose: those that were closed
@@ -192,6 +196,8 @@ func (g *Group) apply(args any, log gains) Result {
 	switch a := args.(type) {
 	case appendArgs:
 		return g.append(a, log)
+	case *mergedArgs:
+		return g.appendMerged(a, log)
 	case *RefusedBatch:
 		return g.refusedBatch(a)
 	case *Open:

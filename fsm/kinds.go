@@ -18,6 +18,7 @@ const (
 	KindExpireProducers Kind = 8  // drop idle producers
 	KindKeepSpans       Kind = 9  // begin to remember the age and the size of logs
 	KindRefusedBatch    Kind = 10 // a producer may go on after a batch that was refused
+	KindAppendMerged    Kind = 11 // append several producers' batches as one
 	KindOpenAdopted     Kind = 33 // as KindOpen, for an adopted topic
 )
 
@@ -72,11 +73,14 @@ func (k Kind) OfConsumerGroup() bool {
 // OfPartition says whether a command may add items to a partition's log, or decides about the next
 // ones. Those of one partition are committed in the order in which they were proposed, and wait while
 // the Raft log is full.
-func (k Kind) OfPartition() bool { return k == KindAppend || k == KindRefusedBatch }
+func (k Kind) OfPartition() bool {
+	return k == KindAppend || k == KindAppendMerged || k == KindRefusedBatch
+}
 
 // decoders read the body of each command.
 var decoders = map[Kind]func(body []byte) (any, error){
 	KindAppend:          decodeAppend,
+	KindAppendMerged:    decodeMerged,
 	KindOpen:            decodeJSON[Open],
 	KindClose:           decodeJSON[Close],
 	KindLogStart:        decodeJSON[LogStart],

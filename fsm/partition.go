@@ -104,20 +104,46 @@ func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 		r.Verdict, r.Code, r.Message = Rejected, kerr.InvalidRecord.Code, why
 		return r
 	}
-	if pid := b.ProducerID(); pid >= 0 {
-		kept, code := p.checkProducer(b, nowMs)
+	part := p.judge(b.Sender(), p.NextOffset, nowMs)
+	if r.Verdict, r.Code, r.BaseOffset = part.Verdict, part.Code, part.BaseOffset; r.Verdict != Rejected {
+		r.Count = b.Count()
+	}
+	return r
+}
+
+// judge decides about a batch by its sender. If the verdict is Appended, the producer has it at
+// offset from now on.
+func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
+	if s.ID < 0 {
+		return PartResult{Verdict: Appended, BaseOffset: offset}
+	}
+	if s.Sequence < 0 || s.Epoch < 0 {
+		return PartResult{Verdict: Rejected, Code: kerr.InvalidRecord.Code}
+	}
+	e := p.producers[s.ID]
+	switch {
+	case e == nil:
+		if !p.admitsUnknown(s) {
+			return PartResult{Verdict: Rejected, Code: kerr.OutOfOrderSequenceNumber.Code}
+		}
+	case nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs:
+		p.forgetProducer(e)
+		e = nil
+	default:
+		kept, code := e.Value.(*producer).check(s)
 		if code != 0 {
-			r.Verdict, r.Code = Rejected, code
-			return r
+			return PartResult{Verdict: Rejected, Code: code}
 		}
 		if kept != nil {
-			r.Verdict, r.BaseOffset, r.Count = Duplicate, kept.offset, kept.count
-			return r
+			return PartResult{Verdict: Duplicate, BaseOffset: kept.offset}
 		}
-		p.noteBatch(b, nowMs)
 	}
-	r.Verdict, r.BaseOffset, r.Count = Appended, p.NextOffset, b.Count()
-	return r
+	if e == nil {
+		e = p.addProducer(s, offset)
+	}
+	p.recent.MoveToFront(e)
+	e.Value.(*producer).note(s, offset, nowMs)
+	return PartResult{Verdict: Appended, BaseOffset: offset}
 }
 
 // append adds an item that was placed at the log end.
@@ -141,44 +167,36 @@ func invalidReason(b kafkawire.Batch) string {
 	return ""
 }
 
-// checkProducer follows Kafka's ProducerAppendInfo.checkSequence and
+// admitsUnknown reports whether a producer that the partition does not know may write.
+//
+// A new producer starts with sequence 0. A node that did not lead yet may have rejected its first
+// batch. If the next one, already in flight, were appended, the first could never follow
+// (KAFKA-15591). An unknown producer may start with any sequence, as in Kafka, only if it may have
+// written before: the partition has forgotten producers, or a deleted topic had the same name. If
+// its first batches were refused for good, it may start after them.
+func (p *Partition) admitsUnknown(s kafkawire.Sender) bool {
+	return p.mayBegin(s.ID, s.Epoch, s.Sequence) || p.mayHaveForgotten(s.ID)
+}
+
+// check follows Kafka's ProducerAppendInfo.checkSequence and
 // ProducerStateEntry.findDuplicateBatch.
-func (p *Partition) checkProducer(b kafkawire.Batch, nowMs int64) (dup *keptBatch, code int16) {
-	e, ok := p.producers[b.ProducerID()]
-	if !ok {
-		// A new producer starts with sequence 0. A node that did not lead yet may have
-		// rejected its first batch. If the next one, already in flight, were appended, the
-		// first could never follow (KAFKA-15591). An unknown producer may start with any
-		// sequence, as in Kafka, only if it may have written before: the partition has
-		// forgotten producers, or a deleted topic had the same name. If its first batches
-		// were refused for good, it may start after them.
-		if !p.mayBegin(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()) && !p.mayHaveForgotten(b.ProducerID()) {
-			return nil, kerr.OutOfOrderSequenceNumber.Code
-		}
-		return nil, 0
-	}
-	pr := e.Value.(*producer)
-	if nowMs-pr.usedMs > ProducerExpiryMs {
-		p.forgetProducer(e)
-		return nil, 0
-	}
-	epoch, first := b.ProducerEpoch(), b.BaseSequence()
+func (pr *producer) check(s kafkawire.Sender) (dup *keptBatch, code int16) {
 	switch {
-	case epoch < pr.epoch:
+	case s.Epoch < pr.epoch:
 		return nil, kerr.InvalidProducerEpoch.Code
-	case epoch > pr.epoch:
-		if first != 0 {
+	case s.Epoch > pr.epoch:
+		if s.Sequence != 0 {
 			return nil, kerr.OutOfOrderSequenceNumber.Code
 		}
 		return nil, 0
 	}
-	last := addSequence(first, b.Count()-1)
+	last := addSequence(s.Sequence, s.Count-1)
 	for i := range pr.kept {
-		if k := &pr.kept[i]; k.first == first && k.last == last {
+		if k := &pr.kept[i]; k.first == s.Sequence && k.last == last {
 			return k, 0
 		}
 	}
-	if first != addSequence(pr.lastSeq, 1) {
+	if s.Sequence != addSequence(pr.lastSeq, 1) {
 		return nil, kerr.OutOfOrderSequenceNumber.Code
 	}
 	return nil, 0
@@ -191,34 +209,33 @@ func (p *Partition) forgetProducer(e *list.Element) {
 	p.forgotProducers = true
 }
 
-// noteBatch remembers a batch that is about to be appended at NextOffset.
-func (p *Partition) noteBatch(b kafkawire.Batch, nowMs int64) {
-	var pr *producer
-	if e, ok := p.producers[b.ProducerID()]; ok {
-		pr = e.Value.(*producer)
-		p.recent.MoveToFront(e)
-	} else {
-		if p.recent.Len() >= MaxProducers {
-			p.forgetProducer(p.recent.Back())
-		}
-		pr = &producer{id: b.ProducerID(), epoch: b.ProducerEpoch(), maxDropped: -1}
-		if b.BaseSequence() != 0 {
-			// It wrote before it was forgotten, at unknown offsets.
-			pr.maxDropped = p.NextOffset - 1
-		}
-		p.producers[pr.id] = p.recent.PushFront(pr)
-		p.dropLateStart(pr.id)
+// addProducer adds a producer whose first batch here is about to be appended at offset.
+func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element {
+	if p.recent.Len() >= MaxProducers {
+		p.forgetProducer(p.recent.Back())
 	}
-	if b.ProducerEpoch() != pr.epoch {
-		pr.epoch, pr.kept, pr.maxDropped = b.ProducerEpoch(), nil, -1
+	pr := &producer{id: s.ID, epoch: s.Epoch, maxDropped: -1}
+	if s.Sequence != 0 {
+		// It wrote before it was forgotten, at unknown offsets.
+		pr.maxDropped = offset - 1
 	}
-	first := b.BaseSequence()
-	last := addSequence(first, b.Count()-1)
+	e := p.recent.PushFront(pr)
+	p.producers[pr.id] = e
+	p.dropLateStart(pr.id)
+	return e
+}
+
+// note remembers a batch that is about to be appended at offset.
+func (pr *producer) note(s kafkawire.Sender, offset, nowMs int64) {
+	if s.Epoch != pr.epoch {
+		pr.epoch, pr.kept, pr.maxDropped = s.Epoch, nil, -1
+	}
+	last := addSequence(s.Sequence, s.Count-1)
 	if len(pr.kept) == keptBatches {
 		pr.maxDropped = pr.kept[0].offset
 		pr.kept = append(pr.kept[:0], pr.kept[1:]...)
 	}
-	pr.kept = append(pr.kept, keptBatch{first: first, last: last, offset: p.NextOffset, count: b.Count()})
+	pr.kept = append(pr.kept, keptBatch{first: s.Sequence, last: last, offset: offset, count: s.Count})
 	pr.lastSeq, pr.usedMs = last, nowMs
 }
 

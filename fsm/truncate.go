@@ -184,18 +184,23 @@ func (p *Partition) truncate(a *Truncate, index uint64) {
 	p.truncateSpans()
 	p.LastBatch = partlog.Header{}
 	p.truncateIndex = index
-	for e := p.recent.Front(); e != nil; {
-		next := e.Next()
-		if !e.Value.(*producer).truncate(a.Offset) {
-			p.forgetProducer(e)
-		}
-		e = next
-	}
+	p.truncateProducers(a.Offset)
 	n, _ := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset)
 	p.HashPoints = p.HashPoints[:n]
 	// The bytes since the last hash point are unknown, so add one here.
 	if p.spacing.bytesSince = 0; a.Offset > 0 {
 		p.addHashPoint()
+	}
+}
+
+// truncateProducers forgets the batches from offset on.
+func (p *Partition) truncateProducers(offset int64) {
+	for e := p.recent.Front(); e != nil; {
+		next := e.Next()
+		if !e.Value.(*producer).truncate(offset) {
+			p.forgetProducer(e)
+		}
+		e = next
 	}
 }
 

@@ -20,6 +20,9 @@ const (
 type Limits struct {
 	// MaxBatchBytes is the topic's max.message.bytes, for the batch as sent.
 	MaxBatchBytes int
+	// MaxMergedBytes is the largest merged batch that the topic takes; zero means that
+	// nothing is merged.
+	MaxMergedBytes int
 	// MaxDecompressedBytes limits the decompressed records; zero means
 	// DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int64
@@ -107,38 +110,44 @@ func refuse(err *kerr.Error, format string, args ...any) *Rejection {
 //
 // Compressed records are decompressed as a stream and not kept.
 func CheckProduce(records []byte, lim Limits) (Batch, *Rejection) {
+	p, rejection := CheckPart(records, &lim)
+	return p.Batch, rejection
+}
+
+// CheckPart is CheckProduce for a batch that may be merged.
+func CheckPart(records []byte, lim *Limits) (Part, *Rejection) {
 	b, rejection := checkFrame(records)
 	if rejection != nil {
-		return nil, rejection
+		return Part{}, rejection
 	}
-	if rejection := checkBatchHeader(b, lim); rejection != nil {
-		return nil, rejection
+	if rejection := checkBatchHeader(b, *lim); rejection != nil {
+		return Part{}, rejection
 	}
 	stored, _ := lim.storedCodec(b)
 	mustRewrite := stored != b.Codec() ||
 		lim.AppendTimeMs != 0 && b.BaseTimestamp() != b.MaxTimestamp()
 	if !mustRewrite {
-		found, rejection := checkAsSent(b, &lim)
+		found, rejection := checkAsSent(b, lim)
 		if rejection != nil {
-			return nil, rejection
+			return Part{}, rejection
 		}
 		if !found.mustRewrite && (!found.timesDiffer || lim.AppendTimeMs == 0) {
-			return correctHeader(b, &lim, found)
+			return correctHeader(b, lim, found)
 		}
 		if found.mustRewrite && !lim.Repair {
-			return nil, refuse(kerr.InvalidRecord, "offset deltas are not consecutive, or bytes follow the compressed records")
+			return Part{}, refuse(kerr.InvalidRecord, "offset deltas are not consecutive, or bytes follow the compressed records")
 		}
 	}
 	need := inflateMemory(b.Codec(), b[BatchHeaderLen:]) + deflateMemory(lim.storedCodec(b)) + int64(lim.maxStoredBytes())
 	if rejection := lim.reserve(need); rejection != nil {
-		return nil, rejection
+		return Part{}, rejection
 	}
-	made, rejection := rewriteBatch(b, &lim)
-	if left := lim.reserve(int64(len(made))); rejection == nil {
+	made, rejection := rewriteBatch(b, lim)
+	if left := lim.reserve(int64(len(made.Batch))); rejection == nil {
 		rejection = left
 	}
 	if rejection != nil {
-		return nil, rejection
+		return Part{}, rejection
 	}
 	return made, nil
 }
@@ -160,16 +169,16 @@ func checkAsSent(b Batch, lim *Limits) (recordsFound, *Rejection) {
 }
 
 // correctHeader corrects the header of a batch whose records stay unchanged.
-func correctHeader(b Batch, lim *Limits, found recordsFound) (Batch, *Rejection) {
+func correctHeader(b Batch, lim *Limits, found recordsFound) (Part, *Rejection) {
 	head := storedHeader(b, lim, found.newest)
 	if bytes.Equal(head[:], b[offAttributes:offProducerID]) {
-		return b, nil
+		return lim.Part(b, found.bytes), nil
 	}
 	if !lim.Repair && lim.AppendTimeMs == 0 {
-		return nil, refuse(kerr.InvalidRecord, "attributes %#x and max timestamp %d, of the records it is %d", uint16(b.Attributes()), b.MaxTimestamp(), found.newest)
+		return Part{}, refuse(kerr.InvalidRecord, "attributes %#x and max timestamp %d, of the records it is %d", uint16(b.Attributes()), b.MaxTimestamp(), found.newest)
 	}
 	b.patch(offAttributes, head[:])
-	return b, nil
+	return lim.Part(b, found.bytes), nil
 }
 
 // checkFrame returns the only batch in records.

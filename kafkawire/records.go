@@ -183,6 +183,7 @@ type recordCheck struct {
 
 // recordsFound summarises the records of a batch.
 type recordsFound struct {
+	bytes       int64 // decompressed
 	newest      int64 // the highest timestamp, −1 if no record has one
 	timesDiffer bool  // some timestamp differs from the batch's base timestamp
 	mustRewrite bool  // brokers accept the records, but consumers may not: they must be rewritten
@@ -204,6 +205,7 @@ func (c *recordCheck) run() (recordsFound, *Rejection) {
 		return c.found, c.refuse(kerr.InvalidRecord, "bytes after the last record")
 	}
 	c.in.forward(c.in.pos)
+	c.found.bytes = c.in.offset()
 	switch err := c.in.err; {
 	case c.in.outErr != nil:
 		return c.found, c.to.rejection(c.in.outErr)

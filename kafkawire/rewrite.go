@@ -28,7 +28,7 @@ type rewrite struct {
 
 // rewriteBatch returns b as it is to be stored, in new memory: in the topic's codec, with
 // offset deltas from 0 and, if the leader sets the timestamps, with those.
-func rewriteBatch(b Batch, lim *Limits) (Batch, *Rejection) {
+func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 	codec, level := lim.storedCodec(b)
 	to := rewrite{codec: codec, out: batchBuffer{most: lim.maxStoredBytes()}}
 	// Incompressible records get a little larger. The buffer must not grow for them.
@@ -36,16 +36,16 @@ func rewriteBatch(b Batch, lim *Limits) (Batch, *Rejection) {
 	to.out.b = append(make([]byte, 0, room), b[:BatchHeaderLen]...)
 	w, release, err := openDeflater(to.codec, level, &to.out)
 	if err != nil {
-		return nil, to.rejection(err)
+		return Part{}, to.rejection(err)
 	}
 	defer release()
 	to.records = w
 	found, rejection := checkRecords(b, lim, &to)
 	if rejection != nil {
-		return nil, rejection
+		return Part{}, rejection
 	}
 	if err := w.Close(); err != nil {
-		return nil, to.rejection(err)
+		return Part{}, to.rejection(err)
 	}
 	made := Batch(to.out.b)
 	if spare := cap(made) - len(made); spare > len(made)/4 {
@@ -56,7 +56,7 @@ func rewriteBatch(b Batch, lim *Limits) (Batch, *Rejection) {
 	binary.BigEndian.PutUint16(head[:], binary.BigEndian.Uint16(head[:])&^attrCodecMask|uint16(to.codec))
 	copy(made[offAttributes:], head[:])
 	binary.BigEndian.PutUint32(made[offCRC:], crc32.Checksum(made[offAttributes:], castagnoli))
-	return made, nil
+	return lim.Part(made, found.bytes+recordGrowth*int64(made.Count())), nil
 }
 
 // storedCodec returns the codec in which a batch is stored, and its level.

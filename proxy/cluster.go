@@ -6,6 +6,8 @@ package proxy
 import (
 	"context"
 	"time"
+
+	"lockstep/kafkawire"
 )
 
 // Cluster is what the client side asks of the rest of the node. Every method may be called from
@@ -90,13 +92,13 @@ type Cluster interface {
 
 // Producer commits batches. It may be used from any goroutine.
 type Producer interface {
-	// Append queues one checked record batch (kafkawire.CheckProduce) for commit. Batches that
+	// Append queues one checked record batch (kafkawire.CheckPart) for commit. Batches that
 	// one goroutine appends to one partition are proposed in that order. done is called exactly
 	// once, from another goroutine: when the batch is committed and visible on this node's
 	// broker, when it is refused, or at the deadline. The batch is the Producer's from this
 	// call on, and is never modified. Append does not block, so the caller must bound the bytes
 	// in flight.
-	Append(topic *Topic, partition int32, batch []byte, deadline time.Time, done func(AppendResult))
+	Append(topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 
 	// Refused notes that a batch will never be taken, so that its producer may go on without it. It
 	// keeps its order with Append. done is called as Append's is; noted says that the client may

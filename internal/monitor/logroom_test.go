@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -47,7 +48,7 @@ func (f *fullFollower) offer() int64 {
 	raw := clustertest.Batch(-1, 0, strings.Repeat("x", roomBatch))
 	var send func()
 	send = func() {
-		f.Members[1].Cluster.Append(f.topic, 0, raw, time.Now().Add(time.Hour), func(a proxy.AppendResult) {
+		f.Members[1].Cluster.Append(f.topic, 0, kafkawire.Part{Batch: raw}, time.Now().Add(time.Hour), func(a proxy.AppendResult) {
 			if a.Code == 0 {
 				f.acked.Add(1)
 			} else {

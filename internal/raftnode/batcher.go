@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -34,14 +35,49 @@ const defaultOutcomeTimeout = 5 * time.Second
 // proposal is a command that waits to be committed.
 type proposal struct {
 	cmd            fsm.Command
-	queuedAt       time.Time // when it was queued
 	outcomeTimeout time.Duration
 	done           func(fsm.Result, error) // nil after the answer
 	tp             fsm.TP                  // of records, which keep their order; else zero
+	bundle         *bundle                 // of batches: it makes the command, and gets the answer
 
 	// guarded by the batcher's mu
 	queued bool // and not withdrawn
 	large  bool // in the queue of large batches
+}
+
+// size is about the bytes that the proposal adds to an entry.
+func (p *proposal) size() int {
+	if p.bundle != nil {
+		return commandOverhead + p.bundle.bytes
+	}
+	return p.cmd.Size()
+}
+
+// answer answers, unless that was done. r is nil with an error.
+func (p *proposal) answer(r *fsm.Result, err error) {
+	switch {
+	case p.bundle != nil:
+		p.bundle.answer(r, err)
+	case p.done == nil:
+	case err != nil:
+		p.done(fsm.Result{}, err)
+	default:
+		p.done(*r, nil)
+	}
+}
+
+// expire answers what has waited long enough for its outcome. It returns how long the rest may
+// still wait, 0 if there is none.
+func (p *proposal) expire(waited time.Duration) time.Duration {
+	switch {
+	case p.bundle != nil:
+		return p.bundle.expire(waited)
+	case p.done != nil && waited < p.outcomeTimeout:
+		return p.outcomeTimeout - waited
+	}
+	p.answer(nil, ErrUnknownOutcome)
+	p.done = nil
+	return 0
 }
 
 // sentEntry is an entry that was given to Raft.
@@ -67,9 +103,12 @@ type batcher struct {
 
 	// observeWait is called with the time that each batch of records was queued.
 	observeWait func(time.Duration)
+	log         hclog.Logger
 
 	mu     sync.Mutex // guards what follows
 	queue  proposals
+	flows  map[fsm.TP]*flow
+	alone  map[fsm.TP]time.Time // until when a partition merges nothing
 	closed bool
 
 	// owned by run
@@ -83,7 +122,8 @@ type batcher struct {
 func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFuture, uint64)) *batcher {
 	return &batcher{apply: apply, outcomes: new(outcomeTracker), entryBytes: entryBytes, maxInFlight: maxInFlight,
 		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
-		observeWait: func(time.Duration) {},
+		flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time),
+		observeWait: func(time.Duration) {}, log: hclog.NewNullLogger(),
 		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
 }
 
@@ -102,27 +142,18 @@ func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)
 }
 
-// ProposeBatch queues records of a partition; batches of one partition keep their order.
-// If leadership is lost, done is called within outcomeTimeout. withdraw drops the batch
-// if it is still queued; see batcher.propose.
-func (g *Group) ProposeBatch(tp fsm.TP, batch []byte, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
-	if g.Leading.Get() == nil {
-		go done(fsm.Result{}, ErrNotLeader)
-		return func() {}
-	}
-	return g.batcher.propose(tp, fsm.AppendCommand(tp, batch), outcomeTimeout, done)
-}
-
 // propose queues a command without blocking. It calls done exactly once, in another goroutine.
-// withdraw drops the command if it is still queued, and calls done with ErrNotLeader itself. So
-// a leader that accepts no records keeps none of clients that gave up.
+// withdraw drops the command if it is still queued, and calls done with ErrNotLeader itself.
 func (b *batcher) propose(tp fsm.TP, cmd fsm.Command, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
-	p := &proposal{tp: tp, cmd: cmd, queuedAt: time.Now(), outcomeTimeout: outcomeTimeout, done: done}
+	p := &proposal{tp: tp, cmd: cmd, outcomeTimeout: outcomeTimeout, done: done}
 	b.mu.Lock()
 	if b.closed {
 		b.mu.Unlock()
 		go done(fsm.Result{}, ErrStopped)
 		return func() {}
+	}
+	if f := b.flows[tp]; f != nil && cmd.Kind.OfPartition() {
+		b.flush(f)
 	}
 	b.queue.add(p)
 	b.mu.Unlock()
@@ -144,8 +175,15 @@ func (b *batcher) withdraw(p *proposal) {
 // run sends entries until the context ends. Then it answers the queued proposals and waits
 // until every entry in flight is answered.
 func (b *batcher) run(ctx context.Context) {
+	var leadingBefore <-chan struct{}
 	for {
 		held, roomChanged, leadingChanged := b.recordsHeld()
+		if watch.Closed(leadingBefore) {
+			b.mu.Lock()
+			b.endFlows()
+			b.mu.Unlock()
+		}
+		leadingBefore = leadingChanged
 		for ctx.Err() == nil && b.hasRoom() { // the end of the context also makes room
 			proposals := b.next(held)
 			if proposals == nil {
@@ -164,10 +202,11 @@ func (b *batcher) run(ctx context.Context) {
 		case <-ctx.Done():
 			b.mu.Lock()
 			b.closed = true
-			left := b.queue.drain()
+			b.endFlows()
+			left := b.takeBundles(b.queue.drain())
 			b.mu.Unlock()
 			for _, p := range left {
-				p.done(fsm.Result{}, ErrStopped)
+				p.answer(nil, ErrStopped)
 			}
 			b.wg.Wait()
 			return
@@ -192,7 +231,7 @@ func (b *batcher) next(held bool) []*proposal {
 	if b.inFlight > 0 && b.queue.bytes() < b.entryBytes {
 		return nil
 	}
-	return b.queue.next(b.entryBytes, b.largeInFlight)
+	return b.takeBundles(b.queue.next(b.entryBytes, b.largeInFlight))
 }
 
 // advanceClock returns the next step of the replicated clock, at most fsm.MaxElapsedMs.
@@ -212,22 +251,38 @@ func (b *batcher) advanceClock(now time.Time) time.Duration {
 	return step
 }
 
-func (b *batcher) send(ctx context.Context, proposals []*proposal) {
+// encode returns the entry of proposals, and those that are in it.
+func (b *batcher) encode(proposals []*proposal) (entry []byte, in []*proposal) {
 	now := time.Now()
-	elapsed := b.advanceClock(now)
-	cmds := make([]fsm.Command, len(proposals))
-	for i, p := range proposals {
-		cmds[i] = p.cmd
-		if p.cmd.Kind.OfPartition() {
-			b.observeWait(now.Sub(p.queuedAt))
+	m := mergers.Get().(*merger)
+	defer m.release()
+	cmds, in := make([]fsm.Command, 0, len(proposals)), proposals[:0]
+	for _, p := range proposals {
+		cmd := p.cmd
+		if p.bundle != nil {
+			var err error
+			if cmd, err = m.command(p.tp, p.bundle); err != nil {
+				b.log.Error("cannot merge batches that passed the checks; their producers send them again, please report this", "partition", p.tp, "error", err)
+				b.mergeNothing(p.tp)
+				p.answer(nil, ErrNotLeader)
+				continue
+			}
+			for _, batch := range p.bundle.batches {
+				b.observeWait(now.Sub(batch.Proposed))
+			}
 		}
+		cmds, in = append(cmds, cmd), append(in, p)
 	}
+	return fsm.EncodeEntry(uint32(b.advanceClock(now).Milliseconds()), cmds), in
+}
+
+func (b *batcher) send(ctx context.Context, proposals []*proposal) {
+	entry, proposals := b.encode(proposals)
 	failpoint.Hit(failpoint.ProposeBefore)
 	b.outcomes.beginProposal()
-	entry := fsm.EncodeEntry(uint32(elapsed.Milliseconds()), cmds)
 	future, term := b.apply(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
-	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].cmd.Size() > b.entryBytes}
+	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].size() > b.entryBytes}
 	b.inFlight++
 	b.bytesInFlight += sent.bytes
 	b.largeInFlight = b.largeInFlight || sent.large
@@ -267,12 +322,10 @@ func (g *Group) applyEntry(data []byte) (raft.ApplyFuture, uint64) {
 // answer answers the proposals that have no answer yet.
 func answer(proposals []*proposal, o entryOutcome) {
 	for i, p := range proposals {
-		switch {
-		case p.done == nil:
-		case o.err != nil:
-			p.done(fsm.Result{}, o.err)
-		default:
-			p.done(o.results[i], nil)
+		if o.err != nil {
+			p.answer(nil, o.err)
+		} else {
+			p.answer(&o.results[i], nil)
 		}
 	}
 }
@@ -284,19 +337,14 @@ func (b *batcher) resolve(ctx context.Context, index, term uint64, proposals []*
 	outcome, giveUp := b.outcomes.outcomeOf(index, term)
 	defer giveUp()
 	for since := time.Now(); ; {
-		next := time.Duration(-1)
+		next := time.Duration(0)
 		for _, p := range proposals {
-			switch left := p.outcomeTimeout - time.Since(since); {
-			case p.done == nil:
-			case left <= 0:
-				done := p.done
-				p.done = nil
-				done(fsm.Result{}, ErrUnknownOutcome)
-			case next < 0 || left < next:
+			if left := p.expire(time.Since(since)); left > 0 && (next == 0 || left < next) {
 				next = left
 			}
 		}
-		if next < 0 {
+		if next == 0 {
+			answer(proposals, entryOutcome{err: ErrUnknownOutcome}) // ends the bundles
 			return
 		}
 		select {

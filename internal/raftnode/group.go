@@ -63,7 +63,8 @@ func newGroup(n *Node, id uint32) *Group {
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
 	g.machine.log, g.machine.limit = g.log, g.share(n.cfg.Retention.LogLimitBytes)
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
-	g.batcher.outcomes = &g.machine.outcomes
+	g.batcher.outcomes, g.batcher.log = &g.machine.outcomes, g.log
+	g.machine.onRefused = g.batcher.mergeNothing
 	g.batcher.recordsHeld = g.recordsHeld
 	g.batcher.observeWait = func(d time.Duration) { n.queued.Observe(d.Seconds()) }
 	return g

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/failpoint"
@@ -29,6 +30,7 @@ type machine struct {
 	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
 	outcomes   outcomeTracker
 	checkpoint checkpoint
+	merged     mergeCounts
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -40,11 +42,12 @@ type machine struct {
 	disk        atomic.Pointer[guardedLog]
 	limit       int64           // bytes that the log may hold after the checkpoint
 	onProgress  func(bytes int) // called with the bytes applied, or 0 when the checkpoint moved; never waits
+	onRefused   func(fsm.TP)    // called when a committed batch did not stay in a partition's log
 }
 
 func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
 	return &machine{group: group, state: fsm.NewGroup(group), fatal: fatal, stopped: stopped, log: hclog.NewNullLogger(),
-		onProgress: func(int) {}}
+		onProgress: func(int) {}, onRefused: func(fsm.TP) {}}
 }
 
 // Apply implements raft.FSM. Only Raft's FSM goroutine calls it. If this build cannot read
@@ -59,11 +62,35 @@ func (m *machine) Apply(l *raft.Log) any {
 		<-m.stopped
 		return nil
 	}
+	m.noteMerges(results)
 	m.outcomes.noteApplied(appliedEntry{l.Index, l.Term, results})
 	m.publish(l.Index)
 	m.onProgress(len(l.Data) + entryOverhead)
 	failpoint.Hit(failpoint.ApplyAfter)
 	return results
+}
+
+// mergeCounts counts the merged commands that were applied since the start.
+type mergeCounts struct{ batches, parts, repeats atomic.Int64 }
+
+// noteMerges counts merged commands, and reports where merging must pause. Every node does, because
+// it may lead when the producers try again.
+func (m *machine) noteMerges(results []fsm.Result) {
+	for i := range results {
+		switch r := &results[i]; {
+		case r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done,
+			r.Kind == fsm.KindAppendMerged && r.Code == kerr.CorruptMessage.Code:
+			m.onRefused(r.TP)
+		case r.PartCount > 0:
+			m.merged.batches.Add(1)
+			m.merged.parts.Add(int64(r.PartCount))
+			for _, part := range r.Parts {
+				if part.Verdict == fsm.Duplicate {
+					m.merged.repeats.Add(1)
+				}
+			}
+		}
+	}
 }
 
 // publish wakes those who wait for the state at index. It reads the state without the

@@ -12,6 +12,7 @@ type metrics struct {
 	n *Node
 
 	heartbeat, changes, leaderless, last *prometheus.Desc
+	merged, parts, repeats               *prometheus.Desc
 }
 
 func newQueued() prometheus.Histogram {
@@ -30,12 +31,15 @@ func (n *Node) Metrics() prometheus.Collector {
 		changes:    desc("leader_changes_total", "Changes of the Raft group's leader that this node saw."),
 		leaderless: desc("leaderless_seconds_total", "How long the Raft group was without a leader before these changes, as far as this node knows."),
 		last:       desc("last_index", "Last index in this node's log."),
+		merged:     desc("merged_batches_total", "Batches that leaders merged from producers' batches, counted when this node applies them."),
+		parts:      desc("merged_parts_total", "Producers' batches in them."),
+		repeats:    desc("merged_repeats_total", "Those of the producers' batches that were duplicates, and were taken out again."),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.heartbeat, m.changes, m.leaderless, m.last} {
+	for _, d := range []*prometheus.Desc{m.heartbeat, m.changes, m.leaderless, m.last, m.merged, m.parts, m.repeats} {
 		ch <- d
 	}
 	m.n.queued.Describe(ch)
@@ -51,6 +55,9 @@ func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		send(m.changes, prometheus.CounterValue, float64(g.changes.Load()))
 		send(m.leaderless, prometheus.CounterValue, time.Duration(g.leaderless.Load()).Seconds())
+		send(m.merged, prometheus.CounterValue, float64(g.machine.merged.batches.Load()))
+		send(m.parts, prometheus.CounterValue, float64(g.machine.merged.parts.Load()))
+		send(m.repeats, prometheus.CounterValue, float64(g.machine.merged.repeats.Load()))
 		r := g.Raft()
 		if r == nil {
 			continue

@@ -79,6 +79,16 @@ func (t *outcomeTracker) outcomeOf(index, term uint64) (<-chan entryOutcome, fun
 	return ch, func() { t.forget(ch) }
 }
 
+// weight is the entry's memory, counted in results.
+func (a appliedEntry) weight() int {
+	const partsInResult = 16
+	n := 1 + len(a.results)
+	for i := range a.results {
+		n += len(a.results[i].Parts) / partsInResult
+	}
+	return n
+}
+
 func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 	if a.term != term {
 		return entryOutcome{err: ErrNotLeader}
@@ -99,10 +109,10 @@ func (t *outcomeTracker) noteApplied(a appliedEntry) {
 	t.lastIndex = a.index
 	if t.inFlight > 0 {
 		t.recent = append(t.recent, a)
-		t.resultCount += len(a.results) + 1
+		t.resultCount += a.weight()
 		for t.resultCount > recentResults && len(t.recent) > 1 {
 			t.unknownUpTo = t.recent[0].index
-			t.resultCount -= len(t.recent[0].results) + 1
+			t.resultCount -= t.recent[0].weight()
 			t.recent = t.recent[1:]
 		}
 	}

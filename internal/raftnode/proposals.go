@@ -42,7 +42,7 @@ func (q *proposals) add(p *proposal) {
 		}
 		same := q.partitions[p.tp]
 		if same.count == 0 {
-			same.large = p.cmd.Size() >= largeProposal
+			same.large = p.size() >= largeProposal
 		}
 		same.count++
 		q.partitions[p.tp] = same
@@ -60,15 +60,15 @@ func (q *proposals) queueOf(p *proposal) *proposalQueue {
 
 func (q *proposalQueue) add(p *proposal) {
 	q.items = append(q.items, p)
-	q.bytes += p.cmd.Size()
+	q.bytes += p.size()
 }
 
 // withdraw drops a queued proposal and releases its memory.
 func (q *proposals) withdraw(p *proposal) {
 	from := q.queueOf(p)
-	from.bytes -= p.cmd.Size()
+	from.bytes -= p.size()
 	q.noteRemoved(p)
-	p.cmd = fsm.Command{}
+	p.cmd, p.bundle = fsm.Command{}, nil
 	if from.withdrawn++; 2*from.withdrawn > len(from.items) {
 		from.compact()
 	}
@@ -103,9 +103,12 @@ func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 	q.large.compact()
 	from, sign := &q.small, 1
 	switch {
+	case q.bytes() <= entryBytes:
+		q.smallLead = 0
+		return q.drain()
 	case len(q.large.items) == 0:
 		q.smallLead = 0
-	case largeInFlight && q.large.items[0].cmd.Size() > entryBytes:
+	case largeInFlight && q.large.items[0].size() > entryBytes:
 	case len(q.small.items) == 0:
 		q.smallLead = 0
 		from = &q.large
@@ -117,7 +120,7 @@ func (q *proposals) next(entryBytes int, largeInFlight bool) []*proposal {
 	}
 	n, size := 0, 0
 	for n < len(from.items) {
-		s := from.items[n].cmd.Size()
+		s := from.items[n].size()
 		if n > 0 && size+s > entryBytes {
 			break
 		}
@@ -142,7 +145,7 @@ func (q *proposals) nextControl(entryBytes int) []*proposal {
 	var batch []*proposal
 	size := 0
 	q.small.items = slices.DeleteFunc(q.small.items, func(p *proposal) bool {
-		s := p.cmd.Size()
+		s := p.size()
 		if p.cmd.Kind.OfPartition() || p.cmd.Kind.OfConsumerGroup() || len(batch) > 0 && size+s > entryBytes {
 			return false
 		}

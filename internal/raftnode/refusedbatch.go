@@ -6,8 +6,8 @@ import (
 	"lockstep/fsm"
 )
 
-// ProposeRefused is ProposeBatch for the news of a refused batch. It keeps its place among the
-// partition's batches.
+// ProposeRefused queues the news of a refused batch; see batcher.propose. It keeps its place among
+// the partition's batches.
 func (g *Group) ProposeRefused(b fsm.RefusedBatch, outcomeTimeout time.Duration, done func(fsm.Result, error)) (withdraw func()) {
 	if g.Leading.Get() == nil {
 		go done(fsm.Result{}, ErrNotLeader)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/kafkawire"
 )
 
 // simPatience is how long the cluster may take to recover after the last fault.
@@ -135,7 +136,8 @@ func (w *simWorld) send(n *Node, number uint64) bool {
 		err    error
 	}
 	told := make(chan outcome, 1)
-	n.Group(1).ProposeBatch(loadTP, numberedBatch(number), time.Second, func(r fsm.Result, err error) { told <- outcome{r, err} })
+	n.Group(1).ProposeBatch(loadTP, &Batch{Part: kafkawire.Part{Batch: numberedBatch(number)}, OutcomeTimeout: time.Second},
+		sinkFunc(func(_ *Batch, r fsm.Result, err error) { told <- outcome{r, err} }))
 	o := <-told
 	w.mu.Lock()
 	defer w.mu.Unlock()

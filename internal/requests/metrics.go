@@ -1,8 +1,6 @@
 package requests
 
 import (
-	"time"
-
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -20,13 +18,6 @@ func newStages() stages {
 		commit:  stage("produce_commit_seconds", "From a batch's proposal to its verdict: the wait for an entry, the log, a majority."),
 		visible: stage("produce_visible_seconds", "From a batch's verdict until this node's broker has it."),
 	}
-}
-
-// observeSince adds the time since from to a histogram, and returns the present time.
-func observeSince(h prometheus.Histogram, from time.Time) time.Time {
-	now := time.Now()
-	h.Observe(now.Sub(from).Seconds())
-	return now
 }
 
 // Metrics returns this package's collectors. Any goroutine.

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/testkit/mutant"
@@ -20,32 +21,54 @@ import (
 
 // pendingAppend is one batch between its proposal and its answer.
 type pendingAppend struct {
+	raftnode.Batch
+	of         *groupAppends
 	done       func(proxy.AppendResult)
-	stageStart time.Time // start of the present stage
-	timer      *time.Timer
 	idempotent bool // the next leader recognises the batch if it is sent again
 	answered   atomic.Bool
-	withdraw   atomic.Pointer[func()] // withdraws the proposal; nil before it was made
+
+	// guarded by the mu of deadlines
+	step  *step
+	place int
 }
 
-// expired answers at the deadline. It also withdraws the proposal if it is not on its way into
+// groupAppends carries out the appends to one Raft group. It is their raftnode.Sink.
+type groupAppends struct {
+	c         *Requests
+	group     *raftnode.Group
+	deadlines *deadlines
+	waiters   *brokerWaiters
+}
+
+func newGroupAppends(c *Requests) map[uint32]*groupAppends {
+	out := make(map[uint32]*groupAppends)
+	for _, g := range c.node.Groups() {
+		out[g.ID] = &groupAppends{c: c, group: g, deadlines: newDeadlines(), waiters: newBrokerWaiters()}
+	}
+	return out
+}
+
+// expired answers at the deadline. It first withdraws the proposal if it is not on its way into
 // the log yet, because the caller no longer accounts for its memory.
 func (a *pendingAppend) expired() {
-	a.unknown("not committed and visible in time; it may still be")
-	if withdraw := a.withdraw.Load(); withdraw != nil {
-		(*withdraw)()
+	if mutant.On(mutant.TimeoutIsFailure) {
+		a.fail(kerr.InvalidRecord.Code, "")
+		return
 	}
+	a.of.group.Withdraw(&a.Batch)
+	a.unknown("not committed and visible in time; it may still be")
+	a.of.group.Withdraw(&a.Batch) // Append may have queued it between the two
 }
 
 func (a *pendingAppend) answer(r proxy.AppendResult) {
 	if a.answered.CompareAndSwap(false, true) {
-		a.timer.Stop()
+		a.of.deadlines.remove(a)
 		a.done(r)
 	}
 }
 
-func (a *pendingAppend) acknowledge(base int64) {
-	a.answer(proxy.AppendResult{BaseOffset: base, LogStartOffset: -1})
+func (a *pendingAppend) acknowledge() {
+	a.answer(proxy.AppendResult{BaseOffset: a.Result.BaseOffset, LogStartOffset: -1})
 }
 
 // unknown answers for a batch that is or may be in the log. REQUEST_TIMED_OUT is the only error
@@ -63,95 +86,131 @@ func (a *pendingAppend) fail(code int16, message string) {
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
-func (c *Requests) Append(topic *proxy.Topic, partition int32, batch []byte, deadline time.Time, done func(proxy.AppendResult)) {
-	a := &pendingAppend{done: done, stageStart: time.Now(), idempotent: idempotent(batch)}
-	armed := make(chan struct{}) // the timer may fire before a.timer is set
-	a.timer = time.AfterFunc(time.Until(deadline), func() {
-		<-armed
-		if mutant.On(mutant.TimeoutIsFailure) {
-			a.fail(kerr.InvalidRecord.Code, "")
-			return
-		}
-		a.expired()
-	})
-	close(armed)
-	g := c.view.GroupOf(topic.ID, partition)
-	// In another goroutine: the caller may hold a lock that done needs.
-	switch {
-	case g == nil:
-		go a.fail(kerr.UnknownTopicOrPartition.Code, "")
-		return
-	case len(batch) > c.cfg.MaxBatchBytes:
-		go a.fail(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", len(batch), c.cfg.MaxBatchBytes))
-		return
+func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
+		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
+	g := c.view.GroupOf(topic.ID, partition)
+	switch size := len(batch.Batch); {
+	case g == nil:
+		refuse(kerr.UnknownTopicOrPartition.Code, "")
+		return
+	case size > c.cfg.MaxBatchBytes:
+		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
+		return
+	case !c.mayMerge():
+		batch = kafkawire.Part{Batch: batch.Batch}
+	}
+	a := &pendingAppend{of: c.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
+	now := time.Now()
+	a.Batch = raftnode.Batch{Part: batch, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
+	a.of.deadlines.add(a, deadline)
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	if mutant.On(mutant.AckBeforeCommit) {
-		c.ackUncommitted(g, tp, batch, a)
+		c.ackUncommitted(g, tp, batch.Batch, a)
 	}
-	withdraw := g.ProposeBatch(tp, batch, outcomeTimeout(batch, deadline), func(r fsm.Result, err error) {
-		switch {
-		case errors.Is(err, raftnode.ErrNotLeader), errors.Is(err, raftnode.ErrStopped):
-			a.fail(kerr.NotLeaderForPartition.Code, "")
-		case err != nil && mutant.On(mutant.TimeoutIsFailure):
-			a.fail(kerr.InvalidRecord.Code, "")
-		case err != nil:
-			a.unknown("leadership was lost while the batch was in flight; it may be committed")
-		case r.Verdict == fsm.Rejected:
-			a.fail(r.Code, r.Message)
-		default:
-			failpoint.Hit(failpoint.ResultAfter)
-			a.stageStart = observeSince(c.stages.commit, a.stageStart)
-			c.answerWhenVisible(g, tp, &r, a)
-		}
-	})
-	a.withdraw.Store(&withdraw)
-	if !time.Now().Before(deadline) {
-		go a.expired() // the timer may have fired before withdraw was set
+	g.ProposeBatch(tp, &a.Batch, a.of)
+	if a.answered.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
+		g.Withdraw(&a.Batch)
 	}
+}
+
+// mayMerge reports whether every member reads merged commands. The level is never lowered.
+func (c *Requests) mayMerge() bool {
+	if !c.merges.Load() && monitor.FeatureLevel(c.node) >= fsm.MergeLevel {
+		c.merges.Store(true)
+	}
+	return c.merges.Load()
 }
 
 // idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost
 // leadership. The next leader recognises the batch, and this node may be cut off for long.
 const idempotentTimeout = 2 * time.Second
 
-func idempotent(batch []byte) bool { return kafkawire.Batch(batch).ProducerID() >= 0 }
-
 // outcomeTimeout is how long a batch waits for its outcome after leadership is lost. A plain
 // batch waits until the deadline, because a retry may duplicate it.
-func outcomeTimeout(batch []byte, deadline time.Time) time.Duration {
-	if left := time.Until(deadline); !idempotent(batch) || left < idempotentTimeout {
-		return left
+func outcomeTimeout(idempotent bool, left time.Duration) time.Duration {
+	if idempotent {
+		return min(left, idempotentTimeout)
 	}
-	return idempotentTimeout
+	return left
+}
+
+// Failed implements raftnode.Sink.
+func (ga *groupAppends) Failed(b *raftnode.Batch, err error) {
+	switch a := b.Owner.(*pendingAppend); {
+	case errors.Is(err, raftnode.ErrNotLeader), errors.Is(err, raftnode.ErrStopped):
+		a.fail(kerr.NotLeaderForPartition.Code, "")
+	case mutant.On(mutant.TimeoutIsFailure):
+		a.fail(kerr.InvalidRecord.Code, "")
+	default:
+		a.unknown("leadership was lost while the batch was in flight; it may be committed")
+	}
+}
+
+// Committed implements raftnode.Sink. The batches that the command appended wait for the broker
+// together. A duplicate waits by itself, because its records are elsewhere.
+func (ga *groupAppends) Committed(batches []*raftnode.Batch, r *fsm.Result, stored func()) {
+	now, appended := time.Now(), make([]*pendingAppend, 0, len(batches))
+	for _, b := range batches {
+		a := b.Owner.(*pendingAppend)
+		if b.Result.Verdict == fsm.Rejected {
+			a.fail(b.Result.Code, r.Message)
+			continue
+		}
+		failpoint.Hit(failpoint.ResultAfter)
+		ga.c.stages.commit.Observe(now.Sub(b.Proposed).Seconds())
+		if b.Result.Verdict == fsm.Appended {
+			appended = append(appended, a)
+			continue
+		}
+		end := b.Result.BaseOffset + int64(b.Batch.Count())
+		ga.answerWhenVisible(&brokerWaiter{appends: []*pendingAppend{a}, since: now, batch: committedBatch{TP: r.TP, End: end, At: r.At}}, func() {})
+	}
+	if r.Verdict != fsm.Appended {
+		stored()
+		return
+	}
+	ga.answerWhenVisible(&brokerWaiter{appends: appended, since: now, batch: committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}}, stored)
 }
 
 // answerWhenVisible answers when this node's broker has the committed batch.
-func (c *Requests) answerWhenVisible(g *raftnode.Group, tp fsm.TP, r *fsm.Result, a *pendingAppend) {
-	ws := c.brokerWaiters[g.ID]
-	w := &brokerWaiter{pendingAppend: a, base: r.BaseOffset, batch: committedBatch{TP: tp, End: r.EndOffset(), At: r.At}}
+func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
+	ws := ga.waiters
 	ws.add(w)
-	c.applier.WhenBatchVisible(tp, w.batch.End, w.batch.At, func(err error) {
+	ga.c.applier.WhenBatchVisible(w.batch.TP, w.batch.End, w.batch.At, func(err error) {
+		stored()
 		if errors.Is(err, apply.ErrQuarantined) || errors.Is(err, apply.ErrSkipped) {
 			ws.strand(w)
 			return
 		}
 		ws.remove(w)
-		var cut *apply.CutError
-		switch {
-		case err == nil:
-			observeSince(c.stages.visible, a.stageStart)
-			a.acknowledge(w.base)
-		case !errors.As(err, &cut):
-			a.unknown("committed, but " + err.Error())
-		case cut.Offset == w.base && cut.Code != 0:
-			a.fail(refusalCode(cut.Code), "every broker refuses the batch: "+cut.Message)
-		default: // truncated with an earlier batch
-			a.fail(kerr.NotLeaderForPartition.Code, err.Error())
+		waited := time.Since(w.since).Seconds()
+		for _, a := range w.appends {
+			if err != nil {
+				a.notVisible(err)
+				continue
+			}
+			ga.c.stages.visible.Observe(waited)
+			a.acknowledge()
 		}
 	})
-	if g.Leading.Get() == nil {
+	if ga.group.Leading.Get() == nil {
 		watch.Signal(ws.wake)
+	}
+}
+
+// notVisible answers for a committed batch that this node's broker does not get. A producer is
+// blamed only if the refused batch had its records and no others.
+func (a *pendingAppend) notVisible(err error) {
+	var cut *apply.CutError
+	switch {
+	case !errors.As(err, &cut):
+		a.unknown("committed, but " + err.Error())
+	case cut.Code != 0 && cut.Offset == a.Result.BaseOffset && cut.Count == a.Part.Batch.Count():
+		a.fail(refusalCode(cut.Code), "every broker refuses the batch: "+cut.Message)
+	default: // truncated with another producer's
+		a.fail(kerr.NotLeaderForPartition.Code, err.Error())
 	}
 }
 

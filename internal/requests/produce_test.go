@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/requests"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -73,14 +74,14 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 	var answers atomic.Int32
 	got := make(chan proxy.AppendResult, 8)
 	take := func(a proxy.AppendResult) { answers.Add(1); got <- a }
-	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "late"), time.Now().Add(300*time.Millisecond), take)
-	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "never"), time.Now().Add(200*time.Millisecond), take)
+	lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "late")}, time.Now().Add(300*time.Millisecond), take)
+	lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "never")}, time.Now().Add(200*time.Millisecond), take)
 	for range 2 {
 		if a := <-got; a.Code != kerr.RequestTimedOut.Code {
 			t.Fatalf("not visible: %+v", a)
 		}
 	}
-	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "waits"), time.Now().Add(clustertest.Wait), take)
+	lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "waits")}, time.Now().Add(clustertest.Wait), take)
 	end := func(want int64) {
 		r.Holds(lead, clustertest.TopicGroup(topic, 0), "the batch is committed", func(s *fsm.Group) bool {
 			p := s.Partitions[fsm.TP{Topic: topic.ID}]
@@ -104,7 +105,7 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 	lead.Applier.Mu.Lock()
 	lead.Applier.Held = true
 	lead.Applier.Mu.Unlock()
-	lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "closed"), time.Now().Add(clustertest.Wait), take)
+	lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "closed")}, time.Now().Add(clustertest.Wait), take)
 	for waiting() < 1 {
 		r.Submit(lead.Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 	}
@@ -137,7 +138,7 @@ func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {
 	const n = 50
 	got := make(chan proxy.AppendResult, 2*n)
 	for i := range n {
-		old.Cluster.Append(topic, 0, clustertest.Batch(pid, int32(i)+1, "lost?"), time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { got <- a })
+		old.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(pid, int32(i)+1, "lost?")}, time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { got <- a })
 	}
 	acked, denied := 0, 0
 	for range n {
@@ -259,15 +260,15 @@ func TestProducerIsToldOfTheTruncation(t *testing.T) {
 		lead.Applier.Mu.Unlock()
 		at := int64(2 * i)
 		first, later := make(chan proxy.AppendResult, 1), make(chan proxy.AppendResult, 1)
-		lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "refused"), time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { first <- a })
-		lead.Cluster.Append(topic, 0, clustertest.Batch(-1, 0, "behind it"), time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { later <- a })
+		lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "refused")}, time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { first <- a })
+		lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "behind it")}, time.Now().Add(clustertest.Wait), func(a proxy.AppendResult) { later <- a })
 		for waiting := 0; waiting < 2; { // the callbacks come after the commit
 			r.Submit(lead.Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 			lead.Applier.Mu.Lock()
 			waiting = len(lead.Applier.Waiters)
 			lead.Applier.Mu.Unlock()
 		}
-		lead.Applier.Release(&apply.CutError{Offset: at, Code: c.said, Message: "why"})
+		lead.Applier.Release(&apply.CutError{Offset: at, Count: 1, Code: c.said, Message: "why"})
 		if a := <-first; a.Code != c.first {
 			t.Errorf("brokers said %d, the producer is told %+v, want code %d", c.said, a, c.first)
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -84,12 +85,13 @@ type Requests struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	stages        stages
-	producerIDs   producerIDs
-	brokerWaiters map[uint32]*brokerWaiters // by group
-	catalogCheck  *sharedCheck
-	leaderChecks  map[uint32]*sharedCheck // by group; fixed after Open
-	coordinator   groupCoordinator
+	stages       stages
+	producerIDs  producerIDs
+	appends      map[uint32]*groupAppends // by group
+	merges       atomic.Bool              // see mayMerge
+	catalogCheck *sharedCheck
+	leaderChecks map[uint32]*sharedCheck // by group; fixed after Open
+	coordinator  groupCoordinator
 }
 
 const (
@@ -108,8 +110,8 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	log := cfg.Logger.Named("cluster")
 	c := &Requests{cfg: cfg, log: log, node: n, applier: a, view: v, topics: topics,
 		stages: newStages(), producerIDs: newProducerIDs(),
-		brokerWaiters: newBrokerWaiters(n.Groups()),
-		catalogCheck:  newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
+		catalogCheck: newSharedCheck(), leaderChecks: make(map[uint32]*sharedCheck)}
+	c.appends = newGroupAppends(c)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
 	n.Handle(transport.MethodVisible, c.handleVisible)

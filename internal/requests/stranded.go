@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,9 +39,9 @@ type committedBatch struct {
 
 // brokerWaiter is a committed batch that waits for a broker.
 type brokerWaiter struct {
-	*pendingAppend
-	batch committedBatch
-	base  int64
+	appends []*pendingAppend // its parts
+	batch   committedBatch
+	since   time.Time // it was committed
 
 	// guarded by the mu of brokerWaiters
 	notHere  bool      // this node's broker will not report it
@@ -55,12 +56,12 @@ type brokerWaiters struct {
 	waiting map[*brokerWaiter]struct{}
 }
 
-func newBrokerWaiters(groups []*raftnode.Group) map[uint32]*brokerWaiters {
-	out := make(map[uint32]*brokerWaiters, len(groups))
-	for _, g := range groups {
-		out[g.ID] = &brokerWaiters{wake: make(chan struct{}, 1), waiting: make(map[*brokerWaiter]struct{})}
-	}
-	return out
+func newBrokerWaiters() *brokerWaiters {
+	return &brokerWaiters{wake: make(chan struct{}, 1), waiting: make(map[*brokerWaiter]struct{})}
+}
+
+func (w *brokerWaiter) answered() bool {
+	return !slices.ContainsFunc(w.appends, func(a *pendingAppend) bool { return !a.answered.Load() })
 }
 
 func (ws *brokerWaiters) add(w *brokerWaiter) {
@@ -83,13 +84,13 @@ func (ws *brokerWaiters) strand(w *brokerWaiter) {
 	watch.Signal(ws.wake)
 }
 
-// stranded returns the stranded batches that go on waiting, and those that have waited long
-// enough. It drops those that have their answer.
-func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting, overdue []*brokerWaiter) {
+// stranded returns the stranded batches that go on waiting, and the parts that have waited
+// long enough. It drops those that have their answer.
+func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting []*brokerWaiter, overdue []*pendingAppend) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for w := range ws.waiting {
-		if w.answered.Load() {
+		if w.answered() {
 			delete(ws.waiting, w)
 			continue
 		}
@@ -100,10 +101,11 @@ func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting, overdue
 		if w.stranded.IsZero() {
 			w.stranded = now
 		}
-		if waited := now.Sub(w.stranded); w.idempotent && waited > idempotentTimeout || leading && waited > leadingTimeout {
-			overdue = append(overdue, w)
-		} else {
-			waiting = append(waiting, w)
+		waiting = append(waiting, w)
+		for _, a := range w.appends {
+			if waited := now.Sub(w.stranded); a.idempotent && waited > idempotentTimeout || leading && waited > leadingTimeout {
+				overdue = append(overdue, a)
+			}
 		}
 	}
 	return waiting, overdue
@@ -111,12 +113,12 @@ func (ws *brokerWaiters) stranded(leading bool, now time.Time) (waiting, overdue
 
 // watchStranded answers the stranded batches of a group until the context ends.
 func (c *Requests) watchStranded(ctx context.Context, g *raftnode.Group) {
-	ws := c.brokerWaiters[g.ID]
+	ws := c.appends[g.ID].waiters
 	for {
 		leading, leadershipChanged := g.Leading.Changed()
 		waiting, overdue := ws.stranded(leading != nil, time.Now())
-		for _, w := range overdue {
-			w.unknown("committed, but no leader's broker has reported the batch yet")
+		for _, a := range overdue {
+			a.unknown("committed, but no leader's broker has reported the batch yet")
 		}
 		if len(waiting) > 0 {
 			// Not while this node leads: its consumers would not find what was acknowledged.
@@ -151,7 +153,9 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 	visible, err := c.visibleAt(ctx, leader, batches)
 	if errors.Is(err, transport.ErrUnknownMethod) { // an older build leads, and waiting would not help
 		for _, w := range waiting {
-			w.unknown("committed, but the new leader cannot tell whether its broker has the batch")
+			for _, a := range w.appends {
+				a.unknown("committed, but the new leader cannot tell whether its broker has the batch")
+			}
 		}
 		return
 	}
@@ -160,8 +164,11 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 		return
 	}
 	for i, w := range waiting {
-		if visible[i] {
-			w.acknowledge(w.base)
+		if !visible[i] {
+			continue
+		}
+		for _, a := range w.appends {
+			a.acknowledge()
 		}
 	}
 }

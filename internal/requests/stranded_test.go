@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -32,7 +33,7 @@ func strand(t *testing.T, idempotent bool) *stranding {
 	r.Produce(s.lead, s.topic, 0, clustertest.Batch(pid, 0, "first"))
 	s.brokersEndAt(1)
 	s.lead.Applier.Edit(func() { s.lead.Applier.Held = true })
-	s.lead.Cluster.Append(s.topic, 0, clustertest.Batch(pid, 1, "stranded"), time.Now().Add(time.Hour), func(a proxy.AppendResult) { s.got <- a })
+	s.lead.Cluster.Append(s.topic, 0, kafkawire.Part{Batch: clustertest.Batch(pid, 1, "stranded")}, time.Now().Add(time.Hour), func(a proxy.AppendResult) { s.got <- a })
 	r.Until("the batch is committed", func() bool {
 		s.lead.Applier.Mu.Lock()
 		defer s.lead.Applier.Mu.Unlock()
@@ -109,7 +110,7 @@ func TestUnknownIsNeverCalledNotWritten(t *testing.T) {
 			s.Members[monitor.Without([]int32{1, 2, 3}, s.lead.ID)[1]].Node.DisableRaft()
 			log := s.lead.Node.Group(clustertest.TopicGroup(s.topic, 0))
 			before := log.LogStatus().LastIndex
-			s.lead.Cluster.Append(s.topic, 0, clustertest.Batch(fsm.ClientProducerBase, 2, "in doubt"), time.Now().Add(time.Hour), func(a proxy.AppendResult) {
+			s.lead.Cluster.Append(s.topic, 0, kafkawire.Part{Batch: clustertest.Batch(fsm.ClientProducerBase, 2, "in doubt")}, time.Now().Add(time.Hour), func(a proxy.AppendResult) {
 				if log.LogStatus().LastIndex == before { // the lease ended first: "not written" is true
 					a.Code = kerr.RequestTimedOut.Code
 				}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -53,7 +54,8 @@ func (p *fakeProducer) close() {
 	p.wg.Wait()
 }
 
-func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, batch []byte, deadline time.Time, done func(proxy.AppendResult)) {
+func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	batch := []byte(part.Batch)
 	call := appendCall{topic.Name, partition, batch, deadline}
 	var once sync.Once
 	late := time.AfterFunc(time.Until(deadline), func() {

@@ -40,7 +40,8 @@ type fuzzProducer struct {
 	bad []byte // the first batch that should not have come here
 }
 
-func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, batch []byte, deadline time.Time, done func(proxy.AppendResult)) {
+func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	batch := []byte(part.Batch)
 	checked, rejection := kafkawire.CheckProduce(batch, kafkawire.Limits{MaxBatchBytes: topicsettings.MaxMessageBytes})
 	if rejection != nil || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
 		p.mu.Lock()

@@ -92,7 +92,7 @@ func (c *countingCluster) EndOffset(context.Context, *proxy.Topic, int32, bool) 
 	return 42, nil
 }
 
-func (c *countingCluster) Append(_ *proxy.Topic, _ int32, _ []byte, _ time.Time, done func(proxy.AppendResult)) {
+func (c *countingCluster) Append(_ *proxy.Topic, _ int32, _ kafkawire.Part, _ time.Time, done func(proxy.AppendResult)) {
 	c.changes.Add(1)
 	go done(proxy.AppendResult{})
 }

@@ -158,7 +158,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	p.open.Add(1)
 	p.r.slot.request.Retain()
 	java := p.r.c.habits.java
-	p.r.c.srv.producer.Append(topic, out.Partition, b.bytes, p.deadline, func(res proxy.AppendResult) {
+	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer checkMemory.Release(b.held)
 		p.r.Guard(p.r.API, func() {
@@ -167,7 +167,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 			if res.Code == 0 {
 				out.BaseOffset, out.LogAppendTime = res.BaseOffset, b.appendTime
 			} else if res.Code == kerr.MessageTooLarge.Code { // for a Raft entry
-				p.noteRefusal(topic, b.bytes, java, out)
+				p.noteRefusal(topic, b.Batch, java, out)
 			}
 			p.answered()
 		})

@@ -26,7 +26,7 @@ const checkMemoryBytes = 128 << 20
 
 // checkedBatch is a batch that passed.
 type checkedBatch struct {
-	bytes      []byte
+	kafkawire.Part
 	held       int64 // of checkMemory, until the batch is committed
 	appendTime int64 // that the leader gave the records, -1 if none
 }
@@ -39,14 +39,14 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 	}()
 	lim := produceLimits(p.r.Settings, topic, partition, time.Now().UnixMilli())
 	lim.ProduceVersion, lim.Reserve = p.r.Version, p.hold
-	batch, rejection := kafkawire.CheckProduce(records, lim)
+	batch, rejection := kafkawire.CheckPart(records, &lim)
 	if rejection != nil && poison.Accepts(records) {
-		batch, rejection = records, nil
+		batch, rejection = lim.Part(records, int64(len(records))), nil
 	}
 	if rejection != nil {
 		return checkedBatch{}, rejection
 	}
-	b := checkedBatch{bytes: batch, held: p.held, appendTime: -1}
+	b := checkedBatch{Part: batch, held: p.held, appendTime: -1}
 	p.held = 0
 	if lim.AppendTimeMs != 0 {
 		b.appendTime = lim.AppendTimeMs
@@ -91,6 +91,7 @@ func produceLimits(s *topicsettings.Effective, t *proxy.Topic, partition int32, 
 	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
 	lim := kafkawire.Limits{
 		MaxBatchBytes:        int(limit("max.message.bytes")),
+		MaxMergedBytes:       int(min(limit("max.message.bytes"), limit("segment.bytes"))),
 		Compacted:            s.Compacts(t),
 		NowMs:                nowMs,
 		TimestampBeforeMaxMs: limit("message.timestamp.before.max.ms"),

@@ -22,6 +22,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/testaddr"
 	"lockstep/internal/watch"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
 
@@ -245,7 +246,7 @@ func Batch(pid int64, seq int32, value string) []byte {
 func (r *Rig) Produce(m *Member, t *proxy.Topic, p int32, raw []byte) proxy.AppendResult {
 	r.T.Helper()
 	done := make(chan proxy.AppendResult, 2)
-	m.Cluster.Append(t, p, raw, time.Now().Add(Wait), func(a proxy.AppendResult) { done <- a })
+	m.Cluster.Append(t, p, kafkawire.Part{Batch: raw}, time.Now().Add(Wait), func(a proxy.AppendResult) { done <- a })
 	select {
 	case a := <-done:
 		return a

@@ -1,0 +1,79 @@
+package requests
+
+import (
+	"sync"
+	"time"
+)
+
+// deadlineStep is how much later than its deadline a batch may be answered. Batches whose
+// deadlines are that close share a timer.
+const deadlineStep = 10 * time.Millisecond
+
+// deadlines expires batches. Any goroutine may call its methods.
+type deadlines struct {
+	origin time.Time
+
+	mu    sync.Mutex
+	steps map[int64]*step // that have a batch, by their number since origin
+}
+
+// step holds the batches whose deadlines are in one deadlineStep.
+type step struct {
+	number  int64
+	timer   *time.Timer
+	appends []*pendingAppend // nil where one has its answer
+	open    int
+}
+
+func newDeadlines() *deadlines { return &deadlines{origin: time.Now(), steps: make(map[int64]*step)} }
+
+// add lets a batch expire after the deadline, unless it is removed.
+func (d *deadlines) add(a *pendingAppend, deadline time.Time) {
+	number := int64(deadline.Sub(d.origin)/deadlineStep) + 1
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := d.steps[number]
+	if s == nil {
+		s = d.newStep(number)
+	}
+	a.step, a.place = s, len(s.appends)
+	s.appends = append(s.appends, a)
+	s.open++
+}
+
+func (d *deadlines) newStep(number int64) *step {
+	s := &step{number: number}
+	s.timer = time.AfterFunc(time.Until(d.origin.Add(time.Duration(number)*deadlineStep)), func() { d.expire(s) })
+	d.steps[number] = s
+	return s
+}
+
+// remove is called once for each batch.
+func (d *deadlines) remove(a *pendingAppend) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := a.step
+	if d.steps[s.number] != s { // it has expired
+		return
+	}
+	s.appends[a.place] = nil
+	if s.open--; s.open == 0 {
+		s.timer.Stop()
+		delete(d.steps, s.number)
+	}
+}
+
+func (d *deadlines) expire(s *step) {
+	d.mu.Lock()
+	if d.steps[s.number] == s {
+		delete(d.steps, s.number)
+	}
+	due := s.appends
+	s.appends = nil
+	d.mu.Unlock()
+	for _, a := range due {
+		if a != nil {
+			a.expired()
+		}
+	}
+}

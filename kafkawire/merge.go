@@ -1,0 +1,291 @@
+package kafkawire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math"
+	"sync"
+)
+
+// A broker charges by the batch, and takes one batch of a partition with each request. So the
+// leader merges the small batches of many producers into one batch without a producer.
+
+const (
+	// MaxMergedBytes limits a merged batch, also when it is decompressed.
+	MaxMergedBytes = 256 << 10
+
+	// maxMergeSpanMs is how far apart the timestamps of parts may be. Some consumers cannot
+	// hold a large timestamp delta, and one producer's wrong clock must not harm the others.
+	maxMergeSpanMs = 12 * 60 * 60 * 1000
+
+	// recordGrowth is how much longer a record gets by its new deltas and its length.
+	recordGrowth = 4 + 2 + 1
+	// mergedOverhead is the header of a batch and the frame of a codec.
+	mergedOverhead = BatchHeaderLen + 64
+)
+
+// largestPart is, for each codec, the most decompressed bytes of a batch that is merged. Above
+// it, writing the records again costs more than three brokers save.
+var largestPart = [...]int64{codecNone: 64 << 10, codecGzip: 8 << 10, codecSnappy: 32 << 10, codecLZ4: 32 << 10, codecZstd: 8 << 10}
+
+// Part is a checked batch, with what merging must know of it. If only Batch is set, it is never
+// merged.
+type Part struct {
+	Batch Batch
+
+	size  int32 // the most that it adds to a merged batch, with its Sender; 0 if it goes alone
+	room  int32 // the largest batch that its topic takes
+	level int32 // of its codec
+}
+
+// Part returns a batch, whose records have recordBytes when they are decompressed, as a part.
+// Batches with the leader's timestamp or with none go alone: consumers and retention read that
+// from the batch's header.
+func (lim *Limits) Part(b Batch, recordBytes int64) Part {
+	codec := b.Codec()
+	if b.Attributes() != int16(codec) || codec > codecZstd || recordBytes > largestPart[codec] ||
+		b.BaseTimestamp() < 0 || b.MaxTimestamp() < 0 || inflateMemory(codec, b[BatchHeaderLen:]) > 0 {
+		return Part{Batch: b}
+	}
+	size := SenderLen + recordBytes + recordGrowth*int64(b.Count())
+	size += size/256 + 1 // what cannot be compressed gets a little larger
+	room := min(lim.MaxMergedBytes, MaxMergedBytes)
+	if 2*size+mergedOverhead > int64(room) {
+		return Part{Batch: b}
+	}
+	_, level := lim.storedCodec(b)
+	return Part{Batch: b, size: int32(size), room: int32(room), level: int32(level)}
+}
+
+// Merges reports whether the part may be merged at all.
+func (p *Part) Merges() bool { return p.size > 0 }
+
+// Size returns the most bytes that the part needs, alone or merged.
+func (p *Part) Size() int { return max(len(p.Batch), int(p.size)) }
+
+// Plan decides which neighbours become one batch. The zero value has no part yet.
+type Plan struct {
+	size   int32
+	codec  int8
+	baseMs int64
+}
+
+// Suits reports whether a part is of the same kind as those so far. Uncompressed parts suit any
+// codec: clients send them where compression does not help.
+func (m *Plan) Suits(p *Part) bool {
+	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-m.baseMs
+	return p.Merges() && (m.size == 0 ||
+		(codec == m.codec || codec == codecNone || m.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
+}
+
+// Fits reports whether the merged batch, with a part, is within the topic's limits and most bytes.
+func (m *Plan) Fits(p *Part, most int) bool {
+	return int(mergedOverhead+m.size+p.size) <= min(int(p.room), most)
+}
+
+// Add adds a part that suits and fits.
+func (m *Plan) Add(p *Part) {
+	if m.size == 0 {
+		m.baseMs = p.Batch.BaseTimestamp()
+	}
+	m.size += p.size
+	m.codec = max(m.codec, p.Batch.Codec())
+}
+
+// scratch holds records while they are merged. An idle node keeps none.
+var scratch = sync.Pool{New: func() any { return new([]byte) }}
+
+// AppendMerged appends one batch without a producer to dst. It has the records of parts that one
+// Plan took, in their order, and their codec. After an error dst is returned unchanged.
+func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
+	codec, level := int8(codecNone), DefaultLevel
+	for _, p := range parts {
+		if c := p.Batch.Codec(); c != codecNone {
+			codec, level = c, int(p.level)
+		}
+	}
+	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
+	out := w.out
+	if codec != codecNone {
+		plain := scratch.Get().(*[]byte)
+		defer func() { *plain = w.out; scratch.Put(plain) }()
+		w.out = (*plain)[:0]
+	}
+	if err := w.copyParts(parts); err != nil {
+		return dst, err
+	}
+	if codec == codecNone {
+		out = w.out
+	} else {
+		var err error
+		if out, err = appendDeflated(out, codec, level, w.out); err != nil {
+			return dst, fmt.Errorf("compress merged records: %w", err)
+		}
+	}
+	w.writeHeader(out[len(dst):], codec)
+	return out, nil
+}
+
+func (w *recordWriter) copyParts(parts []*Part) error {
+	inflated := scratch.Get().(*[]byte)
+	defer scratch.Put(inflated)
+	for i, p := range parts {
+		records, err := plainRecords(p.Batch, int64(p.size), inflated)
+		if err == nil {
+			records, err = w.copy(records, p.Batch.Count(), p.Batch.BaseTimestamp(), true)
+		}
+		if err == nil && len(records) > 0 {
+			err = errRecordLength
+		}
+		if err != nil {
+			return fmt.Errorf("merge part %d: %w: %w", i, ErrMalformed, err)
+		}
+	}
+	return nil
+}
+
+// Stretch is consecutive records of a merged batch.
+type Stretch struct {
+	Count int32
+	Keep  bool
+}
+
+// Keep returns a merged batch again with only some of its records, at least one. Every node
+// computes it, so its bytes are part of the Raft log's format. No library compresses it, because
+// the next release of one may give other bytes: the records are in stored blocks of the codec.
+func Keep(b Batch, stretches []Stretch) (Batch, error) {
+	if !b.ChecksumOK() {
+		return nil, fmt.Errorf("%w: the checksum of a merged batch does not match", ErrMalformed)
+	}
+	records, err := plainRecords(b, MaxMergedBytes, new([]byte))
+	w := newRecordWriter(make([]byte, 0, len(records)), b.BaseTimestamp())
+	for i := 0; i < len(stretches) && err == nil; i++ {
+		records, err = w.copy(records, stretches[i].Count, b.BaseTimestamp(), stretches[i].Keep)
+	}
+	if err == nil && (len(records) > 0 || w.count == 0) {
+		err = errRecordLength
+	}
+	if err != nil {
+		return nil, fmt.Errorf("take parts out of a merged batch: %w: %w", ErrMalformed, err)
+	}
+	out := appendStored(make([]byte, BatchHeaderLen, mergedOverhead+len(w.out)+len(w.out)/256), b.Codec(), w.out)
+	w.writeHeader(out, b.Codec())
+	return out, nil
+}
+
+// plainRecords returns the records of a batch, up to most bytes. It decompresses into mem.
+func plainRecords(b Batch, most int64, mem *[]byte) ([]byte, error) {
+	body := b[BatchHeaderLen:]
+	if b.Codec() == codecNone {
+		return body, nil
+	}
+	if inflateMemory(b.Codec(), body) > 0 {
+		return nil, errInflateBound
+	}
+	r, release, err := openInflater(b.Codec(), body)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	buf := bytes.NewBuffer((*mem)[:0])
+	n, err := buf.ReadFrom(io.LimitReader(r, most+1))
+	if *mem = buf.Bytes(); err == nil && n > most {
+		err = errInflateBound
+	}
+	return *mem, err
+}
+
+// recordWriter writes records with the deltas of a new batch.
+type recordWriter struct {
+	out           []byte
+	count         int64
+	baseMs, maxMs int64
+}
+
+func newRecordWriter(out []byte, baseMs int64) recordWriter {
+	return recordWriter{out: out, baseMs: baseMs, maxMs: -1}
+}
+
+// copy writes the first n records, or skips them, and returns what follows. It reads only their
+// lengths and deltas.
+func (w *recordWriter) copy(records []byte, n int32, baseMs int64, keep bool) (rest []byte, err error) {
+	for range n {
+		size, k := binary.Varint(records)
+		if k <= 0 || size < minRecordLen-1 || size > int64(len(records)-k) {
+			return nil, errRecordCut
+		}
+		record := records[k : k+int(size)]
+		if records = records[k+int(size):]; !keep {
+			continue
+		}
+		delta, timeLen := binary.Varint(record[1:])
+		if timeLen <= 0 {
+			return nil, errRecordLength
+		}
+		_, offsetLen := binary.Varint(record[1+timeLen:])
+		if offsetLen <= 0 {
+			return nil, errRecordLength
+		}
+		w.write(record[0], baseMs+delta, record[1+timeLen+offsetLen:])
+	}
+	return records, nil
+}
+
+func (w *recordWriter) write(attributes byte, timestampMs int64, payload []byte) {
+	var mem [recordHead]byte
+	head := binary.AppendVarint(append(mem[:0], attributes), timestampMs-w.baseMs)
+	head = binary.AppendVarint(head, w.count)
+	w.out = binary.AppendVarint(w.out, int64(len(head)+len(payload)))
+	w.out = append(append(w.out, head...), payload...)
+	w.maxMs = max(w.maxMs, timestampMs)
+	w.count++
+}
+
+// writeHeader fills in the header of b, which is zero and is followed by the records.
+func (w *recordWriter) writeHeader(b []byte, codec int8) {
+	be, none := binary.BigEndian, identity(-1, -1, -1)
+	be.PutUint32(b[offLength:], uint32(len(b)-batchPrefixLen))
+	be.PutUint32(b[offLeaderEpoch:], math.MaxUint32)
+	b[offMagic] = 2
+	be.PutUint16(b[offAttributes:], uint16(codec))
+	be.PutUint32(b[offLastOffsetDelta:], uint32(w.count-1))
+	be.PutUint64(b[offBaseTimestamp:], uint64(w.baseMs))
+	be.PutUint64(b[offMaxTimestamp:], uint64(w.maxMs))
+	copy(b[offProducerID:], none[:])
+	be.PutUint32(b[offCount:], uint32(w.count))
+	be.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
+}
+
+// IsMerged reports whether a batch has the header that AppendMerged writes.
+func (b Batch) IsMerged() bool {
+	return uint16(b.Attributes()) <= codecZstd && b.ProducerID() == -1 && b.Count() > 0 && b.LastOffsetDelta() == b.Count()-1
+}
+
+// SenderLen is the length of a Sender in a batch's header, whose end it is.
+const SenderLen = BatchHeaderLen - offProducerID
+
+// Sender says who sent a batch, and which sequences it has.
+type Sender struct {
+	ID       int64 // -1 if the producer is not idempotent
+	Epoch    int16
+	Sequence int32
+	Count    int32
+}
+
+// Sender reads the batch's sender.
+func (b Batch) Sender() Sender { return ReadSender(b[offProducerID:]) }
+
+// AppendSender appends the bytes of the batch's sender.
+func (b Batch) AppendSender(dst []byte) []byte {
+	return append(dst, b[offProducerID:BatchHeaderLen]...)
+}
+
+// ReadSender reads the first SenderLen bytes.
+func ReadSender(b []byte) Sender {
+	be := binary.BigEndian
+	return Sender{ID: int64(be.Uint64(b)), Epoch: int16(be.Uint16(b[offProducerEpoch-offProducerID:])),
+		Sequence: int32(be.Uint32(b[offBaseSequence-offProducerID:])), Count: int32(be.Uint32(b[offCount-offProducerID:]))}
+}
