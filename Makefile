@@ -47,13 +47,16 @@ RUNS     ?= 20
 # that it must find.
 TIME     ?=
 MUTANT   ?=
-# bench: ROUNDS alternate between the contestants; ROWS is a regular expression
-# on a row's name, ONLY has their letters. A whole run writes docs/performance.md.
-# OLD is a commit: its build is then the only other contestant.
+# bench: docs/performance.md explains these. A run without any of them rewrites that page.
 ROUNDS   ?=
 ROWS     ?=
-MATRIX   ?=
 OLD      ?=
+SPAN     ?=
+WARM     ?=
+MORE     ?=
+PROFILE  ?=
+KEEP     ?=
+FROM     ?= data/bench
 LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
@@ -79,7 +82,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff chaos failpoints mutants bench compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
+.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff chaos failpoints mutants bench bench-page bench-limits compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -135,10 +138,16 @@ failpoints: ## kill -9 at every step between receive and acknowledge
 mutants: ## would the checker notice? mistakes built in on purpose, RUNS times each
 	E2E_MUTANT_RUNS='$(RUNS)' $(GO) test -tags e2e -count=1 -v -timeout 4h -run '^TestMutants$$' ./e2e/chaos
 
-bench: ## beside plain and clustered Kafka: make bench ROUNDS=5 ROWS=regexp ONLY=abcd MATRIX=1
-	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(or $(ONLY),$(if $(OLD),bo))' BENCH_OLD='$(OLD)' BENCH_MATRIX='$(MATRIX)' \
-	  BENCH_OUT='$(CURDIR)/data/bench' BENCH_TABLE='$(if $(ROUNDS)$(ROWS)$(ONLY)$(MATRIX)$(OLD),,$(CURDIR)/docs/performance.md)' \
-	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$(if $(OLD),,(Ceiling|Floor)?)$$' ./e2e/bench
+bench: ## beside a native cluster: make bench ROWS='window64|large' ONLY=bc ROUNDS=2 PROFILE=1
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_ROWS='$(ROWS)' BENCH_ONLY='$(ONLY)' BENCH_OLD='$(OLD)' BENCH_SECONDS='$(SPAN)' BENCH_WARM='$(WARM)' \
+	BENCH_MORE='$(MORE)' BENCH_PROFILE='$(PROFILE)' BENCH_KEEP='$(KEEP)' BENCH_OUT='$(CURDIR)/data/bench' BENCH_DOCS='$(CURDIR)/docs' \
+	  $(GO) test -tags e2e -count=1 -v -timeout 6h -run '^TestBench$$' ./e2e/bench
+
+bench-page: ## the tables of a run again, from its samples: make bench-page FROM=data/bench/DIRECTORY
+	$(GO) run ./e2e/bench/page '$(FROM)' docs
+
+bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|Floor)$$' ./e2e/bench
 
 compat: ## every client and feature; a full run writes docs/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/compat.md' \

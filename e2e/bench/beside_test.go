@@ -5,16 +5,19 @@ package bench
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
@@ -23,15 +26,15 @@ import (
 // "alone:1:127.0.0.2:9092 cluster:3:127.0.0.3:9092,127.0.0.4:9092". It asks little of a broker:
 // plain producers write BENCH_MIB (32) in each of BENCH_ROUNDS (5), and a consumer reads them back.
 func TestBenchBeside(t *testing.T) {
-	own := lockstep(t, "Lockstep", "Lockstep", &harness.Built)
-	b := &bench{t: t, all: append(runningAlready(t), own)}
-	records := harness.EnvInt(t, "BENCH_MIB", 32) << 20 / benchMain.Record
+	own := lockstep(t, "Lockstep", &harness.Built)
+	all := append(runningAlready(t), own)
+	records := harness.EnvInt(t, "BENCH_MIB", 32) << 20 / report.LargeLoad.Record
 	mib := func(records int, since time.Time) float64 {
-		return float64(records*benchMain.Record) / (1 << 20) / time.Since(since).Seconds()
+		return float64(records*report.LargeLoad.Record) / (1 << 20) / time.Since(since).Seconds()
 	}
 	for round := range harness.EnvInt(t, "BENCH_ROUNDS", 5) {
-		for _, k := range b.turn(round) {
-			b.on(k, benchMain.Partitions, func(ctx context.Context, topic string) {
+		for _, k := range inTurn(all, round) {
+			withTopic(t, k, fmt.Sprintf("beside-%d", round), func(ctx context.Context, topic string) {
 				begin := time.Now()
 				acked := writeNumbered(k, ctx, t, topic, records)
 				written := mib(acked, begin)
@@ -47,20 +50,39 @@ func TestBenchBeside(t *testing.T) {
 	}
 }
 
+// withTopic runs f with a new topic. What others left to be written back is written first.
+func withTopic(t *testing.T, k *harness.Contestant, topic string, f func(ctx context.Context, topic string)) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if err := k.Topic(ctx, topic, report.LargeLoad.Partitions); err != nil {
+		t.Fatal(err)
+	}
+	syscall.Sync()
+	f(ctx, topic)
+	if k.Cluster != nil { // what was measured is what was to be kept
+		k.Cluster.Verify()
+	}
+	k.Drop(ctx, topic)
+}
+
+// besideWindow is how many bytes of values are under way.
+const besideWindow = 16 << 20
+
 // besidePatience bounds the writing, and the reading, of one round.
 const besidePatience = 40 * time.Second
 
 // writeNumbered returns how many records were acknowledged.
 func writeNumbered(k *harness.Contestant, ctx context.Context, t *testing.T, topic string, records int) (acked int) {
 	cl, err := kgo.NewClient(append(harness.ClientOpts(k.Seeds), harness.BrokerVersions(), kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite(),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(benchWindow/benchMain.Record))...)
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(besideWindow/report.LargeLoad.Record))...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, besidePatience)
 	defer cancel()
-	values := benchValues(benchMain)
+	values := benchValues(report.LargeLoad)
 	var answers sync.WaitGroup
 	for n := range records {
 		value := slices.Clone(values[n%len(values)])

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
@@ -57,7 +58,7 @@ func TestBenchCeiling(t *testing.T) {
 	var w strings.Builder
 	w.WriteString("\n| MiB/s committed | Lockstep, instant brokers | hashicorp/raft alone | ratio |\n|---|---|---|---|\n")
 	for _, row := range ceilingRows {
-		ours, theirs := medianOf(rates[row][0]), medianOf(rates[row][1])
+		ours, theirs := report.Median(rates[row][0]), report.Median(rates[row][1])
 		fmt.Fprintf(&w, "| %d KiB, %d under way | %.1f | %.1f | %.2f |\n", row.Bytes>>10, row.Flying, ours, theirs, ours/theirs)
 	}
 	t.Log(w.String())

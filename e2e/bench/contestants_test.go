@@ -3,62 +3,185 @@
 package bench
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"os"
+	"maps"
 	"path/filepath"
-	"strings"
+	"slices"
+	"syscall"
 	"testing"
+	"time"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
-// contestants starts those that are asked for (BENCH_ONLY, letters). They stay
-// up side by side, so that all have warm JVMs; idle they cost little. o is
-// Lockstep of a commit before, BENCH_OLD: what a change did is seen side by side.
-func contestants(t *testing.T) []*harness.Contestant {
-	only := harness.EnvOr("BENCH_ONLY", "abcd")
-	var all []*harness.Contestant
-	if strings.Contains(only, "a") {
-		b := harness.NewBenchBroker(t, filepath.Join(harness.RunDir(t), "a"), 1)
-		harness.StartBrokers(t, b)
-		all = append(all, &harness.Contestant{Name: "a", What: "one plain broker", Seeds: []string{b.Addr()}, Brokers: []*harness.Process{b.Proc}, Copies: 1})
-	}
-	if strings.Contains(only, "b") {
-		all = append(all, lockstep(t, "b", "Lockstep", &harness.Built))
-	}
-	if strings.Contains(only, "o") {
-		all = append(all, lockstep(t, "o", "Lockstep of before", harness.OlderBinary(t, harness.EnvOr("BENCH_OLD", "HEAD"))))
-	}
-	if strings.Contains(only, "c") {
-		all = append(all, harness.Native(t, "c", "native cluster, replication factor 3, page cache", nil))
-	}
-	if strings.Contains(only, "d") {
-		all = append(all, harness.Native(t, "d", "the same with flush.messages=1", map[string]string{"flush.messages": "1"}))
-	}
-	for _, k := range all {
-		if k.Config == nil {
-			k.Config = map[string]string{}
+// side is a contestant of TestBench. Its Name is its letter.
+type side struct {
+	*harness.Contestant
+	frozen   bool
+	verified map[report.Load]bool
+	backlogs map[string]*topicLog // what a row of consumers reads, by row
+	perfRate float64              // records a second of the last producer-perf-test
+}
+
+// promptDeletion makes a broker remove a topic's files at once. By default it does so a
+// minute later, in another side's turn.
+var promptDeletion = []string{"log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=100"}
+
+// wake gives a side its turn, and starts it if this is its first. The nodes of the others are
+// stopped meanwhile, since their heartbeats would take CPU from it. Idle brokers stay: both
+// clusters have three, and a stopped one would lose its session.
+func (b *bench) wake(key string) *side {
+	for other, s := range b.sides {
+		if other != key && s.Cluster != nil && !s.frozen {
+			b.must(signalAll(s.proxies(), syscall.SIGSTOP))
+			s.frozen = true
 		}
-		k.Config["file.delete.delay.ms"] = "1000"
+	}
+	s := b.sides[key]
+	if s == nil {
+		s = &side{Contestant: b.start(key), verified: map[report.Load]bool{}, backlogs: map[string]*topicLog{}}
+		s.Name, s.What = key, report.Names[key]
+		b.sides[key] = s
+	}
+	if s.frozen {
+		b.must(signalAll(s.proxies(), syscall.SIGCONT))
+		s.frozen = false
+		// They find their leases expired, and elect. Until then their status is the old one.
+		pause(b.t.Context(), time.Second)
+		s.Cluster.WaitHealthy()
+	}
+	return s
+}
+
+func (b *bench) start(key string) *harness.Contestant {
+	t := b.t
+	switch key {
+	case report.Lockstep:
+		return lockstep(t, key, &harness.Built)
+	case report.Older:
+		return lockstep(t, key, harness.OlderBinary(t, b.run.Older))
+	case report.Plain:
+		broker := harness.NewBenchBroker(t, filepath.Join(harness.RunDir(t), key), 1)
+		broker.Settings = promptDeletion
+		harness.StartBrokers(t, broker)
+		return &harness.Contestant{Seeds: []string{broker.Addr()}, Natives: []*harness.Broker{broker}, Copies: 1}
+	}
+	// Flushing is a setting of the topic, so one native cluster is both sides.
+	var k harness.Contestant
+	if twin := cmp.Or(b.sides[report.Native], b.sides[report.Flushed]); twin != nil {
+		k = *twin.Contestant
+	} else {
+		k = *harness.Native(t, key, "", nil, func(int) []string {
+			return append([]string{"broker.heartbeat.interval.ms=2000"}, promptDeletion...) // Kafka's default
+		})
+	}
+	k.Config = nil
+	if key == report.Flushed {
+		k.Config = map[string]string{"flush.messages": "1"}
+	}
+	return &k
+}
+
+// lockstep is a cluster of a build, with brokers of its own.
+func lockstep(t *testing.T, name string, build *harness.Program) *harness.Contestant {
+	t.Helper()
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
+		Prepare: func(_ *testing.T, n *harness.Node) {
+			n.Broker.Tuning, n.Broker.Settings = harness.BenchJVM, promptDeletion
+		}})
+	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
+}
+
+func (s *side) nodes() []*harness.Node {
+	if s.Cluster == nil {
+		return nil
+	}
+	return s.Cluster.Nodes
+}
+
+// brokers are in the order of the ids that clients see, from 1.
+func (s *side) brokers() []*harness.Broker {
+	all := slices.Clone(s.Natives)
+	for _, n := range s.nodes() {
+		all = append(all, n.Broker)
 	}
 	return all
 }
 
-// lockstep is a cluster of a build, with brokers of its own.
-func lockstep(t *testing.T, name, what string, build *harness.Program) *harness.Contestant {
-	t.Helper()
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
-		Prepare: func(_ *testing.T, n *harness.Node) { n.Broker.Tuning = harness.BenchJVM }})
-	k := &harness.Contestant{Name: name, What: what, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
-	for _, n := range c.Nodes {
-		k.Brokers, k.Proxies = append(k.Brokers, n.Broker.Proc), append(k.Proxies, n.Proc)
+// proxies are the processes of now: a restart makes a new one.
+func (s *side) proxies() (ps []*harness.Process) {
+	for _, n := range s.nodes() {
+		ps = append(ps, n.Proc)
 	}
-	return k
+	return ps
 }
 
-// resetPeak forgets the largest resident size (proc(5), clear_refs).
-func resetPeak(ps []*harness.Process) {
+func (s *side) jvms() (ps []*harness.Process) {
+	for _, b := range s.brokers() {
+		ps = append(ps, b.Proc)
+	}
+	return ps
+}
+
+// machine returns the processes that would run on the machine which clients know by id.
+func (s *side) machine(id int) []*harness.Process {
+	ps := []*harness.Process{s.brokers()[id-1].Proc}
+	if s.Cluster != nil {
+		ps = append(ps, s.Cluster.Node(id).Proc)
+	}
+	return ps
+}
+
+func signalAll(ps []*harness.Process, sig syscall.Signal) (err error) {
 	for _, p := range ps {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.PID), []byte("5"), 0)
+		err = errors.Join(err, p.Signal(sig))
+	}
+	return err
+}
+
+// servers are the processes of all sides, each once.
+func (b *bench) servers() []*harness.Process {
+	all := map[*harness.Process]bool{}
+	for _, s := range b.sides {
+		for _, p := range append(s.jvms(), s.proxies()...) {
+			all[p] = true
+		}
+	}
+	return slices.Collect(maps.Keys(all))
+}
+
+// spread waits until the nodes share the leaderships, as they do some time after any fault.
+func (b *bench) spread(s *side) {
+	if s.Cluster == nil {
+		return
+	}
+	harness.WaitFor(b.t, "leaders on all nodes", 2*time.Minute, func(ctx context.Context) error {
+		leaders, err := s.Cluster.Leaders(ctx)
+		if err != nil {
+			return err
+		}
+		if on := slices.Compact(slices.Sorted(maps.Values(leaders))); len(on) < min(3, harness.EnvInt(b.t, "E2E_GROUPS", 3)) {
+			return fmt.Errorf("the leaders are %v", leaders)
+		}
+		return nil
+	})
+}
+
+// quiet writes back dirty pages, and waits for a moment in which no server has anything left
+// to do. What they use after its patience is over shows in the sample.
+func (b *bench) quiet(ctx context.Context) {
+	const moment, idleCores, patience = 100 * time.Millisecond, 0.4, 3 * time.Second
+	syscall.Sync()
+	servers := b.servers()
+	for begin := time.Now(); time.Since(begin) < patience; {
+		before := cpuOf(servers)
+		pause(ctx, moment)
+		if cpuOf(servers)-before < idleCores*moment.Seconds() {
+			return
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
@@ -35,7 +36,7 @@ func TestBenchFloor(t *testing.T) {
 	var w strings.Builder
 	w.WriteString("\n| moved and written, nothing else | CPU seconds per GiB, three nodes | MiB/s |\n|---|---|---|\n")
 	for _, row := range ceilingRows {
-		fmt.Fprintf(&w, "| %d KiB, %d under way | %.1f | %.1f |\n", row.Bytes>>10, row.Flying, medianOf(cpu[row]), medianOf(rate[row]))
+		fmt.Fprintf(&w, "| %d KiB, %d under way | %.1f | %.1f |\n", row.Bytes>>10, row.Flying, report.Median(cpu[row]), report.Median(rate[row]))
 	}
 	t.Log(w.String())
 }

@@ -4,69 +4,36 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"slices"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
-// benchRow is one kind of load.
-type benchRow struct {
-	Name       string
-	Partitions int
-	Record     int // bytes of a value
-	Producers  int
-	Codec      string // none, lz4, zstd
-	latency    bool   // at a fixed rate; else as fast as it goes
-}
+// batchHeader is what a batch has beside its records, which franz-go does not count.
+const batchHeader = 61
 
-// sample is one run of a row at one contestant.
-type sample struct {
-	Records    float64 // acknowledged per second
-	MiB        float64 // the same, of values
-	Failed     int
-	P50, P99   float64 // milliseconds from produce to acknowledgement
-	P999       float64
-	End50      float64 // milliseconds from produce to a consumer that waits at the end
-	End99      float64
-	CPUBrokers float64 // seconds per GiB of values
-	CPUProxies float64
-	Written    float64 // bytes written per byte of values
-	PeakMiB    float64 // of the largest proxy
-	Waits      waits
-}
-
-const (
-	benchWarmUp = 2 * time.Second
-	benchWindow = 16 << 20 // bytes of values that all producers together have in flight
-)
-
-func codecs(name string) kgo.CompressionCodec {
-	switch name {
-	case "lz4":
-		return kgo.Lz4Compression()
-	case "zstd":
-		return kgo.ZstdCompression()
-	}
-	return kgo.NoCompression()
-}
+var codecs = map[string]kgo.CompressionCodec{"": kgo.NoCompression(), "snappy": kgo.SnappyCompression(),
+	"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 
 // benchValues are values to be sent in turn, all different; half of each repeats
 // where they are to be compressed.
-func benchValues(row benchRow) [][]byte {
-	values := make([][]byte, max(4<<20/row.Record, 1))
+func benchValues(load report.Load) [][]byte {
+	values := make([][]byte, min(4<<20/load.Record, 1<<16))
 	r := rand.NewChaCha8([32]byte{1})
 	for i := range values {
-		b := make([]byte, max(row.Record, 8))
+		b := make([]byte, load.Record)
 		_, _ = r.Read(b)
-		if row.Codec != "none" {
+		if load.Codec != "" {
 			for j := len(b) / 2; j < len(b); j++ {
 				b[j] = 'x'
 			}
@@ -76,189 +43,194 @@ func benchValues(row benchRow) [][]byte {
 	return values
 }
 
-// produceRow runs a row's producers for warm-up and span; rate is in records per
-// second for all of them, 0 for as many as possible. As many as possible are
-// counted when they are acknowledged within the span. At a rate every record
-// counts that was due within it, however long its acknowledgement took.
-func produceRow(k *harness.Contestant, ctx context.Context, row benchRow, topic string, span time.Duration, rate float64) (sample, error) {
-	begin := time.Now()
-	p := &benchProducers{row: row, rate: rate, from: begin.Add(benchWarmUp), to: begin.Add(benchWarmUp + span), values: benchValues(row)}
-	defer p.close()
-	if err := p.open(k.Seeds, topic); err != nil {
-		return sample{}, err
-	}
-	sending, stop := context.WithDeadline(ctx, p.to)
-	defer stop()
-	var wg sync.WaitGroup
-	for i, cl := range p.clients {
-		wg.Go(func() { p.send(ctx, sending, i, cl) })
-	}
-	warm := time.NewTimer(time.Until(p.from))
-	defer warm.Stop()
-	<-warm.C
-	resetPeak(k.Proxies)
-	brokers, proxies, before := harness.Used(k.Brokers), harness.Used(k.Proxies), probeOf(k)
-	wg.Wait()
-	b, x, after := harness.Used(k.Brokers), harness.Used(k.Proxies), probeOf(k)
-	flush, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for _, cl := range p.clients {
-		if err := cl.Flush(flush); err != nil {
-			return sample{}, fmt.Errorf("%s: wait for the last acknowledgements: %w", k.Name, err)
-		}
-	}
-	total := float64(p.counted.Load())
-	gib := total * float64(row.Record) / (1 << 30)
-	s := sample{Records: total / span.Seconds(), MiB: gib * 1024 / span.Seconds(), Failed: int(p.failed.Load()),
-		P50: p.lat.At(0.5), P99: p.lat.At(0.99), P999: p.lat.At(0.999), PeakMiB: x.Peak / (1 << 20),
-		Waits: before.until(after)}
-	if gib > 0 {
-		s.CPUBrokers, s.CPUProxies = (b.CPU-brokers.CPU)/gib, (x.CPU-proxies.CPU)/gib
-		s.Written = (b.Written - brokers.Written + x.Written - proxies.Written) / gib / (1 << 30)
-	}
-	return s, nil
+// wire counts what clients send and receive. It is a hook of franz-go.
+type wire struct{ batches, batchBytes, records, requests, bytes atomic.Int64 }
+
+func (w *wire) batch(records, bytes int) {
+	w.batches.Add(1)
+	w.records.Add(int64(records))
+	w.batchBytes.Add(int64(bytes + batchHeader))
 }
 
-// benchProducers are a row's producers.
-type benchProducers struct {
-	row             benchRow
-	rate            float64
-	from, to        time.Time
-	values          [][]byte
-	clients         []*kgo.Client
-	counted, failed atomic.Int64
-	lat             harness.Latencies
+func (w *wire) OnProduceBatchWritten(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.ProduceBatchMetrics) {
+	w.batch(m.NumRecords, m.CompressedBytes)
 }
 
-func (p *benchProducers) open(seeds []string, topic string) error {
-	for range p.row.Producers {
-		cl, err := kgo.NewClient(append(harness.ClientOpts(seeds), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codecs(p.row.Codec)),
-			kgo.ProducerLinger(0), kgo.MaxBufferedRecords(max(benchWindow/p.row.Record/p.row.Producers, 1)))...)
-		if err != nil {
-			return err
-		}
+func (w *wire) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32, m kgo.FetchBatchMetrics) {
+	w.batch(m.NumRecords, m.CompressedBytes)
+}
+
+func (w *wire) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, bytes int, _, _ time.Duration, _ error) {
+	w.bytes.Add(int64(bytes))
+	if key == int16(kmsg.Produce) || key == int16(kmsg.Fetch) {
+		w.requests.Add(1)
+	}
+}
+
+func (w *wire) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, bytes int, _, _ time.Duration, _ error) {
+	w.bytes.Add(int64(bytes))
+}
+
+func (w *wire) reset() {
+	for _, n := range []*atomic.Int64{&w.batches, &w.batchBytes, &w.records, &w.requests, &w.bytes} {
+		n.Store(0)
+	}
+}
+
+// into adds what was counted in so many seconds to a sample.
+func (w *wire) into(s report.Sample, seconds float64) {
+	s.Set(report.Batch, float64(w.batchBytes.Load())/float64(w.batches.Load()))
+	s.Set(report.BatchRecords, float64(w.records.Load())/float64(w.batches.Load()))
+	s.Set(report.Requests, float64(w.requests.Load())/seconds)
+}
+
+// producers are idempotent clients without linger, each of which sends to the partitions in turn.
+type producers struct {
+	load    report.Load
+	log     *topicLog
+	to      []int32 // partitions
+	values  [][]byte
+	clients []*kgo.Client
+	wire    wire
+	acked   atomic.Int64
+	failure atomic.Pointer[error]
+	lat     *harness.Latencies // replaced only while nothing is under way
+}
+
+// producers returns when each has written to each partition: connections and producer ids
+// are not what is measured.
+func (b *bench) producers(ctx context.Context, l *topicLog, load report.Load) *producers {
+	p := &producers{load: load, log: l, values: benchValues(load), lat: &harness.Latencies{}}
+	for partition := range int32(load.Partitions) {
+		p.to = append(p.to, partition)
+	}
+	for range load.Producers {
+		cl, err := kgo.NewClient(append(harness.ClientOpts(l.side.Seeds), kgo.DefaultProduceTopic(l.name), kgo.WithHooks(&p.wire),
+			kgo.ProducerBatchCompression(codecs[load.Codec]), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(load.Window),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
+		b.must(err)
 		p.clients = append(p.clients, cl)
 	}
-	return nil
-}
-
-func (p *benchProducers) close() {
-	for _, cl := range p.clients {
-		cl.Close()
-	}
-}
-
-// send is one producer's goroutine: it sends until sending ends.
-func (p *benchProducers) send(ctx, sending context.Context, i int, cl *kgo.Client) {
-	if p.rate == 0 {
-		for n := i; sending.Err() == nil; n++ {
-			p.one(ctx, cl, p.values[n%len(p.values)], time.Now())
-		}
-		return
-	}
-	each := time.Duration(float64(p.row.Producers) / p.rate * float64(time.Second))
-	due := time.Now().Add(each * time.Duration(i) / time.Duration(p.row.Producers))
-	pace := time.NewTimer(0)
-	defer pace.Stop()
-	for n := i; due.Before(p.to); n++ {
-		pace.Reset(time.Until(due))
-		select {
-		case <-pace.C:
-		case <-ctx.Done():
-			return
-		}
-		value := slices.Clone(p.values[n%len(p.values)])
-		binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
-		p.one(ctx, cl, value, due)
-		due = due.Add(each)
-	}
-}
-
-// one sends a record that was due at a time: what it waited in the producer
-// counts.
-func (p *benchProducers) one(ctx context.Context, cl *kgo.Client, value []byte, due time.Time) {
-	cl.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
-		now := time.Now()
-		counts := now
-		if p.rate > 0 {
-			counts = due
-		}
-		switch {
-		case err != nil:
-			p.failed.Add(1)
-		case counts.After(p.from) && counts.Before(p.to):
-			if n := p.counted.Add(1); p.rate > 0 || n%64 == 0 {
-				p.lat.Add(now.Sub(due))
-			}
-		}
-	})
-}
-
-// fillTopic sends values of so many bytes to a topic, and returns how many records
-// that are.
-func fillTopic(k *harness.Contestant, ctx context.Context, row benchRow, topic string, size int) (int64, error) {
-	p := &benchProducers{row: row, values: benchValues(row)}
-	defer p.close()
-	if err := p.open(k.Seeds, topic); err != nil {
-		return 0, err
-	}
-	records := size / row.Record
-	for n := range records {
-		p.one(ctx, p.clients[n%len(p.clients)], p.values[n%len(p.values)], time.Now())
-	}
-	for _, cl := range p.clients {
-		if err := cl.Flush(ctx); err != nil {
-			return 0, err
-		}
-	}
-	if n := p.failed.Load(); n > 0 {
-		return 0, fmt.Errorf("%s: %d of %d records failed", k.Name, n, records)
-	}
-	return int64(records), nil
-}
-
-// tailTopic reads a topic's end until ctx ends, and notes how old records are that
-// were sent after the warm-up.
-func tailTopic(k *harness.Contestant, ctx context.Context, topic string, from time.Time, ages *harness.Latencies) error {
-	cl, err := kgo.NewClient(append(harness.ClientOpts(k.Seeds), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	for ctx.Err() == nil {
-		fetches := cl.PollFetches(ctx)
-		now := time.Now()
-		fetches.EachRecord(func(r *kgo.Record) {
-			if at := time.Unix(0, int64(binary.BigEndian.Uint64(r.Value))); at.After(from) {
-				ages.Add(now.Sub(at))
+	var wg sync.WaitGroup
+	for i, cl := range p.clients {
+		wg.Go(func() {
+			for n := range p.to {
+				cl.Produce(ctx, p.record(i, n), p.done)
 			}
 		})
 	}
-	return nil
+	wg.Wait()
+	b.settle(ctx, p)
+	return p
 }
 
-// consume reads a topic from its start and returns MiB of values per second. What
-// the first answer holds does not count: connections and metadata are not what
-// is measured.
-func consume(ctx context.Context, s benchSource, topic string) (float64, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	cl, err := kgo.NewClient(append(append(harness.ClientOpts(s.seeds), s.opts...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
-	if err != nil {
-		return 0, err
+func (p *producers) close() {
+	var wg sync.WaitGroup
+	for _, cl := range p.clients {
+		wg.Go(cl.Close)
 	}
-	defer cl.Close()
-	left := s.records - int64(cl.PollFetches(ctx).NumRecords())
-	begin, size := time.Now(), int64(0)
-	for left > 0 {
-		fetches := cl.PollFetches(ctx)
-		if err := ctx.Err(); err != nil {
-			return 0, fmt.Errorf("%d of %d records are left: %w", left, s.records, err)
+	wg.Wait()
+}
+
+// record is the nth of producer i.
+func (p *producers) record(i, n int) *kgo.Record {
+	return &kgo.Record{Value: p.values[(i*1009+n)%len(p.values)], Partition: p.to[(i+n)%len(p.to)]}
+}
+
+func (p *producers) done(_ *kgo.Record, err error) {
+	if err == nil {
+		p.acked.Add(1)
+		return
+	}
+	failure := err // a copy, so that only a failure allocates
+	p.failure.CompareAndSwap(nil, &failure)
+}
+
+// timed is done for a record whose latency counts from due.
+func (p *producers) timed(due time.Time) func(*kgo.Record, error) {
+	lat := p.lat
+	return func(r *kgo.Record, err error) {
+		lat.Add(time.Since(due))
+		p.done(r, err)
+	}
+}
+
+// flood sends as fast as records are acknowledged: for a time, or so many of each producer.
+func (p *producers) flood(ctx context.Context, span time.Duration, each int) {
+	var over atomic.Bool
+	defer time.AfterFunc(span, func() { over.Store(true) }).Stop()
+	var wg sync.WaitGroup
+	for i, cl := range p.clients {
+		wg.Go(func() {
+			done := p.done
+			for n := 0; !over.Load() && (each == 0 || n < each); n++ {
+				if n%67 == 0 { // a prime, so that all partitions are timed
+					cl.Produce(ctx, p.record(i, n), p.timed(time.Now()))
+				} else {
+					cl.Produce(ctx, p.record(i, n), done)
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// pace has the producers send a burst each in turn, at the load's rate, until stop is called.
+// The times are random, and the same for every side. They do not wait for acknowledgements,
+// and latency counts from when a burst was due.
+func (p *producers) pace(ctx context.Context, burst int) (stop func()) {
+	var over atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		// Go's timers wake an idle process up to a millisecond late, which would be added to
+		// every side's latency and so hide a part of the difference.
+		fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+		if err != nil {
+			p.done(nil, fmt.Errorf("make a timer: %w", err))
+			return
 		}
-		fetches.EachRecord(func(r *kgo.Record) { left--; size += int64(len(r.Value)) })
+		timer := os.NewFile(uintptr(fd), "timer")
+		defer timer.Close()
+		random, due, done := rand.New(rand.NewPCG(1, 1)), time.Now(), p.done
+		for turn := 0; !over.Load(); turn++ {
+			due = due.Add(time.Duration(random.ExpFloat64() * float64(burst) / p.load.Rate * float64(time.Second)))
+			if wait := time.Until(due); wait > 0 {
+				if err = unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(wait))}, nil); err == nil {
+					_, err = timer.Read(make([]byte, 8))
+				}
+				if err != nil {
+					p.done(nil, fmt.Errorf("wait for a timer: %w", err))
+					return
+				}
+			}
+			i, first := turn%len(p.clients), turn/len(p.clients)*burst
+			p.clients[i].Produce(ctx, p.record(i, first), p.timed(due))
+			for n := 1; n < burst; n++ {
+				p.clients[i].Produce(ctx, p.record(i, first+n), done)
+			}
+		}
+	})
+	return func() {
+		over.Store(true)
+		wg.Wait()
 	}
-	if size == 0 {
-		return 0, fmt.Errorf("the first answer held all %d records", s.records)
+}
+
+// flush waits for every acknowledgement. A record that failed fails the run.
+func (b *bench) flush(ctx context.Context, p *producers) {
+	for _, cl := range p.clients {
+		b.must(cl.Flush(ctx))
 	}
-	return float64(size) / (1 << 20) / time.Since(begin).Seconds(), nil
+	if err := p.failure.Load(); err != nil {
+		b.t.Fatalf("%s: a record failed: %v", p.log.side.What, *err)
+	}
+}
+
+// settle waits until every broker holds exactly what was acknowledged, and returns how long
+// that took after the last acknowledgement.
+func (b *bench) settle(ctx context.Context, p *producers) time.Duration {
+	b.flush(ctx, p)
+	begin := time.Now()
+	b.must(p.log.drained(ctx, p.acked.Load()))
+	return time.Since(begin)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 )
 
@@ -155,7 +156,7 @@ func scaleMetadata(t *testing.T, n *harness.Node) time.Duration {
 		}
 		took = append(took, float64(time.Since(begin)))
 	}
-	return time.Duration(medianOf(took))
+	return time.Duration(report.Median(took))
 }
 
 // scaleConnections opens connections to all nodes, each of which asks once what

@@ -32,7 +32,8 @@ type Contestant struct {
 // BenchJVM is what operators run Kafka with, in place of the tests' flags for a
 // quick start: the full compiler, and the collector of kafka-server-start.
 var BenchJVM = []string{"-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
-	"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"}
+	"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+	"-Djava.rmi.server.hostname=127.0.0.1"} // where make bench reads its counters
 
 // Native is a KRaft cluster of three brokers that are controllers, too. with
 // gives what else each broker, 1 to 3, has in its configuration.

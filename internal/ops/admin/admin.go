@@ -118,6 +118,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("POST /transfer", handleOrder(s.orderTransfer))
 	mux.HandleFunc("POST /log-level", handleOrder(s.orderLogLevel))
 	mux.HandleFunc("GET /goroutines", s.goroutines)
+	mux.HandleFunc("GET /profile", s.profile)
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
 	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}

@@ -1,0 +1,129 @@
+//go:build e2e
+
+package bench
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/bench/report"
+	"lockstep/e2e/harness"
+)
+
+// kill ends all processes of a leader's machine. The pause lasts until every partition has
+// acknowledged a record that was sent after that.
+func (b *bench) kill(s *side, row report.Row) {
+	for range b.run.Rounds {
+		b.on(s, row.Load.Partitions, func(ctx context.Context, l *topicLog) {
+			p := b.producers(ctx, l, row.Load)
+			defer p.close()
+			id, _, err := l.firstLeader(ctx)
+			b.must(err)
+			b.quiet(ctx)
+			stop := sync.OnceFunc(p.pace(ctx, 1))
+			defer stop()
+			pause(ctx, ramp)
+			var probes []*kgo.Record
+			for n := range p.to {
+				probes = append(probes, p.record(0, n))
+			}
+			victims, begin := s.machine(id), time.Now()
+			b.must(signalAll(victims, syscall.SIGKILL))
+			for _, r := range p.clients[0].ProduceSync(ctx, probes...) {
+				p.done(r.Record, r.Err)
+			}
+			paused := time.Since(begin)
+			stop()
+			b.flush(ctx, p)
+			for _, v := range victims {
+				<-v.Done
+			}
+			if s.Cluster != nil {
+				s.Cluster.RestartNode(id)
+				s.Cluster.WaitHealthy()
+			} else {
+				b.must(s.Natives[id-1].Spawn())
+				harness.WaitFor(b.t, "the broker to be in sync again", harness.BrokerReady, l.inSync)
+			}
+			b.settle(ctx, p)
+			b.note(s, row, report.Sample{report.Wait: paused.Seconds()})
+		})
+	}
+}
+
+// catchUp kills a node, and starts it again much later. All the while the first row's producers
+// send half as many records as they can, a window at a time. The node has caught up when its
+// broker has all that was acknowledged a moment ago. There is one sample: it takes so long.
+func (b *bench) catchUp(s *side, row report.Row) {
+	const moment = 250 * time.Millisecond
+	full := b.run.Median(report.FirstRow, s.Name, report.Records)
+	if math.IsNaN(full) {
+		b.profiles = ""
+		full = b.throughput(s, row)[report.Records]
+		b.profileAs(s, row)
+	}
+	load := row.Load
+	load.Rate = full / 2
+	b.on(s, load.Partitions, func(ctx context.Context, l *topicLog) {
+		p := b.producers(ctx, l, load)
+		defer p.close()
+		b.quiet(ctx)
+		stop := sync.OnceFunc(p.pace(ctx, load.Window))
+		defer stop()
+		pause(ctx, ramp)
+		away := s.Cluster.Node(3)
+		b.must(away.Proc.Kill9())
+		left, before := time.Now(), p.acked.Load()
+		pause(ctx, report.AwaySpans*b.span)
+		reached := float64(p.acked.Load()-before) / time.Since(left).Seconds()
+		b.logf("%s: %.0f records/s were offered while the node was away, and %.0f acknowledged", s.What, load.Rate, reached)
+
+		begin := time.Now()
+		away.StartProxy(b.t)
+		harness.WaitFor(b.t, "the node's admin port", time.Minute, func(ctx context.Context) error { _, err := away.Status(ctx); return err })
+		profiled := b.profile(ctx, s, b.span)
+		b.must(harness.WaitUntil(ctx, moment, func(ctx context.Context) error {
+			acked := p.acked.Load()
+			pause(ctx, moment)
+			held, err := l.heldBy(ctx, away.ID)
+			if err == nil && held < acked {
+				err = fmt.Errorf("the broker of the node that was away holds %d of %d records", held, acked)
+			}
+			return err
+		}))
+		sample := report.Sample{report.Wait: time.Since(begin).Seconds(), report.Records: reached}
+		stop()
+		sample[report.Drain] = b.settle(ctx, p).Seconds() * 1000
+		sample[report.Peak] = harness.Used(s.proxies()).Peak / (1 << 20)
+		p.wire.into(sample, time.Since(left).Seconds())
+		profiled()
+		b.note(s, row, sample)
+		s.Cluster.WaitHealthy()
+	})
+}
+
+// idle is what the mean node uses without clients, before it has seen any load.
+func (b *bench) idle(s *side, row report.Row) {
+	b.on(s, row.Load.Partitions, func(ctx context.Context, _ *topicLog) {
+		pause(ctx, b.span)
+		ps := s.proxies()
+		for range b.run.Rounds {
+			b.profileAs(s, row)
+			profiled := b.profile(ctx, s, b.span/2)
+			begin, before := time.Now(), cpuOf(ps)
+			pause(ctx, b.span/2)
+			sample := report.Sample{report.IdleCPU: (cpuOf(ps) - before) / time.Since(begin).Seconds() * 100 / float64(len(ps))}
+			for _, p := range ps {
+				sample[report.Resident] += float64(harness.ResidentBytes(p.PID)) / (1 << 20) / float64(len(ps))
+			}
+			profiled()
+			b.note(s, row, sample)
+		}
+	})
+}

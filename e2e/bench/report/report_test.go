@@ -1,0 +1,166 @@
+package report
+
+import (
+	"encoding/xml"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// example has a goal that is met, one that is missed, and sides without samples.
+func example() *Run {
+	r := &Run{Machine: "two cores", Rounds: 3, Span: 3}
+	add := func(row, side, figure string, with Sample, vs ...float64) {
+		for _, v := range vs {
+			s := Sample{figure: v}
+			for name, v := range with {
+				s[name] = v
+			}
+			r.Add(row, side, s)
+		}
+	}
+	add(FirstRow, Lockstep, MiB, Sample{Batch: 900, NodeCost: 20, ProxyCost: 15, Peak: 300}, 30, 90, 10)
+	add(FirstRow, Native, MiB, Sample{Batch: 400, NodeCost: 35}, 20, 19, 21)
+	add(FirstRow, Flushed, MiB, nil, 5)
+	add(largeRow, Lockstep, MiB, Sample{Peak: 1100}, 64.9)
+	add(largeRow, Native, MiB, nil, 100)
+	add(largeRow, Flushed, MiB, nil, 64.9)
+	add("large-one", Lockstep, MiB, nil, 900)
+	add("large-one", Flushed, MiB, nil, 1)
+	add("latency", Lockstep, P50, Sample{P99: 90}, 4)
+	add("latency", Native, P50, Sample{P99: 10}, 2)
+	add("sessions", Lockstep, Bytes, nil, 300)
+	add("sessions", Plain, Bytes, nil, 200)
+	add("catch-up", Lockstep, Wait, nil, 16)
+	return r
+}
+
+func hasLines(t *testing.T, text string, lines ...string) {
+	t.Helper()
+	for _, want := range lines {
+		if !slices.Contains(strings.Split(text, "\n"), want) {
+			t.Errorf("%q is not a line of\n%s", want, text)
+		}
+	}
+}
+
+func TestMedian(t *testing.T) {
+	if odd, even := Median([]float64{9, 1, 2}), Median([]float64{4, 1, 2, 9}); odd != 2 || even != 3 || !math.IsNaN(Median(nil)) {
+		t.Errorf("medians %v, %v, %v", odd, even, Median(nil))
+	}
+}
+
+func TestTable(t *testing.T) {
+	hasLines(t, example().Table(),
+		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio | Goal | Met |",
+		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 1.5 | yes |",
+		// Rounding meets no goal, and an extra row does not count for the median.
+		"| 8 producers, 1 KiB, 2,048 under way each | – | MiB/s | 64.9 | 100 | 64.9 | – | 0.65 | ≥ 0.65 | **no** |",
+		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 | ≥ 2 | yes |",
+		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 | ≤ 2 | yes |",
+		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 | ≤ 1 | **no** |",
+		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 | ≤ 2 | yes |",
+		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – | ≤ 15 s | **no** |",
+		"| Most memory of a node in any row; the goal is `limits.memory_budget` | – | MiB | 1100 | – | – | – | – | ≤ 1024 MiB | **no** |")
+	hasLines(t, example().Sizing(), "| Small (the first row) | 900 | 20.0 | 15.0 | 50.0 | 35.0 |")
+	if details := example().Details(); !strings.Contains(details, "| window64 | Lockstep | 3 | 10.0 to 90.0 MiB/s | – | 900 |") {
+		t.Errorf("no range of the first row in\n%s", details)
+	}
+}
+
+func TestTableBesideAnOlderBuild(t *testing.T) {
+	r := &Run{}
+	r.Add(smallestRow, Lockstep, Sample{MiB: 6})
+	r.Add(smallestRow, Older, Sample{MiB: 2})
+	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older | Ratio | Goal | Met |",
+		"| The same with 4 under way | – | MiB/s | 6.00 | 2.00 | 3.00 | – | ≥ 1.2 | – |")
+}
+
+func TestChart(t *testing.T) {
+	var svg struct {
+		Bars []struct {
+			Width float64 `xml:"width,attr"`
+			Fill  string  `xml:"fill,attr"`
+		} `xml:"rect"`
+	}
+	if err := xml.Unmarshal([]byte(example().Chart()), &svg); err != nil {
+		t.Fatal(err)
+	}
+	var widths []float64
+	var fills []string
+	for _, bar := range svg.Bars[1:] { // after the background
+		widths, fills = append(widths, bar.Width), append(fills, bar.Fill)
+	}
+	// The last is cut off. More time is worse, more throughput better.
+	if !slices.Equal(widths, []float64{150, 65, 200, barsWidth}) || !slices.Equal(fills, []string{ahead, behind, behind, behind}) {
+		t.Errorf("bars of %v in %v", widths, fills)
+	}
+}
+
+func TestSelect(t *testing.T) {
+	ids := func(pattern string) (ids []string) {
+		rows, _ := Select(Rows(3), pattern, false)
+		for _, r := range rows {
+			ids = append(ids, r.ID)
+		}
+		return ids
+	}
+	for pattern, want := range map[string][]string{"idle": {"idle"}, "window.*|large": {FirstRow, smallestRow, largeRow},
+		"large|large-48": {largeRow, "large-48"}, "1 KiB": {"perf-test", largeRow}} {
+		if got := ids(pattern); !slices.Equal(got, want) {
+			t.Errorf("%q selects %v, want %v", pattern, got, want)
+		}
+	}
+	if whole := ids(""); !slices.Contains(whole, "kill") || slices.Contains(whole, "large-48") {
+		t.Errorf("a whole run has %v", whole)
+	}
+	for _, pattern := range []string{"(", "no such row"} {
+		if _, err := Select(Rows(3), pattern, true); err == nil {
+			t.Errorf("%q is accepted", pattern)
+		}
+	}
+}
+
+// The page is drawn from saved samples, of the newest run, and only of a whole one.
+func TestPublish(t *testing.T) {
+	data, docs := t.TempDir(), t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	manual, err := os.ReadFile("../../../docs/performance.md")
+	must(err)
+	page := filepath.Join(docs, "performance.md")
+	must(os.WriteFile(page, manual, 0o644))
+	must(os.Mkdir(filepath.Join(docs, "images"), 0o755))
+	r := example()
+	r.Samples[FirstRow][Lockstep][0].Set(Parts, math.NaN()) // JSON has no such number
+	must(r.Save(filepath.Join(data, "1")))
+	r.Whole = true
+	must(r.Save(filepath.Join(data, "2")))
+
+	partial, err := Read(filepath.Join(data, "1"))
+	must(err)
+	if partial.Publish(docs) == nil {
+		t.Error("a partial run is published")
+	}
+	newest, err := Read(data)
+	must(err)
+	must(newest.Publish(docs))
+	must(newest.Publish(docs))
+	got, err := os.ReadFile(page)
+	must(err)
+	before, _, _ := strings.Cut(string(manual), pageBegin)
+	_, after, _ := strings.Cut(string(manual), pageEnd)
+	if text := string(got); strings.Count(text, r.Table()) != 1 || !strings.HasPrefix(text, before) || !strings.HasSuffix(text, after) {
+		t.Errorf("the page is now\n%s", text)
+	}
+	if chart, err := os.ReadFile(filepath.Join(docs, "images", chartFile)); string(chart) != r.Chart() {
+		t.Errorf("the chart is %q, %v", chart, err)
+	}
+}

@@ -1,0 +1,178 @@
+// Package report has the rows of make bench with their goals, keeps a run's samples, and
+// makes tables and a chart of them. It measures nothing.
+package report
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// The sides of a comparison, as ONLY names them.
+const (
+	Plain    = "a"
+	Lockstep = "b"
+	Native   = "c"
+	Flushed  = "d"
+	Older    = "o"
+)
+
+// sides are in the order of the columns.
+var sides = []string{Lockstep, Native, Flushed, Plain, Older}
+
+// Names are the headings of the sides.
+var Names = map[string]string{Plain: "One plain broker", Lockstep: "Lockstep", Native: "Native cluster",
+	Flushed: "Native, flushed", Older: "Older build"}
+
+// Kind is how a row is measured.
+type Kind int
+
+const (
+	Throughput Kind = iota
+	PerfTest
+	Consume
+	Latency
+	SlowFollower
+	Traffic
+	CatchUp
+	Kill
+	Idle
+)
+
+// Load is what a row's producers send.
+type Load struct {
+	Partitions int
+	Producers  int
+	Record     int     // bytes of a value
+	Window     int     // records that one producer has under way
+	Codec      string  // empty for none
+	Rate       float64 // records a second of all producers; 0: as many as are acknowledged
+}
+
+// Row is one experiment.
+type Row struct {
+	ID    string
+	Kind  Kind
+	Load  Load
+	Sides string // who takes part
+	Extra bool   // not in a whole run, unless MORE or ROWS asks for it
+	Lines []Line
+}
+
+// Line is a line of the table: one figure of a row.
+type Line struct {
+	Title   string
+	Short   string // in the chart; a line without it is not drawn
+	Figure  string // of the samples
+	Unit    string
+	Against string // the side that the ratio and the goal refer to; empty: the goal is in Unit
+	AtLeast float64
+	AtMost  float64
+}
+
+// FirstLoad is the load of the first row, which other rows refer to.
+var FirstLoad = Load{Partitions: 6, Producers: 64, Record: 100, Window: 64}
+
+// LargeLoad makes large batches.
+var LargeLoad = Load{Partitions: 6, Producers: 8, Record: 1024, Window: 2048}
+
+// The rows of which the table of CPU is made.
+const (
+	FirstRow    = "window64"
+	smallestRow = "window4"
+	largeRow    = "large"
+)
+
+// BudgetMiB is the default of limits.memory_budget, with which the nodes run.
+const BudgetMiB = 1024
+
+// AwaySpans is how many spans the node of the row catch-up is away.
+const AwaySpans = 20
+
+// Rows are all rows, for samples of so many seconds.
+func Rows(span int) []Row {
+	return slices.Concat(throughputRows(), otherRows(span))
+}
+
+func throughputRows() []Row {
+	row := func(id, title, short string, goal float64, load Load) Row {
+		return Row{ID: id, Load: load, Sides: "bcdo", Extra: goal == 0,
+			Lines: []Line{{Title: title, Short: short, Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: goal}}}
+	}
+	extra := func(id string, partitions, producers, record int, codec string) Row {
+		title := fmt.Sprintf("Large batches: partitions %d, producers %d, %d B %s", partitions, producers, record, codec)
+		return row(id, title, "", 0, Load{Partitions: partitions, Producers: producers, Record: record, Window: 16 << 20 / record / producers, Codec: codec})
+	}
+	few, wide, snappy := FirstLoad, FirstLoad, FirstLoad
+	few.Window, wide.Partitions, snappy.Codec = 4, 48, "snappy"
+	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
+	perf.Kind = PerfTest
+	return []Row{
+		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 1.5, FirstLoad),
+		row(smallestRow, "The same with 4 under way", "with 4 under way", 1.2, few),
+		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
+		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
+		perf,
+		row(largeRow, "8 producers, 1 KiB, 2,048 under way each", "8 producers, 1 KiB, large batches", 0.65, LargeLoad),
+		extra("large-one", 1, 1, 1024, ""),
+		extra("large-100b", 6, 1, 100, ""),
+		extra("large-lz4", 6, 8, 1024, "lz4"),
+		extra("large-48", 48, 8, 1024, ""),
+		extra("large-zstd", 48, 64, 10240, "zstd"),
+	}
+}
+
+func otherRows(span int) []Row {
+	single := Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
+	return []Row{
+		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "bco", Lines: []Line{
+			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
+		{ID: "consume-large", Kind: Consume, Load: LargeLoad, Sides: "bco", Extra: true, Lines: []Line{
+			{Title: "Consuming large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},
+		{ID: "latency", Kind: Latency, Load: single, Sides: "bco", Lines: []Line{
+			{Title: "1,000 single records a second: p50", Short: "1,000 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 2},
+			{Title: "1,000 single records a second: p99", Short: "1,000 records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}},
+		{ID: "slow", Kind: SlowFollower, Load: single, Sides: "bco", Lines: []Line{
+			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+		{ID: "kill", Kind: Kill, Load: Load{Partitions: 6, Producers: 1, Record: 100, Window: 100000, Rate: 200}, Sides: "bco", Lines: []Line{
+			{Title: "Pause after `kill -9` of a leader", Short: "pause after kill -9", Figure: Wait, Unit: "s", Against: Native}}},
+		{ID: "sessions", Kind: Traffic, Load: Load{Partitions: 600, Producers: 1, Record: 4, Window: 1000}, Sides: "abo", Lines: []Line{
+			{Title: "A consumer of 600 idle partitions: traffic for each record", Figure: Bytes, Unit: "B", Against: Plain, AtMost: 2}}},
+		{ID: "catch-up", Kind: CatchUp, Load: FirstLoad, Sides: "bo", Lines: []Line{
+			{Title: fmt.Sprintf("A node that was away for %d s under half of the first row's load catches up", AwaySpans*span), Figure: Wait, Unit: "s", AtMost: 15}}},
+		{ID: "idle", Kind: Idle, Load: Load{Partitions: 6}, Sides: "bo", Lines: []Line{
+			{Title: "An idle node: CPU", Figure: IdleCPU, Unit: "% of a core"},
+			{Title: "An idle node: memory", Figure: Resident, Unit: "MiB"}}},
+	}
+}
+
+// Select returns the rows whose id the pattern matches whole. If there is none, it returns
+// those with the pattern in a title. The empty pattern selects the rows of a whole run.
+func Select(rows []Row, pattern string, more bool) ([]Row, error) {
+	if pattern == "" {
+		return keep(rows, func(r Row) bool { return more || !r.Extra }), nil
+	}
+	inTitle, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, fmt.Errorf("ROWS: %w", err)
+	}
+	inTitle.Longest()
+	found := keep(rows, func(r Row) bool { return inTitle.FindString(r.ID) == r.ID })
+	if len(found) == 0 {
+		found = keep(rows, func(r Row) bool {
+			return (more || !r.Extra) && slices.ContainsFunc(r.Lines, func(l Line) bool { return inTitle.MatchString(l.Title) })
+		})
+	}
+	if len(found) == 0 {
+		var ids []string
+		for _, r := range rows {
+			ids = append(ids, r.ID)
+		}
+		return nil, fmt.Errorf("ROWS=%q matches no row: use one of %v", pattern, ids)
+	}
+	return found, nil
+}
+
+func keep(rows []Row, ok func(Row) bool) []Row {
+	return slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return !ok(r) })
+}

@@ -1,0 +1,150 @@
+package report
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// Sample is one measurement of a row at one side. A figure that was not measured is absent.
+type Sample map[string]float64
+
+// The figures of a sample. CPU is in cores, of all three machines together.
+const (
+	MiB            = "mib_per_second" // of values
+	Records        = "records_per_second"
+	P50            = "p50_ms"
+	P99            = "p99_ms"
+	Wait           = "wait_seconds"
+	Bytes          = "bytes_per_record"
+	IdleCPU        = "idle_percent"
+	Resident       = "resident_mib"
+	Peak           = "peak_mib" // of the largest node
+	Batch          = "batch_bytes"
+	BatchRecords   = "batch_records"
+	Requests       = "client_requests_per_second"
+	BrokerRequests = "broker_requests_per_second" // Produce, and the followers' Fetch
+	Parts          = "parts_per_merged_batch"
+	Drain          = "drain_ms" // from the last acknowledgement until every broker has everything
+	ClientCPU      = "client_cores"
+	ProxyCPU       = "proxy_cores"
+	BrokerCPU      = "broker_cores"
+	CompilerCPU    = "compiler_cores" // the part of BrokerCPU that shows a cold JVM
+	RestingCPU     = "resting_cores"  // of the sides whose turn it is not
+	MachineCPU     = "machine_cores"
+	NodeCost       = "node_millicores_per_mib" // proxy and broker of one machine, for each MiB/s
+	ProxyCost      = "proxy_millicores_per_mib"
+	Written        = "written_per_byte"
+	Queue          = "queue_p50_ms"
+	Commit         = "commit_p50_ms"
+	Visible        = "visible_p50_ms"
+)
+
+// Set notes a figure, unless it came of a division by zero.
+func (s Sample) Set(figure string, v float64) {
+	if !math.IsNaN(v) && !math.IsInf(v, 0) {
+		s[figure] = v
+	}
+}
+
+// Run is what is kept of a run.
+type Run struct {
+	Commit, Older, Machine string
+	Rounds, Span           int
+	Whole                  bool                           // it had the default settings, and ended without an error
+	Samples                map[string]map[string][]Sample // by row and side
+}
+
+// Add notes a sample.
+func (r *Run) Add(row, side string, s Sample) {
+	if r.Samples == nil {
+		r.Samples = map[string]map[string][]Sample{}
+	}
+	if r.Samples[row] == nil {
+		r.Samples[row] = map[string][]Sample{}
+	}
+	r.Samples[row][side] = append(r.Samples[row][side], s)
+}
+
+func (r *Run) values(row, side, figure string) (vs []float64) {
+	for _, s := range r.Samples[row][side] {
+		if v, ok := s[figure]; ok {
+			vs = append(vs, v)
+		}
+	}
+	return vs
+}
+
+// Median is that of a figure over the rounds.
+func (r *Run) Median(row, side, figure string) float64 { return Median(r.values(row, side, figure)) }
+
+// Median is NaN for nothing.
+func Median(vs []float64) float64 {
+	if len(vs) == 0 {
+		return math.NaN()
+	}
+	s := slices.Sorted(slices.Values(vs))
+	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+}
+
+const (
+	samplesFile = "samples.json"
+	chartFile   = "performance.svg"
+	// What a run writes into the manual stands between these lines.
+	pageBegin = "<!-- make bench writes from here -->"
+	pageEnd   = "<!-- to here -->"
+)
+
+// Save writes the samples into a directory, with the tables and the chart.
+func (r *Run) Save(dir string) error {
+	raw, err := json.MarshalIndent(r, "", " ")
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(dir, 0o755),
+		os.WriteFile(filepath.Join(dir, samplesFile), append(raw, '\n'), 0o644),
+		os.WriteFile(filepath.Join(dir, "report.md"), []byte(r.Text()), 0o644),
+		os.WriteFile(filepath.Join(dir, chartFile), []byte(r.Chart()), 0o644))
+}
+
+// Read returns the run that was saved in dir, or else the newest one below it.
+func Read(dir string) (*Run, error) {
+	path := filepath.Join(dir, samplesFile)
+	if below, _ := filepath.Glob(filepath.Join(dir, "*", samplesFile)); len(below) > 0 {
+		path = slices.Max(below) // directories are named by their time
+	}
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("no samples: run make bench, or name a run's directory with FROM: %w", err)
+	}
+	r := &Run{}
+	if err := json.Unmarshal(raw, r); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return r, nil
+}
+
+// Publish writes the tables and the chart of a whole run into the manual's directory.
+func (r *Run) Publish(docs string) error {
+	if !r.Whole {
+		return errors.New("the run is partial or failed, so the manual stays as it is")
+	}
+	path := filepath.Join(docs, "performance.md")
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	before, rest, _ := strings.Cut(string(raw), pageBegin)
+	_, after, ok := strings.Cut(rest, pageEnd)
+	if !ok {
+		return fmt.Errorf("%s lacks the lines %q and %q: put them back", path, pageBegin, pageEnd)
+	}
+	text := "![Lockstep's figures as multiples of a native cluster's](images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
+	return errors.Join(os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644),
+		os.WriteFile(path, []byte(before+pageBegin+"\n\n"+text+"\n"+pageEnd+after), 0o644))
+}

@@ -1,0 +1,228 @@
+package report
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const none = "–"
+
+// result is a line with its figures. What is missing is NaN.
+type result struct {
+	Line
+	of    map[string]float64 // by side
+	batch [2]float64         // bytes, at Lockstep and at the side that it is compared with
+	ratio float64
+}
+
+// results are the lines of the rows that have samples, and the two that sum them up.
+func (r *Run) results() (all []result) {
+	var overFlushed []float64
+	for _, row := range Rows(r.Span) {
+		produces := row.Kind == Throughput || row.Kind == PerfTest
+		if !produces && len(overFlushed) > 0 {
+			all = append(all, result{ratio: Median(overFlushed), batch: [2]float64{math.NaN(), math.NaN()},
+				Line: Line{Title: "Median of these rows, against `flush.messages=1`", Against: Flushed, AtLeast: 2}})
+			overFlushed = nil
+		}
+		if r.Samples[row.ID] == nil {
+			continue
+		}
+		for _, line := range row.Lines {
+			x := result{Line: line, of: map[string]float64{}, batch: [2]float64{r.Median(row.ID, Lockstep, Batch), r.Median(row.ID, line.Against, Batch)}}
+			for side := range r.Samples[row.ID] {
+				x.of[side] = r.Median(row.ID, side, line.Figure)
+			}
+			x.ratio = x.at(Lockstep) / x.at(line.Against)
+			if v := x.at(Lockstep) / x.at(Flushed); produces && !row.Extra && !math.IsNaN(v) {
+				overFlushed = append(overFlushed, v)
+			}
+			all = append(all, x)
+		}
+	}
+	if peaks := r.peaks(); len(peaks) > 0 {
+		all = append(all, result{of: peaks, ratio: math.NaN(), batch: [2]float64{math.NaN(), math.NaN()},
+			Line: Line{Title: "Most memory of a node in any row; the goal is `limits.memory_budget`", Unit: "MiB", AtMost: BudgetMiB}})
+	}
+	return all
+}
+
+// peaks are by side. A limit is about the worst sample, not the median.
+func (r *Run) peaks() map[string]float64 {
+	peaks := map[string]float64{}
+	for row, by := range r.Samples {
+		for side := range by {
+			for _, v := range r.values(row, side, Peak) {
+				peaks[side] = max(peaks[side], v)
+			}
+		}
+	}
+	return peaks
+}
+
+func (x result) at(side string) float64 {
+	if v, ok := x.of[side]; ok {
+		return v
+	}
+	return math.NaN()
+}
+
+// goal returns the goal as text, and whether it is met.
+func (x result) goal() (goal, met string) {
+	got, unit := x.ratio, ""
+	if x.Against == "" {
+		got, unit = x.at(Lockstep), " "+x.Unit
+	}
+	var ok bool
+	switch {
+	case x.AtLeast > 0:
+		goal, ok = fmt.Sprintf("≥ %g%s", x.AtLeast, unit), got >= x.AtLeast
+	case x.AtMost > 0:
+		goal, ok = fmt.Sprintf("≤ %g%s", x.AtMost, unit), got <= x.AtMost
+	default:
+		return none, none
+	}
+	switch {
+	case math.IsNaN(got):
+		return goal, none
+	case ok:
+		return goal, "yes"
+	}
+	return goal, "**no**"
+}
+
+// Text is everything that a run has to say.
+func (r *Run) Text() string {
+	builds := "Build " + r.Commit
+	if r.Older != "" {
+		builds += ", beside " + r.Older
+	}
+	return builds + ".\n\n" + r.Details() + "\n" + r.Table() + r.Sizing()
+}
+
+// Table has a line for each figure, with its goal. Sides without samples have no column.
+func (r *Run) Table() string {
+	results := r.results()
+	shown := slices.DeleteFunc(slices.Clone(sides), func(side string) bool {
+		return !slices.ContainsFunc(results, func(x result) bool { return !math.IsNaN(x.at(side)) })
+	})
+	head := []string{"Workload", "Batch in bytes: Lockstep, native", "Unit"}
+	for _, side := range shown {
+		head = append(head, Names[side])
+	}
+	older := slices.Contains(shown, Older)
+	if older {
+		head = append(head, "Ratio to older")
+	}
+	lines := [][]string{append(head, "Ratio", "Goal", "Met")}
+	for _, x := range results {
+		batch := number(x.batch[0])
+		if !math.IsNaN(x.batch[1]) {
+			batch += ", " + number(x.batch[1])
+		}
+		cells := []string{x.Title, batch, x.Unit}
+		for _, side := range shown {
+			cells = append(cells, number(x.at(side)))
+		}
+		if older {
+			cells = append(cells, ratio(x.at(Lockstep)/x.at(Older)))
+		}
+		goal, met := x.goal()
+		lines = append(lines, append(cells, ratio(x.ratio), goal, met))
+	}
+	return fmt.Sprintf("%s. Medians of %d rounds of %d s. The ratio is Lockstep's figure over the native cluster's; for traffic, over the plain broker's.\n\n%s",
+		r.Machine, r.Rounds, r.Span, markdown(lines))
+}
+
+// Sizing is the CPU that one of three machines needs for each MiB/s that clients write.
+func (r *Run) Sizing() string {
+	lines := [][]string{{"Batches", "Bytes of a batch", "Node and broker", "Of that, the node", "MiB/s for each core", "A native broker"}}
+	for _, row := range [][2]string{{smallestRow, "Smallest (4 records under way)"}, {FirstRow, "Small (the first row)"}, {largeRow, "Large"}} {
+		if cost := r.Median(row[0], Lockstep, NodeCost); !math.IsNaN(cost) {
+			lines = append(lines, []string{row[1], number(r.Median(row[0], Lockstep, Batch)), number(cost),
+				number(r.Median(row[0], Lockstep, ProxyCost)), number(1000 / cost), number(r.Median(row[0], Native, NodeCost))})
+		}
+	}
+	if len(lines) == 1 {
+		return ""
+	}
+	return "\nThe CPU of one of the three machines, in thousandths of a core for each MiB/s that clients write to the cluster:\n\n" + markdown(lines)
+}
+
+// details are the columns of Details.
+var details = [][2]string{
+	{Records, "records/s"}, {Batch, "batch, B"}, {BatchRecords, "records in a batch"}, {Parts, "parts in a merged batch"},
+	{Requests, "clients' requests/s"}, {BrokerRequests, "brokers' requests/s"},
+	{ClientCPU, "cores: client"}, {ProxyCPU, "proxies"}, {BrokerCPU, "brokers"}, {CompilerCPU, "of that JIT"},
+	{RestingCPU, "resting sides"}, {MachineCPU, "machine"}, {Drain, "drain, ms"}, {P50, "p50, ms"}, {P99, "p99, ms"},
+	{Queue, "p50 queue"}, {Commit, "commit"}, {Visible, "visible"}, {Written, "written per byte"}, {Peak, "node, MiB"},
+}
+
+// Details has a line for each row and side: the range of its figure, and what it cost.
+func (r *Run) Details() string {
+	lines := [][]string{{"row", "side", "samples", "range"}}
+	for _, d := range details {
+		lines[0] = append(lines[0], d[1])
+	}
+	for _, row := range Rows(r.Span) {
+		for _, side := range sides {
+			vs := r.values(row.ID, side, row.Lines[0].Figure)
+			if len(vs) == 0 {
+				continue
+			}
+			cells := []string{row.ID, Names[side], strconv.Itoa(len(vs)), number(slices.Min(vs)) + " to " + number(slices.Max(vs)) + " " + row.Lines[0].Unit}
+			for _, d := range details {
+				cells = append(cells, number(r.Median(row.ID, side, d[0])))
+			}
+			lines = append(lines, cells)
+		}
+	}
+	return markdown(lines)
+}
+
+// Describe is a sample in one line.
+func (row Row) Describe(s Sample) string {
+	var parts []string
+	for _, l := range row.Lines {
+		parts = append(parts, number(s[l.Figure])+" "+l.Unit)
+	}
+	for _, d := range details {
+		if v, ok := s[d[0]]; ok {
+			parts = append(parts, d[1]+" "+number(v))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
+
+// markdown makes a table whose first line is the head.
+func markdown(lines [][]string) string {
+	var w strings.Builder
+	for i, cells := range lines {
+		w.WriteString("| " + strings.Join(cells, " | ") + " |\n")
+		if i == 0 {
+			w.WriteString(strings.Repeat("|---", len(cells)) + "|\n")
+		}
+	}
+	return w.String()
+}
+
+// number has three digits that count, or all before the point.
+func number(v float64) string {
+	switch {
+	case v >= 99.95 && !math.IsInf(v, 0):
+		return fmt.Sprintf("%.0f", v)
+	case v >= 9.995 && !math.IsInf(v, 0):
+		return fmt.Sprintf("%.1f", v)
+	}
+	return ratio(v)
+}
+
+func ratio(v float64) string {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return none
+	}
+	return fmt.Sprintf("%.2f", v)
+}

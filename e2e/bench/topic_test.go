@@ -1,0 +1,169 @@
+//go:build e2e
+
+package bench
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
+)
+
+// samplePatience bounds one sample.
+const samplePatience = 10 * time.Minute
+
+// topicLog is a topic of a side, and what its brokers hold of it.
+type topicLog struct {
+	side       *side
+	name       string
+	partitions int
+	conns      []harness.KeptConn // to the brokers themselves
+}
+
+// on runs f with a new topic.
+func (b *bench) on(s *side, partitions int, f func(ctx context.Context, l *topicLog)) {
+	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
+	defer cancel()
+	l := b.newTopic(ctx, s, partitions)
+	f(ctx, l)
+	b.must(l.drop(ctx))
+}
+
+func (b *bench) newTopic(ctx context.Context, s *side, partitions int) *topicLog {
+	b.spread(s)
+	b.topics++
+	l := &topicLog{side: s, name: fmt.Sprintf("bench%d", b.topics), partitions: partitions}
+	b.must(s.Topic(ctx, l.name, partitions))
+	for _, broker := range s.brokers() {
+		l.conns = append(l.conns, harness.KeptConn{Addr: broker.Addr()})
+	}
+	return l
+}
+
+// drop returns when the topic's files are gone, and their dirty pages with them.
+func (l *topicLog) drop(ctx context.Context) error {
+	l.close()
+	if err := harness.DeleteTopic(ctx, l.side.Seeds[0], l.name); err != nil {
+		return err
+	}
+	return harness.WaitUntil(ctx, 50*time.Millisecond, func(context.Context) error {
+		for _, broker := range l.side.brokers() {
+			if left, _ := filepath.Glob(filepath.Join(broker.DataDir(), l.name+"-*")); len(left) > 0 {
+				return fmt.Errorf("%s is not deleted", left[0])
+			}
+		}
+		return nil
+	})
+}
+
+func (l *topicLog) close() {
+	for i, c := range l.conns {
+		c.Close()
+		l.conns[i] = harness.KeptConn{Addr: c.Addr}
+	}
+}
+
+// heldBy counts the records of the partitions that a broker leads. Behind a node it leads all.
+func (l *topicLog) heldBy(ctx context.Context, id int) (records int64, err error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Version, req.ReplicaID, req.Topics = 6, -1, []kmsg.ListOffsetsRequestTopic{{Topic: l.name}}
+	for p := range int32(l.partitions) {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p, CurrentLeaderEpoch: -1, Timestamp: -1})
+	}
+	resp, err := l.conns[id-1].RoundTrip(ctx, req)
+	if err != nil {
+		l.close()
+		return 0, err
+	}
+	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				records += p.Offset
+			}
+		}
+	}
+	return records, nil
+}
+
+// held counts the records that every replica has. A native leader's end offset is what all
+// replicas in sync have, and inSync says whether that is all of them.
+func (l *topicLog) held(ctx context.Context) (int64, error) {
+	var each []int64
+	var sum int64
+	for i := range l.conns {
+		n, err := l.heldBy(ctx, i+1)
+		if err != nil {
+			return 0, err
+		}
+		each, sum = append(each, n), sum+n
+	}
+	if l.side.Cluster != nil {
+		return slices.Min(each), nil
+	}
+	return sum, nil
+}
+
+// drained returns when every replica has so many records, and fails if they have more.
+func (l *topicLog) drained(ctx context.Context, records int64) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	var held int64
+	err := harness.WaitUntil(ctx, 10*time.Millisecond, func(ctx context.Context) (err error) {
+		if held, err = l.held(ctx); err == nil && held < records {
+			err = fmt.Errorf("the brokers hold %d of %d records", held, records)
+		}
+		return err
+	})
+	if err == nil && held > records {
+		err = fmt.Errorf("the brokers hold %d records, and %d were acknowledged", held, records)
+	}
+	if err != nil {
+		return fmt.Errorf("%s, %s: %w", l.side.What, l.name, err)
+	}
+	return nil
+}
+
+// inSync fails if a native cluster has dropped a follower, which would spare it that one's work.
+func (l *topicLog) inSync(ctx context.Context) error {
+	if l.side.Cluster != nil {
+		return nil
+	}
+	for _, addr := range l.side.Seeds {
+		md, err := harness.Metadata(ctx, addr, l.name)
+		if err != nil {
+			return err
+		}
+		for _, p := range md.Topics[0].Partitions {
+			if len(p.ISR) != int(l.side.Copies) {
+				return fmt.Errorf("%s: partition %d of %s is in sync on %v only", l.side.What, p.Partition, l.name, p.ISR)
+			}
+		}
+	}
+	return nil
+}
+
+// firstLeader returns the leader of partition 0, and the partitions that it only follows.
+func (l *topicLog) firstLeader(ctx context.Context) (id int, follows []int32, err error) {
+	md, err := harness.Metadata(ctx, l.side.Seeds[0], l.name)
+	if err != nil {
+		return 0, nil, err
+	}
+	leaders := map[int32]int{}
+	for _, p := range md.Topics[0].Partitions {
+		leaders[p.Partition] = int(p.Leader)
+	}
+	for p := range int32(l.partitions) {
+		if leaders[p] != leaders[0] {
+			follows = append(follows, p)
+		}
+	}
+	if leaders[0] < 1 || len(follows) == 0 {
+		return 0, nil, fmt.Errorf("%s: the leaders of %s are %v, and the row needs several", l.side.What, l.name, leaders)
+	}
+	return leaders[0], follows, nil
+}
