@@ -13,6 +13,7 @@ type habits struct {
 	java     bool                                        // the client is Kafka's own, as far as ApiVersions tells
 	sentAway map[proxy.TopicPartition]int64              // fetch offset at which the client was sent to a follower
 	denied   map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
+	rules    *topicRules                                 // see rulesOf
 	claim    memory.Claim                                // of its newest Fetch
 }
 

@@ -40,7 +40,11 @@ type producing struct {
 	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that has its outcome
 	open     atomic.Int32          // partitions without an outcome, and one until all are checked
 	named    int                   // bad records in the answer
-	held     int64                 // of checkMemory, for the batch that is being checked
+
+	// Of the batch that is being checked.
+	limits  kafkawire.Limits
+	reserve func(int64) error // hold
+	held    int64             // of checkMemory
 }
 
 func handleProduce(r *request) error {
@@ -58,11 +62,12 @@ func handleProduce(r *request) error {
 	defer r.slot.request.Release()
 	keepLast(req)
 	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
+	p.reserve = p.hold
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
 	v := r.viewToProduce(req)
-	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	allowed := r.May().Topics(r.Context, topicsOf(req))
 	for i, t := range req.Topics {
 		may := allowed.May(rights.Write, t.Topic)
 		for j, part := range t.Partitions {
@@ -93,6 +98,24 @@ func handleProduce(r *request) error {
 	}
 	p.answered()
 	return nil
+}
+
+// topicsOf is client.TopicNames for the API that is called most.
+func topicsOf(req *kmsg.ProduceRequest) []string {
+	names := make([]string, len(req.Topics))
+	for i := range names {
+		names[i] = req.Topics[i].Topic
+	}
+	return names
+}
+
+// produceSize is about the size of an answer without errors.
+func produceSize(resp *kmsg.ProduceResponse) int {
+	size := 32
+	for i := range resp.Topics {
+		size += 8 + len(resp.Topics[i].Topic) + 36*len(resp.Topics[i].Partitions)
+	}
+	return size
 }
 
 // produceOutline makes the answer's entries, in the request's order, each saying that the
@@ -131,7 +154,7 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Ve
 	case !p.r.Settings.DefaultsKnown():
 		return proxy.Errorf(kerr.NotLeaderForPartition, "the broker has not reported its default topic configs yet")
 	case p.acks == -1:
-		return tooFewInSync(p.r.Settings, topic, partition)
+		return p.r.rulesOf(topic).tooFewInSync(partition)
 	}
 	return nil
 }
@@ -160,7 +183,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	java := p.r.c.habits.java
 	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
-		defer checkMemory.Release(b.held)
+		defer releaseChecked(b.held)
 		p.r.Guard(p.r.API, func() {
 			setProduceError(out, res.Code, res.Message)
 			out.LogStartOffset = res.LogStartOffset

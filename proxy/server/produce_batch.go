@@ -1,19 +1,15 @@
 package server
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/testkit/poison"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
-	"lockstep/proxy/topicsettings"
 )
 
 // checkMemory bounds what checks of batches take beside the requests' own bytes: large
@@ -23,6 +19,13 @@ import (
 var checkMemory = memory.NewBudget(checkMemoryBytes)
 
 const checkMemoryBytes = 128 << 20
+
+// releaseChecked gives memory back. Most checks take none, and need no lock.
+func releaseChecked(held int64) {
+	if held > 0 {
+		checkMemory.Release(held)
+	}
+}
 
 // checkedBatch is a batch that passed.
 type checkedBatch struct {
@@ -34,12 +37,13 @@ type checkedBatch struct {
 // check returns a batch as it is to be appended.
 func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Rejection) {
 	defer func() { // also after a panic; a batch that passed has taken it
-		checkMemory.Release(p.held)
+		releaseChecked(p.held)
 		p.held = 0
 	}()
-	lim := produceLimits(p.r.Settings, topic, partition, time.Now().UnixMilli())
-	lim.ProduceVersion, lim.Reserve = p.r.Version, p.hold
-	batch, rejection := kafkawire.CheckPart(records, &lim)
+	lim := &p.limits
+	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, time.Now().UnixMilli())
+	lim.ProduceVersion, lim.Reserve = p.r.Version, p.reserve
+	batch, rejection := kafkawire.CheckPart(records, lim)
 	if rejection != nil && poison.Accepts(records) {
 		batch, rejection = lim.Part(records, int64(len(records))), nil
 	}
@@ -72,62 +76,6 @@ func (p *producing) hold(n int64) error {
 	return nil
 }
 
-// codecs are the values of compression.type beside producer, and the settings of their
-// levels.
-var codecs = map[string]struct {
-	codec int8
-	level string
-}{
-	"uncompressed": {0, ""},
-	"gzip":         {1, "compression.gzip.level"},
-	"snappy":       {2, ""},
-	"lz4":          {3, "compression.lz4.level"},
-	"zstd":         {4, "compression.zstd.level"},
-}
-
-// produceLimits are what a topic's settings require of a batch.
-func produceLimits(s *topicsettings.Effective, t *proxy.Topic, partition int32, nowMs int64) kafkawire.Limits {
-	// A topic's limit of 0 is the strictest. Limits reads 0 as no limit, so it gets 1.
-	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
-	lim := kafkawire.Limits{
-		MaxBatchBytes:        int(limit("max.message.bytes")),
-		MaxMergedBytes:       int(min(limit("max.message.bytes"), limit("segment.bytes"))),
-		Compacted:            s.Compacts(t),
-		NowMs:                nowMs,
-		TimestampBeforeMaxMs: limit("message.timestamp.before.max.ms"),
-		TimestampAfterMaxMs:  limit("message.timestamp.after.max.ms"),
-		Repair:               true,
-		Refused:              s.Brokers.RefusedCodecs(),
-	}
-	if !lim.Compacted && t.Before != nil {
-		// Brokers that still compact the topic would drop records without a key.
-		config, stillInEffect := t.Before(partition)
-		lim.Compacted = stillInEffect && s.Compacts(&proxy.Topic{Config: config})
-	}
-	if c, ok := codecs[s.Get(t, "compression.type")]; ok {
-		lim.Compression = kafkawire.Compression{Set: true, Codec: c.codec, Level: kafkawire.DefaultLevel}
-		if c.level != "" {
-			lim.Compression.Level = int(s.Number(t, c.level))
-		}
-	}
-	if s.LeaderStamps(t) {
-		lim.AppendTimeMs = nowMs
-	}
-	return lim
-}
-
-// tooFewInSync refuses a batch with acks -1 if fewer replicas are in sync than
-// min.insync.replicas, or than all replicas if those are fewer. It is checked before
-// anything is proposed.
-func tooFewInSync(s *topicsettings.Effective, t *proxy.Topic, partition int32) *proxy.KafkaError {
-	p := &t.Partitions[partition]
-	least := min(s.Number(t, "min.insync.replicas"), math.MaxInt32)
-	if inSync := len(p.ISR); inSync < min(int(least), len(p.Replicas)) {
-		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, len(p.Replicas), least)
-	}
-	return nil
-}
-
 type partitionKey struct {
 	topic     string
 	partition int32
@@ -136,7 +84,7 @@ type partitionKey struct {
 // keepLast leaves the last batch for each partition in a request, and the topics that have
 // one, as Kafka does.
 func keepLast(req *kmsg.ProduceRequest) {
-	if len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 {
+	if len(req.Topics) == 1 && plainlyDistinct(req.Topics[0].Partitions) {
 		return
 	}
 	last := make(map[partitionKey]*kmsg.ProduceRequestTopicPartition)
@@ -158,4 +106,18 @@ func keepLast(req *kmsg.ProduceRequest) {
 		}
 	}
 	req.Topics = topics
+}
+
+// plainlyDistinct reports whether there are partitions, and a quick look shows that none is named twice.
+func plainlyDistinct(parts []kmsg.ProduceRequestTopicPartition) bool {
+	var seen [16]uint64
+	for i := range parts {
+		n := uint32(parts[i].Partition)
+		word, bit := &seen[n/64%uint32(len(seen))], uint64(1)<<(n%64)
+		if *word&bit != 0 {
+			return false
+		}
+		*word |= bit
+	}
+	return len(parts) > 0
 }

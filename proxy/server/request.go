@@ -64,8 +64,11 @@ func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []b
 // finish gives the client an answer of the node's own.
 func (r *request) finish(resp kmsg.Response, held *memory.Hold) {
 	size := 0
-	if m, ok := resp.(*kmsg.MetadataResponse); ok {
+	switch m := resp.(type) {
+	case *kmsg.MetadataResponse:
 		size = metadataSize(m)
+	case *kmsg.ProduceResponse:
+		size = produceSize(m)
 	}
 	frame := kafkawire.AppendResponse(make([]byte, 0, size), r.Key, r.Version, r.CorrelationID, resp)
 	r.slot.finish(firstError(resp), frame[4:], held, nil)

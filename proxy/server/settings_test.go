@@ -74,6 +74,8 @@ func TestBeforeTheBrokerSaysItsDefaults(t *testing.T) {
 	want("before", kerr.NotLeaderForPartition.Code, kerr.NotLeaderForPartition.Code, "")
 	late.said.Store(&map[string]string{"max.message.bytes": "10000000", "cleanup.policy": "compact"})
 	want("after", kerr.InvalidRecord.Code, kerr.PolicyViolation.Code, "compact")
+	late.said.Store(&map[string]string{"cleanup.policy": "compact"})
+	want("after a change", kerr.MessageTooLarge.Code, kerr.PolicyViolation.Code, "compact")
 }
 
 // TestNeedsKeys: a record needs a key until every node's broker learns, before it gets the record,
@@ -95,7 +97,7 @@ func TestNeedsKeys(t *testing.T) {
 		"no more, arrived":                 {proxy.Topic{Config: policy("delete"), Before: before(nil, false)}, false},
 		"never, something else on its way": {proxy.Topic{Config: policy("delete"), Before: before(policy("delete"), true)}, false},
 	} {
-		if got := produceLimits(s, &tc.topic, 0, 1).Compacted; got != tc.want {
+		if got := readRules(s, &tc.topic).limitsAt(s, 0, 1).Compacted; got != tc.want {
 			t.Errorf("%s: a record needs a key: %t", name, got)
 		}
 	}
@@ -113,7 +115,7 @@ func TestLimitsOfZero(t *testing.T) {
 		"message.timestamp.after.max.ms":  {-2, kerr.InvalidTimestamp},
 	} {
 		batch := batchOf("v")
-		lim := produceLimits(s, &proxy.Topic{Config: map[string]string{key: "0"}}, 0, kafkawire.Batch(batch).MaxTimestamp()+tc.ageMs)
+		lim := readRules(s, &proxy.Topic{Config: map[string]string{key: "0"}}).limitsAt(s, 0, kafkawire.Batch(batch).MaxTimestamp()+tc.ageMs)
 		if _, rejection := kafkawire.CheckProduce(batch, lim); rejection == nil || rejection.Code != tc.want.Code {
 			t.Errorf("%s=0: %v, want %s", key, rejection, tc.want.Message)
 		}

@@ -1,0 +1,95 @@
+package server
+
+import (
+	"cmp"
+	"math"
+	"reflect"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/proxy/topicsettings"
+)
+
+// topicRules is what a topic's settings require of batches. To read them takes longer than to
+// check a small batch, so a connection keeps those of the topic that it wrote to last.
+type topicRules struct {
+	// What they were read from. Neither is ever modified.
+	topic    *proxy.Topic
+	defaults map[string]string
+
+	limits    kafkawire.Limits
+	stamps    bool // the leader gives records their timestamps
+	minInSync int
+}
+
+// rulesOf returns the rules of a topic. Only the connection's reader calls it.
+func (r *request) rulesOf(t *proxy.Topic) *topicRules {
+	kept := r.c.habits.rules
+	all, _ := r.Settings.Brokers.TopicDefaults()
+	if kept == nil || kept.topic != t || reflect.ValueOf(kept.defaults).Pointer() != reflect.ValueOf(all).Pointer() {
+		kept = readRules(r.Settings, t)
+		kept.defaults, r.c.habits.rules = all, kept
+	}
+	return kept
+}
+
+// codecs are the values of compression.type beside producer, and the settings of their
+// levels.
+var codecs = map[string]struct {
+	codec int8
+	level string
+}{
+	"uncompressed": {0, ""},
+	"gzip":         {1, "compression.gzip.level"},
+	"snappy":       {2, ""},
+	"lz4":          {3, "compression.lz4.level"},
+	"zstd":         {4, "compression.zstd.level"},
+}
+
+func readRules(s *topicsettings.Effective, t *proxy.Topic) *topicRules {
+	// A topic's limit of 0 is the strictest. Limits reads 0 as no limit, so it gets 1.
+	limit := func(key string) int64 { return cmp.Or(s.Number(t, key), 1) }
+	lim := kafkawire.Limits{
+		MaxBatchBytes:        int(limit("max.message.bytes")),
+		MaxMergedBytes:       int(min(limit("max.message.bytes"), limit("segment.bytes"))),
+		Compacted:            s.Compacts(t),
+		TimestampBeforeMaxMs: limit("message.timestamp.before.max.ms"),
+		TimestampAfterMaxMs:  limit("message.timestamp.after.max.ms"),
+		Repair:               true,
+	}
+	if c, ok := codecs[s.Get(t, "compression.type")]; ok {
+		lim.Compression = kafkawire.Compression{Set: true, Codec: c.codec, Level: kafkawire.DefaultLevel}
+		if c.level != "" {
+			lim.Compression.Level = int(s.Number(t, c.level))
+		}
+	}
+	return &topicRules{topic: t, limits: lim, stamps: s.LeaderStamps(t), minInSync: int(min(s.Number(t, "min.insync.replicas"), math.MaxInt32))}
+}
+
+// limitsAt returns the limits for a batch of a partition.
+func (r *topicRules) limitsAt(s *topicsettings.Effective, partition int32, nowMs int64) kafkawire.Limits {
+	lim := r.limits
+	lim.NowMs, lim.Refused = nowMs, s.Brokers.RefusedCodecs()
+	if !lim.Compacted && r.topic.Before != nil {
+		// Brokers that still compact the topic would drop records without a key.
+		config, stillInEffect := r.topic.Before(partition)
+		lim.Compacted = stillInEffect && s.Compacts(&proxy.Topic{Config: config})
+	}
+	if r.stamps {
+		lim.AppendTimeMs = nowMs
+	}
+	return lim
+}
+
+// tooFewInSync refuses a batch with acks -1 if fewer replicas are in sync than
+// min.insync.replicas, or than all replicas if those are fewer. It is checked before
+// anything is proposed.
+func (r *topicRules) tooFewInSync(partition int32) *proxy.KafkaError {
+	p := &r.topic.Partitions[partition]
+	if inSync := len(p.ISR); inSync < min(r.minInSync, len(p.Replicas)) {
+		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, len(p.Replicas), r.minInSync)
+	}
+	return nil
+}
