@@ -36,9 +36,8 @@ var largestPart = [...]int64{codecNone: 64 << 10, codecGzip: 8 << 10, codecSnapp
 type Part struct {
 	Batch Batch
 
-	size  int32 // the most that it adds to a merged batch, with its Sender; 0 if it goes alone
-	room  int32 // the largest batch that its topic takes
-	level int32 // of its codec
+	size int32 // the most that it adds to a merged batch, with its Sender; 0 if it goes alone
+	room int32 // the largest batch that its topic takes
 }
 
 // Part returns a batch, whose records have recordBytes when they are decompressed, as a part.
@@ -56,8 +55,7 @@ func (lim *Limits) Part(b Batch, recordBytes int64) Part {
 	if 2*size+mergedOverhead > int64(room) {
 		return Part{Batch: b}
 	}
-	_, level := lim.storedCodec(b)
-	return Part{Batch: b, size: int32(size), room: int32(room), level: int32(level)}
+	return Part{Batch: b, size: int32(size), room: int32(room)}
 }
 
 // Merges reports whether the part may be merged at all.
@@ -99,13 +97,12 @@ func (m *Plan) Add(p *Part) {
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // AppendMerged appends one batch without a producer to dst. It has the records of parts that one
-// Plan took, in their order, and their codec. After an error dst is returned unchanged.
+// Plan took, in their order, and their codec. Its level is the default: a high one would hold up
+// the group's other commands. After an error dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
-	codec, level := int8(codecNone), DefaultLevel
+	codec := int8(codecNone)
 	for _, p := range parts {
-		if c := p.Batch.Codec(); c != codecNone {
-			codec, level = c, int(p.level)
-		}
+		codec = max(codec, p.Batch.Codec())
 	}
 	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
 	out := w.out
@@ -121,7 +118,7 @@ func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 		out = w.out
 	} else {
 		var err error
-		if out, err = appendDeflated(out, codec, level, w.out); err != nil {
+		if out, err = appendDeflated(out, codec, w.out); err != nil {
 			return dst, fmt.Errorf("compress merged records: %w", err)
 		}
 	}

@@ -59,12 +59,12 @@ func deflate(codec int8, body []byte) ([]byte, error) {
 	if codec == codecNone {
 		return body, nil
 	}
-	return appendDeflated(nil, codec, DefaultLevel, body)
+	return appendDeflated(nil, codec, body)
 }
 
-func appendDeflated(dst []byte, codec int8, level int, body []byte) ([]byte, error) {
+func appendDeflated(dst []byte, codec int8, body []byte) ([]byte, error) {
 	out := batchBuffer{b: dst, most: math.MaxInt32}
-	w, release, err := openDeflater(codec, level, &out)
+	w, release, err := openDeflater(codec, DefaultLevel, &out)
 	if err != nil {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func (l inlet) truncate(c truncation) (gone waiters, why *CutError) {
 	l.requests.truncate(offset)
 	if l.refusal.current != nil && l.refusal.current.Offset >= offset {
 		if l.refusal.current.Offset == offset {
-			why.Count, why.Code, why.Message = l.refusal.current.count, l.refusal.current.Code, l.refusal.current.Message
+			why.Code, why.Message = l.refusal.current.Code, l.refusal.current.Message
 		}
 		l.refusal.current, l.requests.restart = nil, true // the lane dropped what followed the refused batch
 	}

@@ -83,7 +83,6 @@ var (
 // is the local broker's Kafka error code for it, 0 if unknown.
 type CutError struct {
 	Offset  int64
-	Count   int32 // of the refused batch's records; 0 if unknown
 	Code    int16
 	Message string
 }

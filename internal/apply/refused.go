@@ -28,8 +28,6 @@ type Refusal struct {
 	Code     int16 // Kafka error code
 	Message  string
 	Since    time.Time
-
-	count int32 // of its records
 }
 
 // String describes the refusal for an operator.
@@ -60,7 +58,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.Sequence, Code: ref.code, Message: ref.message}}
 	if first {
 		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.Base, Sequence: it.Sequence,
-			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now(), count: it.Count}
+			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()

@@ -83,6 +83,9 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
 	l := g.Leading.Get()
+	if delay := g.BrokerDelay(); l != nil && delay >= Late {
+		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
+	}
 	rep.Pace = c.ownPace(&rep, l != nil)
 	rep.Pace.Room = new(g.LogRoom())
 	if l == nil {

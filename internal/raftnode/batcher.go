@@ -105,10 +105,9 @@ type batcher struct {
 	observeWait func(time.Duration)
 	log         hclog.Logger
 
-	mu     sync.Mutex // guards what follows
-	queue  proposals
-	flows  map[fsm.TP]*flow
-	alone  map[fsm.TP]time.Time // until when a partition merges nothing
+	mu    sync.Mutex // guards what follows
+	queue proposals
+	pacing
 	closed bool
 
 	// owned by run
@@ -122,7 +121,7 @@ type batcher struct {
 func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFuture, uint64)) *batcher {
 	return &batcher{apply: apply, outcomes: new(outcomeTracker), entryBytes: entryBytes, maxInFlight: maxInFlight,
 		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
-		flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time),
+		pacing:      pacing{flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time)},
 		observeWait: func(time.Duration) {}, log: hclog.NewNullLogger(),
 		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
 }
@@ -191,6 +190,7 @@ func (b *batcher) run(ctx context.Context) {
 			}
 			b.send(ctx, proposals)
 		}
+		b.noteSent()
 		select {
 		case <-b.wake:
 		case e := <-b.finished:
@@ -263,7 +263,7 @@ func (b *batcher) encode(proposals []*proposal) (entry []byte, in []*proposal) {
 			var err error
 			if cmd, err = m.command(p.tp, p.bundle); err != nil {
 				b.log.Error("cannot merge batches that passed the checks; their producers send them again, please report this", "partition", p.tp, "error", err)
-				b.mergeNothing(p.tp)
+				b.startOver(p.tp)
 				p.answer(nil, ErrNotLeader)
 				continue
 			}

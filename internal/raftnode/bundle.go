@@ -48,6 +48,9 @@ type bundle struct {
 	flow     *flow
 	released bool   // it counts as under way
 	stored   func() // set when the batcher takes it
+
+	began, committed time.Time
+	heldUp           time.Duration // by the broker, before it was released
 }
 
 // commandOverhead is more than a command adds to its parts.
@@ -119,6 +122,7 @@ func (u *bundle) answer(r *fsm.Result, err error) {
 		}
 	}
 	if u.batches = nil; err == nil {
+		u.committed = time.Now()
 		u.sink.Committed(open, r, u.stored)
 		return
 	}

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -20,6 +21,15 @@ const (
 	// merged batch, all its producers send their parts again, and the guilty one must come alone.
 	aloneFor = time.Minute
 )
+
+// pacing is the pace of a group's partitions. The batcher's mu guards it.
+type pacing struct {
+	flows     map[fsm.TP]*flow
+	alone     map[fsm.TP]time.Time // until when a partition merges nothing
+	handOvers int                  // that are under way
+	sent      chan struct{}        // see noteSent; nil if nobody waits
+	delay     time.Duration        // see BrokerDelay
+}
 
 // flow is the pace of a partition that has batches waiting or under way. The batcher's mu guards it.
 type flow struct {
@@ -66,10 +76,10 @@ func (b *batcher) proposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 			b.flush(f)
 		}
 	}
-	p := &proposal{tp: tp, cmd: fsm.Command{Kind: fsm.KindAppend}, bundle: &bundle{sink: sink, flow: f}}
+	p := &proposal{tp: tp, cmd: fsm.Command{Kind: fsm.KindAppend}, bundle: &bundle{sink: sink, flow: f, began: batch.Proposed}}
 	p.bundle.add(p, batch)
 	f.waiting, f.open = append(f.waiting, p), p
-	if merges {
+	if merges && b.handOvers == 0 {
 		b.pace(f)
 	} else {
 		b.flush(f)
@@ -133,15 +143,27 @@ func (b *batcher) takeBundles(proposals []*proposal) []*proposal {
 		if u.take(); u.flow.open == p {
 			u.flow.open = nil
 		}
-		f := u.flow
-		u.stored = func() {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			f.underWay--
-			b.pace(f)
-		}
+		u.stored = func() { b.noteStored(u) }
 	}
 	return proposals
+}
+
+// noteStored ends the time in which a bundle is under way.
+func (b *batcher) noteStored(u *bundle) {
+	now, took := time.Now(), time.Duration(0)
+	if !u.committed.IsZero() {
+		took = now.Sub(u.committed)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.delay = max(b.delay, u.heldUp+took)
+	f := u.flow
+	if len(f.waiting) > 0 {
+		next := f.waiting[0].bundle
+		next.heldUp = min(took, now.Sub(next.began))
+	}
+	f.underWay--
+	b.pace(f)
 }
 
 func (b *batcher) withdrawBatch(batch *Batch) bool {
@@ -168,11 +190,74 @@ func (b *batcher) withdrawBatch(batch *Batch) bool {
 	return true
 }
 
-// mergeNothing makes a partition's next batches go alone.
-func (b *batcher) mergeNothing(tp fsm.TP) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// startOver is called when batches of a partition were not written, and their producers are about
+// to send them again. Those that are still queued must not overtake them, so they fail too. For a
+// while all go alone.
+func (b *batcher) startOver(tp fsm.TP) {
 	now := time.Now()
+	b.mu.Lock()
 	maps.DeleteFunc(b.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
 	b.alone[tp] = now.Add(aloneFor)
+	if f := b.flows[tp]; f != nil {
+		b.flush(f)
+	}
+	dropped := b.takeBundles(b.queue.takeBatchesOf(tp))
+	b.mu.Unlock()
+	for _, p := range dropped {
+		p.answer(nil, ErrNotLeader)
+	}
+}
+
+// flushTimeout bounds how long a hand-over waits for the batches that waited for the broker.
+const flushTimeout = 250 * time.Millisecond
+
+// handOver gives Raft the batches that wait for the broker, and lets none wait until resume is
+// called. The next leader would not get them, and with acks 0 nobody sends them again.
+func (b *batcher) handOver(ctx context.Context) (resume func()) {
+	b.mu.Lock()
+	b.handOvers++
+	waited := false
+	for _, f := range b.flows {
+		waited = waited || len(f.waiting) > 0
+		b.flush(f)
+	}
+	if waited && b.sent == nil {
+		b.sent = make(chan struct{})
+	}
+	sent := b.sent
+	b.mu.Unlock()
+	if waited {
+		select {
+		case <-sent:
+		case <-time.After(flushTimeout):
+		case <-ctx.Done():
+		}
+	}
+	return func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.handOvers--
+	}
+}
+
+// noteSent ends the wait of handOver if Raft has all that was queued. Only run calls it.
+func (b *batcher) noteSent() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.sent != nil && b.queue.bytes() == 0 {
+		close(b.sent)
+		b.sent = nil
+	}
+}
+
+// BrokerDelay returns the longest time, since the last call, for which the local broker held up a
+// batch: before its proposal and after its commit. The age of committed entries shows only the second.
+func (g *Group) BrokerDelay() time.Duration { return g.batcher.takeDelay() }
+
+func (b *batcher) takeDelay() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delay := b.delay
+	b.delay = 0
+	return delay
 }

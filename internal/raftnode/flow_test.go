@@ -233,3 +233,41 @@ func TestUnreadablePartStopsMerging(t *testing.T) {
 	r.send(0, late)
 	r.none("it may merge again, so it waits")
 }
+
+// What waits behind a truncated batch would overtake it when that is sent again.
+func TestTruncationFailsWhatWaits(t *testing.T) {
+	r := busyFlowRig(t)
+	r.small("b", "c")
+	r.b.startOver(fsm.TP{Topic: 1})
+	r.hears("b "+ErrNotLeader.Error(), "c "+ErrNotLeader.Error())
+	(<-r.stored)()
+	r.none("nothing is left")
+}
+
+func TestHandOverProposesWhatWaits(t *testing.T) {
+	r := busyFlowRig(t)
+	r.small("b", "c")
+	resume := r.b.handOver(t.Context())
+	r.commit(2)
+	r.small("d")
+	r.commit(0)
+	resume()
+	r.small("e")
+	r.none("the hand-over failed, and the broker still lacks batches")
+}
+
+// A batch that waited for the broker twice counts with both times.
+func TestBrokerDelay(t *testing.T) {
+	r := busyFlowRig(t)
+	const took = 20 * time.Millisecond
+	r.small("b")
+	watch.Pause(t.Context(), took)
+	(<-r.stored)()
+	r.commit(0)
+	r.hears("b 1")
+	watch.Pause(t.Context(), took)
+	(<-r.stored)()
+	if delay, again := r.b.takeDelay(), r.b.takeDelay(); delay < 2*took || again != 0 {
+		t.Errorf("%s, then %s", delay, again)
+	}
+}

@@ -143,9 +143,10 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	}
 	server, ok := serverOf(g.Servers(), to)
 	if !ok || !server.Voter {
-		return fmt.Errorf("transfer Raft Raft group %d to node %d: %w", g.ID, to, errNotVoter)
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, errNotVoter)
 	}
 	leadership := g.Leading.Get()
+	defer g.batcher.handOver(ctx)()
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)
@@ -153,7 +154,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
 	})
 	if err != nil {
-		return fmt.Errorf("transfer Raft Raft group %d to node %d: %w", g.ID, to, err)
+		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, err)
 	}
 	return g.awaitStepDown(ctx, leadership)
 }

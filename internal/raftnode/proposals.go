@@ -157,6 +157,21 @@ func (q *proposals) nextControl(entryBytes int) []*proposal {
 	return q.dequeued(batch)
 }
 
+// takeBatchesOf takes the bundles of a partition.
+func (q *proposals) takeBatchesOf(tp fsm.TP) (taken []*proposal) {
+	for _, from := range []*proposalQueue{&q.small, &q.large} {
+		from.compact()
+		from.items = slices.DeleteFunc(from.items, func(p *proposal) bool {
+			if p.tp != tp || p.bundle == nil {
+				return false
+			}
+			taken, from.bytes = append(taken, p), from.bytes-p.size()
+			return true
+		})
+	}
+	return q.dequeued(taken)
+}
+
 // drain takes all proposals.
 func (q *proposals) drain() []*proposal {
 	q.small.compact()

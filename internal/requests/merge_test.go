@@ -58,7 +58,7 @@ func (m *merging) waiters(n int) (got []func(error)) {
 	return got
 }
 
-// partition returns the partition's end, its last batch's size, and its group's applied index.
+// partition returns the partition, and its group's applied index.
 func (m *merging) partition() (p fsm.Partition, index uint64) {
 	m.lead.Node.Group(clustertest.TopicGroup(m.topic, 0)).Read(func(g *fsm.Group) { p, index = *g.Partitions[fsm.TP{Topic: m.topic.ID}], g.Index })
 	return p, index
@@ -109,7 +109,7 @@ func TestNeighboursOfARefusedPart(t *testing.T) {
 			r.Submit(m.lead.Node, clustertest.TopicGroup(m.topic, 0), fsm.KindTruncate,
 				fsm.Truncate{TP: p.TP, Index: index, Offset: before.NextOffset, Hash: before.Hash, Sequence: before.Sequence})
 			for _, tell := range waiters {
-				tell(&apply.CutError{Offset: before.NextOffset, Count: p.LastBatch.Count, Code: kerr.InvalidRecord.Code})
+				tell(&apply.CutError{Offset: before.NextOffset, Code: kerr.InvalidRecord.Code})
 			}
 		}
 		before, _ := m.partition()

@@ -171,7 +171,8 @@ func (ga *groupAppends) Committed(batches []*raftnode.Batch, r *fsm.Result, stor
 		stored()
 		return
 	}
-	ga.answerWhenVisible(&brokerWaiter{appends: appended, since: now, batch: committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}}, stored)
+	batch := committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}
+	ga.answerWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind == fsm.KindAppend, since: now, batch: batch}, stored)
 }
 
 // answerWhenVisible answers when this node's broker has the committed batch.
@@ -188,7 +189,7 @@ func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
 		waited := time.Since(w.since).Seconds()
 		for _, a := range w.appends {
 			if err != nil {
-				a.notVisible(err)
+				a.notVisible(err, w.alone)
 				continue
 			}
 			ga.c.stages.visible.Observe(waited)
@@ -201,13 +202,13 @@ func (ga *groupAppends) answerWhenVisible(w *brokerWaiter, stored func()) {
 }
 
 // notVisible answers for a committed batch that this node's broker does not get. A producer is
-// blamed only if the refused batch had its records and no others.
-func (a *pendingAppend) notVisible(err error) {
+// blamed only for a batch that was appended as it came. The first of a duplicate may have been merged.
+func (a *pendingAppend) notVisible(err error, alone bool) {
 	var cut *apply.CutError
 	switch {
 	case !errors.As(err, &cut):
 		a.unknown("committed, but " + err.Error())
-	case cut.Code != 0 && cut.Offset == a.Result.BaseOffset && cut.Count == a.Part.Batch.Count():
+	case alone && cut.Code != 0 && cut.Offset == a.Result.BaseOffset:
 		a.fail(refusalCode(cut.Code), "every broker refuses the batch: "+cut.Message)
 	default: // truncated with another producer's
 		a.fail(kerr.NotLeaderForPartition.Code, err.Error())

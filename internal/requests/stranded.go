@@ -40,6 +40,7 @@ type committedBatch struct {
 // brokerWaiter is a committed batch that waits for a broker.
 type brokerWaiter struct {
 	appends []*pendingAppend // its parts
+	alone   bool             // it is one producer's, as it came
 	batch   committedBatch
 	since   time.Time // it was committed
 
