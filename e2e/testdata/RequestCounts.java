@@ -4,6 +4,7 @@ import java.io.InputStreamReader;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.logging.LogManager;
 import javax.management.MBeanServerConnection;
 import javax.management.ObjectName;
 import javax.management.remote.JMXConnectorFactory;
@@ -13,6 +14,7 @@ import javax.management.remote.JMXServiceURL;
 // that write records: Produce, and the Fetch of followers.
 public class RequestCounts {
     public static void main(String[] args) throws Exception {
+        LogManager.getLogManager().reset(); // JMX warns of each broker that is killed
         Map<String, MBeanServerConnection> brokers = new HashMap<>();
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         for (String pid; (pid = in.readLine()) != null; ) {
