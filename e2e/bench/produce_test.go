@@ -100,15 +100,15 @@ func (b *bench) stutter(ctx context.Context, ps []*harness.Process) (stop func()
 
 // What ProducerPerformance prints.
 var (
-	perfSteady   = regexp.MustCompile(`steady state records sent, ([\d.]+) records/sec`)
 	perfP50      = regexp.MustCompile(`steady state .* (\d+) ms 50th`)
 	perfP99      = regexp.MustCompile(`steady state .* (\d+) ms 99th`)
 	perfBatch    = regexp.MustCompile(`producer-metrics:batch-size-avg:\S+\s+: ([\d.]+)`)
 	perfRequests = regexp.MustCompile(`producer-metrics:request-total:\S+\s+: ([\d.]+)`)
 )
 
-// perfTest runs Kafka's own tool. Its rate is that of the steady state, after as many records
-// for the client's JVM to warm up. CPU and requests are those of the whole run. The tool counts
+// perfTest runs Kafka's own tool. The first half of its records warms up its JVM, and the second
+// is timed at the brokers. The tool's own steady state begins with 32 MiB still in its buffer,
+// which costs a slower side more. CPU and requests are those of the whole run. The tool counts
 // records, not time, so their number comes from this side's last rate.
 func (b *bench) perfTest(s *side, row report.Row) (sample report.Sample) {
 	const firstGuess = 50_000 // records a second
@@ -130,7 +130,18 @@ func (b *bench) perfTest(s *side, row report.Row) (sample report.Sample) {
 		running, ended := context.WithCancel(ctx)
 		defer ended()
 		go func() { <-tool.Done; ended() }()
-		_ = out.WaitFor(running, func(lines []string) bool { return slices.ContainsFunc(lines, perfSteady.MatchString) }) // figure fails without it
+		var from time.Time
+		var before int64
+		if err := harness.WaitUntil(running, 200*time.Millisecond, func(ctx context.Context) (err error) {
+			from = time.Now()
+			if before, err = l.heldAnywhere(ctx); err == nil && (before < half || before == 2*half) {
+				err = fmt.Errorf("%d of %d records are written", before, 2*half)
+			}
+			return err
+		}); err != nil {
+			b.t.Fatalf("the second half of producer-perf-test was not seen: %v\n%s", err, harness.LastBytes(out.Text(), 4000))
+		}
+		_ = out.WaitFor(running, func(lines []string) bool { return slices.ContainsFunc(lines, perfP99.MatchString) }) // figure fails without it
 		figure := func(re *regexp.Regexp) float64 {
 			found := re.FindStringSubmatch(out.Text())
 			if found == nil {
@@ -140,17 +151,16 @@ func (b *bench) perfTest(s *side, row report.Row) (sample report.Sample) {
 			b.must(err)
 			return v
 		}
-		s.perfRate = figure(perfSteady)
-		begin := time.Now()
+		p50, p99, acked := figure(perfP50), figure(perfP99), time.Now()
 		b.must(l.drained(ctx, 2*half))
-		drain := time.Since(begin).Seconds()
+		drain := time.Since(acked).Seconds()
+		s.perfRate = float64(2*half-before) / time.Since(from).Seconds()
 		b.must(tool.Wait(ctx))
 		var seconds float64
 		sample, seconds = m.stop(2*half, row.Load.Record)
-		rate := float64(half) / (float64(half)/s.perfRate + drain)
-		sample[report.Records], sample[report.MiB], sample[report.Drain] = rate, rate*float64(row.Load.Record)/(1<<20), drain*1000
+		sample[report.Records], sample[report.MiB], sample[report.Drain] = s.perfRate, s.perfRate*float64(row.Load.Record)/(1<<20), drain*1000
 		sample[report.Batch], sample[report.Requests] = figure(perfBatch), figure(perfRequests)/seconds
-		sample[report.P50], sample[report.P99] = figure(perfP50), figure(perfP99)
+		sample[report.P50], sample[report.P99] = p50, p99
 		b.must(l.inSync(ctx))
 	})
 	return sample

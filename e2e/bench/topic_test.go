@@ -68,8 +68,9 @@ func (l *topicLog) close() {
 	}
 }
 
-// heldBy counts the records of the partitions that a broker leads. Behind a node it leads all.
-func (l *topicLog) heldBy(ctx context.Context, id int) (records int64, err error) {
+// endsAt returns the end offsets of the partitions that a broker leads, and 0 for the others.
+// Behind a node it leads all.
+func (l *topicLog) endsAt(ctx context.Context, id int) ([]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID, req.Topics = 6, -1, []kmsg.ListOffsetsRequestTopic{{Topic: l.name}}
 	for p := range int32(l.partitions) {
@@ -78,34 +79,61 @@ func (l *topicLog) heldBy(ctx context.Context, id int) (records int64, err error
 	resp, err := l.conns[id-1].RoundTrip(ctx, req)
 	if err != nil {
 		l.close()
-		return 0, err
+		return nil, err
 	}
+	ends := make([]int64, l.partitions)
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				records += p.Offset
+				ends[p.Partition] = p.Offset
 			}
 		}
 	}
-	return records, nil
+	return ends, nil
+}
+
+func (l *topicLog) heldBy(ctx context.Context, id int) (int64, error) {
+	ends, err := l.endsAt(ctx, id)
+	return total(ends), err
+}
+
+// heldAnywhere counts the records that some broker serves.
+func (l *topicLog) heldAnywhere(ctx context.Context) (int64, error) {
+	furthest := make([]int64, l.partitions)
+	for i := range l.conns {
+		ends, err := l.endsAt(ctx, i+1)
+		if err != nil {
+			return 0, err
+		}
+		for p, end := range ends {
+			furthest[p] = max(furthest[p], end)
+		}
+	}
+	return total(furthest), nil
+}
+
+func total(counts []int64) (sum int64) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
 }
 
 // held counts the records that every replica has. A native leader's end offset is what all
 // replicas in sync have, and inSync says whether that is all of them.
 func (l *topicLog) held(ctx context.Context) (int64, error) {
 	var each []int64
-	var sum int64
 	for i := range l.conns {
 		n, err := l.heldBy(ctx, i+1)
 		if err != nil {
 			return 0, err
 		}
-		each, sum = append(each, n), sum+n
+		each = append(each, n)
 	}
 	if l.side.Cluster != nil {
 		return slices.Min(each), nil
 	}
-	return sum, nil
+	return total(each), nil
 }
 
 // drained returns when every replica has so many records, and fails if they have more.
