@@ -105,9 +105,9 @@ type batcher struct {
 	observeWait func(time.Duration)
 	log         hclog.Logger
 
-	mu    sync.Mutex // guards what follows
-	queue proposals
-	pacing
+	mu     sync.Mutex // guards what follows
+	queue  proposals
+	pacing pacing
 	closed bool
 
 	// owned by run
@@ -151,7 +151,7 @@ func (b *batcher) propose(tp fsm.TP, cmd fsm.Command, outcomeTimeout time.Durati
 		go done(fsm.Result{}, ErrStopped)
 		return func() {}
 	}
-	if f := b.flows[tp]; f != nil && cmd.Kind.OfPartition() {
+	if f := b.pacing.flows[tp]; f != nil && cmd.Kind.OfPartition() {
 		b.flush(f)
 	}
 	b.queue.add(p)

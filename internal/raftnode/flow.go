@@ -60,12 +60,12 @@ func (b *batcher) proposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 		go sink.Failed(batch, ErrStopped)
 		return
 	}
-	f := b.flows[tp]
+	f := b.pacing.flows[tp]
 	if f == nil {
 		f = &flow{tp: tp}
-		b.flows[tp] = f
+		b.pacing.flows[tp] = f
 	}
-	merges := batch.Merges() && (len(b.alone) == 0 || !batch.Proposed.Before(b.alone[tp]))
+	merges := batch.Merges() && (len(b.pacing.alone) == 0 || !batch.Proposed.Before(b.pacing.alone[tp]))
 	if p := f.open; p != nil {
 		suits := merges && p.bundle.plan.Suits(&batch.Part)
 		if suits && p.bundle.plan.Fits(&batch.Part, b.entryBytes) {
@@ -79,7 +79,7 @@ func (b *batcher) proposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 	p := &proposal{tp: tp, cmd: fsm.Command{Kind: fsm.KindAppend}, bundle: &bundle{sink: sink, flow: f, began: batch.Proposed}}
 	p.bundle.add(p, batch)
 	f.waiting, f.open = append(f.waiting, p), p
-	if merges && b.handOvers == 0 {
+	if merges && b.pacing.handOvers == 0 {
 		b.pace(f)
 	} else {
 		b.flush(f)
@@ -103,8 +103,8 @@ func (b *batcher) pace(f *flow) {
 	for len(f.waiting) > 0 && (f.underWay == 0 || f.waiting[0] != f.open && f.underWay < maxUnderWay) {
 		b.release(f)
 	}
-	if f.underWay == 0 && b.flows[f.tp] == f {
-		delete(b.flows, f.tp)
+	if f.underWay == 0 && b.pacing.flows[f.tp] == f {
+		delete(b.pacing.flows, f.tp)
 	}
 }
 
@@ -127,10 +127,10 @@ func (b *batcher) release(f *flow) {
 // endFlows lets nothing wait for earlier commands any longer. Their outcome may take long once
 // leadership has changed.
 func (b *batcher) endFlows() {
-	for _, f := range b.flows {
+	for _, f := range b.pacing.flows {
 		b.flush(f)
 	}
-	clear(b.flows)
+	clear(b.pacing.flows)
 }
 
 // takeBundles closes the bundles that go into an entry. Called with mu held.
@@ -156,7 +156,7 @@ func (b *batcher) noteStored(u *bundle) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.delay = max(b.delay, u.heldUp+took)
+	b.pacing.delay = max(b.pacing.delay, u.heldUp+took)
 	f := u.flow
 	if len(f.waiting) > 0 {
 		next := f.waiting[0].bundle
@@ -196,9 +196,9 @@ func (b *batcher) withdrawBatch(batch *Batch) bool {
 func (b *batcher) startOver(tp fsm.TP) {
 	now := time.Now()
 	b.mu.Lock()
-	maps.DeleteFunc(b.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
-	b.alone[tp] = now.Add(aloneFor)
-	if f := b.flows[tp]; f != nil {
+	maps.DeleteFunc(b.pacing.alone, func(_ fsm.TP, until time.Time) bool { return until.Before(now) })
+	b.pacing.alone[tp] = now.Add(aloneFor)
+	if f := b.pacing.flows[tp]; f != nil {
 		b.flush(f)
 	}
 	dropped := b.takeBundles(b.queue.takeBatchesOf(tp))
@@ -215,16 +215,16 @@ const flushTimeout = 250 * time.Millisecond
 // called. The next leader would not get them, and with acks 0 nobody sends them again.
 func (b *batcher) handOver(ctx context.Context) (resume func()) {
 	b.mu.Lock()
-	b.handOvers++
+	b.pacing.handOvers++
 	waited := false
-	for _, f := range b.flows {
+	for _, f := range b.pacing.flows {
 		waited = waited || len(f.waiting) > 0
 		b.flush(f)
 	}
-	if waited && b.sent == nil {
-		b.sent = make(chan struct{})
+	if waited && b.pacing.sent == nil {
+		b.pacing.sent = make(chan struct{})
 	}
-	sent := b.sent
+	sent := b.pacing.sent
 	b.mu.Unlock()
 	if waited {
 		select {
@@ -236,7 +236,7 @@ func (b *batcher) handOver(ctx context.Context) (resume func()) {
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.handOvers--
+		b.pacing.handOvers--
 	}
 }
 
@@ -244,9 +244,9 @@ func (b *batcher) handOver(ctx context.Context) (resume func()) {
 func (b *batcher) noteSent() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.sent != nil && b.queue.bytes() == 0 {
-		close(b.sent)
-		b.sent = nil
+	if b.pacing.sent != nil && b.queue.bytes() == 0 {
+		close(b.pacing.sent)
+		b.pacing.sent = nil
 	}
 }
 
@@ -257,7 +257,7 @@ func (g *Group) BrokerDelay() time.Duration { return g.batcher.takeDelay() }
 func (b *batcher) takeDelay() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delay := b.delay
-	b.delay = 0
+	delay := b.pacing.delay
+	b.pacing.delay = 0
 	return delay
 }

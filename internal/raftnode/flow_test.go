@@ -135,8 +135,8 @@ func TestBatchesWaitForTheBrokerAndMerge(t *testing.T) {
 	(<-r.stored)()
 	r.b.mu.Lock()
 	defer r.b.mu.Unlock()
-	if len(r.b.flows) != 0 {
-		t.Errorf("%d idle partitions are remembered", len(r.b.flows))
+	if len(r.b.pacing.flows) != 0 {
+		t.Errorf("%d idle partitions are remembered", len(r.b.pacing.flows))
 	}
 }
 
