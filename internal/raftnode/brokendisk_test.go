@@ -43,6 +43,15 @@ func TestDamagedNodeDoesNotVote(t *testing.T) {
 	c.load(64<<10, 8<<10)
 }
 
+// The layout of raft-wal's segments, for tests that damage them.
+const (
+	walFileHeader  = 32
+	walFrameHeader = 8
+	walFrameEntry  = 1
+	walFrameCommit = 3
+	walSector      = 512
+)
+
 // walEntry returns the position of an entry's data in a WAL directory.
 func walEntry(t *testing.T, dir string, nth int) (path string, at int64) {
 	t.Helper()

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/fsm"
+	"lockstep/internal/walstore"
 	"lockstep/transport"
 )
 
@@ -94,7 +95,7 @@ type testHooks struct {
 	stable  func(group uint32, s raft.StableStore) raft.StableStore
 	snaps   func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
 	trans   func(group uint32, t raft.Transport) raft.Transport
-	files   types.VFS
+	files   walstore.Files
 	meta    func(types.MetaStore) types.MetaStore
 	network transport.Network
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/walstore"
 )
 
 // errDamaged is wrapped by all errors about a log that is not what was written.
-var errDamaged = errors.New("the raft log is damaged")
+var errDamaged = walstore.ErrDamaged
 
 // guardedLog is a group's log on disk, behind the guard.
 //

@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
+
+	"lockstep/internal/walstore"
 )
 
 // errGone is returned by writes after the process has ended.
@@ -188,17 +190,19 @@ func (d *simDisk) note(path string, f func(l *simLoose)) {
 	f(d.loose[path])
 }
 
-// simFiles are the segments of raft-wal on a simulated disk. It implements types.VFS.
+// simFiles are the segments of raft-wal on a simulated disk. It implements walstore.Files.
 type simFiles struct {
-	*fs.FS
+	walstore.Files
 	d *simDisk
 }
 
-func (s simFiles) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	var f types.WritableFile
+func (d *simDisk) files() simFiles { return simFiles{walstore.NewDisk(hclog.NewNullLogger()), d} }
+
+func (s simFiles) Create(dir, name string, size uint64) (walstore.File, error) {
+	var f walstore.File
 	path := filepath.Join(dir, name)
 	err := s.d.write(func() (err error) {
-		if f, err = s.FS.Create(dir, name, size); err == nil {
+		if f, err = s.Files.Create(dir, name, size); err == nil {
 			s.d.note(path, func(l *simLoose) { l.born = true })
 		}
 		return err
@@ -212,8 +216,8 @@ func (s simFiles) Create(dir, name string, size uint64) (types.WritableFile, err
 	return &simFile{f, s.d, path}, nil
 }
 
-func (s simFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
-	f, err := s.FS.OpenWriter(dir, name)
+func (s simFiles) Open(dir, name string) (walstore.File, error) {
+	f, err := s.Files.Open(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -223,12 +227,12 @@ func (s simFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 func (s simFiles) Delete(dir, name string) error {
 	return s.d.write(func() error {
 		s.d.synced(filepath.Join(dir, name))
-		return s.FS.Delete(dir, name)
+		return s.Files.Delete(dir, name)
 	})
 }
 
 type simFile struct {
-	types.WritableFile
+	walstore.File
 	d    *simDisk
 	path string
 }
@@ -238,7 +242,7 @@ func (f *simFile) WriteAt(p []byte, at int64) (n int, err error) {
 		was := make([]byte, len(p)) // zeros after the end of the file
 		_, _ = f.ReadAt(was, at)
 		f.d.note(f.path, func(l *simLoose) { l.undos = append(l.undos, simUndo{at, was}) })
-		n, err = f.WritableFile.WriteAt(p, at)
+		n, err = f.File.WriteAt(p, at)
 		return err
 	})
 	return n, err
@@ -246,7 +250,7 @@ func (f *simFile) WriteAt(p []byte, at int64) (n int, err error) {
 
 func (f *simFile) Sync() error {
 	return f.d.write(func() error {
-		err := f.WritableFile.Sync()
+		err := f.File.Sync()
 		if err == nil {
 			f.d.synced(f.path)
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/fsm"
@@ -93,7 +92,7 @@ func (m *simMachine) newNode() *Node {
 		},
 		stable:  func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },
 		snaps:   func(_ uint32, s raft.SnapshotStore) raft.SnapshotStore { return simSnaps{s, m.disk} },
-		files:   simFiles{fs.New(), m.disk},
+		files:   m.disk.files(),
 		meta:    func(s types.MetaStore) types.MetaStore { return simMeta{s, m.disk} },
 		network: simPort{m.w.net, m.id},
 	}

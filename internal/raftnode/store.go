@@ -12,14 +12,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	boltstore "github.com/hashicorp/raft-boltdb/v2"
-	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
-	"github.com/hashicorp/raft-wal/types"
 	"go.etcd.io/bbolt"
 
 	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/walstore"
 )
 
 // Values of raft.log_store.
@@ -168,36 +164,15 @@ func (s *stores) openLog(c storeConfig) (raft.LogStore, error) {
 		return b, nil
 	}
 	dir := filepath.Join(c.dir, "wal")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make %s: %w", dir, err)
-	}
-	if err := checkMetaUnlocked(dir); err != nil {
-		return nil, err
-	}
-	// raft-wal 0.4.0 does not close its own metadata store, so it gets one that close closes.
-	var files types.VFS = fs.New()
-	if c.hooks.files != nil {
-		files = c.hooks.files
-	}
-	turn := new(rotation)
-	var meta types.MetaStore = walMeta{&metadb.BoltMetaDB{}, turn}
-	if c.hooks.meta != nil {
-		meta = c.hooks.meta(meta)
-	}
-	filer := walFiler{segment.NewFiler(dir, files), files, dir, turn}
-	var w *wal.WAL
-	var err error
-	if !mutant.On(mutant.SealedTailStays) {
-		err = finishRotation(meta, filer, c.segmentBytes)
-	}
-	if err == nil {
-		w, err = wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentFiler(filer), wal.WithSegmentSize(c.segmentBytes), wal.WithLogger(c.logger))
+	w, err := walstore.Open(walstore.Config{Dir: dir, SegmentBytes: c.segmentBytes, Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
+	if errors.Is(err, errDamaged) {
+		err = fmt.Errorf("%w; %s", err, adviceLost)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open the raft log in %s: %w", dir, err), meta.Close())
+		return nil, fmt.Errorf("open the raft log in %s: %w", dir, err)
 	}
-	s.closers = append(s.closers, meta.Close, w.Close)
-	return walLog{w, turn}, nil
+	s.closers = append(s.closers, w.Close)
+	return w, nil
 }
 
 // close closes the stores, the log first. It saves the last index, so that the next start

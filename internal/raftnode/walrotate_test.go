@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
@@ -129,7 +128,7 @@ func TestPowerCutAfterAKill(t *testing.T) {
 	for n := 1; n <= 80; n++ {
 		disk := newSimDisk(uint64(n), 1)
 		cfg := smallSegments(t)
-		cfg.segmentBytes, cfg.hooks.files = 16<<10, simFiles{fs.New(), disk}
+		cfg.segmentBytes, cfg.hooks.files = 16<<10, disk.files()
 		open := func() (*stores, uint64) {
 			s, err := openStores(cfg)
 			if err != nil {

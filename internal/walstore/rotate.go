@@ -1,4 +1,4 @@
-package raftnode
+package walstore
 
 import (
 	"errors"
@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
@@ -39,19 +38,16 @@ func (r *rotation) cause(err error) error {
 	return err
 }
 
-// walMeta is raft-wal's list of segments.
-type walMeta struct {
+// segmentList is raft-wal's list of segments.
+type segmentList struct {
 	*metadb.BoltMetaDB
 	rotation *rotation
 }
 
 // CommitState implements types.MetaStore.
-func (m walMeta) CommitState(s types.PersistentState) error {
+func (m segmentList) CommitState(s types.PersistentState) error {
 	return m.rotation.remember(m.BoltMetaDB.CommitState(s))
 }
-
-// StoreLogs implements raft.LogStore.
-func (w walLog) StoreLogs(ls []*raft.Log) error { return w.rotation.cause(w.WAL.StoreLogs(ls)) }
 
 // checkMetaUnlocked returns an error if another process has the list of segments open. raft-wal
 // would wait for it without a limit.
@@ -72,7 +68,7 @@ func checkMetaUnlocked(dir string) error {
 
 // finishRotation does the second step if the process was killed before it. Otherwise raft-wal
 // opens the sealed segment for writing, and every write fails.
-func finishRotation(meta types.MetaStore, filer walFiler, segmentBytes int) error {
+func finishRotation(meta types.MetaStore, filer *filer, segmentBytes int) error {
 	s, err := meta.Load(filer.dir)
 	if err != nil || len(s.Segments) == 0 {
 		return err
@@ -89,16 +85,11 @@ func finishRotation(meta types.MetaStore, filer walFiler, segmentBytes int) erro
 		return err
 	}
 	last := w.LastIndex()
-	sealed, _, err := w.Sealed()
+	sealed, indexStart, err := w.Sealed()
 	if err = errors.Join(err, w.Close()); err != nil || !sealed {
 		return err
 	}
-	if last == 0 { // the sealing write was the first, and it was not completed
-		return filer.Delete(tail.BaseIndex, tail.ID)
-	}
-	// raft-wal reads a segment without the position of its index by its frames, so the index
-	// need not be complete.
-	tail.SealTime, tail.MaxIndex = time.Now(), last
+	tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), last, indexStart
 	s.Segments = append(s.Segments, types.SegmentInfo{ID: s.NextSegmentID, BaseIndex: last + 1, MinIndex: last + 1,
 		SizeLimit: uint32(segmentBytes), Codec: wal.CodecBinaryV1, CreateTime: time.Now()})
 	s.NextSegmentID++

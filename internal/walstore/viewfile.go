@@ -1,4 +1,4 @@
-package raftnode
+package walstore
 
 import (
 	"fmt"
@@ -27,7 +27,7 @@ func viewFile(path string, f func(raw []byte) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("read %s: %v", path, p)
+			err = fmt.Errorf("read %s: %v: %w", path, p, ErrDamaged)
 		}
 		_ = syscall.Munmap(raw)
 	}()

@@ -1,0 +1,195 @@
+package walstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// appender is the newest segment. It implements types.SegmentWriter; raft-wal calls Append from
+// one goroutine at a time.
+//
+// A disk takes whole blocks, so each batch writes the last block again: the same bytes as before,
+// the new frames, then zeros. However that write is torn, what was acknowledged is the same in the
+// old sectors and the new ones. The page cache writes a page in the same way.
+type appender struct {
+	*segmentFile
+	buffer *writeBuffer
+	tornTo int64 // a crash left a part of a batch up to here; 0: zeros follow the last batch
+	failed error // after a failed write or sync, nobody knows what the file holds
+}
+
+// recover continues after the last complete batch in raw, the contents of the file.
+func (a *appender) recover(raw []byte) error {
+	end, err := checkTorn(raw)
+	a.offsets = entryOffsets(raw[:end])
+	a.count = uint64(len(a.offsets))
+	if err == nil && end > 0 {
+		err = checkFileHeader(raw, a.info)
+	}
+	if err != nil {
+		return err
+	}
+	if a.count > 0 {
+		last := int(a.offsets[a.count-1])
+		if next := last + frameLen(int(binary.LittleEndian.Uint32(raw[last+4:]))); raw[next] == frameIndex {
+			a.indexStart = uint64(next + frameHeaderLen)
+		}
+	}
+	settled := end - end%a.file.Block()
+	a.settled, a.tail = int64(settled), bytes.Clone(raw[settled:end])
+	if n := len(bytes.TrimRight(raw[end:], "\x00")); n > 0 {
+		a.tornTo = int64(end + n)
+	}
+	return nil
+}
+
+// Sealed implements types.SegmentWriter.
+func (a *appender) Sealed() (bool, uint64, error) { return a.indexStart != 0, a.indexStart, nil }
+
+// Append implements types.SegmentWriter. Readers see the entries when they are on disk.
+func (a *appender) Append(entries []types.LogEntry) error {
+	switch {
+	case a.failed != nil:
+		return a.failed
+	case len(entries) == 0:
+		return nil
+	case a.indexStart != 0:
+		return types.ErrSealed
+	}
+	size := 0
+	for i, e := range entries {
+		if want := a.info.BaseIndex + a.count + uint64(i); e.Index != want {
+			return fmt.Errorf("append entry %d where entry %d belongs", e.Index, want)
+		}
+		size += frameLen(len(e.Data))
+	}
+	if a.failed = a.clearTorn(); a.failed == nil {
+		a.failed = a.commit(entries, size)
+	}
+	return a.failed
+}
+
+// clearTorn writes zeros over a torn batch. Otherwise the next torn batch could have its bytes in
+// place of lost sectors, and checkTorn would take it for damage.
+func (a *appender) clearTorn() error {
+	if a.tornTo == 0 {
+		return nil
+	}
+	w := a.begin(int(a.tornTo - a.settled))
+	defer a.buffer.done()
+	for w.position() < a.tornTo {
+		w.write(zeros[:min(int64(len(zeros)), a.tornTo-w.position())])
+	}
+	a.tornTo = 0
+	return w.sync()
+}
+
+// commit writes one batch, whose entries' frames have size bytes. If the segment is full then, the
+// batch ends with the index.
+func (a *appender) commit(entries []types.LogEntry, size int) error {
+	w := a.begin(len(a.tail) + fileHeaderLen + size + frameHeaderLen)
+	defer a.buffer.done()
+	if w.position() == 0 {
+		w.write(fileHeader(a.info))
+	}
+	offsets := a.offsets
+	for _, e := range entries {
+		offsets = append(offsets, uint32(w.position()))
+		w.frame(frameEntry, e.Data)
+	}
+	var indexStart uint64
+	if w.position()+int64(frameLen(4*len(offsets))) > int64(a.info.SizeLimit) {
+		indexStart = uint64(w.position() + frameHeaderLen)
+		index := make([]byte, 0, 4*len(offsets))
+		for _, at := range offsets {
+			index = binary.LittleEndian.AppendUint32(index, at)
+		}
+		w.frame(frameIndex, index)
+		offsets = nil
+	}
+	w.header(frameCommit, w.crc)
+	if err := w.sync(); err != nil {
+		return err
+	}
+	if indexStart != 0 {
+		a.file.Finish()
+	}
+	whole := w.n - w.n%a.file.Block()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.count += uint64(len(entries))
+	a.offsets, a.indexStart, a.complete = offsets, indexStart, indexStart != 0
+	a.settled, a.tail = w.at+int64(whole), append(a.tail[:0], w.buf[whole:w.n]...)
+	if a.complete {
+		a.tail = nil
+	}
+	return nil
+}
+
+// begin starts to write about size bytes, from the beginning of the last block on. The caller
+// calls buffer.done.
+func (a *appender) begin(size int) *blockWriter {
+	w := &blockWriter{file: a.file, buf: a.buffer.take(size, a.file.Block()), at: a.settled}
+	w.n = copy(w.buf, a.tail)
+	return w
+}
+
+var zeros [4 << 10]byte
+
+// blockWriter writes a stream of bytes as whole blocks. After an error it writes nothing.
+type blockWriter struct {
+	file    File
+	buf     []byte // whole blocks, aligned
+	at      int64  // position of buf in the file
+	n       int    // bytes in buf
+	crc     uint32 // of all that was given to write
+	err     error
+	scratch [frameHeaderLen]byte
+}
+
+func (w *blockWriter) position() int64 { return w.at + int64(w.n) }
+
+func (w *blockWriter) write(p []byte) {
+	w.crc = crc32.Update(w.crc, castagnoli, p)
+	for len(p) > 0 {
+		if w.n == len(w.buf) {
+			w.flush(w.buf)
+			w.at, w.n = w.position(), 0
+		}
+		n := copy(w.buf[w.n:], p)
+		w.n, p = w.n+n, p[n:]
+	}
+}
+
+func (w *blockWriter) header(kind byte, value uint32) {
+	binary.LittleEndian.PutUint64(w.scratch[:], uint64(kind)|uint64(value)<<32)
+	w.write(w.scratch[:])
+}
+
+func (w *blockWriter) frame(kind byte, data []byte) {
+	w.header(kind, uint32(len(data)))
+	w.write(data)
+	w.write(zeros[:frameLen(len(data))-frameHeaderLen-len(data)])
+}
+
+func (w *blockWriter) flush(blocks []byte) {
+	if w.err == nil {
+		_, w.err = w.file.WriteAt(blocks, w.at)
+	}
+}
+
+// sync fills the last block with zeros, writes the rest and waits for the disk.
+func (w *blockWriter) sync() error {
+	padded := roundUp(w.n, w.file.Block())
+	clear(w.buf[w.n:padded])
+	if w.flush(w.buf[:padded]); w.err != nil {
+		return w.err
+	}
+	return w.file.Sync()
+}
+
+func roundUp(n, unit int) int { return (n + unit - 1) / unit * unit }

@@ -1,0 +1,107 @@
+package walstore
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/hashicorp/raft-wal/fs"
+	walsegment "github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// filer creates, opens and deletes the segments of one log. It implements types.SegmentFiler.
+type filer struct {
+	dir      string
+	files    Files
+	buffer   writeBuffer
+	rotation rotation
+}
+
+// List implements types.SegmentFiler.
+func (f *filer) List() (map[uint64]uint64, error) { return walsegment.NewFiler(f.dir, fs.New()).List() }
+
+// Delete implements types.SegmentFiler.
+func (f *filer) Delete(baseIndex, id uint64) error {
+	return f.files.Delete(f.dir, walsegment.FileName(types.SegmentInfo{BaseIndex: baseIndex, ID: id}))
+}
+
+// Create implements types.SegmentFiler.
+func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+	file, err := f.files.Create(f.dir, walsegment.FileName(info), uint64(info.SizeLimit))
+	if err != nil {
+		return nil, f.rotation.remember(err)
+	}
+	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer}, nil
+}
+
+// RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause.
+// Then it syncs the segment. Entries that a killed process had written but not synced count
+// from now on, and a full segment is not written again. A power cut would otherwise leave a
+// hole in the log.
+func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	a := &appender{buffer: &f.buffer}
+	err := f.open(info, func(s *segmentFile, path string) error {
+		a.segmentFile = s
+		if err := viewFile(path, a.recover); err != nil {
+			return fmt.Errorf("after entry %d: %w", s.LastIndex(), err)
+		}
+		return s.file.Sync()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return a, nil
+}
+
+// Open implements types.SegmentFiler. If Raft truncates a segment, as it does after a failover,
+// raft-wal 0.4.0 seals it without an index. Such a segment is read by its frames, without the
+// truncated entries, which are still in the file.
+func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
+	var opened *segmentFile
+	err := f.open(info, func(s *segmentFile, path string) error {
+		opened, s.complete = s, true
+		head := make([]byte, fileHeaderLen)
+		if _, err := s.file.ReadAt(head, 0); err != nil {
+			return fmt.Errorf("read its header: %w: %w", err, ErrDamaged)
+		}
+		if err := checkFileHeader(head, info); err != nil {
+			return err
+		}
+		s.file.Finish()
+		if info.IndexStart != 0 {
+			s.count, s.indexStart = info.MaxIndex+1-info.BaseIndex, info.IndexStart
+			return nil
+		}
+		return viewFile(path, func(raw []byte) error {
+			s.offsets = entryOffsets(raw)
+			s.count = min(uint64(len(s.offsets)), info.MaxIndex+1-info.BaseIndex)
+			return nil
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return opened, nil
+}
+
+// open opens a segment's file and calls load. It closes the file if that fails.
+func (f *filer) open(info types.SegmentInfo, load func(s *segmentFile, path string) error) error {
+	name := walsegment.FileName(info)
+	file, err := f.files.Open(f.dir, name)
+	if err != nil {
+		return err
+	}
+	if err := load(&segmentFile{info: info, file: file}, filepath.Join(f.dir, name)); err != nil {
+		return errors.Join(fmt.Errorf("segment %s: %w", name, err), file.Close())
+	}
+	return nil
+}
+
+func checkFileHeader(raw []byte, info types.SegmentInfo) error {
+	if !bytes.HasPrefix(raw, fileHeader(info)) {
+		return fmt.Errorf("its header is not that of this segment: %w", ErrDamaged)
+	}
+	return nil
+}

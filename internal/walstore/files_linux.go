@@ -1,0 +1,42 @@
+package walstore
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+func openDirect(path string) (directWriter, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|unix.O_DIRECT, 0)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// syncData syncs the data, and as much about the file as is needed to read them.
+func syncData(f *os.File) error {
+	for {
+		switch err := unix.Fdatasync(int(f.Fd())); {
+		case err == nil:
+			return nil
+		case !errors.Is(err, unix.EINTR):
+			return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
+		}
+	}
+}
+
+// The rest is advice. If the kernel does not take it, the log is slower.
+
+func setReadAhead(f *os.File, on bool) {
+	advice := unix.FADV_RANDOM
+	if on {
+		advice = unix.FADV_SEQUENTIAL
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, advice)
+}
+
+func prefetch(f *os.File, at, n int64) { _ = unix.Fadvise(int(f.Fd()), at, n, unix.FADV_WILLNEED) }
+
+func preferHugePage(p []byte) { _ = unix.Madvise(p, unix.MADV_HUGEPAGE) }

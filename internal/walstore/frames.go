@@ -1,0 +1,126 @@
+package walstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/hashicorp/raft-wal/types"
+)
+
+// The frames of a raft-wal segment (v0.4.0). A frame begins with a header of eight bytes: its
+// type, and the length of the data. In a commit frame the length is replaced by the CRC-32C of
+// everything after the previous commit. The data follows, padded to eight bytes.
+const (
+	fileHeaderLen  = 32
+	frameHeaderLen = 8
+	frameEntry     = 1
+	frameIndex     = 2
+	frameCommit    = 3
+	sector         = 512
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// fileHeader returns the first bytes of a segment: a magic number and version 0, then its identity.
+func fileHeader(info types.SegmentInfo) []byte {
+	b := make([]byte, 0, fileHeaderLen)
+	for _, v := range [...]uint64{0x58eb6b0d, info.BaseIndex, info.ID, info.Codec} {
+		b = binary.LittleEndian.AppendUint64(b, v)
+	}
+	return b
+}
+
+// frameLen returns the length of a frame with n bytes of data.
+func frameLen(n int) int { return frameHeaderLen + roundUp(n, 8) }
+
+// entryOffsets returns where the entries of a segment begin, up to the first invalid frame.
+func entryOffsets(raw []byte) (offsets []uint32) {
+	for at := int64(fileHeaderLen); at+frameHeaderLen <= int64(len(raw)); {
+		n := int64(binary.LittleEndian.Uint32(raw[at+4:]))
+		switch raw[at] {
+		case frameEntry:
+			offsets = append(offsets, uint32(at))
+		case frameCommit:
+			n = 0
+		default: // only a commit follows the index
+			return offsets
+		}
+		at += frameHeaderLen + (n+7)/8*8
+	}
+	return offsets
+}
+
+var errDamagedInside = errors.New("committed entries follow damaged ones")
+
+// findCommit returns the position of the next commit frame. It returns false if a frame
+// before it is invalid.
+func findCommit(raw []byte, at int) (commit int, ok bool) {
+	for at+frameHeaderLen <= len(raw) {
+		switch raw[at] {
+		case frameEntry, frameIndex:
+			n := int64(binary.LittleEndian.Uint32(raw[at+4:]))
+			next := int64(at) + frameHeaderLen + (n+7)/8*8
+			if next > int64(len(raw)) {
+				return 0, false
+			}
+			at = int(next)
+		case frameCommit:
+			return at, true
+		default:
+			return 0, false
+		}
+	}
+	return 0, false
+}
+
+func checksumOK(raw []byte, from, commit int) bool {
+	return crc32.Checksum(raw[from:commit], castagnoli) == binary.LittleEndian.Uint32(raw[commit+4:])
+}
+
+// checkTorn returns the end of the complete batches of the newest segment. After a crash only the
+// last batch may be incomplete, and it was never acknowledged. raft-wal treats any damage like that,
+// and would drop the batches after it.
+func checkTorn(raw []byte) (end int, err error) {
+	from, at := 0, fileHeaderLen
+	for {
+		commit, ok := findCommit(raw, at)
+		if !ok {
+			break
+		}
+		if !checksumOK(raw, from, commit) {
+			if fullyWritten(raw, max(from, fileHeaderLen), commit) {
+				return from, fmt.Errorf("bytes %d to %d: %w", from, commit, ErrDamaged)
+			}
+			break
+		}
+		from = commit + frameHeaderLen
+		at = from
+	}
+	// is there a complete batch after the damage?
+	for i := from; i+frameHeaderLen <= len(raw); i += 8 {
+		if binary.LittleEndian.Uint32(raw[i:]) != frameCommit {
+			continue
+		}
+		begin := i + frameHeaderLen
+		if commit, ok := findCommit(raw, begin); ok && commit > begin && checksumOK(raw, begin, commit) {
+			return from, fmt.Errorf("byte %d: %w: %w", from, errDamagedInside, ErrDamaged)
+		}
+	}
+	return from, nil
+}
+
+// fullyWritten reports whether every sector of a batch was written; the file held zeros before.
+// A batch that was fully written and has a wrong checksum is damaged, not torn.
+func fullyWritten(raw []byte, from, to int) bool {
+	for from < to {
+		end := min(to, (from/sector+1)*sector)
+		if len(bytes.TrimLeft(raw[from:end], "\x00")) == 0 {
+			return false
+		}
+		from = end
+	}
+	return true
+}
