@@ -34,7 +34,7 @@ const (
 	maxRaftHead    = 4 << 20  // enough for 10,000 servers or 100,000 entries
 	maxRaftEntry   = 64 << 20 // far above raft.max_entry_bytes
 	raftEntryFixed = 8 + 8 + 1 + 8 + 4 + 4
-	raftReadAtOnce = 1 << 20
+	raftReadAtOnce = 2 << 20 // an entry with a batch of 1 MiB is read without a copy
 )
 
 // raftEncoder encodes the prefix and head of a message.

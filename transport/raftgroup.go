@@ -38,6 +38,7 @@ type GroupTransport struct {
 	heartbeatMutant heartbeatMutant
 	installing      chan struct{} // full while a snapshot is received
 	stored          StoredFunc    // nil before ReportStored
+	absences        absences
 
 	mu      sync.Mutex // guards what follows
 	pool    map[raftTarget][]*raftPeer
@@ -72,7 +73,8 @@ type raftPeer struct {
 	target raftTarget
 	r      *bufio.Reader
 	w      *bufio.Writer
-	head   raftEncoder // owned by the writing goroutine
+	tcp    *net.TCPConn // the same connection; nil with TLS
+	head   raftEncoder  // owned by the writing goroutine
 }
 
 // write sends a request without a snapshot's body.
@@ -80,10 +82,19 @@ func (p *raftPeer) write(args any) error {
 	if err := p.head.request(args); err != nil {
 		return err
 	}
+	a, ok := args.(*raft.AppendEntriesRequest)
+	if ok && p.tcp != nil && len(a.Entries) > 0 { // one vectored write, and no copy
+		pieces := append(make(net.Buffers, 0, 1+2*len(a.Entries)), p.head)
+		for _, l := range a.Entries {
+			pieces = append(pieces, l.Data, l.Extensions)
+		}
+		_, err := pieces.WriteTo(p.tcp)
+		return err
+	}
 	if _, err := p.w.Write(p.head); err != nil {
 		return err
 	}
-	if a, ok := args.(*raft.AppendEntriesRequest); ok {
+	if ok {
 		for _, l := range a.Entries {
 			if _, err := p.w.Write(l.Data); err != nil {
 				return err
@@ -114,7 +125,8 @@ func (g *GroupTransport) peer(id raft.ServerID, known raft.ServerAddress) (*raft
 	if err != nil {
 		return nil, err
 	}
-	return &raftPeer{Conn: c, target: target, r: bufio.NewReaderSize(c, raftBuffer), w: bufio.NewWriterSize(c, raftBuffer)}, nil
+	tcp, _ := c.Conn.(*net.TCPConn)
+	return &raftPeer{Conn: c, tcp: tcp, target: target, r: bufio.NewReaderSize(c, raftBuffer), w: bufio.NewWriterSize(c, raftBuffer)}, nil
 }
 
 // dial opens a stream to a node. It takes a node, not an address: an address may have
@@ -123,6 +135,7 @@ func (g *GroupTransport) dial(node int32) (*conn, error) {
 	ctx, cancel := context.WithTimeout(g.ctx, raftTimeout)
 	defer cancel()
 	c, _, err := g.t.dial(ctx, node, kindRaft, g.group)
+	g.absences.noteDial(node, err)
 	return c, err
 }
 
@@ -175,6 +188,8 @@ func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	err := g.call(id, target, args, resp)
 	if err == nil {
 		g.stored.note(NodeOf(id), args, resp)
+	} else if !isHeartbeat(args) {
+		g.absences.awaitReturn(NodeOf(id), g.ctx.Done())
 	}
 	return err
 }
@@ -194,7 +209,11 @@ func (g *GroupTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddr
 // InstallSnapshot implements raft.Transport.
 func (g *GroupTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	timeout := raftTimeout * time.Duration(max(1, args.Size/snapshotScale))
-	return g.callWith(id, target, timeout, args, resp, data, args.Size)
+	err := g.callWith(id, target, timeout, args, resp, data, args.Size)
+	if err != nil {
+		g.absences.awaitReturn(NodeOf(id), g.ctx.Done())
+	}
+	return err
 }
 
 // TimeoutNow implements raft.Transport.

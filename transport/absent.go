@@ -1,0 +1,63 @@
+package transport
+
+import (
+	"sync"
+	"time"
+)
+
+// hashicorp/raft 1.8.0 doubles its pause after every request that failed, up to 10 s. A follower
+// that was away for half a minute would then get no entries for that long after its return. So a
+// request for an absent node fails slowly: when a heartbeat has reached the node again, or after
+// absentWait. Raft counts few failures, and its pause stays short.
+const (
+	absentAfter = 8 // dials in a row that failed
+	absentWait  = 2 * raftTimeout
+)
+
+// absences are the nodes that a group cannot dial. Any goroutine may use it.
+type absences struct {
+	mu    sync.Mutex
+	nodes map[int32]*absence
+}
+
+type absence struct {
+	dials int
+	over  chan struct{}
+}
+
+// noteDial notes the outcome of a dial.
+func (as *absences) noteDial(node int32, err error) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	a := as.nodes[node]
+	switch {
+	case err == nil && a != nil:
+		close(a.over)
+		delete(as.nodes, node)
+	case err != nil && a != nil:
+		a.dials++
+	case err != nil:
+		if as.nodes == nil {
+			as.nodes = make(map[int32]*absence)
+		}
+		as.nodes[node] = &absence{dials: 1, over: make(chan struct{})}
+	}
+}
+
+// awaitReturn waits if the node is absent.
+func (as *absences) awaitReturn(node int32, closed <-chan struct{}) {
+	as.mu.Lock()
+	a := as.nodes[node]
+	absent := a != nil && a.dials >= absentAfter
+	as.mu.Unlock()
+	if !absent {
+		return
+	}
+	limit := time.NewTimer(absentWait)
+	defer limit.Stop()
+	select {
+	case <-a.over:
+	case <-limit.C:
+	case <-closed:
+	}
+}
