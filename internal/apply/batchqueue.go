@@ -6,15 +6,20 @@ import (
 	"lockstep/internal/watch"
 )
 
-// load counts committed batches in memory.
-type load struct{ bytes, batches int64 }
+// load counts committed batches in memory. pinned are the other bytes of the entries that they
+// are parts of; an entry counts for each of its batches.
+type load struct{ bytes, batches, pinned int64 }
 
 // groupLoad is the load of all lanes of a group. Any goroutine may use it.
-type groupLoad struct{ bytes, batches atomic.Int64 }
+type groupLoad struct{ bytes, batches, pinned atomic.Int64 }
+
+// memory returns how much the lanes keep in memory, at most.
+func (g *groupLoad) memory() int64 { return g.bytes.Load() + g.pinned.Load() }
 
 func (g *groupLoad) add(n load) {
 	g.bytes.Add(n.bytes)
 	g.batches.Add(n.batches)
+	g.pinned.Add(n.pinned)
 }
 
 // batchQueue has a lane's batches that the pipe has not taken yet. It counts them, and those that
@@ -31,6 +36,7 @@ func (q *batchQueue) push(it committedBatch) {
 	n := it.load()
 	q.load.bytes += n.bytes
 	q.load.batches += n.batches
+	q.load.pinned += n.pinned
 	q.group.add(n)
 }
 
@@ -56,15 +62,23 @@ func (q *batchQueue) drop(from int64) {
 func (q *batchQueue) release(n load) {
 	q.load.bytes -= n.bytes
 	q.load.batches -= n.batches
-	q.group.add(load{-n.bytes, -n.batches})
+	q.load.pinned -= n.pinned
+	q.group.add(load{-n.bytes, -n.batches, -n.pinned})
 	watch.Signal(q.room)
 }
 
 // hasRoom reports whether a catch-up may push. Batches that are read again must not use up the
 // memory of the whole group.
 func (q *batchQueue) hasRoom(laneBytes, groupBytes int64) bool {
-	if q.group.bytes.Load() > groupBytes {
+	if q.group.memory() > groupBytes {
 		return q.load.bytes == 0
 	}
 	return q.load.bytes <= laneBytes/2
+}
+
+// mayShare reports whether the next batch may stay in its entry, which saves a copy. That is for
+// lanes that keep up, and while the group has half of its memory left: a slow partition must not
+// keep every entry in memory.
+func (q *batchQueue) mayShare(entryBytes int, groupBytes int64) bool {
+	return q.load.batches < 2*maxInFlight && q.group.memory()+int64(entryBytes) <= groupBytes/2
 }

@@ -24,7 +24,7 @@ func (at *attachment) appendRest() error {
 		return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d, which cannot be split: %v",
 			at.end, it.Base, it.Count, err)
 	}
-	freed := load{bytes: it.size() - rest.size()}
+	freed := load{bytes: it.size() - rest.size(), pinned: int64(it.pinned)}
 	p.pending[0] = rest
 	at.noteAgreed()
 	p.last = nil // the batch before it is not a committed one

@@ -53,6 +53,7 @@ func (a *Applier) BatchStatus(b Batch, pledge int32) string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.hurry()
 	return witness{l}.batchStatus(b, pledge)
 }
 

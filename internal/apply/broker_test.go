@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -118,6 +119,7 @@ type local struct {
 	*broker.Reader
 	appender *broker.Appender
 	health   *broker.Health
+	queued   atomic.Int64 // appends that the session has
 
 	mu       sync.Mutex
 	decide   func(a broker.Append) fate // nil passes all
@@ -130,7 +132,7 @@ type local struct {
 }
 
 func newLocal(t *testing.T, addr string) *local {
-	cfg := broker.Config{BootstrapServer: addr, ProbeInterval: 20 * time.Millisecond, ProbeTimeout: 5 * time.Second}
+	cfg := broker.Config{BootstrapServer: addr, ProbeInterval: 20 * time.Millisecond, ProbeTimeout: 5 * time.Second, RiderWait: time.Hour}
 	b := &local{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), appender: broker.NewAppender(cfg),
 		health: broker.NewHealth(cfg, nil), release: make(chan struct{})}
 	if err := b.health.Open(context.Background()); err != nil {

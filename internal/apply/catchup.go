@@ -119,7 +119,7 @@ func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
 				continue
 			}
 			it := newCommittedBatch(&item)
-			it.detach(len(data))
+			it.holdIn(len(data), false)
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}

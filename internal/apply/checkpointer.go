@@ -176,6 +176,7 @@ func (f *feeder) blocked(index uint64) bool {
 		if l.blocks(index) {
 			f.checkpoints.blockedAt.Store(index)
 			f.checkpoints.blocker.Store(l.lane) // under the lane's lock, so that the lane sees it in unblock
+			l.hurry()
 			l.mu.Unlock()
 			return true
 		}

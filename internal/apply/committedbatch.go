@@ -17,6 +17,7 @@ type committedBatch struct {
 	index      uint64 // of the Raft entry
 	maxMs      int64  // the batch's max timestamp
 	hashBefore uint64 // hash of the partition's log before the batch
+	pinned     int32  // the other bytes of the entry, if Batch is a part of it
 	copied     bool   // read from a peer's broker or made here, so the Raft log does not have it
 }
 
@@ -39,12 +40,14 @@ func knownBatch(h partlog.Header) committedBatch {
 	return committedBatch{Item: partlog.Item{Header: h}}
 }
 
-// detach copies a batch that is a small part of its entry. Otherwise the slowest partition
-// would keep the whole entry in memory.
-func (it *committedBatch) detach(entryBytes int) {
-	if 2*len(it.Batch) < entryBytes {
+// holdIn notes that the batch keeps its whole entry in memory. If it may not share the entry and is
+// a small part of it, it is copied.
+func (it *committedBatch) holdIn(entryBytes int, share bool) {
+	if !share && 2*len(it.Batch) < entryBytes {
 		it.Batch = bytes.Clone(it.Batch)
+		return
 	}
+	it.pinned = int32(max(entryBytes-len(it.Batch), 0)) // a batch that was written again may be larger
 }
 
 // withoutBytes returns the batch without its bytes, which is enough for compare.
@@ -61,7 +64,7 @@ func (it *committedBatch) isFenced(now time.Time) bool {
 }
 
 func (it *committedBatch) size() int64 { return int64(len(it.Batch)) }
-func (it *committedBatch) load() load  { return load{it.size(), 1} }
+func (it *committedBatch) load() load  { return load{it.size(), 1, int64(it.pinned)} }
 
 // stampedCopy returns the stamped batch in one new slice.
 func (it *committedBatch) stampedCopy(topic uint64) []byte {

@@ -323,18 +323,3 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 		}
 	}
 }
-
-// A small batch must not keep a large entry in memory.
-func TestBatchesDoNotKeepTheirEntryInMemory(t *testing.T) {
-	entry := make([]byte, 1000)
-	small, large := committedBatch{Item: partlog.Item{Batch: entry[:100]}}, committedBatch{Item: partlog.Item{Batch: entry[:900]}}
-	small.detach(len(entry))
-	large.detach(len(entry))
-	entry[99], entry[0] = 1, 1
-	if len(small.Batch) != 100 || small.Batch[99] != 0 {
-		t.Error("a small batch still aliases its entry")
-	}
-	if large.Batch[0] != 1 {
-		t.Error("a batch that is its entry was copied for nothing")
-	}
-}

@@ -19,7 +19,8 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load groupLoad // of this group's lanes
+	load   groupLoad // of this group's lanes
+	riders groupRiders
 
 	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
 	// longer than what this node has read.
@@ -163,6 +164,9 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	f.unlock()
 	f.dispatchedIndex.Set(index)
 	failpoint.Hit(failpoint.DispatchAfter)
+	if index%riderEntries == 0 && f.riders.allowed.Load() {
+		f.riders.hurry()
+	}
 	if data != nil && f.checkpoints.addBytes(len(data)) {
 		f.addPending()
 	}
@@ -196,7 +200,7 @@ func (f *feeder) dropOverfull() {
 			l.fallBehind(f.machine)
 		}
 	}
-	if f.load.bytes.Load() <= f.a.cfg.GroupBytes {
+	if f.load.memory() <= f.a.cfg.GroupBytes {
 		return
 	}
 	for _, l := range f.lanes {

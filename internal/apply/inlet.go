@@ -20,7 +20,7 @@ func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
 	if l.history.truncations.removed(&it) {
 		return false
 	}
-	it.detach(entryBytes)
+	it.holdIn(entryBytes, l.serves() && l.queue.mayShare(entryBytes, l.a.cfg.GroupBytes))
 	l.enqueue(it)
 	return l.queue.load.bytes > l.a.cfg.LaneBytes
 }
@@ -43,6 +43,7 @@ func (l inlet) fallBehind(machine *fsm.Group) {
 	r := &resume{from: machine.OnlyPartition(l.tp)}
 	r.pos = r.end(l.tp)
 	l.source.resume = r
+	l.hurry()
 	watch.Signal(l.requests.wake)
 }
 
@@ -86,6 +87,9 @@ func (l inlet) raiseLogStart(offset int64) {
 		inDoubt := l.start.inDoubt()
 		if l.start.want = offset; inDoubt {
 			l.a.bump()
+		}
+		if l.progress.acked < offset {
+			l.hurry()
 		}
 		watch.Signal(l.requests.wake)
 	}

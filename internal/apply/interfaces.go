@@ -17,6 +17,8 @@ type Session interface {
 	// Append queues one stamped batch without blocking. Another goroutine calls done exactly
 	// once.
 	Append(a broker.Append, done func(broker.Result))
+	// Hurry ends the wait of the batches that were queued with MayWait. It does not block.
+	Hurry()
 	// Fences reports whether the broker refuses gaps in a producer's sequence and recognises
 	// repeats.
 	Fences() bool

@@ -150,6 +150,7 @@ func (l *lane) whenVisible(w waiter) {
 	}
 	if err == nil && (l.progress.acked < w.end || !l.serves()) {
 		l.waiters = append(l.waiters, w)
+		l.hurry()
 		l.mu.Unlock()
 		return
 	}
@@ -174,6 +175,9 @@ func (l *lane) whyNoWait() error {
 func (l *lane) ready(required int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.progress.acked < required {
+		l.hurry()
+	}
 	return l.serves() && l.progress.acked >= max(required, l.progress.required) && !l.start.inDoubt()
 }
 

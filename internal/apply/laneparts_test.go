@@ -36,11 +36,11 @@ func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
 	for _, b := range batchesAt(0, 1, 2, 3) {
 		q.push(b)
 	}
-	want("pushes", 4, load{400, 4})
+	want("pushes", 4, load{400, 4, 0})
 	q.drop(2)
-	want("a truncation", 2, load{200, 2})
+	want("a truncation", 2, load{200, 2, 0})
 	taken := q.take()
-	want("the pipe took them", 0, load{200, 2})
+	want("the pipe took them", 0, load{200, 2, 0})
 	if q.hasRoom(399, 1000) || !q.hasRoom(400, 1000) || q.hasRoom(400, 199) {
 		t.Error("room of a lane with 200 bytes")
 	}

@@ -198,8 +198,12 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}) {
 		}
 		results := at.results
 		head, body := it.Wire(l.tp.Topic)
-		at.sess.Append(broker.Append{Topic: l.name, Partition: l.tp.Partition, Head: head, Body: body},
+		rides := p.mayRide(at, it, now)
+		at.sess.Append(broker.Append{Topic: l.name, Partition: l.tp.Partition, Head: head, Body: body, MayWait: rides},
 			func(r broker.Result) { results <- r })
+		if rides {
+			p.checkRider(at, now)
+		}
 	}
 	return nil
 }
@@ -257,6 +261,9 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 // drain waits for all answers. Otherwise a late append could follow the next read of the log
 // end, or reach another topic of that name.
 func (p *pipe) drain(at *attachment) {
+	if p.sent > 0 {
+		at.sess.Hurry()
+	}
 	for ; p.sent > 0; p.sent-- {
 		select {
 		case r := <-at.results:

@@ -62,7 +62,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
-	l.queue.release(load{l.queue.load.bytes - it.size(), l.queue.load.batches - 1})
+	l.queue.release(load{l.queue.load.bytes - it.size(), l.queue.load.batches - 1, l.queue.load.pinned - int64(it.pinned)})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {

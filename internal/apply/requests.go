@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"time"
 
 	"lockstep/internal/watch"
 )
@@ -12,6 +13,7 @@ type laneRequests struct {
 	restart       bool                    // start over at the newest checkpoint
 	truncateFrom  *int64                  // drop the pipe's batches from that offset on; nil: none
 	cancelAttempt context.CancelCauseFunc // ends the current attempt; nil between two attempts
+	readUntil     time.Time               // until then consumers read the partition from this follower
 	wake          chan struct{}           // the pipe has something to do; capacity 1
 	retryNow      chan struct{}           // ends a pause between two attempts; capacity 1
 }

@@ -95,7 +95,7 @@ func TestSerialFindsALateAppend(t *testing.T) {
 // still wait for a late append.
 func TestDrainNotesAnUnknownOutcome(t *testing.T) {
 	p := &pipe{l: &lane{a: &Applier{ctx: t.Context()}}, sent: 1, noLateAppends: true}
-	at := &attachment{sess: &faultySession{}, results: make(chan broker.Result, 1)}
+	at := &attachment{sess: &faultySession{inner: new(broker.Session)}, results: make(chan broker.Result, 1)}
 	at.results <- broker.Result{Err: broker.ErrConnLost}
 	p.drain(at)
 	if p.noLateAppends {

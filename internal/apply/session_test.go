@@ -45,6 +45,7 @@ func (s *faultySession) watch(wg *sync.WaitGroup) {
 }
 
 func (s *faultySession) Append(a broker.Append, done func(broker.Result)) {
+	defer s.b.queued.Add(1)
 	f := s.b.fateOf(a)
 	c := &call{partition: a.Partition, done: done}
 	s.mu.Lock()
@@ -149,3 +150,5 @@ func (s *faultySession) lose() {
 }
 
 func (s *faultySession) Fences() bool { return s.inner.Fences() }
+
+func (s *faultySession) Hurry() { s.inner.Hurry() }

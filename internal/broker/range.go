@@ -37,7 +37,7 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (batches []byte,
 		if err != nil {
 			return nil, 0, err
 		}
-		var out []byte
+		out := records[:0] // the batches are in their place already, unless the first are skipped
 		_, need, err := walk(records, want, func(batch []byte) error {
 			if len(out)+len(batch) > int(want.maxBytes) && len(out) > 0 {
 				return errStop

@@ -23,6 +23,8 @@ type Append struct {
 	// not change Body until the callback was called.
 	Head [batchHeader]byte
 	Body []byte
+	// MayWait says that nobody waits for the batch. See riders.go.
+	MayWait bool
 }
 
 // Result is the outcome of one Append. If Err is nil, the broker answered: with Code 0 it
@@ -46,6 +48,7 @@ type pending struct {
 	head [batchHeader]byte
 	body []byte
 	done func(Result)
+	due  time.Time // until when it may wait for a request; zero: not at all
 }
 
 // size returns the size of the batch in bytes.
@@ -120,6 +123,9 @@ func (s *Session) Append(a Append, done func(Result)) {
 		body: a.Body,
 		done: done,
 	}
+	if a.MayWait {
+		p.due = time.Now().Add(s.cfg.RiderWait)
+	}
 	if !s.Fences() {
 		kafkawire.FlipProducer(p.head[:], p.size())
 	}
@@ -135,6 +141,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		}
 		return
 	}
+	first := len(s.order) == 0
 	q := s.queues[p.tp]
 	if q == nil {
 		q = &partitionQueue{tp: p.tp}
@@ -142,7 +149,9 @@ func (s *Session) Append(a Append, done func(Result)) {
 		s.order = append(s.order, q)
 	}
 	q.items = append(q.items, p)
-	watch.Signal(s.wake)
+	if first || !a.MayWait || s.ridersWait() == 0 { // otherwise the writer's timer is set
+		watch.Signal(s.wake)
+	}
 }
 
 // Fences reports whether the broker refuses gaps and recognises repeats. If it does not,
@@ -213,9 +222,10 @@ func (s *Session) pop(corr int32) (*request, error) {
 	r := s.inflight[0]
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
-	if s.inflightBytes -= r.bytes; len(s.order) > 0 {
+	if s.busy() && len(s.order) > 0 {
 		watch.Signal(s.wake)
 	}
+	s.inflightBytes -= r.bytes
 	return r, s.armLocked()
 }
 

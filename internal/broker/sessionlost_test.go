@@ -80,7 +80,7 @@ func TestAppendLostBeforeWriting(t *testing.T) {
 	s := idleSession(t)
 	c := newCollector()
 	s.Append(appendOf(testTopic, 0, makeBatch(0, 1, 10)), c.done(0))
-	r := s.take(false)
+	r, _ := s.take(false)
 	s.fail(net.ErrClosed)
 	s.drain()
 	if got := c.next(t); !errors.Is(got.Err, ErrNotSent) || errors.Is(got.Err, ErrConnLost) {

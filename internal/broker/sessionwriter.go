@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -14,9 +15,12 @@ const keptBuffer = 4 << 20
 // only delay batches that are queued later.
 const busyRequests = 2
 
+// busy reports whether enough is in flight. The caller holds mu.
+func (s *Session) busy() bool { return s.inflightBytes >= busyRequests*s.cfg.MaxRequestBytes }
+
 // writeLoop combines queued batches into requests. It first waits for a free slot and
 // then reads the queue, so that all batches that arrived in the meantime share a request.
-// It never delays a batch to fill a request.
+// It delays only riders.
 func (s *Session) writeLoop() {
 	idle := time.NewTimer(s.cfg.KeepAlive)
 	defer idle.Stop()
@@ -26,14 +30,14 @@ func (s *Session) writeLoop() {
 		case <-s.lost:
 			return
 		}
-		r := s.take(false)
+		r, ridersWait := s.take(false)
 		for r == nil {
-			idle.Reset(s.cfg.KeepAlive)
+			idle.Reset(cmp.Or(ridersWait, s.cfg.KeepAlive))
 			select {
 			case <-s.wake:
-				r = s.take(false)
+				r, ridersWait = s.take(false)
 			case <-idle.C:
-				r = s.take(true)
+				r, ridersWait = s.take(ridersWait == 0)
 			case <-s.lost:
 				return
 			}
@@ -51,16 +55,19 @@ func (s *Session) writeLoop() {
 // If a batch does not fit, its partition keeps its place, and smaller batches behind it
 // may fill the request. A partition that was served goes to the back, so that a busy one
 // cannot starve the others. If nothing is queued, or enough is in flight, take returns
-// nil, or a keep-alive if keepAlive is set.
-func (s *Session) take(keepAlive bool) *request {
+// nil, or a keep-alive if keepAlive is set. If only riders are queued, it returns how long
+// they may still wait.
+func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var batch []pending
 	var more []*partitionQueue // served, with more batches queued
 	size := 0
 	queues := s.order
-	if s.inflightBytes >= busyRequests*s.cfg.MaxRequestBytes {
+	if s.busy() {
 		queues = nil
+	} else if ridersWait = s.ridersWait(); ridersWait > 0 {
+		return nil, ridersWait
 	}
 	waiting := s.order[:0]
 	for i, q := range queues {
@@ -83,7 +90,7 @@ func (s *Session) take(keepAlive bool) *request {
 		}
 	}
 	if batch == nil && !keepAlive {
-		return nil
+		return nil, 0
 	}
 	if batch != nil {
 		clear(s.order[len(waiting):])
@@ -91,13 +98,13 @@ func (s *Session) take(keepAlive bool) *request {
 	}
 	byTopic(batch)
 	s.conn.corr++
-	r := &request{corr: s.conn.corr, batch: batch}
+	r = &request{corr: s.conn.corr, batch: batch}
 	for i := range batch {
 		r.bytes += batch[i].size()
 	}
 	s.inflightBytes += r.bytes
 	s.inflight = append(s.inflight, r)
-	return r
+	return r, 0
 }
 
 // send writes one request and reports whether the session is still alive.

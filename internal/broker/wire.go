@@ -12,8 +12,8 @@ import (
 )
 
 // firstChunk is how much memory readFrame allocates before any byte has arrived. Then the
-// buffer grows with the bytes that come in.
-const firstChunk = 1 << 20
+// buffer grows with the bytes that come in. A Fetch response with 1 MiB of records fits at once.
+const firstChunk = 2 << 20
 
 // readFrame reads one length-prefixed frame and returns its body.
 func readFrame(r io.Reader, maxBytes int) ([]byte, error) {

@@ -91,7 +91,9 @@ func (c *Monitor) Follows(p proxy.TopicPartition) bool {
 	if g := c.GroupOf(p.Topic, p.Partition); g != nil && (c.Away(g) || g.Leader.Get() == 0) {
 		return false // without a leader this node may be cut off, and its log old
 	}
-	return c.cfg.Broker().Up && c.applier.Ready(fsm.TP{Topic: p.Topic, Partition: p.Partition}, 0)
+	tp := fsm.TP{Topic: p.Topic, Partition: p.Partition}
+	c.applier.NoteFollowerRead(tp)
+	return c.cfg.Broker().Up && c.applier.Ready(tp, 0)
 }
 
 // OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group

@@ -55,6 +55,7 @@ type Config struct {
 type Applier interface {
 	Ready(tp fsm.TP, required int64) bool
 	WhenVisible(tp fsm.TP, end int64, fn func(error))
+	NoteFollowerRead(tp fsm.TP)
 	NoteLeaderApplied(group uint32, applied uint64)
 	Status(group uint32) apply.GroupStatus
 	Changes() *watch.Index

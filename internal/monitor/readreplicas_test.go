@@ -46,6 +46,11 @@ func TestReadReplicas(t *testing.T) {
 	if tp := (proxy.TopicPartition{Topic: topic.ID}); !follower.Cluster.Follows(tp) {
 		t.Error("a healthy follower does not serve")
 	}
+	follower.Applier.Edit(func() {
+		if follower.Applier.FollowerRead.Topic != topic.ID {
+			t.Error("the applier does not hear that consumers wait for the partition")
+		}
+	})
 
 	follower.Broker.Set(monitor.BrokerReport{})
 	kept("its broker is away")

@@ -52,13 +52,14 @@ type Node struct {
 	retention *retention.Enforcer
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
-	stopPassing context.CancelFunc // ends passTopicDefaults
+	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
+	stopRiders  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
 
 // New creates the parts of a node. recentLog returns the newest lines of log.
 func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
-	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}}
+	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}, stopRiders: func() {}}
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -204,6 +205,13 @@ func (n *Node) Open() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopPassing = cancel
 	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	following, stop := context.WithCancel(ctx)
+	n.stopRiders = stop
+	for _, g := range n.raft.Groups() {
+		n.passing.Go(func() {
+			passLeader(following, n.cfg.Node.ID, &g.Leader, func(ok bool) { n.applier.AllowRiders(g.ID, ok) })
+		})
+	}
 	n.parts.Open()
 	n.retention.Open()
 	if err := n.admin.Open(); err != nil {
@@ -224,6 +232,7 @@ func (n *Node) Open() error {
 
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
+	n.stopRiders()
 	n.parts.Controller.HandOver(ctx)
 	if len(n.raft.Peers()) > 1 {
 		n.proxy.RedirectMembers(ctx)

@@ -19,7 +19,6 @@ type FakeApplier struct {
 	node    *raftnode.Node
 
 	Mu            sync.Mutex
-	n             uint64
 	Unready       map[fsm.TP]bool
 	Ends          map[fsm.TP]int64 // log ends on the broker, where it lacks something
 	Trouble       map[uint32][]apply.PartitionStatus
@@ -29,6 +28,7 @@ type FakeApplier struct {
 	Held          bool              // committed batches do not become visible
 	Waiters       []func(error)
 	LeaderApplied map[uint32]uint64 // by group, from NoteLeaderApplied
+	FollowerRead  fsm.TP            // the newest NoteFollowerRead
 	Bound         []topics.Bound
 
 	Damage    []apply.Damage
@@ -59,10 +59,8 @@ func NewApplier(n *raftnode.Node) *FakeApplier {
 func (a *FakeApplier) Edit(f func()) {
 	a.Mu.Lock()
 	f()
-	a.n++
-	n := a.n
+	a.changes.Set(a.changes.Get() + 1)
 	a.Mu.Unlock()
-	a.changes.Set(n)
 }
 
 func (a *FakeApplier) Ready(tp fsm.TP, required int64) bool {
@@ -85,6 +83,12 @@ func (a *FakeApplier) WhenVisible(_ fsm.TP, _ int64, fn func(error)) {
 
 func (a *FakeApplier) WhenBatchVisible(tp fsm.TP, end int64, _ fsm.LogPosition, fn func(error)) {
 	a.WhenVisible(tp, end, fn)
+}
+
+func (a *FakeApplier) NoteFollowerRead(tp fsm.TP) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	a.FollowerRead = tp
 }
 
 func (a *FakeApplier) WhenStarted(_ fsm.TP, _ int64, fn func(error)) { fn(nil) }

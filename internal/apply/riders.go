@@ -1,0 +1,97 @@
+package apply
+
+import (
+	"sync/atomic"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// Nobody waits for most batches of a follower. They are riders: the session holds them for a moment,
+// until it sends a request anyway (internal/broker/riders.go). This file says which batches may
+// wait, and ends the wait when somebody begins to care.
+
+const (
+	// maxLaneRiders is how many batches a lane may hold and still let them wait. With more it has a
+	// backlog, and needs all of maxInFlight.
+	maxLaneRiders = 3
+	// riderEntries is how many entries may pass a rider. Other nodes judge a broker by the entries
+	// that it lacks, and must not take the wait for a lag.
+	riderEntries = 32
+	// followerReadFor is how long a partition counts as read after a Fetch. It is longer than a
+	// consumer lets a Fetch wait.
+	followerReadFor = 5 * time.Minute
+)
+
+// groupRiders is what a group's lanes share about riders. Any goroutine may use it.
+type groupRiders struct {
+	allowed atomic.Bool
+	session atomic.Pointer[Session] // that got the newest rider; nil: none yet
+}
+
+// hurry sends all riders now.
+func (r *groupRiders) hurry() {
+	if s := r.session.Load(); s != nil {
+		(*s).Hurry()
+	}
+}
+
+// AllowRiders says whether a group's batches may wait for the next request to the broker: another
+// node leads the group, and this one is not stopping. At first they may not.
+func (a *Applier) AllowRiders(group uint32, allowed bool) {
+	if f := a.feeders[group]; f != nil && f.riders.allowed.Swap(allowed) && !allowed {
+		f.riders.hurry()
+	}
+}
+
+// NoteFollowerRead says that a consumer reads a partition from this node, which does not lead it.
+func (a *Applier) NoteFollowerRead(tp fsm.TP) {
+	if l := a.lane(tp); l != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.requests.readUntil = time.Now().Add(followerReadFor)
+		l.hurry()
+	}
+}
+
+// hurry sends the riders now, if the lane has one. l.mu is held.
+func (l *lane) hurry() {
+	if l.progress.acked < l.progress.ridersEnd {
+		l.f.riders.hurry()
+	}
+}
+
+// unawaited reports whether nobody waits for the lane's batches. l.mu is held.
+func (l *lane) unawaited(now time.Time) bool {
+	return l.f.riders.allowed.Load() && len(l.waiters) == 0 && now.After(l.requests.readUntil) &&
+		l.serves() && l.source.following && l.queue.load.batches <= maxLaneRiders &&
+		l.progress.acked >= max(l.progress.required, l.start.want)
+}
+
+// mayRide reports whether a batch that is about to be sent may wait. It may not if the next batch
+// could not follow before its answer.
+func (p *pipe) mayRide(at *attachment, it *committedBatch, now time.Time) bool {
+	l := p.l
+	if !l.f.riders.allowed.Load() || !at.success || !at.sess.Fences() || !p.last.isFenced(now) || !it.isFenced(now) {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.unawaited(now) {
+		return false
+	}
+	l.progress.ridersEnd = it.End()
+	if s := l.f.riders.session.Load(); s == nil || *s != at.sess {
+		l.f.riders.session.Store(new(at.sess))
+	}
+	return true
+}
+
+// checkRider hurries a rider that somebody began to wait for before the session had it.
+func (p *pipe) checkRider(at *attachment, now time.Time) {
+	p.l.mu.Lock()
+	defer p.l.mu.Unlock()
+	if !p.l.unawaited(now) {
+		at.sess.Hurry()
+	}
+}

@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"testing"
+	"time"
+)
+
+func riderOf(partition, seq int32, valueBytes int) Append {
+	a := appendOf(testTopic, partition, makeBatch(seq, 1, valueBytes))
+	a.MayWait = true
+	return a
+}
+
+// Two riders wait. Each cause sends them in one request.
+func TestRidersShareARequest(t *testing.T) {
+	for name, tc := range map[string]struct {
+		cause      func(s *Session, done func(Result))
+		partitions int
+	}{
+		"an awaited batch": {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 2, makeBatch(0, 1, 10)), done) }, 3},
+		"one behind them":  {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 0, makeBatch(1, 1, 10)), done) }, 2},
+		"hurry":            {func(s *Session, _ func(Result)) { s.Hurry() }, 2},
+		"many bytes":       {func(s *Session, done func(Result)) { s.Append(riderOf(2, 0, maxRiderBytes), done) }, 3},
+		"many riders": {func(s *Session, done func(Result)) {
+			for seq := range int32(maxRiders - 2) {
+				s.Append(riderOf(2, seq, 10), done)
+			}
+		}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, addr := newBroker(t)
+			r := newRelay(t, addr)
+			s := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr(), RiderWait: time.Hour}))
+			c := newCollector()
+			s.Append(riderOf(0, 0, 10), c.done(0))
+			s.Append(riderOf(1, 0, 10), c.done(1))
+			if req, wait := s.take(false); req != nil || wait == 0 {
+				t.Fatal("the riders do not wait")
+			}
+			tc.cause(s, func(Result) {})
+			if got := r.nextProduce(t); len(got) != tc.partitions {
+				t.Errorf("the request has %v, want %d partitions", got, tc.partitions)
+			}
+			for range 2 {
+				if got := c.next(t); got.Err != nil || got.Code != 0 || got.BaseOffset != 0 {
+					t.Errorf("result %+v", got)
+				}
+			}
+		})
+	}
+}
+
+// Without another request, riders go by themselves, in their order.
+func TestRidersDoNotWaitForEver(t *testing.T) {
+	_, addr := newBroker(t)
+	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, KeepAlive: time.Hour}))
+	c := newCollector()
+	for round := range 2 {
+		for i := 3 * round; i < 3*round+3; i++ {
+			s.Append(riderOf(0, int32(i), 10), c.done(i))
+		}
+		for range 3 {
+			if got := c.next(t); got.Err != nil || got.BaseOffset != int64(got.tag) {
+				t.Errorf("result %+v", got)
+			}
+		}
+	}
+	if req, wait := s.take(false); req != nil || wait != 0 {
+		t.Errorf("an idle session wants to be woken after %v", wait)
+	}
+}
