@@ -72,6 +72,12 @@ linters:
           deny:
             - {pkg: lockstep/, desc: "memory counts bytes, whoever holds them"}
             - {pkg: net, desc: "memory counts bytes, whoever holds them"}
+        proxy-fetchsession:
+          list-mode: lax
+          files: ["${base-path}/proxy/fetchsession/**"]
+          allow: [lockstep/kafkawire]
+          deny:
+            - {pkg: lockstep/, desc: "fetchsession shortens messages, and knows neither the cluster nor the broker"}
         proxy-upstream:
           list-mode: lax
           files: ["${base-path}/proxy/upstream/**"]

@@ -37,6 +37,9 @@ func (c Config) ApplierBytes() int64 {
 	return max(int64(leastApplierBytes), min(share, int64(usualApplierBytes)))
 }
 
+// FetchSessionBytes returns the memory for consumers' fetch sessions.
+func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
+
 // maxFittingAppendEntries returns the largest raft.max_append_entries that fits
 // limits.memory_budget beside the clients' requests; 0 if not even one fits.
 func (c Config) maxFittingAppendEntries() int {

@@ -321,6 +321,7 @@ limits:
   # together: max_inflight_bytes plus raft.groups x followers x 2 x max_append_entries
   # x max_entry_bytes. Settings that do not fit are refused at start. Replication
   # needs that much only if nodes catch up on entries of the largest size.
+  # Consumers' fetch sessions may take a sixteenth of this size.
   memory_budget: 1GiB
 
 topics:

@@ -55,6 +55,7 @@ func TestMetrics(t *testing.T) {
 	s.certificateNearItsEnd(ca, certs[c.Node(1)])
 	s.aboveQuota()
 	s.outdatedClient()
+	s.fetchSessions()
 	s.deadNode()
 	s.damage()
 	s.flapping()

@@ -10,7 +10,7 @@ import (
 type FetchRequest struct {
 	MaxWaitMs, MinBytes, MaxBytes int32
 	// SessionID and SessionEpoch are the client's (KIP-227); 0 and −1 if the version has
-	// none. If a client names a session, answer error 70: Lockstep creates no sessions.
+	// none.
 	SessionID, SessionEpoch int32
 	Rack                    []byte // aliases the body; nil before version 11
 	// Tagged is set if there are tagged fields. They are sent to the broker unchanged; in

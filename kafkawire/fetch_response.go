@@ -27,6 +27,8 @@ type FetchResponsePartition struct {
 	head []byte
 	// preferred is the preferred read replica, nil before version 11.
 	preferred []byte
+	// size is that of the whole partition in the response.
+	size int
 }
 
 // Offsets of fields from a response partition's start.
@@ -81,7 +83,10 @@ func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePart
 		return FetchResponse{}, fmt.Errorf("walk fetch response: %w: %d", ErrUnsupportedVersion, version)
 	}
 	w := newFetchWalk(version, body)
-	resp, err := w.response(visit)
+	resp, err := w.response(func(p *FetchResponsePartition) {
+		ShowBatches(p.Records)
+		visit(p)
+	})
 	if err != nil {
 		return resp, fmt.Errorf("walk fetch response: %w", err)
 	}
@@ -130,6 +135,7 @@ func (w *fetchWalk) partitionHead() []byte {
 }
 
 func (w *fetchWalk) responsePartition(topic []byte) FetchResponsePartition {
+	from := w.pos
 	p := FetchResponsePartition{Topic: topic, head: w.partitionHead()}
 	if p.head != nil {
 		p.Partition = int32(binary.BigEndian.Uint32(p.head))
@@ -145,7 +151,7 @@ func (w *fetchWalk) responsePartition(topic []byte) FetchResponsePartition {
 		p.preferred = w.span(4)
 	}
 	p.Records = w.nullableBytes(w.flexible)
-	ShowBatches(p.Records)
 	w.skipTags()
+	p.size = w.pos - from
 	return p
 }

@@ -71,7 +71,7 @@ func describe(n harness.Normal, field string, v reflect.Value) *tree {
 	switch {
 	case field == "Size", field == "TotalBytes", field == "UsableBytes":
 		return leaf("%s", map[bool]string{true: "nothing", false: "bytes"}[v.IsZero()])
-	case field == "TopicID":
+	case field == "TopicID", field == "SessionID":
 		return leaf("%s", map[bool]string{true: "none", false: "an id"}[v.IsZero()])
 	case field == "ErrorCode":
 		return leaf("%s", harness.CodeName(int16(v.Int())))

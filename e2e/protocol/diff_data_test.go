@@ -171,6 +171,8 @@ func fetchScript(r *recorder) {
 	if r.version >= 7 {
 		changed("a new session", func(q *kmsg.FetchRequest) { q.SessionEpoch = 0 })
 		changed("an unknown session", func(q *kmsg.FetchRequest) { q.SessionID, q.SessionEpoch = 77, 5 })
+		changed("an epoch without a session", func(q *kmsg.FetchRequest) { q.SessionEpoch = 1 })
+		fetchSessionScript(r)
 	}
 	if r.version >= 9 {
 		changed("the leader's epoch", func(q *kmsg.FetchRequest) { first(q).CurrentLeaderEpoch = 0 })

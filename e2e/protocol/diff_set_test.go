@@ -20,9 +20,10 @@ type exchange struct {
 	build        func(s *harness.Side) kmsg.Request
 	damage       func(raw []byte) []byte // after encoding
 	after        func(ctx context.Context, s *harness.Side, resp kmsg.Response) error
-	quiet        bool // prepares something; its answer is not compared
-	ackless      bool // must not be answered
-	eventually   bool // repeated for some seconds until nothing unlisted differs: what it shows arrives a moment after it was made
+	talk         func(ctx context.Context, s *harness.Side) (diffOutcome, error) // several requests, in place of build
+	quiet        bool                                                            // prepares something; its answer is not compared
+	ackless      bool                                                            // must not be answered
+	eventually   bool                                                            // repeated for some seconds until nothing unlisted differs: what it shows arrives a moment after it was made
 }
 
 // bytes is the request as it goes over the wire.

@@ -28,6 +28,9 @@ const recordedWithin = 20 * time.Second
 // sendTo sends the request's bytes on a connection of its own. A request that is
 // not to be answered is followed by one that is.
 func sendTo(s *harness.Side, ctx context.Context, x *exchange) (diffOutcome, error) {
+	if x.talk != nil {
+		return x.talk(ctx, s)
+	}
 	deadline := time.Now().Add(recordedWithin)
 	conn, err := (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", s.Addr)
 	if err != nil {

@@ -93,6 +93,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 			MaxFrameBytes:           int(cfg.Limits.MaxFrameBytes),
 			MaxInflightBytesPerConn: int64(cfg.Limits.MaxInflightBytesPerConnection),
 			MaxInflightBytes:        int64(cfg.Limits.MaxInflightBytes),
+			FetchSessionBytes:       cfg.FetchSessionBytes(),
 			MaxConnections:          cfg.Limits.MaxConnections,
 			IdleTimeout:             cfg.Limits.IdleTimeout,
 			PartialRequestTimeout:   cfg.Limits.PartialRequestTimeout,

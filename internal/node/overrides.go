@@ -72,7 +72,7 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"group.consumer.migration.policy":           "disabled",
 		"group.coordinator.rebalance.protocols":     "classic,consumer",
 		"group.share.enable":                        false,
-		"max.incremental.fetch.session.cache.slots": 0,
+		"max.incremental.fetch.session.cache.slots": cfg.Limits.MaxConnections, // one for each
 		"offset.metadata.max.bytes":                 fsm.MaxOffsetMetadata,
 		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
 		"remote.log.storage.system.enable":          false,

@@ -99,6 +99,7 @@ type Limits struct {
 	MaxResponseBytes        int           // largest answer of the broker, and all of them together
 	MaxInflightBytesPerConn int64         // request bytes held for one connection
 	MaxInflightBytes        int64         // request bytes held for all connections
+	FetchSessionBytes       int64         // memory of all fetch sessions
 	MaxConnections          int           // more are closed at once
 	IdleTimeout             time.Duration // silence between requests (Kafka: connections.max.idle.ms)
 	PartialRequestTimeout   time.Duration // without progress while a request comes in
@@ -114,6 +115,7 @@ func (l Limits) withDefaults() Limits {
 		MaxResponseBytes:        cmp.Or(l.MaxResponseBytes, 128<<20),
 		MaxInflightBytesPerConn: cmp.Or(l.MaxInflightBytesPerConn, 16<<20),
 		MaxInflightBytes:        cmp.Or(l.MaxInflightBytes, 256<<20),
+		FetchSessionBytes:       cmp.Or(l.FetchSessionBytes, 64<<20),
 		MaxConnections:          cmp.Or(l.MaxConnections, 10_000),
 		IdleTimeout:             cmp.Or(l.IdleTimeout, 10*time.Minute),
 		PartialRequestTimeout:   cmp.Or(l.PartialRequestTimeout, 10*time.Second),

@@ -65,7 +65,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	limits := s.cfg.Limits
 	c := &conn{
 		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(nc, 16<<10),
-		log:    s.log.With("remote", remote, "listener", l.Name),
+		log:    s.cfg.Logger.With("remote", remote, "listener", l.Name),
 		deadCh: make(chan struct{}),
 		slots:  make(chan *slot, maxRequestsInFlight),
 		budget: memory.NewBudget(limits.MaxInflightBytesPerConn),
@@ -107,6 +107,7 @@ func (c *conn) serve(l Listener) {
 	c.Broker.Wait()
 	c.work.Wait()
 	c.srv.responses.Drop(&c.habits.claim)
+	c.srv.fetchSessions.Close(&c.habits.fetches.client)
 	c.explain(err)
 }
 

@@ -12,6 +12,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/rights"
 	"lockstep/proxy/upstream"
 )
@@ -23,8 +24,7 @@ import (
 // node answers for the other partitions itself, at once as Kafka does, and adds what the
 // broker has. Deviations from Kafka:
 //
-//   - There are no fetch sessions (KIP-227). A request that continues one is answered
-//     FETCH_SESSION_ID_NOT_FOUND.
+//   - A fetch session (KIP-227) belongs to its connection. The broker sees none (fetch_session.go).
 //   - Leader epochs are not checked.
 //   - A poll ends when leadership of one of its partitions is lost.
 //   - If the broker would wait once for each partition, it does not wait at all. The node holds
@@ -41,6 +41,8 @@ type fetching struct {
 	req   kafkawire.FetchRequest
 	parts []fetchPart       // in the request's order
 	ids   map[string]string // by name, the text of the topic's id that the client wrote in place of the name
+
+	session *fetchsession.Exchange // nil without one
 
 	followed  bool                 // a partition is served as a follower
 	compacted bool                 // a topic may hold fillers
@@ -72,7 +74,11 @@ type fetchPart struct {
 func (p *fetchPart) served() bool { return p.code == 0 && p.replica == 0 }
 
 func handleFetch(r *request) error {
-	f := &fetching{r: r, view: r.Cluster.View(), noEpochs: r.hidesEpochs()}
+	f := &fetching{r: r, noEpochs: r.hidesEpochs()}
+	if answered, err := f.joinSession(); answered || err != nil {
+		return err
+	}
+	f.view = r.Cluster.View()
 	if err := f.nameTopics(); err != nil {
 		return err
 	}
@@ -90,16 +96,12 @@ func handleFetch(r *request) error {
 			served++
 		}
 	}
-	switch {
-	case f.req.SessionID != 0 && f.req.SessionEpoch > 0:
-		r.Reply(&kmsg.FetchResponse{ErrorCode: kerr.FetchSessionIDNotFound.Code})
-	case served > 0 && served == len(f.parts):
+	if served > 0 && served == len(f.parts) {
 		f.forward()
-	default:
-		f.deny()
-		return f.fetchServed(served)
+		return nil
 	}
-	return nil
+	f.deny()
+	return f.fetchServed(served)
 }
 
 // readParts reads the request, and patches it for the broker.

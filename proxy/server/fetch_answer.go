@@ -31,6 +31,7 @@ func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bo
 	if epochs == nil {
 		return false
 	}
+	f.session.AnswerHead(r.Version, body) // if the slot is finished by now, so is the connection
 	theirs := upstream.CorrelationOf(head)
 	if kafkawire.SetCorrelationID(head, r.CorrelationID) != nil || !r.slot.finishStream(head, size, rest, epochs) {
 		_ = kafkawire.SetCorrelationID(head, theirs) // the rest is read, and matched by it
@@ -68,7 +69,11 @@ func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
 
 func (f *fetching) passOn(a patchedAnswer, raw []byte, held *memory.Hold) {
 	if a.decoded == nil {
-		f.r.relay(a.first, raw, held)
+		if raw, err := f.session.AnswerFrame(f.r.Version, raw); err != nil {
+			f.r.slot.finish(0, nil, held, err)
+		} else {
+			f.r.relay(a.first, raw, held)
+		}
 		return
 	}
 	if a.outOfRange {
@@ -141,13 +146,14 @@ func (f *fetching) reply(resp *kmsg.FetchResponse) {
 			resp.Topics[i].Topic = id
 		}
 	}
+	f.session.Answer(resp)
 	f.r.Reply(resp)
 }
 
 // completed removes from the broker's answer what tells of its own ids, judges offsets out
 // of range, and adds the partitions that this node does not serve.
 func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
-	if resp.ErrorCode != 0 { // without a session that is the broker's own trouble
+	if resp.ErrorCode != 0 { // the broker sees no session, so that is its own trouble
 		return f.failed(upstream.ErrGarbage)
 	}
 	resp.SessionID, resp.Brokers, resp.UnknownTags = 0, nil, kmsg.Tags{}

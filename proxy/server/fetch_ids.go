@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
@@ -38,11 +37,10 @@ func (f *fetching) nameTopics() error {
 			f.ids[topic.Name], t.Topic = t.Topic, topic.Name
 		}
 	}
-	if f.ids != nil {
-		f.r.frame = kafkawire.AppendRequest(nil, f.r.RequestHeader, req)[4:]
-		_, f.r.Body, err = kafkawire.ParseRequestHeader(f.r.frame)
+	if f.ids == nil {
+		return nil
 	}
-	return err
+	return f.r.replace(req)
 }
 
 // parseTopicID returns the id that a text stands for, zeros if it is none.

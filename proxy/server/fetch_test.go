@@ -73,26 +73,6 @@ func TestFetchReturnsTheBrokersBytes(t *testing.T) {
 	}
 }
 
-// TestFetchSessions: none is given out, one that goes on is unknown, one that
-// is closed or begun again is served.
-func TestFetchSessions(t *testing.T) {
-	f := newFixture(t, nil)
-	f.createTopic("orders", 1, nil)
-	f.fill("orders", 0, "a")
-	c := f.dial()
-	for _, tc := range []struct {
-		id, epoch int32
-		code      int16
-	}{{0, 0, 0}, {0, -1, 0}, {77, -1, 0}, {77, 0, 0}, {77, 1, kerr.FetchSessionIDNotFound.Code}} {
-		req := fetchOf(0, fetchPart{name: "orders"})
-		req.SessionID, req.SessionEpoch = tc.id, tc.epoch
-		resp := do[*kmsg.FetchResponse](c, 12, req)
-		if resp.ErrorCode != tc.code || resp.SessionID != 0 || len(fetched(resp)) != 1 && tc.code == 0 {
-			t.Errorf("session %d epoch %d: code %d, session %d, %d partitions", tc.id, tc.epoch, resp.ErrorCode, resp.SessionID, len(fetched(resp)))
-		}
-	}
-}
-
 // TestFetchMergesWhatIsNotOurs asks for led, other and unknown partitions in one poll, which must
 // not wait.
 func TestFetchMergesWhatIsNotOurs(t *testing.T) {

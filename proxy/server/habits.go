@@ -8,13 +8,14 @@ import (
 )
 
 // habits are what a connection has shown of its client. The reader owns them; memory.Responses
-// guards the claim.
+// guards the claim, and the writer counts the fetches that it answers.
 type habits struct {
 	java     bool                                        // the client is Kafka's own, as far as ApiVersions tells
 	sentAway map[proxy.TopicPartition]int64              // fetch offset at which the client was sent to a follower
 	denied   map[proxy.TopicPartition]proxy.RefusedBatch // see noteDenial
 	rules    *topicRules                                 // see rulesOf
 	claim    memory.Claim                                // of its newest Fetch
+	fetches  fetches
 }
 
 // noteSoftware recognises Kafka's Java client. It names itself from release 2.4 on. Releases 0.11 to

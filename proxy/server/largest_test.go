@@ -44,7 +44,11 @@ func swollenRequests(t testing.TB) (all []swollen) {
 		}
 	}
 	for _, row := range matrixRows(t) {
-		walk(row.req, reflect.TypeOf(row.req).Elem(), nil, kmsg.NameForKey(row.req.Key()))
+		name := kmsg.NameForKey(row.req.Key())
+		if fetch, ok := row.req.(*kmsg.FetchRequest); ok && fetch.SessionEpoch == 0 {
+			name = "FetchInSession"
+		}
+		walk(row.req, reflect.TypeOf(row.req).Elem(), nil, name)
 	}
 	return all
 }

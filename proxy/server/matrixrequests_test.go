@@ -77,6 +77,7 @@ func recordRows() []matrixRow {
 		row(produceTo(secretTopic, 0, batchOf("a")), ofTopic(write)),
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic}), ofTopic(read)),
 		row(fetchOf(time.Millisecond, fetchPart{name: secretTopic, partition: 9}), ofTopic(read)),
+		row(inSession(0, 0, fetchOf(time.Millisecond, fetchPart{name: secretTopic})), ofTopic(read)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}}}}, ofTopic(see)),
 		row(&kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: secretTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Partition: 9}}}}}, ofTopic(see)),
 		row(&kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: secretTopic, Partitions: make([]kmsg.OffsetForLeaderEpochRequestTopicPartition, 1)}}}, ofTopic(see)),

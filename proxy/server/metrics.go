@@ -117,6 +117,9 @@ var descConnections = prometheus.NewDesc("lockstep_client_connections", "Connect
 // Describe implements prometheus.Collector.
 func (s *Server) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descConnections
+	ch <- descFetchSessions
+	ch <- descFetchSessionBytes
+	ch <- descFetchSessionsDenied
 	for _, c := range s.metrics.all() {
 		c.Describe(ch)
 	}
@@ -134,6 +137,7 @@ func (s *Server) Collect(ch chan<- prometheus.Metric) {
 	for name, n := range open {
 		ch <- prometheus.MustNewConstMetric(descConnections, prometheus.GaugeValue, float64(n), name)
 	}
+	s.collectFetchSessions(ch)
 	for _, c := range s.metrics.all() {
 		c.Collect(ch)
 	}

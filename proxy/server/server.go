@@ -12,13 +12,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/quota"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
+	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/groupapi"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/topicsettings"
@@ -30,7 +30,6 @@ type Server struct {
 	cfg      Config
 	cluster  proxy.Cluster
 	producer proxy.Producer
-	log      hclog.Logger
 	notices  *notices
 	metrics  *metrics
 
@@ -38,6 +37,8 @@ type Server struct {
 	responses *memory.Responses // bytes of the broker's answers on their way to clients
 	auto      *autoCreator
 	produced  *quota.Meter
+
+	fetchSessions *fetchsession.Cache
 
 	settings topicsettings.Effective
 	groups   *groupapi.API
@@ -60,7 +61,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		return nil, fmt.Errorf("configure proxy: %w", err)
 	}
 	s := &Server{
-		cfg: cfg, cluster: cluster, producer: producer, log: cfg.Logger,
+		cfg: cfg, cluster: cluster, producer: producer,
 		notices:   newNotices(cfg.Logger),
 		metrics:   newMetrics(),
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
@@ -70,6 +71,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		groups:    groupapi.New(),
 		produced:  quota.NewMeter(),
 	}
+	s.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()
 	s.stopCtx, s.stop = context.WithCancelCause(context.Background())
 	s.auto = &autoCreator{ctx: s.stopCtx, create: s.autoCreate, wait: autoCreateWait, running: make(map[string]*creation)}
@@ -116,7 +118,7 @@ func (s *Server) Serve() error {
 	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {
 			s.wg.Go(func() { s.accept(ln, s.cfg.Listeners[i]) })
-			s.log.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
+			s.cfg.Logger.Info("serving kafka clients", "listener", s.cfg.Listeners[i].Name, "address", ln.Addr().String(), "broker", s.cfg.Upstream)
 		}
 		s.wg.Go(s.recheckCalls)
 		s.wg.Go(s.releaseProducers)
@@ -246,7 +248,7 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 		s.notices.warn("", "auto-create", "auto-creating a topic failed", "topic", name, "error", err)
 		return err
 	}
-	s.log.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)
+	s.cfg.Logger.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)
 	return nil
 }
 

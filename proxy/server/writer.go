@@ -77,6 +77,8 @@ func (c *conn) answer(w *bufio.Writer, s *slot) error {
 	}
 	if s.key == int16(kmsg.Fetch) {
 		c.srv.responses.Answered(&c.habits.claim, s, max(len(s.resp), s.size))
+		written := &c.habits.fetches.written
+		written.Set(written.Get() + 1)
 	}
 	failpoint.Hit(failpoint.AnswerWritten)
 	c.lastDone.Store(time.Now().UnixNano())

@@ -1,0 +1,141 @@
+package kafkawire
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+)
+
+// What fetch sessions (KIP-227) need of the bytes. Sessions begin with version 7.
+
+const (
+	fetchSessionMin = 7
+	respSessionID   = 6 // its offset in a response's body, after the throttle time and the error
+
+	// Leaving partitions out of a response moves the records behind them. That is done only if
+	// it saves this part of the response, so a consumer with a backlog pays for no copy.
+	leastSaving = 64
+)
+
+// FetchSessionOf returns the session's id and epoch in the body of a Fetch request. They are 0
+// and −1 if the version has none, or if PatchFetchRequest refuses the request's start.
+func FetchSessionOf(version int16, body []byte) (id, epoch int32) {
+	r := reader{buf: body}
+	replica := r.int32()
+	r.span(13) // max wait, min bytes, max bytes, isolation level
+	id, epoch = r.int32(), r.int32()
+	if version < fetchSessionMin || replica != -1 || r.err != nil {
+		return 0, sessionlessEpoch
+	}
+	return id, epoch
+}
+
+// FetchOutcome is what a Fetch response says of one partition. Topic aliases the response.
+type FetchOutcome struct {
+	Topic                                           []byte
+	Partition                                       int32
+	ErrorCode                                       int16
+	HighWatermark, LastStableOffset, LogStartOffset int64
+	PreferredReadReplica                            int32
+	HasRecords                                      bool
+}
+
+// outcome needs a version with a log start offset.
+func (p *FetchResponsePartition) outcome() FetchOutcome {
+	r := reader{buf: p.head}
+	return FetchOutcome{Topic: p.Topic, Partition: r.int32(), ErrorCode: r.int16(),
+		HighWatermark: r.int64(), LastStableOffset: r.int64(), LogStartOffset: r.int64(),
+		PreferredReadReplica: p.PreferredReadReplica(), HasRecords: len(p.Records) > 0}
+}
+
+// FetchHeadInSession writes a session's id into a head that PatchFetchHead has accepted in
+// version 7 or later, and returns what it says of its partition.
+func FetchHeadInSession(version int16, head []byte, id int32) FetchOutcome {
+	binary.BigEndian.PutUint32(head[respSessionID:], uint32(id))
+	w := newFetchWalk(version, head)
+	w.responseHead()
+	w.length(w.flexible)
+	p := FetchResponsePartition{Topic: w.string(w.flexible)}
+	w.length(w.flexible)
+	p.head = w.partitionHead()
+	o := p.outcome()
+	o.HasRecords = true
+	return o
+}
+
+// FetchResponseInSession writes a session's id into the body of a Fetch response (versions 7 to
+// 12), and asks needed about each partition, once and in order. It returns the body without the
+// other partitions, and without topics that have none left: a shorter slice of the same bytes. If
+// that would save little, all partitions stay.
+//
+// It returns ErrUnsupportedVersion or ErrMalformed, and has then changed nothing.
+func FetchResponseInSession(version int16, body []byte, id int32, needed func(FetchOutcome) bool) ([]byte, error) {
+	if version < fetchSessionMin || version > fetchMax {
+		return nil, fmt.Errorf("put fetch response into session: %w: %d", ErrUnsupportedVersion, version)
+	}
+	var keep []bool
+	saving := 0
+	w := newFetchWalk(version, body)
+	_, err := w.response(func(p *FetchResponsePartition) {
+		keep = append(keep, needed(p.outcome()))
+		if !keep[len(keep)-1] {
+			saving += p.size
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("put fetch response into session: %w", err)
+	}
+	binary.BigEndian.PutUint32(body[respSessionID:], uint32(id))
+	if saving == 0 || saving < len(body)/leastSaving {
+		return body, nil
+	}
+	w = newFetchWalk(version, body)
+	return w.keepOnly(keep), nil
+}
+
+// keepOnly moves what stays of a well-formed response to its front. keep has an element for each
+// partition. Nothing grows, so no byte is overwritten before it is read.
+func (w *fetchWalk) keepOnly(keep []bool) []byte {
+	w.responseHead()
+	countAt := w.pos
+	topics, kept := w.length(w.flexible), 0
+	countEnd := w.pos
+	out := w.buf[:countEnd]
+	for range topics {
+		from := w.pos
+		w.string(w.flexible)
+		name := w.buf[from:w.pos]
+		own := keep[:w.length(w.flexible)]
+		keep = keep[len(own):]
+		n := 0
+		for _, stays := range own {
+			if stays {
+				n++
+			}
+		}
+		if n > 0 {
+			out = w.appendLength(append(out, name...), n)
+			kept++
+		}
+		for _, stays := range own {
+			from = w.pos
+			if w.responsePartition(nil); stays {
+				out = append(out, w.buf[from:w.pos]...)
+			}
+		}
+		from = w.pos
+		if w.skipTags(); n > 0 {
+			out = append(out, w.buf[from:w.pos]...)
+		}
+	}
+	out = append(out, w.buf[w.pos:]...)
+	var count [binary.MaxVarintLen32]byte
+	return slices.Replace(out, countAt, countEnd, w.appendLength(count[:0], kept)...)
+}
+
+func (w *fetchWalk) appendLength(dst []byte, n int) []byte {
+	if w.flexible {
+		return binary.AppendUvarint(dst, uint64(n)+1)
+	}
+	return binary.BigEndian.AppendUint32(dst, uint32(n))
+}

@@ -1,0 +1,145 @@
+package fetchsession
+
+import (
+	"container/list"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The memory that is counted. A partition's has room for its part of the one full request that a
+// session has under way, so its topic's name counts twice.
+const (
+	sessionBytes   = 1024
+	partitionBytes = 256
+)
+
+// longestName is that of Kafka's topics. A session holds no longer one, which bounds the work for each
+// partition of a request.
+const longestName = 249
+
+// session is what a client has asked for, and what it was told.
+type session struct {
+	client *Client
+	id     int32
+
+	// Guarded by Cache.mu.
+	epoch    int32         // of the next request
+	counted  int64         // its part of Usage.Bytes
+	listed   *list.Element // in Cache.idle; nil while a request is under way
+	answered time.Time
+
+	// Owned by the request that is under way.
+	order []*partition // as the broker is asked
+	index map[key]*partition
+	size  int64 // of the partitions
+}
+
+type key struct {
+	topic     string
+	partition int32
+}
+
+type partition struct {
+	key
+	offset   int64
+	told     marks // valid if known
+	maxBytes int32
+	known    bool // the last answer about it was no error
+	served   bool // the last answer had records of it
+}
+
+// marks are the offsets that every answer has about a partition.
+type marks struct{ highWatermark, lastStable, logStart int64 }
+
+func (k key) bytes() int64 { return partitionBytes + 2*int64(len(k.topic)) }
+
+func (s *session) bytes() int64 { return sessionBytes + s.size }
+
+// update notes a request's offsets, and adds its new partitions at the end. It gives up when
+// the session is larger than limit.
+func (s *session) update(topics []kmsg.FetchRequestTopic, limit int64) (fits bool) {
+	if s.index == nil {
+		s.index = make(map[key]*partition)
+	}
+	for i := range topics {
+		t := &topics[i]
+		if len(t.Topic) > longestName {
+			return false
+		}
+		name := strings.Clone(t.Topic) // it must not keep the request's bytes alive
+		for j := range t.Partitions {
+			asked := &t.Partitions[j]
+			k := key{name, asked.Partition}
+			p := s.index[k]
+			if p == nil {
+				if s.size += k.bytes(); s.bytes() > limit {
+					return false
+				}
+				p = &partition{key: k}
+				s.index[k], s.order = p, append(s.order, p)
+			}
+			p.offset, p.maxBytes = asked.FetchOffset, asked.PartitionMaxBytes
+		}
+	}
+	return s.bytes() <= limit
+}
+
+// forget removes partitions. Maps and slices do not shrink, so it makes new ones.
+func (s *session) forget(topics []kmsg.FetchRequestForgottenTopic) {
+	for _, t := range topics {
+		if len(t.Topic) > longestName {
+			continue
+		}
+		for _, n := range t.Partitions {
+			delete(s.index, key{t.Topic, n})
+		}
+	}
+	if len(s.index) == len(s.order) {
+		return
+	}
+	order, index := make([]*partition, 0, len(s.index)), make(map[key]*partition, len(s.index))
+	for _, p := range s.order {
+		if s.index[p.key] == nil {
+			s.size -= p.bytes()
+			continue
+		}
+		order, index[p.key] = append(order, p), p
+	}
+	s.order, s.index = order, index
+}
+
+// rotate moves the partitions that had records to the end. Brokers fill an answer from the front, so
+// the others would starve.
+func (s *session) rotate() {
+	var served []*partition
+	s.order = slices.DeleteFunc(s.order, func(p *partition) bool {
+		if p.served {
+			served = append(served, p)
+		}
+		return p.served
+	})
+	for _, p := range served {
+		p.served = false
+	}
+	s.order = append(s.order, served...)
+}
+
+// topics returns the partitions as a full request has them. To keep their order it may name a topic
+// more than once, as Kafka's client does.
+func (s *session) topics() []kmsg.FetchRequestTopic {
+	var topics []kmsg.FetchRequestTopic
+	all := make([]kmsg.FetchRequestTopicPartition, len(s.order))
+	first := 0
+	for i, p := range s.order {
+		all[i].Default()
+		all[i].Partition, all[i].FetchOffset, all[i].PartitionMaxBytes = p.partition, p.offset, p.maxBytes
+		if end := i + 1; end == len(all) || s.order[end].topic != p.topic {
+			topics = append(topics, kmsg.FetchRequestTopic{Topic: p.topic, Partitions: all[first:end:end]})
+			first = end
+		}
+	}
+	return topics
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+	"lockstep/proxy/client"
+	"lockstep/proxy/fetchsession"
+)
+
+// fetches are a connection's Fetch requests.
+type fetches struct {
+	client  fetchsession.Client
+	read    uint64      // how many; owned by the reader
+	written watch.Index // how many are answered; raised by the writer
+}
+
+// joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards
+// the request names all of its partitions, unless it is answered.
+func (f *fetching) joinSession() (answered bool, err error) {
+	r, all := f.r, &f.r.c.habits.fetches
+	earlier := all.read
+	all.read++
+	id, epoch := kafkawire.FetchSessionOf(r.Version, r.Body)
+	if id == 0 && epoch == -1 {
+		return false, nil
+	}
+	incremental := fetchsession.Incremental(epoch)
+	if incremental {
+		// What an answer leaves out depends on the one before. And a client that sends many short
+		// requests at once must not make the node hold as many full ones.
+		if _, err := all.written.Wait(r.Context, earlier); err != nil {
+			return false, err
+		}
+	}
+	req, err := client.Parse[*kmsg.FetchRequest](&r.Request)
+	if err != nil {
+		return false, err
+	}
+	var code int16
+	if f.session, code = r.c.srv.fetchSessions.Begin(&all.client, req); code != 0 {
+		r.Reply(&kmsg.FetchResponse{ErrorCode: code})
+		return true, nil
+	}
+	if incremental {
+		return false, r.replace(req)
+	}
+	return false, nil
+}
+
+// replace puts req in the place of what the client sent.
+func (r *request) replace(req kmsg.Request) (err error) {
+	r.frame = kafkawire.AppendRequest(nil, r.RequestHeader, req)[4:]
+	_, r.Body, err = kafkawire.ParseRequestHeader(r.frame)
+	return err
+}
+
+var (
+	descFetchSessions       = prometheus.NewDesc("lockstep_fetch_sessions", "Fetch sessions of consumers.", nil, nil)
+	descFetchSessionBytes   = prometheus.NewDesc("lockstep_fetch_session_bytes", "Memory that is counted for fetch sessions.", nil, nil)
+	descFetchSessionsDenied = prometheus.NewDesc("lockstep_fetch_sessions_denied_total", "Fetch requests that could not open or enlarge a session.", nil, nil)
+)
+
+func (s *Server) collectFetchSessions(ch chan<- prometheus.Metric) {
+	u := s.fetchSessions.Usage()
+	ch <- prometheus.MustNewConstMetric(descFetchSessions, prometheus.GaugeValue, float64(u.Sessions))
+	ch <- prometheus.MustNewConstMetric(descFetchSessionBytes, prometheus.GaugeValue, float64(u.Bytes))
+	ch <- prometheus.MustNewConstMetric(descFetchSessionsDenied, prometheus.CounterValue, float64(u.Denied))
+}
