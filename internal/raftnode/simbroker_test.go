@@ -2,14 +2,12 @@ package raftnode
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 
 	"lockstep/fsm"
 	"lockstep/internal/watch"
-	"lockstep/kafkawire"
 )
 
 // simBroker is a machine's broker. It remembers the record at each offset. After a power cut it
@@ -23,11 +21,6 @@ type simBroker struct {
 	records []uint64 // their numbers, by offset
 	safe    int      // how many of them are certainly on disk
 	grown   watch.Index
-}
-
-// simNumber returns the number in a batch of the load.
-func simNumber(b kafkawire.Batch) uint64 {
-	return binary.BigEndian.Uint64(b[kafkawire.BatchHeaderLen:])
 }
 
 // put appends a record. If the offset has one already, it must be the same.
@@ -108,7 +101,14 @@ func (b *simBroker) replay(ctx context.Context, log *machine, state *fsm.Group) 
 			return false
 		}
 		for _, it := range entry.Items {
-			b.put(it.Base, simNumber(it.Batch))
+			numbers, err := simNumbers(it.Batch)
+			if err != nil {
+				b.w.faultf("broker %d cannot read the batch at offset %d: %v", b.id, it.Base, err)
+				return false
+			}
+			for i, number := range numbers {
+				b.put(it.Base+int64(i), number)
+			}
 		}
 		b.maybeTrust(log, next, state)
 	}

@@ -2,16 +2,12 @@ package raftnode
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
-
-	"lockstep/kafkawire"
 )
 
 // simPlan is everything that a seed decides.
@@ -65,6 +61,7 @@ const (
 
 	// combinations of faults that are rare by chance
 	simOverthrow   = "overthrow"    // becomes a candidate while the leader misses some of the messages
+	simUnheard     = "unheard"      // the leader's entries arrive, and no answers
 	simOldMajority = "old-majority" // its data_dir is replaced by an older copy, and only a node that was cut off runs beside it
 )
 
@@ -166,6 +163,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		wg.Wait()
 	case simOverthrow:
 		w.overthrow(ctx, e)
+	case simUnheard:
+		w.unheard(ctx, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:
@@ -247,12 +246,4 @@ func (w *simWorld) standForElection(id int32) {
 			return
 		}
 	}
-}
-
-// numberedBatch returns a batch with one record, which has a number.
-func numberedBatch(number uint64) []byte {
-	b := loadBatch(8 + int(number%200))
-	binary.BigEndian.PutUint64(b[kafkawire.BatchHeaderLen:], number)
-	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], castagnoli))
-	return b
 }

@@ -65,7 +65,11 @@ func simulateRounds(t *testing.T, seed uint64, rounds int, limit time.Duration) 
 			for s := range next {
 				plan := newSimPlan(s)
 				var faults []string
-				t.Run(fmt.Sprintf("seed-%d", s), func(t *testing.T) { faults = simulate(t, plan) })
+				t.Run(fmt.Sprintf("seed-%d", s), func(t *testing.T) {
+					var counts simCounts
+					faults, counts = simulate(t, plan)
+					t.Logf("%+v", counts)
+				})
 				if len(faults) > 0 {
 					failed <- failure{plan, faults}
 					once.Do(func() { close(stop) })
@@ -103,8 +107,9 @@ func shortest(t *testing.T, plan *simPlan) string {
 			less := best
 			less.Events = slices.Delete(slices.Clone(best.Events), from, min(from+size, len(best.Events)))
 			fails := false
-			for range 4 {
-				fails = fails || len(simulate(t, &less)) > 0
+			for i := 0; i < 4 && !fails; i++ {
+				faults, _ := simulate(t, &less)
+				fails = len(faults) > 0
 			}
 			if fails {
 				best = less
@@ -134,8 +139,8 @@ func simDir(t *testing.T) string {
 	return dir
 }
 
-// simulate runs one round and returns the faults that it found.
-func simulate(t *testing.T, plan *simPlan) (faults []string) {
+// simulate runs one round and returns the faults that it found, and what its clients met.
+func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 	dir := simDir(t)
 	defer func() {
 		if err := os.RemoveAll(dir); err != nil {
@@ -154,16 +159,19 @@ func simulate(t *testing.T, plan *simPlan) (faults []string) {
 			for c := range uint64(4) {
 				clients.Go(func() { w.produce(load, c+1) })
 			}
+			clients.Go(func() { w.newCrowd(4).run(load) })
 			w.play(ctx)
 			stop()
 			clients.Wait()
 			w.checkWorking(ctx)
+			w.checkCounts()
 		}
 		cancel()
 		machines.Wait()
-		faults = w.faulty()
+		w.storing.Wait()
+		faults, counts = w.faulty(), w.counts
 	})
-	return faults
+	return faults, counts
 }
 
 // Two nodes with the same address become candidates at the same moment, many times. Raft must
@@ -174,7 +182,7 @@ func TestCandidatesWithSameAddress(t *testing.T) {
 	for at := time.Second; at < simRoundTime; at += 200 * time.Millisecond {
 		plan.Events = append(plan.Events, simEvent{At: at, Kind: simStandsTwo, Node: 1, Peer: 2})
 	}
-	if faults := simulate(t, plan); len(faults) > 0 {
+	if faults, _ := simulate(t, plan); len(faults) > 0 {
 		t.Error(strings.Join(faults, "\n"))
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/kafkawire"
 )
 
 // simPatience is how long the cluster may take to recover after the last fault.
@@ -33,7 +32,8 @@ type simWorld struct {
 	plan     *simPlan
 	dir      string
 	net      *simNet
-	machines []*simMachine // by node id, from 1
+	machines []*simMachine  // by node id, from 1
+	storing  sync.WaitGroup // see Committed
 
 	mu      sync.Mutex // guards what follows
 	rnd     *rand.Rand
@@ -42,6 +42,7 @@ type simWorld struct {
 	acked   map[int64]uint64    // number of the acknowledged record, by offset
 	never   map[uint64]bool     // numbers of records that were certainly rejected
 	own     uint64              // number of the last record that sendOne sent
+	counts  simCounts
 	faults  []string
 }
 
@@ -129,31 +130,11 @@ func (w *simWorld) produce(ctx context.Context, client uint64) {
 	}
 }
 
-// send proposes a record and notes the answer.
+// send proposes a record, and reports whether it was acknowledged.
 func (w *simWorld) send(n *Node, number uint64) bool {
-	type outcome struct {
-		result fsm.Result
-		err    error
-	}
-	told := make(chan outcome, 1)
-	n.Group(1).ProposeBatch(loadTP, &Batch{Part: kafkawire.Part{Batch: numberedBatch(number)}, OutcomeTimeout: time.Second},
-		sinkFunc(func(_ *Batch, r fsm.Result, err error) { told <- outcome{r, err} }))
-	o := <-told
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch {
-	case errors.Is(o.err, ErrNotLeader), errors.Is(o.err, ErrStopped):
-		w.never[number] = true
-	case o.err == nil && o.result.Verdict == fsm.Appended:
-		if old, twice := w.acked[o.result.BaseOffset]; twice {
-			w.faults = append(w.faults, fmt.Sprintf("offset %d was acknowledged for records %d and %d", o.result.BaseOffset, old, number))
-		}
-		w.acked[o.result.BaseOffset] = number
-		return true
-	case o.err == nil:
-		w.faults = append(w.faults, fmt.Sprintf("record %d got verdict %d: %s", number, o.result.Verdict, o.result.Message))
-	}
-	return false
+	b := newSimBatch(simPlain, false, number)
+	w.await(w.propose(n, b))
+	return w.isAcked(b)
 }
 
 // begin waits for the cluster and opens the load's partition.
