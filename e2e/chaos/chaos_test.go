@@ -114,7 +114,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	}
 	defer file.Close()
 	// Twenty a second are far below what is sent.
-	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed()})
+	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed})
 	x.log = check.NewLog(file, checker)
 	x.start(max(cfg.Load, 1), cfg.Poll)
 	x.startDeletion()
@@ -168,7 +168,7 @@ func chaosSettings(n *harness.Node) []string {
 	return s
 }
 
-// start begins all producers and consumers. They send 400 batches a second, or times as many
+// start begins all producers and consumers. They send 600 batches a second, or times as many
 // small ones to as many partitions.
 func (x *chaos) start(times int, poll time.Duration) {
 	const tick = 54 * time.Millisecond // for each partition
@@ -186,6 +186,8 @@ func (x *chaos) start(times int, poll time.Duration) {
 	x.l.plain("plain-0", p, tick, 300*time.Millisecond)
 	x.l.plain("plain-1", p, tick, time.Second)
 	x.l.plain("plain-2", b, 100*time.Millisecond, 500*time.Millisecond)
+	x.l.crowd(b, 150*time.Millisecond)
+	x.l.watchMerges(time.Second)
 	for i, n := range x.c.Nodes {
 		x.l.assigned(fmt.Sprintf("assigned-%d", n.ID), n)
 		x.l.group(fmt.Sprintf("member-%d", i), "chaos", n)

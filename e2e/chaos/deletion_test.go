@@ -113,26 +113,43 @@ func (d *deletion) produce(topic *agingTopic, tick time.Duration) {
 			if key != "" && step == 0 {
 				key, tombstone = fmt.Sprint("first-", d.records.Load()), false
 			}
-			if d.write(topic, leader, key, tombstone) {
+			if d.write(topic, leader, step, check.Event{Key: key, Tombstone: tombstone}) {
 				step++
 			}
 		}
 	})
 }
 
-// write sends one record, and reports whether it was acknowledged.
-func (d *deletion) write(topic *agingTopic, to *harness.KeptConn, key string, tombstone bool) bool {
-	e := check.Event{Topic: topic.name, Producer: "aging", Seq: int(d.records.Add(1)), Key: key, Tombstone: tombstone}
-	payload := check.Payload(e.Producer, e.Seq, topic.name, 0, topic.valueBytes)
-	batch := func() []byte { return keyedBatch(key, payload, tombstone) }
-	e.Bytes = len(batch())
-	if e = d.l.sendOnce(e, to, batch, time.Second); e.Kind == check.OK {
-		d.ends[topic.name].Store(e.Offset + 1)
-	} else {
-		to.Close()
+// write sends one record, and reports whether it was acknowledged. Some go between two others,
+// to be merged: then a log may start, and compaction may leave a hole, inside a batch.
+func (d *deletion) write(topic *agingTopic, to *harness.KeptConn, step int, record check.Event) bool {
+	rows := []check.Event{record}
+	if step%7 == 2 {
+		rows = []check.Event{{}, record, {}}
 	}
-	d.l.log.Add(e)
-	return e.Kind == check.OK
+	own := len(rows) / 2
+	var batches [][]byte
+	for i := range rows {
+		e := &rows[i]
+		e.Kind, e.Topic, e.Producer, e.Seq = check.Send, topic.name, "aging", int(d.records.Add(1))
+		if i != own && record.Key != "" {
+			e.Key = fmt.Sprint("beside-", e.Seq)
+		}
+		payload := check.Payload(e.Producer, e.Seq, topic.name, 0, topic.valueBytes)
+		e.Bytes = len(keyedBatch(e.Key, payload, e.Tombstone))
+		d.l.log.Add(*e)
+		batches = append(batches, keyedBatch(e.Key, payload, e.Tombstone)) // its timestamp must follow the row
+	}
+	for i, got := range d.l.burst(to, harness.TopicPartition{Topic: topic.name}, time.Second, batches) {
+		e := &rows[i]
+		if e.Kind, e.Offset, e.Text = got.Kind, got.Offset, got.Text; e.Kind == check.OK {
+			d.ends[topic.name].Store(e.Offset + 1)
+		} else {
+			to.Close()
+		}
+		d.l.log.Add(*e)
+	}
+	return rows[own].Kind == check.OK
 }
 
 // keyedBatch is a batch of one record with the present time. A tombstone has its payload in

@@ -48,7 +48,7 @@ func eagerEmbedded(c *harness.Cluster) {
 	}
 }
 
-// startDeletion begins the load on topics from which records leave, 60 batches a second.
+// startDeletion begins the load on topics from which records leave, 80 batches a second.
 func (x *chaos) startDeletion() {
 	if !x.cfg.compacts() {
 		x.startFixedDeletion()
@@ -94,7 +94,7 @@ func (c *chaosConfig) deletionNeed() check.Deletion {
 	if c.Duration < time.Minute {
 		return need
 	}
-	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Scans: 50}
+	need = check.Deletion{Expired: 20, Trimmed: 10, Erased: 1, Merged: 10, Scans: 50}
 	if c.compacts() {
 		need.Compacted, need.Cleaned, need.Changes = 10, 3, 10
 		// On a busy machine the cleaners and the checkpoints may take most of a minute.

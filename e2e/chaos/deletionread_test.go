@@ -35,6 +35,7 @@ type view struct {
 	from    int64
 	end     int64
 	records []*kgo.Record
+	merged  int // batches with several records
 }
 
 // readersOf returns a reader through a node and, if direct, one of its broker.
@@ -109,7 +110,7 @@ func (r *copyReader) scanLast(ctx, patience context.Context, topic *agingTopic) 
 
 // note writes the rows of a view.
 func (r *copyReader) note(topic *agingTopic, v view, current, final bool) {
-	reading := &check.Reading{End: v.end, Direct: r.direct, Final: final}
+	reading := &check.Reading{End: v.end, Merged: v.merged, Direct: r.direct, Final: final}
 	for _, rec := range v.records {
 		payload := rec.Value
 		if payload == nil && len(rec.Headers) == 1 {
@@ -155,7 +156,8 @@ func (r *copyReader) look(ctx context.Context, topic *agingTopic) (v view, err e
 	}
 	v.end = v.from
 	for high := got.HighWatermark; err == nil; got, err = r.fetch(ctx, topic, v.end) {
-		part, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: v.end, Topic: topic.name}, got, kgo.DefaultDecompressor(), nil)
+		part, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: v.end, Topic: topic.name}, got, kgo.DefaultDecompressor(),
+			func(m kgo.FetchBatchMetrics) { v.merged += harness.BoolInt(m.NumRecords > 1) })
 		if part.Err != nil {
 			return v, part.Err
 		}

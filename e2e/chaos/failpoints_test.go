@@ -62,6 +62,18 @@ func (r killRound) String() string {
 	return fmt.Sprintf("%s on the %s", r.Point, role)
 }
 
+// order names the point. Where load alone reaches it, the node dies at the first pass after it has
+// merged batches or, as a follower, has applied such a command. So a merged entry is under way.
+func (r killRound) order() string {
+	switch {
+	case r.When != "producing":
+		return r.Point
+	case r.leads:
+		return r.Point + "@merge-after"
+	}
+	return r.Point + "@merged-applied"
+}
+
 // TestKillAtEveryFailpoint kills a proxy at every named point between receive
 // and acknowledge and of every durable step behind it, on the leader and on a
 // follower, and starts it again. A point at which nothing dies fails the test.
@@ -79,11 +91,13 @@ func TestKillAtEveryFailpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	checker := check.New(check.Need{Acked: 100})
+	checker := check.New(check.Need{Acked: 100, Merges: mergesNeed})
 	k.log = check.NewLog(file, checker)
 	k.l = newLoad(t, c, k.log, loadTopic{"points", 3}, loadTopic{"points-plain", 2})
 	k.l.idempotent("idem", k.l.topics[0], 30*time.Millisecond, kgo.NoCompression())
 	k.l.plain("plain", k.l.topics[1], 40*time.Millisecond, time.Second)
+	k.l.crowd(loadTopic{"points", 1}, 30*time.Millisecond)
+	k.l.watchMerges(500 * time.Millisecond)
 	k.l.assigned("reader", c.Nodes[0])
 	for _, n := range c.Nodes {
 		k.l.askEnds(n, 100*time.Millisecond)
@@ -172,7 +186,7 @@ func (k *pointKills) round(ctx context.Context, number int, r killRound) {
 	quarantines := len(k.c.LogLines("partition quarantined"))
 	k.prepare(r, victim)
 	// Not always the first time: what was in flight differs.
-	armFailpoint(victim, t, r.Point, 1+number%3*harness.BoolInt(r.When == "producing"))
+	armFailpoint(victim, t, r.order(), 1+number%3*harness.BoolInt(r.When == "producing"))
 	undo := k.trigger(ctx, r, victim, k.c.Node(leaders[0]))
 	if victim = k.awaitDeath(r, victim); victim != nil {
 		k.log.Add(check.Event{Kind: check.Landed, Seq: number})

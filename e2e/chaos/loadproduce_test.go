@@ -4,13 +4,14 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
@@ -136,39 +137,36 @@ func (l *load) findLeader(topic loadTopic, p int32, leader *harness.KeptConn) bo
 
 // sendPlain sends one record to a node and writes its rows.
 func (l *load) sendPlain(name string, seq int, topic string, p int32, leader *harness.KeptConn, timeout time.Duration) check.Kind {
-	batch := harness.FixedBatch(check.Payload(name, seq, topic, p, 80))
-	e := l.sendOnce(check.Event{Topic: topic, Partition: p, Producer: name, Seq: seq}, leader, batch.Encode, timeout)
-	if e.Kind == check.OK {
+	e := check.Event{Kind: check.Send, Topic: topic, Partition: p, Producer: name, Seq: seq}
+	l.log.Add(e)
+	batch := harness.FixedBatch(check.Payload(name, seq, topic, p, 80)).Encode()
+	got := l.burst(leader, harness.TopicPartition{Topic: topic, Partition: p}, timeout, [][]byte{batch})[0]
+	if e.Kind, e.Offset, e.Text = got.Kind, got.Offset, got.Text; e.Kind == check.OK {
 		l.batches.Add(1)
 	}
 	l.outcome(e)
 	return e.Kind
 }
 
-// sendOnce writes a record's Send row, sends its batch, and returns the row of the outcome.
-// The node is told the timeout.
-func (l *load) sendOnce(e check.Event, to *harness.KeptConn, batch func() []byte, timeout time.Duration) check.Event {
-	e.Kind = check.Send
-	l.log.Add(e)
+// burst sends batches at once, and returns the outcome of each: Kind, Offset and Text. The node is
+// told the timeout.
+func (l *load) burst(conn *harness.KeptConn, to harness.TopicPartition, timeout time.Duration, batches [][]byte) []check.Event {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout+500*time.Millisecond)
 	defer cancel()
-	e.Kind = check.Info
-	answer, err := to.RoundTrip(ctx, harness.RawProduceRequest(e.Topic, e.Partition, batch(), timeout))
-	if err != nil {
-		return e
+	answers, err := conn.Burst(ctx, to, timeout, batches...)
+	if errors.Is(err, harness.ErrWrongAnswer) {
+		l.fatal("a producer of %s/%d: %v", to.Topic, to.Partition, err)
 	}
-	topics := answer.(*kmsg.ProduceResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		l.fatal("the answer to %s record %d does not name the one partition asked for", e.Producer, e.Seq)
-		return e
+	outcomes := slices.Repeat([]check.Event{{Kind: check.Info}}, len(batches))
+	for i, got := range answers {
+		switch {
+		case got.ErrorCode == 0:
+			outcomes[i] = check.Event{Kind: check.OK, Offset: got.BaseOffset}
+		case definite(got.ErrorCode):
+			outcomes[i] = check.Event{Kind: check.Fail, Text: harness.CodeName(got.ErrorCode)}
+		}
 	}
-	switch got := topics[0].Partitions[0]; {
-	case got.ErrorCode == 0:
-		e.Kind, e.Offset = check.OK, got.BaseOffset
-	case definite(got.ErrorCode):
-		e.Kind, e.Text = check.Fail, harness.CodeName(got.ErrorCode)
-	}
-	return e
+	return outcomes
 }
 
 // definite says whether an error code promises that nothing was written. Clients send a

@@ -158,6 +158,11 @@ var mutantCases = []mutantCase{
 		f.StartProxy(m.t)
 		m.acks(10)
 	}},
+	{name: "keep-repeated-part", run: func(m *mutantRun) {
+		// Small producers send batches twice.
+		m.l.crowd(m.topic, 20*time.Millisecond)
+		m.acks(400)
+	}},
 	brokersDelete,
 	continueCopy,
 }

@@ -105,6 +105,7 @@ type Need struct {
 	Acked    int // acknowledged records
 	Info     int // records whose outcome the producer does not know
 	Deletion Deletion
+	Merges   Merges
 }
 
 // Checker checks the rows of a history one by one. One goroutine at a time may use it.
@@ -122,6 +123,7 @@ type Checker struct {
 	infos     int
 	changes   map[string]changes // by topic
 	backups   map[int]Event      // by node
+	counters  map[counter]int
 }
 
 // New returns a checker without any rows.
@@ -129,7 +131,7 @@ func New(need Need) *Checker {
 	return &Checker{need: need, producers: make(map[string]*producer), parts: make(map[tp]*part),
 		sessions: make(map[string]map[tp]*session), asked: make(map[string]map[tp]int64),
 		marks: make(map[string]map[tp]int64), faults: make(map[int]*fault),
-		changes: make(map[string]changes), backups: make(map[int]Event)}
+		changes: make(map[string]changes), backups: make(map[int]Event), counters: make(map[counter]int)}
 }
 
 func (c *Checker) part(k tp) *part {
@@ -183,6 +185,8 @@ func (c *Checker) Add(e Event) {
 		c.holding(k, e.Node).end = e.Offset
 	case Expect:
 		c.expects = append(c.expects, e)
+	case Counted:
+		c.counted(e)
 	case Alter:
 		c.alter(e)
 	case Altered, Unsure:
@@ -356,6 +360,7 @@ func (c *Checker) Finish() Report {
 		}
 	}
 	c.finishFaults()
-	c.finishDeletion()
+	c.doubtFewer(c.r.Counts.Deletion.figures(), c.need.Deletion.figures())
+	c.doubtFewer(c.r.Counts.Merges.figures(), c.need.Merges.figures())
 	return c.r
 }

@@ -184,7 +184,7 @@ const clockError = 20 * time.Millisecond
 func (o *op) older(age, at time.Duration) bool { return o.sent+age <= at+clockError }
 
 // mayFollow reports whether the log may have had so many bytes after a record at a moment.
-// Each record is a batch.
+// It has most if no batch was merged.
 func (a *aging) mayFollow(o *op, bytes int, at time.Duration) bool {
 	for offset := o.offset + 1; offset < a.end+a.unplaced && bytes > 0; offset++ {
 		switch next := a.records[offset]; {
@@ -198,6 +198,9 @@ func (a *aging) mayFollow(o *op, bytes int, at time.Duration) bool {
 	}
 	return bytes <= 0
 }
+
+// batchHeader is what a batch may lose when it is merged.
+const batchHeader = 61
 
 // noteDue notes what retention must delete of the records that are acknowledged by now. By
 // size that is what lies beyond twice the limit, for a log is cut in steps.
@@ -216,7 +219,7 @@ func (c *Checker) noteDue(k tp, a *aging, now time.Duration) {
 		if s.Age > 0 && o.state == acked && o.ackedAt+s.Age <= now || s.Bytes > 0 && behind >= 2*s.Bytes {
 			a.due = offset + 1
 		}
-		behind += o.bytes
+		behind += o.bytes - batchHeader
 	}
 }
 

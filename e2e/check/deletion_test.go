@@ -119,8 +119,9 @@ var sagas = []struct {
 		s.row(Event{Kind: Due})
 		s.leaderStarts(1, 2)
 	}},
-	{"a log stays too large", "overdue", threeKept, func(s *saga) { s.fill(9); s.row(Event{Kind: Due}); s.leaderStarts(1, 2) }},
-	{"a log is cut in steps", "", threeKept, func(s *saga) { s.fill(9); s.row(Event{Kind: Due}); s.leaderStarts(1, 3) }},
+	{"a log stays too large", "overdue", threeKept, func(s *saga) { s.fill(19); s.row(Event{Kind: Due}); s.leaderStarts(1, 2) }},
+	{"a log of merged batches is smaller than what was sent", "", threeKept, func(s *saga) { s.fill(9); s.row(Event{Kind: Due}); s.leaderStarts(1, 0) }},
+	{"a log is cut in steps", "", threeKept, func(s *saga) { s.fill(19); s.row(Event{Kind: Due}); s.leaderStarts(1, 3) }},
 
 	{"copies differ in overwritten values", "", compacted, func(s *saga) { s.write("a", "b", "a"); s.finally(1, 1, 2); s.finally(2, 0, 1, 2) }},
 	{"a key's last value is missing", "early", compacted, func(s *saga) { s.write("a", "b", "a"); s.gives(1, 0, 1) }},
@@ -224,7 +225,7 @@ func TestDeletionIsProven(t *testing.T) {
 	if r := s.judge(Need{Deletion: want}); r.Verdict() != Pass || r.Counts.Deletion != want {
 		t.Errorf("want a pass with %s\n%s", want, r.String())
 	}
-	for _, more := range []Deletion{{Erased: 2}, {Expired: 3}, {Trimmed: 4}, {Compacted: 4}, {Cleaned: 4}, {Missed: 2}, {Changes: 4}, {Scans: 2}} {
+	for _, more := range []Deletion{{Erased: 2}, {Expired: 3}, {Trimmed: 4}, {Compacted: 4}, {Cleaned: 4}, {Missed: 2}, {Merged: 1}, {Changes: 4}, {Scans: 2}} {
 		if r := s.judge(Need{Deletion: more}); r.Verdict() != Unknown {
 			t.Errorf("verdict %s, with a need of %s", r.Verdict(), more)
 		}

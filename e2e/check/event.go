@@ -41,7 +41,7 @@ const (
 )
 
 // Rows of topics from which records leave. A topic is one from its first Alter row on. Each
-// of its records is a batch of its own, and is sent once.
+// of its records is sent once, as a batch of its own. The leader may merge those.
 const (
 	Alter   Kind = "alter"   // change number Seq to Settings is about to be requested
 	Altered Kind = "altered" // it is acknowledged
@@ -54,6 +54,9 @@ const (
 	Scan    Kind = "scan"    // By read node Node's copy from Offset on: Reading
 	Due     Kind = "due"     // what is beyond the retention now must be gone in the end
 )
+
+// Counted says that node Node has shown the value Offset for the counter Text of Raft group Seq.
+const Counted Kind = "counted"
 
 // Rows of faults.
 const (
@@ -83,7 +86,7 @@ type Event struct {
 	Broken    bool          `json:"broken,omitempty"` // the value is not a payload of this run
 	Key       string        `json:"key,omitempty"`
 	Tombstone bool          `json:"tombstone,omitempty"`
-	Bytes     int           `json:"bytes,omitempty"`   // of the record's batch
+	Bytes     int           `json:"bytes,omitempty"`   // of the record's batch, as it was sent
 	Current   bool          `json:"current,omitempty"` // the answer must know of all deletions before the Look
 	Settings  *Settings     `json:"settings,omitempty"`
 	Reading   *Reading      `json:"reading,omitempty"`

@@ -175,10 +175,9 @@ func (c *Checker) finishFaults() {
 	}
 }
 
-// finishDeletion doubts a run in which too little left the logs.
-func (c *Checker) finishDeletion() {
-	need := c.need.Deletion.figures()
-	for i, got := range c.r.Counts.Deletion.figures() {
+// doubtFewer doubts a run in which something happened too rarely.
+func (c *Checker) doubtFewer(counts, need []figure) {
+	for i, got := range counts {
 		if got.n < need[i].n {
 			c.r.doubt("%d %s, want %d", got.n, got.what, need[i].n)
 		}

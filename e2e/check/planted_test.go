@@ -111,6 +111,9 @@ var planted = []struct {
 		s.add(send("plain", 0), send("plain", 0), fail("plain", 0))
 		s.end(with(four, rec{"plain", 0}))
 	}},
+	{"a repeat gets its first offset", "", func(s *story) { s.add(send("p1", 2), ok("p1", 2, 2)); s.end(four) }},
+	{"a repeat gets its neighbour's offset", "inconsistent lost", func(s *story) { s.add(send("p1", 2), ok("p1", 2, 3)); s.end(four) }},
+	{"a repeat stays in its merged batch", "duplicate", func(s *story) { s.add(send("p1", 2), ok("p1", 2, 2)); s.end(with(four, rec{"p1", 2})) }},
 	{"acknowledgements arrive out of order", "", func(s *story) {
 		s.add(send("p1", 4), send("p1", 5), ok("p1", 5, 5), ok("p1", 4, 4))
 		s.add(poll("c1", 4, "p1", 4), poll("c1", 5, "p1", 5))

@@ -34,6 +34,7 @@ type Counts struct {
 	Faults                     map[string]int // by kind
 	LeaderChanges              int
 	Deletion                   Deletion
+	Merges                     Merges
 }
 
 // Deletion counts what left the logs, and what was done to see it.
@@ -41,6 +42,7 @@ type Deletion struct {
 	Expired, Trimmed, Erased int // records, by retention.ms, retention.bytes and DeleteRecords
 	Compacted, Cleaned       int // overwritten records, and tombstones
 	Missed                   int // cleaned tombstones of keys that a restored backup has
+	Merged                   int // merged batches that scans were given
 	Changes, Scans           int
 }
 
@@ -52,13 +54,15 @@ type figure struct {
 func (d Deletion) figures() []figure {
 	return []figure{{d.Expired, "records expired by time"}, {d.Trimmed, "records expired by size"}, {d.Erased, "records deleted by request"},
 		{d.Compacted, "records compacted away"}, {d.Cleaned, "tombstones cleaned"}, {d.Missed, "cleaned tombstones missed by a backup"},
-		{d.Changes, "changes of settings"}, {d.Scans, "scans"}}
+		{d.Merged, "merged batches in scans"}, {d.Changes, "changes of settings"}, {d.Scans, "scans"}}
 }
 
 // String lists all counts.
-func (d Deletion) String() string {
+func (d Deletion) String() string { return listFigures(d.figures()) }
+
+func listFigures(figures []figure) string {
 	var all []string
-	for _, f := range d.figures() {
+	for _, f := range figures {
 		all = append(all, fmt.Sprint(f.n, " ", f.what))
 	}
 	return strings.Join(all, ", ")
@@ -108,6 +112,9 @@ func (r *Report) String() string {
 		c.Sent, c.Acked, c.Refused, c.Open, c.Polled, c.Stored, c.LeaderChanges)
 	if c.Deletion != (Deletion{}) {
 		fmt.Fprintf(&b, "deletion: %s\n", c.Deletion)
+	}
+	if c.Merges != (Merges{}) {
+		fmt.Fprintf(&b, "at least %s\n", c.Merges)
 	}
 	for _, k := range slices.Sorted(maps.Keys(c.Faults)) {
 		fmt.Fprintf(&b, "fault %s: %d\n", k, c.Faults[k])

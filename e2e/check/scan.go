@@ -10,6 +10,7 @@ import (
 type Reading struct {
 	End    int64      `json:"end"`              // the offset that the reader would ask for next
 	Runs   [][2]int64 `json:"runs,omitempty"`   // the offsets that had records, each from and below
+	Merged int        `json:"merged,omitempty"` // batches with several records
 	Direct bool       `json:"direct,omitempty"` // from the node's broker, not through the node
 	Final  bool       `json:"final,omitempty"`  // nothing is written any more, and it had time to catch up
 }
@@ -50,6 +51,7 @@ func (c *Checker) seen(k tp, e Event) {
 func (c *Checker) scan(k tp, a *aging, e Event) {
 	r := e.Reading
 	c.r.Counts.Deletion.Scans++
+	c.r.Counts.Deletion.Merged += r.Merged
 	if bound := a.bound(e); len(r.Runs) > 0 && r.Runs[0][0] < bound {
 		c.r.add("returned", "%s was given offset %d of %s/%d, after the log had started at %d", e.By, r.Runs[0][0], k.topic, k.partition, bound)
 	}

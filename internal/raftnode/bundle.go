@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/kafkawire"
 )
 
@@ -106,6 +107,7 @@ func (m *merger) command(tp fsm.TP, u *bundle) (cmd fsm.Command, err error) {
 	}
 	defer clear(m.parts)
 	cmd, m.mem, err = fsm.MergedCommand(m.mem, tp, m.parts)
+	failpoint.Hit(failpoint.MergeAfter)
 	return cmd, err
 }
 

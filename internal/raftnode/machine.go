@@ -82,6 +82,7 @@ func (m *machine) noteMerges(results []fsm.Result) {
 			r.Kind == fsm.KindAppendMerged && r.Code == kerr.CorruptMessage.Code:
 			m.onRefused(r.TP)
 		case r.PartCount > 0:
+			failpoint.Hit(failpoint.MergedApplied)
 			m.merged.batches.Add(1)
 			m.merged.parts.Add(int64(r.PartCount))
 			for _, part := range r.Parts {

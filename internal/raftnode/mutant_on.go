@@ -7,7 +7,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/fsm"
+	"lockstep/internal/testkit/mutant"
 )
+
+func init() { fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart) }
 
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
 const laziness = 2 * time.Second

@@ -19,7 +19,8 @@ const Enabled = true
 // has one line, "POINT NTH ACTION". The process executes ACTION when it passes POINT for
 // the NTH time since the file was written. ACTION is "kill" (SIGKILL), or "pause" and a
 // duration. The process then writes POINT to a file with the same name and .hit, and
-// deletes the order.
+// deletes the order. With "POINT@OTHER" it waits for a pass of POINT that is the first
+// after a pass of OTHER.
 const FileVariable = "LOCKSTEP_TEST_FAILPOINT_FILE"
 
 var orders = struct {
@@ -28,6 +29,8 @@ var orders = struct {
 	written time.Time // modification time of the file that was read
 	point   Point     // empty: no order
 	nth     int
+	behind  Point         // if set, it must have been passed since the pass before
+	primed  bool          // it has
 	pause   time.Duration // 0: kill
 }{path: os.Getenv(FileVariable)}
 
@@ -54,10 +57,13 @@ func passed(p Point) time.Duration {
 	if !st.ModTime().Equal(o.written) {
 		read(st.ModTime())
 	}
+	o.primed = o.primed || p == o.behind
 	if o.point != p {
 		return 0
 	}
-	if o.nth--; o.nth > 0 {
+	primed := o.primed || o.behind == ""
+	o.primed = false
+	if o.nth--; o.nth > 0 || !primed {
 		return 0
 	}
 	o.point = ""
@@ -92,5 +98,6 @@ func read(written time.Time) {
 	} else if fields[2] != "kill" {
 		panic(fmt.Sprintf("failpoint orders %q: unknown action", raw))
 	}
-	o.point = Point(fields[0])
+	point, behind, _ := strings.Cut(fields[0], "@")
+	o.point, o.behind, o.primed = Point(point), Point(behind), false
 }

@@ -15,11 +15,13 @@ type Point string
 const (
 	ProduceReceived Point = "produce-received" // a Produce request was decoded
 	ProduceChecked  Point = "produce-checked"  // its batches are valid, none was proposed
+	MergeAfter      Point = "merge-after"      // batches were merged into one command
 	ProposeBefore   Point = "propose-before"   // an entry is encoded, Raft does not have it
 	ProposeAfter    Point = "propose-after"    // Raft has the entry
 	StoreBefore     Point = "store-before"     // before entries are written and fsynced
 	StoreAfter      Point = "store-after"      // they are on disk, Raft does not know it
 	ApplyBefore     Point = "apply-before"     // the entry is committed, the state machine has not applied it
+	MergedApplied   Point = "merged-applied"   // the state machine has judged the parts of a merged command
 	ApplyAfter      Point = "apply-after"      // the state machine has applied it
 	ResultAfter     Point = "verdict-after"    // the proposer has the result and waits for its broker
 	DispatchBefore  Point = "deal-before"      // the applier is about to read an entry
@@ -101,8 +103,8 @@ func List() []Place {
 		return out
 	}
 	var out []Place
-	out = append(out, on(WhenProducing, true, false, ProduceReceived, ProduceChecked, ProposeBefore, ProposeAfter)...)
-	out = append(out, on(WhenProducing, true, true, StoreBefore, StoreAfter, ApplyBefore, ApplyAfter)...)
+	out = append(out, on(WhenProducing, true, false, ProduceReceived, ProduceChecked, MergeAfter, ProposeBefore, ProposeAfter)...)
+	out = append(out, on(WhenProducing, true, true, StoreBefore, StoreAfter, ApplyBefore, MergedApplied, ApplyAfter)...)
 	out = append(out, on(WhenProducing, true, false, ResultAfter)...)
 	out = append(out, on(WhenProducing, true, true, DispatchBefore, DispatchAfter, AppendBefore, AppendAfter, AppendAnswered, AppendProcessed)...)
 	out = append(out, on(WhenProducing, true, false, AnswerBefore, AnswerAfter, AnswerWritten)...)

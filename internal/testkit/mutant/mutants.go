@@ -33,6 +33,8 @@ const (
 	BrokersDelete Mutant = "brokers-delete"
 	// ContinueCopy continues the copy of a compacted log that may have missed a tombstone.
 	ContinueCopy Mutant = "continue-copy"
+	// KeepRepeatedPart leaves a producer's retry in the batch that it was merged into.
+	KeepRepeatedPart Mutant = "keep-repeated-part"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
@@ -56,5 +58,5 @@ func Simulated() []Mutant {
 // List returns every other mutant.
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
-		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy}
+		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart}
 }
