@@ -56,6 +56,7 @@ func TestMetrics(t *testing.T) {
 	s.aboveQuota()
 	s.outdatedClient()
 	s.fetchSessions()
+	s.repeatedInAMerge()
 	s.deadNode()
 	s.damage()
 	s.flapping()

@@ -23,7 +23,7 @@ import (
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
 // of a consumer group go on all the while: no offset goes back, and in the end they
-// stay in one generation.
+// stay in one generation. Batches of small producers are merged once no older node is left.
 func TestRollingUpgrade(t *testing.T) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.LastRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
@@ -35,14 +35,17 @@ func TestRollingUpgrade(t *testing.T) {
 	if err := w.H.WaitAcks(ctx, partitions, time.Time{}, 50); err != nil {
 		t.Fatal(err)
 	}
+	small := startSmallProducers(t, c)
 	g := startGroup(t, c, topic, "upgraded", partitions)
 	g.waitProcessed(ctx, "at first", time.Now(), time.Minute)
 	f := &failover{c: c, w: w, topic: topic, partitions: partitions}
 	var gaps []time.Duration
 	for i, n := range c.Nodes {
 		f.inService(ctx, t)
+		small.noneMerged(ctx)
 		stopped := time.Now()
 		n.StopProxy(t)
+		small.noneMerged(ctx)
 		n.Bin = harness.LockstepBinary(t)
 		n.StartProxy(t)
 		c.WaitHealthy()
@@ -55,6 +58,7 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		victim, led := f.chooseVictim()
 		f.lastVictim = victim
+		small.noneMerged(ctx)
 		c.KillNode(victim)
 		if err := w.H.WaitAcks(ctx, partitions, time.Now(), 20); err != nil {
 			t.Fatalf("after the kill of node %d, with %d nodes upgraded: %v", victim, i+1, err)
@@ -67,12 +71,14 @@ func TestRollingUpgrade(t *testing.T) {
 	if worst := slices.Max(gaps); worst > worstGap {
 		t.Errorf("producing stood still for %s", harness.Ms(worst))
 	}
+	small.waitMerged()
 	g.joinOnce(ctx)
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
 	if err := w.StopProducing(flush); err != nil {
 		t.Fatalf("wait for the last answers: %v", err)
 	}
+	small.finish(flush)
 	g.waitAll(ctx, w.H.Ends())
 	g.stop()
 	if err := w.WaitConsumed(flush); err != nil {
