@@ -62,18 +62,6 @@ func (r killRound) String() string {
 	return fmt.Sprintf("%s on the %s", r.Point, role)
 }
 
-// order names the point. Where load alone reaches it, the node dies at the first pass after it has
-// merged batches or, as a follower, has applied such a command. So a merged entry is under way.
-func (r killRound) order() string {
-	switch {
-	case r.When != "producing":
-		return r.Point
-	case r.leads:
-		return r.Point + "@merge-after"
-	}
-	return r.Point + "@merged-applied"
-}
-
 // TestKillAtEveryFailpoint kills a proxy at every named point between receive
 // and acknowledge and of every durable step behind it, on the leader and on a
 // follower, and starts it again. A point at which nothing dies fails the test.
@@ -186,7 +174,7 @@ func (k *pointKills) round(ctx context.Context, number int, r killRound) {
 	quarantines := len(k.c.LogLines("partition quarantined"))
 	k.prepare(r, victim)
 	// Not always the first time: what was in flight differs.
-	armFailpoint(victim, t, r.order(), 1+number%3*harness.BoolInt(r.When == "producing"))
+	armFailpoint(victim, t, behindMerge(r), 1+number%3*harness.BoolInt(r.When == "producing"))
 	undo := k.trigger(ctx, r, victim, k.c.Node(leaders[0]))
 	if victim = k.awaitDeath(r, victim); victim != nil {
 		k.log.Add(check.Event{Kind: check.Landed, Seq: number})
