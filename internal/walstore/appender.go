@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 )
 
@@ -17,9 +20,10 @@ import (
 // old sectors and the new ones. The page cache writes a page in the same way.
 type appender struct {
 	*segmentFile
-	buffer *writeBuffer
-	tornTo int64 // a crash left a part of a batch up to here; 0: zeros follow the last batch
-	failed error // after a failed write or sync, nobody knows what the file holds
+	buffer   *writeBuffer
+	incoming *[]*raft.Log // the entries that the arguments of Append stand for
+	tornTo   int64        // a crash left a part of a batch up to here; 0: zeros follow the last batch
+	failed   error        // after a failed write or sync, nobody knows what the file holds
 }
 
 // recover continues after the last complete batch in raw, the contents of the file.
@@ -60,15 +64,25 @@ func (a *appender) Append(entries []types.LogEntry) error {
 	case a.indexStart != 0:
 		return types.ErrSealed
 	}
-	size := 0
-	for i, e := range entries {
+	logs, size := *a.incoming, 0
+	if len(logs) != len(entries) {
+		return fmt.Errorf("append %d entries while %d are stored", len(entries), len(logs))
+	}
+	lengths := make([]byteCount, len(logs))
+	for i, e := range logs {
 		if want := a.info.BaseIndex + a.count + uint64(i); e.Index != want {
 			return fmt.Errorf("append entry %d where entry %d belongs", e.Index, want)
 		}
-		size += frameLen(len(e.Data))
+		if err := codec.Encode(e, &lengths[i]); err != nil {
+			return fmt.Errorf("encode entry %d: %w", e.Index, err)
+		}
+		if lengths[i] > segment.MaxEntrySize {
+			return fmt.Errorf("entry %d has %d bytes: %w", e.Index, lengths[i], segment.ErrTooBig)
+		}
+		size += frameLen(int(lengths[i]))
 	}
 	if a.failed = a.clearTorn(); a.failed == nil {
-		a.failed = a.commit(entries, size)
+		a.failed = a.commit(logs, lengths, size)
 	}
 	return a.failed
 }
@@ -90,16 +104,20 @@ func (a *appender) clearTorn() error {
 
 // commit writes one batch, whose entries' frames have size bytes. If the segment is full then, the
 // batch ends with the index.
-func (a *appender) commit(entries []types.LogEntry, size int) error {
+func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) error {
 	w := a.begin(len(a.tail) + fileHeaderLen + size + frameHeaderLen)
 	defer a.buffer.done()
 	if w.position() == 0 {
 		w.write(fileHeader(a.info))
 	}
 	offsets := a.offsets
-	for _, e := range entries {
+	for i, e := range entries {
 		offsets = append(offsets, uint32(w.position()))
-		w.frame(frameEntry, e.Data)
+		w.header(frameEntry, uint32(lengths[i]))
+		if err := codec.Encode(e, w); err != nil {
+			return err
+		}
+		w.pad(int(lengths[i]))
 	}
 	var indexStart uint64
 	if w.position()+int64(frameLen(4*len(offsets))) > int64(a.info.SizeLimit) {
@@ -138,6 +156,17 @@ func (a *appender) begin(size int) *blockWriter {
 	return w
 }
 
+var codec = new(wal.BinaryCodec)
+
+// byteCount is an io.Writer that only counts.
+type byteCount int
+
+// Write implements io.Writer.
+func (c *byteCount) Write(p []byte) (int, error) {
+	*c += byteCount(len(p))
+	return len(p), nil
+}
+
 var zeros [4 << 10]byte
 
 // blockWriter writes a stream of bytes as whole blocks. After an error it writes nothing.
@@ -173,7 +202,16 @@ func (w *blockWriter) header(kind byte, value uint32) {
 func (w *blockWriter) frame(kind byte, data []byte) {
 	w.header(kind, uint32(len(data)))
 	w.write(data)
-	w.write(zeros[:frameLen(len(data))-frameHeaderLen-len(data)])
+	w.pad(len(data))
+}
+
+// pad ends a frame with n bytes of data.
+func (w *blockWriter) pad(n int) { w.write(zeros[:frameLen(n)-frameHeaderLen-n]) }
+
+// Write implements io.Writer. sync reports an error.
+func (w *blockWriter) Write(p []byte) (int, error) {
+	w.write(p)
+	return len(p), nil
 }
 
 func (w *blockWriter) flush(blocks []byte) {

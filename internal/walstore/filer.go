@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/fs"
 	walsegment "github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
@@ -17,6 +18,7 @@ type filer struct {
 	files    Files
 	buffer   writeBuffer
 	rotation rotation
+	incoming []*raft.Log // what Log.StoreLogs is storing
 }
 
 // List implements types.SegmentFiler.
@@ -33,7 +35,7 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	if err != nil {
 		return nil, f.rotation.remember(err)
 	}
-	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer}, nil
+	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, incoming: &f.incoming}, nil
 }
 
 // RecoverTail implements types.SegmentFiler. It accepts only the damage that a crash can cause.
@@ -41,7 +43,7 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 // from now on, and a full segment is not written again. A power cut would otherwise leave a
 // hole in the log.
 func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	a := &appender{buffer: &f.buffer}
+	a := &appender{buffer: &f.buffer, incoming: &f.incoming}
 	err := f.open(info, func(s *segmentFile, path string) error {
 		a.segmentFile = s
 		if err := viewFile(path, a.recover); err != nil {

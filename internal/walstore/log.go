@@ -9,14 +9,13 @@ package walstore
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"os"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/internal/testkit/mutant"
@@ -41,6 +40,8 @@ type Log struct {
 	*wal.WAL
 	filer *filer
 	meta  types.MetaStore
+
+	storing sync.Mutex // held by StoreLogs; guards filer.incoming
 }
 
 // Open opens or creates a log.
@@ -79,17 +80,20 @@ func (l *Log) Close() error {
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs implements raft.LogStore. It returns when the entries are on disk.
+//
+// raft-wal would copy each entry into a new buffer, which costs as much as writing it. So it gets
+// only the indexes, and the appender that it calls encodes the entries where they are written from.
 func (l *Log) StoreLogs(es []*raft.Log) error {
-	for _, e := range es {
-		if n := len(e.Data) + len(e.Extensions); n > segment.MaxEntrySize-entryOverhead {
-			return fmt.Errorf("entry %d has %d bytes: %w", e.Index, n, segment.ErrTooBig)
-		}
+	l.storing.Lock()
+	defer l.storing.Unlock()
+	blanks, pointers := make([]raft.Log, len(es)), make([]*raft.Log, len(es))
+	for i, e := range es {
+		blanks[i].Index, pointers[i] = e.Index, &blanks[i]
 	}
-	return l.filer.rotation.cause(l.WAL.StoreLogs(es))
+	l.filer.incoming = es
+	defer func() { l.filer.incoming = nil }()
+	return l.filer.rotation.cause(l.WAL.StoreLogs(pointers))
 }
-
-// entryOverhead is more than raft-wal's codec adds to an entry.
-const entryOverhead = 128
 
 // GetLog implements raft.LogStore. raft-wal 0.4.0 still returns entries before its first index if
 // they are in the newest segment. Raft would send them to a follower that needs a snapshot.
