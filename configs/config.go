@@ -208,7 +208,7 @@ func Default() Config {
 			LeaderLeaseTimeout: 400 * time.Millisecond,
 			CommitTimeout:      50 * time.Millisecond,
 			MaxInflightEntries: 8,
-			BatchBytes:         256 * KiB,
+			BatchBytes:         usualBatchBytes,
 			MaxEntryBytes:      8 * MiB,
 			Log: RaftLog{
 				SegmentBytes:   32 * MiB,

@@ -77,3 +77,7 @@ func (c *Config) fitLimits() {
 }
 
 func clamp(v, low, high int) int { return max(low, min(v, high)) }
+
+// usualBatchBytes is the default of raft.batch_bytes. It is valid with every raft.max_entry_bytes:
+// the smaller of the two counts.
+const usualBatchBytes = MiB

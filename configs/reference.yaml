@@ -202,8 +202,9 @@ raft:
   # How many uncommitted entries a Raft leader may have in flight, 1 to 1024.
   max_inflight_entries: 8
 
-  # Small batches are collected into one log entry up to this size.
-  batch_bytes: 256KiB
+  # Small batches are collected into one log entry up to this size, or up to
+  # max_entry_bytes if that is less.
+  batch_bytes: 1MiB
 
   # The largest log entry, at most 16MiB. A larger batch is refused with
   # MESSAGE_TOO_LARGE.

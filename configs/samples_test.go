@@ -142,7 +142,7 @@ func TestKeysAreExplained(t *testing.T) {
 			seen[env] = true
 		}
 	}
-	if want := "Small batches are collected into one log entry up to this size."; docs["raft.batch_bytes"] != want {
+	if want := "Small batches are collected into one log entry up to this size, or up to max_entry_bytes if that is less."; docs["raft.batch_bytes"] != want {
 		t.Errorf("raft.batch_bytes is explained as %q, not %q", docs["raft.batch_bytes"], want)
 	}
 	if !seen["LOCKSTEP_RAFT_BATCH_BYTES"] {

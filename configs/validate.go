@@ -325,7 +325,7 @@ func (c Config) validateRaftSizes(p *problems) bool {
 	if !between(p, "raft.max_entry_bytes", r.MaxEntryBytes, 64*KiB, MaxEntryBytesCeiling) {
 		return false
 	}
-	ok = between(p, "raft.batch_bytes", r.BatchBytes, KiB, r.MaxEntryBytes) && ok
+	ok = between(p, "raft.batch_bytes", r.BatchBytes, KiB, max(r.MaxEntryBytes, usualBatchBytes)) && ok
 	ok = between(p, "raft.snapshot_bytes", r.Log.SnapshotBytes, 64*KiB, maxLogBytes) && ok
 	ok = between(p, "raft.log_retain_bytes", r.Log.LogRetainBytes, 0, maxLogBytes) && ok
 	ok = between(p, "raft.log_limit_bytes", r.Log.LogLimitBytes, max(r.Log.SnapshotBytes, r.Log.LogRetainBytes), maxLogBytes) && ok

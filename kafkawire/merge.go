@@ -29,7 +29,7 @@ const (
 
 // largestPart is, for each codec, the most decompressed bytes of a batch that is merged. Above
 // it, writing the records again costs more than three brokers save.
-var largestPart = [...]int64{codecNone: 64 << 10, codecGzip: 8 << 10, codecSnappy: 32 << 10, codecLZ4: 32 << 10, codecZstd: 8 << 10}
+var largestPart = [...]int64{codecNone: 120 << 10, codecGzip: 8 << 10, codecSnappy: 32 << 10, codecLZ4: 32 << 10, codecZstd: 8 << 10}
 
 // Part is a checked batch, with what merging must know of it. If only Batch is set, it is never
 // merged.

@@ -92,6 +92,8 @@ func lockstep(t *testing.T, name string, build *harness.Program) *harness.Contes
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			n.Broker.Tuning, n.Broker.Settings = harness.BenchJVM, promptDeletion
+			// A disk that six writers share may stall. That must cost throughput, and not end the run.
+			n.Settings = append(n.Settings, "raft.store_timeout=1m")
 		}})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"runtime"
 	"time"
 
 	"lockstep/internal/testkit/failpoint"
@@ -35,6 +36,7 @@ func (s *Session) writeLoop() {
 			idle.Reset(cmp.Or(ridersWait, s.cfg.KeepAlive))
 			select {
 			case <-s.wake:
+				runtime.Gosched() // the lanes that one entry woke queue their batches first
 				r, ridersWait = s.take(false)
 			case <-idle.C:
 				r, ridersWait = s.take(ridersWait == 0)

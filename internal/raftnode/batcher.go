@@ -121,7 +121,7 @@ type batcher struct {
 func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFuture, uint64)) *batcher {
 	return &batcher{apply: apply, outcomes: new(outcomeTracker), entryBytes: entryBytes, maxInFlight: maxInFlight,
 		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
-		pacing:      pacing{flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time)},
+		pacing:      pacing{flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time), stepTimeout: stepTimeout},
 		observeWait: func(time.Duration) {}, log: hclog.NewNullLogger(),
 		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
 }
@@ -283,6 +283,7 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 	future, term := b.apply(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
 	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].size() > b.entryBytes}
+	step := b.beginStep(proposals)
 	b.inFlight++
 	b.bytesInFlight += sent.bytes
 	b.largeInFlight = b.largeInFlight || sent.large
@@ -292,6 +293,7 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
 		if !undecided {
 			answer(proposals, entryOutcome{results, err})
+			step.await(ctx)
 		}
 		select {
 		case b.finished <- sent:

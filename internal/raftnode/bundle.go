@@ -49,6 +49,7 @@ type bundle struct {
 	flow     *flow
 	released bool   // it counts as under way
 	stored   func() // set when the batcher takes it
+	step     *step  // nil unless the next entry waits for it
 
 	began, committed time.Time
 	heldUp           time.Duration // by the broker, before it was released

@@ -29,6 +29,8 @@ type pacing struct {
 	handOvers int                  // that are under way
 	sent      chan struct{}        // see noteSent; nil if nobody waits
 	delay     time.Duration        // see BrokerDelay
+
+	stepTimeout time.Duration // the constant; longer in tests
 }
 
 // flow is the pace of a partition that has batches waiting or under way. The batcher's mu guards it.
@@ -164,6 +166,7 @@ func (b *batcher) noteStored(u *bundle) {
 	}
 	f.underWay--
 	b.pace(f)
+	u.step.noteStored()
 }
 
 func (b *batcher) withdrawBatch(batch *Batch) bool {
