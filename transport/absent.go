@@ -44,13 +44,24 @@ func (as *absences) noteDial(node int32, err error) {
 	}
 }
 
+// of returns a node's absence, nil unless it is absent.
+func (as *absences) of(node int32) *absence {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	if a := as.nodes[node]; a != nil && a.dials >= absentAfter {
+		return a
+	}
+	return nil
+}
+
+// Absent reports whether requests for a node fail slowly. Raft must not transfer leadership to it:
+// it would refuse all entries until such a request has ended.
+func (g *GroupTransport) Absent(node int32) bool { return g.absences.of(node) != nil }
+
 // awaitReturn waits if the node is absent.
 func (as *absences) awaitReturn(node int32, closed <-chan struct{}) {
-	as.mu.Lock()
-	a := as.nodes[node]
-	absent := a != nil && a.dials >= absentAfter
-	as.mu.Unlock()
-	if !absent {
+	a := as.of(node)
+	if a == nil {
 		return
 	}
 	limit := time.NewTimer(absentWait)

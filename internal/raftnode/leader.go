@@ -145,6 +145,9 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	if !ok || !server.Voter {
 		return fmt.Errorf("transfer Raft group %d to node %d: %w", g.ID, to, errNotVoter)
 	}
+	if g.running.Load().trans.Absent(to) {
+		return fmt.Errorf("transfer Raft group %d to node %d: it accepts no connections; check its process and its internode port", g.ID, to)
+	}
 	leadership := g.Leading.Get()
 	defer g.batcher.handOver(ctx)()
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
