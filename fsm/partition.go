@@ -214,7 +214,12 @@ func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element 
 	if p.recent.Len() >= MaxProducers {
 		p.forgetProducer(p.recent.Back())
 	}
-	pr := &producer{id: s.ID, epoch: s.Epoch, maxDropped: -1}
+	mem := &struct { // in one piece, because every batch reads both
+		producer
+		room [keptBatches]keptBatch
+	}{}
+	mem.producer = producer{id: s.ID, epoch: s.Epoch, maxDropped: -1, kept: mem.room[:0]}
+	pr := &mem.producer
 	if s.Sequence != 0 {
 		// It wrote before it was forgotten, at unknown offsets.
 		pr.maxDropped = offset - 1

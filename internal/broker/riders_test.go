@@ -69,3 +69,21 @@ func TestRidersDoNotWaitForEver(t *testing.T) {
 		t.Errorf("an idle session wants to be woken after %v", wait)
 	}
 }
+
+// If no request has come by for long, a rider does not begin to wait for one.
+func TestRiderOfAQuietSession(t *testing.T) {
+	_, addr := newBroker(t)
+	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, RiderWait: time.Hour}))
+	s.mu.Lock()
+	s.lastRequest = s.lastRequest.Add(-time.Hour)
+	s.mu.Unlock()
+	c := newCollector()
+	s.Append(riderOf(0, 0, 10), c.done(0))
+	if got := c.next(t); got.Err != nil {
+		t.Fatal(got.Err)
+	}
+	s.Append(riderOf(0, 1, 10), c.done(1))
+	if req, wait := s.take(false); req != nil || wait == 0 {
+		t.Error("the next rider does not wait")
+	}
+}

@@ -86,6 +86,7 @@ type Session struct {
 	order         []*partitionQueue                  // the same, in the order in which they are served
 	inflight      []*request                         // unanswered, oldest first; the last may be unwritten
 	inflightBytes int
+	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
 	late          []pending // queued after fail
 	draining      bool      // after fail: a goroutine will still report what is in late
@@ -110,6 +111,7 @@ func newSession(cfg *Config, c *conn) (*Session, error) {
 		wake:           make(chan struct{}, 1),
 		lost:           make(chan struct{}),
 		drained:        make(chan struct{}),
+		lastRequest:    time.Now(),
 		queues:         make(map[topicPartition]*partitionQueue),
 	}, nil
 }
@@ -122,9 +124,6 @@ func (s *Session) Append(a Append, done func(Result)) {
 		head: a.Head,
 		body: a.Body,
 		done: done,
-	}
-	if a.MayWait {
-		p.due = time.Now().Add(s.cfg.RiderWait)
 	}
 	if !s.Fences() {
 		kafkawire.FlipProducer(p.head[:], p.size())
@@ -140,6 +139,9 @@ func (s *Session) Append(a Append, done func(Result)) {
 			go s.drainLate()
 		}
 		return
+	}
+	if a.MayWait {
+		p.due = s.lastRequest.Add(s.cfg.RiderWait)
 	}
 	first := len(s.order) == 0
 	q := s.queues[p.tp]

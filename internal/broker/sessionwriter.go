@@ -95,6 +95,7 @@ func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 		return nil, 0
 	}
 	if batch != nil {
+		s.lastRequest = time.Now()
 		clear(s.order[len(waiting):])
 		s.order = append(waiting, more...)
 	}

@@ -14,10 +14,11 @@ import (
 var raftMetrics = sync.OnceValues(func() (prometheus.Collector, error) {
 	// The sink keeps metrics that are no longer updated. A counter that disappears
 	// and starts again at zero would look like a restart.
-	sink, err := goprometheus.NewPrometheusSinkFrom(goprometheus.PrometheusOpts{Registerer: prometheus.NewRegistry(), Name: "raft_sink"})
+	inner, err := goprometheus.NewPrometheusSinkFrom(goprometheus.PrometheusOpts{Registerer: prometheus.NewRegistry(), Name: "raft_sink"})
 	if err != nil {
 		return nil, fmt.Errorf("raft's metrics: %w", err)
 	}
+	sink := &lateSink{PrometheusSink: inner}
 	cfg := gometrics.DefaultConfig("")
 	cfg.EnableHostname, cfg.EnableRuntimeMetrics = false, false // Go's own collector has them
 	if _, err := gometrics.NewGlobal(cfg, sink); err != nil {

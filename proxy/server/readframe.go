@@ -19,6 +19,9 @@ const (
 	// take many times their bytes, and no client has so many.
 	maxOtherRequest = 16 << 20
 
+	// sizeAndKey is how many bytes are looked at before a request gets memory.
+	sizeAndKey = 4 + 2
+
 	// firstStep is how much memory a request gets before its bytes arrive. Beyond it the buffer
 	// is at most growthFactor times what has arrived.
 	firstStep    = 64 << 10
@@ -40,8 +43,10 @@ var (
 // than batches are committed is slowed by TCP.
 func (c *conn) readFrame() ([]byte, *memory.Hold, error) {
 	p := &progress{c: c}
-	if err := p.restart(); err != nil {
-		return nil, nil, err
+	if c.br.Buffered() < sizeAndKey { // otherwise nothing is read before fill, which sets its own deadline
+		if err := p.restart(); err != nil {
+			return nil, nil, err
+		}
 	}
 	size, err := kafkawire.ReadFrameSize(c.br, int32(c.srv.cfg.Limits.MaxFrameBytes))
 	if err != nil {
