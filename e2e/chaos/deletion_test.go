@@ -24,6 +24,7 @@ type agingTopic struct {
 	first, last check.Settings // last: when the faults are over; none: the first stay
 	valueBytes  int
 	keys        func(step int) (key string, tombstone bool) // nil: records have none
+	single      bool                                        // no record is sent between two others
 }
 
 // deletion is the load on such topics: producers that send each record once, operators who
@@ -124,7 +125,7 @@ func (d *deletion) produce(topic *agingTopic, tick time.Duration) {
 // to be merged: then a log may start, and compaction may leave a hole, inside a batch.
 func (d *deletion) write(topic *agingTopic, to *harness.KeptConn, step int, record check.Event) bool {
 	rows := []check.Event{record}
-	if step%7 == 2 {
+	if step%7 == 2 && !topic.single {
 		rows = []check.Event{{}, record, {}}
 	}
 	own := len(rows) / 2

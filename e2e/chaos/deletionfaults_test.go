@@ -58,8 +58,10 @@ func (x *chaos) startDeletion() {
 	bySize := &agingTopic{name: "chaos-size", first: keepBytes(24 << 10), last: keepBytes(16 << 10), valueBytes: 1000}
 	keys := &agingTopic{name: "chaos-keys", first: compactOnly, keys: x.loss.held.keys}
 	erased := &agingTopic{name: "chaos-erased", first: compactOnly, last: compactOnly, keys: shortLives}
-	if x.cfg.fake() { // it moves its log start when it compacts the first record
-		erased.keys = uniqueKeys
+	// When it compacts, it moves its log start to the first batch that is left: up if the first
+	// record is gone, and down if the log started inside a batch.
+	if x.cfg.fake() {
+		erased.keys, erased.single = uniqueKeys, true
 	}
 	x.d = newDeletion(x.l, byTime, bySize, keys, erased, raisedTopic)
 	for _, topic := range x.d.topics {

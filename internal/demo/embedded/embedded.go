@@ -3,8 +3,8 @@
 //
 // Do not use it for important data. One goroutine does all its work. After a crash, but
 // not after a clean stop, it has lost the producers' sequences and the log starts that
-// DeleteRecords moved. It runs in its own process so that a bug in it cannot crash a
-// node.
+// DeleteRecords moved. Compaction moves a log start back to the beginning of its batch. It
+// runs in its own process so that a bug in it cannot crash a node.
 package embedded
 
 import (
