@@ -62,6 +62,8 @@ func StartWorkloadWith(t *testing.T, opts []kgo.Opt, bootstrap []string, topic s
 			kgo.ProducerLinger(0),
 			kgo.ProduceRequestTimeout(5*time.Second),
 			kgo.UnknownTopicRetries(-1),
+			// A node that stops may close a new connection before its first response, as Kafka may.
+			kgo.AlwaysRetryEOF(),
 			// Otherwise the client starts over with a new producer id and says nothing.
 			kgo.ProducerOnDataLossDetected(func(topic string, p int32) {
 				t.Errorf("producer %s was told that its sequence on %s/%d does not follow what is there", name, topic, p)
