@@ -84,6 +84,7 @@ func (p *proposal) expire(waited time.Duration) time.Duration {
 type sentEntry struct {
 	bytes int
 	large bool // it has a single command of more than entryBytes
+	step  *step
 }
 
 // batcher puts proposals into entries. If no entry is in flight, it sends the first proposal at
@@ -191,10 +192,12 @@ func (b *batcher) run(ctx context.Context) {
 			b.send(ctx, proposals)
 		}
 		b.noteSent()
+		b.pacing.rounds.settle()
 		select {
 		case <-b.wake:
 		case e := <-b.finished:
 			b.inFlight--
+			e.step.end()
 			b.bytesInFlight -= e.bytes
 			b.largeInFlight = b.largeInFlight && !e.large
 		case <-roomChanged:
@@ -283,7 +286,7 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 	future, term := b.apply(entry)
 	failpoint.Hit(failpoint.ProposeAfter)
 	sent := sentEntry{bytes: len(entry), large: len(proposals) == 1 && proposals[0].size() > b.entryBytes}
-	step := b.beginStep(proposals)
+	sent.step = b.beginStep(proposals)
 	b.inFlight++
 	b.bytesInFlight += sent.bytes
 	b.largeInFlight = b.largeInFlight || sent.large
@@ -293,7 +296,7 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 		undecided := errors.Is(err, raft.ErrLeadershipLost) && term != 0
 		if !undecided {
 			answer(proposals, entryOutcome{results, err})
-			step.await(ctx)
+			sent.step.await(ctx)
 		}
 		select {
 		case b.finished <- sent:

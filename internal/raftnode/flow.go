@@ -30,6 +30,7 @@ type pacing struct {
 	sent      chan struct{}        // see noteSent; nil if nobody waits
 	delay     time.Duration        // see BrokerDelay
 
+	rounds      rounds        // not guarded by mu
 	stepTimeout time.Duration // the constant; longer in tests
 }
 

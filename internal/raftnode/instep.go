@@ -3,7 +3,10 @@ package raftnode
 import (
 	"context"
 	"runtime"
+	"sync/atomic"
 	"time"
+
+	"lockstep/internal/gather"
 )
 
 // An entry costs three fsyncs and three requests to brokers, however little it holds. So after an
@@ -13,6 +16,8 @@ import (
 //     with entries and requests of its own.
 //   - While other threads wait for this CPU. The entry would only take its time from them, and
 //     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
+//
+// While CPU is short, the requests that arrive in that time are not even read (package gather).
 
 const (
 	// busyParts is how many batches an entry must have saved by merging for that.
@@ -27,6 +32,9 @@ const (
 	// nobody waits.
 	quickYield  = 40 * time.Microsecond
 	quickYields = 3
+	// shortFor is how long CPU counts as short after a wait for it. Each change costs a system call
+	// for every connection.
+	shortFor = 100 * time.Millisecond
 )
 
 // step is the bundles of an entry that the broker lacks. The batcher's mu guards left.
@@ -35,6 +43,24 @@ type step struct {
 	done    chan struct{}
 	began   time.Time
 	timeout time.Duration
+	rounds  *rounds
+}
+
+// rounds decides when a group's producers are read in rounds.
+type rounds struct {
+	gate   gather.Gate
+	waited atomic.Pointer[time.Time] // for the CPU, last; nil: never
+	steps  int                       // in flight; owned by the batcher's run
+}
+
+// Gate returns where the group's producers wait for their round.
+func (g *Group) Gate() *gather.Gate { return &g.batcher.pacing.rounds.gate }
+
+// settle opens the gate if no step will sweep it.
+func (r *rounds) settle() {
+	if r.steps == 0 {
+		r.gate.Open()
+	}
 }
 
 // beginStep returns what the next entry waits for, nil if it need not.
@@ -48,7 +74,14 @@ func (b *batcher) beginStep(proposals []*proposal) *step {
 	if parts-bundles < busyParts {
 		return nil
 	}
-	s := &step{left: bundles, done: make(chan struct{}), began: time.Now(), timeout: b.pacing.stepTimeout}
+	r := &b.pacing.rounds
+	s := &step{left: bundles, done: make(chan struct{}), began: time.Now(), timeout: b.pacing.stepTimeout, rounds: r}
+	r.steps++
+	if last := r.waited.Load(); last != nil && s.began.Sub(*last) < shortFor {
+		r.gate.Close()
+	} else {
+		r.gate.Open()
+	}
 	for _, p := range proposals {
 		if p.bundle != nil {
 			p.bundle.step = s
@@ -79,19 +112,31 @@ func (s *step) await(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	yieldWhileBusy(min(yieldFactor*time.Since(s.began), longestYield), yieldCPU)
+	if yieldWhileBusy(min(yieldFactor*time.Since(s.began), longestYield), yieldCPU) {
+		s.rounds.waited.Store(new(time.Now()))
+	}
+	s.rounds.gate.Sweep(ctx)
 }
 
-// yieldWhileBusy lets others run until nobody wants to, or the time is over.
-func yieldWhileBusy(most time.Duration, yield func()) {
+// end is called by the batcher's run when the entry is no longer in flight.
+func (s *step) end() {
+	if s != nil {
+		s.rounds.steps--
+	}
+}
+
+// yieldWhileBusy lets others run until nobody wants to, or the time is over. It reports whether
+// anybody did.
+func yieldWhileBusy(most time.Duration, yield func()) (busy bool) {
 	last := time.Now()
 	for quick, end := 0, last.Add(most); quick < quickYields && last.Before(end); {
 		runtime.Gosched()
 		yield()
 		now := time.Now()
 		if quick++; now.Sub(last) >= quickYield {
-			quick = 0
+			quick, busy = 0, true
 		}
 		last = now
 	}
+	return busy
 }

@@ -31,13 +31,13 @@ func TestYieldWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for busy, want := range map[int]time.Duration{0: 0, 4: 4 * time.Millisecond, 1000: longestYield} {
 			begin := time.Now()
-			yieldWhileBusy(longestYield, func() {
+			waited := yieldWhileBusy(longestYield, func() {
 				if busy--; busy >= 0 {
 					watch.Pause(t.Context(), time.Millisecond)
 				}
 			})
-			if took := time.Since(begin); took != want {
-				t.Errorf("waited for %s, want %s", took, want)
+			if took := time.Since(begin); took != want || waited != (want > 0) {
+				t.Errorf("waited (%t) for %s, want %s", waited, took, want)
 			}
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/gather"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
@@ -86,7 +87,7 @@ func (a *pendingAppend) fail(code int16, message string) {
 //
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
-func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
@@ -94,10 +95,10 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.P
 	switch size := len(batch.Batch); {
 	case g == nil:
 		refuse(kerr.UnknownTopicOrPartition.Code, "")
-		return
+		return nil
 	case size > c.cfg.MaxBatchBytes:
 		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
-		return
+		return nil
 	case !c.mayMerge():
 		batch = kafkawire.Part{Batch: batch.Batch}
 	}
@@ -113,6 +114,7 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.P
 	if a.answered.Load() && !mutant.On(mutant.AckBeforeCommit) { // it may have expired before it was queued
 		g.Withdraw(&a.Batch)
 	}
+	return g.Gate()
 }
 
 // mayMerge reports whether every member reads merged commands. The level is never lowered.

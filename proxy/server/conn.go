@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"runtime/debug"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/internal/gather"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
@@ -53,9 +55,11 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
-	raw := nc
+	raw, rounds := nc, gather.NewConn(nc)
+	var source io.Reader = rounds
 	if l.TLS != nil {
-		nc = tls.Server(raw, l.TLS)
+		nc = tls.Server(rounds, l.TLS)
+		source = nc
 	}
 	remote := raw.RemoteAddr().String()
 	host, _, err := net.SplitHostPort(remote)
@@ -64,7 +68,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	}
 	limits := s.cfg.Limits
 	c := &conn{
-		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(nc, 16<<10),
+		srv: s, nc: nc, raw: raw, br: bufio.NewReaderSize(source, 16<<10), habits: habits{rounds: rounds},
 		log:    s.cfg.Logger.With("remote", remote, "listener", l.Name),
 		deadCh: make(chan struct{}),
 		slots:  make(chan *slot, maxRequestsInFlight),

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/gather"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 )
@@ -54,7 +55,7 @@ func (p *fakeProducer) close() {
 	p.wg.Wait()
 }
 
-func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
 	batch := []byte(part.Batch)
 	call := appendCall{topic.Name, partition, batch, deadline}
 	var once sync.Once
@@ -73,6 +74,7 @@ func (p *fakeProducer) Append(topic *proxy.Topic, partition int32, part kafkawir
 	case p.wake <- struct{}{}:
 	default:
 	}
+	return nil
 }
 
 // setHold makes fn take every completion from here on.

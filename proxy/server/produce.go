@@ -39,6 +39,7 @@ type producing struct {
 	deadline time.Time
 	resp     *kmsg.ProduceResponse // each entry is written by the goroutine that has its outcome
 	open     atomic.Int32          // partitions without an outcome, and one until all are checked
+	proposed bool                  // a batch
 	named    int                   // bad records in the answer
 
 	// Of the batch that is being checked.
@@ -181,7 +182,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	p.open.Add(1)
 	p.r.slot.request.Retain()
 	java := p.r.c.habits.java
-	p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, func(res proxy.AppendResult) {
+	gate := p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer releaseChecked(b.held)
 		p.r.Guard(p.r.API, func() {
@@ -195,6 +196,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 			p.answered()
 		})
 	})
+	p.noteGate(gate)
 }
 
 // answered notes an outcome. After the last one the client gets its answer. With acks 0 it

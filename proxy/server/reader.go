@@ -33,6 +33,7 @@ var (
 // readLoop takes requests until the connection takes no more. It returns the cause, never
 // nil.
 func (c *conn) readLoop() error {
+	defer c.habits.rounds.Done()
 	for {
 		if err := c.awaitRequest(); err != nil {
 			return c.endOf(err)
@@ -87,7 +88,7 @@ func (c *conn) awaitRequest() error {
 		if c.Context.Err() != nil { // stop may have set its deadline before this one
 			return context.Cause(c.Context)
 		}
-		_, err := c.br.Peek(1)
+		err := c.peekRequest()
 		switch {
 		case err == nil:
 			return nil
