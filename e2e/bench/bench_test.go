@@ -3,8 +3,10 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -107,14 +109,11 @@ func (b *bench) sidesOf(rows ...report.Row) []string {
 	})
 }
 
-// warmUp lets every broker's JVM compile what the rows need: a cold broker takes half of
-// what it takes later.
+// warmUp lets every broker's JVM compile what the rows need: a cold broker takes a quarter of what
+// it takes later. Without BENCH_WARM it goes on until the compilers rest.
 func (b *bench) warmUp(rows []report.Row) {
-	seconds := 40
-	if os.Getenv("BENCH_ROWS") != "" {
-		seconds = 10
-	}
-	warm := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", seconds)) * time.Second
+	const turn, restingCores, patience = 4 * time.Second, 0.1, 6 * time.Minute
+	fixed := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", 0)) * time.Second
 	keys := b.sidesOf(rows...)
 	loads := []report.Load{report.FirstLoad}
 	for _, row := range rows {
@@ -126,17 +125,29 @@ func (b *bench) warmUp(rows []report.Row) {
 		if key == report.Flushed && slices.Contains(keys, report.Native) {
 			continue // the same brokers
 		}
-		s := b.wake(key)
-		for _, load := range loads {
-			b.on(s, load.Partitions, func(ctx context.Context, l *topicLog) {
-				p := b.producers(ctx, l, load)
-				defer p.close()
-				p.flood(ctx, warm/time.Duration(len(loads)), 0)
-				b.settle(ctx, p)
-			})
+		s, begin := b.wake(key), time.Now()
+		for {
+			cores := b.warmOnce(s, loads, cmp.Or(fixed/time.Duration(len(loads)), turn))
+			b.logf("%s warms up: its compilers take %.2f cores", s.What, cores)
+			if fixed > 0 || cores < restingCores || time.Since(begin) > patience {
+				break
+			}
 		}
-		b.logf("%s is warm", s.What)
 	}
+}
+
+// warmOnce runs each load for a turn, and returns the cores that the JVMs' compilers took.
+func (b *bench) warmOnce(s *side, loads []report.Load, turn time.Duration) float64 {
+	before, begin := compilerSeconds(s.jvms()), time.Now()
+	for _, load := range loads {
+		b.on(s, load.Partitions, func(ctx context.Context, l *topicLog) {
+			p := b.producers(ctx, l, load)
+			defer p.close()
+			p.flood(ctx, turn, 0)
+			b.settle(ctx, p)
+		})
+	}
+	return math.Abs(compilerSeconds(s.jvms())-before) / time.Since(begin).Seconds() // it falls if a thread ends
 }
 
 // alternate gives each side a turn with all rows in each round. No side always follows the
