@@ -23,7 +23,8 @@ import (
 //	4  SCRAM users; idle producers are dropped
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 //	6  small batches are merged
-const FeatureLevel = 6
+//	7  transactions
+const FeatureLevel = 7
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

@@ -40,6 +40,9 @@ type Result struct {
 	BaseOffset int64  // Appended, Duplicate; KindLogStart: the log start offset; KindTruncate: the log end offset
 	Count      int32  // Appended, Duplicate: how many offsets the batch takes
 	Hash       uint64 // Done of KindTruncate: Partition.Hash of the log below BaseOffset
+	Sequence   int32  // Done of KindTruncate: the applier's next
+
+	Transaction *TransactionResult // of commands about transactions
 
 	// KindAppendMerged is Appended if one of its parts is. See Part.
 	PartCount int32
@@ -62,7 +65,9 @@ type Item struct {
 	partlog.Item // its Batch aliases the entry
 	TP           TP
 	Command      LogPosition
-	HashBefore   uint64 // of the log below it
+	HashBefore   uint64        // of the log below it
+	NextBefore   partlog.Stamp // the applier's next stamp at its base; a transaction's item does not tell it
+	StableAfter  int64         // Partition.StableOffset of the log that ends with it
 }
 
 // Applied is what came of an entry: an answer for each command, and the items in their order.
@@ -154,10 +159,11 @@ type gains struct {
 
 // append is the only way by which a log grows.
 func (g gains) append(p *Partition, it partlog.Item) {
-	if g.items != nil {
-		*g.items = append(*g.items, Item{Item: it, TP: p.TP, Command: g.at, HashBefore: p.Hash})
-	}
+	before := p.End()
 	p.append(it)
+	if g.items != nil {
+		*g.items = append(*g.items, Item{Item: it, TP: p.TP, Command: g.at, HashBefore: before.Hash, NextBefore: before.Next, StableAfter: p.StableOffset()})
+	}
 	if g.group.KeepsSpans {
 		p.addToSpans(it, g.group.ClockMs)
 	}
@@ -216,6 +222,9 @@ func (g *Group) apply(args any, log gains) Result {
 		return g.expireProducers()
 	case *KeepSpans:
 		return g.keepSpans()
+	}
+	if r, ok := g.applyInPartitions(args, log); ok {
+		return r
 	}
 	if g.onlyPartition != nil {
 		return Result{}

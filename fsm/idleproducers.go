@@ -34,7 +34,11 @@ func (g *Group) expireProducers() Result {
 func (p *Partition) expireProducers(nowMs int64) {
 	before := len(p.producers)
 	for e := p.recent.Back(); e != nil && nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs; e = p.recent.Back() {
-		id := p.recent.Remove(e).(*producer).id
+		id := e.Value.(*producer).id
+		if p.inTransaction(id) { // the others follow when it has ended
+			break
+		}
+		p.recent.Remove(e)
 		delete(p.producers, id)
 		p.expiredBelow = max(p.expiredBelow, uint64(id)+1)
 	}

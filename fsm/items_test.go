@@ -23,7 +23,7 @@ func TestEveryKindOfItem(t *testing.T) {
 			if err != nil || a.Answers[0].Verdict == fsm.Rejected {
 				t.Fatalf("%+v, %v", a.Answers, err)
 			}
-			if len(a.Items) > 0 && !cmd.Kind.OfPartition() {
+			if len(a.Items) > 0 && !cmd.Kind.OfPartition() && cmd.Kind != fsm.KindEndTransaction {
 				t.Errorf("command %d adds items, and is not OfPartition: it could overtake others", cmd.Kind)
 			}
 			return a.Items
@@ -47,7 +47,7 @@ func TestEveryKindOfItem(t *testing.T) {
 		if g = restored; g.Partitions[tp].End() != at || g.Partitions[tp].LastBatch != last.Header {
 			t.Errorf("the state ends at %+v, a reader at %+v", g.Partitions[tp].End(), at)
 		}
-		apply(fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: tp, Index: last.Command.Index, Offset: last.Base, Hash: last.HashBefore, Sequence: last.Sequence}))
+		apply(fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: tp, Index: last.Command.Index, Offset: last.Base, Hash: last.HashBefore, Sequence: last.NextBefore.Sequence}))
 		if got := g.Partitions[tp].End(); got != before {
 			t.Errorf("after a truncation the state ends at %+v, want %+v", got, before)
 		}

@@ -8,18 +8,21 @@ type Kind byte
 // The commands of every group. The numbers of all commands are part of the Raft log's
 // format and are never reused.
 const (
-	KindAppend          Kind = 1  // append one record batch to a partition
-	KindOpen            Kind = 2  // create partitions of a topic in this group
-	KindClose           Kind = 3  // delete all partitions of a topic in this group
-	KindLogStart        Kind = 4  // raise a partition's log start offset
-	KindTruncate        Kind = 5  // remove the end of a partition's log
-	KindRecover         Kind = 6  // continue after the group lost its quorum
-	KindConfig          Kind = 7  // change a topic's settings in this group
-	KindExpireProducers Kind = 8  // drop idle producers
-	KindKeepSpans       Kind = 9  // begin to remember the age and the size of logs
-	KindRefusedBatch    Kind = 10 // a producer may go on after a batch that was refused
-	KindAppendMerged    Kind = 11 // append several producers' batches as one
-	KindOpenAdopted     Kind = 33 // as KindOpen, for an adopted topic
+	KindAppend                Kind = 1  // append one record batch to a partition
+	KindOpen                  Kind = 2  // create partitions of a topic in this group
+	KindClose                 Kind = 3  // delete all partitions of a topic in this group
+	KindLogStart              Kind = 4  // raise a partition's log start offset
+	KindTruncate              Kind = 5  // remove the end of a partition's log
+	KindRecover               Kind = 6  // continue after the group lost its quorum
+	KindConfig                Kind = 7  // change a topic's settings in this group
+	KindExpireProducers       Kind = 8  // drop idle producers
+	KindKeepSpans             Kind = 9  // begin to remember the age and the size of logs
+	KindRefusedBatch          Kind = 10 // a producer may go on after a batch that was refused
+	KindAppendMerged          Kind = 11 // append several producers' batches as one
+	KindAppendInTransaction   Kind = 12 // append a transaction's batch
+	KindEndTransaction        Kind = 13 // append a transaction's markers
+	KindRaiseTransactionFloor Kind = 14 // abort the transactions that a recovery left open
+	KindOpenAdopted           Kind = 33 // as KindOpen, for an adopted topic
 )
 
 // The commands of the catalog, in group 0 only.
@@ -72,9 +75,10 @@ func (k Kind) OfConsumerGroup() bool {
 
 // OfPartition says whether a command may add items to a partition's log, or decides about the next
 // ones. Those of one partition are committed in the order in which they were proposed, and wait while
-// the Raft log is full.
+// the Raft log is full. The end of a transaction is not among them: it has no records, concerns several
+// partitions, and passes only batches that are aborted anyway.
 func (k Kind) OfPartition() bool {
-	return k == KindAppend || k == KindAppendMerged || k == KindRefusedBatch
+	return k == KindAppend || k == KindAppendMerged || k == KindAppendInTransaction || k == KindRefusedBatch
 }
 
 // decoders read the body of each command.
@@ -91,6 +95,10 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindOpenAdopted:     decodeJSON[Open],
 	KindExpireProducers: decodeJSON[ExpireProducers],
 	KindKeepSpans:       decodeJSON[KeepSpans],
+
+	KindAppendInTransaction:   decodeAppendInTransaction,
+	KindEndTransaction:        decodeJSON[EndTransaction],
+	KindRaiseTransactionFloor: decodeJSON[RaiseTransactionFloor],
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],

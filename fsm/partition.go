@@ -52,6 +52,8 @@ type Partition struct {
 	forgotProducers bool                    // an unknown producer may have written before
 	expiredBelow    uint64                  // so may one with a lower id than this: see ExpireProducers
 	lateStarts      []lateStart             // oldest first: see RefusedBatch
+
+	transactions partitionTransactions
 }
 
 type producer struct {
@@ -77,7 +79,7 @@ func newPartition(tp TP, name string, epoch int16) *Partition {
 func (p *Partition) clone() *Partition {
 	c := *p
 	c.HashPoints, c.Spans = slices.Clone(p.HashPoints), slices.Clone(p.Spans)
-	c.lateStarts = slices.Clone(p.lateStarts)
+	c.lateStarts, c.transactions = slices.Clone(p.lateStarts), p.transactions.clone()
 	c.producers = make(map[int64]*list.Element, len(p.producers))
 	c.recent = list.New()
 	for e := p.recent.Front(); e != nil; e = e.Next() {
@@ -100,7 +102,7 @@ func (p *Partition) setEnd(end partlog.Position) {
 // admit decides about a client's batch. If the verdict is Appended, the caller must append it.
 func (p *Partition) admit(b kafkawire.Batch, nowMs int64) Result {
 	r := Result{Kind: KindAppend, TP: p.TP}
-	if why := invalidReason(b); why != "" {
+	if why := invalidReason(b, false); why != "" {
 		r.Verdict, r.Code, r.Message = Rejected, kerr.InvalidRecord.Code, why
 		return r
 	}
@@ -126,7 +128,7 @@ func (p *Partition) judge(s kafkawire.Sender, offset, nowMs int64) PartResult {
 		if !p.admitsUnknown(s) {
 			return PartResult{Verdict: Rejected, Code: kerr.OutOfOrderSequenceNumber.Code}
 		}
-	case nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs:
+	case nowMs-e.Value.(*producer).usedMs > ProducerExpiryMs && !p.inTransaction(s.ID):
 		p.forgetProducer(e)
 		e = nil
 	default:
@@ -155,12 +157,14 @@ func (p *Partition) append(it partlog.Item) {
 
 // invalidReason says why a batch cannot be in a log, or returns "". Batches are checked in
 // full before they are proposed. These checks protect the state machine's own arithmetic.
-func invalidReason(b kafkawire.Batch) string {
+func invalidReason(b kafkawire.Batch, inTransaction bool) string {
 	switch {
 	case b.Count() < 1 || b.LastOffsetDelta() != b.Count()-1:
 		return "the batch's record count and last offset delta do not agree"
-	case partlog.OfTransaction(b):
-		return "transactional and control batches are not appended"
+	case b.IsControl():
+		return "control batches are not appended"
+	case b.IsTransactional() != inTransaction || inTransaction && b.ProducerID() < 0:
+		return "a transactional batch needs a producer and a transaction, and no other batch has one"
 	case b.ProducerID() >= 0 && (b.BaseSequence() < 0 || b.ProducerEpoch() < 0):
 		return "the batch has a producer id, but no sequence"
 	}
@@ -209,10 +213,23 @@ func (p *Partition) forgetProducer(e *list.Element) {
 	p.forgotProducers = true
 }
 
+// leastNeededProducer returns the least recently used one without an open transaction.
+func (p *Partition) leastNeededProducer() *list.Element {
+	needed := make(map[int64]bool, len(p.transactions.open))
+	for _, t := range p.transactions.open {
+		needed[t.client] = true
+	}
+	e := p.recent.Back()
+	for needed[e.Value.(*producer).id] && e.Prev() != nil {
+		e = e.Prev()
+	}
+	return e
+}
+
 // addProducer adds a producer whose first batch here is about to be appended at offset.
 func (p *Partition) addProducer(s kafkawire.Sender, offset int64) *list.Element {
 	if p.recent.Len() >= MaxProducers {
-		p.forgetProducer(p.recent.Back())
+		p.forgetProducer(p.leastNeededProducer())
 	}
 	mem := &struct { // in one piece, because every batch reads both
 		producer

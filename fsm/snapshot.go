@@ -14,8 +14,8 @@ import (
 // their length before them.
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
-//	          feature level if the catalog has one; at least 8 if producers have expired, and
-//	          9 if the group keeps spans
+//	          feature level if the catalog has one; at least 8 if producers have expired,
+//	          9 if the group keeps spans, and 11 if a partition knows transactions
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
 //	byte      1 if the group keeps spans (from version 9 on)
 //	count     topics, sorted by id: the newest Open as JSON
@@ -97,6 +97,8 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < TransactionLevel) && g.knowsTransactions():
+		return transactionsStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < RetentionLevel) && (g.KeepsSpans || g.hasLateStarts()):
 		return spansStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < IdentityLevel) && g.hasExpiredProducers():

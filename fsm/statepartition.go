@@ -17,7 +17,8 @@ import (
 //	count of hash points; each: offset minus the last one's, 8 bytes hash, sequence
 //	flags: 1 if a producer was forgotten; 2 if producers have expired (from version 8 on),
 //	  followed by their highest id plus 1; 8 if there are late starts (from version 9 on),
-//	  followed by their count, and each one's producer and sequence
+//	  followed by their count, and each one's producer and sequence; 16 if it knows
+//	  transactions (from version 11 on), which follow: see statetransactions.go
 //	count of producers, the most recent first; each:
 //	  id, epoch, last sequence, clock minus last use, highest dropped offset plus 1
 //	  count of kept batches, the newest first; each:
@@ -53,10 +54,11 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 		b = appendNumbers(b, int64(c.Sequence))
 		before = c.Offset
 	}
-	if b = append(b, flag(p.forgotProducers)|flag(p.expiredBelow > 0)<<1|flag(len(p.lateStarts) > 0)*lateStartsFlag); p.expiredBelow > 0 {
+	flags := flag(p.forgotProducers) | flag(p.expiredBelow > 0)<<1 | flag(len(p.lateStarts) > 0)*lateStartsFlag | flag(p.transactions.any())*transactionsFlag
+	if b = append(b, flags); p.expiredBelow > 0 {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
-	b = p.appendLateStarts(b)
+	b = p.appendTransactions(p.appendLateStarts(b))
 	b = appendNumbers(b, int64(p.recent.Len()))
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		b = e.Value.(*producer).appendTo(b, p.NextOffset, nowMs)
@@ -126,7 +128,7 @@ func (r *stateReader) lastBatch(l *partlog.Header) bool {
 }
 
 func (r *stateReader) producers(p *Partition, nowMs int64) {
-	flags := r.number("forgotten producers", 3|lateStartsFlag)
+	flags := r.number("forgotten producers", 3|lateStartsFlag|transactionsFlag)
 	if flags&4 != 0 {
 		r.fail("%s has unknown flags", p.TP)
 	}
@@ -137,6 +139,9 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 	}
 	if flags&lateStartsFlag != 0 {
 		r.lateStarts(p)
+	}
+	if flags&transactionsFlag != 0 {
+		r.transactions(p)
 	}
 	n := r.count("producers", minProducerSize)
 	if n > MaxProducers {

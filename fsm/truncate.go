@@ -32,7 +32,7 @@ type Truncate struct {
 	Index    uint64 `json:"index"`
 	Offset   int64  `json:"offset"`   // of the refused batch
 	Hash     uint64 `json:"hash"`     // Partition.Hash just before it
-	Sequence int32  `json:"sequence"` // the applier's, on the refused batch
+	Sequence int32  `json:"sequence"` // the applier's next, at Offset
 }
 
 // Recover continues a group that lost its quorum, with a higher recovery number. A number
@@ -103,17 +103,18 @@ func (g *Group) truncate(a *Truncate) Result {
 	r := p.checkTruncate(a, g.Index)
 	if r.Verdict != Rejected {
 		p.truncate(a, g.Index)
-		r.BaseOffset, r.Hash = p.NextOffset, p.Hash
+		r.BaseOffset, r.Hash, r.Sequence = p.NextOffset, p.Hash, p.Sequence
 	}
 	r.TP = a.TP
 	return r
 }
 
 // Truncated returns a copy of the partition as a later truncation leaves it: the log up to
-// offset, whose hash is given.
-func (p *Partition) Truncated(offset int64, hash uint64) *Partition {
+// offset, with the hash and the sequence of the truncation's result. The sequence is read only if the
+// partition has had transactions.
+func (p *Partition) Truncated(offset int64, hash uint64, sequence int32) *Partition {
 	c := p.clone()
-	c.truncate(&Truncate{Offset: offset, Hash: hash}, p.truncateIndex)
+	c.truncate(&Truncate{Offset: offset, Hash: hash, Sequence: sequence}, p.truncateIndex)
 	return c
 }
 
@@ -133,13 +134,19 @@ func (p *Partition) checkTruncate(a *Truncate, index uint64) Result {
 		return rejected(kerr.OffsetOutOfRange.Code, "offset %d is not within [%d,%d)", a.Offset, p.LogStart, p.NextOffset)
 	case !p.isBatchBoundary(a.Offset):
 		return rejected(kerr.InvalidRequest.Code, "offset %d lies within a batch", a.Offset)
-	case a.Offset > p.EpochStart && a.Sequence != seq:
+	case a.Offset > p.EpochStart && a.Sequence != seq && !p.mayHaveSkipped(a, seq):
 		return rejected(kerr.InvalidRequest.Code, "sequence %d at offset %d, not %d", seq, a.Offset, a.Sequence)
 	}
 	if i, ok := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset); ok && p.HashPoints[i].Hash != a.Hash {
 		return rejected(kerr.InvalidRequest.Code, "hash %016x at offset %d, not %016x", p.HashPoints[i].Hash, a.Offset, a.Hash)
 	}
 	return Result{}
+}
+
+// mayHaveSkipped reports whether transactions can explain that a truncation's sequence is higher than
+// offsets say: their items take offsets, and none of the applier's sequence numbers.
+func (p *Partition) mayHaveSkipped(a *Truncate, byOffsets int32) bool {
+	return p.HadTransactions() && a.Sequence >= 0 && int64(addSequence(a.Sequence, -byOffsets)) <= p.NextOffset-a.Offset
 }
 
 // isBatchBoundary says whether a batch may begin at an offset below the log end, as far as
@@ -179,11 +186,15 @@ func compareOffset(c partlog.HashPoint, offset int64) int { return cmp.Compare(c
 // were forgotten because of a removed batch's producer.
 func (p *Partition) truncate(a *Truncate, index uint64) {
 	end, epochStart := p.End().Rewind(a.Offset, p.EpochStart)
+	if p.HadTransactions() && a.Offset > p.EpochStart {
+		end.Next.Sequence = a.Sequence
+	}
 	end.Hash, p.EpochStart = a.Hash, epochStart
 	p.setEnd(end)
 	p.truncateSpans()
 	p.LastBatch = partlog.Header{}
 	p.truncateIndex = index
+	p.truncateTransactions(a.Offset)
 	p.truncateProducers(a.Offset)
 	n, _ := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset)
 	p.HashPoints = p.HashPoints[:n]

@@ -29,6 +29,9 @@ type CommittedOffset struct {
 	Partition int32
 	Offset    int64
 	Metadata  string
+	// Unstable says that a transaction which has not ended has staged another offset. If nothing is
+	// committed yet, Offset is -1.
+	Unstable bool
 }
 
 // TopicPartition names a partition by the catalog's topic id.

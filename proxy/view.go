@@ -18,6 +18,10 @@ type View struct {
 	Coordinator int32
 	// ConsumerProtocol says that members may use the protocol of KIP-848.
 	ConsumerProtocol bool
+	// Transactions says that producers may begin transactions. If not, NoTransactions may say why, in
+	// words for a client's user.
+	Transactions   bool
+	NoTransactions string
 
 	// CatalogReady says that this node has heard from the catalog's leader lately. Otherwise a
 	// topic that it does not know may exist.

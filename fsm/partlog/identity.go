@@ -15,17 +15,19 @@ const producerBase = int64(1) << 61
 // created again gets another one. Outside this package only tests may ask for it.
 func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
 
-// TopicOf returns the topic for which an applier wrote a batch, false if it was no applier.
+// TopicOf returns the topic for which an applier wrote a batch, false if it was no applier, or one
+// that wrote for a transaction.
 func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
-	if b.ProducerID() < producerBase {
+	if b.ProducerID() < producerBase || b.ProducerID() >= brokerProducerBase {
 		return 0, false
 	}
 	return uint64(b.ProducerID() - producerBase), true
 }
 
-// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic.
+// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, or
+// for a transaction.
 func Foreign(topic uint64, b kafkawire.Batch) string {
-	if pid := ProducerID(topic); b.ProducerID() != pid {
+	if pid := ProducerID(topic); b.ProducerID() != pid && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
 		return fmt.Sprintf("was written by producer %d, not by lockstep (%d): something else writes to this broker", b.ProducerID(), pid)
 	}
 	return ""

@@ -4,6 +4,7 @@
 package partlog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -15,8 +16,10 @@ type Kind byte
 
 // The kinds of items.
 const (
-	Records Kind = iota // a batch of clients' records
-	Filler              // takes offsets that no record has, in one broker's copy
+	Records       Kind = iota // a batch of clients' records
+	Filler                    // takes offsets that no record has, in one broker's copy
+	Transactional             // a batch of clients' records in a transaction
+	Marker                    // commits or aborts a transaction
 
 	// Kinds is the number of kinds.
 	Kinds
@@ -28,8 +31,10 @@ var traits = [Kinds]struct {
 	committed bool // the state machine emits it, so every broker has it and the hash covers it
 	sequenced bool // each of its offsets takes one of the applier's sequence numbers
 }{
-	Records: {name: "records", committed: true, sequenced: true},
-	Filler:  {name: "filler", sequenced: true},
+	Records:       {name: "records", committed: true, sequenced: true},
+	Filler:        {name: "filler", sequenced: true},
+	Transactional: {name: "transactional records", committed: true},
+	Marker:        {name: "marker", committed: true},
 }
 
 func (k Kind) String() string { return traits[k].name }
@@ -43,15 +48,33 @@ type Header struct {
 	Base     int64
 	Count    int32 // how many offsets it takes
 	CRC      uint32
-	Sequence int32 // the applier's
-	Epoch    int16 // the applier's
+	Sequence int32   // the applier's, or the transaction's
+	Epoch    int16   // likewise
+	Outcome  Outcome `json:",omitempty"` // of a marker
+	Producer int64   `json:",omitempty"` // the broker producer of a transaction; 0: the applier's item
+}
+
+// Item returns the committed item of which only the header is known.
+func (h Header) Item() Item {
+	it := Item{Header: h}
+	if h.Outcome != Undecided {
+		it.Kind = Marker
+	} else if h.Producer != 0 {
+		it.Kind = Transactional
+	}
+	return it
 }
 
 // End returns the first offset after the item.
 func (h Header) End() int64 { return h.Base + int64(h.Count) }
 
-// Stamp returns the applier's epoch and sequence on the item.
-func (h Header) Stamp() Stamp { return Stamp{h.Epoch, h.Sequence, true} }
+// Stamp returns the applier's epoch and sequence on the item. On a transaction's item it is unknown.
+func (h Header) Stamp() Stamp {
+	if h.Producer != 0 {
+		return Stamp{}
+	}
+	return Stamp{h.Epoch, h.Sequence, true}
+}
 
 // Item is what a log gains at once, and a broker stores as one batch.
 type Item struct {
@@ -67,6 +90,9 @@ type Item struct {
 func Of(b kafkawire.Batch) Item {
 	it := Item{Length: len(b), Batch: b,
 		Header: Header{Base: b.BaseOffset(), Count: b.LastOffsetDelta() + 1, CRC: b.CRC(), Sequence: b.BaseSequence(), Epoch: b.ProducerEpoch()}}
+	if OfTransaction(b) {
+		return ofTransaction(it)
+	}
 	if b.IsFiller() {
 		it.Kind = Filler
 	}
@@ -80,10 +106,12 @@ func Read(topic uint64, b kafkawire.Batch) (Item, error) {
 	case !b.ChecksumOK():
 		why = "does not have the checksum that it names"
 	case why != "":
-	case OfTransaction(b):
-		why = "belongs to a transaction"
+	case OfTransaction(b) != (b.ProducerID() >= brokerProducerBase):
+		why = "belongs to a transaction, or has the producer of one, but not both"
+	case b.IsControl() && (b.LastOffsetDelta() != 0 || b.Count() != 0 && Of(b).Outcome == Undecided):
+		why = "is a control batch, but no marker"
 	case b.BaseOffset() < 0 || b.LastOffsetDelta() < 0 || b.LastOffsetDelta() == math.MaxInt32 || b.BaseOffset() > math.MaxInt64-1-int64(b.LastOffsetDelta()),
-		b.Count() < 0 || int64(b.Count()) > int64(b.LastOffsetDelta())+1, b.BaseSequence() < 0 || b.ProducerEpoch() < 0:
+		b.Count() < 0 || int64(b.Count()) > int64(b.LastOffsetDelta())+1, b.BaseSequence() < 0 && !b.IsControl() || b.ProducerEpoch() < 0:
 		why = "has a header that contradicts itself"
 	default:
 		return Of(b), nil
@@ -91,7 +119,7 @@ func Read(topic uint64, b kafkawire.Batch) (Item, error) {
 	return Item{}, fmt.Errorf("the batch at offset %d %s", b.BaseOffset(), why)
 }
 
-// OfTransaction reports whether a batch belongs to a transaction. No kind of item does.
+// OfTransaction reports whether a batch belongs to a transaction.
 func OfTransaction(b kafkawire.Batch) bool { return b.IsTransactional() || b.IsControl() }
 
 // LastOffset returns the offset of a batch's last record.
@@ -109,7 +137,8 @@ func IsComplete(b kafkawire.Batch) bool {
 // (kafkawire.DefaultMaxDecompressedBytes, by default).
 const MaxRecordBytes = 1 << 30
 
-// At returns the position at an offset from the item's base to its end. It has no hash.
+// At returns the position at an offset from the item's base to its end. It has no hash. A
+// transaction's item does not tell the applier's stamp.
 func (it Item) At(offset int64) Position {
 	p := Position{Offset: offset, Next: it.Stamp()}
 	if traits[it.Kind].sequenced {
@@ -121,10 +150,10 @@ func (it Item) At(offset int64) Position {
 // After returns the position behind the item. It has no hash.
 func (it Item) After() Position { return it.At(it.End()) }
 
-// Wire returns the item as every broker is sent it: a header with the applier's identity, and the
-// shared records.
+// Wire returns the item as every broker is sent it: a header with the applier's or the transaction's
+// identity, and the shared records. A marker is not sent as a batch: see Writer.MarkerEpochs.
 func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []byte) {
-	return kafkawire.StampHead(it.Batch, ProducerID(topic), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
+	return kafkawire.StampHead(it.Batch, cmp.Or(it.Producer, ProducerID(topic)), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
 }
 
 // Differs describes how an item on a broker differs from this one, "" if it does not. Compaction
@@ -133,8 +162,16 @@ func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []b
 func (it Item) Differs(got Item, compacted bool) string {
 	mine, theirs := it.After(), got.After()
 	switch {
+	case it.Producer != 0 || got.Producer != 0:
+		return it.differsInTransaction(got, compacted)
 	case compacted && theirs.Offset == mine.Offset && (theirs.Next == mine.Next || got.Epoch != it.Epoch):
 		return ""
+	}
+	return it.differsInHeader(got)
+}
+
+func (it Item) differsInHeader(got Item) string {
+	switch {
 	case got.Base != it.Base || got.Count != it.Count:
 		return fmt.Sprintf("holds offsets %d+%d, committed are %d+%d", got.Base, got.Count, it.Base, it.Count)
 	case got.Sequence != it.Sequence:

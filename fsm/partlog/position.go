@@ -38,15 +38,17 @@ func (p Position) Advance(it Item) Position {
 		h ^= h >> 32
 		h += 0x9e3779b97f4a7c15
 	}
-	next.Hash = h
+	if next.Hash = h; !traits[it.Kind].sequenced {
+		next.Next = p.Next
+	}
 	return next
 }
 
 // Admits returns an error unless an item with this stamp may come next: it continues the sequence,
-// or begins a later epoch.
+// or begins a later epoch, or has none.
 func (p Position) Admits(s Stamp) error {
 	switch was := p.Next; {
-	case !was.Known, s == was, s.Epoch > was.Epoch && s == EpochStart(s.Epoch):
+	case !was.Known, !s.Known, s == was, s.Epoch > was.Epoch && s == EpochStart(s.Epoch):
 		return nil
 	case s.Epoch == was.Epoch:
 		return fmt.Errorf("has sequence %d, the one before it ends at %d", s.Sequence, was.Sequence)
@@ -65,7 +67,8 @@ func (p Position) Precedes(s Stamp) bool {
 }
 
 // Rewind returns the position at an earlier offset, without a hash, and where its epoch starts. If
-// the offset lies before epochStart, the epoch starts again there.
+// the offset lies before epochStart, the epoch starts again there. Otherwise the sequence is right only
+// if no transaction's item lies between.
 func (p Position) Rewind(offset, epochStart int64) (_ Position, newEpochStart int64) {
 	if offset <= epochStart {
 		return Position{Offset: offset, Next: EpochStart(p.Next.Epoch)}, offset

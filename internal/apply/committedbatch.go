@@ -37,7 +37,7 @@ func copiedBatch(index uint64, it partlog.Item) committedBatch {
 
 // knownBatch returns a batch of which only the header is known.
 func knownBatch(h partlog.Header) committedBatch {
-	return committedBatch{Item: partlog.Item{Header: h}}
+	return committedBatch{Item: h.Item()}
 }
 
 // holdIn notes that the batch keeps its whole entry in memory. If it may not share the entry and is

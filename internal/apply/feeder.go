@@ -272,7 +272,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	if !ok {
 		return
 	}
-	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true}
+	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)

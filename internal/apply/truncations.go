@@ -14,6 +14,8 @@ type truncation struct {
 
 	Hash  uint64 `json:"hash,omitempty"`  // of the log below Offset
 	Known bool   `json:"known,omitempty"` // Hash is known
+
+	Sequence int32 `json:"sequence,omitempty"` // the applier's next; builds without transactions store none
 }
 
 // maxTruncations of a partition are kept, the newest. There cannot be more while a client
@@ -54,7 +56,7 @@ func (ts truncations) after(p *fsm.Partition, index uint64) *fsm.Partition {
 	if least == nil || !least.Known { // the feeder will read the truncation, with its hash
 		return p
 	}
-	return p.Truncated(least.Offset, least.Hash)
+	return p.Truncated(least.Offset, least.Hash, least.Sequence)
 }
 
 // removed reports whether a later entry truncated the batch.

@@ -14,6 +14,7 @@ type Profile struct {
 	// proposes such a batch.
 	RefusedCodecs []string `json:"refused_codecs,omitempty"`
 	ReadDefects
+	Transactions TransactionSupport `json:"transactions,omitzero"`
 	// Limitations are the other differences. nil: not examined yet.
 	Limitations []Limitation `json:"limitations,omitempty"`
 }

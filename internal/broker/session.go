@@ -23,6 +23,8 @@ type Append struct {
 	// not change Body until the callback was called.
 	Head [batchHeader]byte
 	Body []byte
+	// Marker takes the place of the batch, if it is not nil.
+	Marker *Marker
 	// MayWait says that nobody waits for the batch. See riders.go.
 	MayWait bool
 }

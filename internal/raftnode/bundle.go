@@ -12,7 +12,9 @@ import (
 // Batch is one producer's batch, from its proposal to its verdict.
 type Batch struct {
 	kafkawire.Part
-	Proposed time.Time
+	// Transaction is nil for a plain batch. Only plain batches merge.
+	Transaction *fsm.Transaction
+	Proposed    time.Time
 	// OutcomeTimeout is how long it waits for its outcome after leadership was lost.
 	OutcomeTimeout time.Duration
 	// Owner is the proposer's.
@@ -99,6 +101,9 @@ func (m *merger) release() {
 
 // command returns a bundle's command. A lone batch stays as it came.
 func (m *merger) command(tp fsm.TP, u *bundle) (cmd fsm.Command, err error) {
+	if b := u.batches[0]; b.Transaction != nil {
+		return fsm.AppendInTransactionCommand(tp, *b.Transaction, b.Batch), nil
+	}
 	if len(u.batches) == 1 {
 		return fsm.AppendCommand(tp, u.batches[0].Batch), nil
 	}

@@ -68,7 +68,7 @@ func (b *batcher) proposeBatch(tp fsm.TP, batch *Batch, sink Sink) {
 		f = &flow{tp: tp}
 		b.pacing.flows[tp] = f
 	}
-	merges := batch.Merges() && (len(b.pacing.alone) == 0 || !batch.Proposed.Before(b.pacing.alone[tp]))
+	merges := batch.Merges() && batch.Transaction == nil && (len(b.pacing.alone) == 0 || !batch.Proposed.Before(b.pacing.alone[tp]))
 	if p := f.open; p != nil {
 		suits := merges && p.bundle.plan.Suits(&batch.Part)
 		if suits && p.bundle.plan.Fits(&batch.Part, b.entryBytes) {

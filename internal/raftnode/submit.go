@@ -22,7 +22,7 @@ func checkCommand(cmd fsm.Command) error {
 	if cmd.Size() > maxCommandBytes {
 		return fmt.Errorf("it has %d bytes, more than %d", cmd.Size(), maxCommandBytes)
 	}
-	if cmd.Kind == fsm.KindAppend { // the proxy has checked the batch
+	if cmd.Kind == fsm.KindAppend || cmd.Kind == fsm.KindAppendInTransaction { // the proxy has checked the batch
 		return nil
 	}
 	return fsm.CheckReadable(cmd)

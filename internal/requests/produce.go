@@ -174,7 +174,7 @@ func (ga *groupAppends) Committed(batches []*raftnode.Batch, r *fsm.Result, stor
 		return
 	}
 	batch := committedBatch{TP: r.TP, End: r.EndOffset(), At: r.At}
-	ga.answerWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind == fsm.KindAppend, since: now, batch: batch}, stored)
+	ga.answerWhenVisible(&brokerWaiter{appends: appended, alone: r.Kind != fsm.KindAppendMerged, since: now, batch: batch}, stored)
 }
 
 // answerWhenVisible answers when this node's broker has the committed batch.

@@ -1,0 +1,232 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// MaxOpenTransactions is the most that have records in one partition and no marker. Their producers
+// are never forgotten, so they must leave room for others.
+const MaxOpenTransactions = MaxProducers / 2
+
+// partitionTransactions is what a partition knows of transactions. The zero value has had none.
+type partitionTransactions struct {
+	floor   uint64 // lower numbers have ended in the catalog
+	written bool   // the log has had a transaction's item
+	// byProducer has the newest transaction of each broker producer. The next one begins only when a
+	// broker has this one's marker, and no truncation removes that.
+	byProducer map[int64]*partitionTransaction
+	open       []*partitionTransaction // with records and without a marker, by their first offset
+}
+
+// partitionTransaction is one transaction's part in a partition.
+type partitionTransaction struct {
+	Transaction
+	outcome    partlog.Outcome // it outlives a truncation of the marker
+	client     int64           // the producer id of its batches
+	first, end int64           // its records lie between these offsets; equal: it has none
+	records    int32           // their number, modulo 2^31
+	marker     int64           // its offset, -1 if there is none
+	spoiled    bool            // a truncation made records unknown, so no batch may follow
+}
+
+func (t *partitionTransaction) isOpen() bool { return t.first < t.end && t.marker < 0 }
+
+func (ts *partitionTransactions) clone() partitionTransactions {
+	c := partitionTransactions{floor: ts.floor, written: ts.written}
+	for _, t := range ts.byProducer {
+		c.put(new(*t))
+	}
+	c.findOpen()
+	return c
+}
+
+func (ts *partitionTransactions) put(t *partitionTransaction) {
+	if ts.byProducer == nil {
+		ts.byProducer = make(map[int64]*partitionTransaction)
+	}
+	ts.byProducer[t.Producer] = t
+}
+
+func (ts *partitionTransactions) findOpen() {
+	ts.open = nil
+	for _, t := range ts.byProducer {
+		if t.isOpen() {
+			ts.open = append(ts.open, t)
+		}
+	}
+	slices.SortFunc(ts.open, func(a, b *partitionTransaction) int {
+		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.Producer, b.Producer))
+	})
+}
+
+// hasEnded reports whether the end of a transaction has come here.
+func (ts *partitionTransactions) hasEnded(of Transaction) bool {
+	t := ts.byProducer[of.Producer]
+	return of.Number < ts.floor || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
+}
+
+// refuses says why a transaction's next batch is not taken; code 0 if it is.
+func (ts *partitionTransactions) refuses(of Transaction) (code int16, why string) {
+	t := ts.byProducer[of.Producer]
+	known := t != nil && t.Number == of.Number
+	switch {
+	case ts.hasEnded(of):
+		return kerr.InvalidTxnState.Code, "the transaction has ended"
+	case known && t.Turn != of.Turn, t != nil && !known && t.Turn >= of.Turn:
+		return kerr.InvalidTxnState.Code, "the transaction does not follow its producer's last one"
+	case known && t.spoiled:
+		return kerr.InvalidTxnState.Code, "a truncation removed batches of the transaction; abort it"
+	case (!known || !t.isOpen()) && len(ts.open) >= MaxOpenTransactions:
+		return kerr.NotEnoughReplicas.Code, "the partition has too many open transactions; the batch is taken when one of them ends"
+	}
+	return 0, ""
+}
+
+// entry returns a transaction's part, which takes the place of its broker producer's last one.
+func (ts *partitionTransactions) entry(of Transaction) *partitionTransaction {
+	t := ts.byProducer[of.Producer]
+	if t == nil || t.Number != of.Number {
+		t = &partitionTransaction{Transaction: of, marker: -1}
+		ts.put(t)
+	}
+	return t
+}
+
+// appendInTransaction appends a batch that was judged.
+func (p *Partition) appendInTransaction(of Transaction, b kafkawire.Batch, log gains) {
+	ts := &p.transactions
+	t := ts.entry(of)
+	it := p.End().PlaceIn(of.Writer, t.records, b)
+	if !t.isOpen() {
+		t.client, t.first = b.ProducerID(), it.Base
+		ts.open = append(ts.open, t)
+	}
+	t.end, t.records, ts.written = it.End(), addSequence(t.records, it.Count), true
+	log.append(p, it)
+}
+
+// end notes an outcome, unless the transaction has one. It returns nil if that is forgotten.
+func (p *Partition) end(of Transaction, outcome partlog.Outcome, log gains) *partitionTransaction {
+	ts := &p.transactions
+	last := ts.byProducer[of.Producer]
+	if of.Number < ts.floor || last != nil && last.Number > of.Number {
+		return nil
+	}
+	if last != nil && last.Number < of.Number {
+		p.writeMarker(last, partlog.Abort, log) // only after a recovery does it lack one
+	}
+	t := ts.entry(of)
+	p.writeMarker(t, outcome, log)
+	return t
+}
+
+// writeMarker ends a transaction with the outcome that it has, or else with this one.
+func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome, log gains) {
+	if t.outcome = cmp.Or(t.outcome, outcome); !t.isOpen() {
+		return
+	}
+	ts := &p.transactions
+	t.marker = p.NextOffset
+	if ts.open = slices.DeleteFunc(ts.open, func(o *partitionTransaction) bool { return o == t }); len(ts.open) == 0 {
+		ts.open = nil
+	}
+	log.append(p, p.End().NewMarker(t.Writer, t.outcome))
+}
+
+// raiseFloor forgets the transactions below a number. Only after a recovery does one of them lack
+// its marker.
+func (p *Partition) raiseFloor(floor uint64, log gains) {
+	ts := &p.transactions
+	if floor <= ts.floor || floor > math.MaxInt64 {
+		return
+	}
+	ts.floor = floor
+	// One that gets its marker only now stays until the next time: a truncation may remove that.
+	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < floor && !t.isOpen() })
+	for _, t := range slices.Clone(ts.open) {
+		if t.Number < floor {
+			p.writeMarker(t, partlog.Abort, log)
+		}
+	}
+}
+
+// truncateTransactions forgets records and markers from offset on. It reads the producers' batches,
+// so it precedes truncateProducers.
+func (p *Partition) truncateTransactions(offset int64) {
+	ts := &p.transactions
+	for _, t := range ts.byProducer {
+		if t.marker >= offset {
+			t.marker = -1
+		}
+		switch {
+		case t.end <= offset:
+		case t.first >= offset:
+			t.client, t.first, t.end, t.records, t.spoiled = 0, 0, 0, 0, false
+		default:
+			removed, known := p.recordsFrom(t.client, offset)
+			t.end, t.records, t.spoiled = offset, addSequence(t.records, -removed), t.spoiled || !known
+		}
+	}
+	ts.findOpen()
+}
+
+// recordsFrom counts a producer's records from offset on, if all its batches there are remembered.
+func (p *Partition) recordsFrom(client, offset int64) (records int32, known bool) {
+	e := p.producers[client]
+	if e == nil {
+		return 0, false
+	}
+	pr := e.Value.(*producer)
+	for _, k := range pr.kept {
+		if k.offset >= offset {
+			records = addSequence(records, k.count)
+		}
+	}
+	return records, pr.maxDropped < offset
+}
+
+// inTransaction reports whether a client's producer has an open transaction here. It must not be
+// forgotten then: a repeat of its batch would be appended.
+func (p *Partition) inTransaction(client int64) bool {
+	return slices.ContainsFunc(p.transactions.open, func(t *partitionTransaction) bool { return t.client == client })
+}
+
+// StableOffset returns the first offset of the oldest open transaction, or else the log end offset.
+// It may lie below the log start offset.
+func (p *Partition) StableOffset() int64 {
+	if open := p.transactions.open; len(open) > 0 {
+		return open[0].first
+	}
+	return p.NextOffset
+}
+
+// HadTransactions reports whether the log has had a transaction's batch. From then on the applier's
+// sequence does not follow from offsets.
+func (p *Partition) HadTransactions() bool { return p.transactions.written }
+
+// HasEnded reports whether the partition has been told the end of a transaction.
+func (p *Partition) HasEnded(t Transaction) bool { return p.transactions.hasEnded(t) }
+
+// OpenTransaction is one with records in a partition, and no marker.
+type OpenTransaction struct {
+	Transaction
+	Client int64 // the producer id that its client has
+	First  int64 // the offset of its first record
+}
+
+// OpenTransactions returns them by their first offset.
+func (p *Partition) OpenTransactions() []OpenTransaction {
+	var open []OpenTransaction
+	for _, t := range p.transactions.open {
+		open = append(open, OpenTransaction{t.Transaction, t.client, t.first})
+	}
+	return open
+}

@@ -1,0 +1,75 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/fsm/partlog"
+)
+
+// The encoding of a partition's transactions, from version 11 on:
+//
+//	floor, 1 if the log has had a transaction's item
+//	broker producer and outcome of the last batch
+//	count of transactions, sorted by broker producer; each:
+//	  number, broker producer, turn, outcome, client's producer id, first offset, offsets up to its
+//	  end, records, marker's offset plus 1, 1 if it takes no more batches
+
+const (
+	transactionsStateVersion = placesStateVersion + TransactionLevel
+	// transactionsFlag is set among a partition's flags of producers if that encoding follows.
+	transactionsFlag   = 16
+	minTransactionSize = 18
+)
+
+func (ts *partitionTransactions) any() bool {
+	return ts.floor > 0 || ts.written || len(ts.byProducer) > 0
+}
+
+// knowsTransactions reports whether the state has what builds below TransactionLevel cannot read.
+func (g *Group) knowsTransactions() bool {
+	for _, p := range g.Partitions {
+		if p.transactions.any() {
+			return true
+		}
+	}
+	return false
+}
+
+func (p *Partition) appendTransactions(b []byte) []byte {
+	ts := &p.transactions
+	if !ts.any() {
+		return b
+	}
+	b = appendNumbers(b, int64(ts.floor), int64(flag(ts.written)), p.LastBatch.Producer, int64(p.LastBatch.Outcome), int64(len(ts.byProducer)))
+	for _, producer := range slices.Sorted(maps.Keys(ts.byProducer)) {
+		t := ts.byProducer[producer]
+		b = appendNumbers(t.appendTo(b), int64(t.outcome), t.client, t.first, t.end-t.first, int64(t.records), t.marker+1, int64(flag(t.spoiled)))
+	}
+	return b
+}
+
+func (r *stateReader) transactions(p *Partition) {
+	ts, end := &p.transactions, uint64(p.NextOffset)
+	ts.floor, ts.written = uint64(r.int63("floor of transactions")), r.number("written transactions", 1) == 1
+	p.LastBatch.Producer, p.LastBatch.Outcome = r.int63("producer of the last batch"), r.outcome()
+	last := int64(0)
+	for range r.each("transactions", minTransactionSize) {
+		t := &partitionTransaction{Transaction: r.transaction(), outcome: r.outcome(), client: r.int63("producer id")}
+		t.first = int64(r.number("first offset of a transaction", end))
+		t.end = t.first + int64(r.number("offsets of a transaction", end-uint64(t.first)))
+		t.records, t.marker, t.spoiled = r.int31("records of a transaction"), int64(r.number("marker", end))-1, r.number("spoiled", 1) == 1
+		if t.Producer <= last {
+			r.fail("the transactions of %s are not sorted", p.TP)
+		}
+		last = t.Producer
+		ts.put(t)
+	}
+	if ts.findOpen(); !ts.any() || len(ts.open) > MaxProducers-1 {
+		r.fail("%s has no transactions behind their flag, or too many", p.TP)
+	}
+}
+
+func (r *stateReader) outcome() partlog.Outcome {
+	return partlog.Outcome(r.number("outcome", uint64(partlog.Abort)))
+}

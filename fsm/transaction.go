@@ -1,0 +1,157 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// TransactionLevel is the feature level with transactions.
+const TransactionLevel = 7
+
+// Transaction names one transaction in every group.
+type Transaction struct {
+	// Number is given by the catalog, from 1 on. A later transaction has a higher one.
+	Number uint64 `json:"number"`
+	partlog.Writer
+}
+
+func (t Transaction) valid() bool {
+	return t.Number > 0 && t.Number <= math.MaxInt64 && t.Writer.Valid()
+}
+
+// EndTransaction brings the catalog's decision to a group. It takes one offset in each partition where
+// the transaction has records and no marker. Given twice it changes nothing, and names the same markers.
+type EndTransaction struct {
+	Transaction
+	Outcome    partlog.Outcome `json:"outcome"`
+	Partitions []TP            `json:"partitions"` // of this group; one that is not open is passed over
+	// Floor is the lowest number that has not ended in the catalog. These partitions forget the
+	// transactions below it, and take no more batches of them.
+	Floor uint64 `json:"floor"`
+}
+
+// RaiseTransactionFloor gives every partition of a group the floor. It is for the time after a
+// recovery: what is still open below the floor, the catalog no longer knows, so it is aborted.
+type RaiseTransactionFloor struct {
+	Floor uint64 `json:"floor"`
+}
+
+// TransactionResult is what a command about transactions answers beside its verdict.
+type TransactionResult struct {
+	Markers []MarkerAt // KindEndTransaction: also those that it had appended before
+}
+
+// MarkerAt says where a transaction's marker is. Only a recovery can make its outcome differ from
+// the catalog's.
+type MarkerAt struct {
+	TP      TP
+	Offset  int64
+	Outcome partlog.Outcome
+}
+
+// AppendInTransactionCommand is AppendCommand for a transaction's batch. Its body has the partition,
+// the transaction's number, broker producer and turn as uvarints, and then the batch.
+func AppendInTransactionCommand(tp TP, t Transaction, batch []byte) Command {
+	body := t.appendTo(appendTP(make([]byte, 0, 4*binary.MaxVarintLen64), tp))
+	return Command{Kind: KindAppendInTransaction, Body: body, batch: batch}
+}
+
+func (t Transaction) appendTo(b []byte) []byte {
+	return appendNumbers(b, int64(t.Number), t.Producer, int64(t.Turn))
+}
+
+func (r *stateReader) transaction() Transaction {
+	t := Transaction{uint64(r.int63("transaction")), partlog.Writer{Producer: r.int63("broker producer"), Turn: r.int15("turn")}}
+	if !t.valid() {
+		r.fail("no catalog gives out transaction %+v", t)
+	}
+	return t
+}
+
+type appendInTransactionArgs struct {
+	appendArgs
+	Transaction
+}
+
+func decodeAppendInTransaction(body []byte) (any, error) {
+	tp, body, err := decodeTP(body)
+	if err != nil {
+		return nil, fmt.Errorf("append in a transaction: %w", err)
+	}
+	r := &stateReader{rest: body}
+	t := r.transaction()
+	batch, rest, err := kafkawire.ParseBatch(r.rest)
+	if r.err != nil || err != nil || len(rest) != 0 {
+		return nil, fmt.Errorf("append to %s in a transaction: %d bytes: %w", tp, len(body), ErrCorruptEntry)
+	}
+	return &appendInTransactionArgs{appendArgs{tp, batch}, t}, nil
+}
+
+// applyInPartitions applies the commands about transactions that every group has.
+func (g *Group) applyInPartitions(args any, log gains) (Result, bool) {
+	switch a := args.(type) {
+	case *appendInTransactionArgs:
+		return g.appendInTransaction(a, log), true
+	case *EndTransaction:
+		return g.endTransaction(a, log), true
+	case *RaiseTransactionFloor:
+		for _, tp := range slices.SortedFunc(maps.Keys(g.Partitions), TP.Compare) {
+			g.Partitions[tp].raiseFloor(a.Floor, log)
+		}
+		return Result{}, true
+	}
+	return Result{}, false
+}
+
+func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Result {
+	p, ok := g.Partitions[a.tp]
+	if !ok {
+		return g.notOpen(a.tp)
+	}
+	r, b := Result{TP: a.tp}, a.batch
+	code, why := p.transactions.refuses(a.Transaction)
+	if invalid := invalidReason(b, true); invalid != "" {
+		code, why = kerr.InvalidRecord.Code, invalid
+	}
+	if code != 0 {
+		r.Verdict, r.Code, r.Message = Rejected, code, why
+		return r
+	}
+	if t := p.transactions.byProducer[a.Producer]; t != nil && t.Number < a.Number {
+		p.writeMarker(t, partlog.Abort, log) // only after a recovery does it lack one
+	}
+	part := p.judge(b.Sender(), p.NextOffset, g.ClockMs)
+	if r.Verdict, r.Code, r.BaseOffset = part.Verdict, part.Code, part.BaseOffset; r.Verdict != Rejected {
+		r.Count = b.Count()
+	}
+	if r.Verdict == Appended {
+		p.appendInTransaction(a.Transaction, b, log)
+	}
+	return r
+}
+
+func (g *Group) endTransaction(a *EndTransaction, log gains) Result {
+	if !a.valid() || a.Outcome != partlog.Commit && a.Outcome != partlog.Abort || a.Floor > a.Number {
+		return rejected(kerr.InvalidRequest.Code, "an end names a transaction at or above its floor, and commits or aborts it")
+	}
+	ended := new(TransactionResult)
+	for _, tp := range a.Partitions {
+		p, ok := g.Partitions[tp]
+		if !ok {
+			continue
+		}
+		p.raiseFloor(a.Floor, log)
+		if t := p.end(a.Transaction, a.Outcome, log); t != nil && t.marker >= 0 {
+			ended.Markers = append(ended.Markers, MarkerAt{tp, t.marker, t.outcome})
+		}
+	}
+	return Result{Transaction: ended}
+}

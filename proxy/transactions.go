@@ -1,0 +1,83 @@
+package proxy
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Transactions is what the client side asks about transactions. Any goroutine may call its methods.
+//
+// The coordinator is the catalog's leader; elsewhere its methods answer NOT_COORDINATOR, as they do for
+// an unknown outcome. They do not block, queue their commands in the order of the calls, and call done
+// exactly once. A fenced producer gets PRODUCER_FENCED: the caller gives older versions their code.
+type Transactions interface {
+	// CatalogIndex returns the applied index of the catalog. A connection notes it when it is accepted.
+	CatalogIndex() uint64
+
+	// InitProducer is InitProducerId. The producer and epoch are -1 unless the client names them. It may
+	// block while it gets a producer id. The caller has checked the timeout.
+	InitProducer(ctx context.Context, p TransactionalProducer, timeout time.Duration, done func(producer int64, epoch int16, code int16))
+	AddPartitions(p TransactionalProducer, partitions []TopicPartition, done func(code int16))
+	AddConsumerGroup(p TransactionalProducer, group string, done func(code int16))
+	EndTransaction(p TransactionalProducer, commit bool, done func(code int16))
+	// StageOffsets is TxnOffsetCommit. It answers with a code for the whole, or with one for each offset.
+	StageOffsets(p TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []OffsetToCommit, done func(code int16, each []int16))
+
+	// ListTransactions returns all transactional ids on the coordinator, and none on other nodes.
+	ListTransactions(ctx context.Context) ([]TransactionState, error)
+	// DescribeTransactions returns those of the ids that exist.
+	DescribeTransactions(ctx context.Context, ids []string) (map[string]TransactionState, error)
+
+	// The rest is asked of a partition's leader.
+
+	// AppendInTransaction is Producer.Append for a transaction's batch. It first makes sure that the
+	// batch's producer has an open transaction with this partition, and blocks until the deadline or
+	// the end of ctx if the coordinator must be asked. If there is none, the code is
+	// INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without an answer it is NOT_ENOUGH_REPLICAS.
+	AppendInTransaction(ctx context.Context, id string, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
+	// StableOffset returns a partition's stable offset and log end offset at one moment, as far as this
+	// node has applied its log. The stable offset is not below the log start offset.
+	StableOffset(partition TopicPartition) (stable, end int64, known bool)
+	// Producers returns the producers that a partition remembers.
+	Producers(partition TopicPartition) ([]ProducerState, error)
+}
+
+// TransactionalProducer is who sends a request about a transaction, and on which connection.
+type TransactionalProducer struct {
+	ID       string // transactional.id
+	Producer int64
+	Epoch    int16
+	From     Origin
+}
+
+// Origin is a client's connection. A delayed request comes on one that its client has left, so only the
+// connection of an id's last request counts, or one that was accepted since. Any other gets
+// NOT_COORDINATOR, and the caller closes the connection after that code.
+type Origin struct {
+	Connection uint64 // random, not 0
+	Accepted   uint64 // CatalogIndex at that time
+}
+
+// TransactionState describes a transactional id.
+type TransactionState struct {
+	ID         string
+	State      string // Kafka's name: Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort
+	Producer   int64
+	Epoch      int16
+	Timeout    time.Duration
+	Began      time.Time        // of the open or ending transaction; else zero
+	Partitions []TopicPartition // only from DescribeTransactions
+}
+
+// ProducerState describes a client's producer in a partition.
+type ProducerState struct {
+	Producer     int64
+	Epoch        int16
+	LastSequence int32
+	LastUsed     time.Time
+	FirstOffset  int64 // of its open transaction, -1 if it has none
+}
