@@ -14,23 +14,24 @@ import (
 // its name everywhere: in the file, after --set, in messages and, with underscores, in the
 // environment. See reference.yaml.
 type Config struct {
-	Node                Node        `yaml:"node"`
-	Cluster             Cluster     `yaml:"cluster"`
-	DataDir             string      `yaml:"data_dir"`
-	Listeners           []Listener  `yaml:"listeners"`
-	AdvertisedListeners []Listener  `yaml:"advertised_listeners"`
-	SSL                 SSL         `yaml:"ssl"`
-	SCRAM               SCRAM       `yaml:"scram"`
-	Broker              Broker      `yaml:"broker"`
-	Raft                Raft        `yaml:"raft"`
-	Replication         Replication `yaml:"replication"`
-	Recovery            Recovery    `yaml:"recovery"`
-	Limits              Limits      `yaml:"limits"`
-	Topics              Topics      `yaml:"topics"`
-	Groups              Groups      `yaml:"groups"`
-	Reads               string      `yaml:"reads"`
-	Admin               Admin       `yaml:"admin"`
-	Log                 Log         `yaml:"log"`
+	Node                Node         `yaml:"node"`
+	Cluster             Cluster      `yaml:"cluster"`
+	DataDir             string       `yaml:"data_dir"`
+	Listeners           []Listener   `yaml:"listeners"`
+	AdvertisedListeners []Listener   `yaml:"advertised_listeners"`
+	SSL                 SSL          `yaml:"ssl"`
+	SCRAM               SCRAM        `yaml:"scram"`
+	Broker              Broker       `yaml:"broker"`
+	Raft                Raft         `yaml:"raft"`
+	Replication         Replication  `yaml:"replication"`
+	Recovery            Recovery     `yaml:"recovery"`
+	Limits              Limits       `yaml:"limits"`
+	Topics              Topics       `yaml:"topics"`
+	Groups              Groups       `yaml:"groups"`
+	Transactions        Transactions `yaml:"transactions"`
+	Reads               string       `yaml:"reads"`
+	Admin               Admin        `yaml:"admin"`
+	Log                 Log          `yaml:"log"`
 
 	writtenDataDir string // the file's relative data_dir, if anchorDataDir has replaced it
 }
@@ -149,6 +150,12 @@ type Groups struct {
 	OffsetsRetention time.Duration `yaml:"offsets_retention"`
 }
 
+// Transactions has the settings of transactional producers.
+type Transactions struct {
+	Enabled bool `yaml:"enabled"`
+	MaxIDs  int  `yaml:"max_ids"`
+}
+
 // Admin has the address of the node's own HTTP server, and says who may change something
 // there.
 type Admin struct {
@@ -240,6 +247,8 @@ func Default() Config {
 		Admin:  Admin{Listen: "127.0.0.1:7501"},
 		SSL:    SSL{ClientAuth: ClientAuthNone},
 		Log:    Log{Level: "info", Format: LogFormatText},
+
+		Transactions: Transactions{Enabled: true, MaxIDs: 100_000},
 	}
 }
 

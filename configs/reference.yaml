@@ -357,6 +357,17 @@ groups:
   # own setting for all, so set the same on all nodes.
   offsets_retention: 168h
 
+transactions:
+  # Whether this node offers transactions. The cluster takes them only if all nodes
+  # do. The node then sets transaction.partition.verification.enable=false on its
+  # broker. With false it leaves that setting alone.
+  enabled: true
+
+  # How many transactional ids the cluster remembers. Above that it forgets the
+  # longest unused, but none with an open transaction. The leader of Raft group 0
+  # uses its own setting for all, so set the same on all nodes.
+  max_ids: 100000
+
 # How the end of a log is determined for consumers. leader: the partition's leader
 # responds alone, as long as its lease lasts (raft.leader_lease_timeout).
 # linearizable: a majority first confirms that it still leads. That costs a round

@@ -383,6 +383,7 @@ func (c Config) validateRest(p *problems) {
 	p.oneOf("topics.adopt", t.Adopt)
 	p.oneOf("reads", c.Reads)
 	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
+	between(p, "transactions.max_ids", c.Transactions.MaxIDs, 1, 10_000_000)
 	c.validateAdmin(p)
 	if f := c.Replication.Factor; between(p, "replication.factor", f, 1, 15) && f%2 == 0 {
 		p.add("replication.factor", f, "an even number tolerates no more failures than the odd number below it", fmt.Sprintf("set it to %d or %d", f-1, f+1))
