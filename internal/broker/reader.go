@@ -78,8 +78,13 @@ func (r *Reader) listOffset(ctx context.Context, topic string, partition int32, 
 // listOffsets returns the offset at a timestamp for several partitions of a topic. If one
 // partition has an error, listOffsets returns it.
 func listOffsets(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64) (map[int32]int64, error) {
+	return listOffsetsIn(ctx, c, topic, partitions, timestamp, listUncommitted)
+}
+
+// listOffsetsIn is listOffsets with an isolation level.
+func listOffsetsIn(ctx context.Context, c *caller, topic string, partitions []int32, timestamp int64, isolation int8) (map[int32]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
+	req.ReplicaID, req.IsolationLevel = -1, isolation
 	t := kmsg.NewListOffsetsRequestTopic()
 	t.Topic = topic
 	for _, partition := range partitions {
