@@ -153,6 +153,9 @@ func (it Item) After() Position { return it.At(it.End()) }
 // Wire returns the item as every broker is sent it: a header with the applier's or the transaction's
 // identity, and the shared records. A marker is not sent as a batch: see Writer.MarkerEpochs.
 func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []byte) {
+	if it.Kind == Marker {
+		return [kafkawire.BatchHeaderLen]byte(it.Batch), it.Batch[kafkawire.BatchHeaderLen:]
+	}
 	return kafkawire.StampHead(it.Batch, cmp.Or(it.Producer, ProducerID(topic)), it.Epoch, it.Sequence, it.CRC), it.Batch[kafkawire.BatchHeaderLen:]
 }
 
