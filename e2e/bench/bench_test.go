@@ -33,7 +33,7 @@ func TestBench(t *testing.T) {
 	}
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
 	b.oneByOne(of(report.Idle), b.idle)
-	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower)
+	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions)
 	b.warmUp(append(loads, of(report.CatchUp)...))
 	b.alternate(loads)
 	b.oneByOne(of(report.CatchUp), b.catchUp)
@@ -115,10 +115,14 @@ func (b *bench) warmUp(rows []report.Row) {
 	const turn, restingCores, patience = 4 * time.Second, 0.1, 6 * time.Minute
 	fixed := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", 0)) * time.Second
 	keys := b.sidesOf(rows...)
-	loads := []report.Load{report.FirstLoad}
+	var loads []report.Load
 	for _, row := range rows {
-		if row.Kind == report.Throughput && row.ID != report.FirstRow {
-			loads = append(loads, row.Load)
+		load := report.FirstLoad
+		if row.Kind == report.Throughput || row.Kind == report.Transactions {
+			load = row.Load
+		}
+		if !slices.Contains(loads, load) {
+			loads = append(loads, load)
 		}
 	}
 	for _, key := range keys {
@@ -141,6 +145,13 @@ func (b *bench) warmOnce(s *side, loads []report.Load, turn time.Duration) float
 	before, begin := compilerSeconds(s.jvms()), time.Now()
 	for _, load := range loads {
 		b.on(s, load.Partitions, func(ctx context.Context, l *topicLog) {
+			if load.Transaction > 0 {
+				p := b.transactionalProducers(l, load)
+				defer p.close()
+				p.load.Rate = 0 // at its rate, too little would run to be compiled
+				b.transact(ctx, p, turn)
+				return
+			}
 			p := b.producers(ctx, l, load)
 			defer p.close()
 			p.flood(ctx, turn, 0)
@@ -154,7 +165,8 @@ func (b *bench) warmOnce(s *side, loads []report.Load, turn time.Duration) float
 // same one.
 func (b *bench) alternate(rows []report.Row) {
 	measure := map[report.Kind]func(*side, report.Row) report.Sample{report.Throughput: b.throughput,
-		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency}
+		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
+		report.Transactions: b.transactions}
 	for round := range b.run.Rounds {
 		for _, key := range inTurn(b.sidesOf(rows...), round) {
 			s := b.wake(key)

@@ -76,7 +76,8 @@ func (b *bench) start(key string) *harness.Contestant {
 		k = *twin.Contestant
 	} else {
 		k = *harness.Native(t, key, "", nil, func(int) []string {
-			return append([]string{"broker.heartbeat.interval.ms=2000"}, promptDeletion...) // Kafka's default
+			return append([]string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the next two
+				"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}, promptDeletion...)
 		})
 	}
 	k.Config = nil

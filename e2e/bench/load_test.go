@@ -97,20 +97,26 @@ type producers struct {
 	lat     *harness.Latencies // replaced only while nothing is under way
 }
 
-// producers returns when each has written to each partition: connections and producer ids
-// are not what is measured.
-func (b *bench) producers(ctx context.Context, l *topicLog, load report.Load) *producers {
+// newProducers gives each client the options that more returns for it.
+func (b *bench) newProducers(l *topicLog, load report.Load, more func(i int) []kgo.Opt) *producers {
 	p := &producers{load: load, log: l, values: benchValues(load), lat: &harness.Latencies{}}
 	for partition := range int32(load.Partitions) {
 		p.to = append(p.to, partition)
 	}
-	for range load.Producers {
-		cl, err := kgo.NewClient(append(harness.ClientOpts(l.side.Seeds), kgo.DefaultProduceTopic(l.name), kgo.WithHooks(&p.wire),
+	for i := range load.Producers {
+		cl, err := kgo.NewClient(append(append(harness.ClientOpts(l.side.Seeds), more(i)...), kgo.DefaultProduceTopic(l.name), kgo.WithHooks(&p.wire),
 			kgo.ProducerBatchCompression(codecs[load.Codec]), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(load.Window),
 			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 		b.must(err)
 		p.clients = append(p.clients, cl)
 	}
+	return p
+}
+
+// producers returns when each has written to each partition: connections and producer ids
+// are not what is measured.
+func (b *bench) producers(ctx context.Context, l *topicLog, load report.Load) *producers {
+	p := b.newProducers(l, load, func(int) []kgo.Opt { return nil })
 	var wg sync.WaitGroup
 	for i, cl := range p.clients {
 		wg.Go(func() {

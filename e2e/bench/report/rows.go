@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"time"
 )
 
 // The sides of a comparison, as ONLY names them.
@@ -33,6 +34,7 @@ const (
 	Consume
 	Latency
 	SlowFollower
+	Transactions
 	Traffic
 	CatchUp
 	Kill
@@ -47,6 +49,9 @@ type Load struct {
 	Window     int     // records that one producer has under way
 	Codec      string  // empty for none
 	Rate       float64 // records a second of all producers; 0: as many as are acknowledged
+	// Transaction is how long a producer sends before it commits; 0: there are none. With it, Rate
+	// counts transactions of one record for each partition.
+	Transaction time.Duration
 }
 
 // Row is one experiment.
@@ -91,7 +96,7 @@ const AwaySpans = 20
 
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), otherRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), otherRows(span))
 }
 
 func throughputRows() []Row {
@@ -119,6 +124,19 @@ func throughputRows() []Row {
 		extra("large-lz4", 6, 8, 1024, "lz4"),
 		extra("large-48", 48, 8, 1024, ""),
 		extra("large-zstd", 48, 64, 10240, "zstd"),
+	}
+}
+
+func transactionRows() []Row {
+	heavy := LargeLoad
+	heavy.Transaction = 100 * time.Millisecond
+	light := Load{Partitions: 6, Producers: 4, Record: 1024, Window: 64, Rate: 20, Transaction: time.Nanosecond}
+	return []Row{
+		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bc", Lines: []Line{
+			{Title: "8 producers, 1 KiB, transactions of 100 ms", Short: "transactions of 100 ms", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
+		{ID: "commit", Kind: Transactions, Load: light, Sides: "bc", Lines: []Line{
+			{Title: "20 transactions a second: p50 of the commit", Short: "a commit, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
+			{Title: "The same: p50 from the first record to the commit", Figure: Transaction, Unit: "ms", Against: Native}}},
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	Records        = "records_per_second"
 	P50            = "p50_ms"
 	P99            = "p99_ms"
+	Transaction    = "transaction_p50_ms"
 	Wait           = "wait_seconds"
 	Bytes          = "bytes_per_record"
 	IdleCPU        = "idle_percent"
