@@ -98,7 +98,7 @@ linters:
             - {pkg: lockstep/proxy/, desc: "topicsettings knows values, not requests"}
         proxy-client:
           list-mode: lax
-          files: ["${base-path}/proxy/client/**", "${base-path}/proxy/groupapi/**", "${base-path}/proxy/adminapi/**"]
+          files: ["${base-path}/proxy/client/**", "${base-path}/proxy/groupapi/**", "${base-path}/proxy/adminapi/**", "${base-path}/proxy/transactionapi/**"]
           deny:
             - {pkg: lockstep/proxy/server, desc: "APIs know a client's request, not the server"}
         proxy-groupapi:

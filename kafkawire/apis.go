@@ -36,7 +36,8 @@ const advertisedProduceMin = 0
 //
 //   - Versions with topic ids instead of names, if a broker is asked: the brokers' own ids
 //     differ (Produce 13, Fetch 13, OffsetCommit and OffsetFetch 10). Clients then use names.
-//   - The second transaction protocol (KIP-890: Produce 12, InitProducerId 5).
+//   - The second transaction protocol (KIP-890: Produce 12; InitProducerId, EndTxn and
+//     TxnOffsetCommit 5), and AddPartitionsToTxn 4, which only brokers send.
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
@@ -60,6 +61,10 @@ var served = []API{
 	{Key: int16(kmsg.DeleteRecords), Min: 0, Max: 2, NeedsNoBroker: true},
 	{Key: int16(kmsg.InitProducerID), Min: 0, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.OffsetForLeaderEpoch), Min: 2, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.AddPartitionsToTxn), Min: 0, Max: 3, NeedsNoBroker: true},
+	{Key: int16(kmsg.AddOffsetsToTxn), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.EndTxn), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.TxnOffsetCommit), Min: 0, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeACLs), Min: 1, Max: 3},
 	{Key: int16(kmsg.CreateACLs), Min: 1, Max: 3},
 	{Key: int16(kmsg.DeleteACLs), Min: 1, Max: 3},
@@ -80,6 +85,9 @@ var served = []API{
 	{Key: int16(kmsg.AlterUserSCRAMCredentials), Min: 0, Max: 0},
 	{Key: int16(kmsg.DescribeQuorum), Min: 0, Max: 2, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeCluster), Min: 0, Max: 2, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeProducers), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.DescribeTransactions), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.ListTransactions), Min: 0, Max: 2, NeedsNoBroker: true},
 	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
 	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
 	{Key: int16(kmsg.ListConfigResources), Min: 0, Max: 1, NeedsNoBroker: true},

@@ -14,6 +14,7 @@ import (
 func TestServed(t *testing.T) {
 	firstForbidden := map[kmsg.Key]int16{
 		kmsg.Produce: 12, kmsg.Fetch: 13, kmsg.OffsetCommit: 10, kmsg.OffsetFetch: 10, kmsg.InitProducerID: 5,
+		kmsg.AddPartitionsToTxn: 4, kmsg.EndTxn: 5, kmsg.TxnOffsetCommit: 5,
 	}
 	apis := Served()
 	if !slices.IsSortedFunc(apis, func(a, b API) int { return int(a.Key) - int(b.Key) }) {
@@ -40,7 +41,7 @@ func TestServed(t *testing.T) {
 		}
 	}
 	for _, key := range []kmsg.Key{
-		kmsg.LeaderAndISR, kmsg.AddPartitionsToTxn, kmsg.EndTxn, kmsg.WriteTxnMarkers,
+		kmsg.LeaderAndISR, kmsg.WriteTxnMarkers,
 		kmsg.StreamsGroupHeartbeat, kmsg.ShareFetch, -1, 999,
 	} {
 		if api, ok := Lookup(int16(key)); ok {

@@ -80,6 +80,16 @@ func ParseBatch(b []byte) (batch Batch, rest []byte, err error) {
 // IsMessageSet reports whether records are in message format 0 or 1, which preceded batches.
 func IsMessageSet(records []byte) bool { return len(records) > offMagic && records[offMagic] < 2 }
 
+// TransactionalProducer reads the header of the first batch in records, which are not checked yet.
+// ok is false unless it says that the batch belongs to a transaction.
+func TransactionalProducer(records []byte) (id int64, epoch int16, ok bool) {
+	b := Batch(records)
+	if len(b) < BatchHeaderLen || b.Magic() != 2 || !b.IsTransactional() {
+		return -1, -1, false
+	}
+	return b.ProducerID(), b.ProducerEpoch(), true
+}
+
 func (b Batch) int16(off int) int16 { return int16(binary.BigEndian.Uint16(b[off:])) }
 func (b Batch) int32(off int) int32 { return int32(binary.BigEndian.Uint32(b[off:])) }
 func (b Batch) int64(off int) int64 { return int64(binary.BigEndian.Uint64(b[off:])) }

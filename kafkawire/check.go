@@ -37,6 +37,9 @@ type Limits struct {
 	// ProduceVersion is the version of the Produce request. Versions 3 to 6 may not use
 	// zstd, as in Kafka. Zero skips this check.
 	ProduceVersion int16
+	// InTransaction says that the request names a transactional id which the client may use.
+	// Otherwise a transaction's batch is refused.
+	InTransaction bool
 	// Repair makes CheckProduce correct mistakes that brokers accept from clients: the
 	// highest timestamp, attributes without a meaning, offset deltas, and bytes after a
 	// compressed stream. Without Repair, such a batch is refused.
@@ -236,10 +239,12 @@ func checkAttributes(b Batch, lim Limits) *Rejection {
 		// (LogValidator.validateTimestamp). Otherwise Kafka uses the records' own
 		// timestamps.
 		return refuse(kerr.InvalidTimestamp, "clients cannot write batches of timestamp type LogAppendTime here")
-	case b.IsTransactional():
+	case b.IsTransactional() && !lim.InTransaction:
 		// Kafka's error for a transactional batch in a request without a transaction
 		// (KafkaApis.handleProduceRequest). Clients do not retry it.
-		return refuse(kerr.TransactionalIDAuthorizationFailed, "transactions are not supported")
+		return refuse(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
+	case b.IsTransactional() && b.ProducerID() < 0:
+		return refuse(kerr.InvalidRecord, "a transactional batch needs a producer id")
 	case b.Codec() > codecZstd:
 		return refuse(kerr.UnsupportedCompressionType, "unknown compression codec %d", b.Codec())
 	case b.ProducerID() >= 0 && (b.ProducerEpoch() < 0 || b.BaseSequence() < 0):

@@ -9,6 +9,8 @@ import (
 // partitions.
 type FetchRequest struct {
 	MaxWaitMs, MinBytes, MaxBytes int32
+	// ReadCommitted says that the client reads up to the stable offset.
+	ReadCommitted bool
 	// SessionID and SessionEpoch are the client's (KIP-227); 0 and −1 if the version has
 	// none.
 	SessionID, SessionEpoch int32
@@ -17,6 +19,9 @@ type FetchRequest struct {
 	// these versions none matters to it.
 	Tagged bool
 }
+
+// ReadCommitted is the isolation level of clients that read up to the stable offset.
+const ReadCommitted = 1
 
 // FetchPartition is one partition of a Fetch request. Topic aliases the body.
 type FetchPartition struct {
@@ -93,7 +98,8 @@ func (w *fetchWalk) request(visit func(FetchPartition)) (FetchRequest, error) {
 		return req, fmt.Errorf("%w: %d", ErrFollowerFetch, replica)
 	}
 	req.MaxWaitMs, req.MinBytes, req.MaxBytes = w.int32(), w.int32(), w.int32()
-	w.span(1) // isolation level
+	isolation := w.span(1)
+	req.ReadCommitted = len(isolation) == 1 && isolation[0] == ReadCommitted
 	if w.version >= 7 {
 		req.SessionID = w.replaceInt32(0)
 		req.SessionEpoch = w.replaceInt32(sessionlessEpoch)

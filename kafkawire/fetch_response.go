@@ -34,6 +34,7 @@ type FetchResponsePartition struct {
 // Offsets of fields from a response partition's start.
 const (
 	respErrorCode      = 4
+	respStableOffset   = 14
 	respLogStartOffset = 22
 )
 
@@ -48,10 +49,13 @@ func (p *FetchResponsePartition) SetErrorCode(code int16) {
 	binary.BigEndian.PutUint16(p.head[respErrorCode:], uint16(code))
 }
 
-// RaiseLogStart raises the log start offset, if the version has one and the broker has told it.
+// RaiseLogStart raises the log start offset, and the stable offset, which is never below it. Each
+// only if the version has it and the broker has told it.
 func (p *FetchResponsePartition) RaiseLogStart(start int64) {
-	if field := p.head[respLogStartOffset:]; len(field) > 0 && binary.BigEndian.Uint64(field) < uint64(start) {
-		binary.BigEndian.PutUint64(field, uint64(start))
+	for _, at := range [...]int{respStableOffset, respLogStartOffset} {
+		if field := p.head[at:]; len(field) > 0 && binary.BigEndian.Uint64(field) < uint64(start) {
+			binary.BigEndian.PutUint64(field, uint64(start))
+		}
 	}
 }
 

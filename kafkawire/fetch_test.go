@@ -53,7 +53,7 @@ func TestPatchFetchRequest(t *testing.T) {
 			if !slices.Equal(seen, want) {
 				t.Errorf("version %d: visited %v, want %v", version, seen, want)
 			}
-			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, session, epoch, []byte(rack), info.Tagged}
+			got := FetchRequest{req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel == 1, session, epoch, []byte(rack), info.Tagged}
 			if info.Tagged && version < 12 {
 				t.Errorf("version %d has no tagged fields", version)
 			}

@@ -46,7 +46,7 @@ var responseShapes = map[kmsg.Key]string{
 
 // internalRequests are requests that clients may not send. Lockstep asks a broker in one
 // version to find out what a client may do.
-var internalRequests = map[kmsg.Key]int16{kmsg.DescribeTransactions: 0, kmsg.EndTxn: 0, kmsg.CreateDelegationToken: 1}
+var internalRequests = map[kmsg.Key]int16{kmsg.CreateDelegationToken: 1}
 
 // askedVersions returns the versions in which brokers are asked.
 func askedVersions(key int16) API {

@@ -55,6 +55,14 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.AlterClientQuotas:       "[[s s] [s 8 1]] 1",
 	kmsg.DescribeCluster:         "1 1@1 1@2",
 
+	kmsg.AddPartitionsToTxn:   "s 8 2 [s (4)]",
+	kmsg.AddOffsetsToTxn:      "s 8 2 s",
+	kmsg.EndTxn:               "s 8 2 1",
+	kmsg.TxnOffsetCommit:      "s s 8 2 4@3 s@3 s@3 [s [4 8 4@2 s]]",
+	kmsg.DescribeProducers:    "[s (4)]",
+	kmsg.DescribeTransactions: "(s)",
+	kmsg.ListTransactions:     "(s) (8) 8@1 s@2",
+
 	kmsg.DescribeUserSCRAMCredentials: "[s]",
 	kmsg.AlterUserSCRAMCredentials:    "[s 1] [s 1 4 b b]",
 

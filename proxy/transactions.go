@@ -17,6 +17,8 @@ import (
 type Transactions interface {
 	// CatalogIndex returns the applied index of the catalog. A connection notes it when it is accepted.
 	CatalogIndex() uint64
+	// HasID reports whether this node's catalog has a transactional id.
+	HasID(id string) bool
 
 	// InitProducer is InitProducerId. The producer and epoch are -1 unless the client names them. It may
 	// block while it gets a producer id. The caller has checked the timeout.
@@ -42,7 +44,7 @@ type Transactions interface {
 	// StableOffset returns a partition's stable offset and log end offset at one moment, as far as this
 	// node has applied its log. The stable offset is not below the log start offset.
 	StableOffset(partition TopicPartition) (stable, end int64, known bool)
-	// Producers returns the producers that a partition remembers.
+	// Producers returns the producers that a partition remembers. Followers are asked, too.
 	Producers(partition TopicPartition) ([]ProducerState, error)
 }
 

@@ -18,8 +18,8 @@ type View struct {
 	Coordinator int32
 	// ConsumerProtocol says that members may use the protocol of KIP-848.
 	ConsumerProtocol bool
-	// Transactions says that producers may begin transactions. If not, NoTransactions may say why, in
-	// words for a client's user.
+	// Transactions says that producers may begin transactions. If not, NoTransactions says why, in
+	// words for a client's user. It is empty while this node cannot know yet.
 	Transactions   bool
 	NoTransactions string
 

@@ -105,6 +105,7 @@ func authProduce(s *authScript) {
 	named := of(harness.OwnName + "-alter") // no other case reads it
 	named.TransactionID = kmsg.StringPtr(harness.OwnName)
 	s.add("a transaction's name", named)
+	authProduceInTransactions(s)
 }
 
 func authFetch(s *authScript) {
@@ -209,6 +210,7 @@ func authInitProducerID(s *authScript) {
 	}
 	init("a new id", func(*kmsg.InitProducerIDRequest) {})
 	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr(harness.OwnName) })
+	init("transactional, of another", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr(harness.OtherName) })
 	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") })
 	if s.version >= 3 {
 		init("a known id", func(q *kmsg.InitProducerIDRequest) { q.ProducerID, q.ProducerEpoch = 0, 0 })
@@ -230,6 +232,7 @@ func authFindCoordinator(s *authScript) {
 	}
 	if s.version >= 1 {
 		find("of a transaction", 1, harness.OwnName)
+		find("of another transaction", 1, harness.OtherName)
 		find("of an unknown type", 9, harness.OwnName)
 	}
 }

@@ -3,6 +3,7 @@
 package protocol
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,12 +57,14 @@ func ofCluster(ops ...kmsg.ACLOperation) (out []kmsg.CreateACLsRequestCreation) 
 }
 
 func everything() []kmsg.CreateACLsRequestCreation {
-	return append(ofCluster(harness.OpAll), grant(harness.OnTopic, "*", harness.LiteralName, harness.OpAll, harness.AllowACL), grant(harness.OnGroup, "*", harness.LiteralName, harness.OpAll, harness.AllowACL))
+	return append(ofCluster(harness.OpAll), grant(harness.OnTopic, "*", harness.LiteralName, harness.OpAll, harness.AllowACL), grant(harness.OnGroup, "*", harness.LiteralName, harness.OpAll, harness.AllowACL),
+		grant(harness.OnTransaction, "*", harness.LiteralName, harness.OpAll, harness.AllowACL))
 }
 
 // deniedAt takes the cluster, and all that is called other, from the clients at a host.
 func deniedAt(host string) []kmsg.CreateACLsRequestCreation {
 	out := []kmsg.CreateACLsRequestCreation{grant(harness.OnTopic, harness.OtherName, harness.PrefixName, harness.OpAll, harness.DenyACL), grant(harness.OnGroup, harness.OtherName, harness.PrefixName, harness.OpAll, harness.DenyACL),
+		grant(harness.OnTransaction, harness.OtherName, harness.PrefixName, harness.OpAll, harness.DenyACL),
 		grant(harness.OnCluster, harness.TheCluster, harness.LiteralName, harness.OpAll, harness.DenyACL)}
 	for i := range out {
 		out[i].Host = host
@@ -100,6 +103,7 @@ func principals() []*principal {
 		one(named("transaction", op), onOwn(harness.OnTransaction, op)...)
 	}
 	one("consumer", append(onOwn(harness.OnTopic, harness.OpRead), onOwn(harness.OnGroup, harness.OpRead)...)...)
+	one("processor", slices.Concat(onOwn(harness.OnTopic, harness.OpRead, harness.OpWrite), onOwn(harness.OnGroup, harness.OpRead), onOwn(harness.OnTransaction, harness.OpWrite))...)
 	one("janitor", append(onOwn(harness.OnTopic, harness.OpRead), onOwn(harness.OnGroup, harness.OpDelete)...)...)
 	one("creator", append(onOwn(harness.OnTopic, harness.OpDescribe), ofCluster(harness.OpCreate)...)...)
 	one("prefixed", grant(harness.OnTopic, "own", harness.PrefixName, harness.OpAll, harness.AllowACL), grant(harness.OnGroup, "own", harness.PrefixName, harness.OpAll, harness.AllowACL))

@@ -125,7 +125,7 @@ func (t *tree) add(key string, child *tree) {
 
 // elementKey is what an element of an array is called.
 func elementKey(v reflect.Value) string {
-	for _, name := range []string{"Topic", "Name", "Group", "Key", "ResourceName", "Partition", "NodeID", "ApiKey", "MemberID", "RelativeOffset"} {
+	for _, name := range []string{"Topic", "Name", "Group", "Key", "ResourceName", "Partition", "NodeID", "ApiKey", "MemberID", "RelativeOffset", "TransactionalID"} {
 		f := v.FieldByName(name)
 		if !f.IsValid() {
 			continue

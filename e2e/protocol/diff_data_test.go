@@ -59,6 +59,7 @@ func produceScript(r *recorder) {
 	produceBadBatches(r, good)
 	produceIdempotent(r)
 	produceTransactional(r)
+	produceInTransactions(r)
 }
 
 func produceBadBatches(r *recorder, good []byte) {
@@ -117,9 +118,6 @@ func produceTransactional(r *recorder) {
 	b := harness.Batch{ProducerID: 5000, Epoch: 0, Sequence: 0, Values: []string{"one"}}
 	raw := b.Fixed(func(b *kmsg.RecordBatch) { b.Attributes = 1 << 4 })
 	r.add("transactional batch without a name", produceRequest("write", 2, raw))
-	both := produceRequest("write", 2, raw)
-	both.TransactionID = kmsg.StringPtr("transaction")
-	r.add("transactional batch", both)
 }
 
 func fetchRequest(topic string, partition int32, offset int64) *kmsg.FetchRequest {
@@ -162,6 +160,7 @@ func fetchScript(r *recorder) {
 	changed("one byte", func(q *kmsg.FetchRequest) { first(q).PartitionMaxBytes = 1 })
 	changed("one byte of the whole", func(q *kmsg.FetchRequest) { q.MaxBytes = 1 })
 	changed("read committed", func(q *kmsg.FetchRequest) { q.IsolationLevel = 1 })
+	fetchTransactions(r)
 	changed("a short wait at the end", func(q *kmsg.FetchRequest) {
 		first(q).FetchOffset, q.MaxWaitMillis, q.MinBytes = 9, 20, 1
 	})
@@ -219,7 +218,10 @@ func listOffsetsScript(r *recorder) {
 		list(names[special], "read", 0, special, nil)
 	}
 	if r.version >= 2 {
-		list("the end, read committed", "read", 0, -1, func(q *kmsg.ListOffsetsRequest) { q.IsolationLevel = 1 })
+		committed := func(q *kmsg.ListOffsetsRequest) { q.IsolationLevel = 1 }
+		list("the end, read committed", "read", 0, -1, committed)
+		list("the stable offset", decided, 0, -1, committed)
+		list("the end after an open transaction", decided, 0, -1, nil)
 	}
 	if r.version >= 4 {
 		list("a newer leader epoch", "read", 0, -1, func(q *kmsg.ListOffsetsRequest) { q.Topics[0].Partitions[0].CurrentLeaderEpoch = 99 })

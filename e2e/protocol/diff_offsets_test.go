@@ -100,10 +100,12 @@ func offsetFetchScript(r *recorder) {
 	fetch("unknown topic", of("unknown", 0), group)
 	fetch("unknown partition", of("read", 99), group)
 	fetch("no topic", []kmsg.OffsetFetchRequestTopic{}, group)
+	fetch("in a transaction", append(of("read", 0, 1), of("write", 0)...), "staged")
 	fetch("unknown group", of("read", 0), r.of("unknown"))
 	fetch("the empty name", of("read", 0), "")
 	if r.version >= 2 {
 		fetch("all", nil, group)
+		fetch("all, in a transaction", nil, "staged")
 		fetch("all of an unknown group", nil, r.of("unknown"))
 	}
 	if r.version >= 8 {

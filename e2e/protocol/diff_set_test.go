@@ -200,6 +200,7 @@ func initProducerIDScript(r *recorder) {
 	}
 	init("a new id", func(*kmsg.InitProducerIDRequest) {})
 	init("transactional", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("transaction") })
+	initTransactional(r)
 	init("transactional, without a name", func(q *kmsg.InitProducerIDRequest) { q.TransactionalID = kmsg.StringPtr("") })
 	if r.version >= 3 {
 		init("a known id", func(q *kmsg.InitProducerIDRequest) { q.ProducerID, q.ProducerEpoch = 0, 0 })

@@ -81,7 +81,11 @@ func startSides(t *testing.T, dir string) [2]*harness.Side {
 	errs := make([]error, len(sides))
 	for i, s := range sides {
 		s.Members = map[string]string{}
-		wg.Go(func() { errs[i] = s.Prepare(t.Context()) })
+		wg.Go(func() {
+			if errs[i] = s.Prepare(t.Context()); errs[i] == nil {
+				errs[i] = prepareTransactions(t.Context(), s)
+			}
+		})
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {

@@ -92,6 +92,11 @@ var usualRequests = []usualRequest{
 		return &kmsg.AlterPartitionAssignmentsRequest{Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
 			{Topic: extremeTopic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2, 3}}}}}}
 	}},
+	{[]int16{0}, func(string) kmsg.Request { return describeProducers(extremeTopic, 0) }},
+	{[]int16{0}, func(name string) kmsg.Request { return describeIDs(name) }},
+	{[]int16{2}, func(string) kmsg.Request {
+		return &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}, ProducerIDFilters: []int64{1 << 40}, TransactionalIDPattern: kmsg.StringPtr("x.*")}
+	}},
 	{[]int16{0, 6}, func(name string) kmsg.Request { return &kmsg.DescribeGroupsRequest{Groups: []string{name}} }},
 	{[]int16{1, 7}, func(name string) kmsg.Request {
 		return &kmsg.OffsetFetchRequest{Group: name, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: extremeTopic, Partitions: []int32{0}}}}

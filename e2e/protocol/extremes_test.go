@@ -37,6 +37,7 @@ func TestExtremeValues(t *testing.T) {
 	c.CreateTopic(c.Node(1), extremeTopic, 1)
 	x := &extremes{t: t, c: c}
 	x.batches()
+	x.transactions()
 	for _, usual := range usualRequests {
 		x.requests(usual)
 	}
@@ -69,18 +70,25 @@ type extremes struct {
 	sent, closed int
 }
 
-// send returns nil if the connection was closed.
-func (x *extremes) send(what string, req kmsg.Request) kmsg.Response {
+// leader returns the address of the node that leads and coordinates.
+func (x *extremes) leader(before string) string {
 	x.t.Helper()
 	var leaders map[int32]int
-	harness.WaitFor(x.t, "a leader before "+what, time.Minute, func(ctx context.Context) (err error) {
+	harness.WaitFor(x.t, "a leader before "+before, time.Minute, func(ctx context.Context) (err error) {
 		leaders, err = harness.PartitionLeaders(ctx, x.c.Node(1), extremeTopic, 1)
 		return err
 	})
+	return x.c.Node(leaders[0]).KafkaAddr()
+}
+
+// send returns nil if the connection was closed.
+func (x *extremes) send(what string, req kmsg.Request) kmsg.Response {
+	x.t.Helper()
+	leader := x.leader(what)
 	ctx, cancel := context.WithTimeout(x.t.Context(), 30*time.Second)
 	defer cancel()
 	x.sent++
-	resp, err := harness.RawRoundTrip(ctx, x.c.Node(leaders[0]).KafkaAddr(), req)
+	resp, err := harness.RawRoundTrip(ctx, leader, req)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		x.t.Errorf("%s: no answer", what)
@@ -110,6 +118,29 @@ func (x *extremes) requests(usual usualRequest) {
 				continue // it wants no answer, or this version lacks the field
 			}
 			x.send(fmt.Sprintf("%s %d, %s", kmsg.NameForKey(req.Key()), version, change.name), req)
+		}
+	}
+}
+
+// transactions sends every variant of a transaction's requests, each in an open transaction of its own.
+// Every second one is committed then, and the others stay open.
+func (x *extremes) transactions() {
+	const group = "in transactions"
+	requests := func(p *transactor) []kmsg.Request {
+		return []kmsg.Request{p.init(), p.add(extremeTopic, 0), p.addGroup(group), p.stage(group, extremeTopic, 0), p.end(true)}
+	}
+	for n, usual := range requests(new(transactor)) {
+		for i := range changesOf(usual) {
+			p := newTransactor(x.t.Context(), x.leader("a transaction"), fmt.Sprint("x", x.sent))
+			if p.must(p.add(extremeTopic, 0), p.addGroup(group), p.produce(extremeTopic, 0, 0)); p.err != nil {
+				x.t.Fatal(p.err)
+			}
+			req := requests(p)[n]
+			change := changesOf(req)[i]
+			change.apply()
+			if x.send(kmsg.NameForKey(req.Key())+", "+change.name, req); i%2 == 0 {
+				x.send("a commit after "+change.name, p.end(true))
+			}
 		}
 	}
 }

@@ -33,6 +33,7 @@ var topicDefaults = map[string][]brokerSetting{
 	GroupMaxSession:                   {{name: GroupMaxSession}},
 	GroupMaxSize:                      {{name: GroupMaxSize}},
 	GroupMinSession:                   {{name: GroupMinSession}},
+	TransactionMaxTimeout:             {{name: TransactionMaxTimeout}},
 	"compression.zstd.level":          {{name: "compression.zstd.level"}},
 	"delete.retention.ms":             {{name: "log.cleaner.delete.retention.ms"}},
 	"file.delete.delay.ms":            {{name: "log.segment.delete.delay.ms"}},
@@ -66,6 +67,9 @@ const ReplicationFactor = "default.replication.factor"
 
 // RetentionCheckInterval is how often a broker looks for expired records. The leaders do so in its place.
 const RetentionCheckInterval = "log.retention.check.interval.ms"
+
+// TransactionMaxTimeout is the largest transaction.timeout.ms of a producer.
+const TransactionMaxTimeout = "transaction.max.timeout.ms"
 
 // Limits of consumer groups.
 const (

@@ -1,25 +1,19 @@
 package coordinator
 
 import (
-	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/kafkawire"
 )
 
 const (
 	// matchAgainAfter is how long a member keeps its matches while no topic changes. They
 	// depend on its rights, and nothing tells the coordinator when those change.
 	matchAgainAfter = 10 * time.Second
-	// maxPatternBytes bounds the cost of parsing a pattern.
-	maxPatternBytes = 8 << 10
-	// maxPatternSize bounds the cost of matching: each character of each topic's name may
-	// visit every instruction.
-	maxPatternSize = 5000
 	// rememberedPatterns is for how many patterns the matches are kept.
 	rememberedPatterns = 128
 )
@@ -69,7 +63,7 @@ func (c *Coordinator) patternToMatch(h *EpochHeartbeat) (*Topics, string) {
 func (t *Topics) matches(pattern string) (*Matches, error) {
 	names, known := t.patterns.get(pattern)
 	if !known {
-		re, err := compilePattern(pattern)
+		re, err := kafkawire.CompilePattern(pattern)
 		if err != nil {
 			return nil, err
 		}
@@ -82,37 +76,6 @@ func (t *Topics) matches(pattern string) (*Matches, error) {
 		t.patterns.put(pattern, names)
 	}
 	return &Matches{Topics: slices.Clone(names), version: t.Version}, nil
-}
-
-// compilePattern compiles a pattern for whole names, unless it would cost too much.
-func compilePattern(pattern string) (*regexp.Regexp, error) {
-	if len(pattern) > maxPatternBytes {
-		return nil, fmt.Errorf("it has %d bytes, and at most %d are allowed", len(pattern), maxPatternBytes)
-	}
-	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return nil, err
-	}
-	if size := programSize(parsed); size > maxPatternSize {
-		return nil, fmt.Errorf("with its repetitions written out it has %d elements, and at most %d are allowed", size, maxPatternSize)
-	}
-	return regexp.Compile(`^(?:` + pattern + `)$`)
-}
-
-// programSize estimates the instructions of a compiled expression. To count them, one would
-// have to build them all first.
-func programSize(re *syntax.Regexp) int {
-	if re.Op == syntax.OpLiteral {
-		return len(re.Rune)
-	}
-	size := 1
-	for _, sub := range re.Sub {
-		size += programSize(sub)
-	}
-	if re.Op == syntax.OpRepeat {
-		size *= max(re.Min, re.Max, 1)
-	}
-	return size
 }
 
 // patternCache remembers what patterns match, whatever a member may see. It has its own lock,

@@ -112,6 +112,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
+	cfg.Transactions = noTransactions{}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err

@@ -26,9 +26,12 @@ type Conn struct {
 	Remote   string          // the client's address
 	Host     string          // the same without the port
 
-	Cluster  proxy.Cluster
-	Settings *topicsettings.Effective
-	Broker   *upstream.Conn
+	Origin proxy.Origin
+
+	Cluster      proxy.Cluster
+	Transactions proxy.Transactions
+	Settings     *topicsettings.Effective
+	Broker       *upstream.Conn
 
 	BrokerTimeout time.Duration // for an answer of the broker
 	RightsTimeout time.Duration // for an answer about rights, if the client waits for nothing else from the broker
@@ -38,6 +41,7 @@ type Conn struct {
 	Warn  func(host, reason, event string, args ...any) // logs a repeated warning once in a while
 	Guard func(what string, fn func())                  // a panic of fn closes this connection alone
 	Go    func(what string, fn func())                  // runs fn, guarded, on a goroutine that the connection's end waits for
+	Stop  func(cause error)                             // ends the reading from any goroutine; requests that were read are still answered
 
 	Rights rights.Client
 }

@@ -1,19 +1,37 @@
 package client
 
-// NoTransactions is what clients are told that want transactions. They shall report it at
-// once, and not look for missing ACLs, which TRANSACTIONAL_ID_AUTHORIZATION_FAILED means:
+import (
+	"unicode/utf8"
+
+	"lockstep/proxy"
+)
+
+// TransactionsFor reports whether the coordinator is asked about a transactional id. If not, why
+// is the reason, or empty while this node cannot know yet. An id that the catalog has is always
+// served, so that its transaction can end.
+func (r *Request) TransactionsFor(v *proxy.View, id string) (offered bool, why string) {
+	if v.Transactions || r.Transactions.HasID(id) {
+		return true, ""
+	}
+	return false, v.NoTransactions
+}
+
+// RefuseTransactions tells the operator why a client fails, and returns the words for the client. It
+// shall report them at once, and not look for missing ACLs, which
+// TRANSACTIONAL_ID_AUTHORIZATION_FAILED means:
 //
 //   - FindCoordinator from version 4 on (Java, franz-go) has room for a message, and
 //     INVALID_REQUEST, which speaks of an incompatible broker, ends the attempt.
 //   - librdkafka, sarama and kafkajs ask in earlier versions, and retry after nearly any
 //     error there. They are given a node. InitProducerId then answers
 //     INVALID_TRANSACTION_TIMEOUT, which all of them report at once.
-//
-// A client without the right to the transactional id is told that, as by Kafka.
-const NoTransactions = "transactions are not supported by this cluster"
-
-// NoteTransaction tells the operator why a client fails.
-func (r *Request) NoteTransaction() {
-	r.Warn(r.Host, "transactions", "transactions are not supported: a client that wants one is refused",
-		"remote", r.Remote, "listener", r.Listener, "next", "remove transactional.id (Kafka Streams: processing.guarantee=exactly_once_v2) from the client's settings")
+func (r *Request) RefuseTransactions(why string) string {
+	r.Warn(r.Host, "transactions", "transactions are not available: a client that wants one is refused",
+		"remote", r.Remote, "listener", r.Listener, "reason", why,
+		"next", "run lockstep status, or remove transactional.id (Kafka Streams: processing.guarantee=exactly_once_v2) from the client's settings")
+	return "transactions are not available in this cluster: " + why
 }
+
+// ValidTransactionalID reports whether a producer may have an id. Of one that is not UTF-8 the
+// broker's authorizer would see another.
+func ValidTransactionalID(id string) bool { return id != "" && utf8.ValidString(id) }

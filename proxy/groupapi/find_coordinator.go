@@ -1,7 +1,6 @@
 package groupapi
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -19,26 +18,24 @@ const (
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator 0 to 6. If the broker does not say whether the client may ask, the
-// coordinator is not available, and the client is sent to another node. A node that is cut off
-// closes the connection. Deviation from Kafka:
-// transactions have no coordinator (client.NoTransactions).
+// FindCoordinator 0 to 6. The catalog's leader coordinates consumer groups and transactions. If the
+// broker does not say whether the client may ask, the coordinator is not available, and the client
+// is sent to another node. A node that is cut off closes the connection.
 func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	keys := req.CoordinatorKeys
 	if r.Version < 4 {
 		keys = []string{req.CoordinatorKey}
 	}
-	denied := func(string) *proxy.KafkaError { return nil }
-	var silent error
+	var allowed rights.Verdicts
+	var find finder
 	switch req.CoordinatorType {
 	case coordinatorOfGroup:
-		allowed := r.May().Groups(r.Context, rights.Describe, keys)
-		denied, silent = func(key string) *proxy.KafkaError { return hiddenCoordinator(allowed.Of(key)) }, allowed.Unknown(keys)
-		if slices.ContainsFunc(keys, func(key string) bool { return denied(key) == nil }) {
-			awaitCoordinator(r)
-		}
+		allowed, find = r.May().Groups(r.Context, rights.Describe, keys), ofGroup
 	case coordinatorOfTransaction:
-		denied = refusedTransactions(r, keys)
+		allowed, find = r.May().DescribeTransactions(r.Context, keys), ofTransaction
+	}
+	if i := slices.IndexFunc(keys, func(key string) bool { return allowed.Of(key).Yes() }); i >= 0 {
+		awaitCoordinator(r, find, keys[i])
 	}
 	v := r.Cluster.View()
 	if v.Contact == proxy.CutOff { // the majority may have one; see awaitCoordinator
@@ -49,8 +46,12 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	for _, key := range keys {
 		c := kmsg.NewFindCoordinatorResponseCoordinator()
 		c.Key, c.NodeID, c.Port = key, -1, -1
-		id, p := findCoordinator(v, nodes, req.CoordinatorType)
-		p = cmp.Or(denied(key), p)
+		id, p := int32(-1), errUnknownType
+		if find != nil {
+			if p = hiddenCoordinator(allowed.Of(key)); p == nil {
+				id, p = find(r, v, nodes, key)
+			}
+		}
 		if c.ErrorCode, c.ErrorMessage = p.Wire(); p == nil {
 			c.NodeID, c.Host, c.Port = id, nodes[id].Host, nodes[id].Port
 		}
@@ -60,7 +61,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 		c := resp.Coordinators[0]
 		resp.ErrorCode, resp.ErrorMessage, resp.NodeID, resp.Host, resp.Port = c.ErrorCode, c.ErrorMessage, c.NodeID, c.Host, c.Port
 	}
-	if silent != nil {
+	if silent := allowed.Unknown(keys); find != nil && silent != nil {
 		return resp, r.CloseAfterReply(silent)
 	}
 	return resp, nil
@@ -71,10 +72,10 @@ const electionWait = 1500 * time.Millisecond
 
 // awaitCoordinator waits until an election is over. If franz-go tries the dead node and then
 // hears that there is no coordinator, it gives its partitions up.
-func awaitCoordinator(r *client.Request) {
+func awaitCoordinator(r *client.Request, find finder, key string) {
 	r.AwaitView(electionWait, func(v *proxy.View) bool {
-		_, p := findCoordinator(v, reachableNodes(r, v), coordinatorOfGroup)
-		return p == nil || v.Contact == proxy.CutOff
+		_, p := find(r, v, reachableNodes(r, v), key)
+		return p != errNoCoordinator || v.Contact == proxy.CutOff
 	})
 }
 
@@ -86,17 +87,35 @@ func reachableNodes(r *client.Request, v *proxy.View) map[int32]proxy.Endpoint {
 	return nodes
 }
 
-func findCoordinator(v *proxy.View, nodes map[int32]proxy.Endpoint, kind int8) (int32, *proxy.KafkaError) {
-	id := v.Self // which refuses the transaction
-	switch kind {
-	case coordinatorOfGroup:
-		id = v.Coordinator
-	case coordinatorOfTransaction:
+// A finder returns the node, among the reachable ones, that the client shall ask about a key.
+type finder func(r *client.Request, v *proxy.View, nodes map[int32]proxy.Endpoint, key string) (int32, *proxy.KafkaError)
+
+var (
+	errUnknownType   = proxy.Errorf(kerr.InvalidRequest, "unknown coordinator type")
+	errNoCoordinator = proxy.Errorf(kerr.CoordinatorNotAvailable, "no live node is the coordinator yet")
+)
+
+func ofGroup(_ *client.Request, v *proxy.View, nodes map[int32]proxy.Endpoint, _ string) (int32, *proxy.KafkaError) {
+	return reachable(v, nodes, v.Coordinator)
+}
+
+// ofTransaction refuses new ids while transactions are off (client.Request.TransactionsFor).
+func ofTransaction(r *client.Request, v *proxy.View, nodes map[int32]proxy.Endpoint, id string) (int32, *proxy.KafkaError) {
+	switch offered, why := r.TransactionsFor(v, id); {
+	case offered:
+		return reachable(v, nodes, v.Coordinator)
+	case why == "":
+		return -1, errNoCoordinator
+	case r.Version < 4:
+		return reachable(v, nodes, v.Self) // whose InitProducerId refuses it
 	default:
-		return -1, proxy.Errorf(kerr.InvalidRequest, "unknown coordinator type")
+		return -1, &proxy.KafkaError{Code: kerr.InvalidRequest.Code, Message: r.RefuseTransactions(why)}
 	}
+}
+
+func reachable(v *proxy.View, nodes map[int32]proxy.Endpoint, id int32) (int32, *proxy.KafkaError) {
 	if _, ok := nodes[id]; !ok || !v.CatalogReady && v.Contact == proxy.InTouch { // it is still catching up
-		return -1, proxy.Errorf(kerr.CoordinatorNotAvailable, "no live node coordinates this consumer group yet")
+		return -1, errNoCoordinator
 	}
 	return id, nil
 }
@@ -109,20 +128,4 @@ func hiddenCoordinator(may rights.Verdict) *proxy.KafkaError {
 		return errHidden
 	}
 	return may.Problem()
-}
-
-// refusedTransactions returns the errors of transactional ids. Before version 4 a client that has
-// the right gets none.
-func refusedTransactions(r *client.Request, keys []string) func(key string) *proxy.KafkaError {
-	if r.Version >= 4 && len(keys) > 0 {
-		r.NoteTransaction()
-	}
-	allowed := r.May().DescribeTransactions(r.Context, keys)
-	refused := proxy.Errorf(kerr.InvalidRequest, client.NoTransactions)
-	return func(key string) *proxy.KafkaError {
-		if may := allowed.Of(key); may.No() || r.Version < 4 {
-			return hiddenCoordinator(may)
-		}
-		return refused
-	}
 }

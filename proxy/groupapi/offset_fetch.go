@@ -46,7 +46,7 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
 		default:
-			g.Topics, g.ErrorCode = shownOffsets(r, asked[i].Topics, committed[g.Group])
+			g.Topics, g.ErrorCode = shownOffsets(r, asked[i].Topics, committed[g.Group], req.RequireStable)
 		}
 	}
 	if r.Version >= 8 {
@@ -92,13 +92,13 @@ type partition struct {
 // shownOffsets shows what is committed for the topics that are asked for, or for all
 // that the client may see if asked is nil. If the broker does not say which those are, it
 // returns an error for the whole group, because clients take a partition's error as final.
-func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
+func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, committed []proxy.CommittedOffset, stable bool) ([]kmsg.OffsetFetchResponseGroupTopic, int16) {
 	all := asked == nil
 	at := make(map[partition]*proxy.CommittedOffset, len(committed))
 	for i := range committed {
 		c := &committed[i]
 		at[partition{c.Topic, c.Partition}] = c
-		if !all {
+		if !all || c.Unstable && c.Offset == -1 { // as in Kafka, what is only staged is not listed
 			continue
 		}
 		if n := len(asked); n == 0 || asked[n-1].Topic != c.Topic { // they are in order
@@ -128,18 +128,28 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 				continue
 			}
 			seen[partition{t.Topic, n}] = true
-			p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-			p.Partition, p.Offset, p.Metadata, p.ErrorCode = n, -1, kmsg.StringPtr(""), denied
-			if c := at[partition{t.Topic, n}]; c != nil && p.ErrorCode == 0 {
-				p.Offset, p.Metadata = c.Offset, kmsg.StringPtr(c.Metadata)
-			}
-			shown.Partitions = append(shown.Partitions, p)
+			shown.Partitions = append(shown.Partitions, shownOffset(n, at[partition{t.Topic, n}], denied, stable))
 		}
 		if len(shown.Partitions) > 0 || len(t.Partitions) == 0 {
 			topics = append(topics, shown)
 		}
 	}
 	return topics, 0
+}
+
+// shownOffset shows one partition; c is nil if nothing is committed. A client that requires stable
+// offsets must ask again while a transaction may still change this one (KIP-447).
+func shownOffset(partition int32, c *proxy.CommittedOffset, denied int16, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
+	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
+	p.Partition, p.Offset, p.Metadata, p.ErrorCode = partition, -1, kmsg.StringPtr(""), denied
+	switch {
+	case c == nil || denied != 0:
+	case c.Unstable && stable:
+		p.ErrorCode = kerr.UnstableOffsetCommit.Code
+	default:
+		p.Offset, p.Metadata = c.Offset, kmsg.StringPtr(c.Metadata)
+	}
+	return p
 }
 
 // oneGroup is the answer up to version 7. Version 1 has no error of the whole, so every

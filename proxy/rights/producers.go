@@ -2,6 +2,9 @@ package rights
 
 import (
 	"context"
+	"crypto/sha256"
+	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,26 +37,53 @@ func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {
 	if !j.Authorizes {
 		return yes
 	}
-	resp, err := ask[*kmsg.EndTxnResponse](ctx, j, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
-	if err != nil {
-		return j.unknown(err)
+	// Every Produce of a transaction asks, so ids of any length are remembered.
+	key, now := sha256.Sum256([]byte(id)), time.Now()
+	v := yes
+	if _, known := j.transactions.get(key, now); !known {
+		resp, err := ask[*kmsg.EndTxnResponse](ctx, j, 0, &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: -1, ProducerEpoch: -1})
+		if err != nil {
+			return j.unknown(err)
+		}
+		if v = j.read(resp.ErrorCode, nil, afterEndTxn); v.yes {
+			j.transactions.put(key, struct{}{}, now)
+		}
 	}
-	return j.read(resp.ErrorCode, nil, afterEndTxn).and(j.Hosts(ctx).transaction(Write, id))
+	return v.and(j.Hosts(ctx).transaction(Write, id))
 }
 
-// DescribeTransactions asks for DESCRIBE on transactional ids.
+// maxAskedBytes bounds the ids in one question. The catalog may have more than a broker takes at once.
+const maxAskedBytes = 1 << 20
+
+// DescribeTransactions asks for DESCRIBE on transactional ids. It stops asking when the broker is silent.
 func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Verdicts {
 	if !j.Authorizes || len(ids) == 0 {
 		return allYes
 	}
-	resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, j, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: distinct(ids)})
-	if err != nil {
-		return Verdicts{rest: j.unknown(err)}
-	}
-	hosts := j.Hosts(ctx)
 	vs := Verdicts{each: make(map[string]Verdict, len(ids))}
-	for _, s := range resp.TransactionStates {
-		vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
+	var missing []string
+	for _, id := range distinct(ids) {
+		if utf8.ValidString(id) {
+			missing = append(missing, id)
+		} else { // the broker would answer about another id
+			vs.each[id] = noTransaction
+		}
+	}
+	for len(missing) > 0 {
+		n := 0
+		for size := 0; n < len(missing) && size < maxAskedBytes; n++ {
+			size += 1 + len(missing[n])
+		}
+		resp, err := ask[*kmsg.DescribeTransactionsResponse](ctx, j, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: missing[:n]})
+		if err != nil {
+			vs.rest = j.unknown(err)
+			break
+		}
+		hosts := j.Hosts(ctx)
+		for _, s := range resp.TransactionStates {
+			vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
+		}
+		missing = missing[n:]
 	}
 	return vs
 }

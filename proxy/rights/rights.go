@@ -9,6 +9,7 @@ package rights
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -215,10 +216,11 @@ const (
 
 // memory is what the broker has said about a client.
 type memory struct {
-	topics    remembered[string, operations]
-	groups    remembered[groupRight, struct{}] // rights that the client has
-	cluster   remembered[struct{}, Operations]
-	principal *string // nil until the broker was asked
+	topics       remembered[string, operations]
+	groups       remembered[groupRight, struct{}]        // rights that the client has
+	transactions remembered[[sha256.Size]byte, struct{}] // ids on which it has WRITE
+	cluster      remembered[struct{}, Operations]
+	principal    *string // nil until the broker was asked
 }
 
 // Forget is called when the client may have become another one.

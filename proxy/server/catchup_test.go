@@ -38,6 +38,9 @@ func aboutSecondPartition() map[kmsg.Request]bool {
 			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 1}}}}}: true,
 		&kmsg.OffsetCommitRequest{Version: 8, Group: "g", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: "orders",
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 1}}}}}: false,
+		addOf("tx", "orders", 1):        false,
+		stageOf("tx", "g", "orders", 1): false,
+		producersOf("orders", 1):        true,
 	}
 }
 

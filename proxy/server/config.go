@@ -64,6 +64,9 @@ type Config struct {
 	// Brokers are the brokers' own settings.
 	Brokers proxy.BrokerSettings
 
+	// Transactions coordinates transactions, and appends their batches.
+	Transactions proxy.Transactions
+
 	// LinearizableReads has a majority confirm that this node leads, after the request, before
 	// any answer that says where a log ends. Otherwise the leader's lease is enough.
 	LinearizableReads bool

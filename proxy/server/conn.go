@@ -20,6 +20,7 @@ import (
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/rights"
+	"lockstep/proxy/transactionapi"
 	"lockstep/proxy/upstream"
 )
 
@@ -47,11 +48,11 @@ type conn struct {
 	inFlight atomic.Int32         // slots that the writer has not released
 
 	// Owned by the reader.
-	habits       habits
-	session      session
-	mutedUntil   time.Time         // by a quota; zero: not muted
-	knowsTopics  bool              // from Metadata
-	offsetWrites []<-chan struct{} // doneCh of requests that change committed offsets; see awaitOffsetWrites
+	habits      habits
+	session     session
+	mutedUntil  time.Time // by a quota; zero: not muted
+	knowsTopics bool      // from Metadata
+	earlier     earlier
 }
 
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
@@ -77,7 +78,8 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.Conn = client.Conn{
 		Listener: l.Name, Remote: remote, Host: host, Cluster: s.cluster, Settings: &s.settings,
 		BrokerTimeout: limits.UpstreamTimeout, RightsTimeout: limits.RightsTimeout,
-		BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard,
+		BrokerVersion: s.brokerVersion, Warn: s.notices.warn, Guard: c.guard, Stop: c.stop,
+		Transactions: s.cfg.Transactions, Origin: transactionapi.NewOrigin(s.cfg.Transactions),
 		Go: func(what string, fn func()) { c.work.Go(func() { c.guard(what, fn) }) },
 	}
 	from, _ := netip.ParseAddrPort(remote) // without an address every DENY applies

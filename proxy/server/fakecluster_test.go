@@ -47,7 +47,7 @@ type fakeReads struct {
 }
 
 func newFakeCluster(upstream string) *fakeCluster {
-	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinator: 1}
+	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinator: 1, Transactions: true}
 	for id := int32(1); id <= 3; id++ {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,
 			Listeners: map[string]proxy.Endpoint{testListener: {Host: "127.0.0.1", Port: 1}}})

@@ -25,10 +25,11 @@ type fakeCatalog struct {
 	*coordinator.Coordinator
 	tb testing.TB
 
-	mu    sync.Mutex // guards what follows
-	state *fsm.Group
-	names map[uint64]string // of topics
-	err   error             // of every read of committed offsets
+	mu     sync.Mutex // guards what follows
+	state  *fsm.Group
+	names  map[uint64]string                  // of topics
+	staged map[string][]proxy.CommittedOffset // by consumer group, in place of what it has committed
+	err    error                              // of every read of committed offsets
 }
 
 // coordinateAt makes the cluster's node the catalog's leader, which coordinates all consumer groups.
@@ -144,6 +145,7 @@ func (c *fakeCluster) Committed(_ context.Context, groups []string) (map[string]
 	}
 	catalog.mu.Lock()
 	defer catalog.mu.Unlock()
+	maps.Copy(out, catalog.staged)
 	return out, catalog.err
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -67,7 +68,33 @@ type fetchPart struct {
 
 	followed bool  // served, and led by another node
 	replica  int32 // the node to which the client is sent instead, 0 if to none
-	end      int64 // log end offset, with replica
+	ends     ends  // with replica
+}
+
+// ends say where a partition's log ends for consumers: with read_committed at the stable offset.
+type ends struct{ stable, end int64 }
+
+var unknownEnds = ends{-1, -1}
+
+// endsOf returns the ends of a partition as the state machine has them.
+func (f *fetching) endsOf(ctx context.Context, p *fetchPart) (e ends, known bool) {
+	end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false)
+	if err != nil {
+		return unknownEnds, false
+	}
+	stable, _, known := f.r.Transactions.StableOffset(p.topic.At(p.partition))
+	if !known {
+		return unknownEnds, false
+	}
+	return ends{min(stable, end), end}, true
+}
+
+// readable returns the offset up to which the client is given records.
+func (f *fetching) readable(e ends) int64 {
+	if f.req.ReadCommitted {
+		return e.stable
+	}
+	return e.end
 }
 
 // served reports whether the local broker is asked for the partition.

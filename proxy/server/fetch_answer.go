@@ -173,6 +173,9 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if asked != nil && p.ErrorCode == 0 && p.LogStartOffset >= 0 {
 				p.LogStartOffset = max(p.LogStartOffset, asked.start)
 			}
+			if asked != nil && p.ErrorCode == 0 && p.LastStableOffset >= 0 {
+				p.LastStableOffset = max(p.LastStableOffset, asked.start)
+			}
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
@@ -221,9 +224,9 @@ func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	for i := range f.parts {
 		switch p := &f.parts[i]; {
 		case p.code != 0:
-			a.add(p, p.code, -1)
+			a.add(p, p.code, unknownEnds)
 		case p.replica != 0:
-			a.add(p, 0, p.end)
+			a.add(p, 0, p.ends)
 		}
 	}
 	return resp
@@ -236,10 +239,10 @@ type fetchReply struct {
 }
 
 // add appends a partition without records.
-func (a *fetchReply) add(p *fetchPart, code int16, end int64) {
+func (a *fetchReply) add(p *fetchPart, code int16, e ends) {
 	fp := kmsg.NewFetchResponseTopicPartition()
 	fp.Partition, fp.ErrorCode = p.partition, code
-	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = end, end, -1, -1
+	fp.HighWatermark, fp.LastStableOffset, fp.LogStartOffset, fp.PreferredReadReplica = e.end, e.stable, -1, -1
 	if p.replica != 0 {
 		fp.PreferredReadReplica = p.replica
 	}
@@ -275,17 +278,17 @@ func (f *fetching) failed(cause error) *kmsg.FetchResponse {
 		if !p.served() {
 			continue
 		}
-		code, end := kerr.NotLeaderForPartition.Code, int64(-1)
+		code, e := kerr.NotLeaderForPartition.Code, unknownEnds
 		if errors.Is(cause, upstream.ErrLeadershipLost) && f.stillServes(v, p) {
 			// The end stands for the high watermark. Without one librdkafka would take the
 			// partition for read to its end.
 			ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
-			if n, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false); err == nil {
-				code, end = 0, n
+			if now, known := f.endsOf(ctx, p); known {
+				code, e = 0, now
 			}
 			cancel()
 		}
-		a.add(p, code, end)
+		a.add(p, code, e)
 	}
 	return f.addOthers(a.FetchResponse)
 }

@@ -84,11 +84,11 @@ func (f *fetching) redirectToRack(rack string) {
 			continue
 		}
 		// Beyond the end only the leader can judge.
-		end, err := f.r.Cluster.EndOffset(f.r.Context, p.topic, p.partition, false)
-		if err != nil || p.offset < 0 || p.offset > end {
+		e, known := f.endsOf(f.r.Context, p)
+		if !known || p.offset < 0 || p.offset > e.end {
 			continue
 		}
-		p.replica, p.end = id, end
+		p.replica, p.ends = id, e
 		names = append(names, p.name)
 	}
 	// The broker refuses a client that may not read, which must not learn the log's end.
@@ -133,7 +133,7 @@ func (f *fetching) confirmEnds() {
 		if p.code != 0 {
 			continue
 		}
-		if end, err := f.r.Cluster.EndOffset(ctx, p.topic, p.partition, false); err == nil && p.offset < end {
+		if e, known := f.endsOf(ctx, p); known && p.offset < f.readable(e) {
 			continue // it gets records
 		}
 		atEnd, keys = append(atEnd, p), append(keys, p.topic.At(p.partition))

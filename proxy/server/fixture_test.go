@@ -35,6 +35,8 @@ type fixture struct {
 	cluster  *fakeCluster
 	producer *fakeProducer
 	log      *logBuffer
+
+	transactions *fakeTransactions
 }
 
 // testConfig is that of a proxy whose broker may have an authorizer, has no defects, and has not
@@ -44,6 +46,7 @@ func testConfig(upstream string) Config {
 		Listeners:        []Listener{{Name: testListener, Addr: "127.0.0.1:0"}},
 		Upstream:         upstream,
 		Brokers:          noSettings{},
+		Transactions:     new(fakeTransactions),
 		BrokerVersions:   func() []kmsg.ApiVersionsResponseApiKey { return nil },
 		BrokerAuthorizes: func() bool { return true },
 		HostRules:        func(context.Context) *hostrules.Rules { return new(hostrules.Rules) },
@@ -81,6 +84,7 @@ func newFixture(t *testing.T, configure func(*Config)) *fixture {
 
 func (f *fixture) start(cfg Config) {
 	f.t.Helper()
+	f.transactions = cfg.Transactions.(*fakeTransactions)
 	f.srv, f.addr = serve(f.t, cfg, f.cluster, f.producer)
 	f.cluster.setEndpoint(f.addr)
 }

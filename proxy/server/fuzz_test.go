@@ -44,7 +44,7 @@ type fuzzProducer struct {
 func (p *fuzzProducer) Append(topic *proxy.Topic, partition int32, part kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
 	batch := []byte(part.Batch)
 	checked, rejection := kafkawire.CheckProduce(batch, kafkawire.Limits{MaxBatchBytes: topicsettings.MaxMessageBytes})
-	if rejection != nil || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
+	if rejection != nil || checked.IsTransactional() || len(checked) != len(batch) || topic.Name != "orders" || partition != 0 {
 		p.mu.Lock()
 		if p.bad == nil {
 			p.bad = bytes.Clone(batch)
@@ -204,7 +204,8 @@ func fillRequest(rng *rand.Rand, v reflect.Value, name string) {
 		}
 	case reflect.String:
 		text, ok := map[string]string{"Topic": "orders", "Topics": "orders", "TopicNames": "orders", "ResourceName": "orders",
-			"Group": "g", "Groups": "g", "CoordinatorKey": "g", "CoordinatorKeys": "g", "ProtocolType": "consumer"}[name]
+			"Group": "g", "Groups": "g", "CoordinatorKey": "g", "CoordinatorKeys": "g", "ProtocolType": "consumer",
+			"TransactionalID": "tx", "TransactionalIDs": "tx"}[name]
 		if !ok {
 			text = [...]string{"", "retention.ms", "1", "m"}[rng.IntN(4)]
 		}
@@ -242,6 +243,9 @@ func FuzzRouter(f *testing.F) {
 	f.Add(frameOf(newTopicOf("new", 1, 1, setting("retention.ms", "1"), assignment(0, 1)))[4:])
 	for _, row := range groupRequests("g") {
 		f.Add(frameOf(row.req)[4:])
+	}
+	for _, req := range []kmsg.Request{initOf("tx"), addOf("tx", "orders", 0), produceIn("tx", "orders", 0), stageOf("tx", "g", "orders", 0)} {
+		f.Add(frameOf(req)[4:])
 	}
 	const last = 0x7ffffffe
 	good := kafkawire.AppendRequest(nil, kafkawire.RequestHeader{CorrelationID: last}, kmsg.NewPtrApiVersionsRequest())
@@ -282,6 +286,8 @@ func FuzzBrokerAnswer(f *testing.F) {
 			return req
 		}(),
 		func() kmsg.Request { return alterOf(setOp("orders", "retention.ms", "1")) }(),
+		addOf("tx", "orders", 0),
+		&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"tx"}},
 	}
 	for i, req := range requests {
 		api, ok := kafkawire.Lookup(req.Key())

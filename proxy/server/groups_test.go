@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/proxy"
-	"lockstep/proxy/client"
 )
 
 // groupRequests makes a request of each API about one group, and how to read
@@ -155,8 +154,7 @@ func TestFindCoordinator(t *testing.T) {
 		if version == 0 {
 			continue
 		}
-		if got := find(version, 1, "tx"); version < 4 && (got.ErrorCode != 0 || got.NodeID != 1) ||
-			version >= 4 && (got.ErrorCode != kerr.InvalidRequest.Code || got.ErrorMessage == nil || *got.ErrorMessage != client.NoTransactions) {
+		if got := find(version, 1, "tx"); got.ErrorCode != 0 || got.NodeID != 2 {
 			t.Errorf("v%d transactional: %+v", version, got)
 		}
 		if got := find(version, 9, "x"); got.ErrorCode != kerr.InvalidRequest.Code {

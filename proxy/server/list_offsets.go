@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -14,6 +15,7 @@ import (
 
 // Timestamps that stand for an offset in ListOffsets.
 const (
+	latestTimestamp        = -1 // LATEST_TIMESTAMP
 	earliestTimestamp      = -2 // EARLIEST_TIMESTAMP
 	maxTimestamp           = -3 // MAX_TIMESTAMP (KIP-734)
 	earliestLocalTimestamp = -4 // EARLIEST_LOCAL_TIMESTAMP (KIP-405)
@@ -77,14 +79,15 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 }
 
 // committedStarts returns the log start offsets above 0 of the partitions in which a request looks for
-// the earliest offset or for a time.
+// the earliest offset, for a time or for the stable offset.
 func committedStarts(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int64 {
 	v := r.Cluster.View()
 	starts := make(map[partitionKey]int64)
 	for _, t := range req.Topics {
 		topic := v.Topics[t.Topic]
 		for _, p := range t.Partitions {
-			if !topic.Has(p.Partition) || p.Timestamp < 0 && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp {
+			stable := p.Timestamp == latestTimestamp && req.IsolationLevel == kafkawire.ReadCommitted
+			if !topic.Has(p.Partition) || p.Timestamp < 0 && p.Timestamp != earliestTimestamp && p.Timestamp != earliestLocalTimestamp && !stable {
 				continue
 			}
 			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 {

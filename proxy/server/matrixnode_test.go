@@ -100,7 +100,7 @@ func (c *countingCluster) Append(_ *proxy.Topic, _ int32, _ kafkawire.Part, _ ti
 }
 
 // stubNode is a node before a stubBroker. It leads one topic, and coordinates one consumer group that
-// has committed something.
+// has committed something, and one open transaction.
 type stubNode struct {
 	t       testing.TB
 	route   route
@@ -110,6 +110,8 @@ type stubNode struct {
 	cluster *countingCluster
 	catalog *fakeCatalog
 	acls    atomic.Pointer[hostrules.Rules]
+
+	transactions *fakeTransactions
 }
 
 func newStubNode(t testing.TB, r route, limits Limits) *stubNode {
@@ -142,6 +144,7 @@ func newStubNode(t testing.TB, r route, limits Limits) *stubNode {
 	cfg.BrokerVersions = func() []kmsg.ApiVersionsResponseApiKey {
 		return []kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(kmsg.CreateDelegationToken), MaxVersion: 3}}
 	}
+	n.transactions = cfg.Transactions.(*fakeTransactions)
 	n.fill()
 	_, n.addr = serve(t, cfg, n.cluster, n.cluster)
 	n.cluster.setEndpoint(n.addr)
@@ -153,6 +156,7 @@ func (n *stubNode) fill() {
 	n.cluster.update(func(v *proxy.View) {
 		v.Topics[secretTopic] = &proxy.Topic{ID: 1, Name: secretTopic, Partitions: []proxy.Partition{led, led}}
 	})
+	n.transactions.ids = map[string]proxy.TransactionState{secretID: {ID: secretID, State: "Ongoing", Partitions: []proxy.TopicPartition{{Topic: 1}}}}
 	n.catalog = coordinateAt(n.t, n.cluster.fakeCluster)
 	committed := make(chan int16)
 	n.catalog.Commit(coordinator.Committer{Generation: -1}, fsm.OffsetCommit{Group: secretGroup, RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 40}}},
@@ -166,7 +170,7 @@ func (n *stubNode) fill() {
 func (n *stubNode) changes() int64 {
 	n.catalog.mu.Lock()
 	defer n.catalog.mu.Unlock()
-	return n.cluster.changes.Load() + int64(n.catalog.state.Index)
+	return n.cluster.changes.Load() + int64(n.catalog.state.Index) + int64(n.transactions.count())
 }
 
 // matrixConn is a client's connection, which the node may close at any time.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 const (
 	secretTopic = secret + "-topic"
 	secretGroup = secret + "-group"
+	secretID    = secret + "-id"
 	theCluster  = "kafka-cluster"
 )
 
@@ -39,7 +41,7 @@ var needsNoRight = map[kmsg.Key]bool{kmsg.ApiVersions: true, kmsg.SASLHandshake:
 // matrixRows returns the requests of every served API but those of the login itself.
 func matrixRows(t testing.TB) (rows []matrixRow) {
 	t.Helper()
-	rows = append(append(recordRows(), groupRows()...), adminRows()...)
+	rows = slices.Concat(recordRows(), groupRows(), transactionRows(), adminRows())
 	has := make(map[int16]bool)
 	for _, row := range rows {
 		api, _ := kafkawire.Lookup(row.req.Key())
@@ -96,7 +98,6 @@ func groupRows() []matrixRow {
 	listed.withoutCluster = true
 	return []matrixRow{
 		row(&kmsg.FindCoordinatorRequest{CoordinatorKeys: groups}, ofGroup(see)),
-		row(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1, CoordinatorKey: secret}, right{kmsg.ACLResourceTypeTransactionalId, see}),
 		row(&kmsg.JoinGroupRequest{Group: secretGroup, MemberID: "m", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}, ofGroup(read)),
 		row(&kmsg.SyncGroupRequest{Group: secretGroup, MemberID: "m"}, ofGroup(read)),
 		row(&kmsg.HeartbeatRequest{Group: secretGroup, MemberID: "m"}, ofGroup(read)),
@@ -112,6 +113,23 @@ func groupRows() []matrixRow {
 		{req: &kmsg.OffsetDeleteRequest{Group: secretGroup, Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: secretTopic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 1}}}}},
 			needs: []right{ofGroup(remove), ofTopic(read)}, onlyAnswer: true},
 		row(&kmsg.DeleteGroupsRequest{Groups: []string{secretGroup + "-gone"}}, ofGroup(remove)),
+	}
+}
+
+func transactionRows() []matrixRow {
+	ofID := func(op kmsg.ACLOperation) right { return right{kmsg.ACLResourceTypeTransactionalId, op} }
+	return []matrixRow{
+		row(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorType: 1, CoordinatorKey: secretID}, ofID(see)),
+		row(&kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{secretID}}, ofID(see)),
+		row(initOf(secretID), ofID(write)),
+		row(addOf(secretID, secretTopic, 0), ofID(write), ofTopic(write)),
+		row(produceIn(secretID, secretTopic, 0), ofID(write), ofTopic(write)),
+		row(&kmsg.AddOffsetsToTxnRequest{TransactionalID: secretID, Group: secretGroup}, ofID(write), ofGroup(read)),
+		row(stageOf(secretID, secretGroup, secretTopic, 0), ofID(write), ofGroup(read), ofTopic(read)),
+		row(&kmsg.EndTxnRequest{TransactionalID: secretID}, ofID(write)),
+		row(kmsg.NewPtrListTransactionsRequest(), ofID(see)),
+		row(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{secretID}}, ofID(see), ofTopic(see)),
+		row(producersOf(secretTopic, 0), ofTopic(read)),
 	}
 }
 
@@ -162,6 +180,7 @@ var afterTheCheck = func() map[kmsg.Key][]*kerr.Error {
 		kmsg.DescribeGroups:       coordinator(kerr.InvalidGroupID, kerr.GroupIDNotFound),
 		kmsg.OffsetDelete:         coordinator(kerr.InvalidGroupID, kerr.GroupIDNotFound, kerr.NonEmptyGroup),
 		kmsg.DescribeTransactions: coordinator(kerr.InvalidRequest, kerr.TransactionalIDNotFound),
+		kmsg.EndTxn:               coordinator(kerr.InvalidRequest, kerr.InvalidProducerIDMapping),
 		kmsg.InitProducerID:       {kerr.CoordinatorLoadInProgress},
 		kmsg.OffsetForLeaderEpoch: {kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition, kerr.KafkaStorageError},
 		kmsg.DeleteACLs:           {kerr.SecurityDisabled},

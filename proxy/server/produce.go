@@ -22,7 +22,7 @@ import (
 // order of the connection, so that pipelined requests commit together. The answer follows
 // when every partition has its outcome, which the Producer reports at the latest at the
 // deadline. Deviations from Kafka: acks 1 waits for the commit, as acks -1 does;
-// transactional batches are refused; no current-leader hint is sent.
+// no current-leader hint is sent. Batches of a transaction: produce_transaction.go.
 
 const (
 	// maxProduceWait bounds timeout_ms, which a client may set to 24 days.
@@ -41,6 +41,9 @@ type producing struct {
 	open     atomic.Int32          // partitions without an outcome, and one until all are checked
 	proposed bool                  // a batch
 	named    int                   // bad records in the answer
+
+	transaction *string           // its transactional id, if it has a transaction's batch
+	refused     *proxy.KafkaError // the error of every partition; see judgeTransaction
 
 	// Of the batch that is being checked.
 	limits  kafkawire.Limits
@@ -67,6 +70,9 @@ func handleProduce(r *request) error {
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
+	if err := p.judgeTransaction(req); err != nil {
+		return err
+	}
 	v := r.viewToProduce(req)
 	allowed := r.May().Topics(r.Context, topicsOf(req))
 	for i, t := range req.Topics {
@@ -146,6 +152,8 @@ func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, messag
 // client may be told of the partition.
 func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Verdict, code int16) *proxy.KafkaError {
 	switch {
+	case p.refused != nil:
+		return p.refused
 	case !may.Yes():
 		return &proxy.KafkaError{Code: may.Code(kerr.NotLeaderForPartition)}
 	case p.acks < -1 || p.acks > 1:
@@ -182,11 +190,11 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	p.open.Add(1)
 	p.r.slot.request.Retain()
 	java := p.r.c.habits.java
-	gate := p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, func(res proxy.AppendResult) {
+	done := func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
 		defer releaseChecked(b.held)
 		p.r.Guard(p.r.API, func() {
-			setProduceError(out, res.Code, res.Message)
+			setProduceError(out, produceCode(p.r.Version, res.Code), res.Message)
 			out.LogStartOffset = res.LogStartOffset
 			if res.Code == 0 {
 				out.BaseOffset, out.LogAppendTime = res.BaseOffset, b.appendTime
@@ -195,8 +203,13 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 			}
 			p.answered()
 		})
-	})
-	p.noteGate(gate)
+	}
+	if b.Batch.IsTransactional() {
+		p.r.Transactions.AppendInTransaction(p.r.Context, *p.transaction, topic, out.Partition, b.Part, p.deadline, done)
+		p.noteGate(nil) // the end of the transaction must not wait for a round
+		return
+	}
+	p.noteGate(p.r.c.srv.producer.Append(topic, out.Partition, b.Part, p.deadline, done))
 }
 
 // answered notes an outcome. After the last one the client gets its answer. With acks 0 it

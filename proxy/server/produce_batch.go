@@ -42,7 +42,7 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 	}()
 	lim := &p.limits
 	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, time.Now().UnixMilli())
-	lim.ProduceVersion, lim.Reserve = p.r.Version, p.reserve
+	lim.ProduceVersion, lim.Reserve, lim.InTransaction = p.r.Version, p.reserve, p.transaction != nil
 	batch, rejection := kafkawire.CheckPart(records, lim)
 	if rejection != nil && poison.Accepts(records) {
 		batch, rejection = lim.Part(records, int64(len(records))), nil

@@ -7,13 +7,11 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -163,30 +161,12 @@ func (c *conn) dispatch(frame []byte, s *slot) error {
 	if err := r.checkAdmitted(); err != nil {
 		return err
 	}
-	if err := c.awaitOffsetWrites(s); err != nil {
+	if err := c.keepOrder(s); err != nil {
 		return err
 	}
 	var failed error = errPanic
 	c.guard(api.Name, func() { failed = c.srv.handlers[h.Key](r) })
 	return failed
-}
-
-// awaitOffsetWrites lets a request that reads committed offsets wait for the connection's earlier
-// changes of them. Kafka serves one request of a connection at a time, so clients count on that.
-func (c *conn) awaitOffsetWrites(s *slot) error {
-	switch kmsg.Key(s.key) {
-	case kmsg.OffsetCommit, kmsg.OffsetDelete:
-		c.offsetWrites = append(slices.DeleteFunc(c.offsetWrites, watch.Closed), s.doneCh)
-	case kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups:
-		for _, done := range c.offsetWrites {
-			select {
-			case <-done:
-			case <-c.Context.Done():
-				return context.Cause(c.Context)
-			}
-		}
-	}
-	return nil
 }
 
 // explain logs the end of a connection at the level it deserves.

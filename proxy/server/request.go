@@ -9,6 +9,7 @@ import (
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/transactionapi"
 )
 
 // request is a client's request with its place in the order of answers.
@@ -27,10 +28,10 @@ type handler func(*request) error
 func (s *Server) newHandlers() map[int16]handler {
 	all := map[kmsg.Key]client.Handler{
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
-		kmsg.InitProducerID:       client.Handle(initProducerID),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
 	}
 	maps.Copy(all, adminapi.Handlers())
+	maps.Copy(all, transactionapi.Handlers())
 	maps.Copy(all, s.groups.Handlers())
 	handlers := map[int16]handler{
 		int16(kmsg.ApiVersions):             handle(apiVersions),

@@ -1,5 +1,5 @@
 // Package server is the client side of a node: the Kafka listeners, the connections, and the
-// APIs to write, read and find topics. Packages groupapi and adminapi serve the others.
+// APIs to write, read and find topics. Packages groupapi, transactionapi and adminapi serve the others.
 package server
 
 import (

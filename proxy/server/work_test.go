@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -111,8 +112,9 @@ func sendSwollen(t *testing.T) {
 func TestRepeatsDoNotMultiplyTheAnswer(t *testing.T) {
 	t.Parallel()
 	n, tried := newPatientNode(t), 0
+	large := []string{"OffsetFetch", "DescribeGroups", "ConsumerGroupDescribe", "DescribeTransactions", "DescribeProducers"}
 	for _, s := range swollenRequests(t) {
-		if api, _, _ := strings.Cut(s.name, "."); s.distinct || api != "OffsetFetch" && api != "DescribeGroups" && api != "ConsumerGroupDescribe" {
+		if api, _, _ := strings.Cut(s.name, "."); s.distinct || !slices.Contains(large, api) {
 			continue
 		}
 		if s.name == "OffsetFetch.Groups.Topics/same" { // without partitions
@@ -125,7 +127,7 @@ func TestRepeatsDoNotMultiplyTheAnswer(t *testing.T) {
 			t.Errorf("%s: %d bytes for one, %d for a thousand; %v, %v", s.name, once, often, err, err2)
 		}
 	}
-	if tried < 6 {
+	if tried < 9 {
 		t.Errorf("only %d lists were tried", tried)
 	}
 }

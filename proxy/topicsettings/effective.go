@@ -3,6 +3,7 @@ package topicsettings
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"lockstep/proxy"
 )
@@ -100,4 +101,14 @@ func (e *Effective) DefaultReplicas(v *proxy.View) int32 {
 		return 0
 	}
 	return int32(min(n, int64(len(v.Nodes))))
+}
+
+// MaxTransactionTimeout is the largest of the brokers' transaction.max.timeout.ms. It reports false
+// while no broker has said its settings.
+func (e *Effective) MaxTransactionTimeout() (most time.Duration, known bool) {
+	all, own := e.Brokers.TopicDefaults()
+	if n, err := strconv.ParseInt(all["transaction.max.timeout.ms"], 10, 32); err == nil && n > 0 {
+		return time.Duration(n) * time.Millisecond, true
+	}
+	return 15 * time.Minute, own != nil || len(all) > 0
 }

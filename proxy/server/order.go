@@ -1,0 +1,65 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/watch"
+)
+
+// Kafka serves one request of a connection at a time, and clients count on that. A node serves
+// several at once, so a request waits for the earlier ones on which it depends.
+
+// earlier are a connection's requests that may be unanswered, by what they change.
+type earlier struct {
+	offsets      unanswered // committed offsets
+	transactions unanswered // a transaction, at its coordinator
+	batches      unanswered // a partition, in a transaction
+}
+
+// unanswered are the doneCh of slots.
+type unanswered []<-chan struct{}
+
+func (u *unanswered) add(s *slot) { *u = append(slices.DeleteFunc(*u, watch.Closed), s.doneCh) }
+
+// keepOrder waits for what must precede a request. Produce does that by itself (judgeTransaction).
+func (c *conn) keepOrder(s *slot) (err error) {
+	e := &c.earlier
+	switch kmsg.Key(s.key) {
+	case kmsg.OffsetCommit, kmsg.OffsetDelete:
+		err = c.await(e.transactions)
+		e.offsets.add(s)
+	case kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.ListGroups:
+		err = c.await(e.offsets, e.transactions)
+	case kmsg.InitProducerID, kmsg.EndTxn:
+		err = c.await(e.transactions, e.batches)
+		e.transactions.add(s)
+	case kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.TxnOffsetCommit:
+		err = c.await(e.transactions)
+		e.transactions.add(s)
+	case kmsg.DeleteGroups, kmsg.DescribeTransactions, kmsg.ListTransactions:
+		err = c.await(e.transactions)
+	case kmsg.DescribeProducers:
+		err = c.await(e.transactions, e.batches)
+	}
+	return err
+}
+
+// await returns when the requests are answered. It fails if the connection has ended by then: one
+// of the answers may have ended it.
+func (c *conn) await(lists ...unanswered) error {
+	for _, list := range lists {
+		for _, done := range list {
+			select {
+			case <-done:
+			case <-c.Context.Done():
+			}
+			if err := context.Cause(c.Context); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,125 @@
+// Package transactionapi serves the requests about producers and their transactions, in Kafka's
+// first transaction protocol.
+//
+// The catalog's leader coordinates all transactions (internal/transactions). Other nodes answer
+// NOT_COORDINATOR, and the client looks for the coordinator again. The local broker only says what
+// the client may do.
+package transactionapi
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+)
+
+// Handlers returns the handler of each API by its key.
+func Handlers() map[kmsg.Key]client.Handler {
+	return map[kmsg.Key]client.Handler{
+		kmsg.AddOffsetsToTxn:      client.Handle(addOffsetsToTxn),
+		kmsg.AddPartitionsToTxn:   client.Handle(addPartitionsToTxn),
+		kmsg.DescribeProducers:    client.Handle(describeProducers),
+		kmsg.DescribeTransactions: client.Handle(describeTransactions),
+		kmsg.EndTxn:               client.Handle(endTxn),
+		kmsg.InitProducerID:       client.Handle(initProducerID),
+		kmsg.ListTransactions:     client.Handle(listTransactions),
+		kmsg.TxnOffsetCommit:      client.Handle(txnOffsetCommit),
+	}
+}
+
+// NewOrigin names a connection. It is called before anything is read from it.
+func NewOrigin(t proxy.Transactions) proxy.Origin {
+	return proxy.Origin{Connection: 1 + rand.Uint64N(math.MaxInt64), Accepted: t.CatalogIndex()}
+}
+
+// catalogTimeout bounds the wait for the catalog.
+const catalogTimeout = 10 * time.Second
+
+func producer(r *client.Request, id string, producerID int64, epoch int16) proxy.TransactionalProducer {
+	return proxy.TransactionalProducer{ID: id, Producer: producerID, Epoch: epoch, From: r.Origin}
+}
+
+// mayWrite returns the error of a client that may not use a transactional id, or 0.
+func mayWrite(r *client.Request, id string) int16 {
+	code := r.May().WriteTransaction(r.Context, id).Code(kerr.CoordinatorNotAvailable)
+	if code == 0 && !client.ValidTransactionalID(id) {
+		return kerr.InvalidRequest.Code
+	}
+	return code
+}
+
+// coordinates returns 0 if this node is the catalog's leader, or else the error after which clients
+// look for it again.
+func coordinates(v *proxy.View) int16 {
+	switch {
+	case v.Coordinator == -1, !v.CatalogReady:
+		return kerr.CoordinatorNotAvailable.Code
+	case v.Coordinator != v.Self:
+		return kerr.NotCoordinator.Code
+	}
+	return 0
+}
+
+// errConnectAgain is the cause when the coordinator has turned a request down.
+var errConnectAgain = errors.New("the client must connect to its transaction's coordinator again")
+
+// reply passes on what the coordinator has said; code is that of the whole. After NOT_COORDINATOR the
+// connection ends, because its requests may never count again (proxy.Origin).
+func reply(r *client.Request, code int16, answer func() kmsg.Response) {
+	r.Guard(r.API, func() {
+		if code == kerr.NotCoordinator.Code {
+			r.Stop(errConnectAgain) // before the answer, for which the next request waits
+		}
+		r.Reply(answer())
+	})
+}
+
+// fencedSince returns a code for an API that has PRODUCER_FENCED from a version on.
+func fencedSince(r *client.Request, version, code int16) int16 {
+	if code == kerr.ProducerFenced.Code && r.Version < version {
+		return kerr.InvalidProducerEpoch.Code
+	}
+	return code
+}
+
+// replyCode returns the callback of a request whose answer has the same code everywhere.
+func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
+	const fenced = 2 // AddPartitionsToTxn, AddOffsetsToTxn and EndTxn
+	return func(code int16) {
+		reply(r, code, func() kmsg.Response { return client.AnswerCode(req, fencedSince(r, fenced, code)) })
+	}
+}
+
+// topicPartitions has the fields of a request's topic that only names partitions.
+type topicPartitions = struct {
+	Topic       string
+	Partitions  []int32
+	UnknownTags kmsg.Tags
+}
+
+// eachOnce names each topic and each of its partitions once, in the order of the request.
+func eachOnce[T ~topicPartitions](topics []T) []T {
+	var merged []topicPartitions
+	at := make(map[string]int)
+	for _, asked := range topics {
+		t := topicPartitions(asked)
+		i, seen := at[t.Topic]
+		if !seen {
+			i = len(merged)
+			at[t.Topic], merged = i, append(merged, topicPartitions{Topic: t.Topic})
+		}
+		merged[i].Partitions = append(merged[i].Partitions, t.Partitions...)
+	}
+	once := make([]T, len(merged))
+	for i, t := range merged {
+		t.Partitions = client.Distinct(t.Partitions)
+		once[i] = T(t)
+	}
+	return once
+}

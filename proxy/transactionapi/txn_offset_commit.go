@@ -1,0 +1,81 @@
+package transactionapi
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
+)
+
+// TxnOffsetCommit 0 to 4 (5 is the second transaction protocol). As with OffsetCommit, the leader epoch
+// becomes -1.
+func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
+	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r.Cluster.View())); code != 0 {
+		return client.AnswerCode(req, code), nil
+	}
+	allowed := r.May().Topics(r.Context, client.TopicNames(req))
+	resp := kmsg.NewPtrTxnOffsetCommitResponse()
+	client.Outline(resp, req)
+	offsets, codes := toStage(r.ViewWith(client.PartitionsOf(req)), req, resp, allowed)
+	if len(offsets) == 0 {
+		return resp, nil
+	}
+	r.Transactions.StageOffsets(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), req, offsets, func(whole int16, each []int16) {
+		reply(r, whole, func() kmsg.Response {
+			for i := range codes {
+				code := whole
+				if code == 0 && each != nil {
+					code = each[i]
+				}
+				*codes[i] = stagingCode(r.Version, code)
+			}
+			return resp
+		})
+	})
+	return nil, nil
+}
+
+// toStage enters the errors of partitions in the answer. It returns the offsets of the others, and
+// where their codes belong.
+func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
+	missing := kerr.UnknownTopicOrPartition.Code
+	if !v.CatalogReady { // it may exist
+		missing = kerr.CoordinatorNotAvailable.Code
+	}
+	for i, t := range req.Topics {
+		topic, denied := v.Topics[t.Topic], allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
+		for j, p := range t.Partitions {
+			code := &resp.Topics[i].Partitions[j].ErrorCode
+			if denied != 0 || !topic.Has(p.Partition) {
+				*code = cmp.Or(denied, missing)
+				continue
+			}
+			o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset}
+			if p.Metadata != nil {
+				o.Metadata = *p.Metadata
+			}
+			offsets, codes = append(offsets, o), append(codes, code)
+		}
+	}
+	return offsets, codes
+}
+
+// stagingCode returns the coordinator's code as Kafka gives it. There the offsets are a batch, so a
+// producer gets the errors of Produce.
+func stagingCode(version, code int16) int16 {
+	switch {
+	case code == kerr.ProducerFenced.Code:
+		return kerr.InvalidProducerEpoch.Code
+	case code == kerr.InvalidTxnState.Code && version >= 4:
+		return kerr.TransactionAbortable.Code
+	case code == kerr.CoordinatorLoadInProgress.Code && version < 2: // it ends Java producers before 2.0
+		return kerr.CoordinatorNotAvailable.Code
+	}
+	return code
+}
