@@ -66,6 +66,9 @@ func (b *simBroker) follow(ctx context.Context, log *machine) {
 		if err := b.copyUpTo(ctx, state); err != nil {
 			return
 		}
+		if p := state.Partitions[simTransactionsTP]; p != nil && p.StableOffset() < p.NextOffset {
+			b.w.count(func(c *simCounts) { c.ResumedOpen++ })
+		}
 		if !b.replay(ctx, log, state) {
 			return
 		}
@@ -100,7 +103,11 @@ func (b *simBroker) replay(ctx context.Context, log *machine, state *fsm.Group) 
 			b.w.faultf("node %d: %v", b.id, err)
 			return false
 		}
+		b.w.catalog.ledger.replayed(b.id, entry, state)
 		for _, it := range entry.Items {
+			if it.TP != loadTP {
+				continue
+			}
 			numbers, err := simNumbers(it.Batch)
 			if err != nil {
 				b.w.faultf("broker %d cannot read the batch at offset %d: %v", b.id, it.Base, err)

@@ -22,8 +22,12 @@ func (w *simWorld) checkWorking(ctx context.Context) {
 	if w.takesWrites(ctx, "the cluster takes writes after all nodes started again") != nil || w.leadWithEach(ctx) != nil {
 		return
 	}
-	if w.until(ctx, "all nodes have everything", func(context.Context) error { return w.equalEnds() }) == nil {
+	if w.until(ctx, "all transactions end", w.catalog.finish) != nil {
+		return
+	}
+	if w.until(ctx, "all nodes have everything", func(context.Context) error { return errors.Join(w.equalEnds(), w.catalog.agree()) }) == nil {
 		w.compare()
+		w.catalog.ledger.check(w.catalog.acked)
 	}
 }
 

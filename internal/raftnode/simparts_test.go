@@ -101,6 +101,11 @@ type simCounts struct {
 	Withdrawn  int
 	Unknown    int // batches whose leader lost its leadership, and did not learn their outcome
 	Recognised int // repeats of batches that were appended by an attempt without an answer
+
+	Committed, Aborted            int // transactions
+	LateBatches, Floors           int
+	Truncations, MarkersTruncated int
+	ResumedOpen                   int // replays from a checkpoint with an open transaction
 }
 
 // simAttempt is one proposal of a batch.
@@ -321,6 +326,9 @@ func (w *simWorld) checkCounts() {
 	w.mu.Unlock()
 	if min(c.Merged, c.Repeats, c.Gaps, c.Withdrawn) == 0 {
 		w.faultf("the round lacks merged batches, or repeats, gaps or withdrawals among their parts: %+v", c)
+	}
+	if c.Committed+c.Aborted == 0 {
+		w.faultf("the round lacks transactions: %+v", c)
 	}
 }
 

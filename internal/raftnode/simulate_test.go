@@ -160,6 +160,7 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 				clients.Go(func() { w.produce(load, c+1) })
 			}
 			clients.Go(func() { w.newCrowd(4).run(load) })
+			clients.Go(func() { w.catalog.run(load) })
 			w.play(ctx)
 			stop()
 			clients.Wait()

@@ -32,7 +32,8 @@ type simWorld struct {
 	plan     *simPlan
 	dir      string
 	net      *simNet
-	machines []*simMachine  // by node id, from 1
+	machines []*simMachine // by node id, from 1
+	catalog  *simCatalog
 	storing  sync.WaitGroup // see Committed
 
 	mu      sync.Mutex // guards what follows
@@ -49,6 +50,7 @@ type simWorld struct {
 func newSimWorld(plan *simPlan, dir string) *simWorld {
 	w := &simWorld{plan: plan, dir: dir, net: newSimNet(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
 		leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
+	w.catalog = newSimCatalog(w)
 	for id := int32(1); int(id) <= plan.Nodes; id++ {
 		w.machines = append(w.machines, &simMachine{w: w, id: id, disk: newSimDisk(plan.Seed, id), orders: make(chan simOrder),
 			broker: &simBroker{w: w, id: id, rnd: rand.New(rand.NewPCG(plan.Seed, uint64(200+id)))}})
@@ -137,7 +139,7 @@ func (w *simWorld) send(n *Node, number uint64) bool {
 	return w.isAcked(b)
 }
 
-// begin waits for the cluster and opens the load's partition.
+// begin waits for the cluster and opens the load's partitions.
 func (w *simWorld) begin(ctx context.Context) error {
 	return w.until(ctx, "the cluster begins", func(ctx context.Context) error {
 		n := w.leader()
@@ -146,11 +148,16 @@ func (w *simWorld) begin(ctx context.Context) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		r, err := n.Submit(ctx, 1, fsm.Control(fsm.KindOpen, fsm.Open{CatalogIndex: 1, Topic: loadTP.Topic, Name: "t", Total: 1, Partitions: []int32{0}}))
-		if err == nil && r.Verdict != fsm.Done {
-			err = fmt.Errorf("verdict %d", r.Verdict)
+		for name, tp := range map[string]fsm.TP{"t": loadTP, "transactions": simTransactionsTP} {
+			r, err := n.Submit(ctx, 1, fsm.Control(fsm.KindOpen, fsm.Open{CatalogIndex: 1, Topic: tp.Topic, Name: name, Total: 1, Partitions: []int32{0}}))
+			if err != nil {
+				return err
+			}
+			if r.Verdict != fsm.Done {
+				return fmt.Errorf("verdict %d", r.Verdict)
+			}
 		}
-		return err
+		return nil
 	})
 }
 
