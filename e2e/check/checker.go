@@ -27,6 +27,11 @@ import (
 //	start-back     a log start is below one that had been told before
 //	key-returned   a reader got a deleted key's value, and not its tombstone
 //	overdue        records outlast their retention
+//	aborted-read   a reader with read_committed got a record of an aborted or open transaction
+//	torn           a part of a transaction's records and offsets took effect, and another did not
+//	copied-twice   two committed transactions copied one record
+//	zombie         a commit succeeded after an abort, or after a successor got the transactional id
+//	left-open      in the end a stable offset is below the log end offset
 //	reported       a finding of the harness itself, for example a quarantined partition
 
 type tp struct {
@@ -102,10 +107,11 @@ type fault struct {
 
 // Need is the minimum that a run must contain to prove something. Zero means no minimum.
 type Need struct {
-	Acked    int // acknowledged records
-	Info     int // records whose outcome the producer does not know
-	Deletion Deletion
-	Merges   Merges
+	Acked        int // acknowledged records
+	Info         int // records whose outcome the producer does not know
+	Deletion     Deletion
+	Merges       Merges
+	Transactions Transactions
 }
 
 // Checker checks the rows of a history one by one. One goroutine at a time may use it.
@@ -124,6 +130,7 @@ type Checker struct {
 	changes   map[string]changes // by topic
 	backups   map[int]Event      // by node
 	counters  map[counter]int
+	tx        atomicity
 }
 
 // New returns a checker without any rows.
@@ -131,7 +138,7 @@ func New(need Need) *Checker {
 	return &Checker{need: need, producers: make(map[string]*producer), parts: make(map[tp]*part),
 		sessions: make(map[string]map[tp]*session), asked: make(map[string]map[tp]int64),
 		marks: make(map[string]map[tp]int64), faults: make(map[int]*fault),
-		changes: make(map[string]changes), backups: make(map[int]Event), counters: make(map[counter]int)}
+		changes: make(map[string]changes), backups: make(map[int]Event), counters: make(map[counter]int), tx: newAtomicity()}
 }
 
 func (c *Checker) part(k tp) *part {
@@ -193,6 +200,10 @@ func (c *Checker) Add(e Event) {
 		c.altered(e)
 	case Delete, Deleted, Look, Start, Seen, Scan, Due:
 		c.deletionRow(k, e)
+	case Write, Written, Copy, Commit, Committed, Aborted, Late:
+		c.producerRow(k, e)
+	case Given, Covered, Position:
+		c.readerRow(k, e)
 	default:
 		c.faultRow(e)
 	}
@@ -359,6 +370,7 @@ func (c *Checker) Finish() Report {
 			c.r.add("unseen", "%s got to offset %d of %s/%d, acknowledged was %d", e.By, s.last, k.topic, k.partition, p.maxAcked)
 		}
 	}
+	c.finishTransactions()
 	c.finishFaults()
 	c.doubtFewer(c.r.Counts.Deletion.figures(), c.need.Deletion.figures())
 	c.doubtFewer(c.r.Counts.Merges.figures(), c.need.Merges.figures())

@@ -35,6 +35,7 @@ type Counts struct {
 	LeaderChanges              int
 	Deletion                   Deletion
 	Merges                     Merges
+	Transactions               Transactions
 }
 
 // Deletion counts what left the logs, and what was done to see it.
@@ -115,6 +116,9 @@ func (r *Report) String() string {
 	}
 	if c.Merges != (Merges{}) {
 		fmt.Fprintf(&b, "at least %s\n", c.Merges)
+	}
+	if c.Transactions != (Transactions{}) {
+		fmt.Fprintf(&b, "%s\n", c.Transactions)
 	}
 	for _, k := range slices.Sorted(maps.Keys(c.Faults)) {
 		fmt.Fprintf(&b, "fault %s: %d\n", k, c.Faults[k])
