@@ -274,7 +274,7 @@ linters:
         embedded:
           list-mode: lax
           files: ["${base-path}/internal/demo/embedded/**", "!$test"]
-          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker]
+          allow: [lockstep/internal/demo/embedded, lockstep/internal/demo/child, lockstep/internal/demo/weakbroker, lockstep/kafkawire, lockstep/internal/watch]
           deny:
             - {pkg: lockstep/, desc: "the embedded broker stands for a foreign process"}
             - {pkg: github.com/hashicorp/raft, desc: "the embedded broker stands for a foreign process"}

@@ -2,6 +2,7 @@ package kafkawire
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -46,4 +47,10 @@ func (b Batch) Marker() (commit, ok bool) {
 		return false
 	})
 	return commit, ok && err == nil
+}
+
+// MarkTransactional makes a whole batch a transaction's, in place.
+func MarkTransactional(b Batch) {
+	binary.BigEndian.PutUint16(b[offAttributes:], uint16(b.Attributes())|attrTransactional)
+	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
 }

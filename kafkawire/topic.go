@@ -6,6 +6,10 @@ import "strings"
 // create nor see topics whose names start with it.
 const ScratchTopic = "lockstep-scratch"
 
+// ApplierTransactionalID is the transactional id in a node's Produce requests to its broker. The
+// broker only checks that the node may write with it.
+const ApplierTransactionalID = "lockstep-applier"
+
 // IsScratchTopic reports whether a name is reserved for such topics.
 func IsScratchTopic(name string) bool { return strings.HasPrefix(name, ScratchTopic) }
 

@@ -3,8 +3,9 @@
 //
 // Do not use it for important data. One goroutine does all its work. After a crash, but
 // not after a clean stop, it has lost the producers' sequences and the log starts that
-// DeleteRecords moved. Compaction moves a log start back to the beginning of its batch. It
-// runs in its own process so that a bug in it cannot crash a node.
+// DeleteRecords moved. Compaction moves a log start back to the beginning of its batch, and
+// leaves out topics that have had a transaction. It runs in its own process so that a bug in it
+// cannot crash a node.
 package embedded
 
 import (
@@ -88,26 +89,60 @@ func Run(ctx context.Context, cfg Config) error {
 // serve starts the broker, behind a weakening proxy if Weak is set.
 func serve(cfg Config) (addr string, stop func(), err error) {
 	if len(cfg.Weak) == 0 {
-		cluster, err := open(cfg)
+		b, err := Open(cfg)
 		if err != nil {
 			return "", nil, err
 		}
-		return cluster.ListenAddrs()[0], cluster.Close, nil
+		return b.Addr(), b.Close, nil
 	}
 	ln, err := listen("tcp", cfg.Listen, cfg.Logger)
 	if err != nil {
 		return "", nil, err
 	}
 	cfg.Listen = "127.0.0.1:0"
-	cluster, err := open(cfg)
+	b, err := Open(cfg)
 	if err != nil {
 		return "", nil, errors.Join(err, ln.Close())
 	}
-	front := weakbroker.Serve(ln, cluster.ListenAddrs()[0], cfg.Weak...)
-	return ln.Addr().String(), func() { front.Close(); cluster.Close() }, nil
+	weak := weakbroker.Serve(ln, b.Addr(), cfg.Weak...)
+	return ln.Addr().String(), func() { weak.Close(); b.Close() }, nil
 }
 
-func open(cfg Config) (*kfake.Cluster, error) {
+// Broker is the embedded broker in this process.
+type Broker struct {
+	// Cluster takes a test's controls. It sees transactions' batches and markers as plain batches.
+	Cluster *kfake.Cluster
+	front   *front
+}
+
+// Open starts a broker with Listen, DataDir and Logger of cfg. It does not lock the directory.
+func Open(cfg Config) (*Broker, error) {
+	ln, err := listen("tcp", cfg.Listen, cfg.Logger)
+	if err != nil {
+		return nil, err
+	}
+	b := &Broker{front: newFront(ln)}
+	if b.Cluster, err = openKfake(cfg, b.front.inner); err != nil {
+		b.front.close()
+		return nil, err
+	}
+	if err := b.front.open(b.Cluster); err != nil {
+		b.Close()
+		return nil, err
+	}
+	return b, nil
+}
+
+// Addr returns the broker's host:port.
+func (b *Broker) Addr() string { return b.front.ln.Addr().String() }
+
+// Close stops the broker cleanly. Idempotent.
+func (b *Broker) Close() {
+	b.front.close()
+	b.Cluster.Close()
+}
+
+func openKfake(cfg Config, ln net.Listener) (*kfake.Cluster, error) {
 	cluster, err := kfake.NewCluster(
 		kfake.NumBrokers(1),
 		kfake.ClusterID("lockstep-embedded"),
@@ -115,9 +150,7 @@ func open(cfg Config) (*kfake.Cluster, error) {
 		// With a released version, kfake also accepts a first sequence other than 0 in a
 		// new partition (KAFKA-15591), which copies of a log need.
 		kfake.MaxVersions(kversion.V4_0_0()),
-		kfake.ListenFn(func(network, _ string) (net.Listener, error) {
-			return listen(network, cfg.Listen, cfg.Logger)
-		}),
+		kfake.ListenFn(func(_, _ string) (net.Listener, error) { return ln, nil }),
 		kfake.WithLogger(brokerLog{cfg.Logger}),
 	)
 	if err != nil {

@@ -1,0 +1,79 @@
+package embedded
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Places in a batch's header.
+const (
+	atCRC           = 17
+	atAttributes    = 21
+	atBaseTimestamp = 27
+	atMaxTimestamp  = 35
+	atProducer      = 43
+)
+
+// A disguised batch has its bits "transactional" and "control" eight places higher, where Kafka has
+// none, and the complement of its producer id, which kfake takes for no producer.
+const (
+	transactionBits = 0x30
+	disguisedBits   = transactionBits << 8
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func disguised(b kafkawire.Batch) bool {
+	return b.Attributes()&disguisedBits != 0 && b.ProducerID() < 0
+}
+
+// toggleDisguise disguises a transaction's batch, or restores a disguised one.
+func toggleDisguise(b kafkawire.Batch) {
+	edit(b, func() {
+		was := uint16(b.Attributes())
+		now := was&^(transactionBits|disguisedBits) | was&transactionBits<<8 | was&disguisedBits>>8
+		binary.BigEndian.PutUint16(b[atAttributes:], now)
+		binary.BigEndian.PutUint64(b[atProducer:], uint64(^b.ProducerID()))
+	})
+}
+
+// edit changes a batch. Its checksum is right afterwards only if it was before.
+func edit(b kafkawire.Batch, change func()) {
+	wrong := b.CRC() ^ crc32.Checksum(b[atAttributes:], castagnoli)
+	change()
+	binary.BigEndian.PutUint32(b[atCRC:], wrong^crc32.Checksum(b[atAttributes:], castagnoli))
+}
+
+// newMarker returns a marker as Kafka writes it.
+func newMarker(m *kmsg.WriteTxnMarkersRequestMarker) kafkawire.Batch {
+	b := kafkawire.Batch(kafkawire.AppendMarker(nil, m.ProducerID, m.ProducerEpoch, m.Committed))
+	edit(b, func() {
+		now := uint64(time.Now().UnixMilli())
+		binary.BigEndian.PutUint64(b[atBaseTimestamp:], now)
+		binary.BigEndian.PutUint64(b[atMaxTimestamp:], now)
+		binary.BigEndian.PutUint32(coordinatorEpoch(b), uint32(m.CoordinatorEpoch))
+	})
+	return b
+}
+
+// coordinatorEpoch returns those bytes of a marker. Only the number of its record's headers follows.
+func coordinatorEpoch(marker kafkawire.Batch) []byte { return marker[len(marker)-5 : len(marker)-1] }
+
+// eachBatch calls fn with the whole batches in records, until it returns false. It returns their length.
+func eachBatch(records []byte, fn func(kafkawire.Batch) bool) (length int) {
+	for length < len(records) {
+		b, _, err := kafkawire.ParseBatch(records[length:])
+		if err != nil || !fn(b) {
+			break
+		}
+		length += len(b)
+	}
+	return length
+}
+
+func endOf(b kafkawire.Batch) int64 { return b.BaseOffset() + int64(b.LastOffsetDelta()) + 1 }
