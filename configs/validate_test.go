@@ -101,6 +101,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"message", []string{"topics.max_message_bytes=8MiB"}, []string{"topics.max_message_bytes", "lower it to at most 8188KiB"}},
 		{"message none", []string{"topics.max_message_bytes=0"}, []string{"topics.max_message_bytes", "too small"}},
 		{"reads", []string{"reads=stale"}, []string{"reads", "use one of leader, linearizable"}},
+		{"transactional ids", []string{"transactions.max_ids=0"}, []string{"transactions.max_ids", "at least 1"}},
 		{"offsets", []string{"groups.offsets_retention=1s"}, []string{"groups.offsets_retention", "at least 1m0s"}},
 		{"admin", []string{"admin.listen=7501"}, []string{"admin.listen", "write host:port"}},
 		{"trust", []string{"broker.trust_after=10ms"}, []string{"broker.trust_after", "at least 1s"}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
@@ -14,7 +15,7 @@ import (
 )
 
 // profileCheck passes the result of brokerProfile to the doctor.
-func profileCheck(cfg configs.Admin, bc broker.Config, own *broker.Admin) doctor.Check {
+func profileCheck(cfg configs.Config, bc broker.Config, own *broker.Admin) doctor.Check {
 	return doctor.ProfileCheck(func(ctx context.Context) (*broker.Profile, error) {
 		return brokerProfile(ctx, cfg, bc, own)
 	})
@@ -22,8 +23,11 @@ func profileCheck(cfg configs.Admin, bc broker.Config, own *broker.Admin) doctor
 
 // brokerProfile returns the profile that the running node reports. If the node does not run,
 // brokerProfile examines the broker and deletes the topics that it created for that.
-func brokerProfile(ctx context.Context, cfg configs.Admin, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
-	if p := runningProfile(ctx, cfg); p != nil {
+func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
+	if p := runningProfile(ctx, cfg.Admin); p != nil {
+		if p.Transactions == broker.TransactionsDisabled() { // the operator's choice is no finding
+			p.Transactions = broker.TransactionSupport{}
+		}
 		return p, nil
 	}
 	_, err := own.Topic(ctx, broker.ScratchTopic)
@@ -33,7 +37,14 @@ func brokerProfile(ctx context.Context, cfg configs.Admin, bc broker.Config, own
 		return nil, err
 	}
 	out := *p
+	var examined sync.WaitGroup
+	if cfg.Transactions.Enabled {
+		examined.Go(func() {
+			out.Transactions, _ = broker.NewTransactionExaminer(bc, broker.ScratchOfDoctor).Examine(ctx, p)
+		})
+	}
 	out.Limitations, err = own.Limitations(ctx, "doctor")
+	examined.Wait()
 	if fresh && !slices.Contains(out.Limitations, broker.NoDeletion) {
 		err = errors.Join(err, own.DeleteTopic(ctx, broker.ScratchTopic))
 	}

@@ -30,7 +30,7 @@ func TestProfileOfABrokerThatDeletesNothing(t *testing.T) {
 	cfg := broker.Config{BootstrapServer: k.ListenAddrs()[0]}
 	own := broker.NewAdmin(cfg)
 	defer own.Close()
-	p, err := brokerProfile(t.Context(), configs.Admin{Listen: loopback(0)}, cfg, own)
+	p, err := brokerProfile(t.Context(), configs.Config{Admin: configs.Admin{Listen: loopback(0)}}, cfg, own)
 	if err != nil || !slices.Contains(p.Limitations, broker.NoDeletion) {
 		t.Errorf("%+v, %v", p, err)
 	}

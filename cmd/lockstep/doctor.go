@@ -39,8 +39,8 @@ the proxy, disks and the duration of an fsync, names, peers, ports, limits and c
 what a client without a login may do, ACLs that name a host, and SCRAM users.
 While the node runs, the doctor also checks whether the other nodes reach its advertised
 addresses, clocks, versions, and the node's own status. It changes nothing, but before the
-first start it tests the broker with two topics, lockstep-scratch and lockstep-scratch-doctor,
-and deletes them.
+first start it tests the broker with topics whose names begin with lockstep-scratch, and
+deletes them.
 Each finding says what is wrong, why it matters and what to do. The exit code is 1 if there is
 an error, and 0 if there are only warnings.
 
@@ -78,7 +78,7 @@ func examine(ctx context.Context, cfg configs.Config, others []string, output st
 	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
 		return err
 	}
-	checks := append(doctorChecks(cfg, l), profileCheck(cfg.Admin, bc, l.own.Admin))
+	checks := append(doctorChecks(cfg, l), profileCheck(cfg, bc, l.own.Admin))
 	found := doctor.Examine(ctx, checks)
 	err = l.own.close()
 	for _, b := range l.others {

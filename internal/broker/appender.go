@@ -19,6 +19,7 @@ type Appender struct {
 	ctx    context.Context // ended by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // dials and the goroutines of sessions
+	doubts chan struct{}  // capacity 1
 
 	mu      sync.Mutex
 	session *Session     // nil before the first dial
@@ -36,7 +37,7 @@ type pendingDial struct {
 
 // NewAppender returns an Appender. The first call of Session connects.
 func NewAppender(cfg Config) *Appender {
-	a := &Appender{cfg: cfg.withDefaults()}
+	a := &Appender{cfg: cfg.withDefaults(), doubts: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
@@ -103,6 +104,7 @@ func (a *Appender) open() (*Session, error) {
 		c.close()
 		return nil, err
 	}
+	s.doubts = a.doubts
 	a.wg.Go(s.writeLoop)
 	a.wg.Go(s.readLoop)
 	return s, nil

@@ -131,16 +131,22 @@ func (x *examination) run() (*Profile, error) {
 // openTopic creates the scratch topic if it is missing. refused says why the broker will
 // never create it.
 func (x *examination) openTopic() (refused string, err error) {
-	_, err = x.admin.Topic(x.ctx, ScratchTopic)
-	if errors.Is(err, ErrNoTopic) {
-		_, err = x.admin.CreateTopic(x.ctx, ScratchTopic, scratchPartitions, map[string]string{"retention.ms": "-1", "cleanup.policy": "delete"})
-	} else if err == nil {
-		_, err = x.admin.awaitLed(x.ctx, ScratchTopic, x.e.partition+1)
-	}
+	err = x.admin.openScratch(x.ctx, ScratchTopic, scratchPartitions, x.e.partition+1)
 	if code, final := RefusesTopic(err); final {
 		return fmt.Sprintf("it could not be examined, because it refuses to create topic %s: %v", ScratchTopic, code), nil
 	}
 	return "", err
+}
+
+// openScratch creates a topic for an examination, or waits until it has the needed partitions.
+func (a *Admin) openScratch(ctx context.Context, name string, partitions, needed int32) error {
+	_, err := a.Topic(ctx, name)
+	if errors.Is(err, ErrNoTopic) {
+		_, err = a.CreateTopic(ctx, name, partitions, map[string]string{"retention.ms": "-1", "cleanup.policy": "delete"})
+	} else if err == nil {
+		_, err = a.awaitLed(ctx, name, needed)
+	}
+	return err
 }
 
 // readLast reads the last batch of the scratch topic. It sets the next sequence, and

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 // flexibleProduce is the first Produce version with compact lengths and tagged
@@ -49,10 +51,9 @@ func (f *produceFrame) encode(version int16, corr int32, batch []pending) {
 	b = be.AppendUint16(b, uint16(len(ClientID)))
 	b = append(b, ClientID...)
 	if flexible {
-		b = append(b, 0, 0) // no tagged fields; no transactional id
-	} else {
-		b = be.AppendUint16(b, ^uint16(0))
+		b = append(b, 0) // no tagged fields
 	}
+	b = appendTransactionalID(b, batch, flexible)
 	b = be.AppendUint16(b, ^uint16(0)) // acks
 	b = be.AppendUint32(b, uint32(produceTimeout/time.Millisecond))
 	b = appendCount(b, countTopics(batch), flexible)
@@ -91,6 +92,20 @@ func (f *produceFrame) encode(version int16, corr int32, batch []pending) {
 	}
 	be.PutUint32(b, uint32(size+len(b)-4))
 	f.own = b
+}
+
+// appendTransactionalID appends the id, or null if no batch belongs to a transaction.
+func appendTransactionalID(b []byte, batch []pending, flexible bool) []byte {
+	id, length := "", -1
+	for i := range batch {
+		if batch[i].id.role != ordinary {
+			id, length = kafkawire.ApplierTransactionalID, len(kafkawire.ApplierTransactionalID)
+		}
+	}
+	if flexible {
+		return append(appendCount(b, length, true), id...)
+	}
+	return append(binary.BigEndian.AppendUint16(b, uint16(length)), id...)
 }
 
 // appendCount appends the length of an array or of bytes.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
 )
 
 var minProduceVersion, maxProduceVersion = usable[kmsg.Produce][0], usable[kmsg.Produce][1]
@@ -22,6 +24,9 @@ func kmsgFrame(version int16, corr int32, batch []pending) []byte {
 	req.TimeoutMillis = int32(produceTimeout / time.Millisecond)
 	for i := range batch {
 		p := &batch[i]
+		if p.id.role == transactional {
+			req.TransactionID = new(kafkawire.ApplierTransactionalID)
+		}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.tp.topic {
 			t := kmsg.NewProduceRequestTopic()
 			t.Topic = p.tp.topic
@@ -44,6 +49,7 @@ func randomPending(rng *rand.Rand, n int) []pending {
 	for i := range batch {
 		p := &batch[i]
 		p.tp = topicPartition{fmt.Sprintf("topic-%0*d", 1+rng.IntN(140), rng.IntN(3)), int32(i)}
+		p.id.role = role(rng.IntN(2))
 		p.body = make([]byte, sizes[rng.IntN(len(sizes))])
 		for _, b := range [][]byte{p.head[:], p.body} {
 			for j := range b {

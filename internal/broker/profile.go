@@ -62,6 +62,10 @@ func (p *Profile) AllLimitations() []Limitation {
 		all = append(all, Limitation{What: "the broker cannot search by timestamp",
 			Effect: "consumers that ask for the offset of a time get UNSUPPORTED_FOR_MESSAGE_FORMAT"})
 	}
+	if t := p.Transactions; t.Reason != "" {
+		all = append(all, Limitation{What: "no transactions, because " + t.Reason,
+			Effect: "the cluster takes transactions only if the brokers of all nodes can hold them"})
+	}
 	return append(all, p.Limitations...)
 }
 

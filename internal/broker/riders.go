@@ -8,7 +8,9 @@ import (
 
 // A broker charges by the request: one costs it as much as ten to twenty further partitions in it.
 // So a batch that nobody waits for (Append.MayWait) is a rider: it goes with the next request that
-// is sent for another reason, or when there has been none for Config.RiderWait.
+// is sent for another reason, or when there has been none for Config.RiderWait. A transaction's
+// batches and markers never are: each transaction needs its own requests, and an awaited batch
+// would wait behind all of them.
 //
 // Riders make that request slower. They go by themselves when there are enough for a request of
 // their own, so they never add more than this to one that is awaited.

@@ -49,6 +49,7 @@ type pending struct {
 	tp   topicPartition
 	head [batchHeader]byte
 	body []byte
+	id   identity
 	done func(Result)
 	due  time.Time // until when it may wait for a request; zero: not at all
 }
@@ -56,12 +57,13 @@ type pending struct {
 // size returns the size of the batch in bytes.
 func (p *pending) size() int { return len(p.head) + len(p.body) }
 
-// request is one Produce request, or a keep-alive if batch is empty. The session's mu
-// guards it until the broker has answered. Then the reader goroutine owns it.
+// request is one Produce or WriteTxnMarkers request, or a keep-alive if batch is empty. The
+// session's mu guards it until the broker has answered. Then the reader goroutine owns it.
 type request struct {
 	corr    int32
 	written bool // bytes of it may have been sent: the outcome is unknown until the answer
 	sentAt  time.Time
+	id      identity // of its transaction, if it has one
 	batch   []pending
 	bytes   int
 }
@@ -81,6 +83,7 @@ type Session struct {
 	wake           chan struct{} // capacity 1: a batch was queued
 	lost           chan struct{} // closed by fail
 	drained        chan struct{} // closed when every callback was called after fail
+	doubts         chan struct{} // the Appender's
 	frame          produceFrame  // owned by the writer goroutine
 
 	mu            sync.Mutex
@@ -91,6 +94,7 @@ type Session struct {
 	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
 	late          []pending // queued after fail
+	apart         bool      // plain batches share no request with a transaction's
 	draining      bool      // after fail: a goroutine will still report what is in late
 }
 
@@ -118,18 +122,20 @@ func newSession(cfg *Config, c *conn) (*Session, error) {
 	}, nil
 }
 
-// Append queues one batch without blocking and calls done exactly once. If the session is
-// lost already, another goroutine calls done later, with ErrNotSent.
+// Append queues one batch or marker without blocking and calls done exactly once. If the session
+// is lost already, another goroutine calls done later, with ErrNotSent.
 func (s *Session) Append(a Append, done func(Result)) {
 	p := pending{
 		tp:   topicPartition{a.Topic, a.Partition},
 		head: a.Head,
 		body: a.Body,
+		id:   identityOf(&a),
 		done: done,
 	}
 	if !s.Fences() {
 		kafkawire.FlipProducer(p.head[:], p.size())
 	}
+	mayWait := a.MayWait && p.id.role == ordinary
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cause != nil {
@@ -142,7 +148,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		}
 		return
 	}
-	if a.MayWait {
+	if mayWait {
 		p.due = s.lastRequest.Add(s.cfg.RiderWait)
 	}
 	first := len(s.order) == 0
@@ -153,7 +159,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		s.order = append(s.order, q)
 	}
 	q.items = append(q.items, p)
-	if first || !a.MayWait || s.ridersWait() == 0 { // otherwise the writer's timer is set
+	if first || !mayWait || s.ridersWait() == 0 { // otherwise the writer's timer is set
 		watch.Signal(s.wake)
 	}
 }
@@ -204,15 +210,29 @@ func (s *Session) answer(body []byte) error {
 		return nil
 	}
 	failpoint.Hit(failpoint.AppendAnswered)
+	results, err := s.results(r, body)
+	if err != nil {
+		r.abandon(err)
+		return err
+	}
+	s.noteDenials(r, results)
+	return r.deliver(results)
+}
+
+// results decodes the answer to a request.
+func (s *Session) results(r *request, body []byte) (map[topicPartition]Result, error) {
+	switch {
+	case s.declines(r.id):
+		return declined(r), nil
+	case r.id.role == marker:
+		return markerResults(body)
+	}
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Version = s.produceVersion
-	err = decodeResponse(body, resp)
-	if err == nil {
-		err = r.deliver(resp)
-	} else {
-		r.abandon(err)
+	if err := decodeResponse(body, resp); err != nil {
+		return nil, err
 	}
-	return err
+	return produceResults(resp, len(r.batch)), nil
 }
 
 // pop removes the oldest request, to which the answer must belong, and sets the read
@@ -243,10 +263,8 @@ func (s *Session) armLocked() error {
 	return s.conn.nc.SetReadDeadline(deadline)
 }
 
-// deliver calls the callbacks of an answered request. If the answer lacks a partition,
-// its outcome is unknown, and the returned error ends the connection.
-func (r *request) deliver(resp *kmsg.ProduceResponse) error {
-	results := make(map[topicPartition]Result, len(r.batch))
+func produceResults(resp *kmsg.ProduceResponse, partitions int) map[topicPartition]Result {
+	results := make(map[topicPartition]Result, partitions)
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
@@ -258,11 +276,17 @@ func (r *request) deliver(resp *kmsg.ProduceResponse) error {
 			}
 		}
 	}
+	return results
+}
+
+// deliver calls the callbacks of an answered request. If the answer lacks a partition,
+// its outcome is unknown, and the returned error ends the connection.
+func (r *request) deliver(results map[topicPartition]Result) error {
 	var missing error
 	for _, p := range r.batch {
 		res, ok := results[p.tp]
 		if !ok {
-			missing = fmt.Errorf("%w: no Produce response for %s/%d", ErrMalformed, p.tp.topic, p.tp.partition)
+			missing = fmt.Errorf("%w: no response for %s/%d", ErrMalformed, p.tp.topic, p.tp.partition)
 			res = Result{Err: fmt.Errorf("%w: %w", ErrConnLost, missing)}
 		}
 		p.done(res)

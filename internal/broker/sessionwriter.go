@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/testkit/failpoint"
 )
 
@@ -54,15 +56,16 @@ func (s *Session) writeLoop() {
 // per partition. The first batch may have any size. Together the batches have up to
 // MaxRequestBytes, or half of that beside a large first batch.
 //
-// If a batch does not fit, its partition keeps its place, and smaller batches behind it
-// may fill the request. A partition that was served goes to the back, so that a busy one
-// cannot starve the others. If nothing is queued, or enough is in flight, take returns
-// nil, or a keep-alive if keepAlive is set. If only riders are queued, it returns how long
-// they may still wait.
+// If a batch does not fit, by its size or its transaction, its partition keeps its place, and
+// batches behind it may fill the request. A partition that was served goes to the back, so that a
+// busy one cannot starve the others. If nothing is queued, or enough is in flight, take returns
+// nil, or a keep-alive if keepAlive is set. If only riders are queued, it returns how long they
+// may still wait.
 func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var batch []pending
+	var id identity
 	var more []*partitionQueue // served, with more batches queued
 	size := 0
 	queues := s.order
@@ -77,13 +80,13 @@ func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 		switch {
 		case i == 0 && p.size() > s.cfg.MaxRequestBytes/2:
 			size = s.cfg.MaxRequestBytes / 2 // leaves half a request for small batches
-		case size+p.size() > s.cfg.MaxRequestBytes && i > 0:
+		case i > 0 && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(id, p.id)):
 			waiting = append(waiting, q)
 			continue
 		default:
 			size += p.size()
 		}
-		batch = append(batch, p)
+		batch, id = append(batch, p), cmp.Or(id, p.id)
 		q.items[0] = pending{}
 		if q.items = q.items[1:]; len(q.items) > 0 {
 			more = append(more, q)
@@ -101,7 +104,7 @@ func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 	}
 	byTopic(batch)
 	s.conn.corr++
-	r = &request{corr: s.conn.corr, batch: batch}
+	r = &request{corr: s.conn.corr, id: id, batch: batch}
 	for i := range batch {
 		r.bytes += batch[i].size()
 	}
@@ -113,7 +116,13 @@ func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
 // send writes one request and reports whether the session is still alive.
 func (s *Session) send(r *request) bool {
 	c := s.conn
-	if len(r.batch) > 0 {
+	var other kmsg.Request // nil: a Produce
+	switch {
+	case len(r.batch) == 0 || s.declines(r.id):
+		other = apiVersionsRequest(0)
+	case r.id.role == marker:
+		other = markersRequest(r)
+	default:
 		s.frame.encode(s.produceVersion, r.corr, r.batch)
 	}
 
@@ -128,10 +137,10 @@ func (s *Session) send(r *request) bool {
 
 	if err == nil {
 		failpoint.Hit(failpoint.AppendBefore)
-		if len(r.batch) > 0 {
+		if other == nil {
 			err = s.frame.writeTo(c.nc)
 		} else {
-			err = c.write(apiVersionsRequest(0), r.corr)
+			err = c.write(other, r.corr)
 		}
 		failpoint.Hit(failpoint.AppendAfter)
 	}

@@ -8,7 +8,8 @@ type Marker struct {
 	Commit           bool
 }
 
-// TransactionSupport says whether a broker can hold transactions. The zero value is unknown.
+// TransactionSupport says whether a broker can hold transactions. The zero value is unknown. So is one
+// with a Reason alone: the examination does not come to an end.
 type TransactionSupport struct {
 	Examined bool   `json:"examined,omitempty"`
 	Able     bool   `json:"able,omitempty"`

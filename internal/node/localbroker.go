@@ -49,6 +49,8 @@ type localBroker struct {
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
 
+	transactions transactionSupport
+
 	noAuthorizer atomic.Bool          // since the broker came up it reported that it has none
 	authorizer   atomic.Pointer[bool] // its last report: it has one, or refuses to tell; nil before the first
 }
@@ -56,6 +58,7 @@ type localBroker struct {
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg),
 		appender: broker.NewAppender(cfg), examiner: broker.NewExaminer(cfg, broker.ScratchOfNode), log: cfg.Logger}
+	b.transactions.examiner = broker.NewTransactionExaminer(cfg, broker.ScratchOfNode)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
 }
@@ -68,6 +71,7 @@ func (b *localBroker) Open() error {
 		return err
 	}
 	b.wg.Go(func() { b.watch(ctx) })
+	b.wg.Go(func() { b.watchTransactions(ctx) })
 	return nil
 }
 
@@ -253,7 +257,7 @@ func (b *localBroker) Report() monitor.BrokerReport {
 	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
-		p.Limitations = b.limitations.Get()
+		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()
 		r.Profile = &p
 	}
 	return r

@@ -30,7 +30,11 @@ type greeted struct {
 
 func greet(t *testing.T, addr string) *greeted {
 	t.Helper()
-	b := newLocalBroker(broker.Config{BootstrapServer: addr, Logger: hclog.NewNullLogger()})
+	return opened(t, newLocalBroker(broker.Config{BootstrapServer: addr, Logger: hclog.NewNullLogger()}))
+}
+
+func opened(t *testing.T, b *localBroker) *greeted {
+	t.Helper()
 	if err := b.Open(); err != nil {
 		t.Fatal(err)
 	}

@@ -68,6 +68,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.certs.watchShown("broker.bootstrap_server", brokerTLS)
 	n.broker = newLocalBroker(broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: brokerTLS, SASL: brokerSASL,
 		RequestTimeout: cfg.Broker.RequestTimeout, Logger: log.Named("broker")})
+	n.broker.transactions.enabled = cfg.Transactions.Enabled
 	nodeCfg, err := raftConfig(cfg, version, n.certs, log)
 	if err != nil {
 		return nil, err

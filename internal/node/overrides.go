@@ -76,6 +76,7 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"offset.metadata.max.bytes":                 fsm.MaxOffsetMetadata,
 		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
 		"remote.log.storage.system.enable":          false,
+		broker.Verification:                         true, // the node does it in the broker's place
 	} {
 		o := proxy.Override{Fixed: true}
 		if text := fmt.Sprint(value); text != "" {

@@ -246,6 +246,9 @@ func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
 	if p := n.Broker.Profile; p != nil && p.AppendMode != broker.Pipelined {
 		out.BrokerNote += ", append mode " + string(p.AppendMode)
 	}
+	if p := n.Broker.Profile; p != nil && p.Transactions.Reason != "" {
+		out.BrokerNote += ", no transactions, because " + p.Transactions.Reason
+	}
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = size(r.Log.Disk)

@@ -19,6 +19,9 @@ func TestProfileCheck(t *testing.T) {
 		{&broker.Profile{AppendMode: broker.Serial, Reason: "no sequences", Effect: "slower"}, nil, "warning slower "},
 		{&broker.Profile{Reason: "it refuses topics"}, nil, "unknown "},
 		{&broker.Profile{Limitations: []broker.Limitation{{What: "no ids", Effect: "unnoticed"}}}, nil, "ok warning unnoticed "},
+		{&broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Able: true}}, nil, "ok "},
+		{&broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Reason: "a right"}}, nil,
+			"ok warning the cluster takes transactions only if the brokers of all nodes can hold them "},
 		{nil, errors.New("down"), "unknown "},
 	} {
 		check := ProfileCheck(func(context.Context) (*broker.Profile, error) { return c.profile, c.err })

@@ -1,0 +1,117 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+)
+
+// markersVersion is the version of WriteTxnMarkers.
+const markersVersion = 1
+
+// role is what an Append has to do with transactions.
+type role byte
+
+const (
+	ordinary role = iota // a plain batch
+	transactional
+	marker
+)
+
+// identity is what the broker knows a transaction's batch or marker by. That of a plain batch is zero.
+type identity struct {
+	role role
+	Marker
+}
+
+func identityOf(a *Append) identity {
+	if a.Marker != nil {
+		return identity{marker, *a.Marker}
+	}
+	if head := kafkawire.Batch(a.Head[:]); head.IsTransactional() {
+		return identity{transactional, Marker{Producer: head.ProducerID(), ProducerEpoch: head.ProducerEpoch()}}
+	}
+	return identity{}
+}
+
+// share reports whether two identities may be in one request. Kafka fails a whole Produce that has two
+// transactions. It takes markers of several, but Kafka 3.9 never answers if it knows no partition of
+// the last one. The caller holds mu.
+func (s *Session) share(a, b identity) bool {
+	if a == b {
+		return true
+	}
+	mixed := a.role == ordinary && b.role == transactional || a.role == transactional && b.role == ordinary
+	return mixed && !s.apart && s.takesTransactions()
+}
+
+// takesTransactions reports whether a transaction that begins on this connection could be ended.
+func (s *Session) takesTransactions() bool {
+	_, err := s.conn.versions.pick(kmsg.WriteTxnMarkers)
+	return err == nil && s.Fences()
+}
+
+// declines reports whether a request stays away from the broker. A keep-alive takes its place, so that
+// its results keep their order.
+func (s *Session) declines(id identity) bool { return id.role != ordinary && !s.takesTransactions() }
+
+func declined(r *request) map[topicPartition]Result {
+	results := make(map[topicPartition]Result, len(r.batch))
+	for i := range r.batch {
+		results[r.batch[i].tp] = Result{BaseOffset: -1, Code: kerr.UnsupportedVersion.Code, Message: "this broker cannot hold transactions"}
+	}
+	return results
+}
+
+func markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
+	m := kmsg.NewWriteTxnMarkersRequestMarker()
+	m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch, m.Committed = r.id.Producer, r.id.ProducerEpoch, r.id.CoordinatorEpoch, r.id.Commit
+	for batch := r.batch; len(batch) > 0; {
+		t, n := kmsg.WriteTxnMarkersRequestMarkerTopic{Topic: batch[0].tp.topic}, sameTopic(batch)
+		for i := range batch[:n] {
+			t.Partitions = append(t.Partitions, batch[i].tp.partition)
+		}
+		m.Topics, batch = append(m.Topics, t), batch[n:]
+	}
+	return &kmsg.WriteTxnMarkersRequest{Version: markersVersion, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
+}
+
+func markerResults(body []byte) (map[topicPartition]Result, error) {
+	resp := &kmsg.WriteTxnMarkersResponse{Version: markersVersion}
+	if err := decodeResponse(body, resp); err != nil {
+		return nil, err
+	}
+	results := make(map[topicPartition]Result)
+	for _, m := range resp.Markers {
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				results[topicPartition{t.Topic, p.Partition}] = Result{BaseOffset: -1, Code: p.ErrorCode}
+			}
+		}
+	}
+	return results, nil
+}
+
+// noteDenials looks for codes which say that a setting or a right of the broker has changed.
+func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
+	if r.id.role == ordinary {
+		return
+	}
+	for _, res := range results {
+		if res.Code == kerr.TransactionalIDAuthorizationFailed.Code { // it fails the plain batches of the request too
+			s.mu.Lock()
+			s.apart = true
+			s.mu.Unlock()
+		}
+		if r.id.role == transactional && verifies(res.Code) || missingRight(res.Code) != "" {
+			watch.Signal(s.doubts)
+		}
+	}
+}
+
+// Doubts has a value after the broker has turned down a transaction's batch or marker because of a
+// setting or a right. A TransactionExaminer then mends it, or says what to do. Only one goroutine
+// may receive.
+func (a *Appender) Doubts() <-chan struct{} { return a.doubts }

@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Verification makes a broker ask its own coordinator about each transaction, which does not know
+// Lockstep's. It protects only producers that talk to the broker directly.
+const Verification = "transaction.partition.verification.enable"
+
+// verifies reports whether a code for a transaction's batch may come from Verification.
+func verifies(code int16) bool {
+	switch code {
+	case kerr.NotEnoughReplicas.Code, kerr.InvalidTxnState.Code, kerr.InvalidProducerIDMapping.Code, kerr.TransactionAbortable.Code:
+		return true
+	}
+	return false
+}
+
+// setVerification changes Verification for this broker by its id. That outranks the default for all
+// brokers, which clients may replace through any node. nil deletes the setting.
+func (a *Admin) setVerification(ctx context.Context, value *string, validateOnly bool) error {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return err
+	}
+	edit := SettingEdit{Name: Verification, Op: kmsg.IncrementalAlterConfigOpSet, Value: value}
+	if value == nil {
+		edit.Op = kmsg.IncrementalAlterConfigOpDelete
+	}
+	return a.alter(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), SettingsChange{ValidateOnly: validateOnly, Settings: []SettingEdit{edit}})
+}
+
+// RestoreVerification takes back what a node has set, so that the broker verifies transactions unless
+// its own configuration says otherwise. A node that still runs sets it again when it needs it.
+func (a *Admin) RestoreVerification(ctx context.Context) error {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return err
+	}
+	own, err := a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(node)), func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Source == kmsg.ConfigSourceDynamicBrokerConfig
+	})
+	if err == nil && own[Verification] == "false" { // a broker without this setting may refuse to delete it
+		err = a.setVerification(ctx, nil, false)
+	}
+	if err != nil {
+		return fmt.Errorf("delete the broker's dynamic setting %s: %w", Verification, err)
+	}
+	return nil
+}
+
+// stillVerifies reports whether the broker shows Verification as on.
+func (a *Admin) stillVerifies(ctx context.Context) (bool, error) {
+	node, err := a.nodeID(ctx)
+	if err != nil {
+		return false, err
+	}
+	settings, err := a.Settings(ctx, node)
+	if IsPermanent(err) {
+		return false, nil
+	}
+	return settings[Verification] == "true", err
+}

@@ -1,0 +1,39 @@
+package monitor
+
+import (
+	"cmp"
+
+	"lockstep/fsm"
+)
+
+// TransactionSupport says whether the brokers of all members can hold transactions. If one has failed its
+// examination, or its node has them disabled, the answer is known and no. If one is only down or not
+// examined, it is not known. why names that node. Any goroutine.
+func (c *Monitor) TransactionSupport() (able, known bool, why string) {
+	_, nodes := CatalogNodes(c.node)
+	return transactionSupport(ListedNodes(c.node, nodes), nodes, c.Announcements())
+}
+
+func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (able, known bool, why string) {
+	for _, id := range members {
+		a, node := announced[id], "node "+itoa(id)
+		switch {
+		case nodes[id] != nil && nodes[id].State == fsm.NodeAwaited: // no member yet
+		case a == nil:
+			why = cmp.Or(why, node+" is down")
+		case a.FeatureLevel < fsm.TransactionLevel:
+			why = cmp.Or(why, node+" runs an older build: "+a.Version)
+		case a.Broker.Profile == nil:
+			why = cmp.Or(why, "the broker of "+node+" is down")
+		default:
+			t := a.Broker.Profile.Transactions
+			if t.Examined && !t.Able {
+				return false, true, "the broker of " + node + " holds no transactions, because " + t.Reason
+			}
+			if !t.Able {
+				why = cmp.Or(why, "the broker of "+node+" is not known to hold transactions, because "+cmp.Or(t.Reason, "it has not been examined yet"))
+			}
+		}
+	}
+	return why == "", why == "", why
+}

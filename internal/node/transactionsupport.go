@@ -1,0 +1,66 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/watch"
+)
+
+// Pauses between two examinations of a broker that stays up.
+const (
+	minTransactionsPause = 500 * time.Millisecond
+	maxTransactionsPause = time.Minute
+)
+
+// transactionSupport is what a node knows of its broker's handling of transactions.
+type transactionSupport struct {
+	enabled  bool                        // transactions.enabled; set before Open
+	examiner *broker.TransactionExaminer // owned by watchTransactions
+	found    watch.Value[broker.TransactionSupport]
+}
+
+// watchTransactions examines the broker whenever it comes up, and when it turns down a transaction
+// because of a setting or a right. Nothing waits for that, and a broker that has passed is left alone.
+func (b *localBroker) watchTransactions(ctx context.Context) {
+	if !b.transactions.enabled {
+		b.transactions.found.Set(broker.TransactionsDisabled())
+		return
+	}
+	for pause := minTransactionsPause; ; {
+		changed := b.health.Changed()
+		var retry <-chan time.Time
+		if b.health.State().Up && b.examineTransactions(ctx) {
+			retry, pause = time.After(pause), min(2*pause, maxTransactionsPause)
+		} else {
+			pause = minTransactionsPause
+		}
+		select {
+		case <-changed:
+			pause = minTransactionsPause
+		case <-retry:
+		case <-b.appender.Doubts():
+			watch.Pause(ctx, minTransactionsPause) // lanes try again all the time
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// examineTransactions notes the result of one examination, and reports whether another must follow.
+func (b *localBroker) examineTransactions(ctx context.Context) (again bool) {
+	found, again := b.transactions.examiner.Examine(ctx, b.profile.Get())
+	before := b.transactions.found.Get()
+	// A failure stays until the broker passes: unknown would let the node serve transactions.
+	if ctx.Err() != nil || found == before || !found.Examined && (found.Reason == "" || before.Examined && !before.Able) {
+		return again
+	}
+	b.transactions.found.Set(found)
+	if found.Able {
+		b.log.Info("the broker can hold transactions")
+	} else {
+		b.log.Warn("the broker cannot hold transactions: see docs/brokers.md", "reason", found.Reason)
+	}
+	return again
+}
