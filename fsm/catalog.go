@@ -178,6 +178,9 @@ func (c *Catalog) TopicByName(name string) *CatalogTopic {
 	return c.Topics[id]
 }
 
+// DeletedName says whether a deleted topic is remembered to have had a name.
+func (c *Catalog) DeletedName(name string) bool { return slices.Contains(c.deletedNames, name) }
+
 // WasDeleted says whether a topic existed, was deleted, and was closed by every group.
 func (c *Catalog) WasDeleted(topic uint64) bool {
 	return topic < c.nextTopic && c.Topics[topic] == nil

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
+	"lockstep/kafkawire"
 )
 
 // EndsBroker is the local broker, as Ahead needs it. Any goroutine may call its methods.
@@ -76,13 +77,59 @@ func topicAhead(ctx context.Context, b EndsBroker, o *fsm.Open, partition func(i
 		if err != nil {
 			return nil, err
 		}
-		// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
-		if last == nil || partlog.Foreign(p.TP.Topic, last) != "" || !p.End().Precedes(partlog.Of(last).Stamp()) {
-			continue
+		later := last != nil && writtenLater(p, last)
+		if last != nil && namesNoTopic(p.TP.Topic, last) {
+			if later, err = goesOn(ctx, b, o, p); err != nil {
+				return nil, err
+			}
 		}
-		ahead = append(ahead, fmt.Sprintf("%s-%d ends at offset %d on the broker, and at %d in the raft log", o.Name, n, end, p.NextOffset))
+		if later {
+			ahead = append(ahead, fmt.Sprintf("%s-%d ends at offset %d on the broker, and at %d in the raft log", o.Name, n, end, p.NextOffset))
+		}
 	}
 	return ahead, nil
+}
+
+// writtenLater reports whether a batch has a stamp that the applier gives after a partition's state.
+// A recovery from a lost quorum gives up batches of earlier epochs on purpose.
+func writtenLater(p *fsm.Partition, b kafkawire.Batch) bool {
+	return partlog.Foreign(p.TP.Topic, b) == "" && p.End().Precedes(partlog.Of(b).Stamp())
+}
+
+// namesNoTopic reports whether Lockstep wrote a batch under another identity than the applier's.
+func namesNoTopic(topic uint64, b kafkawire.Batch) bool {
+	return partlog.Foreign(topic, b) == "" && !partlog.Of(b).Stamp().Known
+}
+
+// goesOn reports whether a broker's longer log continues a partition's. Its last batch tells neither
+// the topic nor the applier's sequence, so the two batches at the partition's end must: a foreign
+// write or a repeated marker shifts them, and an earlier topic of that name has others.
+func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (bool, error) {
+	next, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset+1)
+	switch {
+	case err != nil:
+		return false, err
+	case next != nil && !namesNoTopic(p.TP.Topic, next):
+		return writtenLater(p, next), nil
+	case next != nil && next.IsControl() && !isOpen(p, partlog.Of(next).Writer()), p.Epoch > 0 && p.EpochStart == p.NextOffset:
+		return false, nil
+	}
+	own, err := broker.LastBatchIfAny(ctx, b, o.Name, p.TP.Partition, p.NextOffset)
+	if err != nil {
+		return false, err
+	}
+	if own == nil || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
+		return !o.Recreated && p.Epoch == 0, nil // there is nothing to compare, and no other explanation
+	}
+	want, got := p.LastBatch.Item(), partlog.Of(own)
+	if want.Kind == partlog.Marker {
+		return got.Kind == partlog.Marker && got.Writer() == want.Writer(), nil
+	}
+	return partlog.Foreign(p.TP.Topic, own) == "" && got.End() == want.End() && want.Continues(got), nil
+}
+
+func isOpen(p *fsm.Partition, w partlog.Writer) bool {
+	return slices.ContainsFunc(p.OpenTransactions(), func(t fsm.OpenTransaction) bool { return t.Writer == w })
 }
 
 // Newer returns a partition that an applier wrote to, and that was created after all that the
@@ -103,14 +150,7 @@ func Newer(ctx context.Context, b EndsBroker, groups []*fsm.Group) (string, erro
 			if err != nil {
 				return "", err
 			}
-			if last == nil {
-				continue
-			}
-			id, ours := partlog.TopicOf(last)
-			if !ours {
-				continue
-			}
-			if total, ok := known.partitions[id]; id > known.newest || ok && n >= total {
+			if last != nil && known.lack(t.Name, n, last) {
 				return fmt.Sprintf("lockstep wrote %s-%d on the broker, and the raft log does not know it (if an earlier cluster wrote it, adopt or delete the topic before data_dir is moved)", t.Name, n), nil
 			}
 		}
@@ -123,13 +163,25 @@ type knownTopics struct {
 	newest     uint64         // id, deleted topics included
 	partitions map[uint64]int // how many, by id
 	adopted    map[string]int // the same by name; their batches may be anyone's
+	named      map[string]int // the same, of all topics
+	catalog    *fsm.Catalog   // nil if no group has it
+}
+
+// lack reports whether Lockstep wrote a batch to a topic or a partition that came later. A
+// transaction's batch does not name its topic, so the topic's name must do.
+func (k *knownTopics) lack(name string, partition int, b kafkawire.Batch) bool {
+	if id, ours := partlog.TopicOf(b); ours {
+		total, ok := k.partitions[id]
+		return id > k.newest || ok && partition >= total
+	}
+	return namesNoTopic(0, b) && partition >= k.named[name] && (k.catalog == nil || !k.catalog.DeletedName(name))
 }
 
 func topicsKnownTo(groups []*fsm.Group) knownTopics {
-	k := knownTopics{partitions: make(map[uint64]int), adopted: make(map[string]int)}
+	k := knownTopics{partitions: make(map[uint64]int), adopted: make(map[string]int), named: make(map[string]int)}
 	add := func(id uint64, name string, partitions int, adopted bool) {
 		k.newest, k.partitions[id] = max(k.newest, id), max(k.partitions[id], partitions)
-		if adopted {
+		if k.named[name] = max(k.named[name], partitions); adopted {
 			k.adopted[name] = k.partitions[id]
 		}
 	}
@@ -138,7 +190,7 @@ func topicsKnownTo(groups []*fsm.Group) knownTopics {
 			add(id, o.Name, int(o.Total), o.Adopted != nil)
 		}
 		if g.Catalog != nil {
-			k.newest = max(k.newest, g.Catalog.NewestTopic())
+			k.newest, k.catalog = max(k.newest, g.Catalog.NewestTopic()), g.Catalog
 			for id, t := range g.Catalog.Topics {
 				add(id, t.Name, len(t.Groups), t.Adopted != nil)
 			}

@@ -26,6 +26,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply/topics"
+	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
@@ -56,6 +57,8 @@ type Config struct {
 	// leads. Nothing slows the producers then, so entries are given up as if it were down. nil:
 	// never. It is called as OthersDurable is.
 	LagsAsFollower func(group uint32) bool
+	// Transactions says whether the broker can hold transactions. nil: it is never examined.
+	Transactions *watch.Value[broker.TransactionSupport]
 
 	Logger hclog.Logger
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
@@ -17,15 +18,18 @@ import (
 // attachment is one connection of a pipe. It reads the broker's log end once, and compares it with
 // the committed log. The pipe sends nothing until they agree.
 type attachment struct {
-	p       *pipe
-	sess    Session
-	revoked <-chan struct{}
-	results chan broker.Result // answers, in the order of the appends; nil before the first
-	end     int64
-	last    kafkawire.Batch // nil if the log is empty, or retention or compaction removed its end
-	agreed  bool            // the broker's log end agrees with the committed log
-	moment  repair.Moment   // of the read
-	success bool            // an append succeeded
+	p              *pipe
+	sess           Session
+	revoked        <-chan struct{}
+	results        chan broker.Result // answers, in the order of the appends; nil before the first
+	end            int64
+	last           kafkawire.Batch // nil if the log is empty, or retention or compaction removed its end
+	agreed         bool            // the broker's log end agrees with the committed log
+	moment         repair.Moment   // of the read
+	success        bool            // an append succeeded
+	start          int64           // of the broker's log
+	stableCompared bool            // see compareStable
+	endCheckAt     time.Time       // when to read the log end, because the newest answer had no offset; zero: never
 }
 
 // attach connects to the broker and reads the end of its log. The broker has the topic. A lane
@@ -45,7 +49,7 @@ func attach(ctx context.Context, p *pipe, revoked <-chan struct{}) (*attachment,
 			return nil, context.Cause(ctx)
 		}
 	}
-	p.noLateAppends = true
+	p.noLateAppends, p.markers.inFlight = true, false
 	failpoint.Hit(failpoint.AttachBefore)
 	at := &attachment{p: p, sess: sess, revoked: revoked}
 	if err := at.readBroker(ctx); err != nil {
@@ -70,7 +74,7 @@ func (at *attachment) readBroker(ctx context.Context) error {
 		return err
 	}
 	l.noteBrokerStart(start, true)
-	at.end, at.moment = end, l.f.now()
+	at.start, at.end, at.moment = start, end, l.f.now()
 	if end == start {
 		return nil
 	}
@@ -86,6 +90,9 @@ func (at *attachment) readBroker(ctx context.Context) error {
 	}
 	if diff := partlog.Foreign(l.tp.Topic, at.last); diff != "" {
 		return repair.CauseForeign.Errorf("the broker's last batch, at offset %d, %s", at.last.BaseOffset(), diff)
+	}
+	if at.last.IsControl() && !at.last.ChecksumOK() { // its canonical form has another checksum
+		return repair.CauseCorrupt.Errorf("the broker's last batch, a marker at offset %d, does not have the checksum that it names", at.last.BaseOffset())
 	}
 	return nil
 }
@@ -153,8 +160,9 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 	l.mu.Unlock()
 	r.pos = r.end(l.tp)
 	var prev committedBatch
+	transactions := false
 	if part := r.state(l.tp); part != nil {
-		prev = lastBatchOf(part)
+		prev, transactions = lastBatchOf(part), part.HadTransactions()
 	}
 	var target int64
 	if at.end < r.pos {
@@ -164,7 +172,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 	p.restarting = false
 	l.mu.Lock()
 	l.progress.prevBatch, l.source.resume, l.copying.target, l.copying.startIndex = prev, r, target, checkpoint.Index
-	l.progress.oldest = r.oldest()
+	l.progress.oldest, l.history.transactions = r.oldest(), l.history.transactions || transactions
 	l.mu.Unlock()
 	switch {
 	case target > 0 && at.end == 0 && l.adopted.state != nil && target == l.adopted.state.NextOffset:
@@ -219,6 +227,9 @@ func (at *attachment) skipPresent() error {
 		}
 		it := p.pending[0]
 		switch {
+		case mutant.On(mutant.MarkerTwice) && it.End() == at.end && p.markers.inDoubt(&it):
+			at.noteAgreed()
+			return nil
 		case it.End() < at.end:
 			p.drop(0)
 		case it.End() == at.end:

@@ -9,10 +9,10 @@ import (
 )
 
 // mayContinue reports whether the broker's log, which ends inside this batch, may be an
-// unfinished copy of a compacted log. Such a copy has batches of its own, with the same
-// sequences.
+// unfinished copy of a compacted log, or have the first parts of the batch (keyless.go). Such parts
+// are batches of their own, with the same identity and sequences.
 func (it *committedBatch) mayContinue(at *attachment) bool {
-	return at.last != nil && partlog.Of(at.last).After() == it.At(at.end)
+	return at.last != nil && partlog.LastOffset(at.last)+1 == at.end && it.Continues(partlog.Of(at.last))
 }
 
 // appendRest replaces the first pending batch by the part that the broker lacks.
@@ -48,9 +48,9 @@ func (it *committedBatch) from(topic uint64, offset int64) (committedBatch, erro
 	if err != nil {
 		return committedBatch{}, err
 	}
-	rest, err := it.At(offset).NewRecords(topic, b.Codec(), records)
+	rest, err := it.RecordsAt(topic, offset, b.Codec(), records)
 	if err != nil {
 		return committedBatch{}, err
 	}
-	return copiedBatch(it.index, rest), nil
+	return it.part(rest), nil
 }

@@ -180,7 +180,9 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
 			it := copiedBatch(max(r.from.Index, 1), partlog.Of(b))
-			it.Base = base
+			if it.Base = base; it.End() == want.NextOffset {
+				it.stable = knownStable(want.StableOffset())
+			}
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}

@@ -284,8 +284,8 @@ func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 	return i >= 0
 }
 
-// stalled reports whether an index will not become applied soon: the broker is down, or lacks
-// batches that must be copied. It waits for a slow broker. f.mu is held.
+// stalled reports whether an index will not become applied soon: the broker is down, lacks
+// batches that must be copied, or cannot hold transactions. It waits for a slow broker. f.mu is held.
 func (f *feeder) stalled(index uint64, up bool) bool {
 	if !up {
 		return true
@@ -293,9 +293,9 @@ func (f *feeder) stalled(index uint64, up bool) bool {
 	stalled := false
 	for _, l := range f.lanes {
 		l.mu.Lock()
-		blocks, copies := l.blocks(index), l.copying.target > 0
+		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred
 		l.mu.Unlock()
-		if blocks && !copies {
+		if blocks && !forLong {
 			return false
 		}
 		stalled = stalled || blocks

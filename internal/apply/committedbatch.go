@@ -17,8 +17,10 @@ type committedBatch struct {
 	index      uint64 // of the Raft entry
 	maxMs      int64  // the batch's max timestamp
 	hashBefore uint64 // hash of the partition's log before the batch
-	pinned     int32  // the other bytes of the entry, if Batch is a part of it
-	copied     bool   // read from a peer's broker or made here, so the Raft log does not have it
+	stable     stableAfter
+	seqBefore  int32 // the applier's next sequence before the batch; a transaction's header has another
+	pinned     int32 // the other bytes of the entry, if Batch is a part of it
+	copied     bool  // read from a peer's broker or made here, so the Raft log does not have it
 }
 
 // fenceHorizon is the highest age of a batch after which the broker surely remembers its
@@ -27,12 +29,20 @@ type committedBatch struct {
 const fenceHorizon = 12 * time.Hour
 
 func newCommittedBatch(it *fsm.Item) committedBatch {
-	return committedBatch{Item: it.Item, index: it.Command.Index, maxMs: it.Batch.MaxTimestamp(), hashBefore: it.HashBefore}
+	return committedBatch{Item: it.Item, index: it.Command.Index, maxMs: it.Batch.MaxTimestamp(), hashBefore: it.HashBefore,
+		stable: knownStable(it.StableAfter), seqBefore: it.NextBefore.Sequence}
 }
 
 // copiedBatch returns an item that is not from the Raft log.
 func copiedBatch(index uint64, it partlog.Item) committedBatch {
 	return committedBatch{Item: it, index: index, maxMs: it.Batch.MaxTimestamp(), copied: true}
+}
+
+// part returns an item that takes the place of some of this one's offsets.
+func (it *committedBatch) part(made partlog.Item) committedBatch {
+	part := copiedBatch(it.index, made)
+	part.stable = it.stable.upTo(made.End())
+	return part
 }
 
 // knownBatch returns a batch of which only the header is known.
@@ -58,9 +68,16 @@ func (it *committedBatch) withoutBytes() *committedBatch {
 }
 
 // isFenced reports whether the broker will refuse a batch that does not follow this one, for as
-// long as the next append takes.
+// long as the next append takes. It forgets no producer with an open transaction.
 func (it *committedBatch) isFenced(now time.Time) bool {
-	return now.UnixMilli()-it.maxMs < fenceHorizon.Milliseconds()
+	return it.Kind == partlog.Transactional || now.UnixMilli()-it.maxMs < fenceHorizon.Milliseconds()
+}
+
+// fences reports whether the broker takes next only behind this batch. It checks the sequences of
+// each producer and epoch apart, and takes any first batch. A marker has no sequence.
+func (it *committedBatch) fences(next *committedBatch, now time.Time) bool {
+	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
+		it.Producer == next.Producer && it.Epoch == next.Epoch && it.isFenced(now)
 }
 
 func (it *committedBatch) size() int64 { return int64(len(it.Batch)) }

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
@@ -14,6 +15,9 @@ type inlet struct{ *lane }
 func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if it.Kind == partlog.Transactional {
+		l.history.transactions = true
+	}
 	if !l.source.following || l.shown.state.inactive() {
 		return false
 	}
@@ -100,6 +104,7 @@ func (l inlet) raiseLogStart(offset int64) {
 func (l inlet) installState(now *fsm.Partition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.history.transactions = l.history.transactions || now.HadTransactions()
 	l.progress.truncate(now.NextOffset) // anything above it was truncated
 	l.refusal.pledges.drop(func(p *pledge) bool { return now.TruncatedAfter(p.Index) })
 	if l.refusal.current != nil && now.TruncatedAfter(l.refusal.current.Index) {

@@ -14,8 +14,8 @@ import (
 // Session is one connection to the local broker for appends. The broker executes the appends of
 // one partition in the order in which they were queued, as long as the session lives.
 type Session interface {
-	// Append queues one stamped batch without blocking. Another goroutine calls done exactly
-	// once.
+	// Append queues one stamped batch or one marker without blocking. Another goroutine calls done
+	// exactly once.
 	Append(a broker.Append, done func(broker.Result))
 	// Hurry ends the wait of the batches that were queued with MayWait. It does not block.
 	Hurry()
@@ -30,6 +30,8 @@ type Session interface {
 type Broker interface {
 	topics.Broker
 	Session(ctx context.Context) (Session, error)
+	// StableOffset returns the first offset of the oldest open transaction, or else the log end.
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	// DeleteRecords raises a partition's log start and returns the new one.
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
 	// LogDirs returns the broker's log directories as the broker sees them.

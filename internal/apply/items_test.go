@@ -2,9 +2,11 @@ package apply
 
 import (
 	"testing"
+	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/repair"
 	"lockstep/internal/testkit/samples"
 )
 
@@ -12,7 +14,9 @@ import (
 func TestEveryKindOfItem(t *testing.T) {
 	t.Parallel()
 	samples.EachKind(t, tpA, func(t *testing.T, _ partlog.Kind, cmds []fsm.Command) {
-		w, _ := newScrubbed(t, 1, nil)
+		w := newPlayedWorld(t, func(w *world, _ *Config) {
+			w.edit = func(a *Applier) { a.ScrubWith(repair.ScrubConfig{Broker: w.played, Interval: 100 * time.Millisecond}) }
+		})
 		w.openWith(nil)
 		for range 2 {
 			w.commit(1, cmds...)

@@ -12,7 +12,8 @@ import (
 // A broker refuses records without a key in a topic that it compacts. The log may have such
 // records: from before the topic was compacted, or from a node that did not know the new
 // setting yet. Kafka's cleaner would remove them, so the broker gets fillers in their place.
-// When the topic is no longer compacted, such records stay.
+// When the topic is no longer compacted, such records stay. The parts of a transaction's batch stay
+// in that transaction, fillers too: its records may be aborted, and its sequence must go on.
 
 // invalidRecord is the broker's answer to such a batch: Kafka's INVALID_RECORD.
 const invalidRecord = 87
@@ -38,7 +39,7 @@ func (p *pipe) replaceKeyless(ref *appendError, at *attachment) bool {
 // dropKeyless replaces the pending batch at i if it has records without a key, and reports
 // whether it did. It searches only after the broker refused such a batch.
 func (p *pipe) dropKeyless(i int) bool {
-	if p.keylessChecks == 0 {
+	if p.keylessChecks == 0 || p.pending[i].Kind == partlog.Marker {
 		return false
 	}
 	if compacts, _ := p.l.a.topics.CompactsNow(p.l.tp.Topic); !compacts {
@@ -118,18 +119,18 @@ func (c *keyedParts) close() error {
 	if c.count == 0 {
 		return nil
 	}
-	here := c.it.At(c.it.Base + int64(c.from))
+	offset := c.it.Base + int64(c.from)
 	var part partlog.Item
 	var err error
 	if len(c.records) > 0 {
-		part, err = here.NewRecords(c.topic, c.codec, c.records)
+		part, err = c.it.RecordsAt(c.topic, offset, c.codec, c.records)
 	} else {
-		part, err = here.NewFiller(c.topic, c.count)
+		part, err = c.it.FillerAt(c.topic, offset, c.count)
 	}
 	if err != nil {
 		return err
 	}
-	c.parts = append(c.parts, copiedBatch(c.it.index, part))
+	c.parts = append(c.parts, c.it.part(part))
 	c.from, c.count, c.records = c.from+c.count, 0, nil
 	return nil
 }

@@ -49,7 +49,7 @@ func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 //	catchUp     feeds the lane from the log or a peer while it is behind the feeder (catchup.go)
 //	worker      the lane's goroutine: attempts, pauses, quarantine (worker.go)
 //	attachment  compares the broker's log with the committed one (attach.go)
-//	pipe        appends, and checks the answers (pipe.go)
+//	pipe        appends, and checks the answers (pipe.go, markers.go)
 //	witness     tells other nodes whether the broker has a refused batch (batchstatus.go)
 type lane struct {
 	a    *Applier
@@ -106,17 +106,20 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	if part != nil {
 		part = l.history.truncations.after(part, index)
 		l.progress.prevBatch, l.start.want = lastBatchOf(part), part.LogStart
+		l.history.transactions = part.HadTransactions()
 	}
 	return l
 }
 
 // lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
-// offset.
+// offset and the stable offset.
 func lastBatchOf(p *fsm.Partition) committedBatch {
-	if b := p.LastBatch; b.Count > 0 {
-		return knownBatch(b)
+	last := knownBatch(partlog.Header{Base: p.NextOffset})
+	if p.LastBatch.Count > 0 {
+		last = knownBatch(p.LastBatch)
 	}
-	return knownBatch(partlog.Header{Base: p.NextOffset})
+	last.stable = knownStable(p.StableOffset())
+	return last
 }
 
 // takeServed removes the waiters that the lane now serves. l.mu is held; the caller answers them

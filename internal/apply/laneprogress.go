@@ -12,6 +12,7 @@ type laneProgress struct {
 	prevBatch committedBatch // the batch before the lane's first one
 	oldest    uint64         // entry of the oldest batch that the broker lacks, 0 if none
 	compared  bool           // the broker's log end was compared since the last attach, so oldest is right
+	barred    bool           // the broker cannot hold the partition's transactions, so it gets nothing
 }
 
 // ack notes that the broker has every batch below end.

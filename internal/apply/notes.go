@@ -25,6 +25,8 @@ type notes struct {
 	// before the partition is served.
 	copied      *store.Table[fsm.TP, uint64]
 	quarantines *store.Quarantines
+	// attempts are the newest attempts of markers that were in doubt; see markers.go.
+	attempts *store.Table[fsm.TP, storedAttempt]
 	// unproved are the partitions whose keys must be compared with a peer's; see keyproof.go.
 	unproved *store.Table[fsm.TP, struct{}]
 	proving  sync.Mutex // held while a lane's keyProof and unproved change together
@@ -47,11 +49,15 @@ func (n *notes) open(path string) (err error) {
 	if n.unproved, err = store.OpenTable[fsm.TP](n.file, "unproved", store.Binary[struct{}]()); err != nil {
 		return err
 	}
+	if n.attempts, err = store.OpenTable[fsm.TP](n.file, "attempts", store.JSON[storedAttempt]()); err != nil {
+		return err
+	}
 	n.quarantines, err = store.OpenQuarantines(n.file)
 	return err
 }
 
 // forgetClosed deletes the notes about closed partitions, in one write for each kind.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
-	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...))
+	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
+		n.attempts.Delete(tps...))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
@@ -42,12 +43,14 @@ type pipe struct {
 	last             *committedBatch // the newest batch that the broker is known to have, without its bytes
 	sequenceRefusals int             // answers in a row with a refused sequence or without an offset
 	failures         failureStreak
-	keylessChecks    int  // how many more batches to search for records without a key
-	oldRefusal       bool // the stored refusal is from before the restart, and its batch may be truncated
-	restarting       bool // the next attach begins at the newest checkpoint; until then no batch is pushed
-	inCheckpoint     bool // the partition came with the checkpoint, not with an entry
-	attached         bool // the broker's log agreed with the committed log at least once
-	noLateAppends    bool // no unanswered batch can still reach the broker; false after a start, because the node's last process may have sent one
+	markers          markerAttempts
+	wrongStable      *stableFinding // of the last attach; nil: none
+	keylessChecks    int            // how many more batches to search for records without a key
+	oldRefusal       bool           // the stored refusal is from before the restart, and its batch may be truncated
+	restarting       bool           // the next attach begins at the newest checkpoint; until then no batch is pushed
+	inCheckpoint     bool           // the partition came with the checkpoint, not with an entry
+	attached         bool           // the broker's log agreed with the committed log at least once
+	noLateAppends    bool           // no unanswered batch can still reach the broker; false after a start, because the node's last process may have sent one
 }
 
 // serve attaches once and appends until an error. After it returns, nothing that it sent can
@@ -96,8 +99,8 @@ func (p *pipe) flow(ctx context.Context, at *attachment) error {
 	}
 }
 
-// step does what is due now. If the next step depends on a leader's applied index or on the topic's
-// settings, awaited is closed when there is news of them.
+// step does what is due now. If the next step depends on a leader's applied index, the topic's
+// settings or the broker's examination, awaited is closed when there is news of them.
 func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
 	if p.hasRequests() {
 		return nil, errReattach
@@ -106,17 +109,8 @@ func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{
 		return nil, err
 	}
 	if at.agreed {
-		if err := p.deleteRecords(ctx); err != nil {
+		if awaited, err = p.work(ctx, at); err != nil {
 			return nil, err
-		}
-		if err := p.updateState(ctx); err != nil {
-			return nil, err
-		}
-		if p.oldRefusal {
-			_, awaited = p.l.f.leaderApplied.Changed()
-		}
-		if settings := p.send(at); settings != nil {
-			awaited = settings
 		}
 	} else {
 		_, awaited = p.l.f.leaderApplied.Changed()
@@ -128,15 +122,42 @@ func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{
 	return awaited, nil
 }
 
-// updateState shows the lane as ready, copying or refused. If a copy began with fillers, it
-// asks for another attach, which raises the broker's log start above them.
-func (p *pipe) updateState(ctx context.Context) error {
+// work is the step of a lane whose broker's log agrees with the committed log.
+func (p *pipe) work(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
+	barred, awaited := p.l.whyBarred()
+	if barred == "" {
+		if err := at.compareStable(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.deleteRecords(ctx); err != nil {
+		return nil, err
+	}
+	if err := p.updateState(ctx, barred); err != nil || barred != "" {
+		return awaited, err
+	}
+	if p.oldRefusal {
+		_, awaited = p.l.f.leaderApplied.Changed()
+	}
+	if settings, err := p.send(at); settings != nil || err != nil {
+		return settings, err
+	}
+	return awaited, at.checkEnd(ctx)
+}
+
+// updateState shows the lane as ready, copying or refused, or why it is barred. After a copy it may
+// ask for another attach, which raises the broker's log start above fillers, and compares the stable
+// offset.
+func (p *pipe) updateState(ctx context.Context, barred string) error {
 	l := p.l
 	missing := l.f.log.Missing()
 	l.mu.Lock()
-	l.progress.compared = true
+	newlyBarred, transactions := barred != "" && !l.progress.barred, l.history.transactions
+	l.progress.compared, l.progress.barred = true, barred != ""
 	state, reason := StateReady, ""
 	switch {
+	case barred != "":
+		state, reason = StateAttaching, barred
 	case l.refusal.current != nil:
 		state, reason = StateRefused, l.refusal.current.String()
 	case l.progress.acked < l.copying.target || l.copying.keys.due:
@@ -149,6 +170,9 @@ func (p *pipe) updateState(ctx context.Context) error {
 	note := state == StateReady && missing > l.copying.completeIndex && l.copying.startIndex >= missing
 	l.unblock()
 	l.mu.Unlock()
+	if newlyBarred {
+		l.a.log.Error("this node does not serve a partition with transactions", "topic", l.name, "partition", l.tp.Partition, "reason", barred)
+	}
 	if note {
 		if err := p.noteCopied(missing); err != nil {
 			return err
@@ -160,7 +184,7 @@ func (p *pipe) updateState(ctx context.Context) error {
 	if len(p.pending) == 0 {
 		p.advance(l.progress.acked, load{})
 	}
-	if done && l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp) {
+	if done && (transactions || l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp)) {
 		return errReattach
 	}
 	l.setState(state, reason)
@@ -172,58 +196,73 @@ func (p *pipe) updateState(ctx context.Context) error {
 
 // send sends as many batches as may be in flight. If the broker must get the topic's settings first,
 // it returns a channel to wait on.
-func (p *pipe) send(at *attachment) (settings <-chan struct{}) {
+func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 	l, now := p.l, time.Now()
 	for p.sent < maxInFlight {
 		if p.sent == len(p.pending) {
 			p.pending = append(p.pending, p.take()...)
 			if p.sent == len(p.pending) {
-				return nil
+				return nil, nil
 			}
 		}
 		if p.sent > 0 && !p.canPipeline(at, now) {
-			return nil
+			p.hurryRiders()
+			return nil, nil
 		}
 		if settings = l.a.topics.SettingsAwaited(l.tp.Topic); settings != nil {
-			return settings
+			return settings, nil
 		}
 		p.dropKeyless(p.sent)
 		it := &p.pending[p.sent]
 		if p.mayBeTruncated(it) {
-			return nil
+			return nil, nil
 		}
-		p.sent++
-		if at.results == nil { // most lanes never send anything
-			at.results = make(chan broker.Result, maxInFlight)
+		if it.Kind == partlog.Marker {
+			return nil, p.sendMarker(at, it)
 		}
-		results := at.results
 		head, body := it.Wire(l.tp.Topic)
 		rides := p.mayRide(at, it, now)
-		at.sess.Append(broker.Append{Topic: l.name, Partition: l.tp.Partition, Head: head, Body: body, MayWait: rides},
-			func(r broker.Result) { results <- r })
+		p.hand(at, broker.Append{Head: head, Body: body, MayWait: rides})
 		if rides {
 			p.checkRider(at, now)
 		}
 	}
-	return nil
+	return nil, nil
+}
+
+// hand gives the next pending item to the session.
+func (p *pipe) hand(at *attachment, a broker.Append) {
+	p.sent++
+	if at.results == nil { // most lanes never send anything
+		at.results = make(chan broker.Result, maxInFlight)
+	}
+	results := at.results
+	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
+	at.sess.Append(a, func(r broker.Result) { results <- r })
 }
 
 // canPipeline reports whether the broker would refuse the next batch if it refused the one
-// before. Only then may the next one follow without an answer. The broker would not if it
-// checks no sequences, does not know the applier, or forgets it because of old timestamps.
+// before. Only then may the next one follow without an answer. The broker would not if it checks no
+// sequences, does not know their producer, or forgets it because of old timestamps. So all batches in
+// flight have the identity of the last answered one, and a marker goes alone.
 func (p *pipe) canPipeline(at *attachment, now time.Time) bool {
-	return at.success && at.sess.Fences() && p.last.isFenced(now) && p.pending[p.sent-1].isFenced(now)
+	next := &p.pending[p.sent]
+	return at.success && at.sess.Fences() && p.last.fences(next, now) && p.pending[p.sent-1].fences(next, now)
 }
 
 // answered handles the broker's answer to the oldest batch in flight.
 func (p *pipe) answered(r *broker.Result, at *attachment) error {
 	p.sent--
+	p.markers.note(r)
 	if r.Err != nil {
 		p.failures, p.noLateAppends = failureStreak{}, false
 		return fmt.Errorf("%w: append: %w", errConnectionLost, r.Err)
 	}
+	if p.pending[0].Kind == partlog.Marker {
+		return p.markerAnswered(r, at)
+	}
 	if r.Code != 0 {
-		ref := &appendError{code: r.Code, message: r.Message}
+		ref := &appendError{code: r.Code, message: r.Message, ofTransaction: p.pending[0].Kind == partlog.Transactional}
 		permanent := p.failures.isPermanent(ref, &p.pending[0])
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
@@ -250,12 +289,18 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 	default:
 		return repair.CauseBaseOffset.Errorf("the broker put the batch committed at offset %d at offset %d", it.Base, r.BaseOffset)
 	}
-	p.sequenceRefusals, p.failures = 0, failureStreak{}
-	at.success = true
-	p.last = it.withoutBytes()
-	p.drop(it.End())
-	failpoint.Hit(failpoint.AppendProcessed)
+	at.endCheckAt = time.Time{}
+	p.appended(at)
 	return nil
+}
+
+// appended notes that the broker took the first pending item.
+func (p *pipe) appended(at *attachment) {
+	p.sequenceRefusals, p.failures = 0, failureStreak{}
+	at.success, p.markers.pastStart = true, true
+	p.last = p.pending[0].withoutBytes()
+	p.drop(p.last.End())
+	failpoint.Hit(failpoint.AppendProcessed)
 }
 
 // drain waits for all answers. Otherwise a late append could follow the next read of the log
@@ -267,10 +312,13 @@ func (p *pipe) drain(at *attachment) {
 	for ; p.sent > 0; p.sent-- {
 		select {
 		case r := <-at.results:
-			if r.Err != nil {
+			if p.markers.note(&r); r.Err != nil {
 				p.noLateAppends = false
 			}
 		case <-at.sess.Done():
+			if len(at.results) > 0 {
+				p.markers.note(new(<-at.results)) // a marker that never left keeps its attempt
+			}
 			p.sent, p.noLateAppends = 0, false
 			return
 		case <-p.l.a.ctx.Done():

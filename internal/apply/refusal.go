@@ -15,12 +15,27 @@ var (
 
 // appendError is an error code that the broker answered to an append.
 type appendError struct {
-	code    int16
-	message string
+	code          int16
+	message       string
+	ofTransaction bool
 }
 
 func (r *appendError) Error() string {
-	return fmt.Sprintf("the broker refused an append with error %d %s", r.code, r.message)
+	s := fmt.Sprintf("the broker refused an append with error %d %s", r.code, r.message)
+	if r.ofTransaction && r.verifies() {
+		s += "; it seems to verify transactions, and the node turns that off: if this stays, run lockstep doctor on this node"
+	}
+	return s
+}
+
+// verifies reports whether a broker with transaction.partition.verification.enable answers so. That
+// says nothing against the batch.
+func (r *appendError) verifies() bool {
+	switch r.code {
+	case 19, 48, 49, 120: // not enough replicas, transaction's state, producer id mapping, abortable
+		return true
+	}
+	return false
 }
 
 // maxUnexplained is how often in a row, over about four seconds, the broker may answer

@@ -55,9 +55,9 @@ func (p *pipe) holdRefused(ref *appendError) {
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
 	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.index},
-		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.Sequence, Code: ref.code, Message: ref.message}}
+		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.seqBefore, Code: ref.code, Message: ref.message}}
 	if first {
-		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.Base, Sequence: it.Sequence,
+		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.Base, Sequence: it.seqBefore,
 			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
 		l.refusal.saved, p.oldRefusal = &away, false
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 )
 
 // Nobody waits for most batches of a follower. They are riders: the session holds them for a moment,
@@ -69,10 +70,11 @@ func (l *lane) unawaited(now time.Time) bool {
 }
 
 // mayRide reports whether a batch that is about to be sent may wait. It may not if the next batch
-// could not follow before its answer.
+// could not follow before its answer. Nor may a transaction's: it shares no request with another
+// transaction, and its marker is soon behind it.
 func (p *pipe) mayRide(at *attachment, it *committedBatch, now time.Time) bool {
 	l := p.l
-	if !l.f.riders.allowed.Load() || !at.success || !at.sess.Fences() || !p.last.isFenced(now) || !it.isFenced(now) {
+	if !l.f.riders.allowed.Load() || it.Kind == partlog.Transactional || !at.success || !at.sess.Fences() || !p.last.fences(it, now) || !it.isFenced(now) {
 		return false
 	}
 	l.mu.Lock()
@@ -94,4 +96,11 @@ func (p *pipe) checkRider(at *attachment, now time.Time) {
 	if !p.l.unawaited(now) {
 		at.sess.Hurry()
 	}
+}
+
+// hurryRiders ends the wait of the lane's riders, because the next item must wait for their answers.
+func (p *pipe) hurryRiders() {
+	p.l.mu.Lock()
+	defer p.l.mu.Unlock()
+	p.l.hurry()
 }

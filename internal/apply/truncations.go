@@ -69,10 +69,12 @@ func (ts truncations) below(offset int64, index uint64) bool {
 	return slices.ContainsFunc(ts, func(c truncation) bool { return c.Index > index && c.Offset < offset })
 }
 
-// logHistory says which batches are gone from a partition's log. The lane's mu guards it.
+// logHistory says what a partition's log has had, and which batches are gone from it. The lane's mu
+// guards it.
 type logHistory struct {
-	truncations truncations
-	skipped     uint64 // a leader's snapshot replaced the entries up to it; 0: none
+	truncations  truncations
+	skipped      uint64 // a leader's snapshot replaced the entries up to it; 0: none
+	transactions bool   // it has had a transaction's item
 }
 
 // lost returns why the awaited batch is gone, nil if it is not.

@@ -169,6 +169,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	l.mu.Lock()
 	l.quarantine.index = 0
 	l.mu.Unlock()
+	p.renewAttempts()
 	p.startOver()
 	l.setState(StateOpening, "")
 	return true

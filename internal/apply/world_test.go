@@ -15,6 +15,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/kafkawire"
 )
 
 // world is one node: logs, the state machines that Raft would apply to, a
@@ -24,6 +25,7 @@ type world struct {
 	cfg     Config
 	broker  *testBroker
 	local   *local
+	played  *playedBroker // has the logs in place of broker; nil: none
 	applier *Applier
 	logs    map[uint32]*memLog
 	heads   map[uint32]*fsm.Group
@@ -283,7 +285,12 @@ func (w *world) partitions() []fsm.TP {
 // every byte that the broker does not write.
 func (w *world) compare(tp fsm.TP) {
 	w.t.Helper()
-	got := w.local.brokerLog(w.t, w.names[tp.Topic], tp.Partition)
+	var got []kafkawire.Batch
+	if w.played != nil {
+		got = w.played.batches(w.names[tp.Topic], tp.Partition)
+	} else {
+		got = w.local.brokerLog(w.t, w.names[tp.Topic], tp.Partition)
+	}
 	if len(got) != len(w.want[tp]) {
 		w.t.Fatalf("%s: the broker has %d batches, %d were committed", tp, len(got), len(w.want[tp]))
 	}
@@ -291,7 +298,11 @@ func (w *world) compare(tp fsm.TP) {
 	for i, b := range got {
 		it := w.want[tp][i]
 		want := it.stampedCopy(tp.Topic)
-		if b.BaseOffset() != it.Base || b.CRC() != it.CRC || !bytes.Equal(b[8:12], want[8:12]) || !bytes.Equal(b[16:], want[16:]) {
+		same := b.BaseOffset() == it.Base && b.CRC() == it.CRC && bytes.Equal(b[8:12], want[8:12]) && bytes.Equal(b[16:], want[16:])
+		if it.Kind == partlog.Marker { // it has the broker's clock and the attempt
+			same = partlog.Of(b).Header == it.Header
+		}
+		if !same {
 			w.t.Fatalf("%s: batch %d at offset %d is not what was committed at %d", tp, i, b.BaseOffset(), it.Base)
 		}
 		hash = partlog.Position{Hash: hash}.Advance(partlog.Of(b)).Hash

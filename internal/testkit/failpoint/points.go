@@ -70,6 +70,14 @@ const (
 	RebuildAfter        Point = "rebuild-after" // the quarantine has ended, nothing is copied yet
 )
 
+// The places of a marker in a lane. Only a marker that may be under way already passes the first two.
+const (
+	AttemptBefore  Point = "attempt-before"  // before the marker's next attempt is stored
+	AttemptAfter   Point = "attempt-after"   // it is stored, and not sent
+	MarkerSent     Point = "marker-sent"     // the session has the marker
+	MarkerAnswered Point = "marker-answered" // the broker's answer arrived and was not processed
+)
+
 // When says which event makes a process pass a place.
 type When string
 

@@ -35,6 +35,9 @@ const (
 	ContinueCopy Mutant = "continue-copy"
 	// KeepRepeatedPart leaves a producer's retry in the batch that it was merged into.
 	KeepRepeatedPart Mutant = "keep-repeated-part"
+	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
+	// again although the broker has it.
+	MarkerTwice Mutant = "marker-twice"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
