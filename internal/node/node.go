@@ -80,7 +80,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	}
 	n.applier = apply.New(apply.Config{Self: cfg.Node.ID, Broker: n.broker, DataDir: cfg.DataDir,
 		GroupBytes: cfg.ApplierBytes(),
-		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true,
+		LogDirs:    cfg.Broker.LogDirs, TrustAfter: cfg.Broker.TrustAfter, TopicDefaults: true, Transactions: n.broker.transactions.examination(),
 		// The cluster needs the applier, so it exists later. It is only asked once both
 		// are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },

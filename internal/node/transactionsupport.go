@@ -21,6 +21,15 @@ type transactionSupport struct {
 	found    watch.Value[broker.TransactionSupport]
 }
 
+// examination returns its result, nil if there is none. A node that offers no transactions knows nothing
+// against its broker: it still serves partitions that have had some, and ends those that are open.
+func (t *transactionSupport) examination() *watch.Value[broker.TransactionSupport] {
+	if !t.enabled {
+		return nil
+	}
+	return &t.found
+}
+
 // watchTransactions examines the broker whenever it comes up, and when it turns down a transaction
 // because of a setting or a right. Nothing waits for that, and a broker that has passed is left alone.
 func (b *localBroker) watchTransactions(ctx context.Context) {
