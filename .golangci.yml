@@ -217,6 +217,13 @@ linters:
             - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
             - {pkg: lockstep/internal/adopt, desc: "requests asks about topics through an interface of its own"}
             - {pkg: github.com/IBM/sarama, desc: "requests reaches the broker through internal/broker"}
+        transactions:
+          list-mode: lax
+          files: ["${base-path}/internal/transactions/**", "!$test"]
+          deny:
+            - {pkg: lockstep/internal/requests, desc: "transactions appends and proposes through an interface of its own"}
+            - {pkg: lockstep/internal/controller, desc: "the controller follows the catalog, not the requests of clients"}
+            - {pkg: lockstep/internal/broker, desc: "markers reach the broker through the log"}
         coordinator:
           list-mode: lax
           files: ["${base-path}/internal/coordinator/**"]

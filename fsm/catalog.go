@@ -87,6 +87,7 @@ type Catalog struct {
 	ConsumerGroups   map[string]*ConsumerGroup // modified in place
 	Rebuilds         map[uint64]int32          // the node that rebuilds its copy of a topic, by topic; replaced, never modified
 	Access           *Access                   // never nil; modified in place
+	Transactions     *Transactions             // never nil; modified in place
 	Placements       map[uint32]*Placement     // the nodes of each group; nil: every node has every group; replaced, never modified
 	reserved         map[uint64]string         // topic names by reserved id; see ReserveTopic
 	deletedNames     []string                  // of deleted topics, the newest last
@@ -107,6 +108,7 @@ func newCatalog() *Catalog {
 		ConsumerGroups: make(map[string]*ConsumerGroup),
 		Rebuilds:       make(map[uint64]int32),
 		Access:         newAccess(),
+		Transactions:   newTransactions(),
 		reserved:       make(map[uint64]string),
 	}
 }

@@ -19,7 +19,7 @@ func dumpCatalog(c *Catalog) string {
 		}
 		s += string(raw) + "\n"
 	}
-	return s
+	return s + dumpTransactions(c.Transactions)
 }
 
 // consumersOf returns the consumer groups as JSON, which has no structs as keys.

@@ -138,7 +138,7 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 }
 
 // Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on
-// it ignores consumer groups.
+// it ignores consumer groups, and the catalog's transactions.
 func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
 	a.Answers, err = g.applyEntry(0, index, data, &a.Items)
 	return a, err
@@ -231,6 +231,9 @@ func (g *Group) apply(args any, log gains) Result {
 	}
 	if g.Catalog == nil {
 		return rejected(kerr.InvalidRequest.Code, "only group 0 has a catalog")
+	}
+	if a, ok := args.(catalogTransaction); ok {
+		return g.applyTransaction(a)
 	}
 	if r, ok := g.Catalog.applyOffsets(args, g.ClockMs); ok {
 		return r

@@ -65,12 +65,24 @@ const (
 	KindDeleteACLs  Kind = 61
 	KindAlterQuotas Kind = 62
 	KindAlterUsers  Kind = 63
+
+	// Transactions: the requests of clients, then the coordinator's own steps.
+	KindInitProducer           Kind = 64
+	KindAddToTransaction       Kind = 65
+	KindStageOffsets           Kind = 66
+	KindDecideTransaction      Kind = 67
+	KindAbortTransaction       Kind = 68
+	KindCompleteTransaction    Kind = 69
+	KindForgetTransactionalIDs Kind = 70
+	KindSwitchTransactions     Kind = 71
+	KindSettleTransactions     Kind = 72
 )
 
 // OfConsumerGroup says whether a command concerns the members or the offsets of consumer
-// groups. Such commands are committed in the order in which they were proposed.
+// groups, as a client's request about a transaction may. Such commands are committed in the order in
+// which they were proposed.
 func (k Kind) OfConsumerGroup() bool {
-	return k >= KindCommitOffsets && k <= KindReplaceMember || k == KindUpdateMembers
+	return k >= KindCommitOffsets && k <= KindReplaceMember || k == KindUpdateMembers || k >= KindInitProducer && k <= KindDecideTransaction
 }
 
 // OfPartition says whether a command may add items to a partition's log, or decides about the next
@@ -136,6 +148,16 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindDeleteACLs:  decodeJSON[DeleteACLs],
 	KindAlterQuotas: decodeJSON[AlterQuotas],
 	KindAlterUsers:  decodeJSON[AlterUsers],
+
+	KindInitProducer:           decodeInitProducer,
+	KindAddToTransaction:       decodeAddToTransaction,
+	KindStageOffsets:           decodeStageOffsets,
+	KindDecideTransaction:      decodeDecideTransaction,
+	KindAbortTransaction:       decodeJSON[AbortTransaction],
+	KindCompleteTransaction:    decodeJSON[CompleteTransaction],
+	KindForgetTransactionalIDs: decodeJSON[ForgetTransactionalIDs],
+	KindSwitchTransactions:     decodeJSON[SwitchTransactions],
+	KindSettleTransactions:     decodeJSON[SettleTransactions],
 }
 
 // CheckReadable returns an error if this build cannot apply the command. A leader must not

@@ -169,23 +169,36 @@ func (c *Catalog) commitOffsets(a *CommitOffsets, clockMs int64) Result {
 }
 
 func (c *Catalog) commitOffset(commit *OffsetCommit, o *OffsetToCommit, clockMs int64) int16 {
+	if code := c.checkOffset(o); code != 0 {
+		return code
+	}
+	committed := CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs}
+	if commit.RetentionMs >= 0 {
+		committed.ExpireMs = clockMs + min(commit.RetentionMs, maxRetentionMs)
+	}
+	c.storeOffset(commit.Group, o.TP, committed)
+	c.Transactions.dropStaged(commit.Group, o.TP)
+	return 0
+}
+
+// checkOffset returns why an offset cannot be committed, 0 if it can.
+func (c *Catalog) checkOffset(o *OffsetToCommit) int16 {
 	switch {
 	case !c.hasPartition(o.TP):
 		return kerr.UnknownTopicOrPartition.Code
 	case metadataTooLarge(o.Metadata):
 		return kerr.OffsetMetadataTooLarge.Code
 	}
-	g := c.ConsumerGroups[commit.Group]
+	return 0
+}
+
+func (c *Catalog) storeOffset(group string, tp TP, o CommittedOffset) {
+	g := c.ConsumerGroups[group]
 	if g == nil {
 		g = &ConsumerGroup{Offsets: make(map[TP]CommittedOffset)}
-		c.ConsumerGroups[commit.Group] = g
+		c.ConsumerGroups[group] = g
 	}
-	committed := CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs}
-	if commit.RetentionMs >= 0 {
-		committed.ExpireMs = clockMs + min(commit.RetentionMs, maxRetentionMs)
-	}
-	g.Offsets[o.TP] = committed
-	return 0
+	g.Offsets[tp] = o
 }
 
 func metadataTooLarge(s string) bool {
@@ -212,10 +225,11 @@ func (c *Catalog) deleteGroup(a *DeleteGroup) Result {
 	switch {
 	case !c.isCoordinator(a.Slot, a.Epoch, a.ProposalNumber):
 		return rejected(kerr.NotCoordinator.Code, "another node coordinates the consumer group")
-	case c.ConsumerGroups[string(a.Group)] == nil:
+	case !c.HasConsumerGroup(string(a.Group)):
 		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
 	}
 	delete(c.ConsumerGroups, string(a.Group))
+	c.Transactions.dropStagedOfGroup(string(a.Group))
 	return Result{}
 }
 
@@ -223,9 +237,17 @@ func (c *Catalog) deleteOffsets(a *DeleteOffsets) Result {
 	if !c.isCoordinator(a.Slot, a.Epoch, a.ProposalNumber) {
 		return rejected(kerr.NotCoordinator.Code, "another node coordinates the consumer group")
 	}
+	if !c.HasConsumerGroup(string(a.Group)) {
+		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
+	}
+	if a.Before == 0 { // expiry spares what is staged
+		for _, tp := range a.Partitions {
+			c.Transactions.dropStaged(string(a.Group), tp)
+		}
+	}
 	g := c.ConsumerGroups[string(a.Group)]
 	if g == nil {
-		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
+		return Result{}
 	}
 	for _, tp := range a.Partitions {
 		if a.Before == 0 || g.Offsets[tp].CommitMs < a.Before {
@@ -265,8 +287,9 @@ func (c *Catalog) expireOffsets(a *ExpireOffsets, clockMs int64) Result {
 	return Result{}
 }
 
-// deleteTopicOffsets deletes all committed offsets of a topic.
+// deleteTopicOffsets deletes all committed and staged offsets of a topic.
 func (c *Catalog) deleteTopicOffsets(topic uint64) {
+	c.Transactions.dropStagedOfTopic(topic)
 	for name, g := range c.ConsumerGroups {
 		maps.DeleteFunc(g.Offsets, func(tp TP, _ CommittedOffset) bool { return tp.Topic == topic })
 		c.dropIfEmpty(name)

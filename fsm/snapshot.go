@@ -23,6 +23,7 @@ import (
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
 //	          consumer groups: see offsetscodec.go (from version 2 on)
 //	          ACLs, quotas and users: see accesscodec.go (from version 3 on)
+//	          transactions: see transactionscodec.go (from version 11 on)
 //	4 bytes   CRC-32C of everything before, little-endian
 //
 // A state has one encoding. It contains no records: its size depends on the number of
@@ -88,6 +89,9 @@ func (g *Group) Encode() []byte {
 		b = appendBytes(append(b, 1), mustJSON(g.Catalog.state()))
 		b = g.Catalog.appendConsumers(b)
 		b = g.Catalog.Access.appendTo(b, g.Catalog.FeatureLevel)
+		if g.Catalog.FeatureLevel >= TransactionLevel {
+			b = g.Catalog.Transactions.appendTo(b)
+		}
 	}
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
@@ -116,6 +120,7 @@ func (g *Group) encodedSize() int {
 	n := 256
 	if g.Catalog != nil {
 		n += 100 * (len(g.Catalog.Access.ACLs) + len(g.Catalog.Access.Quotas))
+		n += g.Catalog.Transactions.nameBytes + 64*len(g.Catalog.Transactions.byName)
 		for _, c := range g.Catalog.ConsumerGroups {
 			n += 64 + 48*len(c.Offsets)
 			if c.Generation != nil {
@@ -221,6 +226,9 @@ func (g *Group) decodeCatalog(r *stateReader, version byte) {
 		}
 		if r.err == nil && version >= accessStateVersion {
 			g.Catalog.Access = r.access(g.Catalog.FeatureLevel)
+		}
+		if r.err == nil && g.Catalog.FeatureLevel >= TransactionLevel {
+			r.catalogTransactions(g)
 		}
 	}
 }

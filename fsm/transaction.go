@@ -47,6 +47,13 @@ type RaiseTransactionFloor struct {
 // TransactionResult is what a command about transactions answers beside its verdict.
 type TransactionResult struct {
 	Markers []MarkerAt // KindEndTransaction: also those that it had appended before
+
+	// Of the catalog's commands.
+	Code          int16   // Kafka's, for the client
+	Codes         []int16 // KindStageOffsets: for each offset, if Code is 0
+	ProducerEpoch         // KindInitProducer
+	Forgotten     int     // transactional ids
+	Changed       bool    // a decision, or a step of the coordinator, was no repeat
 }
 
 // MarkerAt says where a transaction's marker is. Only a recovery can make its outcome differ from

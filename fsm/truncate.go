@@ -80,6 +80,9 @@ func (g *Group) recover(a *Recover) Result {
 	for _, p := range g.Partitions {
 		p.recover(a.Number)
 	}
+	if g.Catalog != nil {
+		g.Catalog.Transactions.recover()
+	}
 	if g.Catalog != nil && a.Survivor != 0 && g.Catalog.recoverMembers(g.Index, a.Survivor) {
 		g.Catalog.Version = g.Index
 	}

@@ -22,4 +22,9 @@ const (
 	MethodLeave         uint8 = 57 // write committed offsets to the broker before the proxies stop for good
 	MethodTopicDefaults uint8 = 76 // the settings that a node's broker gives to topics
 	MethodHoldings      uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
+
+	// From feature level 7 on.
+	MethodEndTransaction    uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
+	MethodTransactionFloor  uint8 = 91 // it aborts the transactions that a recovery left open
+	MethodVerifyTransaction uint8 = 92 // which transaction a batch belongs to
 )

@@ -176,6 +176,7 @@ func printStatus(w io.Writer, st *monitor.Status) error {
 		fmt.Fprintf(w, "  warning: %s\n", warning)
 	}
 	printProfiles(w, st)
+	printTransactions(w, st.Transactions)
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {
@@ -201,6 +202,16 @@ func printStatus(w io.Writer, st *monitor.Status) error {
 		return err
 	}
 	return printRecovery(w, st)
+}
+
+// printTransactions prints nothing for a node whose build has none.
+func printTransactions(w io.Writer, t monitor.TransactionStatus) {
+	switch {
+	case t.On:
+		fmt.Fprintf(w, "  transactions: on, %d open, %d transactional ids\n", t.Open, t.IDs)
+	case t.Reason != "":
+		fmt.Fprintf(w, "  transactions: off, %d open: %s\n", t.Open, t.Reason)
+	}
 }
 
 // behind returns how far a broker is behind, in time and bytes.

@@ -98,3 +98,11 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.certificate }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "After that, open connections continue and new ones fail. lockstep status says how to renew it."
+      # The age falls whenever the oldest transaction ends. Kafka's longest timeout is 15 minutes by default.
+      - alert: LockstepStableOffsetStuck
+        expr: lockstep_transaction_oldest_open_seconds > 0 and resets(lockstep_transaction_oldest_open_seconds[2m]) == 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "a transaction in Raft group {{ $labels.group }} has been open for {{ $value | humanizeDuration }}"
+          description: "Consumers with read_committed wait for it. lockstep status names one that cannot end; kafka-transactions.sh list shows the others."

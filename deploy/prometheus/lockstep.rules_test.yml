@@ -22,6 +22,7 @@ tests:
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '1x80'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '2x80'}
       - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2678400x80'}
+      - {series: 'lockstep_transaction_oldest_open_seconds{instance="a",group="0"}', values: '0x80'}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 15m, exp_samples: [{labels: '{}', value: 0}]}
   - interval: 15s
@@ -62,3 +63,14 @@ tests:
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
           - {labels: '{alertname="LockstepBrokerFlushFails"}', value: 1}
           - {labels: '{alertname="LockstepCertificateExpires"}', value: 1}
+  - interval: 15s
+    name: one transaction stays open, and others follow each other every ten minutes
+    input_series:
+      - {series: 'lockstep_transaction_oldest_open_seconds{instance="a",group="0"}', values: '1+15x160'}
+      - {series: 'lockstep_transaction_oldest_open_seconds{instance="a",group="1"}', values: '90+15x40 90+15x40 90+15x40 90+15x40'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"}) or vector(0)', eval_time: 19m, exp_samples: [{labels: '{}', value: 0}]}
+      - expr: 'count by (alertname, group) (ALERTS{alertstate="firing"})'
+        eval_time: 39m
+        exp_samples:
+          - {labels: '{alertname="LockstepStableOffsetStuck",group="0"}', value: 1}

@@ -28,6 +28,8 @@ type Status struct {
 	Topics    int           `json:"topics"`
 	// FeatureLevel is the feature level that every member knows.
 	FeatureLevel int `json:"feature_level"`
+	// Transactions is missing in the status of a build without them.
+	Transactions TransactionStatus `json:"transactions,omitzero"`
 	// NotReady counts the partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
 	// Rebuilds are the topics that the asked node rebuilds, or has to.
@@ -142,6 +144,7 @@ func (c *Monitor) Status() Status {
 	if out.NotReady = s.unserved(); out.NotReady > 0 {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
+	c.addTransactions(&out)
 	out.LeaderChanges = c.node.LeaderChanges()
 	out.Rebuilds = c.changes.Rebuilds()
 	for _, r := range out.Rebuilds {

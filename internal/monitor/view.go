@@ -105,6 +105,10 @@ func (c *Monitor) buildView() *Published {
 		places = g.Catalog.Placements
 		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
 		v.ConsumerProtocol = g.Catalog.FeatureLevel >= fsm.ConsumerProtocolLevel
+		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
+		if g.Catalog.FeatureLevel < fsm.TransactionLevel {
+			v.NoTransactions = outdatedForTransactions(announced)
+		}
 	})
 	v.Nodes, from.isr = c.visibleNodes(nodes, places, announced)
 	for i := range v.Nodes {

@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/tlsfiles"
+	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
 )
 
@@ -130,6 +131,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 		Controller: controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
 			ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
 			UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log},
+		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
 			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention, Logger: n.log},
 	}

@@ -112,6 +112,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
+	cfg.Transactions = n.parts.Transactions
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	cfg.Transactions = noTransactions{}
 	var err error
@@ -160,7 +161,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 		Self: n.cfg.Node.ID, Version: n.version, Logger: n.log.Named("admin"), Log: recentLog,
 		Compacted: n.applier.Compacted, CompareKeys: n.applier.CompareKeys, KeepsDeletedRecords: n.broker.keepsDeletedRecords,
 		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
-		Metrics:     append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs)},
+		Metrics:     append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs, n.parts.Transactions)},
 		&admin.Cluster{Monitor: n.parts.Monitor, Controller: n.parts.Controller, Adopter: n.parts.Adopter}, n.raft, n.broker), nil
 }
 

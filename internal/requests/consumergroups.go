@@ -75,16 +75,9 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 	out := make(map[string][]proxy.CommittedOffset)
 	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
 		for _, name := range groups {
-			g := cat.ConsumerGroups[name]
-			if g == nil || out[name] != nil { // a request may repeat a name
-				continue
+			if cat.HasConsumerGroup(name) && out[name] == nil { // a request may repeat a name
+				out[name] = committedOffsets(cat, name)
 			}
-			offsets := make([]proxy.CommittedOffset, 0, len(g.Offsets))
-			for tp, o := range g.Offsets {
-				offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition,
-					Offset: o.Offset, Metadata: o.Metadata})
-			}
-			out[name] = offsets
 		}
 	})
 	if err != nil {
@@ -98,9 +91,30 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 	return out, nil
 }
 
-// HasCommitted reports whether this node knows of a commit of the consumer group.
+// committedOffsets also lists the partitions that have only a staged offset.
+func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
+	var committed map[fsm.TP]fsm.CommittedOffset
+	if g := cat.ConsumerGroups[group]; g != nil {
+		committed = g.Offsets
+	}
+	offsets := make([]proxy.CommittedOffset, 0, len(committed))
+	unstable := make(map[fsm.TP]bool)
+	for tp := range cat.Transactions.Unstable(group) {
+		unstable[tp] = true
+		if _, ok := committed[tp]; !ok {
+			offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition, Offset: -1, Unstable: true})
+		}
+	}
+	for tp, o := range committed {
+		offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition,
+			Offset: o.Offset, Metadata: o.Metadata, Unstable: unstable[tp]})
+	}
+	return offsets
+}
+
+// HasCommitted reports whether this node knows of a commit of the consumer group, or of staged offsets.
 func (c *Requests) HasCommitted(group string) (has bool) {
-	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.ConsumerGroups[group] != nil })
+	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.HasConsumerGroup(group) })
 	return has
 }
 

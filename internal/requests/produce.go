@@ -88,6 +88,15 @@ func (a *pendingAppend) fail(code int16, message string) {
 // If the outcome stays unknown, the error is REQUEST_TIMED_OUT. Every other error means that
 // this call added nothing to the partition's log.
 func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
+	return c.append(nil, topic, partition, batch, deadline, done)
+}
+
+// AppendIn is Append for a batch of a transaction.
+func (c *Requests) AppendIn(t fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	c.append(&t, topic, partition, batch, deadline, done)
+}
+
+func (c *Requests) append(in *fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}
@@ -104,7 +113,7 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.P
 	}
 	a := &pendingAppend{of: c.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
-	a.Batch = raftnode.Batch{Part: batch, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
+	a.Batch = raftnode.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	if mutant.On(mutant.AckBeforeCommit) {

@@ -1,12 +1,15 @@
-// Package parts connects the four parts that make a node a member of its cluster.
+// Package parts connects the parts that make a node a member of its cluster.
 package parts
 
 import (
+	"slices"
+
 	"lockstep/internal/adopt"
 	"lockstep/internal/controller"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/transactions"
 )
 
 // Parts are connected. Tests connect them to an applier that they play.
@@ -15,6 +18,8 @@ type Parts struct {
 	*requests.Requests     // carries out what clients ask for
 	*controller.Controller // brings the cluster to what the catalog says
 	*adopt.Adopter         // takes over topics from before Lockstep
+
+	Transactions *transactions.Transactions
 }
 
 // Config has the settings of each part.
@@ -23,6 +28,8 @@ type Config struct {
 	Requests   requests.Config
 	Controller controller.Config
 	Adopter    adopt.Config
+
+	Transactions transactions.Config
 }
 
 // Applier is what the parts ask of the applier.
@@ -35,7 +42,9 @@ type Applier interface {
 // Connect creates the parts of a node that is not open yet. If foreign is nil, the broker has no
 // topics of its own.
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
-	p := &Parts{Monitor: monitor.New(cfg.Monitor, n, a)}
+	p := new(Parts)
+	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() })
+	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	var brokers *adopt.BrokerTopics
 	var topics requests.TopicChecker
 	if foreign != nil {
@@ -43,6 +52,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 		topics = brokers
 	}
 	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
+	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, brokers)
 	return p
@@ -52,6 +62,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 func (p *Parts) Open() {
 	p.Monitor.Open(p.Controller)
 	p.Requests.Open()
+	p.Transactions.Open()
 	p.Controller.Open()
 	p.Adopter.Open()
 }
@@ -60,6 +71,7 @@ func (p *Parts) Open() {
 func (p *Parts) Close() {
 	p.Adopter.Close()
 	p.Controller.Close()
+	p.Transactions.Close()
 	p.Requests.Close()
 	p.Monitor.Close()
 }

@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/transactions"
 	"lockstep/internal/watch"
 )
 
@@ -41,6 +42,8 @@ type Config struct {
 	OffsetsRetention time.Duration
 	IdleAfter        time.Duration
 	AccessApplied    *watch.Index
+
+	Transactions transactions.Config // without Self and Logger
 }
 
 // Automation is what a cluster changes without an operator.
@@ -59,7 +62,9 @@ type Parts = parts.Parts
 
 // New connects the parts of a node that is not open yet.
 func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
+	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
 	return parts.Connect(parts.Config{
+		Transactions: cfg.Transactions,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},

@@ -147,6 +147,7 @@ func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 		},
 		Auto: Automation{ReplicationFactor: 3}, OffsetsRetention: 7 * 24 * time.Hour,
 		UnreachableAfter: 100 * time.Millisecond, RebalanceDelay: time.Hour, Logger: logger(id)}
+	cfg.Transactions.MaxIDs, cfg.Transactions.MaxCommandBytes = 1000, 1<<20
 	if r.Edit != nil {
 		r.Edit(&cfg)
 	}

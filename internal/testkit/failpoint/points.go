@@ -35,6 +35,13 @@ const (
 	AnswerWritten   Point = "answer-written"   // it was written to the client's connection
 )
 
+// The places that the coordinator passes when a transaction ends.
+const (
+	TransactionDecided    Point = "transaction-decided"     // the outcome is committed, no group has it
+	TransactionGroupEnded Point = "transaction-group-ended" // one group's leader has the markers on its broker
+	TransactionMarked     Point = "transaction-marked"      // all have, and the catalog does not know it
+)
+
 // The places outside the path of a record.
 const (
 	VoteBefore          Point = "vote-before" // before a term or vote is written

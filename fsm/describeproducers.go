@@ -1,0 +1,29 @@
+package fsm
+
+// ProducerState is what a partition remembers of a client's producer.
+type ProducerState struct {
+	ProducerEpoch
+	LastSequence int32
+	UsedMs       int64 // on the replicated clock
+	FirstOffset  int64 // of its open transaction, -1 if it has none
+}
+
+// Producers returns the partition's producers, the most recently used first.
+func (p *Partition) Producers() []ProducerState {
+	first := make(map[int64]int64, len(p.transactions.open))
+	for _, t := range p.transactions.open {
+		if _, older := first[t.client]; !older {
+			first[t.client] = t.first
+		}
+	}
+	all := make([]ProducerState, 0, p.recent.Len())
+	for e := p.recent.Front(); e != nil; e = e.Next() {
+		pr := e.Value.(*producer)
+		s := ProducerState{ProducerEpoch{pr.id, pr.epoch}, pr.lastSeq, pr.usedMs, -1}
+		if offset, open := first[pr.id]; open {
+			s.FirstOffset = offset
+		}
+		all = append(all, s)
+	}
+	return all
+}

@@ -1,0 +1,140 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+const ledgerTerm = 3
+
+// ledger is a catalog with transactions on, and the topics 1 and 2 with three partitions each.
+type ledger struct {
+	*machine
+	maxIDs      int32
+	connections uint64
+	unused      int64
+}
+
+func newLedger(t testing.TB) *ledger {
+	l := &ledger{machine: newMachine(t, CatalogGroup), maxIDs: 100, unused: ClientProducerBase}
+	l.topic("orders")
+	l.topic("payments")
+	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: seedA}))
+	l.step(Control(KindSwitchTransactions, SwitchTransactions{On: true}))
+	return l
+}
+
+func (l *ledger) topic(name string) {
+	id := l.step(Control(KindCreateTopic, CreateTopic{Name: name, Partitions: 3, Groups: 2})).Topic
+	l.step(Control(KindTopicOpened, TopicOpened{Topic: id, Partitions: 3}))
+}
+
+// after applies a command, and goes on from a snapshot.
+func (l *ledger) after(elapsedMs uint32, cmd Command) Result {
+	l.t.Helper()
+	r, err := l.ApplyInTerm(ledgerTerm, l.Index+1, EncodeEntry(elapsedMs, []Command{cmd}))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.Group = reload(l.t, l.Group)
+	return r[0]
+}
+
+func (l *ledger) step(cmd Command) Result { l.t.Helper(); return l.after(0, cmd) }
+
+func (l *ledger) ids() *Transactions { return l.Catalog.Transactions }
+
+// caller is a producer on one connection.
+type caller struct {
+	l *ledger
+	Requester
+}
+
+func (l *ledger) caller(id string) caller {
+	return caller{l, Requester{ID: id, ProducerEpoch: NoProducer}}.reconnected()
+}
+
+// producer returns a caller that has its producer id.
+func (l *ledger) producer(id string) caller {
+	l.t.Helper()
+	c := l.caller(id)
+	l.is("InitProducerId of "+id, c.init(), nil)
+	return c
+}
+
+func (c caller) reconnected() caller {
+	c.l.connections++
+	c.Connection, c.Accepted = c.l.connections, c.l.Index
+	return c
+}
+
+func (c *caller) init() int16 {
+	c.l.unused++
+	r := c.l.step((&InitProducer{c.Requester, 60_000, c.l.unused, c.l.maxIDs}).Command()).Transaction
+	if r.Code == 0 {
+		c.ProducerEpoch = r.ProducerEpoch
+	}
+	return r.Code
+}
+
+func (c caller) add(partitions ...TP) int16 {
+	return c.l.step((&AddToTransaction{Requester: c.Requester, NowMs: 1_700_000_000_000, Partitions: partitions}).Command()).Transaction.Code
+}
+
+func (c caller) addGroup(group string) int16 {
+	return c.l.step((&AddToTransaction{Requester: c.Requester, Groups: []string{group}}).Command()).Transaction.Code
+}
+
+func (c caller) stage(group string, tp TP, offset int64) int16 {
+	r := c.l.step((&StageOffsets{c.Requester, ledgerTerm, group, []OffsetToCommit{{tp, offset, "m"}}}).Command()).Transaction
+	return slices.Max(append(r.Codes, r.Code))
+}
+
+func (c caller) decide(commit bool) int16 {
+	return c.l.step((&DecideTransaction{c.Requester, commit}).Command()).Transaction.Code
+}
+
+func (c caller) known() *TransactionalID { return c.l.ids().Named(c.ID) }
+
+func (c caller) complete() {
+	c.l.step(Control(KindCompleteTransaction, CompleteTransaction{Number: c.known().Current.Number}))
+}
+
+func (c caller) timeOut() {
+	c.l.step(Control(KindAbortTransaction, AbortTransaction{Number: c.known().Current.Number, TimedOut: true}))
+}
+
+func (l *ledger) is(what string, code int16, want *kerr.Error) {
+	l.t.Helper()
+	if got := kerr.TypedErrorForCode(code); got != want {
+		l.t.Fatalf("%s: %v, want %v", what, got, want)
+	}
+}
+
+// dumpTransactions does not use the codec.
+func dumpTransactions(ts *Transactions) string {
+	s := fmt.Sprintln(ts.On, ts.WhyOff, ts.Settled, ts.Differences, ts.differencesMs, ts.lastNumber, ts.lastStaged, ts.nameBytes, len(ts.byName), len(ts.byNumber))
+	for _, t := range slices.Concat(slices.Collect(idsOf(&ts.unended)), slices.Collect(idsOf(&ts.idle))) {
+		c, own := *t, make(map[string]int)
+		for group, offsets := range t.offsets {
+			own[group] = len(offsets)
+		}
+		c.offsets, c.place = nil, nil
+		s += fmt.Sprintf("%+v %v\n", c, own)
+	}
+	staged := make(map[string][]string)
+	for group, partitions := range ts.staged {
+		for tp, all := range partitions {
+			for _, o := range all {
+				key := group + " " + tp.String()
+				staged[key] = append(staged[key], fmt.Sprint(o.OffsetToCommit, o.owner.Name, o.order, o.owner.offsets[group][tp] == o))
+			}
+		}
+	}
+	return s + fmt.Sprintln(staged)
+}
+
+var inOrders, inPayments = TP{1, 0}, TP{2, 1}

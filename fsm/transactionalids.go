@@ -1,0 +1,235 @@
+package fsm
+
+import (
+	"container/list"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+)
+
+// TransactionState is a step in the life of a transactional id's transaction.
+type TransactionState byte
+
+// The states. Their numbers are in snapshots.
+const (
+	TransactionEmpty  TransactionState = iota // the producer has not begun one
+	TransactionOpen                           // it takes partitions, records and offsets
+	TransactionEnding                         // it has an outcome, and its markers are being written
+	TransactionEnded                          // the broker of each partition's leader has the marker
+)
+
+// MaxTransactionalID is the longest transactional id, in bytes: the limit of Kafka's strings.
+const MaxTransactionalID = 1<<15 - 1
+
+const (
+	// counterBits is the lower part of a transaction's number. The recovery number is above it, so a
+	// catalog that lost entries gives out no number again.
+	counterBits = 48
+	// meanIDBytes is the length above which transactional ids take more than one place of their limit.
+	meanIDBytes = 256
+	// forgetAtOnce bounds the work of one command.
+	forgetAtOnce = 4096
+	// maxDifferences is how many differing outcomes the catalog names after a recovery.
+	maxDifferences = 32
+)
+
+// ProducerEpoch is a client's producer id with its epoch.
+type ProducerEpoch struct {
+	Producer int64
+	Epoch    int16
+}
+
+// NoProducer is what a client names that has no producer id yet.
+var NoProducer = ProducerEpoch{-1, -1}
+
+// TransactionalID is what the catalog keeps of a transactional id. It is modified in place: readers
+// copy what they need.
+type TransactionalID struct {
+	Name string
+	ProducerEpoch
+	TimeoutMs int32
+
+	State      TransactionState
+	Current    Transaction     // or the last one; zero if there was none
+	Outcome    partlog.Outcome // of Current
+	BeganMs    int64           // the coordinator's time of day, while Current has not ended
+	Partitions []TP            // sorted, until Current has ended; replaced, never modified
+
+	before   ProducerEpoch // who may ask for ProducerEpoch again; NoProducer if nobody
+	recovery int16         // the recovery number when the producer was given out
+	usedMs   int64
+	requests lastRequest
+	staging  lastRequest // clients send offsets on another connection
+
+	offsets map[string]map[TP]*stagedOffset // has every consumer group that was added
+	place   *list.Element                   // in unended or in idle
+}
+
+// lastRequest is the connection of the last request that counted, and the index of its entry.
+type lastRequest struct{ connection, index uint64 }
+
+// Unended reports whether the transaction is open or ending.
+func (t *TransactionalID) Unended() bool {
+	return t.State == TransactionOpen || t.State == TransactionEnding
+}
+
+// Transactions is the catalog's part of transactions. No command's work grows with the number of ids.
+type Transactions struct {
+	On     bool   // transactions may begin
+	WhyOff string // "" until the first SwitchTransactions
+	// Settled is the newest recovery number after which every group got the floor.
+	Settled int16
+	// Differences name the outcomes that a recovery left different in a partition and in the catalog.
+	Differences   []string
+	differencesMs int64 // when the last one was added
+
+	lastNumber uint64
+	byName     map[string]*TransactionalID
+	nameBytes  int
+	byNumber   map[uint64]*TransactionalID // the unended ones
+	unended    list.List                   // by ascending number
+	idle       list.List                   // all others, the longest unused first
+
+	staged     map[string]map[TP][]*stagedOffset // by consumer group, in the order of staging
+	lastStaged uint64
+}
+
+func newTransactions() *Transactions {
+	return &Transactions{byName: make(map[string]*TransactionalID), byNumber: make(map[uint64]*TransactionalID),
+		staged: make(map[string]map[TP][]*stagedOffset)}
+}
+
+// Named returns a transactional id, nil if it is not known.
+func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id] }
+
+// All yields the transactional ids in no order.
+func (ts *Transactions) All() iter.Seq[*TransactionalID] { return maps.Values(ts.byName) }
+
+// Unended yields the ids with an open or ending transaction, the oldest first.
+func (ts *Transactions) Unended() iter.Seq[*TransactionalID] { return idsOf(&ts.unended) }
+
+// Count returns the number of transactional ids, and of their open or ending transactions.
+func (ts *Transactions) Count() (ids, unended int) { return len(ts.byName), len(ts.byNumber) }
+
+func idsOf(l *list.List) iter.Seq[*TransactionalID] {
+	return func(yield func(*TransactionalID) bool) {
+		for e := l.Front(); e != nil && yield(e.Value.(*TransactionalID)); e = e.Next() {
+		}
+	}
+}
+
+// TransactionFloor returns the lowest number that has not ended. The group must have the catalog.
+func (g *Group) TransactionFloor() uint64 {
+	if e := g.Catalog.Transactions.unended.Front(); e != nil {
+		return e.Value.(*TransactionalID).Current.Number
+	}
+	return g.nextTransaction()
+}
+
+func (g *Group) nextTransaction() uint64 {
+	return max(g.Catalog.Transactions.lastNumber, uint64(g.Recovery)<<counterBits) + 1
+}
+
+// Verify returns the id whose open transaction takes a producer's batch for a partition, or else
+// the code for that batch.
+func (ts *Transactions) Verify(id string, p ProducerEpoch, tp TP) (*TransactionalID, int16) {
+	t := ts.byName[id]
+	if t == nil || t.Producer != p.Producer {
+		return nil, kerr.InvalidTxnState.Code
+	}
+	if t.Epoch != p.Epoch {
+		return nil, kerr.InvalidProducerEpoch.Code
+	}
+	if _, added := slices.BinarySearchFunc(t.Partitions, tp, TP.Compare); !added || t.State != TransactionOpen {
+		return nil, kerr.InvalidTxnState.Code
+	}
+	return t, 0
+}
+
+// add enters an id behind the others of its list.
+func (ts *Transactions) add(t *TransactionalID) {
+	ts.byName[t.Name] = t
+	ts.nameBytes += len(t.Name)
+	if t.Unended() {
+		ts.byNumber[t.Current.Number], t.place = t, ts.unended.PushBack(t)
+	} else {
+		t.place = ts.idle.PushBack(t)
+	}
+}
+
+// use puts off the time at which an id is forgotten.
+func (ts *Transactions) use(t *TransactionalID, clockMs int64) {
+	if t.usedMs = clockMs; !t.Unended() {
+		ts.idle.MoveToBack(t.place)
+	}
+}
+
+// forgetWhile forgets the longest unused ids as long as due says so, and returns their number.
+func (ts *Transactions) forgetWhile(due func(*TransactionalID) bool) (n int) {
+	for ; n < forgetAtOnce && ts.idle.Len() > 0 && due(ts.idle.Front().Value.(*TransactionalID)); n++ {
+		t := ts.idle.Remove(ts.idle.Front()).(*TransactionalID)
+		delete(ts.byName, t.Name)
+		ts.nameBytes -= len(t.Name)
+	}
+	return n
+}
+
+// makeRoom forgets ids so that a new one stays within the limit. It fails if all have a transaction.
+func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool) {
+	full := func(*TransactionalID) bool {
+		return len(ts.byName) >= int(limit) || int64(ts.nameBytes+len(id)) > int64(limit)*meanIDBytes+MaxTransactionalID
+	}
+	forgotten = ts.forgetWhile(full)
+	return forgotten, forgotten == forgetAtOnce || !full(nil)
+}
+
+// beginTransaction gives an id its next number and turn.
+func (g *Group) beginTransaction(t *TransactionalID, nowMs int64) {
+	ts := g.Catalog.Transactions
+	next := Transaction{g.nextTransaction(), partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
+	// After a recovery brokers may have seen later turns than the catalog.
+	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
+		next.Writer = partlog.NewWriter(uint64(g.Catalog.TopicSeed) + next.Number)
+	}
+	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
+	ts.idle.Remove(t.place)
+	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.unended.PushBack(t)
+}
+
+// fence aborts the open transaction against its producer's will. heir may ask for the next epoch.
+func (t *TransactionalID) fence(heir ProducerEpoch) {
+	t.State, t.Outcome, t.before = TransactionEnding, partlog.Abort, heir
+	t.Epoch++ // no transaction begins in the last epoch
+}
+
+// end notes that an ending transaction has its markers.
+func (ts *Transactions) end(t *TransactionalID, clockMs int64) {
+	for _, offsets := range t.offsets {
+		for _, o := range offsets {
+			ts.unstage(o)
+		}
+	}
+	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionEnded, 0, nil, nil, clockMs
+	delete(ts.byNumber, t.Current.Number)
+	ts.unended.Remove(t.place)
+	t.place = ts.idle.PushBack(t)
+}
+
+// recover aborts what is open after a lost quorum.
+func (ts *Transactions) recover() {
+	for t := range ts.Unended() {
+		if t.State == TransactionOpen {
+			t.fence(t.ProducerEpoch)
+		}
+	}
+}
+
+func (ts *Transactions) noteDifferences(more []string, clockMs int64) {
+	if room := maxDifferences - len(ts.Differences); len(more) > 0 && room > 0 {
+		ts.Differences, ts.differencesMs = slices.Concat(ts.Differences, more[:min(len(more), room)]), clockMs
+	}
+}

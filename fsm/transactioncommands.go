@@ -1,0 +1,308 @@
+package fsm
+
+import (
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+)
+
+// The catalog's commands about transactions. The state machine judges a client's request by itself, so
+// these need no term. Its answer is TransactionResult.Code, as Kafka's coordinator gives it.
+
+// MaxTransactionGroups is the most consumer groups in one transaction.
+const MaxTransactionGroups = 1024
+
+// lastEpoch is given to no client: it is left for fencing the one before.
+const lastEpoch = math.MaxInt16
+
+// Requester is who sends a request about a transaction, and on which connection.
+type Requester struct {
+	ID string // transactional.id
+	ProducerEpoch
+	Connection uint64
+	Accepted   uint64 // the catalog's applied index when the connection was accepted
+}
+
+// InitProducer is InitProducerId. An open transaction is aborted first, and the code is then
+// CONCURRENT_TRANSACTIONS.
+type InitProducer struct {
+	Requester
+	TimeoutMs int32
+	Unused    int64 // a producer id, in case that one is needed
+	MaxIDs    int32 // transactions.max_ids
+}
+
+// AddToTransaction is AddPartitionsToTxn or AddOffsetsToTxn. It begins a transaction if none is open.
+type AddToTransaction struct {
+	Requester
+	NowMs      int64 // the coordinator's time of day; only shown to clients
+	Partitions []TP
+	Groups     []string
+}
+
+// DecideTransaction is EndTxn. A commit also commits the staged offsets.
+type DecideTransaction struct {
+	Requester
+	Commit bool
+}
+
+// AbortTransaction aborts a transaction if it is still open, and fences its producer.
+type AbortTransaction struct {
+	Number uint64 `json:"number"`
+	// TimedOut lets the producer ask for the next epoch: no other has taken its place.
+	TimedOut bool `json:"timed_out,omitempty"`
+}
+
+// CompleteTransaction notes that the broker of each partition's leader has the marker.
+type CompleteTransaction struct {
+	Number      uint64   `json:"number"`
+	Differences []string `json:"differences,omitempty"`
+}
+
+// ForgetTransactionalIDs forgets ids that were not used for IdleMs of the replicated clock, and
+// differences that are as old.
+type ForgetTransactionalIDs struct {
+	IdleMs int64 `json:"idle_ms"`
+}
+
+// SwitchTransactions says whether transactions may begin. Open ones can always end.
+type SwitchTransactions struct {
+	On     bool   `json:"on"`
+	WhyOff string `json:"why_off,omitempty"`
+}
+
+// SettleTransactions notes that every group got the floor after a recovery.
+type SettleTransactions struct {
+	Recovery    int16    `json:"recovery"`
+	Differences []string `json:"differences,omitempty"`
+}
+
+// catalogTransaction is a command of this file, or StageOffsets.
+type catalogTransaction interface {
+	applyTo(g *Group, ts *Transactions) TransactionResult
+}
+
+func (g *Group) applyTransaction(a catalogTransaction) Result {
+	c := g.Catalog
+	if c.FeatureLevel < TransactionLevel {
+		return rejected(kerr.CoordinatorNotAvailable.Code, "transactions need feature level %d", TransactionLevel)
+	}
+	if c.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
+		if len(c.Transactions.byName) > 0 {
+			c.Transactions = newTransactions()
+		}
+		return Result{}
+	}
+	return Result{Transaction: new(a.applyTo(g, c.Transactions))}
+}
+
+func refusal(e *kerr.Error) TransactionResult { return TransactionResult{Code: e.Code} }
+
+// mayBegin returns why no transaction may begin, nil if one may.
+func (g *Group) mayBegin() *kerr.Error {
+	switch ts := g.Catalog.Transactions; {
+	case !ts.On:
+		return kerr.CoordinatorNotAvailable
+	case ts.Settled < g.Recovery:
+		return kerr.CoordinatorLoadInProgress
+	}
+	return nil
+}
+
+func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
+	if a.ID == "" || len(a.ID) > MaxTransactionalID || a.MaxIDs < 1 {
+		return refusal(kerr.InvalidRequest)
+	}
+	if a.TimeoutMs < 1 {
+		return refusal(kerr.InvalidTransactionTimeout)
+	}
+	// While transactions are off, a successor may still abort an open one.
+	if e := g.mayBegin(); e != nil && (ts.Settled < g.Recovery || ts.byName[a.ID] == nil) {
+		return refusal(e)
+	}
+	named := a.ProducerEpoch
+	if named.Producer < 0 || named.Epoch < 0 {
+		named = NoProducer
+	}
+	t, r := ts.byName[a.ID], TransactionResult{}
+	repeat := t != nil && named != NoProducer && named == t.before
+	switch {
+	case t == nil:
+		var room bool
+		if r.Forgotten, room = ts.makeRoom(a.ID, a.MaxIDs); !room {
+			r.Code = kerr.CoordinatorLoadInProgress.Code
+			return r
+		}
+		t = &TransactionalID{Name: a.ID, ProducerEpoch: ProducerEpoch{Epoch: lastEpoch}}
+		ts.add(t)
+	case named != NoProducer && named != t.ProducerEpoch && !repeat:
+		return refusal(kerr.ProducerFenced)
+	case t.State == TransactionEnding:
+		if named == NoProducer {
+			t.before = NoProducer // it has a successor now
+		}
+		return refusal(kerr.ConcurrentTransactions)
+	case repeat && t.Epoch < lastEpoch && t.recovery == g.Recovery:
+		ts.use(t, g.ClockMs)
+		return TransactionResult{ProducerEpoch: t.ProducerEpoch}
+	case t.State == TransactionOpen:
+		t.fence(named)
+		return refusal(kerr.ConcurrentTransactions)
+	}
+	// After a recovery partitions may know epochs that the catalog has lost.
+	if t.Epoch >= lastEpoch-1 || t.recovery != g.Recovery {
+		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
+	} else {
+		t.Epoch++
+	}
+	t.State, t.TimeoutMs, t.before, t.recovery = TransactionEmpty, a.TimeoutMs, named, g.Recovery
+	t.requests, t.staging = lastRequest{a.Connection, g.Index}, lastRequest{}
+	ts.use(t, g.ClockMs)
+	r.ProducerEpoch = t.ProducerEpoch
+	return r
+}
+
+// admit returns the transactional id of a request that counts.
+//
+// A request does not name its transaction, so a delayed one would change the next. But it comes on a
+// connection that its client has left. So only the connection of the last request counts, or one that
+// was accepted since.
+func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error) {
+	ts := g.Catalog.Transactions
+	t := ts.byName[by.ID]
+	switch {
+	case by.ID == "":
+		return nil, kerr.InvalidRequest
+	case t == nil || t.Producer != by.Producer:
+		return nil, kerr.InvalidProducerIDMapping
+	// A producer from before a recovery may be in a transaction that the catalog has lost.
+	case t.Epoch != by.Epoch || t.Epoch == lastEpoch || t.recovery != g.Recovery:
+		return nil, kerr.ProducerFenced
+	}
+	last := &t.requests
+	if stages {
+		last = &t.staging
+	}
+	if by.Connection != last.connection && by.Accepted < last.index && !NoRuleOfConnections {
+		return nil, kerr.NotCoordinator
+	}
+	*last = lastRequest{by.Connection, g.Index}
+	ts.use(t, g.ClockMs)
+	return t, nil
+}
+
+func (a *AddToTransaction) applyTo(g *Group, _ *Transactions) TransactionResult {
+	t, e := g.admit(&a.Requester, false)
+	if e == nil {
+		e = a.check(g, t)
+	}
+	if e != nil {
+		return refusal(e)
+	}
+	if t.State != TransactionOpen {
+		g.beginTransaction(t, a.NowMs)
+	}
+	if len(a.Partitions) > 0 {
+		all := slices.Concat(t.Partitions, a.Partitions)
+		slices.SortFunc(all, TP.Compare)
+		t.Partitions = slices.Compact(all)
+	}
+	for _, group := range a.Groups {
+		t.addGroup(group)
+	}
+	return TransactionResult{}
+}
+
+func (a *AddToTransaction) check(g *Group, t *TransactionalID) *kerr.Error {
+	if t.State == TransactionEnding {
+		return kerr.ConcurrentTransactions
+	}
+	for _, tp := range a.Partitions {
+		// A partition that opened after the end had passed its group would never get a marker.
+		if !g.Catalog.hasPartition(tp) || tp.Partition >= g.Catalog.Topics[tp.Topic].Opened {
+			return kerr.UnknownTopicOrPartition
+		}
+	}
+	groups := len(t.offsets)
+	for _, group := range a.Groups {
+		if t.offsets[group] == nil {
+			groups++
+		}
+		if len(group) > MaxGroupID || groups > MaxTransactionGroups {
+			return kerr.InvalidRequest
+		}
+	}
+	if t.State != TransactionOpen {
+		return g.mayBegin()
+	}
+	return nil
+}
+
+func (a *DecideTransaction) applyTo(g *Group, _ *Transactions) TransactionResult {
+	outcome := partlog.Abort
+	if a.Commit {
+		outcome = partlog.Commit
+	}
+	switch t, e := g.admit(&a.Requester, false); {
+	case e != nil:
+		return refusal(e)
+	case t.State == TransactionOpen:
+		if t.State, t.Outcome = TransactionEnding, outcome; a.Commit {
+			g.Catalog.commitStaged(t, g.ClockMs)
+		}
+		return TransactionResult{Changed: true}
+	case t.State == TransactionEmpty || t.Outcome != outcome:
+		return refusal(kerr.InvalidTxnState)
+	}
+	return TransactionResult{} // a repeat
+}
+
+func (a *AbortTransaction) applyTo(_ *Group, ts *Transactions) TransactionResult {
+	t, heir := ts.byNumber[a.Number], NoProducer
+	if t == nil || t.State != TransactionOpen {
+		return TransactionResult{}
+	}
+	if a.TimedOut {
+		heir = t.ProducerEpoch
+	}
+	t.fence(heir)
+	return TransactionResult{Changed: true}
+}
+
+func (a *CompleteTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
+	t := ts.byNumber[a.Number]
+	if t == nil || t.State != TransactionEnding {
+		return TransactionResult{}
+	}
+	ts.end(t, g.ClockMs)
+	ts.noteDifferences(a.Differences, g.ClockMs)
+	return TransactionResult{Changed: true}
+}
+
+func (a *ForgetTransactionalIDs) applyTo(g *Group, ts *Transactions) TransactionResult {
+	if g.ClockMs-ts.differencesMs >= a.IdleMs {
+		ts.Differences, ts.differencesMs = nil, 0
+	}
+	return TransactionResult{Forgotten: ts.forgetWhile(func(t *TransactionalID) bool { return g.ClockMs-t.usedMs >= a.IdleMs })}
+}
+
+func (a *SwitchTransactions) applyTo(g *Group, ts *Transactions) TransactionResult {
+	if ts.On == a.On && ts.WhyOff == a.WhyOff {
+		return TransactionResult{}
+	}
+	ts.On, ts.WhyOff = a.On, a.WhyOff
+	g.Catalog.Version = g.Index // views show it
+	return TransactionResult{Changed: true}
+}
+
+func (a *SettleTransactions) applyTo(g *Group, ts *Transactions) TransactionResult {
+	if a.Recovery != g.Recovery || ts.Settled == g.Recovery {
+		return TransactionResult{}
+	}
+	ts.Settled = a.Recovery
+	ts.noteDifferences(a.Differences, g.ClockMs)
+	return TransactionResult{Changed: true}
+}

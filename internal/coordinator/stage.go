@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+)
+
+// Stage stages a transaction's offsets if the committer is allowed to. The state machine judges the
+// producer. It calls done with one code for all partitions, or with one for each.
+func (c *Coordinator) Stage(by Committer, stage fsm.StageOffsets, done func(code int16, codes []int16)) {
+	stage.Term = c.term
+	cmd := stage.Command()
+	if !c.fits(cmd) {
+		done(kerr.InvalidCommitOffsetSize.Code, nil)
+		return
+	}
+	c.withGroup(stage.Group, func(g *group) {
+		if code := g.mayStage(by, stage.Offsets); code != codeNone {
+			done(code, nil)
+			return
+		}
+		tool := int64(0)
+		if by.Generation < 0 {
+			tool = 1
+		}
+		c.toolCommits.Add(tool)
+		c.log.Propose(cmd, func(r fsm.Result, err error) {
+			c.toolCommits.Add(-tool)
+			if err != nil || r.Transaction == nil {
+				done(kerr.NotCoordinator.Code, nil)
+				return
+			}
+			done(r.Transaction.Code, r.Transaction.Codes)
+		})
+	}, func() { done(kerr.NotCoordinator.Code, nil) })
+}
+
+// mayStage is mayCommit for a transaction. Older producers name no member, so such a request is taken
+// beside members. A rebalance does not hold it up. g may be nil.
+func (g *group) mayStage(by Committer, offsets []fsm.OffsetToCommit) int16 {
+	switch {
+	case by.Generation < 0 && (g == nil || !g.hasMembers() || by.MemberID == "" && by.Instance == nil):
+		return codeNone
+	case g == nil:
+		return kerr.IllegalGeneration.Code
+	case g.epochs.size() > 0:
+		return g.epochs.mayStage(by, offsets)
+	}
+	if _, code := g.find(by.MemberID, by.Instance); code != codeNone {
+		return code
+	}
+	if by.Generation != g.generation {
+		return kerr.IllegalGeneration.Code
+	}
+	return codeNone
+}
+
+// mayStage takes an older epoch if the member has had all the partitions since. Producers do not know
+// STALE_MEMBER_EPOCH.
+func (e *epochGroup) mayStage(by Committer, offsets []fsm.OffsetToCommit) int16 {
+	m := e.members[by.MemberID]
+	switch {
+	case m == nil:
+		return kerr.UnknownMemberID.Code
+	case by.Generation == m.Epoch:
+		return codeNone
+	case by.Generation > m.Epoch || by.Generation < 0:
+		return kerr.IllegalGeneration.Code
+	}
+	for i := range offsets {
+		if since, ok := m.Holds(offsets[i].TP); !ok || since > by.Generation {
+			return kerr.IllegalGeneration.Code
+		}
+	}
+	return codeNone
+}

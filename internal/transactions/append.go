@@ -1,0 +1,167 @@
+package transactions
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/transport"
+)
+
+// A partition's leader must know a batch's transaction before it proposes the batch. A yes may be old: the
+// partition refuses the number of a transaction that has ended, and the producer's next one begins only
+// after that. A no must be current, because clients abort or stop after it.
+
+// verifyQuestion asks the coordinator for the transaction of a batch. It is a peer message.
+type verifyQuestion struct {
+	ID       []byte `json:"id"`
+	Producer int64  `json:"producer"`
+	Epoch    int16  `json:"epoch"`
+	TP       fsm.TP `json:"tp"`
+	Current  bool   `json:"current,omitempty"` // a yes needs a majority too
+}
+
+// verifyAnswer names all partitions of the transaction, so that one question serves them all.
+type verifyAnswer struct {
+	Code        int16           `json:"code,omitempty"`
+	Transaction fsm.Transaction `json:"transaction,omitzero"`
+	Partitions  []fsm.TP        `json:"partitions,omitempty"` // sorted
+}
+
+// verified holds the coordinator's last yes for each transactional id. This node's catalog may learn of it
+// only with the next entry, or after raft.commit_timeout. The zero value is ready.
+type verified struct {
+	mu   sync.Mutex
+	byID map[string]verifiedID
+}
+
+type verifiedID struct {
+	fsm.ProducerEpoch
+	verifyAnswer
+}
+
+func (v *verified) get(id string, p fsm.ProducerEpoch, tp fsm.TP) (fsm.Transaction, bool) {
+	v.mu.Lock()
+	known := v.byID[id]
+	v.mu.Unlock()
+	_, added := slices.BinarySearchFunc(known.Partitions, tp, fsm.TP.Compare)
+	return known.Transaction, added && known.ProducerEpoch == p
+}
+
+func (v *verified) put(id string, p fsm.ProducerEpoch, a verifyAnswer) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.byID == nil {
+		v.byID = make(map[string]verifiedID)
+	}
+	v.byID[id] = verifiedID{p, a}
+}
+
+func (v *verified) clear() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.byID = nil
+}
+
+// AppendInTransaction implements proxy.Transactions.
+func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+	tp := fsm.TP{Topic: topic.ID, Partition: partition}
+	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	var t fsm.Transaction
+	var code int16
+	switch {
+	case g == nil:
+		code = kerr.UnknownTopicOrPartition.Code
+	case g.Leading.Get() == nil:
+		code = kerr.NotLeaderForPartition.Code
+	default:
+		t, code = c.find(ctx, g, id, fsm.ProducerEpoch{Producer: batch.Batch.ProducerID(), Epoch: batch.Batch.ProducerEpoch()}, tp, deadline)
+	}
+	if code != 0 {
+		go done(proxy.AppendResult{Code: code, Message: refusals[code], BaseOffset: -1, LogStartOffset: -1})
+		return
+	}
+	c.requests.AppendIn(t, topic, partition, batch, deadline, func(r proxy.AppendResult) {
+		// Only the coordinator can say whether the producer is fenced, or in its next transaction.
+		if r.Code == kerr.InvalidTxnState.Code && hasEnded(g, tp, t) {
+			r.Code, r.Message = kerr.NotEnoughReplicas.Code, "the transaction ended while the batch was under way"
+		}
+		done(r)
+	})
+}
+
+var refusals = map[int16]string{
+	kerr.InvalidProducerEpoch.Code: "the transaction has timed out, or another producer has this transactional id now",
+	kerr.InvalidTxnState.Code:      "the producer has no open transaction with this partition",
+	kerr.NotEnoughReplicas.Code:    "the transaction coordinator could not be asked about the batch",
+}
+
+func hasEnded(g *raftnode.Group, tp fsm.TP, t fsm.Transaction) (ended bool) {
+	g.Read(func(s *fsm.Group) { ended = s.Partitions[tp] != nil && s.Partitions[tp].HasEnded(t) })
+	return ended
+}
+
+// find returns a producer's open transaction with a partition, or the code for its batch.
+func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p fsm.ProducerEpoch, tp fsm.TP, deadline time.Time) (fsm.Transaction, int16) {
+	if t, ok := c.verified.get(id, p, tp); ok && !hasEnded(g, tp, t) {
+		return t, 0
+	}
+	if a := c.lookUp(id, p, tp); a.Code == 0 && !hasEnded(g, tp, a.Transaction) {
+		return a.Transaction, 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
+	defer cancel()
+	// Until this node has the level, the leader may run a build that does not know the question.
+	if !c.hasLevel() && c.requests.CatalogCurrent(ctx) != nil {
+		return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+	}
+	for _, current := range []bool{false, true} {
+		if !c.hasLevel() {
+			break
+		}
+		a, err := leaderCall[verifyQuestion, verifyAnswer]{group: c.node.Catalog(), method: transport.MethodVerifyTransaction, here: c.verifyHere,
+			question: func() verifyQuestion { return verifyQuestion{[]byte(id), p.Producer, p.Epoch, tp, current} }}.ask(ctx, c)
+		switch {
+		case err != nil:
+			return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+		case a.Code != 0:
+			return fsm.Transaction{}, a.Code
+		case !hasEnded(g, tp, a.Transaction):
+			c.verified.put(id, p, a)
+			return a.Transaction, 0
+		case current: // it has ended since
+			return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+		}
+	}
+	return fsm.Transaction{}, kerr.InvalidTxnState.Code
+}
+
+// lookUp reads this node's catalog.
+func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a verifyAnswer) {
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		var t *fsm.TransactionalID
+		if t, a.Code = ts.Verify(id, p, tp); t != nil {
+			a.Transaction, a.Partitions = t.Current, t.Partitions
+		}
+	})
+	return a
+}
+
+// verifyHere answers transport.MethodVerifyTransaction.
+func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verifyAnswer, error) {
+	id, p := string(q.ID), fsm.ProducerEpoch{Producer: q.Producer, Epoch: q.Epoch}
+	if a := c.lookUp(id, p, q.TP); a.Code == 0 && !q.Current {
+		return a, nil
+	}
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return verifyAnswer{}, err
+	}
+	return c.lookUp(id, p, q.TP), nil
+}

@@ -1,0 +1,120 @@
+package transactions
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"lockstep/internal/raftnode"
+	"lockstep/transport"
+)
+
+const (
+	// callTimeout bounds one question to a leader. Another node may lead by then.
+	callTimeout = 2 * time.Second
+	// firstPause is the pause after the first failure. It doubles up to retryEvery.
+	firstPause = 5 * time.Millisecond
+
+	// A peer refuses calls beyond 256 at a time, announcements too. Repeats have slots of their own, so
+	// that a partition in trouble does not hold up the transactions of others.
+	firstCalls    = 96
+	repeatedCalls = 32
+)
+
+// callSlots bounds the calls to each node. The zero value is ready.
+type callSlots struct {
+	mu     sync.Mutex
+	byNode map[slotKey]chan struct{}
+}
+
+type slotKey struct {
+	node   int32
+	repeat bool
+}
+
+func (s *callSlots) of(node int32, repeat bool) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byNode[slotKey{node, false}] == nil {
+		if s.byNode == nil {
+			s.byNode = make(map[slotKey]chan struct{})
+		}
+		s.byNode[slotKey{node, false}] = make(chan struct{}, firstCalls)
+		s.byNode[slotKey{node, true}] = make(chan struct{}, repeatedCalls)
+	}
+	return s.byNode[slotKey{node, repeat}]
+}
+
+// handle registers a peer call whose question and answer are JSON.
+func handle[Q, A any](n *raftnode.Node, method uint8, here func(context.Context, Q) (A, error)) {
+	n.Handle(method, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+		var question Q
+		if err := json.Unmarshal(payload, &question); err != nil {
+			return nil, fmt.Errorf("read a question about a transaction: %w", err)
+		}
+		answer, err := here(ctx, question)
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(answer)
+	})
+}
+
+// leaderCall is a question to the leader of a group, which may be this node.
+type leaderCall[Q, A any] struct {
+	group    *raftnode.Group
+	method   uint8
+	here     func(context.Context, Q) (A, error)
+	question func() Q    // for each try
+	failed   func(error) // may be nil
+}
+
+// ask repeats the question until it is answered, or the context ends.
+func (l leaderCall[Q, A]) ask(ctx context.Context, c *Transactions) (A, error) {
+	for pause := firstPause; ; pause = min(2*pause, retryEvery) {
+		leader, leaderChanged := l.group.Leader.Changed()
+		_, leadingChanged := l.group.Leading.Changed()
+		answer, err := l.try(ctx, c, leader, pause > firstPause)
+		if err == nil {
+			return answer, nil
+		}
+		if l.failed != nil {
+			l.failed(err)
+		}
+		select {
+		case <-leaderChanged:
+		case <-leadingChanged:
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return answer, err
+		}
+	}
+}
+
+func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32, repeat bool) (answer A, err error) {
+	if leader == 0 {
+		return answer, fmt.Errorf("Raft group %d has no leader", l.group.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	slots := c.calls.of(leader, repeat)
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return answer, fmt.Errorf("node %d has not answered earlier questions yet", leader)
+	}
+	if leader == c.cfg.Self {
+		return l.here(ctx, l.question())
+	}
+	raw, err := json.Marshal(l.question())
+	if err == nil {
+		raw, err = c.node.Call(ctx, leader, l.method, raw)
+	}
+	if err == nil {
+		err = json.Unmarshal(raw, &answer)
+	}
+	return answer, err
+}

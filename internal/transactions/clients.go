@@ -1,0 +1,109 @@
+package transactions
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/internal/coordinator"
+	"lockstep/proxy"
+)
+
+// CatalogIndex implements proxy.Transactions. It reads the state machine, whose index is never behind an
+// answer that was given.
+func (c *Transactions) CatalogIndex() (index uint64) {
+	c.read(func(g *fsm.Group, _ *fsm.Transactions) { index = g.Index })
+	return index
+}
+
+// HasID implements proxy.Transactions.
+func (c *Transactions) HasID(id string) (has bool) {
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { has = ts.Named(id) != nil })
+	return has
+}
+
+func requester(p proxy.TransactionalProducer) fsm.Requester {
+	return fsm.Requester{ID: p.ID, ProducerEpoch: fsm.ProducerEpoch{Producer: p.Producer, Epoch: p.Epoch},
+		Connection: p.From.Connection, Accepted: p.From.Accepted}
+}
+
+// unavailable returns why this node proposes no request, 0 if it does.
+func (c *Transactions) unavailable() int16 {
+	switch {
+	case c.node.Catalog().Leading.Get() == nil:
+		return kerr.NotCoordinator.Code
+	case !c.hasLevel():
+		return kerr.CoordinatorNotAvailable.Code
+	}
+	return 0
+}
+
+// InitProducer implements proxy.Transactions.
+func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalProducer, timeout time.Duration, done func(int64, int16, int16)) {
+	if code := c.unavailable(); code != 0 {
+		go done(-1, -1, code)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	unused, err := c.requests.ProducerID(ctx)
+	if err != nil {
+		go done(-1, -1, kerr.NotCoordinator.Code)
+		return
+	}
+	init := fsm.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: int32(c.cfg.MaxIDs)}
+	c.enqueue(p.ID, init.Command(), func(r fsm.TransactionResult) {
+		c.noteForgotten(r)
+		if r.Code != 0 {
+			r.ProducerEpoch = fsm.NoProducer
+		}
+		done(r.Producer, r.Epoch, r.Code)
+	})
+}
+
+// AddPartitions implements proxy.Transactions.
+func (c *Transactions) AddPartitions(p proxy.TransactionalProducer, partitions []proxy.TopicPartition, done func(int16)) {
+	add := fsm.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Partitions: make([]fsm.TP, len(partitions))}
+	for i, tp := range partitions {
+		add.Partitions[i] = fsm.TP(tp)
+	}
+	c.enqueue(p.ID, add.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+}
+
+// AddConsumerGroup implements proxy.Transactions.
+func (c *Transactions) AddConsumerGroup(p proxy.TransactionalProducer, group string, done func(int16)) {
+	add := fsm.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Groups: []string{group}}
+	c.enqueue(p.ID, add.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+}
+
+// EndTransaction implements proxy.Transactions. As Kafka, it answers when the decision is committed: the
+// outcome is certain then. The producer's next transaction waits for the markers.
+func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool, done func(int16)) {
+	decide := fsm.DecideTransaction{Requester: requester(p), Commit: commit}
+	c.enqueue(p.ID, decide.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+}
+
+// StageOffsets implements proxy.Transactions.
+func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
+	groups, code := c.requests.GroupCoordinator(), c.unavailable()
+	if groups == nil {
+		code = kerr.NotCoordinator.Code
+	}
+	if code != 0 {
+		go done(code, nil)
+		return
+	}
+	stage := fsm.StageOffsets{Requester: requester(p), Group: req.Group, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
+	for i, o := range offsets {
+		stage.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata}
+	}
+	by := coordinator.Committer{Generation: -1}
+	if req.Version >= 3 {
+		by = coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation}
+	}
+	groups.Stage(by, stage, done)
+}

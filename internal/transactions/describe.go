@@ -1,0 +1,158 @@
+package transactions
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/proxy"
+)
+
+func stateOf(t *fsm.TransactionalID, partitions bool) proxy.TransactionState {
+	s := proxy.TransactionState{ID: t.Name, Producer: t.Producer, Epoch: t.Epoch, Timeout: time.Duration(t.TimeoutMs) * time.Millisecond}
+	switch commit := t.Outcome == partlog.Commit; {
+	case t.State == fsm.TransactionEmpty:
+		s.State = "Empty"
+	case t.State == fsm.TransactionOpen:
+		s.State = "Ongoing"
+	case t.State == fsm.TransactionEnding && commit:
+		s.State = "PrepareCommit"
+	case t.State == fsm.TransactionEnding:
+		s.State = "PrepareAbort"
+	case commit:
+		s.State = "CompleteCommit"
+	default:
+		s.State = "CompleteAbort"
+	}
+	if t.Unended() {
+		s.Began = time.UnixMilli(t.BeganMs)
+	}
+	if partitions {
+		for _, tp := range t.Partitions {
+			s.Partitions = append(s.Partitions, proxy.TopicPartition(tp))
+		}
+	}
+	return s
+}
+
+// ListTransactions implements proxy.Transactions. While no coordinator is known it fails: clients ask every
+// node, and would take empty answers for a complete list.
+func (c *Transactions) ListTransactions(ctx context.Context) (all []proxy.TransactionState, err error) {
+	g := c.node.Catalog()
+	leads := g.Leading.Get() != nil
+	if leader := g.Leader.Get(); !leads && leader != 0 && leader != c.cfg.Self {
+		return nil, nil
+	}
+	if !leads || c.requests.CatalogCurrent(ctx) != nil {
+		return nil, proxy.Errorf(kerr.CoordinatorLoadInProgress, "the transaction coordinator is not known yet")
+	}
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		for t := range ts.All() {
+			all = append(all, stateOf(t, false))
+		}
+	})
+	slices.SortFunc(all, func(a, b proxy.TransactionState) int { return strings.Compare(a.ID, b.ID) })
+	return all, nil
+}
+
+// DescribeTransactions implements proxy.Transactions.
+func (c *Transactions) DescribeTransactions(ctx context.Context, ids []string) (map[string]proxy.TransactionState, error) {
+	if c.node.Catalog().Leading.Get() == nil || c.requests.CatalogCurrent(ctx) != nil {
+		return nil, proxy.Errorf(kerr.NotCoordinator, "this node does not coordinate transactions")
+	}
+	found := make(map[string]proxy.TransactionState)
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		for _, id := range ids {
+			if t := ts.Named(id); t != nil && found[id].ID == "" { // a request may repeat an id
+				found[id] = stateOf(t, true)
+			}
+		}
+	})
+	return found, nil
+}
+
+// readPartition calls f with a partition, unless this node does not have it.
+func (c *Transactions) readPartition(tp proxy.TopicPartition, f func(*fsm.Group, *fsm.Partition)) (known bool) {
+	if g := c.view.GroupOf(tp.Topic, tp.Partition); g != nil {
+		g.Read(func(s *fsm.Group) {
+			if p := s.Partitions[fsm.TP(tp)]; p != nil {
+				known = true
+				f(s, p)
+			}
+		})
+	}
+	return known
+}
+
+// StableOffset implements proxy.Transactions.
+func (c *Transactions) StableOffset(tp proxy.TopicPartition) (stable, end int64, known bool) {
+	known = c.readPartition(tp, func(_ *fsm.Group, p *fsm.Partition) { stable, end = max(p.StableOffset(), p.LogStart), p.NextOffset })
+	return stable, end, known
+}
+
+// Producers implements proxy.Transactions.
+func (c *Transactions) Producers(tp proxy.TopicPartition) (all []proxy.ProducerState, err error) {
+	now := time.Now()
+	known := c.readPartition(tp, func(g *fsm.Group, p *fsm.Partition) {
+		for _, s := range p.Producers() {
+			all = append(all, proxy.ProducerState{Producer: s.Producer, Epoch: s.Epoch, LastSequence: s.LastSequence,
+				LastUsed: now.Add(time.Duration(s.UsedMs-g.ClockMs) * time.Millisecond), FirstOffset: s.FirstOffset})
+		}
+	})
+	if !known {
+		return nil, proxy.Errorf(kerr.NotLeaderForPartition, "this node does not have the partition")
+	}
+	return all, nil
+}
+
+// OpenTransactions returns the transactions that are open or ending, the oldest first. Any node answers.
+func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.TransactionState, err error) {
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return nil, fmt.Errorf("read the open transactions: %w", err)
+	}
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		for t := range ts.Unended() {
+			open = append(open, stateOf(t, true))
+		}
+	})
+	return open, nil
+}
+
+// AbortAll aborts the open transactions and fences their producers. It returns when these, and those that
+// were ending, have their markers on the brokers of their partitions' leaders. Any node may call it.
+func (c *Transactions) AbortAll(ctx context.Context) error {
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return fmt.Errorf("read the open transactions: %w", err)
+	}
+	var numbers []uint64
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		for t := range ts.Unended() {
+			numbers = append(numbers, t.Current.Number)
+		}
+	})
+	for _, number := range numbers {
+		if _, err := c.submit(ctx, fsm.KindAbortTransaction, fsm.AbortTransaction{Number: number}); err != nil {
+			return fmt.Errorf("abort a transaction: %w", err)
+		}
+	}
+	for len(numbers) > 0 {
+		_, applied := c.node.Catalog().Log().Applied().Changed()
+		var floor uint64
+		c.read(func(g *fsm.Group, _ *fsm.Transactions) { floor = g.TransactionFloor() })
+		if floor > numbers[len(numbers)-1] {
+			break
+		}
+		select {
+		case <-applied:
+		case <-ctx.Done():
+			return fmt.Errorf("the aborted transactions lack markers; lockstep status names the partitions: %w", context.Cause(ctx))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,215 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// ending is a decided transaction on its way to the partitions.
+type ending struct {
+	id      string
+	decided fsm.EndTransaction // with the partitions of all groups
+	since   time.Time
+
+	// guarded by Transactions.mu
+	marked   bool   // every marker is on a broker, and the catalog is being told
+	obstacle string // the last failure
+}
+
+// endQuestion asks a group's leader to end a transaction. It is a peer message.
+type endQuestion struct {
+	Group uint32             `json:"group"`
+	End   fsm.EndTransaction `json:"end"`
+}
+
+// endAnswer is given when the leader's broker has every marker. No truncation removes them then.
+type endAnswer struct {
+	Differing []fsm.TP `json:"differing,omitempty"` // have the other outcome; only after a recovery
+}
+
+// end brings an outcome to all groups at once, and then tells the catalog. It returns when that is done or
+// the leadership has ended.
+func (c *Transactions) end(ctx context.Context, e *ending) {
+	failpoint.Hit(failpoint.TransactionDecided)
+	var groups []uint32
+	c.read(func(g *fsm.Group, _ *fsm.Transactions) {
+		for _, tp := range e.decided.Partitions {
+			if group, exists := groupOf(g.Catalog, tp); exists && !slices.Contains(groups, group) {
+				groups = append(groups, group)
+			}
+		}
+	})
+	answers := watch.Gather(groups, func(group uint32) endAnswer { return c.endIn(ctx, group, e) })
+	if ctx.Err() != nil {
+		return
+	}
+	complete := fsm.CompleteTransaction{Number: e.decided.Number}
+	for _, group := range groups {
+		for _, tp := range answers[group].Differing {
+			complete.Differences = append(complete.Differences, c.difference(e.id, tp, e.decided.Outcome))
+		}
+	}
+	failpoint.Hit(failpoint.TransactionMarked)
+	for !c.complete(ctx, e, complete) && watch.Pause(ctx, retryEvery) {
+	}
+}
+
+// groupOf returns the Raft group of a partition, unless its topic is deleted.
+func groupOf(c *fsm.Catalog, tp fsm.TP) (group uint32, exists bool) {
+	t := c.Topics[tp.Topic]
+	if t == nil || t.State == fsm.TopicDeleting || int(tp.Partition) >= len(t.Groups) {
+		return 0, false
+	}
+	return t.Groups[tp.Partition], true
+}
+
+// endIn asks a group's leaders until one answers, or the context ends.
+func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAnswer {
+	question := func() endQuestion {
+		q := endQuestion{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
+		c.read(func(g *fsm.Group, ts *fsm.Transactions) {
+			if ts.Settled == g.Recovery { // until then only settleRecovery aborts by the floor: it names what it aborts
+				q.End.Floor = min(g.TransactionFloor(), q.End.Number)
+			}
+			for _, tp := range e.decided.Partitions {
+				if in, exists := groupOf(g.Catalog, tp); exists && in == group {
+					q.End.Partitions = append(q.End.Partitions, tp)
+				}
+			}
+		})
+		return q
+	}
+	failed := func(err error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		e.obstacle = err.Error()
+	}
+	answer, err := leaderCall[endQuestion, endAnswer]{c.node.Group(group), transport.MethodEndTransaction, c.endHere, question, failed}.ask(ctx, c)
+	if err == nil {
+		failpoint.Hit(failpoint.TransactionGroupEnded)
+	}
+	return answer
+}
+
+// complete tells the catalog that a transaction has ended. A request that has waited for that is queued
+// right behind, so that both can share an entry.
+func (c *Transactions) complete(ctx context.Context, e *ending, complete fsm.CompleteTransaction) bool {
+	done := make(chan bool, 1)
+	cmd := fsm.Control(fsm.KindCompleteTransaction, complete)
+	c.mu.Lock()
+	c.node.Catalog().Propose(cmd, func(r fsm.Result, err error) {
+		if err == nil && r.Transaction != nil && r.Transaction.Changed {
+			c.counts.ended(e.decided.Outcome).Add(1)
+		}
+		done <- err == nil && r.Transaction != nil
+	})
+	e.marked = true
+	if t := c.tracked[e.id]; t != nil {
+		c.advance(t)
+	}
+	c.mu.Unlock()
+	select {
+	case ok := <-done:
+		c.mu.Lock()
+		e.marked = ok
+		c.mu.Unlock()
+		c.followID(e.id)
+		return ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// endHere answers transport.MethodEndTransaction.
+func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAnswer, err error) {
+	if len(q.End.Partitions) == 0 { // their topics were deleted
+		return answer, nil
+	}
+	r, err := c.proposeIn(ctx, q.Group, fsm.Control(fsm.KindEndTransaction, q.End))
+	if err != nil {
+		return answer, err
+	}
+	for _, m := range r.Transaction.Markers {
+		if m.Outcome != q.End.Outcome {
+			answer.Differing = append(answer.Differing, m.TP)
+		}
+	}
+	return answer, c.awaitMarkers(ctx, r.Transaction.Markers, r.At)
+}
+
+// proposeIn commits a command in a group that this node leads.
+func (c *Transactions) proposeIn(ctx context.Context, group uint32, cmd fsm.Command) (fsm.Result, error) {
+	g := c.node.Group(group)
+	if g == nil {
+		return fsm.Result{}, fmt.Errorf("there is no Raft group %d", group)
+	}
+	type outcome struct {
+		r   fsm.Result
+		err error
+	}
+	done := make(chan outcome, 1)
+	g.Propose(cmd, func(r fsm.Result, err error) { done <- outcome{r, err} })
+	var o outcome
+	select {
+	case o = <-done:
+	case <-ctx.Done():
+		o.err = raftnode.ErrUnknownOutcome
+	}
+	if o.err == nil && o.r.Verdict == fsm.Rejected {
+		o.err = errors.New(o.r.Message)
+	}
+	if o.err != nil {
+		return fsm.Result{}, fmt.Errorf("Raft group %d on node %d: %w", group, c.cfg.Self, o.err)
+	}
+	return o.r, nil
+}
+
+// awaitMarkers returns nil when this node's broker has markers that were in the log at a position. After a
+// truncation it fails, so that the end comes again.
+func (c *Transactions) awaitMarkers(ctx context.Context, markers []fsm.MarkerAt, at fsm.LogPosition) error {
+	visible := make([]chan error, len(markers))
+	for i, m := range markers {
+		visible[i] = make(chan error, 1)
+		c.applier.WhenBatchVisible(m.TP, m.Offset+1, at, func(err error) { visible[i] <- err })
+	}
+	for i, m := range markers {
+		var err error
+		select {
+		case err = <-visible[i]:
+		case <-ctx.Done():
+			err = errors.New("it is not written yet")
+		}
+		if err != nil {
+			return fmt.Errorf("the broker of node %d lacks the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
+		}
+	}
+	return nil
+}
+
+func (c *Transactions) partitionName(tp fsm.TP) string {
+	name := tp.String()
+	c.read(func(g *fsm.Group, _ *fsm.Transactions) {
+		if t := g.Catalog.Topics[tp.Topic]; t != nil {
+			name = fmt.Sprintf("%s/%d", t.Name, tp.Partition)
+		}
+	})
+	return name
+}
+
+// difference describes a transaction whose marker in a partition does not say what the catalog says.
+func (c *Transactions) difference(id string, tp fsm.TP, inCatalog partlog.Outcome) string {
+	if inCatalog == partlog.Abort {
+		return fmt.Sprintf("a transaction of %.200q is committed in %s, and aborted in the catalog", id, c.partitionName(tp))
+	}
+	return fmt.Sprintf("a transaction of %.200q is aborted in %s, and committed in the catalog", id, c.partitionName(tp))
+}

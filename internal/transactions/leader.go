@@ -1,0 +1,174 @@
+package transactions
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/watch"
+)
+
+// The catalog's leader compares what it does for an id with the catalog: after each of its requests, and
+// for all ids when it begins to lead and every second. So the next leader goes on where this one stopped.
+
+const (
+	// compareEvery matters only for what others propose: no request waits for it.
+	compareEvery = time.Second
+	// forgetEvery is the longest step of the replicated clock, which so keeps up with real time.
+	forgetEvery = fsm.MaxElapsedMs * time.Millisecond
+)
+
+// followLeadership coordinates during each leadership of the catalog, until the node closes.
+func (c *Transactions) followLeadership() {
+	for c.ctx.Err() == nil {
+		leading, changed := c.node.Catalog().Leading.Changed()
+		ctx, cancel := context.WithCancel(c.ctx)
+		var duties sync.WaitGroup
+		if leading != nil {
+			c.setLeading(ctx)
+			duties.Go(func() { c.every(ctx, retryEvery, c.setSwitch) })
+			duties.Go(func() { c.every(ctx, retryEvery, c.settleRecovery) })
+			duties.Go(func() { c.every(ctx, compareEvery, func(context.Context) { c.followAll() }) })
+			duties.Go(func() { c.every(ctx, min(forgetEvery, c.forgetAfter()), c.forgetIdle) })
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		cancel()
+		c.setLeading(nil)
+		duties.Wait()
+	}
+}
+
+// every repeats a duty until the context ends. Below the feature level there are none.
+func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func(context.Context)) {
+	for ok := true; ok; ok = watch.Pause(ctx, pause) {
+		if c.hasLevel() {
+			duty(ctx)
+		}
+	}
+}
+
+func (c *Transactions) setLeading(ctx context.Context) {
+	c.mu.Lock()
+	c.leading = ctx
+	c.mu.Unlock()
+	c.followAll()
+}
+
+func (c *Transactions) followAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.leading != nil {
+		c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+			for t := range ts.Unended() {
+				c.track(t.Name)
+			}
+		})
+	}
+	for _, t := range c.tracked {
+		c.follow(t)
+		c.advance(t)
+	}
+}
+
+// follow starts and stops an id's timeout and its end as the catalog says. c.mu is held.
+func (c *Transactions) follow(t *tracked) {
+	var now fsm.TransactionalID // stays zero without an unended transaction
+	if c.leading != nil {
+		c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+			if known := ts.Named(t.id); known != nil && known.Unended() {
+				now = *known
+			}
+		})
+	}
+	if t.timeout != nil && (now.Current.Number != t.number || now.State != fsm.TransactionOpen) {
+		t.timeout.Stop()
+		t.timeout = nil
+	}
+	if now.Current.Number != t.number {
+		t.number, t.ending = now.Current.Number, nil
+	}
+	switch ctx, number := c.leading, t.number; {
+	case now.State == fsm.TransactionOpen && t.timeout == nil:
+		timeout := time.Duration(now.TimeoutMs) * time.Millisecond
+		t.timeout = time.AfterFunc(timeout, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if c.leading == ctx {
+				c.wg.Go(func() { c.timeOut(ctx, t.id, number, timeout) })
+			}
+		})
+	case now.State == fsm.TransactionEnding && t.ending == nil:
+		e := &ending{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
+		t.ending = e
+		c.wg.Go(func() { c.end(ctx, e) })
+	}
+}
+
+// followID is follow for what was proposed outside the id's queue.
+func (c *Transactions) followID(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.track(id)
+	c.follow(t)
+	c.advance(t)
+}
+
+// timeOut aborts a transaction if it is still open.
+func (c *Transactions) timeOut(ctx context.Context, id string, number uint64, timeout time.Duration) {
+	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
+		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, fsm.AbortTransaction{Number: number, TimedOut: true})
+		if aborted {
+			c.counts.timeouts.Add(1)
+			c.log.Info("aborted a transaction at its timeout", "transactional-id", hclog.Quote(id), "timeout", timeout.String())
+		}
+		if err == nil {
+			c.followID(id)
+			return
+		}
+	}
+}
+
+// setSwitch lets transactions begin if every member's broker can hold them, and stops that if one cannot.
+func (c *Transactions) setSwitch(ctx context.Context) {
+	able, known, why := c.view.TransactionSupport()
+	want, same := fsm.SwitchTransactions{On: able}, false
+	if !able {
+		want.WhyOff = cmp.Or(why, "a member's broker cannot hold them")
+	}
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { same = ts.On == want.On && ts.WhyOff == want.WhyOff })
+	if !known || same {
+		return
+	}
+	switch _, err := c.submit(ctx, fsm.KindSwitchTransactions, want); {
+	case err != nil:
+		c.log.Debug("cannot switch transactions yet", "on", able, "error", err)
+	case able:
+		c.log.Info("transactions are on: every member's broker can hold them")
+	default:
+		c.log.Warn("transactions are off: none begins, and open ones may end", "reason", want.WhyOff)
+	}
+}
+
+func (c *Transactions) forgetAfter() time.Duration { return cmp.Or(c.cfg.ForgetAfter, forgetAfter) }
+
+// forgetIdle lets the catalog forget transactional ids that nobody uses.
+func (c *Transactions) forgetIdle(ctx context.Context) {
+	some := false
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		ids, _ := ts.Count()
+		some = ids > 0 || len(ts.Differences) > 0
+	})
+	if !some {
+		return
+	}
+	if _, err := c.submit(ctx, fsm.KindForgetTransactionalIDs, fsm.ForgetTransactionalIDs{IdleMs: c.forgetAfter().Milliseconds()}); err != nil {
+		c.log.Debug("cannot forget unused transactional ids now", "error", err)
+	}
+}

@@ -1,0 +1,166 @@
+package transactions
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/watch"
+)
+
+// counts are what this node has done as the coordinator.
+type counts struct {
+	commits, aborts, timeouts, forgotten atomic.Int64
+	lastForgotten                        atomic.Pointer[time.Time]
+}
+
+func (n *counts) ended(o partlog.Outcome) *atomic.Int64 {
+	if o == partlog.Commit {
+		return &n.commits
+	}
+	return &n.aborts
+}
+
+// forgottenFor is how long the status says that an id was forgotten early.
+const forgottenFor = time.Hour
+
+// noteForgotten counts the ids that made room for a new one.
+func (c *Transactions) noteForgotten(r fsm.TransactionResult) {
+	if r.Forgotten > 0 {
+		c.counts.forgotten.Add(int64(r.Forgotten))
+		c.counts.lastForgotten.Store(new(time.Now()))
+	}
+}
+
+// ages says since when this node has seen each transaction open in a partition. The state machine has no
+// clock for that.
+type ages struct {
+	mu     sync.Mutex
+	oldest map[uint32]time.Time // by group; missing if it has no open transaction
+}
+
+// watchPartitions notes the age of open transactions every second, until the node closes.
+func (c *Transactions) watchPartitions() {
+	type openIn struct {
+		group  uint32
+		number uint64
+	}
+	var seen map[openIn]time.Time
+	for watch.Pause(c.ctx, time.Second) {
+		c.verified.clear() // this node's catalog has them by now
+		if !c.hasLevel() {
+			continue
+		}
+		now, open, oldest := time.Now(), make(map[openIn]time.Time), make(map[uint32]time.Time)
+		for _, g := range c.node.Groups() {
+			g.Read(func(s *fsm.Group) {
+				for _, p := range s.Partitions {
+					for _, t := range p.OpenTransactions() {
+						key := openIn{g.ID, t.Number}
+						open[key] = cmp.Or(seen[key], now)
+						if first, ok := oldest[g.ID]; !ok || open[key].Before(first) {
+							oldest[g.ID] = open[key]
+						}
+					}
+				}
+			})
+		}
+		seen = open
+		c.ages.mu.Lock()
+		c.ages.oldest = oldest
+		c.ages.mu.Unlock()
+	}
+}
+
+func (a *ages) of(group uint32) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if since, ok := a.oldest[group]; ok {
+		return time.Since(since)
+	}
+	return 0
+}
+
+// slowestEnd returns a copy of the end that has taken longest so far, and how long; 0 if there is none.
+func (c *Transactions) slowestEnd() (slowest ending, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.tracked {
+		if t.ending != nil && time.Since(t.ending.since) > took {
+			slowest, took = *t.ending, time.Since(t.ending.since)
+		}
+	}
+	return slowest, took
+}
+
+// Findings are for monitor.Config.Findings.
+func (c *Transactions) Findings() (problems, warnings []string) {
+	if e, took := c.slowestEnd(); took > cmp.Or(c.cfg.StuckAfter, stuckAfter) {
+		problems = append(problems, fmt.Sprintf("a transaction of %.200q is decided and does not end, so consumers with read_committed wait: %s", e.id, e.obstacle))
+	}
+	if last := c.counts.lastForgotten.Load(); last != nil && time.Since(*last) < forgottenFor {
+		warnings = append(warnings, fmt.Sprintf("transactional ids are forgotten early, because there are transactions.max_ids (%d): raise it, or let Flink reuse its ids (POOLING)", c.cfg.MaxIDs))
+	}
+	return problems, warnings
+}
+
+func desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("lockstep_"+name, help, labels, nil)
+}
+
+var (
+	enabledDesc   = desc("transactions_enabled", "1 if transactions may begin.")
+	openDesc      = desc("transactions_open", "On the coordinator: transactions that are open or ending.")
+	idsDesc       = desc("transactional_ids", "On the coordinator: transactional ids in the catalog.")
+	endedDesc     = desc("transactions_ended_total", "Transactions that this node ended as the coordinator.", "outcome")
+	timeoutsDesc  = desc("transaction_timeouts_total", "Transactions that it aborted at their timeout.")
+	forgottenDesc = desc("transactional_ids_forgotten_early_total", "Transactional ids that it forgot because of transactions.max_ids.")
+	endingDesc    = desc("transaction_ending_seconds", "On the coordinator: the longest time that a decided transaction has waited for its markers, 0 if none waits.")
+	oldestDesc    = desc("transaction_oldest_open_seconds", "On a Raft group's leader: the age of the oldest transaction that holds back a stable offset, 0 if there is none.", "group")
+)
+
+// Describe implements prometheus.Collector.
+func (c *Transactions) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, ch) }
+
+// Collect implements prometheus.Collector.
+func (c *Transactions) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	counter := func(d *prometheus.Desc, n *atomic.Int64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n.Load()), labels...)
+	}
+	enabled, ids, open := 0.0, 0, 0
+	leads := c.node.Catalog().Leading.Get() != nil
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		if ts.On {
+			enabled = 1
+		}
+		if leads {
+			ids, open = ts.Count()
+		}
+	})
+	_, took := c.slowestEnd()
+	gauge(enabledDesc, enabled)
+	gauge(openDesc, float64(open))
+	gauge(idsDesc, float64(ids))
+	gauge(endingDesc, took.Seconds())
+	counter(endedDesc, &c.counts.commits, "commit")
+	counter(endedDesc, &c.counts.aborts, "abort")
+	counter(timeoutsDesc, &c.counts.timeouts)
+	counter(forgottenDesc, &c.counts.forgotten)
+	for _, g := range c.node.Groups() {
+		age := time.Duration(0)
+		if g.Leading.Get() != nil {
+			age = c.ages.of(g.ID)
+		}
+		gauge(oldestDesc, age.Seconds(), strconv.FormatUint(uint64(g.ID), 10))
+	}
+}

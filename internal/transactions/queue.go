@@ -1,0 +1,107 @@
+package transactions
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+)
+
+// The requests of a transactional id are proposed one at a time. While its transaction is ending, those
+// that would get CONCURRENT_TRANSACTIONS wait: a client would pause much longer than the end takes.
+
+// tracked is a transactional id with a request, or with a transaction that has not ended. Transactions.mu
+// guards it.
+type tracked struct {
+	id       string
+	queue    []*request
+	proposed bool        // the first of queue
+	patience *time.Timer // ends the wait of the first of queue
+
+	number  uint64      // of the transaction that timeout or ending is for; 0: none
+	timeout *time.Timer // while it is open
+	ending  *ending     // while it is ending
+}
+
+type request struct {
+	cmd      fsm.Command
+	deadline time.Time // of its wait for an end
+	done     func(fsm.TransactionResult)
+}
+
+// enqueue calls done once, without a lock and in another goroutine.
+func (c *Transactions) enqueue(id string, cmd fsm.Command, done func(fsm.TransactionResult)) {
+	code := c.unavailable()
+	if code == 0 && (cmd.Size() > c.cfg.MaxCommandBytes || len(id) > fsm.MaxTransactionalID) {
+		code = kerr.InvalidRequest.Code
+	}
+	if code != 0 {
+		go done(fsm.TransactionResult{Code: code})
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.track(id)
+	t.queue = append(t.queue, &request{cmd: cmd, deadline: time.Now().Add(cmp.Or(c.cfg.EndWait, endWait)), done: done})
+	c.advance(t)
+}
+
+func (c *Transactions) track(id string) *tracked {
+	t := c.tracked[id]
+	if t == nil {
+		t = &tracked{id: id}
+		c.tracked[id] = t
+	}
+	return t
+}
+
+// advance proposes an id's next request if its turn has come. c.mu is held.
+func (c *Transactions) advance(t *tracked) {
+	if t.patience != nil {
+		t.patience.Stop()
+		t.patience = nil
+	}
+	if len(t.queue) == 0 && t.number == 0 && c.tracked[t.id] == t {
+		delete(c.tracked, t.id)
+	}
+	if len(t.queue) == 0 || t.proposed {
+		return
+	}
+	next := t.queue[0]
+	if left := time.Until(next.deadline); left > 0 && t.awaitsMarkers() && next.cmd.Kind != fsm.KindDecideTransaction {
+		t.patience = time.AfterFunc(left, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.advance(t)
+		})
+		return
+	}
+	t.proposed = true
+	c.node.Catalog().Propose(next.cmd, func(r fsm.Result, err error) {
+		answer := fsm.TransactionResult{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)} // also if the outcome is unknown
+		if err == nil && r.Transaction != nil {
+			answer = *r.Transaction
+		}
+		if c.answered(t, answer.Code) {
+			next.done(answer)
+		}
+	})
+}
+
+// answered follows up the first request of an id, and reports whether its answer is final.
+func (c *Transactions) answered(t *tracked, code int16) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.proposed = false
+	c.follow(t)
+	final := code != kerr.ConcurrentTransactions.Code || c.leading == nil || !time.Now().Before(t.queue[0].deadline)
+	if final {
+		t.queue[0], t.queue = nil, t.queue[1:]
+	}
+	c.advance(t)
+	return final
+}
+
+func (t *tracked) awaitsMarkers() bool { return t.ending != nil && !t.ending.marked }

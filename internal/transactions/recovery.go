@@ -1,0 +1,105 @@
+package transactions
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// A recovery keeps a part of each group's log. So a partition may have an open transaction that the
+// catalog has lost, or takes for ended. Brokers would never time it out. When all transactions of the
+// catalog have ended, every group gets the floor and aborts what is open below it. Until then none begins.
+
+// floorQuestion asks a group's leader to raise the floor. It is a peer message.
+type floorQuestion struct {
+	Group uint32 `json:"group"`
+	Floor uint64 `json:"floor"`
+}
+
+// leftOpen is a transaction that the floor aborted in a partition.
+type leftOpen struct {
+	TP     fsm.TP `json:"tp"`
+	Number uint64 `json:"number"`
+}
+
+// settleRecovery gives every group the floor, if a recovery has made that necessary.
+func (c *Transactions) settleRecovery(ctx context.Context) {
+	var settle fsm.SettleTransactions
+	var floor uint64
+	c.read(func(g *fsm.Group, ts *fsm.Transactions) {
+		if _, unended := ts.Count(); ts.Settled < g.Recovery && unended == 0 {
+			settle.Recovery, floor = g.Recovery, g.TransactionFloor()
+		}
+	})
+	if floor == 0 {
+		return
+	}
+	var aborted []leftOpen
+	for _, g := range c.node.Groups() {
+		more, err := leaderCall[floorQuestion, []leftOpen]{group: g, method: transport.MethodTransactionFloor, here: c.raiseFloorHere,
+			question: func() floorQuestion { return floorQuestion{g.ID, floor} }}.ask(ctx, c)
+		if err != nil {
+			return
+		}
+		aborted = append(aborted, more...)
+	}
+	settle.Differences = c.differences(aborted)
+	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
+		if _, err := c.submit(ctx, fsm.KindSettleTransactions, settle); err == nil {
+			c.log.Info("ended the transactions from before the recovery", "left-open", len(aborted), "differences", len(settle.Differences))
+			return
+		}
+	}
+}
+
+// maxDifferences bounds a command. The catalog keeps fewer.
+const maxDifferences = 100
+
+// differences describes those of the aborted transactions that the catalog may have committed.
+func (c *Transactions) differences(aborted []leftOpen) (found []string) {
+	if len(aborted) == 0 {
+		return nil
+	}
+	known, newest := make(map[uint64]fsm.TransactionalID), uint64(0)
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		for t := range ts.All() {
+			known[t.Current.Number], newest = *t, max(newest, t.Current.Number)
+		}
+	})
+	for _, a := range aborted {
+		switch t, ok := known[a.Number]; {
+		case len(found) == maxDifferences:
+		case ok && t.Outcome == partlog.Commit:
+			found = append(found, c.difference(t.Name, a.TP, t.Outcome))
+		case !ok && a.Number < newest: // its id has had later ones
+			found = append(found, fmt.Sprintf("a transaction is aborted in %s, and had ended in the catalog with an outcome that is no longer known", c.partitionName(a.TP)))
+		}
+	}
+	return found
+}
+
+// raiseFloorHere answers transport.MethodTransactionFloor.
+func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (aborted []leftOpen, err error) {
+	// A leader has applied all earlier entries. If this node is none, it must not become one in between.
+	g := c.node.Group(q.Group)
+	if g == nil || g.Leading.Get() == nil {
+		return nil, fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, q.Group)
+	}
+	g.Read(func(s *fsm.Group) {
+		for _, tp := range slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) {
+			for _, t := range s.Partitions[tp].OpenTransactions() {
+				if t.Number < q.Floor {
+					aborted = append(aborted, leftOpen{tp, t.Number})
+				}
+			}
+		}
+	})
+	_, err = c.proposeIn(ctx, q.Group, fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: q.Floor}))
+	return aborted, err
+}

@@ -1,0 +1,137 @@
+// Package transactions carries out what clients ask about transactions. On the catalog's leader it is
+// their coordinator: it proposes the requests, aborts at the timeout, and brings each outcome to the
+// partitions. On a partition's leader it finds the transaction of a batch.
+package transactions
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/fsm"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/transport"
+)
+
+// Config are the settings of Transactions.
+type Config struct {
+	Self            int32
+	MaxIDs          int // transactions.max_ids
+	MaxCommandBytes int // raft.max_entry_bytes
+	Logger          hclog.Logger
+
+	// Shorter in tests; 0: the constants of these names.
+	EndWait, StuckAfter, ForgetAfter time.Duration
+}
+
+// Applier says when the local broker has what is committed.
+type Applier interface {
+	WhenBatchVisible(tp fsm.TP, end int64, at fsm.LogPosition, fn func(error))
+}
+
+// View is what this node knows about the others (monitor.Monitor).
+type View interface {
+	GroupOf(topic uint64, partition int32) *raftnode.Group
+	TransactionSupport() (able, known bool, why string)
+}
+
+// Requests is the part of requests.Requests that transactions build on.
+type Requests interface {
+	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
+	CatalogCurrent(ctx context.Context) error
+	ProducerID(ctx context.Context) (int64, error)
+	GroupCoordinator() *coordinator.Coordinator
+	AppendIn(t fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult))
+}
+
+// Transactions implements proxy.Transactions.
+type Transactions struct {
+	cfg      Config
+	log      hclog.Logger
+	node     *raftnode.Node
+	applier  Applier
+	view     View
+	requests Requests
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	atLevel  atomic.Bool
+	calls    callSlots
+	verified verified
+	ages     ages
+	counts   counts
+
+	mu      sync.Mutex          // guards what follows, and comes before the catalog's lock
+	leading context.Context     // ends with the leadership of the catalog; nil without one
+	tracked map[string]*tracked // by transactional id
+}
+
+var _ proxy.Transactions = (*Transactions)(nil)
+
+const (
+	// endWait is how long a request waits for the end of its id's last transaction.
+	endWait = time.Second
+	// stuckAfter is how long an end may take before the status names it.
+	stuckAfter = 30 * time.Second
+	// forgetAfter is Kafka's default of transactional.id.expiration.ms.
+	forgetAfter = 7 * 24 * time.Hour
+
+	// retryEvery is the longest pause before a failed step is tried again.
+	retryEvery = 250 * time.Millisecond
+	// submitTimeout bounds one proposal.
+	submitTimeout = 5 * time.Second
+)
+
+// New returns Transactions that coordinate nothing until Open. It registers its peer calls, so the node
+// must not be open yet.
+func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transactions {
+	c := &Transactions{cfg: cfg, log: cfg.Logger.Named("transactions"), node: n, applier: a, view: v, requests: r,
+		tracked: make(map[string]*tracked)}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	handle(n, transport.MethodEndTransaction, c.endHere)
+	handle(n, transport.MethodTransactionFloor, c.raiseFloorHere)
+	handle(n, transport.MethodVerifyTransaction, c.verifyHere)
+	return c
+}
+
+// Open starts to coordinate whenever this node leads the catalog.
+func (c *Transactions) Open() {
+	c.wg.Go(c.followLeadership)
+	c.wg.Go(c.watchPartitions)
+}
+
+// Close returns when all goroutines have ended.
+func (c *Transactions) Close() {
+	c.cancel()
+	c.wg.Wait()
+}
+
+// hasLevel reports whether every member knows the commands and the peer calls. The level is never lowered.
+func (c *Transactions) hasLevel() bool {
+	if !c.atLevel.Load() && monitor.FeatureLevel(c.node) >= fsm.TransactionLevel {
+		c.atLevel.Store(true)
+	}
+	return c.atLevel.Load()
+}
+
+// read calls f with this node's catalog, which f must neither keep nor change.
+func (c *Transactions) read(f func(*fsm.Group, *fsm.Transactions)) {
+	c.node.Catalog().Read(func(g *fsm.Group) { f(g, g.Catalog.Transactions) })
+}
+
+// submit proposes one of the coordinator's own steps, and reports whether it was no repeat.
+func (c *Transactions) submit(ctx context.Context, kind fsm.Kind, body any) (changed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	r, err := c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	return err == nil && r.Transaction != nil && r.Transaction.Changed, err
+}
