@@ -19,22 +19,28 @@ func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
 	}
 	r := p.r
 	if req.TransactionID == nil {
-		p.refused = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
+		p.refuseAll(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 		return nil
 	}
 	switch may := r.May().WriteTransaction(r.Context, *req.TransactionID); {
 	case !may.Yes():
 		p.refused = &proxy.KafkaError{Code: may.Code(kerr.NotLeaderForPartition)}
 	case !client.ValidTransactionalID(*req.TransactionID):
-		p.refused = proxy.Errorf(kerr.InvalidRequest, "the transactional id is empty or not UTF-8")
+		p.refuseAll(kerr.InvalidRequest, "the transactional id is empty or not UTF-8")
 	case several:
-		p.refused = proxy.Errorf(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch")
+		p.refuseAll(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch")
 	default:
 		p.transaction = req.TransactionID
 		r.c.earlier.batches.add(r.slot)
 		return r.c.await(r.c.earlier.transactions)
 	}
 	return nil
+}
+
+// refuseAll fails every partition of a request that no client library sends, and logs it.
+func (p *producing) refuseAll(code *kerr.Error, reason string) {
+	p.refused = &proxy.KafkaError{Code: code.Code, Message: reason}
+	p.r.Warn(p.r.Host, reason, "refused a record batch", "remote", p.r.Remote, "code", code.Code, "reason", reason)
 }
 
 // transactionalProducers reports whether a request has a transaction's batch, and whether such batches

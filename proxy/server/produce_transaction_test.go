@@ -52,6 +52,9 @@ func TestRefusedTransactionFailsTheRequest(t *testing.T) {
 			t.Errorf("%s: codes %s, want %s and no append", name, got, tc.want)
 		}
 	}
+	if got := f.log.lines("refused a record batch", "transactional"); len(got) != 2 {
+		t.Errorf("log: %q", got)
+	}
 }
 
 func TestBatchOutsideItsTransaction(t *testing.T) {
