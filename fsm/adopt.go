@@ -35,6 +35,18 @@ type Adopted struct {
 	// their brokers may delete them.
 	Discard    []string           `json:"discard,omitempty"`
 	Partitions []AdoptedPartition `json:"partitions"`
+	// Transactions says that the logs have had transactions. The holders keep their bytes and the other
+	// brokers get flat copies, so no hash describes the adopted part. It needs TransactionLevel.
+	Transactions bool `json:"transactions,omitempty"`
+}
+
+// Unhashed returns the offset below which no hash describes a partition's log, and brokers differ in
+// their batches.
+func (a *Adopted) Unhashed(partition int32) int64 {
+	if p := a.partition(partition); p != nil && a.Transactions {
+		return p.End
+	}
+	return 0
 }
 
 // String returns the description as JSON.
@@ -132,6 +144,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	}
 	if a.Adopted == nil || len(a.Adopted.Holders) == 0 || len(a.Adopted.Partitions) == 0 || len(a.Adopted.Partitions) > MaxPartitions || a.Groups < 1 {
 		return rejected(kerr.InvalidRequest.Code, "an adopted topic has a holder and 1 to %d partitions", MaxPartitions)
+	}
+	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
+		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
 	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {

@@ -125,7 +125,7 @@ func HideFillers(records []byte) []byte {
 			break
 		}
 		if b.IsFiller() {
-			out = appendEmptied(out, b)
+			out = AppendEmptied(out, b)
 		} else {
 			out = append(out, b...)
 		}
@@ -134,8 +134,8 @@ func HideFillers(records []byte) []byte {
 	return append(out, records...)
 }
 
-// appendEmptied appends b without its records.
-func appendEmptied(dst []byte, b Batch) []byte {
+// AppendEmptied appends b without its records, and outside any transaction.
+func AppendEmptied(dst []byte, b Batch) []byte {
 	start := len(dst)
 	dst = append(dst, b[:BatchHeaderLen]...)
 	e := dst[start:]

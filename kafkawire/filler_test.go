@@ -97,7 +97,7 @@ func TestIsFiller(t *testing.T) {
 		{"of another key", fillerLike(testApplier, 1, fillerKey+"s", nil), false},
 		{"with a value", fillerLike(testApplier, 1, fillerKey, []byte{}), false},
 		{"a plain batch", plainBatch(3), false},
-		{"emptied", Batch(appendEmptied(nil, fillerLike(testApplier, 1, fillerKey, nil))), false},
+		{"emptied", Batch(AppendEmptied(nil, fillerLike(testApplier, 1, fillerKey, nil))), false},
 	} {
 		if got := c.batch.IsFiller(); got != c.want {
 			t.Errorf("%s: IsFiller %v, want %v", c.name, got, c.want)

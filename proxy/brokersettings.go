@@ -21,8 +21,8 @@ type BrokerSettings interface {
 	// called for every batch.
 	RefusedCodecs() kafkawire.Codecs
 
-	// Compacted reports whether this node's broker may ever have compacted a topic's logs, so
-	// that they may have fillers.
+	// Compacted reports whether this node's broker may ever have compacted a topic's logs, or has
+	// flat copies of them, so that they may have fillers.
 	Compacted(topic uint64) bool
 
 	// Overrides returns the settings of this node's broker that are not what clients get, by their

@@ -36,13 +36,19 @@ If several brokers hold the same records under one name, all copies are used. If
 records differ, choose the correct copy with --from. The other copies are kept aside,
 unchanged. Those brokers have no copy of the adopted topic until
 "lockstep rebuild TOPIC --force --admin THAT-NODE" deletes the old one; --discard deletes
-it at once. A majority of the nodes must be able to hold the topic.`,
+it at once. A majority of the nodes must be able to hold the topic.
+
+A topic may have committed and aborted transactions. One that is still open is an obstacle:
+let its producer end it, or abort it with --abort-open.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
 				return errors.New("use either --all or topic names, not both")
 			}
 			if len(args) == 0 && (o.From != 0 || len(o.Discard) > 0) {
 				return errors.New("--from and --discard need the name of a topic")
+			}
+			if o.AbortOpen && len(args) == 0 && !all {
+				return errors.New("--abort-open needs the name of a topic, or --all")
 			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 				a := adoptRun{client: client, addrs: f.addrs, output: f.output, w: cmd.OutOrStdout(), progress: cmd.ErrOrStderr()}
@@ -57,6 +63,7 @@ it at once. A majority of the nodes must be able to hold the topic.`,
 	cmd.Flags().BoolVar(&all, "all", false, "adopt every topic that is not in conflict; a conflict is reported, with exit code 1")
 	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "nodes whose brokers' differing copies are deleted")
+	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
 	tokenFlag(cmd)
 	return cmd
 }
@@ -206,7 +213,8 @@ func (one adopted) print(w io.Writer) {
 	for _, p := range []struct {
 		what  string
 		nodes []int32
-	}{{"copied to node ", r.Copying}, {"previously deleted on node ", r.Discarded}, {"kept aside on node ", r.Aside}} {
+	}{{"copied to node ", r.Copying}, {"previously deleted on node ", r.Discarded}, {"kept aside on node ", r.Aside},
+		{"open transactions aborted on node ", r.AbortedOn}} {
 		if len(p.nodes) > 0 {
 			parts = append(parts, p.what+idList(p.nodes))
 		}

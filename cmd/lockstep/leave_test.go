@@ -39,3 +39,19 @@ func TestLeaveCommand(t *testing.T) {
 		t.Errorf("as JSON: exit %d, %v: %s", code, err, out)
 	}
 }
+
+// Open transactions are named. They are a failure only if they were to be ended.
+func TestLeaveNamesOpenTransactions(t *testing.T) {
+	var ended string
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ended = r.URL.Query().Get("end_transactions")
+		_ = json.NewEncoder(w).Encode(map[int32]adopt.LeaveReport{1: {Transactions: []string{"pay"}}})
+	}))
+	t.Cleanup(s.Close)
+	for flag, want := range map[string]int{"false": 0, "true": exitFailed} {
+		out, code, err := runCommand(leaveCommand(), "--admin", strings.TrimPrefix(s.URL, "http://"), "--end-transactions="+flag)
+		if code != want || ended != flag || !strings.Contains(out, `["pay"]`) {
+			t.Errorf("--end-transactions=%s was sent as %s: exit %d, %v:\n%s", flag, ended, code, err, out)
+		}
+	}
+}

@@ -21,13 +21,13 @@ func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
 	if b.ProducerID() < producerBase || b.ProducerID() >= brokerProducerBase {
 		return 0, false
 	}
-	return uint64(b.ProducerID() - producerBase), true
+	return uint64((b.ProducerID() - producerBase) % copierDistance), true
 }
 
-// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, or
-// for a transaction.
+// Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, as its
+// copier, or for a transaction.
 func Foreign(topic uint64, b kafkawire.Batch) string {
-	if pid := ProducerID(topic); b.ProducerID() != pid && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
+	if pid := ProducerID(topic); b.ProducerID() != pid && b.ProducerID() != copierID(topic) && (b.ProducerID() < brokerProducerBase || !OfTransaction(b)) {
 		return fmt.Sprintf("was written by producer %d, not by lockstep (%d): something else writes to this broker", b.ProducerID(), pid)
 	}
 	return ""
@@ -55,10 +55,10 @@ func Adopted(offset int64) Stamp { return EpochStart(0).after(offset) }
 
 // AsCommitted returns batches of a broker's log as nodes compare them. Other producers
 // wrote the batches below end, before the topic was adopted: these get the applier's
-// identity, and the leader's mark if the broker set their timestamps. AsCommitted does not
-// change a batch that already has that identity, a batch with a wrong checksum, or anything
-// after a batch that cannot be parsed. It does not write to raw, but the result may alias
-// it.
+// identity, and the leader's mark if the broker set their timestamps. A transaction's batch
+// only gets the id of a broker producer. AsCommitted does not change a batch that already has
+// its identity or the copier's, a batch with a wrong checksum, or anything after a batch that
+// cannot be parsed. It does not write to raw, but the result may alias it.
 func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 	copied := false
 	for at := 0; at < len(raw); {
@@ -71,7 +71,9 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 				raw, copied = slices.Clone(raw), true
 				b = kafkawire.Batch(raw[at : at+len(b)])
 			}
-			if s := Adopted(b.BaseOffset()); !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
+			if OfTransaction(b) {
+				kafkawire.StampInPlace(b, b.ProducerID()|brokerProducerBase, b.ProducerEpoch(), b.BaseSequence())
+			} else if s := Adopted(b.BaseOffset()); !b.TimestampTypeAppend() || kafkawire.MarkAppendTime(b) {
 				kafkawire.StampInPlace(b, ProducerID(topic), s.Epoch, s.Sequence)
 			}
 		}
@@ -81,8 +83,11 @@ func AsCommitted(topic uint64, end int64, raw []byte) []byte {
 }
 
 func needsStamp(topic uint64, end int64, b kafkawire.Batch) bool {
-	if b.BaseOffset() < 0 || LastOffset(b) >= end || OfTransaction(b) {
+	if b.BaseOffset() < 0 || LastOffset(b) >= end || b.ProducerID() == copierID(topic) {
 		return false
+	}
+	if OfTransaction(b) {
+		return b.ProducerID() < brokerProducerBase && b.ChecksumOK()
 	}
 	same := b.ProducerID() == ProducerID(topic) && Stamp{b.ProducerEpoch(), b.BaseSequence(), true} == Adopted(b.BaseOffset())
 	return !same && b.ChecksumOK()

@@ -51,7 +51,7 @@ type Header struct {
 	Sequence int32   // the applier's, or the transaction's
 	Epoch    int16   // likewise
 	Outcome  Outcome `json:",omitempty"` // of a marker
-	Producer int64   `json:",omitempty"` // the broker producer of a transaction; 0: the applier's item
+	Producer int64   `json:",omitempty"` // the broker producer of a transaction, or the copier; 0: the applier's item
 }
 
 // Item returns the committed item of which only the header is known.
@@ -59,7 +59,7 @@ func (h Header) Item() Item {
 	it := Item{Header: h}
 	if h.Outcome != Undecided {
 		it.Kind = Marker
-	} else if h.Producer != 0 {
+	} else if h.Producer >= brokerProducerBase {
 		it.Kind = Transactional
 	}
 	return it
@@ -68,7 +68,7 @@ func (h Header) Item() Item {
 // End returns the first offset after the item.
 func (h Header) End() int64 { return h.Base + int64(h.Count) }
 
-// Stamp returns the applier's epoch and sequence on the item. On a transaction's item it is unknown.
+// Stamp returns the applier's epoch and sequence on the item. On any other item it is unknown.
 func (h Header) Stamp() Stamp {
 	if h.Producer != 0 {
 		return Stamp{}
@@ -95,6 +95,9 @@ func Of(b kafkawire.Batch) Item {
 	}
 	if b.IsFiller() {
 		it.Kind = Filler
+	}
+	if isCopier(b.ProducerID()) {
+		it.Producer = b.ProducerID()
 	}
 	return it
 }
@@ -140,8 +143,8 @@ const MaxRecordBytes = 1 << 30
 // At returns the position at an offset from the item's base to its end. It has no hash. A
 // transaction's item does not tell the applier's stamp.
 func (it Item) At(offset int64) Position {
-	p := Position{Offset: offset, Next: it.Stamp()}
-	if traits[it.Kind].sequenced {
+	p := Position{Offset: offset, Next: it.Stamp(), Flat: it.ByCopier()}
+	if traits[it.Kind].sequenced && !p.Flat {
 		p.Next = p.Next.after(offset - it.Base)
 	}
 	return p
@@ -165,6 +168,8 @@ func (it Item) Wire(topic uint64) (head [kafkawire.BatchHeaderLen]byte, body []b
 func (it Item) Differs(got Item, compacted bool) string {
 	mine, theirs := it.After(), got.After()
 	switch {
+	case got.standsFor(it, compacted):
+		return ""
 	case it.Producer != 0 || got.Producer != 0:
 		return it.differsInTransaction(got, compacted)
 	case compacted && theirs.Offset == mine.Offset && (theirs.Next == mine.Next || got.Epoch != it.Epoch):

@@ -25,9 +25,10 @@ func (it Item) FillerAt(topic uint64, offset int64, count int32) (Item, error) {
 	return madeInTransaction(offset, kafkawire.AppendFiller(nil, count, it.Producer, it.Epoch, it.sequenceAt(offset)))
 }
 
-// Continues reports whether the rest of the item may follow a broker's item that ends inside it.
+// Continues reports whether the rest of the item may follow a broker's item that ends inside it. Behind
+// a flat part the broker takes any sequence.
 func (it Item) Continues(last Item) bool {
-	return (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
+	return last.ByCopier() || (last.Kind == Transactional) == (it.Kind == Transactional) && last.Kind != Marker &&
 		last.Producer == it.Producer && last.Epoch == it.Epoch && last.sequenceAt(last.End()) == it.sequenceAt(last.End())
 }
 

@@ -12,6 +12,7 @@ type Position struct {
 	Offset int64
 	Next   Stamp
 	Hash   uint64 // of the log below Offset; a reader knows for itself whether it began with a true one
+	Flat   bool   // the log below is a copy's flat part, so what is made here is the copier's
 }
 
 // HashPoint is a Position that the state machine remembers, so that a reader can check a broker's
@@ -89,6 +90,7 @@ func (p Position) Gap(to Position) ([]Run, error) {
 	switch {
 	case n <= 0:
 		return nil, nil
+	case p.Flat:
 	case !here.Known:
 		p.Next = next.after(-n)
 	case here.Epoch == next.Epoch:
@@ -114,7 +116,8 @@ func (p Position) Place(topic uint64, b kafkawire.Batch) Item {
 
 // NewRecords returns an item of these records that begins here.
 func (p Position) NewRecords(topic uint64, codec int8, records []kafkawire.Record) (Item, error) {
-	raw, err := kafkawire.AppendBatch(nil, codec, records, ProducerID(topic), p.Next.Epoch, p.Next.Sequence)
+	producer, s := p.maker(topic)
+	raw, err := kafkawire.AppendBatch(nil, codec, records, producer, s.Epoch, s.Sequence)
 	if err != nil {
 		return Item{}, err
 	}
@@ -123,7 +126,8 @@ func (p Position) NewRecords(topic uint64, codec int8, records []kafkawire.Recor
 
 // NewFiller returns a filler that begins here. It takes at most kafkawire.MaxFillerCount offsets.
 func (p Position) NewFiller(topic uint64, count int32) (Item, error) {
-	return p.made(kafkawire.AppendFiller(nil, count, ProducerID(topic), p.Next.Epoch, p.Next.Sequence))
+	producer, s := p.maker(topic)
+	return p.made(kafkawire.AppendFiller(nil, count, producer, s.Epoch, s.Sequence))
 }
 
 func (p Position) made(raw []byte) (Item, error) {

@@ -50,7 +50,7 @@ func (w Writer) epoch() int16 { return w.Turn * epochsOfTurn }
 
 // Writer returns the transaction that an item belongs to; the zero value if none.
 func (h Header) Writer() Writer {
-	if h.Producer == 0 {
+	if h.Producer < brokerProducerBase {
 		return Writer{}
 	}
 	return Writer{h.Producer, h.Epoch / epochsOfTurn}
@@ -106,7 +106,7 @@ func ofTransaction(it Item) Item {
 // differsInTransaction is Differs where one of the two items belongs to a transaction.
 func (it Item) differsInTransaction(got Item, compacted bool) string {
 	switch {
-	case got.Kind != it.Kind || got.Writer() != it.Writer():
+	case got.Kind != it.Kind || got.Writer() != it.Writer() || got.ByCopier() != it.ByCopier():
 		return fmt.Sprintf("is %s, committed is %s", got.describe(), it.describe())
 	case compacted && got.End() == it.End() && (got.Outcome == it.Outcome || got.Outcome == Undecided):
 		return ""
@@ -119,6 +119,9 @@ func (it Item) differsInTransaction(got Item, compacted bool) string {
 func (it Item) describe() string {
 	if it.Producer == 0 {
 		return it.Kind.String()
+	}
+	if it.ByCopier() {
+		return it.Kind.String() + " of a flat copy"
 	}
 	return fmt.Sprintf("%s of producer %d, turn %d", it.Kind, it.Producer, it.Writer().Turn)
 }

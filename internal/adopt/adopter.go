@@ -29,6 +29,10 @@ type Config struct {
 	// HandBackRetention gives the local broker the retention of its topics; nil: it has it.
 	HandBackRetention func(ctx context.Context) error
 
+	// AwaitMarkers returns when the local broker has every committed marker. RestoreVerification lets it
+	// verify transactions again. nil: it needs neither.
+	AwaitMarkers, RestoreVerification func(ctx context.Context) error
+
 	Logger hclog.Logger
 
 	AdoptEvery time.Duration // 0: 5 s; shorter in tests
@@ -56,12 +60,13 @@ type Requests interface {
 // Adopter takes over the topics that brokers held before Lockstep, and prepares the brokers for
 // the time after it.
 type Adopter struct {
-	cfg      Config
-	log      hclog.Logger
-	node     *raftnode.Node
-	view     View
-	requests Requests
-	brokers  *BrokerTopics // nil: nothing can be adopted
+	cfg          Config
+	log          hclog.Logger
+	node         *raftnode.Node
+	view         View
+	requests     Requests
+	transactions Transactions
+	brokers      *BrokerTopics // nil: nothing can be adopted
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -70,8 +75,8 @@ type Adopter struct {
 
 // New returns an Adopter that does nothing by itself until Open. It registers its peer
 // calls, so the node must not be open yet.
-func New(cfg Config, n *raftnode.Node, v View, requests Requests, brokers *BrokerTopics) *Adopter {
-	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, brokers: brokers}
+func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions Transactions, brokers *BrokerTopics) *Adopter {
+	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodLeave, c.handleLeave)
 	return c

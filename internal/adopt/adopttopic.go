@@ -21,6 +21,8 @@ type AdoptOrder struct {
 	// Discard are the nodes whose brokers' other copies are deleted. All other copies that
 	// differ are kept aside.
 	Discard []int32
+	// AbortOpen aborts the transactions that are open in the copies that are adopted.
+	AbortOpen bool
 }
 
 // AdoptResult is the outcome of an AdoptOrder.
@@ -35,6 +37,7 @@ type AdoptResult struct {
 	Aside      []int32  `json:"kept_aside,omitempty"`       // nodes whose broker keeps its own topic, and gets no copy
 	Groups     int      `json:"groups"`                     // consumer groups whose committed offsets were adopted
 	Dropped    []string `json:"dropped_settings,omitempty"` // settings that the cluster cannot keep
+	AbortedOn  []int32  `json:"aborted_on,omitempty"`       // nodes on whose broker open transactions were aborted
 }
 
 // Adopt enters a foreign topic in the catalog. It reads the topic completely on every broker
@@ -56,11 +59,8 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
-	r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: o.Topic})
+	topic, err := c.readCopies(ctx, p)
 	if err != nil {
-		return nil, err
-	}
-	if err := c.compareCopies(ctx, p, r.Topic); err != nil {
 		return nil, err
 	}
 	if err := p.decide(c.node.Catalog().Voters()); err != nil {
@@ -70,14 +70,22 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	if err := c.checkTopicKnown(ctx, p.survey, config); err != nil {
 		return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, err)
 	}
-	p.result.TopicID, p.result.Dropped = r.Topic, dropped
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: r.Topic, Name: o.Topic,
+	if o.AbortOpen && len(p.withOpen()) > 0 {
+		if err := c.abortOpen(ctx, p, topic); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.refuseOpen(); err != nil {
+		return nil, err
+	}
+	p.result.TopicID, p.result.Dropped = topic, dropped
+	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: topic, Name: o.Topic,
 		Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.survey.Offsets}); err != nil {
 		return nil, err
 	}
-	c.log.Info("adopted a topic that brokers held", "topic", o.Topic, "topic-id", r.Topic, "from", p.source,
+	c.log.Info("adopted a topic that brokers held", "topic", o.Topic, "topic-id", topic, "from", p.source,
 		"holders", p.result.Holders, "kept-aside", p.result.Aside, "discarded", p.result.Discarded)
-	return &p.result, c.requests.AwaitPartitions(ctx, r.Topic, o.Topic, p.result.Partitions)
+	return &p.result, c.requests.AwaitPartitions(ctx, topic, o.Topic, p.result.Partitions)
 }
 
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
@@ -124,8 +132,9 @@ func (p *adoptPlan) silence() string {
 	return " (" + strings.Join(out, "; ") + ")"
 }
 
-// compareCopies reads the source, and every copy that may be equal to it.
-func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64) error {
+// compareCopies reads the source, and every copy that may be equal to it. The nodes in abort end
+// their copies' open transactions first.
+func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64, abort ...int32) error {
 	var nodes []int32
 	for id, t := range p.copies {
 		if slices.Equal(t.Partitions, p.copies[p.source].Partitions) {
@@ -133,7 +142,8 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 		}
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true})
+		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true,
+			AbortOpen: slices.Contains(abort, id)})
 	})
 	p.survey = contents[p.source]
 	switch err := errs[p.source]; {
@@ -159,6 +169,9 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64)
 func (c *Adopter) checkTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
 	if s.Stamped && !c.view.AwaitFeatureLevel(ctx, 1) {
 		return fmt.Errorf("%w: its records have their broker's time (LogAppendTime), and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
+	}
+	if (s.Transactions || s.Open != "") && !c.view.AwaitFeatureLevel(ctx, fsm.TransactionLevel) {
+		return fmt.Errorf("%w: it has records of transactions, and not every node runs a build that can copy them; upgrade the others first", ErrNotAdoptable)
 	}
 	return c.requests.CheckSettingsKnown(ctx, nil, config)
 }
@@ -214,7 +227,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 
 // adopted is the part of the plan that the catalog stores.
 func (p *adoptPlan) adopted() *fsm.Adopted {
-	a := &fsm.Adopted{Discard: p.discard, Partitions: p.survey.Partitions}
+	a := &fsm.Adopted{Discard: p.discard, Partitions: p.survey.Partitions, Transactions: p.survey.Transactions}
 	for _, id := range p.result.Holders {
 		a.Holders = append(a.Holders, p.same[id].CopyID)
 	}

@@ -25,6 +25,7 @@ type ForeignTopics interface {
 	Former(ctx context.Context, t *foreigntopics.ForeignTopic) (bool, error)
 	Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
 	Survey(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
+	AbortOpen(ctx context.Context, name string) error
 	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*foreigntopics.Obstacle, error)
 }
 
@@ -51,13 +52,26 @@ type surveyQuery struct {
 	Topic uint64 `json:"topic,omitempty"`
 	// CopyIDs says that the asking node's build tells copies without topic ids apart.
 	CopyIDs bool `json:"copy_ids,omitempty"`
+	// Transactions says that it knows logs with transactions.
+	Transactions bool `json:"transactions,omitempty"`
+	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
 }
 
-// handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them.
+// handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
+// one that does not know transactions from adopting a log with any.
 func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*foreigntopics.Content, error) {
+	if q.AbortOpen {
+		if err := c.foreign.AbortOpen(ctx, q.Name); err != nil {
+			return nil, err
+		}
+	}
 	content, err := c.foreign.Survey(ctx, q.Name, q.Topic)
-	if err == nil && !q.CopyIDs && foreigntopics.NamesNode(content.CopyID) {
+	switch {
+	case err != nil:
+	case !q.CopyIDs && foreigntopics.NamesNode(content.CopyID):
 		content.Problem = "has no topic id: run the command against an upgraded node"
+	case !q.Transactions && (content.Transactions || content.Open != ""):
+		content.Problem = "has records of transactions: upgrade all nodes first"
 	}
 	return content, err
 }
@@ -108,7 +122,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 // survey reads a topic completely on a node's broker.
 func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*foreigntopics.Content, error) {
 	if id == c.self {
-		return c.foreign.Survey(ctx, q.Name, q.Topic)
+		return c.handleSurvey(ctx, q)
 	}
 	content, err := callJSON[foreigntopics.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
 	return &content, err

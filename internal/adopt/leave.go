@@ -40,37 +40,62 @@ type LeaveReport struct {
 	Missing int `json:"missing,omitempty"`
 	// Occupied are consumer groups that still have members, and so may commit again.
 	Occupied []string `json:"occupied,omitempty"`
-	Error    string   `json:"error,omitempty"`
+	// Transactions are the transactional ids with an open transaction. Only the node that took the
+	// order names them.
+	Transactions []string `json:"open_transactions,omitempty"`
+	Error        string   `json:"error,omitempty"`
 }
 
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
 // has them now. It may be called again. Any goroutine.
-func (c *Adopter) Leave(ctx context.Context) map[int32]LeaveReport {
+func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
+	if o.EndTransactions {
+		if err := c.abortAll(ctx); err != nil {
+			return map[int32]LeaveReport{c.cfg.Self: {Error: err.Error()}}
+		}
+	}
 	announced := c.view.Announcements()
 	reports, errs := askEach(c.node.Peers(), func(id int32) (LeaveReport, error) {
 		switch {
 		case id == c.cfg.Self:
-			return c.leaveHere(ctx), nil
+			return c.leaveHere(ctx, o), nil
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return callJSON[LeaveReport](ctx, c.node, id, transport.MethodLeave, nil)
+		return callJSON[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
 	}
+	own := reports[c.cfg.Self]
+	var err error
+	if own.Transactions, err = c.openTransactions(ctx); err != nil {
+		own.Error = cmp.Or(own.Error, err.Error())
+	}
+	reports[c.cfg.Self] = own
 	return reports
 }
 
-// handleLeave answers transport.MethodLeave.
-func (c *Adopter) handleLeave(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
-	return json.Marshal(c.leaveHere(ctx))
+// handleLeave answers transport.MethodLeave. Builds without transactions send no order.
+func (c *Adopter) handleLeave(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
+	var o LeaveOrder
+	if len(payload) > 0 {
+		if err := json.Unmarshal(payload, &o); err != nil {
+			return nil, fmt.Errorf("read the order to leave: %w", err)
+		}
+	}
+	return json.Marshal(c.leaveHere(ctx, o))
 }
 
-func (c *Adopter) leaveHere(ctx context.Context) LeaveReport {
+func (c *Adopter) leaveHere(ctx context.Context, o LeaveOrder) LeaveReport {
+	var ended error
+	if o.EndTransactions {
+		ended = c.handBackTransactions(ctx)
+	}
 	r, err := c.commitToBroker(ctx)
+	err = errors.Join(ended, err)
 	if c.cfg.HandBackRetention != nil {
 		err = errors.Join(err, c.cfg.HandBackRetention(ctx))
 	}

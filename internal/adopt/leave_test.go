@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
@@ -28,7 +29,7 @@ func TestLeave(t *testing.T) {
 	}
 	edit(2, func(b *clustertest.FakeGroupBroker) { b.Occupied = []string{"busy"} })
 	edit(3, func(b *clustertest.FakeGroupBroker) { b.Err = broker.ErrUnsupported })
-	got := r.Members[1].Cluster.Leave(r.Ctx())
+	got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{})
 	if one := got[1]; one.Groups != 2 || one.Offsets != 3 || one.Error != "" || len(one.Occupied) != 0 {
 		t.Errorf("node 1: %+v", one)
 	}
@@ -48,7 +49,7 @@ func TestLeave(t *testing.T) {
 		announced := r.Members[1].Cluster.Announcements()
 		return announced[3] == nil
 	})
-	if got := r.Members[1].Cluster.Leave(r.Ctx()); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
+	if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
 		t.Errorf("with node 3 away: %+v", got)
 	}
 }

@@ -25,13 +25,11 @@ func answerJSON[Q, A any](f func(context.Context, Q) (A, error)) transport.Handl
 	}
 }
 
-// callJSON makes a peer call with JSON in both directions. If q is nil, the request is empty.
+// callJSON makes a peer call with JSON in both directions.
 func callJSON[A any](ctx context.Context, n *raftnode.Node, id int32, method uint8, q any) (answer A, err error) {
-	var payload []byte
-	if q != nil {
-		if payload, err = json.Marshal(q); err != nil {
-			return answer, err
-		}
+	payload, err := json.Marshal(q)
+	if err != nil {
+		return answer, err
 	}
 	raw, err := n.Call(ctx, id, method, payload)
 	if err == nil {

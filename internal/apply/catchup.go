@@ -46,6 +46,9 @@ func startCatchUp(l *lane) {
 // the log is trimmed faster than it reads, it copies up to the newest checkpoint.
 func (c catchUp) run(ctx context.Context, r *resume) error {
 	l, f := c.l, c.l.f
+	if r.last == nil && r.pos < r.end(l.tp) {
+		r.last = l.lastOfFlatPart(r.pos)
+	}
 	for {
 		if r.pos < r.end(l.tp) {
 			if err := c.copyUp(ctx, r); err != nil {
@@ -73,7 +76,10 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 			l.restartAtCheckpoint(errReattach)
 			return errSuperseded
 		}
-		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos}
+		if pos != r.pos {
+			r.last = nil
+		}
+		r = &resume{from: newest.OnlyPartition(l.tp), adopted: r.adopted, pos: pos, last: r.last}
 		r.applyTruncations(l.tp, l.history.truncations)
 		l.copying.startIndex = newest.Index
 		if target := r.end(l.tp); l.source.gen == c.gen && r.pos < target {

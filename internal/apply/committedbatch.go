@@ -97,8 +97,9 @@ func (it *committedBatch) compare(topic uint64, got kafkawire.Batch, compacted b
 // adoptedLog is the part of an adopted partition's log that is older than the adoption. It never
 // changes.
 type adoptedLog struct {
-	end   int64          // batches below it have other producers' identities; 0: the topic was not adopted
-	state *fsm.Partition // the partition when it was adopted, for a checkpoint that lacks it; nil: empty
+	end      int64          // batches below it have other producers' identities; 0: the topic was not adopted
+	unhashed int64          // end, if it was adopted with transactions; otherwise 0
+	state    *fsm.Partition // the partition when it was adopted, for a checkpoint that lacks it; nil: empty
 }
 
 // asCommitted converts batches of a topic's log on the local broker to the form in which they are

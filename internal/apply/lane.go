@@ -89,7 +89,8 @@ type laneStatus struct {
 // checkpoint at index has the partition. f.mu is held.
 func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partition) *lane {
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
-		adopted: adoptedLog{end: o.AdoptedEnd(tp.Partition)}, shown: laneStatus{state: StateOpening, since: time.Now()},
+		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
+		shown:    laneStatus{state: StateOpening, since: time.Now()},
 		requests: newLaneRequests(), source: batchSource{following: true}, queue: batchQueue{group: &f.load, room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
@@ -97,6 +98,8 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l.quarantine.pending = q.Reason
 	l.history.truncations, _ = f.a.notes.truncations.Get(tp)
 	l.copying.completeIndex, _ = f.a.notes.copied.Get(tp)
+	flatEnd, _ := f.a.notes.flat.Get(tp)
+	l.copying.flatEnd = int64(flatEnd)
 	l.copying.keys.due = f.a.notes.unproved.Has(tp)
 	l.refusal.saved, _ = f.a.notes.refusals.Get(tp)
 	if part == nil && o.Adopted != nil {

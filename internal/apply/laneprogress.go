@@ -45,6 +45,7 @@ type laneCopy struct {
 	err           string // why copying waits, empty if it does not
 	startIndex    uint64 // the lane's batches begin after this entry, or with a copy of the state there
 	completeIndex uint64 // a copy may have brought the batches of skipped entries up to it
+	flatEnd       int64  // as in notes.flat
 	keys          keyProof
 }
 

@@ -24,6 +24,7 @@ type notes struct {
 	// snapshot replaced entries: a copy may have brought their batches to the broker. It is written
 	// before the partition is served.
 	copied      *store.Table[fsm.TP, uint64]
+	flat        *store.Table[fsm.TP, uint64] // where the flat part of a copy ends; see flatcopy.go
 	quarantines *store.Quarantines
 	// attempts are the newest attempts of markers that were in doubt; see markers.go.
 	attempts *store.Table[fsm.TP, storedAttempt]
@@ -46,6 +47,9 @@ func (n *notes) open(path string) (err error) {
 	if n.copied, err = store.OpenTable[fsm.TP](n.file, "wholes", store.Binary[uint64]()); err != nil {
 		return err
 	}
+	if n.flat, err = store.OpenTable[fsm.TP](n.file, "flat", store.Binary[uint64]()); err != nil {
+		return err
+	}
 	if n.unproved, err = store.OpenTable[fsm.TP](n.file, "unproved", store.Binary[struct{}]()); err != nil {
 		return err
 	}
@@ -59,5 +63,5 @@ func (n *notes) open(path string) (err error) {
 // forgetClosed deletes the notes about closed partitions, in one write for each kind.
 func (n *notes) forgetClosed(tps []fsm.TP) error {
 	return errors.Join(n.truncations.Delete(tps...), n.refusals.Delete(tps...), n.copied.Delete(tps...), n.unproved.Delete(tps...),
-		n.attempts.Delete(tps...))
+		n.attempts.Delete(tps...), n.flat.Delete(tps...))
 }

@@ -217,6 +217,9 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 		if p.mayBeTruncated(it) {
 			return nil, nil
 		}
+		if err := p.noteFlatEnd(it); err != nil {
+			return nil, err
+		}
 		if it.Kind == partlog.Marker {
 			return nil, p.sendMarker(at, it)
 		}

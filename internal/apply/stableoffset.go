@@ -35,7 +35,7 @@ func (at *attachment) compareStable(ctx context.Context) error {
 	}
 	at.stableCompared = true
 	l.mu.Lock()
-	transactions, hidden := l.history.transactions, max(at.start, l.start.want)
+	transactions, hidden := l.history.transactions, max(at.start, l.start.want, l.copying.flatEnd)
 	l.mu.Unlock()
 	want, before := at.committedStable(), p.wrongStable
 	if !transactions || !want.known {
@@ -45,7 +45,7 @@ func (at *attachment) compareStable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if got == want.offset || got > want.offset && want.offset < hidden {
+	if repair.StableFits(got, want.offset, hidden) {
 		p.wrongStable = nil
 		return nil
 	}

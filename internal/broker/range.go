@@ -13,29 +13,41 @@ import (
 // empty. Range also returns the log start offset, even with ErrNoBatch: then from lies
 // below it or beyond the log end.
 func (r *Reader) Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error) {
-	want := scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes}
-	batches, start, err = r.readRange(ctx, want)
+	got, err := r.readOrLocate(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes})
+	return got.RecordBatches, got.LogStartOffset, err
+}
+
+// readOrLocate is readRange, with the log start offset also after ErrNoBatch.
+func (r *Reader) readOrLocate(ctx context.Context, want scanRange) (fetched, error) {
+	got, err := r.readRange(ctx, want)
 	if errors.Is(err, ErrNoBatch) {
 		// The answer to an offset out of range does not contain the log start offset.
 		var listed error
-		if start, listed = r.listOffset(ctx, topic, partition, earliestTimestamp); listed != nil {
+		if got.LogStartOffset, listed = r.listOffset(ctx, want.topic, want.partition, earliestTimestamp); listed != nil {
 			err = listed
 		}
 	}
 	if err != nil {
-		return nil, start, fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, from, to, err)
+		err = fmt.Errorf("read batches of %s/%d from %d to %d: %w", want.topic, want.partition, want.from, want.to, err)
 	}
-	return batches, start, nil
+	return got, err
 }
 
 // errStop ends a scan early.
 var errStop = errors.New("enough")
 
-func (r *Reader) readRange(ctx context.Context, want scanRange) (batches []byte, start int64, err error) {
+// readRange returns the broker's answer with only the whole batches that are wanted.
+func (r *Reader) readRange(ctx context.Context, want scanRange) (fetched, error) {
 	for {
-		records, logStart, err := r.fetch(ctx, want)
+		got, err := r.fetch(ctx, want)
 		if err != nil {
-			return nil, 0, err
+			return fetched{}, err
+		}
+		records := got.RecordBatches
+		if want.committed { // the broker reads its stable offset before the batches
+			if want.to = min(want.to, got.LastStableOffset); want.to <= want.from {
+				records = nil
+			}
 		}
 		out := records[:0] // the batches are in their place already, unless the first are skipped
 		_, need, err := walk(records, want, func(batch []byte) error {
@@ -47,12 +59,13 @@ func (r *Reader) readRange(ctx context.Context, want scanRange) (batches []byte,
 		})
 		switch {
 		case err != nil && !errors.Is(err, errStop):
-			return nil, 0, err
+			return fetched{}, err
 		case len(out) > 0 || need == 0:
-			return out, logStart, nil
+			got.RecordBatches = out
+			return got, nil
 		}
 		if err := want.grow(need); err != nil {
-			return nil, 0, err
+			return fetched{}, err
 		}
 	}
 }

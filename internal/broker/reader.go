@@ -175,6 +175,7 @@ type scanRange struct {
 	from, to  int64
 	maxBytes  int32
 	masked    bool // leave masked producer ids as they are
+	committed bool // read with read_committed
 }
 
 // grow raises maxBytes to need, the size of a batch that came cut off.
@@ -192,11 +193,11 @@ func (s *scanRange) grow(need int) error {
 func (r *Reader) scan(ctx context.Context, want scanRange, fn func([]byte) error) error {
 	base := want.maxBytes
 	for want.from < want.to {
-		records, _, err := r.fetch(ctx, want)
+		got, err := r.fetch(ctx, want)
 		if err != nil {
 			return err
 		}
-		next, need, err := walk(records, want, fn)
+		next, need, err := walk(got.RecordBatches, want, fn)
 		if err != nil {
 			return err
 		}
@@ -246,15 +247,17 @@ func walk(records []byte, want scanRange, fn func([]byte) error) (next int64, ne
 	return next, 0, nil
 }
 
-// fetch reads records from an offset on, without a fetch session and without waiting. If
-// the broker does not return the log start offset, start is -1.
-func (r *Reader) fetch(ctx context.Context, want scanRange) (records []byte, start int64, err error) {
+// fetched is a broker's answer about one partition. Offsets that it does not name are -1.
+type fetched = kmsg.FetchResponseTopicPartition
+
+// fetch reads records from an offset on, without a fetch session and without waiting.
+func (r *Reader) fetch(ctx context.Context, want scanRange) (fetched, error) {
 	resp, err := fetchRequest(want).RequestWith(ctx, r.caller)
 	if err == nil {
 		err = codeError(resp.ErrorCode, nil)
 	}
 	if err != nil {
-		return nil, 0, err
+		return fetched{}, err
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -265,16 +268,19 @@ func (r *Reader) fetch(ctx context.Context, want scanRange) (records []byte, sta
 			if p.ErrorCode == kerr.OffsetOutOfRange.Code {
 				err = fmt.Errorf("%w: %w", ErrNoBatch, err)
 			}
-			return p.RecordBatches, p.LogStartOffset, err
+			return p, err
 		}
 	}
-	return nil, 0, fmt.Errorf("%w: Fetch without the partition", ErrMalformed)
+	return fetched{}, fmt.Errorf("%w: Fetch without the partition", ErrMalformed)
 }
 
 func fetchRequest(want scanRange) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = -1, 0, 1, want.maxBytes
 	req.SessionEpoch = -1 // no session (KIP-227)
+	if want.committed {
+		req.IsolationLevel = 1
+	}
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = want.partition, want.from, want.maxBytes
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = -1, -1, -1

@@ -25,12 +25,16 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeConfigs:              {0, 4},
 	kmsg.DescribeGroups:               {0, 5}, // v6 answers unknown groups with an error
 	kmsg.DescribeLogDirs:              {1, 4},
+	kmsg.DescribeProducers:            {0, 0},
+	kmsg.DescribeTransactions:         {0, 0},
 	kmsg.Fetch:                        {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
 	kmsg.FindCoordinator:              {0, 3},  // v4 has several keys
 	kmsg.IncrementalAlterConfigs:      {0, 1},
+	kmsg.InitProducerID:               {0, 4},
 	kmsg.LeaveGroup:                   {3, 5}, // v3 is the first with several members
 	kmsg.ListGroups:                   {0, 4},
-	kmsg.ListOffsets:                  {2, 7},  // v2 is the first with an isolation level
+	kmsg.ListOffsets:                  {2, 7}, // v2 is the first with an isolation level
+	kmsg.ListTransactions:             {0, 0},
 	kmsg.Metadata:                     {4, 12}, // v4 is the first that can forbid the creation of topics
 	kmsg.OffsetCommit:                 {2, 7},  // v2 is the first with a retention
 	kmsg.OffsetFetch:                  {1, 7},  // v8 has several groups

@@ -19,6 +19,13 @@ type Content struct {
 	Offsets    []fsm.AdoptedOffset    `json:"offsets,omitempty"` // committed offsets of consumer groups
 	// Stamped says that some records have the broker's time (LogAppendTime).
 	Stamped bool `json:"stamped,omitempty"`
+	// Transactions says that only flat copies can be made of it; see fsm.Adopted.
+	Transactions bool `json:"transactions,omitempty"`
+	// Open describes a transaction that has not ended, empty if there is none.
+	Open string `json:"open,omitempty"`
+	// IDTaken says that an earlier cluster wrote it under the same topic id, and the broker would take
+	// the new applier for that one.
+	IDTaken bool `json:"id_taken,omitempty"`
 	// Problem is why the topic cannot be adopted, empty if it can.
 	Problem string `json:"problem,omitempty"`
 }
@@ -55,15 +62,32 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Cont
 			return nil, err
 		}
 		out.Partitions, out.Stamped, ends[n] = append(out.Partitions, r.p), out.Stamped || r.stamped, r.p.End
+		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
 		if r.problem != "" {
 			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
 		}
 	}
-	if out.Problem == "" {
-		out.CopyID = CopyID(s.self, info.UUID, ends)
-		out.Offsets, err = s.offsets(ctx, name, info.Partitions)
+	if out.Problem != "" {
+		return out, nil
 	}
+	if err := s.noteProducers(ctx, name, topic, out); err != nil {
+		return nil, err
+	}
+	if out.Transactions {
+		for n := range out.Partitions {
+			beginHashAtEnd(&out.Partitions[n])
+		}
+	}
+	out.CopyID = CopyID(s.self, info.UUID, ends)
+	out.Offsets, err = s.offsets(ctx, name, info.Partitions)
 	return out, err
+}
+
+// beginHashAtEnd drops what flat copies will not have: the last batch, and the hashes within the log.
+func beginHashAtEnd(p *fsm.AdoptedPartition) {
+	if p.Last, p.HashPoints = (partlog.Header{}), nil; p.End > 0 {
+		p.HashPoints = []partlog.HashPoint{partlog.Position{Offset: p.End, Next: partlog.Adopted(p.End), Hash: p.Hash}.Point()}
+	}
 }
 
 func (s *Surveyor) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
@@ -115,6 +139,8 @@ type partitionSurvey struct {
 	bytes     int64 // since the newest hash point
 	spacing   int64 // bytes between two hash points
 	problem   string
+
+	transactions, idTaken bool // as in Content
 }
 
 // maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
@@ -128,8 +154,8 @@ func (r *partitionSurvey) take(raw []byte) string {
 		return fmt.Sprintf("holds something at offset %d that is no batch of Kafka's present format (magic 2): %v", r.pos, err)
 	case !b.ChecksumOK():
 		return fmt.Sprintf("is damaged at offset %d: the batch does not have its checksum", b.BaseOffset())
-	case partlog.OfTransaction(b):
-		return fmt.Sprintf("has records of a transaction at offset %d: their markers cannot be copied", b.BaseOffset())
+	case b.IsControl() && b.Count() > 0 && partlog.Of(b).Outcome == partlog.Undecided:
+		return fmt.Sprintf("has a control batch at offset %d that is no transaction's marker", b.BaseOffset())
 	case len(b) > maxAdoptedBatch:
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
 	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
@@ -143,9 +169,13 @@ func (r *partitionSurvey) take(raw []byte) string {
 			r.addHashPoint()
 		}
 	}
+	r.transactions = r.transactions || partlog.NeedsFlatCopy(b)
+	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
+		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
+	}
 	r.stamped = r.stamped || b.TimestampTypeAppend()
 	b, _, _ = kafkawire.ParseBatch(partlog.AsCommitted(r.topic, r.p.End, raw)) // it was parsed above
-	if b.TimestampTypeAppend() {
+	if b.TimestampTypeAppend() && !partlog.OfTransaction(b) {                  // a flat copy makes its own batches of these
 		return fmt.Sprintf("has timestamps of its broker (LogAppendTime) at offset %d, on records that cannot be read: no other broker would take them", b.BaseOffset())
 	}
 	it := partlog.Of(b)

@@ -1,6 +1,6 @@
 // Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and
 // extents, their whole content for an adoption, and whether one stands in the way of a new topic.
-// It changes nothing.
+// It changes nothing, unless an operator has open transactions aborted.
 package foreigntopics
 
 import (
@@ -24,6 +24,9 @@ type Broker interface {
 	TopicConfig(ctx context.Context, name string) (map[string]string, error)
 	TopicOffsets(ctx context.Context, topic string, partitions int32) ([]broker.GroupOffset, error)
 	ValidateTopic(ctx context.Context, name string, partitions int32, config map[string]string) error
+	Producers(ctx context.Context, topic string, partitions int32) ([]broker.Producer, error)
+	CoordinatedTransactions(ctx context.Context, topic string) ([]broker.Coordinated, error)
+	AbortOpen(ctx context.Context, topic string, partitions int32) error
 }
 
 // Owner knows which topics on the broker are Lockstep's (apply.Applier). Any goroutine may call
@@ -91,7 +94,7 @@ func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
 		}
 		if last != nil {
 			_, ours := partlog.TopicOf(last)
-			return ours, nil
+			return ours || partlog.Of(last).Writer().Valid(), nil
 		}
 	}
 	return false, nil

@@ -133,6 +133,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log},
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
-			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention, Logger: n.log},
+			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention,
+			AwaitMarkers: n.awaitMarkers, RestoreVerification: n.broker.RestoreVerification, Logger: n.log},
 	}
 }

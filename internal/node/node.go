@@ -160,8 +160,9 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	return admin.New(admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
 		Self: n.cfg.Node.ID, Version: n.version, Logger: n.log.Named("admin"), Log: recentLog,
 		Compacted: n.applier.Compacted, CompareKeys: n.applier.CompareKeys, KeepsDeletedRecords: n.broker.keepsDeletedRecords,
-		Differences: func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
-		Metrics:     append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs, n.parts.Transactions)},
+		Transactions: n.applier.Transactions,
+		Differences:  func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
+		Metrics:      append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs, n.parts.Transactions)},
 		&admin.Cluster{Monitor: n.parts.Monitor, Controller: n.parts.Controller, Adopter: n.parts.Adopter}, n.raft, n.broker), nil
 }
 

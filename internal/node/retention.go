@@ -25,3 +25,8 @@ func (n *Node) handBackRetention(ctx context.Context) error      { return n.rete
 func (b *localBroker) keepsDeletedRecords() bool {
 	return broker.KeepsDeletedRecords(b.limitations.Get())
 }
+
+// awaitMarkers is for lockstep leave.
+func (n *Node) awaitMarkers(ctx context.Context) error {
+	return n.applier.AwaitMarkers(ctx, func(group uint32) bool { return n.parts.Monitor.Away(n.raft.Group(group)) })
+}

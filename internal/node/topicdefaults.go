@@ -71,7 +71,7 @@ func (b brokerSettings) TopicDefaults() (all, own map[string]string) {
 func (b brokerSettings) RefusedCodecs() kafkawire.Codecs { return b.defaults.State().RefusedCodecs }
 
 // Compacted implements proxy.BrokerSettings.
-func (b brokerSettings) Compacted(topic uint64) bool { return b.applier.Compacted(topic) }
+func (b brokerSettings) Compacted(topic uint64) bool { return b.applier.MayHaveFillers(topic) }
 
 // Altered implements proxy.BrokerSettings.
 func (b brokerSettings) Altered() { b.defaults.Refresh() }

@@ -29,6 +29,8 @@ type partLog struct {
 	deletes []int64
 	policy  bool // DeleteRecords is refused
 	reads   int
+	txns    logTransactions
+	adopted int64 // where the adopted part ends
 }
 
 // append checks what Kafka checks (ProducerAppendInfo, LogValidator).
@@ -39,7 +41,9 @@ func (p *partLog) append(raw []byte) error {
 	switch {
 	case err != nil || len(rest) > 0:
 		return errors.Join(errors.New("not one batch"), err)
-	case b.BaseOffset() != 0 || !b.ChecksumOK() || b.Count() < 1 || b.LastOffsetDelta() != b.Count()-1 || b.Attributes()&0x78 != 0:
+	case b.IsControl():
+		return p.appendMarker(b)
+	case b.BaseOffset() != 0 || !b.ChecksumOK() || b.Count() < 1 || b.LastOffsetDelta() != b.Count()-1 || b.Attributes()&0x68 != 0:
 		return errors.New("a batch that no broker takes from a producer")
 	case p.pid != 0 && b.ProducerID() == p.pid && (b.ProducerEpoch() < p.epoch ||
 		b.ProducerEpoch() == p.epoch && b.BaseSequence() != p.seq || b.ProducerEpoch() > p.epoch && b.BaseSequence() != 0):
@@ -50,7 +54,11 @@ func (p *partLog) append(raw []byte) error {
 		return errors.Join(fmt.Errorf("%d of %d records in their place", n, b.Count()), err)
 	}
 	binary.BigEndian.PutUint64(b, uint64(p.end))
-	p.pid, p.epoch, p.seq = b.ProducerID(), b.ProducerEpoch(), (b.BaseSequence()+n)&math.MaxInt32
+	if !partlog.NeedsFlatCopy(b) {
+		p.pid, p.epoch, p.seq = b.ProducerID(), b.ProducerEpoch(), (b.BaseSequence()+n)&math.MaxInt32
+	} else if err := p.txns.take(b); err != nil {
+		return err
+	}
 	p.batches = append(p.batches, b)
 	p.end += int64(n)
 	return nil
@@ -109,7 +117,11 @@ func (p *partLog) copyOf(end int64) *partLog {
 	for _, b := range p.batches {
 		if partlog.LastOffset(b) < end {
 			c.batches = append(c.batches, b)
-			c.end, c.pid, c.epoch, c.seq = partlog.LastOffset(b)+1, b.ProducerID(), b.ProducerEpoch(), partlog.Of(b).After().Next.Sequence
+			if c.end = partlog.LastOffset(b) + 1; !partlog.NeedsFlatCopy(b) {
+				c.pid, c.epoch, c.seq = b.ProducerID(), b.ProducerEpoch(), partlog.Of(b).After().Next.Sequence
+			} else {
+				_ = c.txns.take(b) // the log has taken it before
+			}
 		}
 	}
 	return c
@@ -119,6 +131,7 @@ func (p *partLog) copyOf(end int64) *partLog {
 func (p *partLog) become(o *partLog, end int64) {
 	c := o.copyOf(end)
 	p.batches, p.start, p.end, p.pid, p.epoch, p.seq = c.batches, c.start, c.end, c.pid, c.epoch, c.seq
+	p.txns = c.txns
 }
 
 func (p *partLog) empty() { p.become(&partLog{}, 0) }
@@ -206,6 +219,9 @@ func (p *partLog) serve(req copyRequest, limit int64) []byte {
 	end := p.end
 	if limit > 0 {
 		end = min(end, limit)
+	}
+	if p.txns.any() {
+		return p.serveWithFates(req, end)
 	}
 	if req.from >= end {
 		return copyAnswer{status: copyOK, start: p.start, end: max(end, p.start)}.encode()

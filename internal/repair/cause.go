@@ -18,11 +18,12 @@ const (
 	CauseDivergent  Cause = "divergent"     // the broker's log differs from the committed log
 	CauseRefused    Cause = "refused"       // only this broker refuses a batch
 	CauseTooLong    Cause = "too-long"      // the broker's log is longer than the committed log
+	CauseOutdated   Cause = "outdated"      // the broker's log has transactions, and ends in a gap of the others
 )
 
 // Causes lists every cause.
 func Causes() []Cause {
-	return []Cause{CauseBaseOffset, CauseForeign, CauseCorrupt, CauseDivergent, CauseRefused, CauseTooLong}
+	return []Cause{CauseBaseOffset, CauseForeign, CauseCorrupt, CauseDivergent, CauseRefused, CauseTooLong, CauseOutdated}
 }
 
 // Reasonf returns a reason that begins with its cause.

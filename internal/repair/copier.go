@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -27,6 +28,8 @@ type Peers interface {
 type CopyBroker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+	RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f broker.Fates, err error)
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
 }
 
@@ -98,8 +101,9 @@ func (c *Copier) Fill(ctx context.Context, p CopyTarget, from int64, last kafkaw
 }
 
 func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last kafkawire.Batch, want *fsm.Partition, push func(base int64, b kafkawire.Batch) error) error {
-	if last != nil && partlog.LastOffset(last)+1 != from {
-		last = nil // a batch made here, without its offset
+	flat := last != nil && partlog.Of(last).ByCopier()
+	if flat || last != nil && partlog.LastOffset(last)+1 != from {
+		last = nil // a batch made here
 	}
 	r := &copyRun{c: c, p: p, want: want, push: push, last: last, failed: make(map[int32]bool)}
 	if from == 0 {
@@ -107,7 +111,7 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 	}
 	r.register(from)
 	defer r.unregister()
-	if err := r.anchor(ctx, from); err != nil {
+	if err := r.anchor(ctx, partlog.Position{Offset: from, Flat: flat}); err != nil {
 		return err
 	}
 	backoff := minCopyPause
@@ -156,7 +160,7 @@ const noCompletePeer = "no other node says that it holds all of the partition"
 // problem says why. An error ends the copy.
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
-	asked, against := 0, 0
+	asked, against, gaps := 0, 0, 0
 	for _, node := range r.c.cfg.Peers.Complete(r.p.TP()) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
@@ -180,6 +184,8 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 				"topic", r.p.Topic(), "partition", r.p.TP().Partition, "node", node, "reason", bad.reason)
 		case errors.Is(err, errUndecided):
 			against++
+		case errors.Is(err, errGap):
+			gaps++
 		}
 		if !errors.Is(err, errStartsLater) {
 			r.failed[node] = true
@@ -187,11 +193,14 @@ func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 		asked++
 		problem = fmt.Sprintf("node %d: %v", node, err)
 		if r.at.Offset > before {
-			against = -1 // the peer's log continued the local one
+			against, gaps = -1, -1 // the peer's log continued the local one
 		}
 	}
 	if asked > 0 && against == asked {
 		return "", Quarantinef("no other node's broker holds what this one holds below offset %d", r.at.Offset)
+	}
+	if asked > 0 && gaps == asked {
+		return "", r.outdated()
 	}
 	return problem, nil
 }
@@ -214,7 +223,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 	if err := r.compareLast(ctx, node); err != nil {
 		return err
 	}
-	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.Offset}
+	s := &peerCopy{r: r, node: node, at: r.at, nextAsk: r.at.Offset, open: make(openWriters)}
 	return s.run(ctx)
 }
 

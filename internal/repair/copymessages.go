@@ -4,15 +4,25 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/broker"
 )
 
 // Messages between nodes for copying a partition. Numbers are big-endian.
 //
 //	request   version 1 | topic id 8 | partition 4 | from offset 8 | max bytes 4
 //	answer    version 1 | status 1 | log start 8 | log end 8 | batches
+//
+// If the partition has had transactions, the answer has version 2, which every member knows by then.
+// Before its batches it has:
+//
+//	stable offset 8 | the batches are below it 1 | aborted batches 4 | the base offset of each 8
 const (
+	transactionsVersion = 2
+	fatesLen            = 13
+
 	copyVersion    = 1
 	copyRequestLen = 25
 	copyAnswerLen  = 18
@@ -73,6 +83,9 @@ type copyAnswer struct {
 	status     copyStatus
 	start, end int64
 	batches    []byte
+
+	transactions bool         // the log has had some
+	fates        broker.Fates // only then
 }
 
 func (a copyAnswer) encode() []byte {
@@ -80,12 +93,44 @@ func (a copyAnswer) encode() []byte {
 	b = append(b, copyVersion, byte(a.status))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.start))
 	b = binary.BigEndian.AppendUint64(b, uint64(a.end))
+	if a.transactions {
+		b[0] = transactionsVersion
+		b = appendFates(b, &a.fates)
+	}
 	return append(b, a.batches...)
+}
+
+func appendFates(b []byte, f *broker.Fates) []byte {
+	var decided byte
+	if f.Decided {
+		decided = 1
+	}
+	b = append(binary.BigEndian.AppendUint64(b, uint64(f.Stable)), decided)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(f.Aborted)))
+	for _, base := range f.Aborted {
+		b = binary.BigEndian.AppendUint64(b, uint64(base))
+	}
+	return b
+}
+
+func decodeFates(b []byte) (f broker.Fates, rest []byte, ok bool) {
+	if len(b) < fatesLen || b[8] > 1 {
+		return f, nil, false
+	}
+	f.Stable, f.Decided = int64(binary.BigEndian.Uint64(b)), b[8] == 1
+	n, rest := binary.BigEndian.Uint32(b[9:]), b[fatesLen:]
+	if int64(n) > int64(len(rest)/8) {
+		return f, nil, false
+	}
+	for range n {
+		f.Aborted, rest = append(f.Aborted, int64(binary.BigEndian.Uint64(rest))), rest[8:]
+	}
+	return f, rest, f.Stable >= 0 && slices.IsSorted(f.Aborted)
 }
 
 // decodeCopyAnswer returns an answer that aliases b.
 func decodeCopyAnswer(b []byte) (copyAnswer, error) {
-	if len(b) < copyAnswerLen || b[0] != copyVersion || copyStatus(b[1]) > copyHoles {
+	if len(b) < copyAnswerLen || b[0] != copyVersion && b[0] != transactionsVersion || copyStatus(b[1]) > copyHoles {
 		return copyAnswer{}, fmt.Errorf("%w: a response of %d bytes", errCopyMessage, len(b))
 	}
 	a := copyAnswer{
@@ -94,7 +139,11 @@ func decodeCopyAnswer(b []byte) (copyAnswer, error) {
 		end:     int64(binary.BigEndian.Uint64(b[10:])),
 		batches: b[copyAnswerLen:],
 	}
-	if a.start < 0 || a.end < a.start || a.status != copyOK && a.status != copyHoles && len(a.batches) > 0 {
+	ok := true
+	if a.transactions = b[0] == transactionsVersion; a.transactions {
+		a.fates, a.batches, ok = decodeFates(a.batches)
+	}
+	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && a.status != copyHoles && len(a.batches) > 0 {
 		return copyAnswer{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
 	}
 	return a, nil

@@ -37,18 +37,22 @@ type logPoint struct {
 
 // anchor computes the hash of the log where the copy begins, from the hash point before it and
 // the local broker's batches after that.
-func (r *copyRun) anchor(ctx context.Context, from int64) error {
-	r.at = logPoint{Position: partlog.Position{Offset: from}}
+func (r *copyRun) anchor(ctx context.Context, at partlog.Position) error {
+	from := at.Offset
+	r.at = logPoint{Position: at}
 	if r.last != nil && r.last.Count() > 0 {
 		r.at.Next = partlog.Of(r.last).After().Next
 	}
-	if r.p.Compacted() {
-		return nil // no hash describes a compacted log
+	if r.p.Compacted() || at.Flat {
+		return nil // no hash describes such a log
 	}
 	for _, cp := range r.want.HashPoints {
 		if cp.Offset <= from {
 			r.hashPoint = cp
 		}
+	}
+	if r.hashPoint.Offset < r.p.Unhashed() {
+		return nil
 	}
 	h, err := r.localHash(ctx, from)
 	switch {
@@ -150,7 +154,7 @@ func readItem(topic uint64, b kafkawire.Batch) (partlog.Item, error) {
 
 // compareLast compares the local broker's last batch with a peer's, if nothing was copied yet.
 func (r *copyRun) compareLast(ctx context.Context, node int32) error {
-	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() {
+	if r.last == nil || r.p.Compacted() || r.at.Offset != r.shown.From || r.last.IsFiller() || r.last.BaseOffset() < r.p.Unhashed() {
 		return nil
 	}
 	answer, err := r.ask(ctx, node, r.last.BaseOffset(), 1)
@@ -170,8 +174,8 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	if err != nil {
 		return badPeerLogf("the batch at offset %d: %v", r.last.BaseOffset(), err)
 	}
-	if theirs.BaseOffset() == r.last.BaseOffset() && theirs.LastOffsetDelta() == r.last.LastOffsetDelta() &&
-		theirs.CRC() == r.last.CRC() && len(theirs) == len(r.last) {
+	a, b := partlog.Of(theirs), partlog.Of(r.last)
+	if a.Header == b.Header && a.Length == b.Length || a.ByCopier() { // a flat part has nothing to compare
 		return nil
 	}
 	for _, cp := range r.want.HashPoints {

@@ -45,17 +45,13 @@ func (c *Copier) answer(ctx context.Context, req copyRequest, p CopySource) (cop
 	if !ready {
 		return copyAnswer{status: copyNotReady}, nil
 	}
-	if req.from >= good {
-		start, _, err := c.cfg.Broker.LogEnd(ctx, p.Topic(), req.tp.Partition)
-		if err != nil {
-			return copyAnswer{}, fmt.Errorf("read the log start for a copy: %w", err)
-		}
-		return copyAnswer{status: copyOK, start: start, end: max(good, start)}, nil
-	}
-	batches, start, err := c.cfg.Broker.Range(ctx, p.Topic(), req.tp.Partition, req.from, good, min(req.max, copyBytes))
+	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, good, min(req.max, copyBytes))
 	switch {
-	case errors.Is(err, broker.ErrNoBatch) && start > req.from:
-		return copyAnswer{status: copyBelowStart, start: start, end: max(good, start)}, nil
+	case err == nil && req.from >= good:
+		return a, nil
+	case errors.Is(err, broker.ErrNoBatch) && a.start > req.from:
+		a.status = copyBelowStart
+		return a, nil
 	case errors.Is(err, broker.ErrNoTopic), errors.Is(err, broker.ErrNoBatch):
 		return copyAnswer{status: copyNotReady}, nil
 	case err != nil:
@@ -64,7 +60,8 @@ func (c *Copier) answer(ctx context.Context, req copyRequest, p CopySource) (cop
 	if _, still := p.ServedEnd(); !still {
 		return copyAnswer{status: copyNotReady}, nil // another topic may have the name now
 	}
-	return copyAnswer{status: c.answerStatus(p), start: max(start, 0), end: max(good, start), batches: p.AsCommitted(batches)}, nil
+	a.status = c.answerStatus(p)
+	return a, nil
 }
 
 // answerStatus tells a peer whether the log may have holes. The peer may not know the topic's

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -53,15 +54,19 @@ type memPartition struct {
 	w         *copyWorld
 	compacted atomic.Bool
 	holes     int
+	adopted   int64 // the end of a part that was adopted with transactions
+	flatEnd   int64
 	findings  []string // reasons of quarantines
 }
 
-func (p *memPartition) TP() fsm.TP                    { return copyTP }
-func (p *memPartition) Topic() string                 { return "copied" }
-func (p *memPartition) Compacted() bool               { return p.compacted.Load() }
-func (p *memPartition) AsCommitted(raw []byte) []byte { return raw }
-func (p *memPartition) AllowHoles() error             { p.compacted.Store(true); return nil }
-func (p *memPartition) ShowCopyError(string)          {}
+func (p *memPartition) TP() fsm.TP      { return copyTP }
+func (p *memPartition) Topic() string   { return "copied" }
+func (p *memPartition) Compacted() bool { return p.compacted.Load() }
+func (p *memPartition) AsCommitted(raw []byte) []byte {
+	return partlog.AsCommitted(copyTP.Topic, p.adopted, raw)
+}
+func (p *memPartition) AllowHoles() error    { p.compacted.Store(true); return nil }
+func (p *memPartition) ShowCopyError(string) {}
 func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true
 }
@@ -133,8 +138,7 @@ func (w *copyWorld) store(cmd fsm.Command) {
 		w.t.Fatalf("rejected: %+v", a.Answers[0])
 	}
 	for _, it := range a.Items {
-		head, body := it.Wire(copyTP.Topic)
-		if err := w.full.append(slices.Concat(head[:], body)); err != nil {
+		if err := w.full.append(sent(it.Item)); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -171,6 +175,9 @@ func (w *copyWorld) fill(ctx context.Context) error {
 		}
 		if err := w.local.append(produced(b)); err != nil {
 			w.t.Fatal(err)
+		}
+		if partlog.Of(b).ByCopier() {
+			w.p.flatEnd = w.local.end
 		}
 		return nil
 	})

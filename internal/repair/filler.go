@@ -10,6 +10,9 @@ import (
 
 // gap fills any missing offsets below a position.
 func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
+	if to.Offset > s.at.Offset && !s.at.Flat && s.r.hasTransactions() {
+		return errGap
+	}
 	runs, err := s.at.Gap(to)
 	if err != nil {
 		return badPeerLogf("%v", err)
@@ -78,6 +81,12 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 	if it.Kind == partlog.Filler {
 		return nil // a hole
 	}
+	return s.takeRecords(ctx, it)
+}
+
+// takeRecords makes batches of an item's records that the copy lacks.
+func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
+	b, end := it.Batch, s.r.want.NextOffset
 	run := survivors{s: s, of: it}
 	err := kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(rec kafkawire.Record) bool {
 		offset := b.BaseOffset() + int64(rec.OffsetDelta)
@@ -139,6 +148,7 @@ func (v *survivors) close(ctx context.Context) error {
 		return nil
 	}
 	here := v.of.At(v.base)
+	here.Flat = v.s.at.Flat
 	if err := v.s.advanceTo(ctx, here); err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func TestEveryKindOfItem(t *testing.T) {
 			if err := w.fill(copyContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			w.same(peer)
+			w.sameCommitted(peer)
 		}
 	})
 }

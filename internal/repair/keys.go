@@ -19,8 +19,11 @@ const beyondEveryLog = math.MaxInt64
 // KeySource is a partition whose keys are compared with a peer's.
 type KeySource interface {
 	Partition
-	// ServedEnd is that of CopySource.
+	// ServedEnd returns the offset up to which the broker's log was compared with the committed
+	// log, and whether this node serves the partition.
 	ServedEnd() (end int64, serves bool)
+	// HadTransactions reports whether the log has had a transaction's batch.
+	HadTransactions() bool
 }
 
 // localKeys is the local broker's log.
@@ -36,18 +39,12 @@ func (l localKeys) read(ctx context.Context, from int64, maxBytes int32) (batche
 	if !serves && !l.isCopy {
 		return nil, 0, 0, errNotServed
 	}
-	if from >= end {
-		start, _, err = l.broker.LogEnd(ctx, l.p.Topic(), l.p.TP().Partition)
-		return nil, start, end, err
-	}
-	batches, start, err = l.broker.Range(ctx, l.p.Topic(), l.p.TP().Partition, from, end, maxBytes)
-	if errors.Is(err, broker.ErrNoBatch) && start > from {
-		return nil, start, end, nil
-	}
-	if err != nil {
+	a, err := readLocal(ctx, l.broker, l.p, from, end, maxBytes)
+	if err != nil && (!errors.Is(err, broker.ErrNoBatch) || a.start <= from) {
 		return nil, 0, 0, err
 	}
-	return l.p.AsCommitted(batches), start, end, l.limiter.take(ctx, int64(len(batches)))
+	batches, start, end = a.committed()
+	return batches, start, end, l.limiter.take(ctx, int64(len(a.batches)))
 }
 
 // peerKeys is the log of another node's broker.
@@ -63,7 +60,8 @@ func (l peerKeys) read(ctx context.Context, from int64, maxBytes int32) (batches
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("node %d: %w", l.node, err)
 	}
-	return answer.batches, answer.start, answer.end, l.limiter.take(ctx, int64(len(answer.batches)))
+	batches, start, end = answer.committed()
+	return batches, start, end, l.limiter.take(ctx, int64(len(answer.batches)))
 }
 
 // Peek returns where a partition's log starts on another node's broker, and some of its batches from an

@@ -23,6 +23,9 @@ import (
 //  4. A value that one side has and the other lacks counts if it is still there. A cleaner removes a
 //     value before its tombstone, which the reads may have missed.
 //
+// In a log with transactions only committed records count, and its stable offset is its end. No
+// cleaner reads beyond that.
+//
 // A difference that is found is real. One is missed only if a read passes a value, and takes longer
 // than delete.retention.ms to reach its tombstone.
 

@@ -60,7 +60,7 @@ func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, st
 	least := max(c.logStarts[p.TP()], committed)
 	c.mu.Unlock()
 	least = min(max(least, start), end)
-	if !p.Compacted() { // a compacted log has fillers anywhere
+	if !p.Compacted() && least >= p.Unhashed() { // other logs have fillers anywhere
 		found, err := c.firstRecord(ctx, p, least, end)
 		if err != nil {
 			return start, err

@@ -11,6 +11,9 @@ type Partition interface {
 	Topic() string // name on the broker
 	// Compacted reports whether the log may have holes where records were removed.
 	Compacted() bool
+	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none.
+	// Brokers differ in its batches, and may have fillers there.
+	Unhashed() int64
 	// AsCommitted converts batches of the local broker's log to the form in which they are
 	// compared.
 	AsCommitted(raw []byte) []byte
@@ -29,10 +32,7 @@ type CopyTarget interface {
 
 // CopySource is a partition that other nodes copy.
 type CopySource interface {
-	Partition
-	// ServedEnd returns the offset up to which the broker's log was compared with the committed
-	// log, and whether this node serves the partition.
-	ServedEnd() (end int64, serves bool)
+	KeySource
 	// SettingsAllowHoles reports whether the topic's own settings say that its log may have
 	// holes, or are unknown.
 	SettingsAllowHoles() bool

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
@@ -18,6 +19,7 @@ type peerCopy struct {
 
 	held  []heldBatch
 	bytes int64
+	open  openWriters
 }
 
 type heldBatch struct {
@@ -33,6 +35,7 @@ func (s *peerCopy) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		s.beginFlat(&answer)
 		if answer.status == copyBelowStart {
 			if s.r.anotherStartsBelow(ctx, s.node, min(answer.start, end)) {
 				return errStartsLater
@@ -51,7 +54,7 @@ func (s *peerCopy) run(ctx context.Context) error {
 			s.nextAsk = end
 			continue
 		}
-		if err := s.takeAll(ctx, answer.batches); err != nil {
+		if err := s.takeAll(ctx, &answer); err != nil {
 			return err
 		}
 	}
@@ -59,8 +62,8 @@ func (s *peerCopy) run(ctx context.Context) error {
 }
 
 // takeAll takes the batches of one answer.
-func (s *peerCopy) takeAll(ctx context.Context, raw []byte) error {
-	for len(raw) > 0 {
+func (s *peerCopy) takeAll(ctx context.Context, answer *copyAnswer) error {
+	for raw := answer.batches; len(raw) > 0; {
 		b, rest, err := kafkawire.ParseBatch(raw)
 		if err != nil {
 			return badPeerLogf("the bytes at offset %d are no batch: %v", s.nextAsk, err)
@@ -77,15 +80,10 @@ func (s *peerCopy) takeAll(ctx context.Context, raw []byte) error {
 		if behind <= s.nextAsk {
 			return badPeerLogf("the batch at offset %d comes when offset %d was asked for", b.BaseOffset(), s.nextAsk)
 		}
-		if s.r.p.Compacted() {
-			err = s.takeSurvivors(ctx, it)
-		} else {
-			err = s.take(ctx, it)
-		}
-		if err != nil {
+		if err := s.takeItem(ctx, it, answer.fates.Of(b)); err != nil {
 			return err
 		}
-		s.nextAsk = behind
+		s.nextAsk, s.hole = behind, false
 		raw = rest
 	}
 	return nil
@@ -97,12 +95,16 @@ func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 	switch base := it.Base; {
 	case !partlog.IsComplete(b) || it.End() > s.r.want.NextOffset:
 		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), s.r.want.NextOffset)
-	case base < s.at.Offset || base > s.at.Offset && !s.hole:
+	case base < s.at.Offset:
 		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.Offset)
 	}
-	s.hole = false
 	if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(s.r.want.HashPoints, func(cp partlog.HashPoint) bool { return cp.Offset == it.Base }); i >= 0 && !s.at.anchored {
+		if err := s.compareHash(ctx, s.r.want.HashPoints[i]); err != nil { // the hash begins here
+			return err
+		}
 	}
 	s.hold(it)
 	for _, cp := range s.r.want.HashPoints {
@@ -137,6 +139,7 @@ func (s *peerCopy) hold(it partlog.Item) {
 	s.at.Position = s.at.Advance(it)
 	s.held = append(s.held, heldBatch{it, s.at})
 	s.bytes += int64(it.Length)
+	s.open.note(it)
 }
 
 // compareHash compares the hash with a hash point, or begins it there.
@@ -172,6 +175,9 @@ func (s *peerCopy) flush() error {
 func (s *peerCopy) finish(ctx context.Context) error {
 	w := s.r.want
 	if err := s.gap(ctx, w.End()); err != nil {
+		return err
+	}
+	if err := s.open.check(w); err != nil {
 		return err
 	}
 	if s.r.p.Compacted() {

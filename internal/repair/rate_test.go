@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 	"lockstep/transport"
 )
@@ -103,6 +104,7 @@ func TestCopyMessagesRoundTrip(t *testing.T) {
 func FuzzCopyMessages(f *testing.F) {
 	f.Add(copyRequest{tp: copyTP, from: 9, max: 5}.encode())
 	f.Add(copyAnswer{end: 9, batches: []byte{1, 2, 3}}.encode())
+	f.Add(copyAnswer{end: 9, batches: []byte{1}, transactions: true, fates: broker.Fates{Stable: 7, Decided: true, Aborted: []int64{2, 5}}}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if req, err := decodeCopyRequest(b); err == nil && !bytes.Equal(req.encode(), b) {
 			t.Errorf("request %x became %x", b, req.encode())
@@ -123,8 +125,8 @@ func FuzzCopyFromAPeer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte, compacted bool) {
 		w.p.compacted.Store(compacted)
 		r := &copyRun{c: w.c, p: w.p, want: w.want(), push: func(int64, kafkawire.Batch) error { return nil }}
-		s := &peerCopy{r: r}
-		if err := s.takeAll(t.Context(), raw); err == nil && s.at.Offset > w.want().NextOffset {
+		s := &peerCopy{r: r, open: make(openWriters)}
+		if err := s.takeAll(t.Context(), &copyAnswer{batches: raw}); err == nil && s.at.Offset > w.want().NextOffset {
 			t.Fatalf("took up to %d", s.at.Offset)
 		}
 	})

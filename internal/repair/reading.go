@@ -40,14 +40,15 @@ type reading struct {
 	size  int64 // in bytes
 	partlog.Position
 
-	chained bool  // the hash began with a committed one
-	anchor  int64 // below it the log has the committed hash; 0: unknown
+	chained  bool  // the hash began with a committed one
+	anchor   int64 // below it the log has the committed hash; 0: unknown
+	unhashed int64 // see Partition
 }
 
 // newReading begins at a log's start. The hash begins with the empty log, or at the first hash
 // point.
-func newReading(start int64, want *fsm.Partition) *reading {
-	r := &reading{began: time.Now(), first: true, Position: partlog.Position{Offset: start}, chained: start == 0}
+func newReading(start, unhashed int64, want *fsm.Partition) *reading {
+	r := &reading{began: time.Now(), first: true, Position: partlog.Position{Offset: start}, chained: start == 0, unhashed: unhashed}
 	for _, c := range want.HashPoints {
 		if c.Offset == start {
 			r.chained, r.Hash, r.anchor = true, c.Hash, start
@@ -96,8 +97,8 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
 func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition) *finding {
-	if !it.Kind.Committed() {
-		// A copy filled offsets that its source had deleted.
+	if !it.Kind.Committed() || it.Base < r.unhashed {
+		// A copy filled offsets that its source had deleted, or has batches of its own.
 		r.chained, r.Next = false, partlog.Stamp{}
 		return r.compareHash(want, it.Base, it.End())
 	}

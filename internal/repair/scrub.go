@@ -42,6 +42,7 @@ import (
 // ScrubBroker is the local broker, as the scrub needs it. Any goroutine may call its methods.
 type ScrubBroker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
 }
@@ -55,6 +56,10 @@ type ScrubTarget interface {
 	// Committed returns the committed state: the log start and end, the last batch and the hash
 	// points. It is a copy, nil if this node does not hold the partition.
 	Committed() *fsm.Partition
+	// Stability returns the committed stable offset and log end.
+	Stability() Stability
+	// FlatEnd returns where the flat part of the broker's copy ends at the latest, 0 if it has none.
+	FlatEnd() int64
 	// NoteLogStart notes where the broker's log starts. The applier compares it with the committed one.
 	NoteLogStart(start int64)
 	// AwaitAppends waits briefly until the broker has every committed batch.
@@ -140,6 +145,7 @@ type scrubbedLog struct {
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
+	stability  Stability // what the broker must reach; zero: not noted yet
 	begun      time.Time // start of the newest read
 	pause      time.Time // no next read before it
 

@@ -46,6 +46,9 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return false, errNotServed
 	}
 	f, err := s.checkExcess(ctx, sl, end)
+	if f == nil && err == nil {
+		f, err = s.checkStable(ctx, sl, max(start, want.LogStart))
+	}
 	if err != nil {
 		return false, err
 	}
@@ -70,6 +73,7 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 // reset starts over with a log whose view changed.
 func (s *Scrubber) reset(sl *scrubbedLog, view View) {
 	sl.view, sl.read, sl.suspicion, sl.excess, sl.complete, sl.begun = view, nil, nil, Moment{}, false, time.Time{}
+	sl.stability = Stability{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sl.proof = proof{}
@@ -125,7 +129,7 @@ func (s *Scrubber) report(p ScrubTarget, f *finding) {
 func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partition, start, to, budget int64) (*finding, error) {
 	p := sl.p
 	if sl.read == nil || sl.read.Offset < start {
-		sl.read, sl.complete = newReading(start, want), sl.complete && sl.read != nil
+		sl.read, sl.complete = newReading(start, p.Unhashed(), want), sl.complete && sl.read != nil
 		if !sl.complete {
 			sl.begun = sl.read.began
 		}

@@ -32,6 +32,7 @@ type partitionLog struct {
 	start     int64      // committed
 	spans     []fsm.Span // not empty
 	end       int64      // the local broker has everything below it
+	stable    int64      // committed
 	compacted bool
 }
 
@@ -71,14 +72,16 @@ type ranger interface {
 // errMore means that the budget was spent, and more may have expired.
 var errMore = errors.New("more is to be read")
 
-// newStart returns the offset below which everything has expired. It is valid with an error, too.
+// newStart returns the offset below which everything has expired. It is valid with an error, too. It
+// does not pass the stable offset: no consumer with read_committed could have read what follows.
 func (x *expiry) newStart(ctx context.Context) (int64, error) {
+	most := min(x.end, max(x.stable, x.start))
 	byTime, timeErr := x.byTime(ctx)
-	if byTime >= x.end {
-		return x.end, nil
+	if byTime >= most {
+		return most, nil
 	}
 	bySize, sizeErr := x.bySize(ctx)
-	return min(max(x.start, byTime, bySize), x.end), errors.Join(timeErr, sizeErr)
+	return min(max(x.start, byTime, bySize), most), errors.Join(timeErr, sizeErr)
 }
 
 func (x *expiry) byTime(ctx context.Context) (start int64, err error) {

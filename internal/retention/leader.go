@@ -96,7 +96,8 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 		if !s.KeepsSpans { // a node of an older build is a member
 			spans = []fsm.Span{fsm.UnreadSpan(p.NextOffset, s.ClockMs)}
 		}
-		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans})
+		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
+			stable: p.StableOffset()})
 	}
 	return logs
 }

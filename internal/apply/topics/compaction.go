@@ -79,6 +79,15 @@ func (k *Keeper) Compacted(topic uint64) bool {
 	return m != nil && m.Load()
 }
 
+// MayHaveFillers reports whether that copy may have fillers above its log start: it is compacted, or
+// was adopted with transactions.
+func (k *Keeper) MayHaveFillers(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	m, o := k.compacted[topic], k.want[topic]
+	return m != nil && m.Load() || o != nil && o.Adopted != nil && o.Adopted.Transactions
+}
+
 // CompactsNow reports whether the broker shall compact a topic, and since when it is known to
 // have that setting; zero if it is not.
 func (k *Keeper) CompactsNow(id uint64) (compacts bool, since time.Time) {

@@ -54,7 +54,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
-	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, brokers)
+	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	return p
 }
 

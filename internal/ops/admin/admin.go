@@ -52,6 +52,10 @@ type Config struct {
 	// other brokers still have.
 	Compacted func(topic uint64) bool
 
+	// Transactions reports whether a partition's log has had transactions, and where the flat part of
+	// the local broker's copy ends.
+	Transactions func(tp fsm.TP) (had bool, flatEnd int64)
+
 	// CompareKeys compares the last values of a partition's keys with those on another node's broker.
 	CompareKeys func(ctx context.Context, tp fsm.TP, node int32) (*repair.KeyDifference, error)
 	// KeepsDeletedRecords reports whether the local broker ignores DeleteRecords.
@@ -71,6 +75,8 @@ type Config struct {
 type Broker interface {
 	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
 	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
+	BatchesWithFates(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f broker.Fate) error) error
+	StableOffset(ctx context.Context, topic string, partition int32) (int64, error)
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
 }
 
@@ -221,7 +227,7 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusOK)
 	// Both fail if the client is gone.
 	_ = http.NewResponseController(w).Flush()
-	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context()))
+	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveOrder{EndTransactions: r.URL.Query().Get("end_transactions") == "true"}))
 }
 
 // rebuild orders the rebuild of a topic on this node's broker.

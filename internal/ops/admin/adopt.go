@@ -14,8 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/fsm"
-	"lockstep/fsm/partlog"
 	"lockstep/internal/adopt"
 )
 
@@ -76,7 +74,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 }
 
 func adoptOrder(q url.Values) (adopt.AdoptOrder, error) {
-	o := adopt.AdoptOrder{Topic: q.Get("topic")}
+	o := adopt.AdoptOrder{Topic: q.Get("topic"), AbortOpen: q.Get("abort_open") == "true"}
 	if o.Topic == "" {
 		return o, errors.New("adopt needs ?topic=")
 	}
@@ -105,25 +103,6 @@ func nodeID(v string) (int32, error) {
 	return int32(id), nil
 }
 
-// asCommitted returns a function that normalizes a batch of the local broker for the
-// comparison. Batches from before a topic's adoption were not written by Lockstep.
-func (s *Server) asCommitted(topic string, partition int32) func(raw []byte) []byte {
-	var id uint64
-	var end int64
-	s.node.Catalog().Read(func(g *fsm.Group) {
-		t := g.Catalog.TopicByName(topic)
-		if t != nil && t.Adopted != nil && int(partition) < len(t.Adopted.Partitions) && partition >= 0 {
-			id, end = t.ID, t.Adopted.Partitions[partition].End
-		}
-	})
-	return func(raw []byte) []byte {
-		if end == 0 {
-			return raw
-		}
-		return partlog.AsCommitted(id, end, raw)
-	}
-}
-
 // Foreign returns the topics that brokers hold and the catalog does not have.
 func (c *Client) Foreign(ctx context.Context, addr string) (*adopt.ForeignReport, error) {
 	out := new(adopt.ForeignReport)
@@ -138,6 +117,9 @@ func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptOrder) (*a
 	q := url.Values{"topic": {o.Topic}}
 	if o.From != 0 {
 		q.Set("from", strconv.Itoa(int(o.From)))
+	}
+	if o.AbortOpen {
+		q.Set("abort_open", "true")
 	}
 	for _, id := range o.Discard {
 		q.Add("discard", strconv.Itoa(int(id)))

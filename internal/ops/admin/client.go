@@ -104,9 +104,10 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 }
 
 // Leave writes the committed offsets of consumer groups to every broker.
-func (c *Client) Leave(ctx context.Context, addr string) (map[int32]adopt.LeaveReport, error) {
+func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveOrder) (map[int32]adopt.LeaveReport, error) {
 	out := make(map[int32]adopt.LeaveReport)
-	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", nil); err != nil {
+	q := url.Values{"end_transactions": {strconv.FormatBool(o.EndTransactions)}}
+	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", q); err != nil {
 		return nil, fmt.Errorf("have %s tell the brokers what was committed: %w", addr, err)
 	}
 	return out, nil
@@ -215,7 +216,7 @@ type Digest struct {
 }
 
 // Digest opens the digest of a partition. The caller closes it. With records, each batch
-// but a filler lists its records: brokers compact at their own time, so their copies of a
+// but a filler or a marker lists its records: brokers compact at their own time, so their copies of a
 // compacted topic have different batches.
 func (c *Client) Digest(ctx context.Context, addr, topic string, partition int32, records bool) (*Digest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -3,6 +3,7 @@ package admin
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
@@ -30,10 +32,14 @@ type PartitionInfo struct {
 	ComparesKeys bool `json:"compares_keys,omitempty"`
 	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
 	KeepsDeleted bool `json:"keeps_deleted,omitempty"`
+	// Unstable is how far the stable offset lies below End.
+	Unstable int64 `json:"unstable,omitempty"`
+	// Unhashed is the end of the part that was adopted with transactions. Brokers differ in its batches.
+	Unhashed int64 `json:"unhashed,omitempty"`
 }
 
 // BatchDigest is one batch of a broker's log, without its leader epoch, which differs
-// between brokers.
+// between brokers. A marker has the length and the CRC of its canonical form.
 type BatchDigest struct {
 	Base   int64  `json:"base"`
 	Last   int64  `json:"last"`  // offset of the last record
@@ -45,6 +51,8 @@ type BatchDigest struct {
 	// Horizon says that the log cleaner has set the time at which tombstones are removed. That
 	// time differs between brokers (KIP-534).
 	Horizon bool `json:"horizon,omitempty"`
+	// Fate says whether the records were aborted, or their transaction is not decided yet.
+	Fate broker.Fate `json:"fate,omitempty"`
 	// Records are the offsets and hashes of the batch's records, if requested; see EachRecord.
 	// More means that the next line has further records of the same batch.
 	Records string `json:"records,omitempty"`
@@ -58,6 +66,10 @@ const attrDeleteHorizon = 1 << 6
 type LogDigest struct {
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
+	// Transactions says that the log has had some. Only then are the other fields set.
+	Transactions bool  `json:"transactions,omitempty"`
+	Stable       int64 `json:"stable,omitempty"`   // the broker's stable offset, read after End
+	FlatEnd      int64 `json:"flat_end,omitempty"` // where the flat part of a copy ends at the latest
 }
 
 // partitions lists the partitions of this node's state machines.
@@ -68,7 +80,8 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 			for tp, p := range st.Partitions {
 				compacted := s.cfg.Compacted(tp.Topic)
 				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition, Group: st.ID,
-					Start: p.LogStart, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps})
+					Start: p.LogStart, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps,
+					Unstable: p.NextOffset - p.StableOffset(), Unhashed: st.Topics[tp.Topic].Adopted.Unhashed(tp.Partition)})
 			}
 		})
 	}
@@ -90,8 +103,8 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, fmt.Errorf("digest needs ?topic= and ?partition="))
 		return
 	}
-	ctx := r.Context()
-	start, end, err := s.broker.LogEnd(ctx, topic, int32(partition))
+	ctx, log := r.Context(), s.digestedLog(topic, int32(partition))
+	head, err := log.ends(ctx, s.cfg.Transactions)
 	if err != nil {
 		writeError(w, http.StatusBadGateway, fmt.Errorf("read the log end offset: %w", err))
 		return
@@ -99,35 +112,76 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	buf := bufio.NewWriterSize(w, 64<<10)
 	lines := json.NewEncoder(buf)
-	if err := lines.Encode(LogDigest{Start: start, End: end}); err != nil {
+	if err := lines.Encode(head); err != nil {
 		return // the client is gone
 	}
-	var at partlog.Position
-	records := r.URL.Query().Get("records") == "true"
-	asCommitted := s.asCommitted(topic, int32(partition))
-	if start < end && r.URL.Query().Get("ends") != "true" {
-		err = s.broker.Batches(ctx, topic, int32(partition), start, end, func(raw []byte) error {
-			b, rest, err := kafkawire.ParseBatch(asCommitted(raw))
-			if err != nil {
-				return fmt.Errorf("unreadable batch: %w", err)
-			}
-			if len(rest) > 0 {
-				return fmt.Errorf("unreadable batch: %d bytes follow the one at %d", len(rest), b.BaseOffset())
-			}
-			at = at.Advance(partlog.Of(b))
-			d := BatchDigest{Base: b.BaseOffset(), Last: b.BaseOffset() + int64(b.LastOffsetDelta()), Count: b.Count(),
-				Length: len(b), CRC: b.CRC(), OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0}
-			if start == 0 {
-				d.Hash = hashText(at.Hash)
-			}
-			if records {
-				return survivors(b, d, func(d BatchDigest) error { return lines.Encode(d) })
-			}
-			return lines.Encode(d)
-		})
+	if head.Start < head.End && r.URL.Query().Get("ends") != "true" {
+		err = log.batches(ctx, head, r.URL.Query().Get("records") == "true", func(d BatchDigest) error { return lines.Encode(d) })
 	}
 	if err != nil {
 		_ = lines.Encode(map[string]string{"error": err.Error()}) // the header is already sent
 	}
 	_ = buf.Flush()
+}
+
+// digestedLog is a partition's log on the local broker.
+type digestedLog struct {
+	broker     Broker
+	topic      string
+	tp         fsm.TP
+	adoptedEnd int64 // the batches below it were not written by Lockstep
+}
+
+func (s *Server) digestedLog(topic string, partition int32) *digestedLog {
+	l := &digestedLog{broker: s.broker, topic: topic, tp: fsm.TP{Partition: partition}}
+	s.node.Catalog().Read(func(g *fsm.Group) {
+		t := g.Catalog.TopicByName(topic)
+		if t == nil {
+			return
+		}
+		if l.tp.Topic = t.ID; t.Adopted != nil && int(partition) < len(t.Adopted.Partitions) && partition >= 0 {
+			l.adoptedEnd = t.Adopted.Partitions[partition].End
+		}
+	})
+	return l
+}
+
+// ends returns the first line. transactions is asked after the log end is read, so it covers that.
+func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool, int64)) (d LogDigest, err error) {
+	if d.Start, d.End, err = l.broker.LogEnd(ctx, l.topic, l.tp.Partition); err != nil {
+		return d, err
+	}
+	if d.Transactions, d.FlatEnd = transactions(l.tp); d.Transactions {
+		d.Stable, err = l.broker.StableOffset(ctx, l.topic, l.tp.Partition)
+	}
+	return d, err
+}
+
+// batches emits the other lines.
+func (l *digestedLog) batches(ctx context.Context, head LogDigest, records bool, emit func(BatchDigest) error) error {
+	var at partlog.Position
+	one := func(raw []byte, fate broker.Fate) error {
+		b, rest, err := kafkawire.ParseBatch(partlog.AsCommitted(l.tp.Topic, l.adoptedEnd, raw))
+		if err != nil {
+			return fmt.Errorf("unreadable batch: %w", err)
+		}
+		if len(rest) > 0 {
+			return fmt.Errorf("unreadable batch: %d bytes follow the one at %d", len(rest), b.BaseOffset())
+		}
+		it := partlog.Of(b)
+		at = at.Advance(it)
+		d := BatchDigest{Base: it.Base, Last: partlog.LastOffset(b), Count: b.Count(), Length: it.Length, CRC: it.CRC,
+			OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0, Fate: fate}
+		if head.Start == 0 {
+			d.Hash = hashText(at.Hash)
+		}
+		if records {
+			return survivors(b, d, emit)
+		}
+		return emit(d)
+	}
+	if head.Transactions {
+		return l.broker.BatchesWithFates(ctx, l.topic, l.tp.Partition, head.Start, head.End, one)
+	}
+	return l.broker.Batches(ctx, l.topic, l.tp.Partition, head.Start, head.End, func(raw []byte) error { return one(raw, broker.Kept) })
 }

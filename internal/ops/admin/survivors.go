@@ -39,7 +39,7 @@ func (b *BatchDigest) EachRecord(fn func(offset int64, hash uint64)) error {
 // survivors writes the records of a batch in one or more lines. All but the last line
 // have More set.
 func survivors(b kafkawire.Batch, d BatchDigest, emit func(BatchDigest) error) error {
-	if b.IsFiller() {
+	if b.IsFiller() || b.IsControl() {
 		return emit(d)
 	}
 	var line []byte

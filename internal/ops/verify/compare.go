@@ -55,7 +55,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 	}()
 	unreadable := false
 	for _, n := range r.holders(p) {
-		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.run.compacted)
+		d, err := r.client.Digest(ctx, n.addr, p.Topic, p.Partition, p.run.byRecords())
 		if err != nil {
 			p.run.problem("node %d: %v", n.id, err)
 			unreadable = true
@@ -64,10 +64,11 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 		logs = append(logs, &log{node: n.id, digest: d})
 		p.Nodes = append(p.Nodes, n.id)
 		p.run.starts[n.id], p.run.ends[n.id] = d.Start, d.End
+		p.run.heads[n.id] = d.LogDigest
 	}
 	if len(logs) > 0 {
 		compare := p.overlap
-		if p.run.compacted {
+		if p.run.byRecords() {
 			compare = p.survivors
 		}
 		if err := compare(logs); err != nil {
@@ -163,13 +164,15 @@ func (p *Partition) sameBatch(logs []*log, at *admin.BatchDigest) []*log {
 		p.differ(at.Base, "%s", describe(logs))
 		return here
 	}
+	p.compareFates(at.Base, here)
 	p.compareMarks(here)
 	return here
 }
 
-// sameBytes ignores the hash if one of the logs does not begin at 0.
+// sameBytes ignores the hash if one of the logs does not begin at 0. Fates are not bytes.
 func sameBytes(a, b *admin.BatchDigest) bool {
 	x, y := *a, *b
+	y.Fate = x.Fate
 	if x.Hash == "" || y.Hash == "" {
 		x.Hash, y.Hash = "", ""
 	}

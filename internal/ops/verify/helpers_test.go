@@ -26,6 +26,7 @@ type fakeNode struct {
 	info     admin.PartitionInfo
 	start    int64
 	end      int64
+	head     admin.LogDigest // what it says of transactions
 	batches  []admin.BatchDigest
 	fail     string                    // ends the digest with this error
 	asked    int                       // for partitions
@@ -55,7 +56,8 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			n.keys = nil
 		}
 	case "/digest":
-		_ = lines.Encode(admin.LogDigest{Start: n.start, End: n.end})
+		n.head.Start, n.head.End = n.start, n.end
+		_ = lines.Encode(n.head)
 		if r.URL.Query().Get("ends") != "" {
 			return
 		}

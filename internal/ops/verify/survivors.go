@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 )
 
 // survivor is a record that compaction has kept.
@@ -41,12 +42,7 @@ func (p *Partition) survivors(logs []*log) error {
 			break
 		}
 		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.offset, CRC: uint32(at.hash ^ at.hash>>32)}})
-		for _, r := range all {
-			if r.has(at.offset) && r.records[0].hash != at.hash {
-				p.differ(at.offset, "%s", describeRecords(all, at.offset))
-				break
-			}
-		}
+		p.sameRecord(all, at)
 		p.run.reached(at.offset + 1)
 		for _, r := range all {
 			if err := r.seek(p, at.offset+1); err != nil {
@@ -59,6 +55,25 @@ func (p *Partition) survivors(logs []*log) error {
 		p.Batches = max(p.Batches, r.batches)
 	}
 	return nil
+}
+
+// sameRecord compares the logs at a record. Only compaction removes one, or a flat copy if it was aborted.
+func (p *Partition) sameRecord(all []*reading, at *survivor) {
+	var here []*log
+	for _, r := range all {
+		if !r.has(at.offset) {
+			continue
+		}
+		if here = append(here, r.log); r.records[0].hash != at.hash {
+			p.differ(at.offset, "%s", describeRecords(all, at.offset))
+			return
+		}
+	}
+	if len(here) < len(all) && !p.run.compacted && here[0].cur.Fate != broker.Aborted {
+		p.differ(at.offset, "%s", describeRecords(all, at.offset))
+		return
+	}
+	p.compareFates(at.offset, here)
 }
 
 // has reports whether the next record has this offset.

@@ -87,17 +87,20 @@ type Partition struct {
 type comparison struct {
 	group        uint32
 	compacted    bool
-	committed    int64                // highest end of any state machine when the comparison began
-	start        int64                // and their highest log start
-	starts       map[int32]int64      // of the brokers' logs
-	comparesKeys map[int32]bool       // nodes that can
-	marks        map[int64]mark       // state machines' hashes, by end offset
-	met          map[int64]bool       // marks at which a batch of the brokers ends
-	lateWhy      map[int32]string     // nodes that lack committed records, with the reason
-	ends         map[int32]int64      // of the brokers' logs
-	differences  int                  // found so far; the first is FirstDiff
-	problem      func(string, ...any) // adds a problem to the report
-	reached      func(offset int64)   // reports the progress
+	flat         bool                      // it has a part that was adopted with transactions
+	stable       int64                     // highest stable offset of any state machine when the comparison began
+	heads        map[int32]admin.LogDigest // of the brokers' logs
+	committed    int64                     // highest end of any state machine when the comparison began
+	start        int64                     // and their highest log start
+	starts       map[int32]int64           // of the brokers' logs
+	comparesKeys map[int32]bool            // nodes that can
+	marks        map[int64]mark            // state machines' hashes, by end offset
+	met          map[int64]bool            // marks at which a batch of the brokers ends
+	lateWhy      map[int32]string          // nodes that lack committed records, with the reason
+	ends         map[int32]int64           // of the brokers' logs
+	differences  int                       // found so far; the first is FirstDiff
+	problem      func(string, ...any)      // adds a problem to the report
+	reached      func(offset int64)        // reports the progress
 }
 
 // mark is the hash of a node's state machine at an offset.
@@ -167,6 +170,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 	}
 	r.checkCommitted(fsms)
 	r.checkLogStarts(fsms)
+	r.checkStable(fsms)
 	if err := r.noteQuarantines(ctx); err != nil {
 		return nil, err
 	}
@@ -226,7 +230,7 @@ func (r *run) begin(fsms map[int32]state) {
 			p := r.parts[k]
 			if p == nil {
 				p = &Partition{Topic: i.Topic, TopicID: i.TopicID, Partition: i.Partition, Nodes: []int32{},
-					run: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool),
+					run: comparison{group: i.Group, marks: make(map[int64]mark), met: make(map[int64]bool), heads: make(map[int32]admin.LogDigest),
 						lateWhy: make(map[int32]string), ends: make(map[int32]int64), starts: make(map[int32]int64), comparesKeys: make(map[int32]bool)}}
 				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
@@ -237,6 +241,7 @@ func (r *run) begin(fsms map[int32]state) {
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
 			p.run.comparesKeys[n.id] = i.ComparesKeys
 			p.run.compacted = p.run.compacted || i.Compacted
+			p.run.noteTransactions(&i)
 		}
 	}
 	r.mark(fsms)

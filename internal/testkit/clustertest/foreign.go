@@ -19,6 +19,10 @@ type ForeignBroker struct {
 	Why    string            // why its topics cannot be adopted
 	Asked  []uint64          // topic ids in calls of Survey
 
+	Transactions bool   // its topics have had some
+	Open         string // the open one; AbortOpen ends it
+	TakenID      uint64 // an earlier cluster wrote them under this topic id
+
 	obstacles map[string]*foreigntopics.Obstacle // by name of the new topic
 	later     map[string]*foreigntopics.Obstacle // from the second question on
 }
@@ -98,8 +102,19 @@ func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*f
 	b.Asked = append(b.Asked, topic)
 	t := b.topics[name]
 	return &foreigntopics.Content{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
-		Partitions: []fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}},
-		Offsets:    []fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}}}, nil
+		Partitions:   []fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}},
+		Offsets:      []fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}},
+		Transactions: b.Transactions, Open: b.Open, IDTaken: topic == b.TakenID}, nil
+}
+
+// AbortOpen appends a marker.
+func (b *ForeignBroker) AbortOpen(_ context.Context, name string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	t := b.topics[name]
+	t.Partitions = []foreigntopics.ForeignPartition{{End: t.Partitions[0].End + 1}}
+	b.topics[name], b.Open = t, ""
+	return nil
 }
 
 // ForeignRig returns a running rig whose brokers have foreign topics.

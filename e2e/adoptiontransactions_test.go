@@ -1,0 +1,137 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/e2e/harness"
+)
+
+// TestAdoptionWithTransactions adopts committed, aborted, compacted and open transactions from one
+// broker. read_committed gives the same records everywhere, also after more transactions, and after
+// the cluster is left with one open.
+func TestAdoptionWithTransactions(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	defer cancel()
+	var l *ledger
+	c := harness.NewClusterWith(t, ledgerCluster(func(c *harness.Cluster) {
+		addr := c.Node(1).Broker.Addr()
+		l = newLedger(ctx, t, addr)
+		first, second := l.clerk(t, "first", addr), l.clerk(t, "second", addr)
+		succeeds(t, second.write(ctx, journal)) // so the journal begins with aborted records
+		succeeds(t, first.rounds(ctx, 10))
+		succeeds(t, second.end(ctx, false))
+		first.awaitCleaned(t, addr)
+		l.isAt(t, "before the adoption", addr, "", 0)
+		succeeds(t, second.write(ctx, journal, balances))
+		succeeds(t, first.rounds(ctx, 3))
+	}))
+	adoptLedger(ctx, c)
+	l.isEverywhere(c, 0)
+	c.Verify()
+
+	first, second := l.clerk(t, "first", c.Bootstrap()...), l.clerk(t, "second", c.Bootstrap()...)
+	succeeds(t, first.rounds(ctx, 10))
+	l.isEverywhere(c, 0)
+	succeeds(t, second.write(ctx, journal, balances))
+	succeeds(t, first.rounds(ctx, 3))
+	c.Verify()
+	if out, err := c.Node(2).CLI(ctx, "leave"); err != nil || !strings.Contains(out, `["second"]`) {
+		t.Errorf("leave does not name the open transaction: %v\n%s", err, out)
+	}
+	if out, err := c.Node(3).CLI(ctx, "leave", "--end-transactions"); err != nil || strings.Contains(out, "!") {
+		t.Fatalf("leave --end-transactions: %v\n%s", err, out)
+	}
+	c.Trusted(ctx)
+	for _, n := range c.Nodes {
+		succeeds(t, n.Proc.Kill9())
+	}
+	for _, n := range c.Nodes {
+		l.isAt(t, "after leaving", n.Broker.Addr(), "", 0)
+		if !verifiesTransactions(ctx, t, n) {
+			t.Errorf("broker %d does not verify transactions", n.ID)
+		}
+	}
+	alone := c.Node(2).Broker.Addr()
+	succeeds(t, l.clerk(t, "first", alone).rounds(ctx, 3))
+	l.isAt(t, "on a broker by itself", alone, "", 0)
+}
+
+func verifiesTransactions(ctx context.Context, t *testing.T, n *harness.Node) bool {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.SetVersion(2)
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+		ResourceName: fmt.Sprint(n.Broker.NodeID), ConfigNames: []string{"transaction.partition.verification.enable"}}}
+	resp, err := harness.RawCall[*kmsg.DescribeConfigsResponse](ctx, n.Broker.Addr(), req)
+	if err != nil || len(resp.Resources[0].Configs) != 1 {
+		t.Fatalf("read the setting of broker %d: %+v, %v", n.ID, resp, err)
+	}
+	return *resp.Resources[0].Configs[0].Value == "true"
+}
+
+// adoptLedger adopts both topics, in which a transaction is open.
+func adoptLedger(ctx context.Context, c *harness.Cluster) {
+	t := c.T
+	t.Helper()
+	outcomes, err := adopt(ctx, t, c.Node(2), journal, balances)
+	if err == nil || !strings.Contains(outcomes[journal].Error, "--abort-open") || !strings.Contains(outcomes[balances].Error, "open transaction") {
+		t.Fatalf("adopt beside an open transaction: %+v, %v", outcomes, err)
+	}
+	if outcomes, err = adopt(ctx, t, c.Node(2), journal, balances, "--abort-open"); err != nil {
+		t.Fatalf("adopt --abort-open: %+v, %v", outcomes, err)
+	}
+	c.WaitLed(journal, 1)
+	c.WaitLed(balances, 1)
+	c.WaitHealthy()
+}
+
+// TestBackupWithTransactions restores a new cluster from one broker of a running one. That broker has
+// an open transaction, and knows the old appliers by the topic ids that the new cluster gives first.
+func TestBackupWithTransactions(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	defer cancel()
+	c := harness.NewClusterWith(t, ledgerCluster(nil))
+	l := newLedger(ctx, t, c.Node(1).KafkaAddr())
+	first, second := l.clerk(t, "first", c.Bootstrap()...), l.clerk(t, "second", c.Bootstrap()...)
+	succeeds(t, first.rounds(ctx, 10))
+	l.plain(ctx, t, c)
+	succeeds(t, second.write(ctx, journal, balances))
+	succeeds(t, first.rounds(ctx, 3))
+	c.Verify()
+	first.cl.Close()
+	second.cl.Close()
+
+	for _, n := range c.Nodes {
+		succeeds(t, n.Proc.Kill9())
+	}
+	for _, n := range c.Nodes {
+		succeeds(t, os.RemoveAll(n.DataDir()))
+		if n.ID != 1 {
+			c.WipeBrokerOf(ctx, n)
+		}
+	}
+	for _, n := range c.Nodes {
+		n.StartProxy(t)
+	}
+	c.WaitHealthy()
+	if outcomes, err := adopt(ctx, t, c.Node(2), journal, "--abort-open"); err != nil {
+		t.Fatalf("adopt --abort-open: %+v, %v", outcomes, err)
+	}
+	if outcomes, err := adopt(ctx, t, c.Node(1), "--all", "--abort-open"); err != nil {
+		t.Fatalf("adopt --all --abort-open: %+v, %v", outcomes, err)
+	}
+	c.WaitHealthy()
+	l.plain(ctx, t, c)
+	succeeds(t, l.clerk(t, "first", c.Bootstrap()...).rounds(ctx, 5))
+	l.isEverywhere(c, 0)
+	c.Verify()
+	c.Trusted(ctx)
+}

@@ -1,0 +1,59 @@
+package adopt
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/proxy"
+)
+
+// No broker's own coordinator knows Lockstep's transactions. One that is open when the nodes stop
+// would hold the stable offset for ever. But Leave also serves backups of a running cluster, so it
+// ends them only if it is told to.
+
+// Transactions are the cluster's transactions (transactions.Transactions). Any goroutine.
+type Transactions interface {
+	// OpenTransactions returns those that are open or ending.
+	OpenTransactions(ctx context.Context) ([]proxy.TransactionState, error)
+	// AbortAll returns when those have ended.
+	AbortAll(ctx context.Context) error
+}
+
+// LeaveOrder is an operator's order to leave. It is a peer message.
+type LeaveOrder struct {
+	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
+	// the brokers verify transactions again.
+	EndTransactions bool `json:"end_transactions,omitempty"`
+}
+
+// markersTimeout bounds each wait for markers, so that the rest has its time.
+const markersTimeout = time.Minute
+
+// abortAll precedes the offsets, because a transaction that is ending may have committed some.
+func (c *Adopter) abortAll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, markersTimeout)
+	defer cancel()
+	return c.transactions.AbortAll(ctx)
+}
+
+func (c *Adopter) openTransactions(ctx context.Context) (ids []string, err error) {
+	open, err := c.transactions.OpenTransactions(ctx)
+	for _, t := range open {
+		ids = append(ids, t.ID)
+	}
+	return ids, err
+}
+
+// handBackTransactions lets the local broker hold transactions by itself, once it has all markers.
+func (c *Adopter) handBackTransactions(ctx context.Context) error {
+	if c.cfg.AwaitMarkers == nil {
+		return nil
+	}
+	wait, cancel := context.WithTimeout(ctx, markersTimeout)
+	defer cancel()
+	if err := c.cfg.AwaitMarkers(wait); err != nil {
+		return fmt.Errorf("wait for the markers (do producers still begin transactions?): %w", err)
+	}
+	return c.cfg.RestoreVerification(ctx)
+}

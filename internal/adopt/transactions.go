@@ -1,0 +1,58 @@
+package adopt
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/foreigntopics"
+)
+
+// maxReservations bounds the topic ids that one adoption tries.
+const maxReservations = 8
+
+// readCopies reserves a topic id, and reads the copies under it until they can be adopted as they are.
+func (c *Adopter) readCopies(ctx context.Context, p *adoptPlan) (topic uint64, err error) {
+	for range maxReservations {
+		r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: p.order.Topic})
+		if err != nil {
+			return 0, err
+		}
+		if err := c.compareCopies(ctx, p, r.Topic); err != nil {
+			return 0, err
+		}
+		if !slices.ContainsFunc(slices.Collect(maps.Values(p.same)), func(s *foreigntopics.Content) bool { return s.IDTaken }) {
+			return r.Topic, nil
+		}
+	}
+	return 0, fmt.Errorf("%w: earlier clusters wrote it under each of %d topic ids that were tried; run the command again", ErrNotAdoptable, maxReservations)
+}
+
+// withOpen returns the holders whose copy has an open transaction.
+func (p *adoptPlan) withOpen() (nodes []int32) {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.same)), func(id int32) bool { return p.same[id].Open == "" })
+}
+
+// refuseOpen refuses a topic with an open transaction: no coordinator of the cluster would ever end it.
+func (p *adoptPlan) refuseOpen() error {
+	nodes := p.withOpen()
+	if len(nodes) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: on the broker of node %d %s; let its producer end it, or abort it with `lockstep adopt %s --abort-open`",
+		ErrNotAdoptable, nodes[0], p.same[nodes[0]].Open, p.order.Topic)
+}
+
+// abortOpen aborts the holders' open transactions, and reads the copies again. It is called when
+// nothing else stands in the way of the adoption.
+func (c *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) error {
+	nodes := p.withOpen()
+	c.log.Warn("aborting the open transactions of a topic that brokers hold", "topic", p.order.Topic, "nodes", nodes)
+	if err := c.compareCopies(ctx, p, topic, nodes...); err != nil {
+		return err
+	}
+	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes}
+	return p.decide(c.node.Catalog().Voters())
+}

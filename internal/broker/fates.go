@@ -1,0 +1,106 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Fate is what a consumer with read_committed makes of a batch.
+type Fate string
+
+// The fates. Batches outside transactions, and markers, are Kept.
+const (
+	Kept      Fate = ""
+	Aborted   Fate = "aborted"
+	Undecided Fate = "undecided" // at or above the stable offset
+)
+
+// Fates says what became of the transactions' batches of one read. The zero value knows of none.
+type Fates struct {
+	Stable  int64   // the broker's stable offset
+	Decided bool    // the batches lie below it; otherwise nothing is known of them
+	Aborted []int64 // base offsets, ascending
+}
+
+// Of returns the fate of one of the batches.
+func (f *Fates) Of(b kafkawire.Batch) Fate {
+	if !b.IsTransactional() || b.IsControl() {
+		return Kept
+	}
+	if !f.Decided {
+		return Undecided
+	}
+	if _, found := slices.BinarySearch(f.Aborted, b.BaseOffset()); found {
+		return Aborted
+	}
+	return Kept
+}
+
+// RangeWithFates is Range for a log with transactions. A read that begins below the stable offset
+// ends there. Batches and fates come with one answer, so the broker's cleaner cannot get between them.
+func (r *Reader) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
+	got, err := r.readOrLocate(ctx, scanRange{topic: topic, partition: partition, from: from, to: to, maxBytes: maxBytes, committed: true})
+	if err != nil {
+		return nil, got.LogStartOffset, f, err
+	}
+	if f.Stable = got.LastStableOffset; f.Stable < 0 {
+		return nil, 0, f, fmt.Errorf("read %s/%d: %w: Fetch with read_committed names no stable offset", topic, partition, ErrUnsupported)
+	}
+	if len(got.RecordBatches) == 0 {
+		batches, start, err = r.Range(ctx, topic, partition, from, to, maxBytes)
+		return batches, start, f, err
+	}
+	f.Decided, f.Aborted = true, abortedBatches(got.RecordBatches, got.AbortedTransactions)
+	return got.RecordBatches, got.LogStartOffset, f, nil
+}
+
+// abortedBatches does what a consumer does: a producer's batches are aborted from the first offset
+// that the broker names, up to its next marker.
+func abortedBatches(batches []byte, named []kmsg.FetchResponseTopicPartitionAbortedTransaction) (bases []int64) {
+	slices.SortFunc(named, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
+		return cmp.Compare(a.FirstOffset, b.FirstOffset)
+	})
+	aborting := make(map[int64]bool)
+	for {
+		b, rest, err := kafkawire.ParseBatch(batches)
+		if err != nil { // they are whole, so this is their end
+			return bases
+		}
+		for ; len(named) > 0 && named[0].FirstOffset <= b.BaseOffset()+int64(b.LastOffsetDelta()); named = named[1:] {
+			aborting[named[0].ProducerID] = true
+		}
+		if b.IsControl() {
+			delete(aborting, b.ProducerID())
+		} else if b.IsTransactional() && aborting[b.ProducerID()] {
+			bases = append(bases, b.BaseOffset())
+		}
+		batches = rest
+	}
+}
+
+// BatchesWithFates is Batches for a log with transactions.
+func (r *Reader) BatchesWithFates(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte, f Fate) error) error {
+	for from < to {
+		raw, _, fates, err := r.RangeWithFates(ctx, topic, partition, from, to, streamFetch)
+		if err != nil || len(raw) == 0 { // compaction removed the rest
+			return err
+		}
+		for len(raw) > 0 {
+			b, rest, err := kafkawire.ParseBatch(raw)
+			if err == nil {
+				err = fn(b, fates.Of(b))
+			}
+			if err != nil {
+				return fmt.Errorf("read batches of %s/%d from %d to %d: %w", topic, partition, from, to, err)
+			}
+			from, raw = b.BaseOffset()+int64(b.LastOffsetDelta())+1, rest
+		}
+	}
+	return nil
+}

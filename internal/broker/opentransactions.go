@@ -1,0 +1,149 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A broker that served clients itself, or was restored from a backup, may have open transactions.
+// This file finds and aborts those of one topic, before its adoption.
+
+// Producer is what a broker remembers of a producer in a partition.
+type Producer struct {
+	Partition        int32
+	ID               int64
+	Epoch            int16
+	LastSequence     int32
+	CoordinatorEpoch int32 // of its last marker, -1 if it has none
+	OpenFrom         int64 // the first offset of its open transaction, -1 if it has none
+}
+
+// Producers returns the producers of a topic's partitions, ordered by partition and id.
+func (a *Admin) Producers(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
+	req := kmsg.NewPtrDescribeProducersRequest()
+	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: allPartitions(partitions)}}
+	resp, err := req.RequestWith(ctx, a.caller)
+	if err != nil {
+		return nil, fmt.Errorf("ask for the producers of %s: %w", topic, err)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
+				return nil, fmt.Errorf("ask for the producers of %s/%d: %w", topic, p.Partition, err)
+			}
+			for _, pr := range p.ActiveProducers {
+				all = append(all, Producer{p.Partition, pr.ProducerID, int16(pr.ProducerEpoch), pr.LastSequence, pr.CoordinatorEpoch, pr.CurrentTxnStartOffset})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Producer) int { return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.ID, b.ID)) })
+	return all, nil
+}
+
+// Coordinated is a transaction whose markers the broker's own coordinator will write.
+type Coordinated struct {
+	ID        string // the transactional id
+	Decided   bool
+	timeoutMs int32
+}
+
+const ongoing = "Ongoing" // Kafka's name of the state
+
+// CoordinatedTransactions returns those that have added a partition of a topic.
+func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all []Coordinated, err error) {
+	list := kmsg.NewPtrListTransactionsRequest()
+	list.StateFilters = []string{ongoing, "PrepareCommit", "PrepareAbort"}
+	listed, err := list.RequestWith(ctx, a.caller)
+	if err == nil {
+		err = codeError(listed.ErrorCode, nil)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the broker's transactions: %w", err)
+	}
+	describe := kmsg.NewPtrDescribeTransactionsRequest()
+	for _, t := range listed.TransactionStates {
+		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
+	}
+	if len(describe.TransactionalIDs) == 0 {
+		return nil, nil
+	}
+	described, err := describe.RequestWith(ctx, a.caller)
+	if err != nil {
+		return nil, fmt.Errorf("describe the broker's transactions: %w", err)
+	}
+	for _, t := range described.TransactionStates {
+		if err := codeError(t.ErrorCode, nil); err != nil {
+			return nil, fmt.Errorf("describe the broker's transaction %q: %w", t.TransactionalID, err)
+		}
+		if slices.Contains(list.StateFilters, t.State) && slices.ContainsFunc(t.Topics, func(in kmsg.DescribeTransactionsResponseTransactionStateTopic) bool { return in.Topic == topic }) {
+			all = append(all, Coordinated{t.TransactionalID, t.State != ongoing, t.TimeoutMillis})
+		}
+	}
+	return all, nil
+}
+
+// AbortOpen returns when a topic has no open transaction. The broker's coordinator aborts those that it
+// knows, in all their topics: it would write another marker at their timeout otherwise. What it has
+// decided to commit is committed. The others get their marker from here.
+func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) error {
+	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
+	defer cancel()
+	err := await(ctx, func() (bool, error) {
+		coordinated, err := a.CoordinatedTransactions(ctx, topic)
+		for _, t := range coordinated {
+			if err == nil && !t.Decided {
+				err = a.fence(ctx, t)
+			}
+		}
+		if err != nil || len(coordinated) > 0 {
+			return false, err
+		}
+		open, err := a.Producers(ctx, topic, partitions)
+		open = slices.DeleteFunc(open, func(p Producer) bool { return p.OpenFrom < 0 })
+		for _, p := range open {
+			if err == nil {
+				err = a.writeAbort(ctx, topic, p)
+			}
+		}
+		return len(open) == 0, err
+	})
+	if err != nil {
+		return fmt.Errorf("abort the open transactions of %s: %w", topic, err)
+	}
+	return nil
+}
+
+// fence begins a new producer of a transactional id, for which the coordinator aborts its transaction.
+func (a *Admin) fence(ctx context.Context, t Coordinated) error {
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &t.ID, t.timeoutMs
+	resp, err := req.RequestWith(ctx, a.caller)
+	if err != nil || resp.ErrorCode == kerr.ConcurrentTransactions.Code { // the abort has begun
+		return err
+	}
+	return codeError(resp.ErrorCode, nil)
+}
+
+// writeAbort writes a marker with the epochs that the broker has.
+func (a *Admin) writeAbort(ctx context.Context, topic string, p Producer) error {
+	req := kmsg.NewPtrWriteTxnMarkersRequest()
+	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
+		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
+	resp, err := req.RequestWith(ctx, once{a.caller})
+	if err != nil {
+		return err
+	}
+	for _, m := range resp.Markers {
+		for _, t := range m.Topics {
+			for _, answer := range t.Partitions {
+				err = cmp.Or(err, codeError(answer.ErrorCode, nil))
+			}
+		}
+	}
+	return err
+}

@@ -1,0 +1,49 @@
+package foreigntopics
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/fsm/partlog"
+)
+
+// noteProducers adds what the broker remembers beside the logs. It may know a producer whose batches
+// are deleted. A broker without transactions need not answer that.
+func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64, out *Content) error {
+	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
+	if err != nil && out.Transactions {
+		return err
+	}
+	for _, p := range producers {
+		if p.Partition < 0 || int(p.Partition) >= len(out.Partitions) {
+			continue
+		}
+		sender := partlog.Sender{Producer: p.ID, Epoch: p.Epoch, Last: p.LastSequence}
+		out.IDTaken = out.IDTaken || sender.InTheWay(topic, out.Partitions[p.Partition].End)
+		if p.OpenFrom >= 0 && out.Open == "" {
+			out.Transactions = true
+			out.Open = fmt.Sprintf("producer %d has an open transaction in partition %d, from offset %d on", p.ID, p.Partition, p.OpenFrom)
+		}
+	}
+	coordinated, err := s.b.CoordinatedTransactions(ctx, name)
+	if err != nil && out.Transactions {
+		return err
+	}
+	if len(coordinated) > 0 {
+		out.Open = fmt.Sprintf("the transactional id %q has an open transaction in it", coordinated[0].ID)
+	}
+	return ctx.Err()
+}
+
+// AbortOpen aborts the open transactions of a foreign topic. It is the only change that this package
+// makes.
+func (s *Surveyor) AbortOpen(ctx context.Context, name string) error {
+	info, err := s.b.Topic(ctx, name)
+	switch {
+	case err != nil:
+		return fmt.Errorf("look the topic up: %w", err)
+	case info.Internal || s.owner.IsBound(info):
+		return fmt.Errorf("topic %s is not one from before lockstep", name)
+	}
+	return s.b.AbortOpen(ctx, name, info.Partitions)
+}

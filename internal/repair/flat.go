@@ -1,0 +1,134 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+)
+
+// A log with transactions is copied by replay: batches as they are, and markers written anew. A copy
+// that missed a marker would keep a transaction open, or end it with the next one's outcome. So a
+// replay never passes a gap: offsets below the peer's log start, a hole, or anything that its cleaner
+// has changed.
+//
+// Only the flat part, with which a copy begins, has gaps. There the copier writes what a consumer with
+// read_committed gets as plain records, and fillers for all else. Where a hash describes the log, that
+// part ends at the peer's log start. Elsewhere it ends at the first batch whose transaction is not
+// decided at the peer. The peer's cleaner has not got that far.
+
+// errGap means that a replay cannot go on with this peer.
+var errGap = errors.New("its log has a gap, and a log with transactions is not continued over one")
+
+// outdated is the error if no peer's log continues the local one.
+func (r *copyRun) outdated() error {
+	return CauseOutdated.Errorf("offset %d: the broker's log ends there, and the other brokers have deleted or compacted what follows, which may have ended transactions", r.at.Offset)
+}
+
+// hasTransactions reports whether the applier's sequence is unknown in gaps of the wanted log.
+func (r *copyRun) hasTransactions() bool { return r.want.HadTransactions() || r.p.Unhashed() > 0 }
+
+// beginFlat lets a new copy begin with a flat part. The peer's log may have one although the wanted
+// state is older than the first transaction.
+func (s *peerCopy) beginFlat(answer *copyAnswer) {
+	if s.at.Offset == 0 && (answer.transactions || s.r.hasTransactions()) {
+		s.at.Flat = true
+	}
+}
+
+// takeItem takes the peer's next item in the way that its part of the log allows.
+func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, fate broker.Fate) error {
+	compacted, unhashed := s.r.p.Compacted(), s.r.p.Unhashed()
+	switch adopted := it.Base < unhashed; {
+	case !compacted && it.Base > s.nextAsk && !s.hole:
+		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, s.nextAsk)
+	case s.at.Flat && (compacted || adopted):
+		return s.flatten(ctx, it, fate)
+	case adopted, compacted && it.ByCopier():
+		return errGap
+	case compacted && s.r.hasTransactions():
+		return s.replay(ctx, it)
+	case compacted:
+		return s.takeSurvivors(ctx, it)
+	case it.ByCopier() && it.Kind == partlog.Filler: // the peer has not deleted it yet
+		return nil
+	case it.ByCopier():
+		return badPeerLogf("the batch at offset %d is a flat copy, of a log that is not compacted", it.Base)
+	}
+	return s.take(ctx, it)
+}
+
+// flatten takes an item into the flat part, or ends that part with it.
+func (s *peerCopy) flatten(ctx context.Context, it partlog.Item, fate broker.Fate) error {
+	s.at.anchored = false
+	begins := partlog.Position{Offset: it.Base}
+	switch {
+	case fate == broker.Aborted, it.Kind == partlog.Marker, it.Batch.Count() == 0:
+		return nil
+	case fate == broker.Undecided && it.Base < max(s.at.Offset, s.r.p.Unhashed()):
+		return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
+	case fate == broker.Undecided:
+		if err := s.gap(ctx, begins); err != nil {
+			return err
+		}
+		return s.replay(ctx, it)
+	case it.Batch.IsFiller():
+		return nil
+	}
+	flat, whole := it.Flattened(s.r.p.TP().Topic)
+	if !whole || it.Base < s.at.Offset || it.End() > s.r.want.NextOffset {
+		return s.takeRecords(ctx, it)
+	}
+	if err := s.gap(ctx, begins); err != nil {
+		return err
+	}
+	s.hold(flat)
+	return s.flushIfLarge()
+}
+
+// replay takes an item of a compacted log as it is.
+func (s *peerCopy) replay(ctx context.Context, it partlog.Item) error {
+	intact := partlog.IsComplete(it.Batch) && !it.Batch.TimesMoved()
+	if it.Kind == partlog.Marker {
+		intact = it.Outcome != partlog.Undecided
+	}
+	if !intact || it.Base != s.at.Offset || it.End() > s.r.want.NextOffset {
+		return errGap
+	}
+	if it.Kind == partlog.Filler { // the applier's, from before the first transaction
+		if err := s.noteHole(); err != nil {
+			return err
+		}
+	}
+	if err := s.advanceTo(ctx, it.At(it.Base)); err != nil {
+		return err
+	}
+	s.hold(it)
+	return s.flushIfLarge()
+}
+
+// openWriters are the transactions that a replay has opened and not ended, by broker producer.
+type openWriters map[int64]partlog.Writer
+
+func (o openWriters) note(it partlog.Item) {
+	if it.Kind == partlog.Transactional {
+		o[it.Producer] = it.Writer()
+	} else if it.Kind == partlog.Marker {
+		delete(o, it.Producer)
+	}
+}
+
+// check blames the peer for a transaction whose marker the Raft log will not bring.
+func (o openWriters) check(want *fsm.Partition) error {
+	open := want.OpenTransactions()
+	for _, w := range o {
+		if !slices.ContainsFunc(open, func(t fsm.OpenTransaction) bool { return t.Writer == w }) {
+			return badPeerLogf("it lacks the marker of producer %d, turn %d, below offset %d", w.Producer, w.Turn, want.NextOffset)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package repair
+
+import (
+	"context"
+
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// readLocal reads the local broker's log from an offset on, and below end. With broker.ErrNoBatch the
+// answer still says where the log starts.
+func readLocal(ctx context.Context, b CopyBroker, p KeySource, from, end int64, maxBytes int32) (a copyAnswer, err error) {
+	topic, partition := p.Topic(), p.TP().Partition
+	switch a.transactions = p.HadTransactions(); {
+	case from >= end:
+		if a.start, _, err = b.LogEnd(ctx, topic, partition); err == nil && a.transactions {
+			a.fates.Stable, err = b.StableOffset(ctx, topic, partition)
+		}
+	case a.transactions:
+		a.batches, a.start, a.fates, err = b.RangeWithFates(ctx, topic, partition, from, end, maxBytes)
+	default:
+		a.batches, a.start, err = b.Range(ctx, topic, partition, from, end, maxBytes)
+	}
+	a.start = max(a.start, 0)
+	a.end, a.batches = max(end, a.start), p.AsCommitted(a.batches)
+	return a, err
+}
+
+// committed returns the answer as a consumer with read_committed has it: the log ends at the stable
+// offset, and markers and aborted batches have no records.
+func (a *copyAnswer) committed() (batches []byte, start, end int64) {
+	if !a.transactions {
+		return a.batches, a.start, a.end
+	}
+	for raw := a.batches; len(raw) > 0 && a.fates.Decided; {
+		b, rest, err := kafkawire.ParseBatch(raw)
+		switch {
+		case err != nil: // the reader will find it
+			batches, rest = append(batches, raw...), nil
+		case b.ChecksumOK() && (b.IsControl() || a.fates.Of(b) == broker.Aborted):
+			batches = kafkawire.AppendEmptied(batches, b)
+		default:
+			batches = append(batches, b...)
+		}
+		raw = rest
+	}
+	return batches, a.start, max(min(a.end, a.fates.Stable), a.start)
+}
