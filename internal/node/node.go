@@ -114,7 +114,6 @@ func (n *Node) newProxy() (*server.Server, error) {
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
 	cfg.Transactions = n.parts.Transactions
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
-	cfg.Transactions = noTransactions{}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {
 		return nil, err
