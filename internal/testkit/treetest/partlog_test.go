@@ -12,8 +12,8 @@ import (
 // ofClients are the files that handle producer ids and sequences that are not the applier's.
 var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
-	"proxy/server/produce_refused.go",                              // tells that table of refused batches
-	"internal/broker/examine.go", "internal/broker/keptoffsets.go", // write to a scratch topic
+	"proxy/server/produce_refused.go",                                                                        // tells that table of refused batches
+	"internal/broker/examine.go", "internal/broker/examinetransactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its
@@ -43,7 +43,7 @@ func TestOnlyPartlogKnowsTheLog(t *testing.T) {
 
 // isProduct leaves out what plays a client or a broker.
 func isProduct(dir string) bool {
-	return !slices.ContainsFunc([]string{"e2e", "internal/demo/weakbroker", "internal/testkit/clustertest", "internal/testkit/samples"},
+	return !slices.ContainsFunc([]string{"e2e", "internal/demo/embedded", "internal/demo/weakbroker", "internal/testkit/clustertest", "internal/testkit/samples"},
 		func(other string) bool { return strings.HasPrefix(dir, other) })
 }
 
