@@ -237,7 +237,7 @@ func (w *world) awaitCopying() {
 	}
 }
 
-func TestSurveyReportsWhyATopicCannotBeAdopted(t *testing.T) {
+func TestTopicWithTransactionsIsAdopted(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -255,10 +255,20 @@ func TestSurveyReportsWhyATopicCannotBeAdopted(t *testing.T) {
 	if err := cl.ProduceSync(ctx, kgo.StringRecord("x")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+	if s := w.survey("tx"); !s.Transactions || !strings.Contains(s.Open, "open transaction") {
+		t.Errorf("beside an open transaction: %+v", s)
+	}
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	if s := w.survey("tx"); !strings.Contains(s.Problem, "transaction") {
-		t.Errorf("records of a transaction: %q", s.Problem)
+	s := w.survey("tx")
+	if s.Problem != "" || s.Open != "" || !s.Transactions || s.Partitions[0].Last.Count != 0 || len(s.Partitions[0].HashPoints) != 1 {
+		t.Fatalf("after its commit: %+v", s)
+	}
+	w.openAdopted("tx", &fsm.Adopted{Holders: []string{s.CopyID}, Partitions: s.Partitions, Transactions: true})
+	w.send(adoptedTP, 2)
+	w.restart()
+	if err := w.visible(adoptedTP, w.end(adoptedTP)); err != nil || !w.applier.MayHaveFillers(1) || w.applier.Compacted(1) {
+		t.Errorf("%v; it may have fillers: %t", err, w.applier.MayHaveFillers(1))
 	}
 }

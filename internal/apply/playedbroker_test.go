@@ -165,6 +165,9 @@ func (b *playedBroker) LastBatch(_ context.Context, topic string, partition int3
 func (b *playedBroker) Range(_ context.Context, topic string, partition int32, from, to int64, _ int32) ([]byte, int64, error) {
 	l := b.enter("Range", topic, partition)
 	defer b.mu.Unlock()
+	if from < l.start {
+		return nil, l.start, broker.ErrNoBatch
+	}
 	return l.read(from, to), l.start, nil
 }
 
