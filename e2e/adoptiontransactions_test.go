@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -43,10 +44,8 @@ func TestAdoptionWithTransactions(t *testing.T) {
 	l.isEverywhere(c, 0)
 	succeeds(t, second.write(ctx, journal, balances))
 	succeeds(t, first.rounds(ctx, 3))
+	leaveNames(c, "second")
 	c.Verify()
-	if out, err := c.Node(2).CLI(ctx, "leave"); err != nil || !strings.Contains(out, `["second"]`) {
-		t.Errorf("leave does not name the open transaction: %v\n%s", err, out)
-	}
 	if out, err := c.Node(3).CLI(ctx, "leave", "--end-transactions"); err != nil || strings.Contains(out, "!") {
 		t.Fatalf("leave --end-transactions: %v\n%s", err, out)
 	}
@@ -63,6 +62,17 @@ func TestAdoptionWithTransactions(t *testing.T) {
 	alone := c.Node(2).Broker.Addr()
 	succeeds(t, l.clerk(t, "first", alone).rounds(ctx, 3))
 	l.isAt(t, "on a broker by itself", alone, "", 0)
+}
+
+// leaveNames waits until leave names only one open transaction, and leaves it open.
+func leaveNames(c *harness.Cluster, id string) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "leave to name the open transaction", harness.SettleWithin, func(ctx context.Context) error {
+		if out, err := c.Node(2).CLI(ctx, "leave"); err != nil || !strings.Contains(out, `["`+id+`"]`) {
+			return errors.Join(errors.New(out), err)
+		}
+		return nil
+	})
 }
 
 func verifiesTransactions(ctx context.Context, t *testing.T, n *harness.Node) bool {
@@ -105,6 +115,7 @@ func TestBackupWithTransactions(t *testing.T) {
 	l.plain(ctx, t, c)
 	succeeds(t, second.write(ctx, journal, balances))
 	succeeds(t, first.rounds(ctx, 3))
+	leaveNames(c, "second")
 	c.Verify()
 	first.cl.Close()
 	second.cl.Close()

@@ -109,7 +109,7 @@ func (c *clerk) rounds(ctx context.Context, n int) error {
 // awaitCleaned writes until a broker's cleaner has removed records and markers.
 func (c *clerk) awaitCleaned(t *testing.T, broker string) {
 	t.Helper()
-	harness.WaitFor(t, "the cleaner to remove the first marker", 2*time.Minute, func(ctx context.Context) error {
+	harness.WaitFor(t, "the cleaner to remove a marker", time.Minute, func(ctx context.Context) error {
 		if err := c.rounds(t.Context(), 3); err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func (c *clerk) awaitCleaned(t *testing.T, broker string) {
 		}
 		first, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true}, got, kgo.DefaultDecompressor(), nil)
 		for _, r := range first.Records {
-			if r.Offset == 3 {
+			if r.Offset == 7 { // that of the second transaction, which was aborted
 				return errors.New("it is there")
 			}
 		}

@@ -197,3 +197,17 @@ func FuzzAsCommitted(f *testing.F) {
 		}
 	})
 }
+
+func TestAdoptionWithTransactionsNeedsTheirLevel(t *testing.T) {
+	m := newMachine(t, CatalogGroup)
+	id := m.want("reserve", Control(KindReserveTopic, ReserveTopic{Name: "a"}), Done, 0).Topic
+	adopt := Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1,
+		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{{End: 9}}, Transactions: true}})
+	m.want("a lower level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel - 1, Seed: 1}), Done, 0)
+	m.want("below the level", adopt, Rejected, kerr.InvalidRequest.Code)
+	m.want("the level", Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: 1}), Done, 0)
+	m.want("at the level", adopt, Done, 0)
+	if got := reload(t, m.Group).Catalog.Topics[id].Adopted.Unhashed(0); got != 9 {
+		t.Errorf("after a snapshot the hash begins at %d", got)
+	}
+}

@@ -3,6 +3,7 @@
 package clustertest
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -55,6 +56,8 @@ type Automation struct {
 	Foreign    adopt.ForeignTopics
 	AutoAdopt  bool
 	AdoptEvery time.Duration
+
+	AwaitMarkers, RestoreVerification func(context.Context) error
 }
 
 // Parts are the parts of a node, connected.
@@ -75,6 +78,7 @@ func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
 			ReapAfter: cfg.Auto.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			Logger: cfg.Logger},
 		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, Broker: cfg.Broker,
-			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery},
+			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,
+			AwaitMarkers: cfg.Auto.AwaitMarkers, RestoreVerification: cfg.Auto.RestoreVerification},
 	}, n, a, cfg.Auto.Foreign)
 }
