@@ -23,7 +23,8 @@ import (
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
 // of a consumer group go on all the while: no offset goes back, and in the end they
-// stay in one generation. Batches of small producers are merged once no older node is left.
+// stay in one generation. Batches of small producers are merged, and transactions are offered,
+// once no older node is left.
 func TestRollingUpgrade(t *testing.T) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.LastRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
@@ -43,6 +44,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for i, n := range c.Nodes {
 		f.inService(ctx, t)
 		small.noneMerged(ctx)
+		noTransactionsYet(t, c)
 		stopped := time.Now()
 		n.StopProxy(t)
 		small.noneMerged(ctx)
@@ -72,6 +74,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Errorf("producing stood still for %s", harness.Ms(worst))
 	}
 	small.waitMerged()
+	waitTransactions(t, c)
 	g.joinOnce(ctx)
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
 	defer cancelFlush()
