@@ -139,7 +139,7 @@ func (g *Group) nextTransaction() uint64 {
 func (ts *Transactions) Verify(id string, p ProducerEpoch, tp TP) (*TransactionalID, int16) {
 	t := ts.byName[id]
 	if t == nil || t.Producer != p.Producer {
-		return nil, kerr.InvalidTxnState.Code
+		return nil, kerr.InvalidProducerIDMapping.Code
 	}
 	if t.Epoch != p.Epoch {
 		return nil, kerr.InvalidProducerEpoch.Code

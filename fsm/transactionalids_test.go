@@ -31,7 +31,7 @@ func TestLifeOfATransaction(t *testing.T) {
 	l.is("a batch", verify(p.ProducerEpoch, inOrders), nil)
 	l.is("a batch for another partition", verify(p.ProducerEpoch, TP{1, 1}), kerr.InvalidTxnState)
 	l.is("a batch of another epoch", verify(ProducerEpoch{p.Producer, 1}, inOrders), kerr.InvalidProducerEpoch)
-	l.is("a batch of another producer", verify(ProducerEpoch{p.Producer + 1, 0}, inOrders), kerr.InvalidTxnState)
+	l.is("a batch of another producer", verify(ProducerEpoch{p.Producer + 1, 0}, inOrders), kerr.InvalidProducerIDMapping)
 
 	l.is("commit", p.decide(true), nil)
 	l.is("a batch after the decision", verify(p.ProducerEpoch, inOrders), kerr.InvalidTxnState)

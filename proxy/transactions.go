@@ -39,7 +39,8 @@ type Transactions interface {
 	// AppendInTransaction is Producer.Append for a transaction's batch. It first makes sure that the
 	// batch's producer has an open transaction with this partition, and blocks until the deadline or
 	// the end of ctx if the coordinator must be asked. If there is none, the code is
-	// INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without an answer it is NOT_ENOUGH_REPLICAS.
+	// INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH or INVALID_TXN_STATE; without an answer it is
+	// NOT_ENOUGH_REPLICAS.
 	AppendInTransaction(ctx context.Context, id string, topic *Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(AppendResult))
 	// StableOffset returns a partition's stable offset and log end offset at one moment, as far as this
 	// node has applied its log. The stable offset is not below the log start offset.

@@ -56,6 +56,7 @@ func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request
 	id, version := r.of(fmt.Sprint(len(r.list))), r.version
 	r.add(name, nil).talk = func(ctx context.Context, s *harness.Side) (diffOutcome, error) {
 		p := newTransactor(ctx, s.Addr, id)
+		p.members = s.Members
 		req := last(p)
 		req.SetVersion(version)
 		resp := p.ask(req)
@@ -157,11 +158,29 @@ func txnOffsetCommitScript(r *recorder) {
 	stage("long metadata", "read", 0, func(q *kmsg.TxnOffsetCommitRequest) {
 		q.Topics[0].Partitions[0].Metadata = new(strings.Repeat("x", 5000))
 	})
-	if r.version >= 3 {
-		stage("an unknown member", "read", 0, func(q *kmsg.TxnOffsetCommitRequest) { q.Generation, q.MemberID = 1, "nobody" })
-	}
+	stageAsMember(r)
 	r.asProducer("outside of its transaction", func(p *transactor) kmsg.Request { return p.stage(group, "read", 0) })
 	r.wrongProducers(func(p *transactor) kmsg.Request { return p.stage("g", "read", 0) })
+}
+
+// stageAsMember stages offsets of a consumer group with one member, in generation 1.
+func stageAsMember(r *recorder) {
+	group := r.of("members")
+	r.joined(group, true)
+	stage := func(name string, generation int32, member func(known string) string) {
+		r.asProducer(name, func(p *transactor) kmsg.Request {
+			p.must(p.addGroup(group))
+			req := p.stage(group, "read", 0)
+			req.Generation, req.MemberID = generation, member(p.members[group])
+			return req
+		})
+	}
+	stage("from outside of the members", -1, func(string) string { return "" })
+	if r.version >= 3 {
+		stage("a member", 1, func(known string) string { return known })
+		stage("another generation", 7, func(known string) string { return known })
+		stage("an unknown member", 1, func(string) string { return "nobody" })
+	}
 }
 
 func endTxnScript(r *recorder) {
@@ -216,7 +235,7 @@ func listTransactionsScript(r *recorder) {
 // fetchTransactions reads the topic decided with each isolation level.
 func fetchTransactions(r *recorder) {
 	for isolation := range int8(2) {
-		for _, offset := range []int64{0, 4, 5} {
+		for offset := range int64(6) {
 			req := fetchRequest(decided, 0, offset)
 			req.IsolationLevel = isolation
 			r.add(fmt.Sprintf("transactions from %d with isolation %d", offset, isolation), req)

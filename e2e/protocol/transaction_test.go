@@ -24,6 +24,7 @@ type transactor struct {
 	producer int64
 	epoch    int16
 	err      error
+	members  map[string]string // of its side, by consumer group
 }
 
 // newTransactor returns one that has its producer id.

@@ -98,9 +98,10 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 }
 
 var refusals = map[int16]string{
-	kerr.InvalidProducerEpoch.Code: "the transaction has timed out, or another producer has this transactional id now",
-	kerr.InvalidTxnState.Code:      "the producer has no open transaction with this partition",
-	kerr.NotEnoughReplicas.Code:    "the transaction coordinator could not be asked about the batch",
+	kerr.InvalidProducerEpoch.Code:     "the transaction has timed out, or another producer has this transactional id now",
+	kerr.InvalidProducerIDMapping.Code: "the transactional id is unknown, or has another producer id",
+	kerr.InvalidTxnState.Code:          "the producer has no open transaction with this partition",
+	kerr.NotEnoughReplicas.Code:        "the transaction coordinator could not be asked about the batch",
 }
 
 func hasEnded(g *raftnode.Group, tp fsm.TP, t fsm.Transaction) (ended bool) {

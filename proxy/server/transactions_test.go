@@ -182,7 +182,7 @@ func TestPartitionsAreAddedTogetherOrNotAtAll(t *testing.T) {
 	f.mayUseIDs("tx")
 	f.judge(map[string]int32{"orders": rights.Write, "ghost": rights.Write, "hidden": rights.Read})
 	c := f.dial()
-	for want, topics := range map[string][]string{"0 55 3": {"orders", "ghost"}, "0 29 55": {"hidden", "orders"}, "0 29": {"hidden", "hidden"}} {
+	for want, topics := range map[string][]string{"0 55 3": {"orders", "ghost"}, "0 29 55": {"hidden", "orders"}, "0 29 29": {"hidden", "hidden"}} {
 		req := addOf("tx", topics[0], 0)
 		req.Topics = append(req.Topics, addOf("tx", topics[1], 0).Topics...)
 		if got := codesOf(c, req); got != want {

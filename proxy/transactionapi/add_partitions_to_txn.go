@@ -2,7 +2,6 @@ package transactionapi
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,7 +13,6 @@ import (
 
 // AddPartitionsToTxn 0 to 3 (4 is sent by brokers). It adds all of the partitions or none.
 func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
-	req.Topics = slices.DeleteFunc(eachOnce(req.Topics), func(t kmsg.AddPartitionsToTxnRequestTopic) bool { return len(t.Partitions) == 0 })
 	if code := mayWrite(r, req.TransactionalID); code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
@@ -56,5 +54,5 @@ func toAdd(v *proxy.View, req *kmsg.AddPartitionsToTxnRequest, allowed rights.To
 	if refused {
 		return nil, resp
 	}
-	return partitions, nil
+	return client.Distinct(partitions), nil
 }

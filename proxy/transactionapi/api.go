@@ -95,31 +95,3 @@ func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
 		reply(r, code, func() kmsg.Response { return client.AnswerCode(req, fencedSince(r, fenced, code)) })
 	}
 }
-
-// topicPartitions has the fields of a request's topic that only names partitions.
-type topicPartitions = struct {
-	Topic       string
-	Partitions  []int32
-	UnknownTags kmsg.Tags
-}
-
-// eachOnce names each topic and each of its partitions once, in the order of the request.
-func eachOnce[T ~topicPartitions](topics []T) []T {
-	var merged []topicPartitions
-	at := make(map[string]int)
-	for _, asked := range topics {
-		t := topicPartitions(asked)
-		i, seen := at[t.Topic]
-		if !seen {
-			i = len(merged)
-			at[t.Topic], merged = i, append(merged, topicPartitions{Topic: t.Topic})
-		}
-		merged[i].Partitions = append(merged[i].Partitions, t.Partitions...)
-	}
-	once := make([]T, len(merged))
-	for i, t := range merged {
-		t.Partitions = client.Distinct(t.Partitions)
-		once[i] = T(t)
-	}
-	return once
-}

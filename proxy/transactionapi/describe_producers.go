@@ -38,6 +38,22 @@ func describeProducers(r *client.Request, req *kmsg.DescribeProducersRequest) (k
 	return resp, nil
 }
 
+// eachOnce names each topic and each of its partitions once. A partition's answer may be large.
+func eachOnce(topics []kmsg.DescribeProducersRequestTopic) (once []kmsg.DescribeProducersRequestTopic) {
+	at := make(map[string]int)
+	for _, t := range topics {
+		if i, seen := at[t.Topic]; seen {
+			once[i].Partitions = append(once[i].Partitions, t.Partitions...)
+		} else {
+			at[t.Topic], once = len(once), append(once, t)
+		}
+	}
+	for i := range once {
+		once[i].Partitions = client.Distinct(once[i].Partitions)
+	}
+	return once
+}
+
 func activeProducers(r *client.Request, v *proxy.View, name string, partition int32) ([]activeProducer, int16) {
 	topic, code := v.Serves(name, partition)
 	if topic == nil || code != 0 && !slices.Contains(topic.Partitions[partition].Replicas, v.Self) {
