@@ -63,6 +63,7 @@ type chaos struct {
 	began   time.Time
 	cfg     chaosConfig
 	d       *deletion
+	tx      *transactions // nil if the brokers hold none
 	loss    loss
 	raises  int // of raisedTopic's retention, so far
 	active  []*running
@@ -114,9 +115,11 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	}
 	defer file.Close()
 	// Twenty a second are far below what is sent.
-	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed})
+	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed,
+		Transactions: cfg.transactionsNeed()})
 	x.log = check.NewLog(file, checker)
 	x.start(max(cfg.Load, 1), cfg.Poll)
+	x.startTransactions()
 	x.startDeletion()
 	x.began = time.Now()
 	for i, s := range cfg.Steps {
@@ -241,6 +244,9 @@ func (x *chaos) finish(checker *check.Checker) {
 	defer cancel()
 	var deleting sync.WaitGroup
 	deleting.Go(func() { x.d.finish(ctx, time.Minute, x.cfg.other() == "") }) // another broker may delete nothing
+	if x.tx != nil {
+		deleting.Go(func() { x.tx.finish(ctx, time.Minute) })
+	}
 	flush, cancelFlush := context.WithTimeout(ctx, 30*time.Second)
 	defer cancelFlush()
 	if err := x.l.finishProducing(flush); err != nil {
@@ -262,7 +268,7 @@ func (x *chaos) finish(checker *check.Checker) {
 	}
 	read := time.Now()
 	deleting.Wait()
-	x.t.Logf("the checks of deletion took %s longer than the others", harness.Ms(time.Since(read)))
+	x.t.Logf("the checks of deletion and transactions took %s longer than the others", harness.Ms(time.Since(read)))
 	if out, err := x.c.Nodes[0].CLI(ctx, "verify", "-o", "json"); err != nil {
 		x.l.fatal("lockstep verify: %v %s", err, harness.LastBytes(out, 500))
 	}

@@ -219,7 +219,7 @@ func (d *deletion) missed(n *harness.Node) (keys int) {
 
 // compacted reports whether a line of a node's log is about a topic that may be compacted.
 func (d *deletion) compacted(line string) bool {
-	return slices.ContainsFunc(d.topics, func(t *agingTopic) bool { return t.first.Compact && names(line, t.name) })
+	return names(line, keysTopic.name) || slices.ContainsFunc(d.topics, func(t *agingTopic) bool { return t.first.Compact && names(line, t.name) })
 }
 
 // finish gives the topics their last settings, waits until what must expire has, and reads

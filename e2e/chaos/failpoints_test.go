@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,21 +66,22 @@ func (r killRound) String() string {
 // TestKillAtEveryFailpoint kills a proxy at every named point between receive
 // and acknowledge and of every durable step behind it, on the leader and on a
 // follower, and starts it again. A point at which nothing dies fails the test.
-// In the end everything acknowledged is on every broker, once. E2E_POINT runs
-// only the points whose name holds it.
+// In the end everything acknowledged is on every broker, once. E2E_POINT is a
+// regular expression for the points to run.
 func TestKillAtEveryFailpoint(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Groups: 1, Program: &harness.Sabotaged, Prepare: func(_ *testing.T, n *harness.Node) {
+	brokers := brokerRelays{}
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: brokers.via(t), Groups: 1, Program: &harness.Sabotaged, Prepare: func(_ *testing.T, n *harness.Node) {
 		n.Env = []string{failpointVariable + "=" + ordersFile(n)}
 	}, Settings: failpointSettings})
-	k := &pointKills{t: t, c: c}
+	k := &pointKills{t: t, c: c, brokers: brokers}
 	file, err := os.Create(filepath.Join(c.Dir, "history.jsonl"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	checker := check.New(check.Need{Acked: 100, Merges: mergesNeed})
+	checker := check.New(check.Need{Acked: 100, Merges: mergesNeed, Transactions: check.Transactions{Committed: 1, Finals: finalReadings}})
 	k.log = check.NewLog(file, checker)
 	k.l = newLoad(t, c, k.log, loadTopic{"points", 3}, loadTopic{"points-plain", 2})
 	k.l.idempotent("idem", k.l.topics[0], 30*time.Millisecond, kgo.NoCompression())
@@ -90,6 +92,7 @@ func TestKillAtEveryFailpoint(t *testing.T) {
 	for _, n := range c.Nodes {
 		k.l.askEnds(n, 100*time.Millisecond)
 	}
+	k.startTransactions()
 	k.settle(ctx)
 	begin := time.Now()
 	rounds := k.rounds(ctx)
@@ -109,11 +112,13 @@ func failpointSettings(n *harness.Node) []string {
 
 // pointKills is the run. Its methods are called from the test goroutine only.
 type pointKills struct {
-	t      *testing.T
-	c      *harness.Cluster
-	l      *load
-	log    *check.Log
-	topics int // made so far
+	t       *testing.T
+	c       *harness.Cluster
+	l       *load
+	log     *check.Log
+	tx      *transactions
+	brokers brokerRelays
+	topics  int // made so far
 }
 
 // rounds asks the binary which points there are.
@@ -128,7 +133,7 @@ func (k *pointKills) rounds(ctx context.Context) (out []killRound) {
 		k.t.Fatal(err)
 	}
 	for _, p := range places {
-		if !strings.Contains(p.Point, os.Getenv("E2E_POINT")) {
+		if wanted, err := regexp.MatchString(os.Getenv("E2E_POINT"), p.Point); err != nil || !wanted {
 			continue
 		}
 		if p.Leader {
@@ -174,7 +179,7 @@ func (k *pointKills) round(ctx context.Context, number int, r killRound) {
 	quarantines := len(k.c.LogLines("partition quarantined"))
 	k.prepare(r, victim)
 	// Not always the first time: what was in flight differs.
-	armFailpoint(victim, t, behindMerge(r), 1+number%3*harness.BoolInt(r.When == "producing"))
+	armFailpoint(victim, t, behindMerge(r), 1+number%3*harness.BoolInt(r.When == "producing" || r.When == whenEnding))
 	undo := k.trigger(ctx, r, victim, k.c.Node(leaders[0]))
 	if victim = k.awaitDeath(r, victim); victim != nil {
 		k.log.Add(check.Event{Kind: check.Landed, Seq: number})
@@ -190,6 +195,7 @@ func (k *pointKills) round(ctx context.Context, number int, r killRound) {
 	}
 	k.c.WaitHealthy()
 	k.settle(ctx)
+	k.settleTransactions(ctx, r)
 	harness.WaitFor(t, "the records on each broker", 30*time.Second, func(ctx context.Context) error { return k.l.brokersHold(ctx, k.c.Nodes) })
 	if lines := k.c.LogLines("partition quarantined")[quarantines:]; len(lines) > 0 && r.When != "rebuilding" {
 		t.Errorf("%s: a partition was quarantined: %s", r, lines[0])
@@ -267,8 +273,11 @@ func (k *pointKills) trigger(ctx context.Context, r killRound, victim, leader *h
 		undo = append(undo, func() { cancel(); <-done })
 	}
 	switch r.When {
-	case "producing":
+	case "producing", whenEnding:
 		cancel()
+	case whenMarkerInDoubt:
+		cancel()
+		undo = append(undo, k.loseMarker(victim))
 	case "electing": // the leader goes, and this node has a say in who follows
 		cancel()
 		if err := leader.Proc.Kill9(); err != nil {
@@ -323,6 +332,7 @@ func (k *pointKills) finish(ctx context.Context, checker *check.Checker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+	k.tx.finish(ctx, 30*time.Second)
 	if err := k.l.finishProducing(ctx); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}

@@ -20,15 +20,17 @@ import (
 // mutantRun is one run of a schedule. Its methods are called from the test
 // goroutine only.
 type mutantRun struct {
-	t     *testing.T
-	ctx   context.Context
-	c     *harness.Cluster
-	net   *harness.Network
-	l     *load
-	log   *check.Log
-	d     *deletion // nil unless the schedule is about deletion
-	topic loadTopic
-	seq   int // of the directed producer
+	t       *testing.T
+	ctx     context.Context
+	c       *harness.Cluster
+	net     *harness.Network
+	l       *load
+	log     *check.Log
+	d       *deletion     // nil unless the schedule is about deletion
+	tx      *transactions // likewise
+	brokers brokerRelays
+	topic   loadTopic
+	seq     int // of the directed producer
 }
 
 // runMutant runs a schedule on a cluster of its own and returns what the
@@ -38,7 +40,12 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	w := harness.NewNetwork(t)
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
+	var via func(*harness.Broker) string
+	brokers := brokerRelays{}
+	if mc.relayed {
+		via = brokers.via(t)
+	}
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: via, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
 		n.Env = []string{mutantVariable + "=" + mutant}
 	}, Settings: func(n *harness.Node) []string {
 		s := []string{"recovery.rebuild=manual"}
@@ -53,7 +60,7 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	}
 	defer file.Close()
 	checker := check.New(check.Need{})
-	m := &mutantRun{t: t, ctx: ctx, c: c, net: w, log: check.NewLog(file, checker), topic: loadTopic{"m", 2}}
+	m := &mutantRun{t: t, ctx: ctx, c: c, net: w, brokers: brokers, log: check.NewLog(file, checker), topic: loadTopic{"m", 2}}
 	m.l = newLoad(t, c, m.log, m.topic)
 	m.l.assigned("reader", c.Nodes[0])
 	if mc.prepare != nil {
@@ -81,6 +88,9 @@ func (m *mutantRun) finish(checker *check.Checker, quarantineExpected bool) {
 	}
 	if m.d != nil {
 		m.d.finish(ctx, 20*time.Second, true)
+	}
+	if m.tx != nil {
+		m.tx.finish(ctx, 10*time.Second)
 	}
 	if err := within(5*time.Second, func(ctx context.Context) error { return m.l.finishProducing(ctx) }); err != nil {
 		m.l.fatal("producers got no answer: %v", err)

@@ -30,6 +30,7 @@ type mutantCase struct {
 	// quarantine: the schedule damages a broker, so that a product without
 	// mistakes takes a partition there out of service.
 	quarantine bool
+	relayed    bool                     // the nodes reach their brokers through relays
 	seed       func(c *harness.Cluster) // what is done to the brokers before the nodes start; may be nil
 	prepare    func(m *mutantRun)       // what is there before the schedule begins; may be nil
 	run        func(m *mutantRun)
@@ -165,6 +166,8 @@ var mutantCases = []mutantCase{
 	}},
 	brokersDelete,
 	continueCopy,
+	markerTwice,
+	noRuleOfConnections,
 }
 
 // TestMutants: for each mistake that a test build can be made to make there is

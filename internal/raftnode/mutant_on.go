@@ -12,7 +12,10 @@ import (
 	"lockstep/internal/testkit/mutant"
 )
 
-func init() { fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart) }
+func init() {
+	fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart)
+	fsm.NoRuleOfConnections = mutant.On(mutant.NoRuleOfConnections)
+}
 
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
 const laziness = 2 * time.Second

@@ -98,6 +98,9 @@ const (
 	WhenCopying    When = "copying"    // a broker returns without records that the log no longer holds
 	WhenServing    When = "serving"    // another node needs such a copy
 	WhenRebuilding When = "rebuilding" // a broker holds records that were never committed
+
+	WhenEnding        When = "ending"          // a transaction ends
+	WhenMarkerInDoubt When = "marker-in-doubt" // the broker's connection is lost with a marker
 )
 
 // Place is a point and the nodes that pass it.
@@ -133,5 +136,8 @@ func List() []Place {
 	out = append(out, on(WhenCopying, false, true, CopyBefore, CopyPushed, CopyAfter)...)
 	out = append(out, on(WhenServing, false, true, CopyServed)...)
 	out = append(out, on(WhenRebuilding, false, true, RebuildLockTaken, RebuildLockReleased, RebuildBefore, RebuildMarked, RebuildDeleted, RebuildCreated, RebuildAfter)...)
+	out = append(out, on(WhenEnding, true, false, TransactionDecided, TransactionGroupEnded, TransactionMarked)...)
+	out = append(out, on(WhenEnding, true, true, MarkerSent, MarkerAnswered)...)
+	out = append(out, on(WhenMarkerInDoubt, true, true, AttemptBefore, AttemptAfter)...)
 	return out
 }

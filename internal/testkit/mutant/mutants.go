@@ -38,6 +38,8 @@ const (
 	// MarkerTwice gives all attempts of a marker the same epochs, and sends a marker that is in doubt
 	// again although the broker has it.
 	MarkerTwice Mutant = "marker-twice"
+	// NoRuleOfConnections lets a delayed EndTxn count on a connection that its client has left.
+	NoRuleOfConnections Mutant = "no-rule-of-connections"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
@@ -61,5 +63,6 @@ func Simulated() []Mutant {
 // List returns every other mutant.
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
-		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart}
+		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart,
+		MarkerTwice, NoRuleOfConnections}
 }
