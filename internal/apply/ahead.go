@@ -118,7 +118,7 @@ func goesOn(ctx context.Context, b EndsBroker, o *fsm.Open, p *fsm.Partition) (b
 	if err != nil {
 		return false, err
 	}
-	if own == nil || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
+	if own == nil || partlog.Of(own).ByCopier() || p.LastBatch.Count == 0 || p.NextOffset <= o.AdoptedEnd(p.TP.Partition) {
 		return !o.Recreated && p.Epoch == 0, nil // there is nothing to compare, and no other explanation
 	}
 	want, got := p.LastBatch.Item(), partlog.Of(own)

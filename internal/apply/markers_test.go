@@ -259,34 +259,28 @@ func TestMarkerAtAnotherOffset(t *testing.T) {
 // A broker that refuses an item takes one of another identity in its place. So that one must wait.
 func TestOneIdentityInFlight(t *testing.T) {
 	t.Parallel()
-	w := openTransaction(t, nil)
-	w.played.do(func() {
-		seen := make(map[any]bool)
-		w.played.judge = func(a broker.Append) (fate, int16) {
-			var item any = a.Head
-			if a.Marker != nil {
-				item = a.Marker.Producer
-			}
-			if !seen[item] {
-				seen[item] = true
-				return pass, kerr.NotLeaderForPartition.Code
-			}
-			return pass, 0
-		}
-	})
-	for _, next := range []func() []fsm.Command{
-		func() []fsm.Command {
-			return []fsm.Command{w.appendCmd(tpA, 1, 9), samples.InTransaction(t, tpA, 1, 1)}
-		},
-		func() []fsm.Command {
-			return []fsm.Command{samples.InTransaction(t, tpA, 2, 0), samples.InTransaction(t, tpA, 2, 1), samples.InTransaction(t, tpA, 3, 0)}
-		},
-		func() []fsm.Command {
-			return []fsm.Command{samples.InTransaction(t, tpA, 3, 1), samples.End(3, partlog.Commit, tpA), samples.End(2, partlog.Abort, tpA), w.appendCmd(tpA, 1, 9)}
-		},
+	plain, own := fsm.AppendCommand(tpA, makeBatch(1, 9, 1)), samples.InTransaction(t, tpA, 1, 1)
+	other, othersNext, marker := samples.InTransaction(t, tpA, 2, 0), samples.InTransaction(t, tpA, 2, 1), samples.End(1, partlog.Commit, tpA)
+	for name, cmds := range map[string][]fsm.Command{
+		"a transaction behind a plain batch": {plain, own},
+		"a plain batch behind a transaction": {own, plain},
+		"another transaction":                {own, other},
+		"a new producer's second batch":      {other, othersNext},
+		"a marker behind its batch":          {own, marker},
+		"a batch behind a marker":            {marker, plain},
 	} {
-		w.commit(1, next()...)
-		w.settled()
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := openTransaction(t, nil)
+			w.played.do(func() {
+				w.played.judge = func(broker.Append) (fate, int16) {
+					w.played.judge = nil
+					return pass, kerr.NotLeaderForPartition.Code
+				}
+			})
+			w.commit(1, cmds...)
+			w.settled()
+		})
 	}
 }
 
