@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/kafkawire"
@@ -270,5 +272,30 @@ func TestTopicWithTransactionsIsAdopted(t *testing.T) {
 	w.restart()
 	if err := w.visible(adoptedTP, w.end(adoptedTP)); err != nil || !w.applier.MayHaveFillers(1) || w.applier.Compacted(1) {
 		t.Errorf("%v; it may have fillers: %t", err, w.applier.MayHaveFillers(1))
+	}
+}
+
+// endingBroker lets something happen between the read of a log and the question about its producers.
+type endingBroker struct {
+	*local
+	meanwhile func()
+}
+
+func (b endingBroker) Producers(ctx context.Context, topic string, partitions int32) ([]broker.Producer, error) {
+	b.meanwhile()
+	return b.local.Producers(ctx, topic, partitions)
+}
+
+// A marker may land then, if a transaction of several topics is aborted for another one.
+func TestTopicThatGrowsDuringItsSurvey(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.foreignTopic("old", 2)
+	write := func() { w.foreignRecords("old", 1) }
+	s, err := foreigntopics.New(1, w.applier, endingBroker{w.local, sync.OnceFunc(write)}).Survey(t.Context(), "old", 1)
+	if err != nil || s.Problem != "" || s.Partitions[0].End != 3 {
+		t.Errorf("after one more batch: %+v, %v", s, err)
+	}
+	if s, err = foreigntopics.New(1, w.applier, endingBroker{w.local, write}).Survey(t.Context(), "old", 1); err != nil || !strings.Contains(s.Problem, "something writes") {
+		t.Errorf("under steady writes: %+v, %v", s, err)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // othersComplete returns nil when, for each partition that this node holds, a majority of its
 // group's other voters has verified its copy up to the present log end offset. With force one
-// node is enough.
+// node is enough, and also if the whole replica is outdated.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
 	held, err := c.heldPartitions(d.Topic)
 	if err != nil {
@@ -34,7 +34,7 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 			return errOnlyCopy
 		}
 		need := len(p.others)/2 + 1
-		if force {
+		if force || allOutdated(d, held) {
 			need = 1
 		}
 		var reasons []error
@@ -59,6 +59,16 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 		c.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, pending.Error())
 	}
 	return pending
+}
+
+// allOutdated reports whether every held partition ends in a gap that no copy passes. Such a replica
+// can never count again, and two of them would wait for each other for ever.
+func allOutdated(d apply.Damage, held []heldPartition) bool {
+	return !slices.ContainsFunc(held, func(h heldPartition) bool {
+		return !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool {
+			return p.Partition == h.number && repair.CauseOf(p.Reason) == repair.CauseOutdated
+		})
+	})
 }
 
 // askProofs asks each node about the partitions that it shares with this one. It returns, by node,

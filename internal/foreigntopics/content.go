@@ -33,6 +33,33 @@ type Content struct {
 // Survey reads a whole topic, as it would be adopted under a topic id of the catalog. Surveys
 // under the same id have comparable hashes.
 func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Content, error) {
+	for try := 1; ; try++ {
+		out, err := s.surveyOnce(ctx, name, topic)
+		if err != nil || out.Problem != "" || out.Open != "" {
+			return out, err
+		}
+		// A transaction that ended during the read is neither open nor within the log that was read.
+		_, ends, err := s.b.LogEnds(ctx, name, int32(len(out.Partitions)))
+		if err != nil {
+			return nil, fmt.Errorf("read the log end offsets again: %w", err)
+		}
+		grown := false
+		for n, p := range out.Partitions {
+			grown = grown || ends[int32(n)] != p.End
+		}
+		if grown && try == maxSurveys {
+			out.Problem = "grows while it is read: something writes to it"
+		}
+		if !grown || try == maxSurveys {
+			return out, nil
+		}
+	}
+}
+
+// maxSurveys is how often a topic is read that grows meanwhile.
+const maxSurveys = 3
+
+func (s *Surveyor) surveyOnce(ctx context.Context, name string, topic uint64) (*Content, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)

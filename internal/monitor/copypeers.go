@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply"
 )
 
 // Complete returns the other nodes that may have all of a partition: healthy, and not in
@@ -28,6 +29,24 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 		}
 	}
 	return append(followers, leaders...)
+}
+
+// BeingCopied reports whether a healthy node may be copying a partition from a peer. Any goroutine.
+func (c *Monitor) BeingCopied(tp fsm.TP) bool {
+	g := c.GroupOf(tp.Topic, tp.Partition)
+	for _, a := range c.Announcements() {
+		if g != nil && Healthy(a) && a.Groups[g.ID].mayCopy(tp) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayCopy counts any copy if the report cannot name all partitions in trouble.
+func (rep *GroupReport) mayCopy(tp fsm.TP) bool {
+	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool {
+		return apply.State(p.State) == apply.StateCopying && (p.TopicID == tp.Topic && p.Partition == tp.Partition || len(rep.Troubled) == maxTroubled)
+	})
 }
 
 // Call calls a peer; see raftnode.Node.Call.

@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/kafkawire"
 )
 
 // A log with transactions is copied by replay: batches as they are, and markers written anew. A copy
@@ -38,6 +39,24 @@ func (s *peerCopy) beginFlat(answer *copyAnswer) {
 	if s.at.Offset == 0 && (answer.transactions || s.r.hasTransactions()) {
 		s.at.Flat = true
 	}
+}
+
+// fillFirst pushes the fillers below the peer's first batch, and reports whether there were any. Then
+// the peer is asked again: fillers may take minutes, and its log start may have moved meanwhile. Only
+// the flat part can follow that.
+func (s *peerCopy) fillFirst(ctx context.Context, batches []byte) (filled bool, err error) {
+	first, _, malformed := kafkawire.ParseBatch(batches)
+	if malformed != nil || !s.at.Flat || !s.hole {
+		return false, nil // takeAll names what is wrong
+	}
+	to := min(first.BaseOffset(), s.nextAsk)
+	if to <= s.at.Offset {
+		return false, nil
+	}
+	if err := s.gap(ctx, partlog.Position{Offset: to}); err != nil {
+		return false, err
+	}
+	return true, s.flush()
 }
 
 // takeItem takes the peer's next item in the way that its part of the log allows.

@@ -80,6 +80,34 @@ func TestFlatCopyGoesOn(t *testing.T) {
 	w.sameCommitted(peer)
 }
 
+// Fillers take long. If the peer's log start moves meanwhile, the flat part follows it.
+func TestLogStartMovesDuringTheFillers(t *testing.T) {
+	w := newTxnWorld(t, false, 1)
+	w.mix(60)
+	peer := w.peer(2)
+	_, _ = peer.DeleteRecords(t.Context(), "", 0, 20)
+	w.want().HashPoints = []partlog.HashPoint{w.pointBehind(20)} // the batches below it are pushed at once
+	w.peers.hook = func() {
+		if w.local.end > 0 {
+			_, _ = peer.DeleteRecords(t.Context(), "", 0, peer.end-5)
+		}
+	}
+	if err := w.fill(copyContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	w.attach()
+	w.sameCommitted(peer)
+}
+
+// pointBehind returns the hash point behind the item with an offset.
+func (w *txnWorld) pointBehind(offset int64) partlog.HashPoint {
+	var at partlog.Position
+	for i := 0; at.Offset <= offset; i++ {
+		at = at.Advance(w.items[i])
+	}
+	return at.Point()
+}
+
 // An older log with an open transaction is continued only by a peer that still has all that follows.
 func TestOlderCopyStopsAtAGap(t *testing.T) {
 	const older, marker = 2, 4

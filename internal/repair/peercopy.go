@@ -54,7 +54,11 @@ func (s *peerCopy) run(ctx context.Context) error {
 			s.nextAsk = end
 			continue
 		}
-		if err := s.takeAll(ctx, &answer); err != nil {
+		filled, err := s.fillFirst(ctx, answer.batches)
+		if err == nil && !filled {
+			err = s.takeAll(ctx, &answer)
+		}
+		if err != nil {
 			return err
 		}
 	}

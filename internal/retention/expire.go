@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ type partitionLog struct {
 	end       int64      // the local broker has everything below it
 	stable    int64      // committed
 	compacted bool
+
+	transactions bool // the log has had some
 }
 
 // piece is a stretch of a log that ends at an offset, and its size.
@@ -48,6 +51,8 @@ type readings struct {
 	pieces []piece // from the log start on
 	sizing sizing  // for which they were read
 	stale  bool    // compaction may have made them smaller since
+
+	heldSinceMs int64 // since when retention waits for a copy; 0: it does not
 }
 
 type sizing struct {
@@ -71,6 +76,20 @@ type ranger interface {
 
 // errMore means that the budget was spent, and more may have expired.
 var errMore = errors.New("more is to be read")
+
+// maxHoldMs bounds the wait for a copy that does not end.
+const maxHoldMs = 60 * 60 * 1000
+
+// waitsForCopy reports whether nothing is deleted now. A copy of a log with transactions cannot go on
+// once the log start has passed it, and its whole topic would be copied again.
+func (x *expiry) waitsForCopy(beingCopied func(fsm.TP) bool) bool {
+	if !x.transactions || !beingCopied(x.tp) {
+		x.heldSinceMs = 0
+		return false
+	}
+	x.heldSinceMs = cmp.Or(x.heldSinceMs, x.now.wallMs)
+	return x.now.wallMs-x.heldSinceMs < maxHoldMs
+}
 
 // newStart returns the offset below which everything has expired. It is valid with an error, too. It
 // does not pass the stable offset: no consumer with read_committed could have read what follows.

@@ -97,7 +97,7 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 			spans = []fsm.Span{fsm.UnreadSpan(p.NextOffset, s.ClockMs)}
 		}
 		logs = append(logs, &partitionLog{tp: tp, topic: p.Name, revision: o.Revision, limits: limits, start: p.LogStart, spans: spans,
-			stable: p.StableOffset()})
+			stable: p.StableOffset(), transactions: p.HadTransactions() || o.Adopted.Unhashed(tp.Partition) > 0})
 	}
 	return logs
 }
@@ -106,7 +106,7 @@ func limitedLogs(s *fsm.Group, defaults map[string]string) (logs []*partitionLog
 // batch above that may still be truncated.
 func (l *leader) expire(ctx context.Context, x *expiry, fenced bool) error {
 	var serves bool
-	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start {
+	if x.end, serves = l.e.cfg.Applier.Served(x.tp); !serves || x.end <= x.start || x.waitsForCopy(l.e.cfg.BeingCopied) {
 		return nil
 	}
 	x.compacted = l.e.cfg.Applier.Compacted(x.tp.Topic)

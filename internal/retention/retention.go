@@ -57,6 +57,8 @@ type Config struct {
 	Limitations func() []broker.Limitation
 	// Away reports whether a group is placed on other nodes.
 	Away func(g *raftnode.Group) bool
+	// BeingCopied reports whether a node is copying a partition from a peer.
+	BeingCopied func(tp fsm.TP) bool
 
 	Broker   Broker
 	Applier  Applier

@@ -67,3 +67,21 @@ func TestMarkersAgeByTheGroupsClock(t *testing.T) {
 		t.Errorf("11 s after the marker the log starts at %d", start)
 	}
 }
+
+func TestRetentionWaitsForACopyForAnHour(t *testing.T) {
+	w := newWorld(t, true)
+	w.write(w.nowMs(), 10)
+	w.Topics[1].Config = retention(1, -1)
+	waits := func(copied bool, minutes int64) bool {
+		x := &expiry{partitionLog: limitedLogs(w.Group, nil)[0], readings: &w.readings, now: moment{wallMs: epochMs + minutes*60_000}}
+		return x.waitsForCopy(func(fsm.TP) bool { return copied })
+	}
+	if waits(true, 0) {
+		t.Error("it waits without transactions")
+	}
+	w.inTransaction(1)(w.nowMs())
+	got := []bool{waits(true, 0), waits(true, 59), waits(true, 61), waits(false, 62), waits(true, 63)}
+	if !slices.Equal(got, []bool{true, true, false, false, true}) {
+		t.Errorf("it waits: %v", got)
+	}
+}
