@@ -27,9 +27,13 @@ import (
 // restarted once in the middle of it, and is held to what stands on the brokers.
 var compatApps = []*compatFeature{
 	{name: "Kafka Streams: word count and join, at_least_once", quick: true, install: needs(appJars), run: streamsApp},
+	{name: "Kafka Streams: word count and join, exactly_once_v2", install: needs(appJars), run: streamsExactlyOnce},
 	{name: "Kafka Connect, distributed: file source and sink", quick: true, install: needs(appJars), run: connectDistributed},
+	{name: "Kafka Connect, distributed: the same with exactly.once.source.support", install: needs(appJars), run: connectExactlyOnce},
 	{name: "Kafka Connect, standalone: file source and sink", install: needs(appJars), run: connectStandalone},
 	{name: "MirrorMaker 2: from a plain broker, and back", install: needs(appJars), run: mirrorMaker},
+	{name: "Flink: exactly-once sinks through a node's kill -9 and a restart from a checkpoint", kills: true, install: needs(flinkJars), run: flinkSinks},
+	{name: "Spring for Apache Kafka: KafkaTransactionManager, with rollbacks", install: needs(springJars), run: springTransactions},
 	{name: "quixstreams: word count", install: needs(appVenv), run: quixStreams},
 	{name: "kafkatop: lag of a consumer group", install: needs(appVenv), run: lagMonitor},
 	{name: "OpenTelemetry Collector, kafkametrics: brokers, partitions, lag", install: needs(exporterProgram), run: metricsExporter},
@@ -53,42 +57,51 @@ type runningApp struct {
 	said *harness.Lines
 }
 
-// appJars are the jars of Kafka's own applications, at the release that
-// compat/apps/pom.xml names.
-var appJars = sync.OnceValues(func() (*harness.KafkaDist, error) {
-	brokers, err := harness.SharedDist()
-	if err != nil {
-		return nil, err
-	}
-	pom, err := filepath.Abs("compat/apps/pom.xml")
-	if err != nil {
-		return nil, err
-	}
-	text, err := os.ReadFile(pom)
-	if err != nil {
-		return nil, err
-	}
-	m := regexp.MustCompile(`<kafka.version>([^<]+)</kafka.version>`).FindSubmatch(text)
-	if m == nil {
-		return nil, fmt.Errorf("read %s: no kafka.version in it", pom)
-	}
-	d := &harness.KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
-	d.Libs, err = cached("apps", text, func(into string) error {
-		d.Libs = into
-		return d.FetchJars(pom)
+// appJars are the jars of Kafka's own applications.
+var appJars = jarsOf("apps", "compat/apps/pom.xml", "kafka.version")
+
+// jarsOf fetches the jars that a pom names, once. Their version is a property of it.
+func jarsOf(name, file, property string) func() (*harness.KafkaDist, error) {
+	return sync.OnceValues(func() (*harness.KafkaDist, error) {
+		brokers, err := harness.SharedDist()
+		if err != nil {
+			return nil, err
+		}
+		pom, err := filepath.Abs(file)
+		if err != nil {
+			return nil, err
+		}
+		text, err := os.ReadFile(pom)
+		if err != nil {
+			return nil, err
+		}
+		m := regexp.MustCompile(`<` + property + `>([^<]+)<`).FindSubmatch(text)
+		if m == nil {
+			return nil, fmt.Errorf("read %s: no %s in it", pom, property)
+		}
+		d := &harness.KafkaDist{Version: string(m[1]), Java: brokers.Java, Conf: brokers.Conf}
+		d.Libs, err = cached(name, text, func(into string) error {
+			d.Libs = into
+			return d.FetchJars(pom)
+		})
+		return d, err
 	})
-	return d, err
-})
+}
 
 // startJavaApp starts one of Kafka's applications: a class, or a source file of
 // compat/apps.
 func (r *compatRun) startJavaApp(name, class string, args ...string) (*runningApp, error) {
-	d, err := appJars()
+	return startWith(appJars, r.c.Dir, name, class, args...)
+}
+
+// startWith starts a Java program, which logs into dir.
+func startWith(jars func() (*harness.KafkaDist, error), dir, name, class string, args ...string) (*runningApp, error) {
+	d, err := jars()
 	if err != nil {
 		return nil, err
 	}
 	a := &runningApp{name: name, said: harness.NewLines()}
-	a.proc, err = d.StartJava(r.c.Dir, class, a.said, a.said, args...)
+	a.proc, err = d.StartJava(dir, class, a.said, a.said, args...)
 	return a, err
 }
 
@@ -169,28 +182,6 @@ func feed(ctx context.Context, bootstrap []string, topic string, pairs ...[2]str
 	return cl.ProduceSync(ctx, records...).FirstErr()
 }
 
-// holds reads a topic on the broker of node 1 and says what want thinks of it.
-func (r *compatRun) holds(ctx context.Context, topic string, partitions int32, want func([]fullRecord) error) error {
-	records, err := readFull(ctx, r.c.Node(1).Broker.Addr(), topic, partitions)
-	if err != nil {
-		return err
-	}
-	return want(records)
-}
-
-// everywhere asks the same of all three brokers, once nothing writes any more.
-func (r *compatRun) everywhere(ctx context.Context, topic string, partitions int32, want func([]fullRecord) error) error {
-	_, total, err := endOffsets(ctx, r.c.Node(1).Broker.Addr(), topic, partitions)
-	if err != nil {
-		return err
-	}
-	records, err := onEveryBroker(ctx, r.c.Nodes, topic, partitions, int(total))
-	if err != nil {
-		return err
-	}
-	return want(records)
-}
-
 // cameOutOnce wants the records 0 to count-1, each once, and no other. The format
 // is that of key=value, given the record's number.
 func cameOutOnce(count int, format string) func([]fullRecord) error {
@@ -213,15 +204,20 @@ func cameOutOnce(count int, format string) func([]fullRecord) error {
 
 // appVersions names what was run.
 func appVersions() string {
-	d, err := appJars()
-	if err != nil {
-		return "(unknown)"
-	}
 	requirements, err := os.ReadFile("compat/apps/requirements.txt")
 	if err != nil {
 		return "(unknown)"
 	}
 	python := strings.ReplaceAll(strings.TrimSpace(string(requirements)), "==", " ")
-	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + d.Version + ", " + strings.ReplaceAll(python, "\n", ", ") +
+	return "Kafka Streams, Kafka Connect and MirrorMaker 2 " + jarsVersion(appJars) + ", Flink's connector " + jarsVersion(flinkJars) +
+		", Spring for Apache Kafka " + jarsVersion(springJars) + ", " + strings.ReplaceAll(python, "\n", ", ") +
 		", kafkametrics " + exporterVersion() + ", Karapace " + karapaceVersion()
+}
+
+func jarsVersion(jars func() (*harness.KafkaDist, error)) string {
+	d, err := jars()
+	if err != nil {
+		return "(unknown)"
+	}
+	return d.Version
 }

@@ -74,7 +74,7 @@ func TestCompat(t *testing.T) {
 			for _, ct := range tables {
 				r := &compatRun{c: c, cl: ct.clients[0], shared: shared}
 				for _, f := range ct.features {
-					if wanted(r.cl, f) {
+					if wanted(r.cl, f) && !f.kills {
 						r.one(t, ct, f)
 					}
 				}
@@ -84,6 +84,11 @@ func TestCompat(t *testing.T) {
 	wg.Wait()
 	for some := range slices.Chunk(runs, 3) {
 		throughAKill(t, c, table, 1, some, wanted) // the home of the catalog's leader, which coordinates
+	}
+	for _, f := range compatApps {
+		if r := (&compatRun{c: c, cl: through[0]}); f.kills && wanted(r.cl, f) {
+			r.one(t, apps, f)
+		}
 	}
 	said := table.count() + ", in " + time.Since(begin).Round(time.Second).String()
 	for _, ct := range []*compatTable{table, tools, apps, missing} {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -89,21 +90,42 @@ func connectStandalone(ctx context.Context, r *compatRun) error {
 	return j.run(ctx, r, "org.apache.kafka.connect.cli.ConnectStandalone", files, nil)
 }
 
-// connectDistributed keeps its connectors, offsets and status in compacted
-// topics of the cluster, and must find them again after the restart.
 func connectDistributed(ctx context.Context, r *compatRun) error {
-	j, err := newConnectJob(r, "connect-distributed")
+	return r.distributed(ctx, "connect-distributed", nil, nil)
+}
+
+// connectExactlyOnce writes the lines, their offsets and the connectors' settings in transactions.
+func connectExactlyOnce(ctx context.Context, r *compatRun) error {
+	const name = "connect-exactly-once"
+	worker := map[string]string{"exactly.once.source.support": "enabled", "consumer.isolation.level": "read_committed"}
+	if err := r.distributed(ctx, name, worker, map[string]string{"exactly.once.support": "required"}); err != nil {
+		return err
+	}
+	l, err := readCommitted(ctx, r.c.Node(1).Broker.Addr(), name, 1)
+	if err == nil && l.markers == 0 {
+		err = fmt.Errorf("no transaction wrote to %s: nothing was shown", name)
+	}
+	return err
+}
+
+// distributed runs a worker that keeps its connectors, offsets and status in compacted
+// topics of the cluster, and must find them again after the restart. The maps are further
+// settings of the worker and of its source.
+func (r *compatRun) distributed(ctx context.Context, name string, ofWorker, ofSource map[string]string) error {
+	j, err := newConnectJob(r, name)
 	if err != nil {
 		return err
 	}
-	config := j.worker(r, map[string]string{
-		"group.id": "connect-cluster", "offset.storage.topic": "connect-offsets", "config.storage.topic": "connect-configs", "status.storage.topic": "connect-status",
-	})
-	if err := writeProperties(j.file("worker.properties"), config); err != nil {
+	worker, source := j.worker(r, map[string]string{
+		"group.id": name, "offset.storage.topic": name + "-offsets", "config.storage.topic": name + "-configs", "status.storage.topic": name + "-status",
+	}), j.source()
+	maps.Copy(worker, ofWorker)
+	maps.Copy(source, ofSource)
+	if err := writeProperties(j.file("worker.properties"), worker); err != nil {
 		return err
 	}
 	return j.run(ctx, r, "org.apache.kafka.connect.cli.ConnectDistributed", []string{j.file("worker.properties")}, func(ctx context.Context, a *runningApp) error {
-		return a.until(ctx, func(ctx context.Context) error { return errors.Join(j.post(ctx, j.source()), j.post(ctx, j.sink())) })
+		return a.until(ctx, func(ctx context.Context) error { return errors.Join(j.post(ctx, source), j.post(ctx, j.sink())) })
 	})
 }
 

@@ -240,7 +240,7 @@ func (f *lossFeeder) produce(ctx context.Context, i int) {
 	if !f.app {
 		return
 	}
-	for _, r := range streamsInput(i) {
+	for _, r := range streamsInput(lossApp, i) {
 		f.cl.Produce(ctx, r, func(_ *kgo.Record, err error) {
 			if err != nil {
 				f.refused.Add(1)

@@ -72,14 +72,14 @@ func startLossStreams(ctx context.Context, t *testing.T, k *harness.Contestant) 
 }
 
 // streamsInput is what the application gets with the record of a number.
-func streamsInput(i int) []*kgo.Record {
+func streamsInput(app string, i int) []*kgo.Record {
 	id := strconv.Itoa(i)
 	p := int32(i % streamsPartitions)
 	line := streamsLines(i, i+1)[0]
 	return []*kgo.Record{
-		{Topic: lossApp + "-lines", Partition: p, Key: []byte(line[0]), Value: []byte(line[1])},
-		{Topic: lossApp + "-left", Partition: p, Key: []byte(id), Value: []byte("l" + id)},
-		{Topic: lossApp + "-right", Partition: p, Key: []byte(id), Value: []byte("r" + id)},
+		{Topic: app + "-lines", Partition: p, Key: []byte(line[0]), Value: []byte(line[1])},
+		{Topic: app + "-left", Partition: p, Key: []byte(id), Value: []byte("l" + id)},
+		{Topic: app + "-right", Partition: p, Key: []byte(id), Value: []byte("r" + id)},
 	}
 }
 

@@ -37,6 +37,8 @@ var compatFeatures = []*compatFeature{
 	{name: "too large a record is refused", run: tooLarge},
 	{name: "group: join, rebalance, leave, resume", quick: true, run: groupFeature},
 	{name: "the same with the consumer protocol (KIP-848)", quick: true, run: consumerProtocolFeature},
+	{name: "transactions: commit, abort, read_committed", quick: true, run: transactionsFeature},
+	{name: "transactions: a consumer group's offsets", run: transactionOffsetsFeature},
 	{name: "admin: create topic", quick: true, run: createTopicFeature},
 	{name: "admin: describe topic", run: describeTopicFeature},
 	{name: "admin: add partitions", run: createPartitionsFeature},

@@ -14,22 +14,12 @@ import (
 // compatMissing is what a Kafka cluster does and Lockstep does not yet. Each is
 // tried, so that docs/compat.md stops saying so as soon as it works.
 var compatMissing = []*compatFeature{
-	{name: "transactions", quick: true, run: transactionalProducer},
-	{name: "Kafka Streams with exactly_once_v2", install: needs(appJars), run: streamsExactlyOnce},
 	{name: "share groups, KIP-932", run: shareGroup},
 	{name: "monitors that read __consumer_offsets", run: readConsumerOffsets},
 }
 
 // missingGaps say in a newcomer's words what that means and what to do instead.
 var missingGaps = []compatGap{
-	{
-		feature: "transactions", errors: []string{"ransaction"},
-		why: "A producer with a `transactional.id` is refused, so nothing can be written to several partitions all or nothing. Leave `transactional.id` out: with `acks=all` and `enable.idempotence=true`, the defaults, no record is lost or written twice.",
-	},
-	{
-		feature: "Kafka Streams with exactly_once_v2", errors: []string{"ransaction"},
-		why: "It needs transactions. Use `processing.guarantee=at_least_once`, the default: after a crash some records may be processed again.",
-	},
 	{
 		feature: "share groups, KIP-932", errors: []string{"SHARE_GROUP_HEARTBEAT"},
 		why: "Consumers that share partitions like a queue are refused. Use a consumer group, and as many partitions as it has members.",
@@ -38,16 +28,6 @@ var missingGaps = []compatGap{
 		feature: "monitors that read __consumer_offsets", errors: []string{"__consumer_offsets"},
 		why: "The committed offsets are not in that topic but in Lockstep's catalog, so Burrow, and kminion as it comes, see no groups. Use a monitor that asks the cluster for them: kafka-ui, AKHQ, kafka_exporter, kminion with `scrapeMode: adminApi`, kafkatop, or the `kafkametrics` receiver of the OpenTelemetry Collector.",
 	},
-}
-
-func transactionalProducer(ctx context.Context, r *compatRun) error {
-	topic, err := r.withTopic(ctx, "transactional", 1)
-	if err != nil {
-		return err
-	}
-	_, err = r.tool(ctx, "", "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", "100", "--record-size", "100",
-		"--throughput", "-1", "--transactional-id", "compat", "--transaction-duration-ms", "100")
-	return err
 }
 
 func shareGroup(ctx context.Context, r *compatRun) error {

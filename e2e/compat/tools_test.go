@@ -28,6 +28,8 @@ var compatTools = []*compatFeature{
 	{name: "kafka-delete-records", run: deleteRecordsTool},
 	{name: "kafka-acls: list", run: aclsTool},
 	{name: "kafka-producer-perf-test", run: perfTool},
+	{name: "kafka-producer-perf-test, with transactions", run: transactionalPerfTool},
+	{name: "kafka-transactions: list, describe, describe-producers, find-hanging", run: transactionsTool},
 	{name: "kafka-verifiable-producer", run: verifiableProducerTool},
 	{name: "kafka-verifiable-consumer", run: verifiableConsumerTool},
 }

@@ -12,7 +12,7 @@ import org.apache.kafka.streams.kstream.KStream;
  * Kafka Streams' word count, and a join of two topics by key. The word count needs a repartition
  * topic and a compacted changelog, the join two more changelogs.
  *
- * <p>java StreamsApp.java BOOTSTRAP APPLICATION GUARANTEE STATE_DIR; ends at SIGTERM.
+ * <p>java StreamsApp.java BOOTSTRAP APPLICATION GUARANTEE STATE_DIR [SETTING=VALUE...]; ends at SIGTERM.
  */
 public class StreamsApp {
   public static void main(String[] args) {
@@ -24,6 +24,10 @@ public class StreamsApp {
     config.put("state.dir", args[3]);
     config.put("default.key.serde", Serdes.StringSerde.class);
     config.put("default.value.serde", Serdes.StringSerde.class);
+    for (String setting : Arrays.copyOfRange(args, 4, args.length)) {
+      String[] pair = setting.split("=", 2);
+      config.put(pair[0], pair[1]);
+    }
 
     StreamsBuilder builder = new StreamsBuilder();
     KStream<String, String> lines = builder.stream(app + "-lines");

@@ -24,6 +24,8 @@ func runFranz(ctx context.Context, feature string, o options) error {
 		return franzConsume(ctx, o)
 	case "group":
 		return franzGroup(ctx, o)
+	case "transact":
+		return franzTransact(ctx, o)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(o.brokers()...))
 	if err != nil {
@@ -81,8 +83,12 @@ func franzProduce(ctx context.Context, o options) error {
 }
 
 func franzConsume(ctx context.Context, o options) error {
+	isolation := kgo.ReadUncommitted()
+	if o.readCommitted() {
+		isolation = kgo.ReadCommitted()
+	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(o.brokers()...), kgo.ConsumeTopics(o["topic"]),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(isolation))
 	if err != nil {
 		return err
 	}

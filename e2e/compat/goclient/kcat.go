@@ -29,6 +29,8 @@ func runKcat(ctx context.Context, feature string, o options) error {
 	case "group":
 		return kcatRead(ctx, o, "-X", "session.timeout.ms=6000", "-X", "heartbeat.interval.ms=500",
 			"-X", "auto.offset.reset=earliest", "-X", "auto.commit.interval.ms=200", "-G", o["group"], o["topic"])
+	case "transact":
+		return kcatTransact(ctx, o)
 	case "describe-topic":
 		return kcatMetadata(ctx, o)
 	}

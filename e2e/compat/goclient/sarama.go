@@ -29,6 +29,8 @@ func runSarama(ctx context.Context, feature string, o options) error {
 		return saramaConsume(ctx, o)
 	case "group":
 		return saramaGroup(ctx, o)
+	case "transact":
+		return saramaTransact(o)
 	}
 	a, err := sarama.NewClusterAdmin(o.brokers(), saramaConfig())
 	if err != nil {
@@ -88,7 +90,11 @@ func saramaProduce(ctx context.Context, o options) error {
 }
 
 func saramaConsume(ctx context.Context, o options) error {
-	cons, err := sarama.NewConsumer(o.brokers(), saramaConfig())
+	c := saramaConfig()
+	if o.readCommitted() {
+		c.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
+	cons, err := sarama.NewConsumer(o.brokers(), c)
 	if err != nil {
 		return err
 	}

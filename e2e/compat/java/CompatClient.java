@@ -21,10 +21,12 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
 import org.apache.kafka.clients.admin.TopicDescription;
 import org.apache.kafka.clients.consumer.CommitFailedException;
+import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.PartitionInfo;
@@ -63,6 +65,7 @@ public class CompatClient {
                 case "produce": produce(o); break;
                 case "consume": consume(o); break;
                 case "group": group(o); break;
+                case "transact": transact(o); break;
                 default: admin(args[0], o);
             }
             print("{\"event\":\"done\"}");
@@ -124,6 +127,29 @@ public class CompatClient {
         }
     }
 
+    static void transact(Map<String, String> o) throws Exception {
+        Properties p = common(o);
+        p.put("transactional.id", o.get("id"));
+        String topic = o.get("topic");
+        try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(p)) {
+            producer.initTransactions();
+            for (int n = 0; n < number(o, "count"); n++) {
+                producer.beginTransaction();
+                for (int i = 2 * n; i < 2 * n + 2; i++) {
+                    producer.send(new ProducerRecord<>(topic, i % 2, ("k" + i % 10).getBytes(), pad(o.get("prefix") + "-" + i, 0))).get();
+                }
+                if (o.containsKey("group")) {
+                    producer.sendOffsetsToTransaction(Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(n + 1)), new ConsumerGroupMetadata(o.get("group")));
+                }
+                if (n % 2 == 0) {
+                    producer.commitTransaction();
+                } else {
+                    producer.abortTransaction();
+                }
+            }
+        }
+    }
+
     static byte[] pad(String id, int size) {
         byte[] b = Arrays.copyOf((id + ".").getBytes(), Math.max(size, id.length() + 1));
         for (int i = id.length() + 1; i < b.length; i++) {
@@ -136,6 +162,7 @@ public class CompatClient {
         Properties p = common(o);
         p.put("auto.offset.reset", "earliest");
         p.put("enable.auto.commit", "false");
+        p.put("isolation.level", o.getOrDefault("isolation", "read_uncommitted"));
         try (KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(p)) {
             List<TopicPartition> all = new ArrayList<>();
             for (PartitionInfo i : consumer.partitionsFor(o.get("topic"))) {

@@ -75,6 +75,23 @@ async function produce(o) {
   }
 }
 
+async function transact(o) {
+  const p = connect(o).producer({ transactionalId: o.id, idempotent: true, maxInFlightRequests: 1, allowAutoTopicCreation: false })
+  await p.connect()
+  try {
+    for (let n = 0; n < Number(o.count); n++) {
+      const t = await p.transaction()
+      for (const i of [2 * n, 2 * n + 1]) {
+        await t.send({ topic: o.topic, messages: [{ partition: i % 2, key: 'k' + i % 10, value: value(o.prefix, i, 0) }] })
+      }
+      if (o.group) await t.sendOffsets({ consumerGroupId: o.group, topics: [{ topic: o.topic, partitions: [{ partition: 0, offset: String(n + 1) }] }] })
+      await (n % 2 ? t.abort() : t.commit())
+    }
+  } finally {
+    await p.disconnect()
+  }
+}
+
 function show(partition, m) {
   const headers = []
   for (const [k, v] of Object.entries(m.headers || {})) {
@@ -154,7 +171,7 @@ const admin = (call) => async (o) => {
 const resource = (o) => ({ type: ConfigResourceTypes.TOPIC, name: o.topic })
 
 const features = {
-  produce, consume, group,
+  produce, consume, group, transact,
   'create-topic': admin((a, o) => a.createTopics({
     waitForLeaders: true,
     topics: [{

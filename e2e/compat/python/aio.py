@@ -36,12 +36,28 @@ async def produce(o):
         await p.stop()
 
 
+async def transact(o):
+    p = AIOKafkaProducer(bootstrap_servers=o["bootstrap"], transactional_id=o["id"])
+    await p.start()
+    try:
+        for n in range(int(o["count"])):
+            await p.begin_transaction()
+            for record in wire.transaction(o, n):
+                await p.send_and_wait(o["topic"], **record)
+            if "group" in o:
+                await p.send_offsets_to_transaction({TopicPartition(o["topic"], 0): n + 1}, o["group"])
+            await (p.abort_transaction if n % 2 else p.commit_transaction)()
+    finally:
+        await p.stop()
+
+
 def show(r):
     wire.record(r.partition, r.offset, r.key, r.value, r.headers)
 
 
 async def consume(o):
-    c = AIOKafkaConsumer(bootstrap_servers=o["bootstrap"], group_id=None, auto_offset_reset="earliest", enable_auto_commit=False)
+    c = AIOKafkaConsumer(bootstrap_servers=o["bootstrap"], group_id=None, auto_offset_reset="earliest", enable_auto_commit=False,
+                         isolation_level=o.get("isolation", "read_uncommitted"))
     await c.start()
     try:
         # Its metadata names the topic only after it was asked for.
@@ -161,7 +177,7 @@ async def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": feature(produce), "consume": feature(consume), "group": feature(group),
+    "produce": feature(produce), "consume": feature(consume), "group": feature(group), "transact": feature(transact),
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),

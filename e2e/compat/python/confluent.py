@@ -38,6 +38,25 @@ def produce(o):
         raise failed[0]
 
 
+def transact(o):
+    # By default it would wait up to ten seconds after each connection that it loses.
+    p, failed = Producer({"bootstrap.servers": o["bootstrap"], "transactional.id": o["id"], "reconnect.backoff.max.ms": 200}), []
+    c = Consumer({"bootstrap.servers": o["bootstrap"], "group.id": o.get("group", "unused")})
+    member = c.consumer_group_metadata()
+    c.close()
+    p.init_transactions(60)
+    for n in range(int(o["count"])):
+        p.begin_transaction()
+        for record in wire.transaction(o, n):
+            p.produce(o["topic"], on_delivery=lambda err, _: err and failed.append(KafkaException(err)), **record)
+            p.flush()
+        if failed:
+            raise failed[0]
+        if "group" in o:
+            p.send_offsets_to_transaction([TopicPartition(o["topic"], 0, n + 1)], member, 60)
+        (p.abort_transaction if n % 2 else p.commit_transaction)(60)
+
+
 def show(m):
     if m.error():
         raise KafkaException(m.error())
@@ -169,7 +188,7 @@ def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "group": group,
+    "produce": produce, "consume": consume, "group": group, "transact": transact,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),

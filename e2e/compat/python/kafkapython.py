@@ -2,7 +2,7 @@
 import sys
 import time
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
 from kafka.errors import KafkaError
@@ -37,13 +37,28 @@ def produce(o):
         p.close(5)
 
 
+def transact(o):
+    p = KafkaProducer(bootstrap_servers=o["bootstrap"].split(","), transactional_id=o["id"])
+    try:
+        p.init_transactions()
+        for n in range(int(o["count"])):
+            p.begin_transaction()
+            for record in wire.transaction(o, n):
+                p.send(o["topic"], **record).get(60)
+            if "group" in o:
+                p.send_offsets_to_transaction({TopicPartition(o["topic"], 0): OffsetAndMetadata(n + 1, "", -1)}, o["group"])
+            (p.abort_transaction if n % 2 else p.commit_transaction)()
+    finally:
+        p.close(5)
+
+
 def show(r):
     wire.record(r.partition, r.offset, r.key, r.value, r.headers)
 
 
 def consume(o):
     c = KafkaConsumer(bootstrap_servers=o["bootstrap"].split(","), group_id=None, auto_offset_reset="earliest",
-                      enable_auto_commit=False)
+                      enable_auto_commit=False, isolation_level=o.get("isolation", "read_uncommitted"))
     try:
         tps = [TopicPartition(o["topic"], p) for p in c.partitions_for_topic(o["topic"])]
         c.assign(tps)
@@ -144,7 +159,7 @@ def delete_group(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "group": group,
+    "produce": produce, "consume": consume, "group": group, "transact": transact,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(lambda a, o: a.create_partitions({o["topic"]: int(o["partitions"])})),
     "describe-config": with_admin(describe_config),

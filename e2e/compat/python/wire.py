@@ -28,6 +28,11 @@ def value(prefix, i, size):
     return b + filling[len(b):size]
 
 
+def transaction(o, n):
+    """The two records of transaction n."""
+    return [{"key": b"k%d" % (i % 10), "value": value(o["prefix"], i, 0), "partition": i % 2} for i in (2 * n, 2 * n + 1)]
+
+
 def headers(o):
     if "headers" not in o:
         return []
