@@ -97,6 +97,9 @@ func (g *Group) Log() *machine { return g.machine }
 // goroutine.
 func (g *Group) Read(f func(*fsm.Group)) { g.machine.read(f) }
 
+// ChangedAt returns when this node last changed the state. The replicated clock has stood still since.
+func (g *Group) ChangedAt() time.Time { return time.UnixMilli(g.machine.changedMs.Load()) }
+
 // CatalogChanged grows when the catalog changes (group 0).
 func (g *Group) CatalogChanged() *watch.Index { return &g.machine.catalog }
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -31,6 +32,7 @@ type machine struct {
 	outcomes   outcomeTracker
 	checkpoint checkpoint
 	merged     mergeCounts
+	changedMs  atomic.Int64 // this node's time when the state last changed; set with mu held
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -56,6 +58,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	failpoint.Hit(failpoint.ApplyBefore)
 	m.mu.Lock()
 	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
+	m.changedMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	if err != nil {
 		m.fatal(err)
@@ -159,6 +162,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	}
 	m.mu.Lock()
 	m.state = state
+	m.changedMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	m.checkpoint.set(index, checkpoint)
 	if installed != 0 {

@@ -98,11 +98,11 @@ func (c *Transactions) StableOffset(tp proxy.TopicPartition) (stable, end int64,
 
 // Producers implements proxy.Transactions.
 func (c *Transactions) Producers(tp proxy.TopicPartition) (all []proxy.ProducerState, err error) {
-	now := time.Now()
-	known := c.readPartition(tp, func(g *fsm.Group, p *fsm.Partition) {
+	group := c.view.GroupOf(tp.Topic, tp.Partition)
+	known := group != nil && c.readPartition(tp, func(g *fsm.Group, p *fsm.Partition) {
 		for _, s := range p.Producers() {
 			all = append(all, proxy.ProducerState{Producer: s.Producer, Epoch: s.Epoch, LastSequence: s.LastSequence,
-				LastUsed: now.Add(time.Duration(s.UsedMs-g.ClockMs) * time.Millisecond), FirstOffset: s.FirstOffset})
+				LastUsed: group.ChangedAt().Add(time.Duration(s.UsedMs-g.ClockMs) * time.Millisecond), FirstOffset: s.FirstOffset})
 		}
 	})
 	if !known {
