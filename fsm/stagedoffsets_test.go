@@ -152,9 +152,10 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				callers = append(callers, p.reconnected())
 			case n < 9:
 				p.add(TP{2, r.Int32N(3)})
-			case n < 16:
-				p.addGroup("g")
 			case n < 24:
+				if n > 10 {
+					p.addGroup("g")
+				}
 				if p.stage("g", inOrders, step+1) == 0 {
 					staged[known.Current.Number] = step + 1
 				}

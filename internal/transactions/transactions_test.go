@@ -49,13 +49,15 @@ func TestCommitAndAbort(t *testing.T) {
 	r.ends(2, 2, 0)
 	r.lastIs(1, "commit")
 	r.is("a batch after the commit", c.send(1), kerr.InvalidTxnState)
-	for i := range int64(20) { // the partition's leader remembers a yes, and its catalog is behind
-		c.write(1)
-		r.is("abort", c.end(false), nil)
-		if i == 19 {
-			r.ends(2, 4+2*i, 0)
+	for range 20 { // the partition's leader remembers the last yes, and its catalog is behind
+		r.is("AddPartitionsToTxn", c.add(1), nil)
+		if c.sendTo(r.leader(1), 1, clustertest.Wait) == kerr.NotEnoughReplicas.Code {
+			t.Fatal("a batch is proposed for the transaction before")
 		}
+		r.is("the batch again", c.send(1), nil)
+		r.is("abort", c.end(false), nil)
 	}
+	r.ends(2, 42, 0)
 	r.lastIs(1, "abort")
 	c.becomes("CompleteAbort")
 }
