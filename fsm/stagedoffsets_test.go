@@ -135,21 +135,28 @@ func TestRandomTransactionalIDs(t *testing.T) {
 	for seed := range uint64(12) {
 		r, l := rand.New(rand.NewPCG(seed, 34)), newLedger(t)
 		l.maxIDs = 3
-		var callers []caller
+		callers := make(map[string][]caller) // the newest last
 		outcomes, writers, staged := make(map[uint64]partlog.Outcome), make(map[partlog.Writer]uint64), make(map[uint64]int64)
 		var committed int64
 		var floor uint64
 		for step := range int64(400) {
-			if len(callers) == 0 || r.IntN(15) == 0 {
-				callers = append(callers, l.caller(string(rune('a'+r.IntN(4)))))
-				callers[len(callers)-1].init()
+			id := string("aaabbbcccd"[r.IntN(10)])
+			if len(callers[id]) == 0 || r.IntN(25) == 0 {
+				callers[id] = append(callers[id], l.caller(id))
 			}
-			p := &callers[max(0, len(callers)-1-r.IntN(5))]
+			p := &callers[id][len(callers[id])-1]
+			if r.IntN(8) == 0 {
+				p = &callers[id][r.IntN(len(callers[id]))]
+			}
 			switch n, known := r.IntN(40), p.known(); {
-			case n < 3 || known == nil:
-				p.init()
+			case known != nil && known.State == TransactionEnding && n < 30:
+				p.complete()
+			case n < 2 || known == nil || p.ProducerEpoch != known.ProducerEpoch && n < 20:
+				if p.init() == kerr.ProducerFenced.Code {
+					callers[id] = append(callers[id], l.caller(id))
+				}
 			case n < 5:
-				callers = append(callers, p.reconnected())
+				callers[id] = append(callers[id], p.reconnected())
 			case n < 9:
 				p.add(TP{2, r.Int32N(3)})
 			case n < 24:
@@ -159,7 +166,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				if p.stage("g", inOrders, step+1) == 0 {
 					staged[known.Current.Number] = step + 1
 				}
-			case n < 30:
+			case n < 36:
 				p.decide(r.IntN(3) > 0)
 			case n < 37:
 				p.complete()
@@ -190,7 +197,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 			}
 			floor = l.TransactionFloor()
 		}
-		if len(outcomes) < 10 {
+		if len(outcomes) < 20 {
 			t.Errorf("seed %d has only %d transactions", seed, len(outcomes))
 		}
 	}

@@ -29,7 +29,10 @@ func (c *Transactions) followLeadership() {
 		ctx, cancel := context.WithCancel(c.ctx)
 		var duties sync.WaitGroup
 		if leading != nil {
-			c.setLeading(ctx)
+			c.mu.Lock()
+			c.leading = ctx
+			c.mu.Unlock()
+			c.followAll()
 			duties.Go(func() { c.every(ctx, retryEvery, c.setSwitch) })
 			duties.Go(func() { c.every(ctx, retryEvery, c.settleRecovery) })
 			duties.Go(func() { c.every(ctx, compareEvery, func(context.Context) { c.followAll() }) })
@@ -40,7 +43,10 @@ func (c *Transactions) followLeadership() {
 		case <-ctx.Done():
 		}
 		cancel()
-		c.setLeading(nil)
+		c.mu.Lock()
+		c.leading = nil
+		c.mu.Unlock()
+		c.followAll()
 		duties.Wait()
 	}
 }
@@ -52,13 +58,6 @@ func (c *Transactions) every(ctx context.Context, pause time.Duration, duty func
 			duty(ctx)
 		}
 	}
-}
-
-func (c *Transactions) setLeading(ctx context.Context) {
-	c.mu.Lock()
-	c.leading = ctx
-	c.mu.Unlock()
-	c.followAll()
 }
 
 func (c *Transactions) followAll() {
