@@ -27,3 +27,6 @@ func (p *Partition) Producers() []ProducerState {
 	}
 	return all
 }
+
+// KnowsProducer reports whether the partition has a producer's sequence.
+func (p *Partition) KnowsProducer(id int64) bool { return p.producers[id] != nil }

@@ -236,7 +236,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 		t.Error("views do not notice")
 	}
 	l.is("a new producer", late.init(), kerr.CoordinatorNotAvailable)
-	l.is("a new transaction", idle.add(inOrders), kerr.CoordinatorNotAvailable)
+	l.is("a new transaction", idle.add(inOrders), kerr.InvalidTxnState)
 	l.is("a known id's next epoch", idle.init(), nil)
 	l.is("an open one grows", open.add(inPayments), nil)
 	l.is("and ends", open.decide(true), nil)

@@ -104,6 +104,8 @@ func refusal(e *kerr.Error) TransactionResult { return TransactionResult{Code: e
 // mayBegin returns why no transaction may begin, nil if one may.
 func (g *Group) mayBegin() *kerr.Error {
 	switch ts := g.Catalog.Transactions; {
+	case ts.WhyOff != "": // clients would repeat the next two without end
+		return kerr.InvalidTxnState
 	case !ts.On:
 		return kerr.CoordinatorNotAvailable
 	case ts.Settled < g.Recovery:
@@ -120,8 +122,11 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 		return refusal(kerr.InvalidTransactionTimeout)
 	}
 	// While transactions are off, a successor may still abort an open one.
-	if e := g.mayBegin(); e != nil && (ts.Settled < g.Recovery || ts.byName[a.ID] == nil) {
-		return refusal(e)
+	if !ts.On && ts.byName[a.ID] == nil {
+		return refusal(kerr.CoordinatorNotAvailable)
+	}
+	if ts.Settled < g.Recovery {
+		return refusal(kerr.CoordinatorLoadInProgress)
 	}
 	named := a.ProducerEpoch
 	if named.Producer < 0 || named.Epoch < 0 {

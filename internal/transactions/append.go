@@ -74,6 +74,7 @@ func (v *verified) clear() {
 func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
+	from, sequence := sender{fsm.ProducerEpoch{Producer: batch.Batch.ProducerID(), Epoch: batch.Batch.ProducerEpoch()}, tp}, batch.Batch.BaseSequence()
 	var t fsm.Transaction
 	var code int16
 	switch {
@@ -82,10 +83,17 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 	case g.Leading.Get() == nil:
 		code = kerr.NotLeaderForPartition.Code
 	default:
-		t, code = c.find(ctx, g, id, fsm.ProducerEpoch{Producer: batch.Batch.ProducerID(), Epoch: batch.Batch.ProducerEpoch()}, tp, deadline)
+		t, code = c.find(ctx, g, id, from.ProducerEpoch, tp, deadline)
+	}
+	message := refusals[code]
+	if code == kerr.NotEnoughReplicas.Code {
+		c.putOff.note(from, sequence)
+	}
+	if code == 0 && c.putOff.overtakes(from, sequence, func() bool { return knows(g, from) }) {
+		code, message = kerr.NotEnoughReplicas.Code, "an earlier batch of the producer must be sent again first"
 	}
 	if code != 0 {
-		go done(proxy.AppendResult{Code: code, Message: refusals[code], BaseOffset: -1, LogStartOffset: -1})
+		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 		return
 	}
 	c.requests.AppendIn(t, topic, partition, batch, deadline, func(r proxy.AppendResult) {
@@ -93,8 +101,18 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 		if r.Code == kerr.InvalidTxnState.Code && hasEnded(g, tp, t) {
 			r.Code, r.Message = kerr.NotEnoughReplicas.Code, "the transaction ended while the batch was under way"
 		}
+		if r.Code == kerr.NotEnoughReplicas.Code {
+			c.putOff.note(from, sequence)
+		}
 		done(r)
 	})
+}
+
+func knows(g *raftnode.Group, s sender) (known bool) {
+	g.Read(func(state *fsm.Group) {
+		known = state.Partitions[s.tp] != nil && state.Partitions[s.tp].KnowsProducer(s.Producer)
+	})
+	return known
 }
 
 var refusals = map[int16]string{

@@ -134,3 +134,22 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 	})
 	r.producer("open", time.Hour).write(0, 2)
 }
+
+// A topic that was created again takes any first sequence.
+func TestSecondBatchDoesNotOvertakeTheFirst(t *testing.T) {
+	r := start(t, clustertest.Running, nil)
+	if err := r.Members[1].Cluster.DeleteTopic(r.Ctx(), r.topic); err != nil {
+		t.Fatal(err)
+	}
+	r.topic = r.Create(r.Members[1], "orders", 1)
+	m := r.leader(clustertest.TopicGroup(r.topic, 0))
+	r.Sees(m, "the new topic", func(s *monitor.Published) bool { return s.Topic(r.topic.ID, "orders") != nil })
+	first := r.producer("tx", time.Hour)
+	r.is("without time to ask the coordinator", first.sendTo(m, 0, 0), kerr.NotEnoughReplicas)
+	r.is("AddPartitionsToTxn", first.add(0), nil)
+	second := *first
+	second.sequences[0]++
+	r.is("the second batch", second.sendTo(m, 0, clustertest.Wait), kerr.NotEnoughReplicas)
+	r.is("the first again", first.sendTo(m, 0, clustertest.Wait), nil)
+	r.is("the second again", second.sendTo(m, 0, clustertest.Wait), nil)
+}

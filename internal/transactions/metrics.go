@@ -55,6 +55,7 @@ func (c *Transactions) watchPartitions() {
 	var seen map[openIn]time.Time
 	for watch.Pause(c.ctx, time.Second) {
 		c.verified.clear() // this node's catalog has them by now
+		c.putOff.expire()
 		if !c.hasLevel() {
 			continue
 		}

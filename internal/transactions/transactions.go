@@ -67,6 +67,7 @@ type Transactions struct {
 	atLevel  atomic.Bool
 	calls    callSlots
 	verified verified
+	putOff   putOff
 	ages     ages
 	counts   counts
 

@@ -200,11 +200,7 @@ func TestSwitchFollowsTheBrokers(t *testing.T) {
 			return !s.View.Transactions && strings.Contains(s.View.NoTransactions, "node 3") && strings.Contains(s.View.NoTransactions, "a marker twice")
 		})
 	}
-	done := make(chan int16, 1)
-	idle.at.Cluster.Transactions.AddPartitions(idle.TransactionalProducer, []proxy.TopicPartition{r.topic.At(1)}, func(code int16) { done <- code })
-	if code := <-done; code == 0 {
-		t.Error("a transaction begins")
-	}
+	r.is("a new transaction", idle.add(1), kerr.InvalidTxnState)
 	r.is("an open one ends", open.end(true), nil)
 	r.ends(0, 2, 0)
 	r.Members[3].Broker.Set(monitor.BrokerReport{Up: true})

@@ -15,7 +15,7 @@ func addOffsetsToTxn(r *client.Request, req *kmsg.AddOffsetsToTxnRequest) (kmsg.
 	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r.Cluster.View())); code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
-	r.Transactions.AddConsumerGroup(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), req.Group, replyCode(r, req))
+	r.Transactions.AddConsumerGroup(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), req.Group, replyToAdd(r, req))
 	return nil, nil
 }
 

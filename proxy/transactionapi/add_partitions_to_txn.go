@@ -28,7 +28,7 @@ func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) 
 	if code := coordinates(v); code != 0 { // also if the View may lack a partition that exists
 		return client.AnswerCode(req, code), nil
 	}
-	r.Transactions.AddPartitions(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), partitions, replyCode(r, req))
+	r.Transactions.AddPartitions(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), partitions, replyToAdd(r, req))
 	return nil, nil
 }
 

@@ -95,3 +95,15 @@ func replyCode(r *client.Request, req kmsg.Request) func(code int16) {
 		reply(r, code, func() kmsg.Response { return client.AnswerCode(req, fencedSince(r, fenced, code)) })
 	}
 }
+
+// replyToAdd is replyCode for a request that may begin a transaction. Its answer has no room for the
+// reason why none can, so the operator is told.
+func replyToAdd(r *client.Request, req kmsg.Request) func(code int16) {
+	why, answer := r.Cluster.View().NoTransactions, replyCode(r, req)
+	return func(code int16) {
+		if why != "" && code == kerr.InvalidTxnState.Code {
+			r.RefuseTransactions(why)
+		}
+		answer(code)
+	}
+}

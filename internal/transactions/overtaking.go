@@ -1,0 +1,62 @@
+package transactions
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// A partition that may have forgotten a producer takes any sequence from it. If its first batch is put
+// off and the second is appended, the first is out of order for ever. So later batches are put off too,
+// until the first comes again.
+
+// putOffFor is how long that lasts if it never does. It is above clients' delivery timeouts.
+const putOffFor = 5 * time.Minute
+
+// putOff holds the lowest sequence that got a retriable error. The zero value is ready.
+type putOff struct {
+	mu     sync.Mutex
+	lowest map[sender]putOffBatch
+}
+
+type sender struct {
+	fsm.ProducerEpoch
+	tp fsm.TP
+}
+
+type putOffBatch struct {
+	sequence int32
+	at       time.Time
+}
+
+func (o *putOff) note(s sender, sequence int32) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.lowest == nil {
+		o.lowest = make(map[sender]putOffBatch)
+	}
+	if b, ok := o.lowest[s]; !ok || sequence <= b.sequence {
+		o.lowest[s] = putOffBatch{sequence, time.Now()}
+	}
+}
+
+// overtakes reports whether a batch that is about to be proposed must wait for an earlier one. known says
+// whether the partition can judge that itself.
+func (o *putOff) overtakes(s sender, sequence int32, known func() bool) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	b, ok := o.lowest[s]
+	if ok && sequence > b.sequence && !known() {
+		return true
+	}
+	delete(o.lowest, s)
+	return false
+}
+
+func (o *putOff) expire() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.lowest, func(_ sender, b putOffBatch) bool { return time.Since(b.at) > putOffFor })
+}
