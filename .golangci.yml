@@ -227,7 +227,7 @@ linters:
         coordinator:
           list-mode: lax
           files: ["${base-path}/internal/coordinator/**"]
-          allow: [lockstep/internal/coordinator, lockstep/fsm]
+          allow: [lockstep/internal/coordinator, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "coordinator judges members and commits through an interface of its own"}
             - {pkg: github.com/hashicorp/raft, desc: "coordinator commits through an interface of its own"}
