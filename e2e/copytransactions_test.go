@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/watch"
 )
 
 // TestTransactionsAreCopied refills brokers while transactions run. The journal's log start lies inside
@@ -81,7 +80,7 @@ func keepWriting(ctx context.Context, t *testing.T, c *clerk) (stop func()) {
 	going, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for watch.Pause(going, 50*time.Millisecond) {
+		for tick := time.Tick(100 * time.Millisecond); going.Err() == nil; <-tick {
 			if err := c.rounds(ctx, 3); err != nil {
 				t.Errorf("a transaction failed: %v", err)
 				return

@@ -104,7 +104,7 @@ func (p *partLog) isAborted(b kafkawire.Batch) bool {
 
 func (p *partLog) RangeWithFates(ctx context.Context, _ string, _ int32, from, to int64, maxBytes int32) (raw []byte, start int64, f broker.Fates, err error) {
 	if f.Stable = p.stable(); from < f.Stable {
-		raw, start, err = p.Range(ctx, "", 0, from, min(to, f.Stable), maxBytes)
+		raw, start, _ = p.Range(ctx, "", 0, from, min(to, f.Stable), maxBytes) // the read below fails alike
 	}
 	if f.Decided = len(raw) > 0; !f.Decided {
 		raw, start, err = p.Range(ctx, "", 0, from, to, maxBytes)
