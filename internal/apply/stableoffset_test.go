@@ -19,7 +19,7 @@ func checkpointing(w *world, c *Config) {
 	w.edit, w.peer = quickly, &peerBroker{w: w}
 }
 
-// forgetOpen ends all transactions without a marker, as the embedded broker does after a crash.
+// forgetOpen ends all transactions without a marker, as kfake does after a crash.
 func (l *playedLog) forgetOpen() {
 	for _, p := range l.producers {
 		p.open = -1
