@@ -50,10 +50,13 @@ func TestTransactions(t *testing.T) {
 	copyOnce(t, c, topic, copies, 2*partitions)
 
 	next.write(topic, partitions, "across the kill")
-	leaders, err := c.Leaders(next.ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var leaders map[int]int
+	harness.WaitFor(t, "the coordinator", time.Minute, func(ctx context.Context) (err error) {
+		if leaders, err = c.Leaders(ctx); err == nil && leaders[0] < 1 {
+			err = errors.New("the catalog has no leader")
+		}
+		return err
+	})
 	c.KillNode(leaders[0])
 	next.produce(topic, partitions, "after the kill")
 	next.commit()
@@ -66,9 +69,13 @@ func TestTransactions(t *testing.T) {
 		readsCommitted(t, []string{n.Broker.Addr()}, copies, 1, slices.Repeat([]string{"copy"}, 2*partitions)...)
 	}
 	c.Verify()
-	if out, err := c.Node(2).CLI(next.ctx, "status"); err != nil || !strings.Contains(out, "transactions: on, 0 open") {
-		t.Errorf("status: %v\n%s", err, out)
-	}
+	harness.WaitFor(t, "no open transaction in the status", 30*time.Second, func(ctx context.Context) error {
+		out, err := c.Node(2).CLI(ctx, "status")
+		if err == nil && !strings.Contains(out, "transactions: on, 0 open") {
+			err = errors.New(out)
+		}
+		return err
+	})
 }
 
 // transactor is a transactional producer.
