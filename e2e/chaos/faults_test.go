@@ -98,7 +98,7 @@ var chaosKinds = []chaosKind{
 			undo()
 			x.wipe(n.Broker)
 			x.loss.outdated = true
-		}, n.Broker.Proc.Exited
+		}, awaited
 	}},
 	{name: "fill-disk", uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.fillDisk(n) }},
 	{name: "kill-proxies", everyNode: true, uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {

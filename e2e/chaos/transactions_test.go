@@ -74,9 +74,11 @@ func (x *transactions) createTopics() {
 	req.TimeoutMillis = 30_000
 	for _, topic := range transactionTopics {
 		created := harness.NewTopic(topic.name, topic.partitions)
-		if topic == keysTopic { // its markers are cleaned away too
+		// A copy that misses what the cleaner has changed is rebuilt, and two such copies need an operator.
+		// So the cleaner stays behind by more than a fault. It removes markers too.
+		if stay := fmt.Sprint(tombstonesStay.Milliseconds()); topic == keysTopic {
 			created = harness.NewTopic(topic.name, topic.partitions, "cleanup.policy", "compact", "segment.ms", "2000",
-				"delete.retention.ms", fmt.Sprint(tombstonesStay.Milliseconds()))
+				"min.compaction.lag.ms", stay, "delete.retention.ms", stay)
 		}
 		created.ReplicationFactor = 3
 		req.Topics = append(req.Topics, created)
