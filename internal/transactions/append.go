@@ -74,7 +74,8 @@ func (v *verified) clear() {
 func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
-	from, sequence := sender{fsm.ProducerEpoch{Producer: batch.Batch.ProducerID(), Epoch: batch.Batch.ProducerEpoch()}, tp}, batch.Batch.BaseSequence()
+	client := batch.Batch.Sender()
+	from, sequence := sender{fsm.ProducerEpoch{Producer: client.ID, Epoch: client.Epoch}, tp}, client.Sequence
 	var t fsm.Transaction
 	var code int16
 	switch {
