@@ -146,7 +146,7 @@ func TestAnotherNodeCoordinates(t *testing.T) {
 // The second request of a connection is begun only when the first is answered.
 func TestRequestsOfATransactionKeepTheirOrder(t *testing.T) {
 	f := transactionFixture(t, noAuthorizer)
-	release := make(chan struct{})
+	release := make(chan struct{}, 2)
 	f.transactions.behave(func() { f.transactions.release = release })
 	produce, add, end := produceIn("tx", "orders", 0), addOf("tx", "orders", 0), endOf("tx")
 	stage, offsets := stageOf("tx", "g", "orders", 0), &kmsg.OffsetFetchRequest{Version: 7, Group: "g", RequireStable: true}
