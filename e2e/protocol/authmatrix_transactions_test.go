@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/proxy/client"
 )
 
 func init() {
@@ -40,7 +39,7 @@ func (m *authMatrix) openTransactions(i int) error {
 		add := p.add(harness.OwnName+"-grow", 0)
 		add.Topics = append(add.Topics, p.add(harness.OtherName+"-grow", 0).Topics...)
 		added, err := adminCall[*kmsg.AddPartitionsToTxnResponse](m, i, 3, add)
-		if err != nil || client.FirstError(added) != nil {
+		if err != nil || firstCode(added) != 0 {
 			return fmt.Errorf("add to %s: %+v: %w", p.id, added, err)
 		}
 	}

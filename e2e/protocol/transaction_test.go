@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -13,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/proxy/client"
 )
 
 // transactor is a transactional producer that makes its requests by hand, each on a new connection.
@@ -40,13 +40,33 @@ func newTransactor(ctx context.Context, addr, id string) *transactor {
 var passing = []int16{kerr.ConcurrentTransactions.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code,
 	kerr.NotCoordinator.Code, kerr.NotLeaderForPartition.Code, kerr.NotEnoughReplicas.Code}
 
+// firstCode returns the first error code in an answer, or 0.
+func firstCode(resp kmsg.Response) int16 { return codeIn(reflect.ValueOf(resp).Elem()) }
+
+func codeIn(v reflect.Value) (code int16) {
+	switch v.Kind() {
+	case reflect.Struct:
+		if f := v.FieldByName("ErrorCode"); f.IsValid() {
+			code = int16(f.Int())
+		}
+		for i := 0; i < v.NumField() && code == 0; i++ {
+			code = codeIn(v.Field(i))
+		}
+	case reflect.Slice:
+		for i := 0; i < v.Len() && code == 0; i++ {
+			code = codeIn(v.Index(i))
+		}
+	}
+	return code
+}
+
 // ask returns the first answer without a passing error.
 func (p *transactor) ask(req kmsg.Request) (resp kmsg.Response) {
 	p.until(func(ctx context.Context) (err error) {
 		if resp, err = harness.RawRoundTrip(ctx, p.addr, req); err != nil {
 			return err
 		}
-		if code, _ := client.FirstError(resp).Wire(); slices.Contains(passing, code) {
+		if code := firstCode(resp); slices.Contains(passing, code) {
 			return fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), kerr.ErrorForCode(code))
 		}
 		return nil
@@ -68,7 +88,7 @@ func (p *transactor) must(requests ...kmsg.Request) (resp kmsg.Response) {
 		if resp = p.ask(req); p.err != nil {
 			return nil
 		}
-		if problem := client.FirstError(resp); problem != nil {
+		if problem := kerr.ErrorForCode(firstCode(resp)); problem != nil {
 			p.err = fmt.Errorf("%s of %s: %w", kmsg.NameForKey(req.Key()), p.id, problem)
 		}
 	}

@@ -98,13 +98,13 @@ func (g *Group) Log() *machine { return g.machine }
 func (g *Group) Read(f func(*fsm.Group)) { g.machine.read(f) }
 
 // ChangedAt returns when this node last changed the state. The replicated clock has stood still since.
-func (g *Group) ChangedAt() time.Time { return time.UnixMilli(g.machine.changedMs.Load()) }
+func (g *Group) ChangedAt() time.Time { return time.UnixMilli(g.machine.changes.atMs.Load()) }
 
 // CatalogChanged grows when the catalog changes (group 0).
-func (g *Group) CatalogChanged() *watch.Index { return &g.machine.catalog }
+func (g *Group) CatalogChanged() *watch.Index { return &g.machine.changes.catalog }
 
 // PartitionsChanged grows when partitions are opened or closed.
-func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.partitions }
+func (g *Group) PartitionsChanged() *watch.Index { return &g.machine.changes.partitions }
 
 func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()

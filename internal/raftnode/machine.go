@@ -25,14 +25,12 @@ type machine struct {
 	stopped <-chan struct{}
 
 	applied    watch.Index   // the last entry with commands that was applied
-	partitions watch.Index   // fsm.Group.PartitionsVersion
-	catalog    watch.Index   // fsm.Catalog.Version
 	installs   watch.Index   // counts the snapshots that leaders sent
 	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
 	outcomes   outcomeTracker
 	checkpoint checkpoint
 	merged     mergeCounts
-	changedMs  atomic.Int64 // this node's time when the state last changed; set with mu held
+	changes    changes
 
 	mu    sync.RWMutex // guards state
 	state *fsm.Group
@@ -47,6 +45,13 @@ type machine struct {
 	onRefused   func(fsm.TP)    // called when a committed batch did not stay in a partition's log
 }
 
+// changes tell of a state machine's last change.
+type changes struct {
+	partitions watch.Index  // fsm.Group.PartitionsVersion
+	catalog    watch.Index  // fsm.Catalog.Version
+	atMs       atomic.Int64 // this node's time; set with machine.mu held
+}
+
 func newMachine(group uint32, fatal func(error), stopped <-chan struct{}) *machine {
 	return &machine{group: group, state: fsm.NewGroup(group), fatal: fatal, stopped: stopped, log: hclog.NewNullLogger(),
 		onProgress: func(int) {}, onRefused: func(fsm.TP) {}}
@@ -58,7 +63,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	failpoint.Hit(failpoint.ApplyBefore)
 	m.mu.Lock()
 	results, err := m.state.ApplyInTerm(l.Term, l.Index, l.Data)
-	m.changedMs.Store(time.Now().UnixMilli())
+	m.changes.atMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	if err != nil {
 		m.fatal(err)
@@ -101,9 +106,9 @@ func (m *machine) noteMerges(results []fsm.Result) {
 // lock: only Raft's FSM goroutine calls it, and only that goroutine changes the state.
 func (m *machine) publish(index uint64) {
 	m.applied.Set(index)
-	m.partitions.Set(m.state.PartitionsVersion)
+	m.changes.partitions.Set(m.state.PartitionsVersion)
 	if c := m.state.Catalog; c != nil {
-		m.catalog.Set(c.Version)
+		m.changes.catalog.Set(c.Version)
 	}
 }
 
@@ -162,7 +167,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	}
 	m.mu.Lock()
 	m.state = state
-	m.changedMs.Store(time.Now().UnixMilli())
+	m.changes.atMs.Store(time.Now().UnixMilli())
 	m.mu.Unlock()
 	m.checkpoint.set(index, checkpoint)
 	if installed != 0 {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
 )
 
 // ProducerID asks whether the client may have a producer id. That needs IDEMPOTENT_WRITE on the
@@ -31,6 +33,9 @@ var (
 	afterEndTxn      = append([]*kerr.Error{kerr.InvalidProducerIDMapping}, afterTransaction...)
 	afterDescribeTxn = append([]*kerr.Error{kerr.TransactionalIDNotFound}, afterTransaction...)
 )
+
+// ErrNoTransactionalID refuses a transaction's batch whose request names no id, whatever the client's rights.
+var ErrNoTransactionalID = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 
 // WriteTransaction asks for WRITE on a transactional id, by ending the transaction of no producer.
 func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {

@@ -7,6 +7,7 @@ import (
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
 )
 
 // judgeTransaction looks for batches of a transaction. As in Kafka, their headers decide: a request
@@ -19,16 +20,16 @@ func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
 	}
 	r := p.r
 	if req.TransactionID == nil {
-		p.refuseAll(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
+		p.refuseAll(rights.ErrNoTransactionalID)
 		return nil
 	}
 	switch may := r.May().WriteTransaction(r.Context, *req.TransactionID); {
 	case !may.Yes():
 		p.refused = &proxy.KafkaError{Code: may.Code(kerr.NotLeaderForPartition)}
 	case !client.ValidTransactionalID(*req.TransactionID):
-		p.refuseAll(kerr.InvalidRequest, "the transactional id is empty or not UTF-8")
+		p.refuseAll(proxy.Errorf(kerr.InvalidRequest, "the transactional id is empty or not UTF-8"))
 	case several:
-		p.refuseAll(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch")
+		p.refuseAll(proxy.Errorf(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch"))
 	default:
 		p.transaction = req.TransactionID
 		r.c.earlier.batches.add(r.slot)
@@ -38,9 +39,9 @@ func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
 }
 
 // refuseAll fails every partition of a request that no client library sends, and logs it.
-func (p *producing) refuseAll(code *kerr.Error, reason string) {
-	p.refused = &proxy.KafkaError{Code: code.Code, Message: reason}
-	p.r.Warn(p.r.Host, reason, "refused a record batch", "remote", p.r.Remote, "code", code.Code, "reason", reason)
+func (p *producing) refuseAll(why *proxy.KafkaError) {
+	p.refused = why
+	p.r.Warn(p.r.Host, why.Message, "refused a record batch", "remote", p.r.Remote, "code", why.Code, "reason", why.Message)
 }
 
 // transactionalProducers reports whether a request has a transaction's batch, and whether such batches
