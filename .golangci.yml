@@ -291,10 +291,11 @@ linters:
           allow: [lockstep/internal/demo/weakbroker, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
-        # groupsides_test.go also asks the coordinator without a node around it.
+        # groupsides_test.go also asks the coordinator without a node around it, and
+        # brokertransactions_test.go gives the broker's client a real Kafka in the same way.
         e2e:
           list-mode: lax
-          files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go"]
+          files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go"]
           allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}
