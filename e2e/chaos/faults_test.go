@@ -80,7 +80,7 @@ var chaosKinds = []chaosKind{
 		return func() { undoProxy(); undoBroker() }, landed
 	}},
 	{name: "restart-broker", uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
-		return x.down(syscall.SIGTERM, n.Broker.Proc), n.Broker.Proc.Exited
+		return x.down(syscall.SIGTERM, n.Broker.Proc), awaited
 	}},
 	{name: "late-appends", uses: usesProxy | usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		// What the dead proxy sent is executed beside what the next one sends.
