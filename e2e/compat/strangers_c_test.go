@@ -67,7 +67,28 @@ func (c *cStranger) setUp(ctx context.Context, _ *testing.T) ([]string, error) {
 	}
 	slices.Sort(cases)
 	// The program runs all cases of a number.
-	return slices.CompactFunc(cases, func(a, b string) bool { return a[:4] == b[:4] }), nil
+	return c.inParts(slices.CompactFunc(cases, func(a, b string) bool { return a[:4] == b[:4] }))
+}
+
+// inParts makes a case of each part of the transactions' test. The program ends at the first
+// failure, and a known one would hide the parts after it.
+func (c *cStranger) inParts(cases []string) ([]string, error) {
+	const whole = "0103_transactions"
+	text, err := os.ReadFile(filepath.Join(c.tests, "0103-transactions.c"))
+	if err != nil {
+		return nil, err
+	}
+	var parts []string
+	for _, m := range regexp.MustCompile(`(?m)^(?:static )?void do_test_(\w+)\(`).FindAllStringSubmatch(string(text), -1) {
+		if !strings.HasSuffix(m[1], "_local") {
+			parts = append(parts, whole+"."+m[1])
+		}
+	}
+	i := slices.Index(cases, whole)
+	if i < 0 || len(parts) == 0 {
+		return nil, fmt.Errorf("no parts of %s found in %s", whole, c.tests)
+	}
+	return slices.Replace(cases, i, i+1, parts...), nil
 }
 
 func buildLibrdkafka(ctx context.Context, into string, manifest []byte) error {
@@ -110,6 +131,9 @@ func (c *cStranger) command(h strangerHost, name string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "TESTS="+name[:4], "RDKAFKA_TEST_CONF="+h.file("test.conf"), "TEST_KAFKA_VERSION="+h.kafka.Version, "CI=true",
 		"KAFKA_PATH="+h.dir, "BROKERS="+h.bootstrap(),
 		"LD_LIBRARY_PATH="+strings.Join([]string{filepath.Join(c.tests, "../src"), filepath.Join(c.tests, "../src-cpp")}, ":"))
+	if _, part, ok := strings.Cut(name, "."); ok {
+		cmd.Env = append(cmd.Env, "SUBTESTS=do_test_"+part+":")
+	}
 	return cmd
 }
 
