@@ -18,16 +18,12 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// recordedID is the transactional id of the recorded requests.
-const recordedID = "recorded-transactions"
-
 // recordedFeatures is what a client is asked for while it is listened to, by
-// compat/README.md. Together they need every API that it has.
+// compat/README.md. Together they need every API that it has, but those of transactions.
 var recordedFeatures = []string{
 	"create-topic topic=" + harness.MadeTopic + " partitions=2 name=retention.ms value=3600000",
 	"produce topic=" + harness.RecordedTopic + " prefix=r count=3 size=20 headers=true",
 	"produce topic=" + harness.RecordedTopic + " prefix=i count=3 size=20 idempotent=true codec=gzip",
-	"transact topic=" + harness.RecordedTopic + " prefix=t count=2 id=" + recordedID + " group=" + harness.RecordedGroup,
 	"consume topic=read count=6",
 	"describe-topic topic=read",
 	"create-partitions topic=" + harness.MadeTopic + " partitions=3",

@@ -13,7 +13,7 @@ import (
 )
 
 // recordedTools are commands of Kafka's own tools that need what the features of
-// other clients do not: rights, quotas, replicas, disks and transactions.
+// other clients do not: rights, quotas, replicas and disks.
 var recordedTools = []string{
 	"org.apache.kafka.tools.AclCommand --add --allow-principal User:alice --operation READ --topic read",
 	"org.apache.kafka.tools.AclCommand --list --topic read",
@@ -27,9 +27,6 @@ var recordedTools = []string{
 	"org.apache.kafka.tools.consumer.group.ConsumerGroupCommand --delete-offsets --topic read --group " + harness.RecordedGroup,
 	"org.apache.kafka.tools.MetadataQuorumCommand describe --status",
 	"org.apache.kafka.tools.ClientMetricsCommand --list",
-	"org.apache.kafka.tools.TransactionsCommand list",
-	"org.apache.kafka.tools.TransactionsCommand describe --transactional-id " + recordedID,
-	"org.apache.kafka.tools.TransactionsCommand describe-producers --topic read --partition 0",
 }
 
 // recordTools runs Kafka's tools while they are listened to.

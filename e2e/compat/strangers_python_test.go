@@ -31,11 +31,12 @@ var kafkaPythonSuite = &strangerSuite{
 	passed: regexp.MustCompile(`(?m)^=+ \d+ passed`), skipped: regexp.MustCompile(`(?m)^=+ \d+ skipped`),
 	jobs: 2, limit: 3 * time.Minute,
 	quick: regexp.MustCompile(`^(admin|consumer)\.test_(create|delete|describe|list|alter|kafka_consumer_)`),
-	// They have one transactional id.
+	// They have one transactional id and one topic.
 	inTurn: regexp.MustCompile(`^producer\.test_transactional_`),
 	// As the brokers have it that the suite starts by itself.
-	broker: []string{"group.min.session.timeout.ms=1000", "auto.create.topics.enable=true", "super.users=User:ANONYMOUS",
+	broker: []string{"group.min.session.timeout.ms=1000", "auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+	node: []string{"topics.num_partitions=4"},
 }
 
 func (p *pythonStranger) setUp(ctx context.Context, _ *testing.T) ([]string, error) {

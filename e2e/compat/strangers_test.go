@@ -65,7 +65,7 @@ type strangerSuite struct {
 	passed, skipped *regexp.Regexp
 	quick           *regexp.Regexp             // cases of the quick form
 	jobs            int                        // cases that may run side by side
-	inTurn          *regexp.Regexp             // cases that would disturb each other; may be nil
+	inTurn          *regexp.Regexp             // cases that wait until those before them have ended; may be nil
 	limit           time.Duration              // of one case
 	broker, node    []string                   // settings beyond the usual
 	toxic           bool                       // it cuts connections, by a toxiproxy between clients and cluster
@@ -198,17 +198,16 @@ func (r *strangersRun) judge(t *testing.T, s *strangerSuite, results, plain map[
 // run runs cases against one host, each in a process of its own.
 func (s *strangerSuite) run(ctx context.Context, t *testing.T, h strangerHost, cases []string) map[string]caseResult {
 	results := map[string]caseResult{}
-	var mu, turn sync.Mutex
+	var mu sync.Mutex
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, s.jobs)
 	for _, name := range cases {
+		if s.inTurn != nil && s.inTurn.MatchString(name) {
+			wg.Wait()
+		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if s.inTurn != nil && s.inTurn.MatchString(name) {
-				turn.Lock()
-				defer turn.Unlock()
-			}
 			begin := time.Now()
 			got, err := s.one(ctx, h, name)
 			mu.Lock()
