@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
 )
 
@@ -37,8 +38,9 @@ func registered(t *testing.T) map[string]bool {
 	if err := n.Init(); err != nil {
 		t.Fatal(err)
 	}
-	descs := make(chan *prometheus.Desc, 100)
-	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log)) {
+	descs := make(chan *prometheus.Desc, 200)
+	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log),
+		new(transactions.Transactions)) {
 		c.Describe(descs)
 	}
 	close(descs)

@@ -128,7 +128,11 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (c *Transactions) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, ch) }
+func (c *Transactions) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{enabledDesc, openDesc, idsDesc, endedDesc, timeoutsDesc, forgottenDesc, endingDesc, oldestDesc} {
+		ch <- d
+	}
+}
 
 // Collect implements prometheus.Collector.
 func (c *Transactions) Collect(ch chan<- prometheus.Metric) {
