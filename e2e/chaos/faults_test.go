@@ -70,7 +70,7 @@ var chaosKinds = []chaosKind{
 		return x.down(syscall.SIGKILL, n.Proc), n.Proc.Exited
 	}},
 	{name: "stop-proxy", uses: usesProxy, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
-		return x.down(syscall.SIGTERM, n.Proc), n.Proc.Exited
+		return x.down(syscall.SIGTERM, n.Proc), awaited
 	}},
 	{name: "pause-proxy", uses: usesProxy, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.pauseProxy(n) }},
 	{name: "pause-broker", uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.pause(n.Broker.Proc) }},
