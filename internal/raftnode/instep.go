@@ -2,8 +2,6 @@ package raftnode
 
 import (
 	"context"
-	"runtime"
-	"sync/atomic"
 	"time"
 
 	"lockstep/internal/gather"
@@ -26,15 +24,8 @@ const (
 	// nothing more.
 	stepTimeout = 10 * time.Millisecond
 	// The second wait takes at most yieldFactor times as long as the entry did, and longestYield.
-	yieldFactor  = 3
-	longestYield = 20 * time.Millisecond
-	// quickYield is less than another thread's turn takes. After quickYields of them in a row,
-	// nobody waits.
-	quickYield  = 40 * time.Microsecond
-	quickYields = 3
-	// shortFor is how long CPU counts as short after a wait for it. Each change costs a system call
-	// for every connection.
-	shortFor = 100 * time.Millisecond
+	yieldFactor  = 5
+	longestYield = 30 * time.Millisecond
 )
 
 // step is the bundles of an entry that the broker lacks. The batcher's mu guards left.
@@ -48,9 +39,9 @@ type step struct {
 
 // rounds decides when a group's producers are read in rounds.
 type rounds struct {
-	gate   gather.Gate
-	waited atomic.Pointer[time.Time] // for the CPU, last; nil: never
-	steps  int                       // in flight; owned by the batcher's run
+	gate  gather.Gate
+	cpu   gather.CPU
+	steps int // in flight; owned by the batcher's run
 }
 
 // Gate returns where the group's producers wait for their round.
@@ -77,7 +68,7 @@ func (b *batcher) beginStep(proposals []*proposal) *step {
 	r := &b.pacing.rounds
 	s := &step{left: bundles, done: make(chan struct{}), began: time.Now(), timeout: b.pacing.stepTimeout, rounds: r}
 	r.steps++
-	if last := r.waited.Load(); last != nil && s.began.Sub(*last) < shortFor {
+	if r.cpu.Short() {
 		r.gate.Close()
 	} else {
 		r.gate.Open()
@@ -112,9 +103,7 @@ func (s *step) await(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	if yieldWhileBusy(min(yieldFactor*time.Since(s.began), longestYield), yieldCPU) {
-		s.rounds.waited.Store(new(time.Now()))
-	}
+	s.rounds.cpu.Await(ctx, min(yieldFactor*time.Since(s.began), longestYield))
 	s.rounds.gate.Sweep(ctx)
 }
 
@@ -123,20 +112,4 @@ func (s *step) end() {
 	if s != nil {
 		s.rounds.steps--
 	}
-}
-
-// yieldWhileBusy lets others run until nobody wants to, or the time is over. It reports whether
-// anybody did.
-func yieldWhileBusy(most time.Duration, yield func()) (busy bool) {
-	last := time.Now()
-	for quick, end := 0, last.Add(most); quick < quickYields && last.Before(end); {
-		runtime.Gosched()
-		yield()
-		now := time.Now()
-		if quick++; now.Sub(last) >= quickYield {
-			quick, busy = 0, true
-		}
-		last = now
-	}
-	return busy
 }

@@ -2,10 +2,7 @@ package raftnode
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"lockstep/internal/watch"
 )
 
 // After an entry with many small batches, other partitions wait for the broker, but not for long.
@@ -25,20 +22,4 @@ func TestBusyGroupKeepsInStep(t *testing.T) {
 		}
 		r.commit(0)
 	}
-}
-
-func TestYieldWhileBusy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for busy, want := range map[int]time.Duration{0: 0, 4: 4 * time.Millisecond, 1000: longestYield} {
-			begin := time.Now()
-			waited := yieldWhileBusy(longestYield, func() {
-				if busy--; busy >= 0 {
-					watch.Pause(t.Context(), time.Millisecond)
-				}
-			})
-			if took := time.Since(begin); took != want || waited != (want > 0) {
-				t.Errorf("waited (%t) for %s, want %s", waited, took, want)
-			}
-		}
-	})
 }

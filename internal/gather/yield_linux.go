@@ -1,4 +1,4 @@
-package raftnode
+package gather
 
 import "golang.org/x/sys/unix"
 

@@ -1,0 +1,46 @@
+package gather
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/internal/watch"
+)
+
+func TestWaitForTheCPU(t *testing.T) {
+	const most, ms = 30 * time.Millisecond, time.Millisecond
+	for name, c := range map[string]struct {
+		busy []int           // for each wait: how many turns of a millisecond others take
+		want []time.Duration // of each wait
+	}{
+		"nobody wants it":        {[]int{0, 0}, []time.Duration{0, 0}},
+		"too little for a nap":   {[]int{1, 0}, []time.Duration{ms, 0}},
+		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{ms, 2 * ms, 0}},
+		"a nap for two turns":    {[]int{4, 0}, []time.Duration{6 * ms, 0}},
+		"few naps in one wait":   {[]int{8, 0, 0}, []time.Duration{11 * ms, ms, 0}},
+		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * ms, 3 * ms, 0}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			busy := 0
+			cpu := CPU{yield: func() {
+				if busy--; busy >= 0 {
+					watch.Pause(t.Context(), ms)
+				}
+			}}
+			for i, want := range c.want {
+				begin := time.Now()
+				busy = c.busy[i]
+				if cpu.Await(t.Context(), most); time.Since(begin) != want {
+					t.Errorf("%s: wait %d took %s, want %s", name, i+1, time.Since(begin), want)
+				}
+			}
+			if want := c.busy[0] > 0; cpu.Short() != want {
+				t.Errorf("%s: short is %t", name, !want)
+			}
+			if watch.Pause(t.Context(), shortFor); cpu.Short() {
+				t.Errorf("%s: still short after %s", name, shortFor)
+			}
+		})
+	}
+}
