@@ -16,7 +16,7 @@ import (
 // their own, so they never add more than this to one that is awaited.
 const (
 	maxRiders     = 32
-	maxRiderBytes = 64 << 10
+	maxRiderBytes = 512 << 10
 )
 
 // Hurry ends the wait of all queued batches. It does not block, and calls no callback.
