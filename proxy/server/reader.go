@@ -79,6 +79,10 @@ func (c *conn) endOf(err error) error {
 // awaitRequest waits for the first byte of a request. A client that waits for its own
 // answers, such as a long poll, is not idle.
 func (c *conn) awaitRequest() error {
+	if c.br.Buffered() > 0 { // it came with the last one
+		c.habits.gate = nil
+		return context.Cause(c.Context)
+	}
 	idle := c.srv.cfg.Limits.IdleTimeout
 	until := time.Now().Add(idle)
 	for {
