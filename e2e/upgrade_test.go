@@ -36,7 +36,7 @@ func TestRollingUpgrade(t *testing.T) {
 	if err := w.H.WaitAcks(ctx, partitions, time.Time{}, 50); err != nil {
 		t.Fatal(err)
 	}
-	small := startSmallProducers(t, c)
+	small := startSmallProducers(t, c, time.Second)
 	g := startGroup(t, c, topic, "upgraded", partitions)
 	g.waitProcessed(ctx, "at first", time.Now(), time.Minute)
 	f := &failover{c: c, w: w, topic: topic, partitions: partitions}

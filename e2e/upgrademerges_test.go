@@ -26,16 +26,80 @@ type smallProducers struct {
 
 const smallTopic, smallPartitions = "small", 6
 
-// startSmallProducers has each send a record to every partition each UPGRADE_TICK_MS (1000).
-func startSmallProducers(t *testing.T, c *harness.Cluster) *smallProducers {
+// TestRollingUpgradeUnderFlood upgrades under the first row of make bench: each producer has 64 records
+// under way, and sends as fast as they are acknowledged. The older build's brokers lag under that, so
+// the cluster is never healthy, and the next node is stopped when the last one has the Raft logs.
+func TestRollingUpgradeUnderFlood(t *testing.T) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.LastRelease))})
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	defer cancel()
+	small := startSmallProducers(t, c, time.Millisecond, kgo.MaxBufferedRecords(64))
+	for _, n := range c.Nodes {
+		small.goOn(ctx)
+		small.noneMerged(ctx)
+		n.StopProxy(t)
+		small.noneMerged(ctx)
+		n.Bin = harness.LockstepBinary(t)
+		n.StartProxy(t)
+		waitForRaftLogs(t, n)
+	}
+	small.waitMerged()
+	small.goOn(ctx)
+	if err := small.w.StopProducing(ctx); err != nil {
+		t.Fatalf("wait for the last answers: %v", err)
+	}
+	c.WaitHealthyWithin(5 * time.Minute)
+	small.finish(ctx)
+	c.Verify()
+}
+
+// waitForRaftLogs returns when a node has applied what each group had committed since it started.
+func waitForRaftLogs(t *testing.T, n *harness.Node) {
+	t.Helper()
+	committed := map[int]uint64{}
+	harness.WaitFor(t, fmt.Sprint("the Raft logs on node ", n.ID), 3*time.Minute, func(ctx context.Context) error {
+		s, err := n.Status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, g := range s.Groups {
+			var applied uint64
+			for _, m := range g.Members {
+				if m.Node == g.Leader && committed[g.Group] == 0 {
+					committed[g.Group] = m.CommitIndex
+				}
+				if m.Node == n.ID {
+					applied = m.AppliedIndex
+				}
+			}
+			if applied == 0 || committed[g.Group] == 0 || applied < committed[g.Group] {
+				return fmt.Errorf("group %d: it has applied %d of %d", g.Group, applied, committed[g.Group])
+			}
+		}
+		return nil
+	})
+}
+
+// goOn returns when each partition has acknowledged several times what may be under way.
+func (s *smallProducers) goOn(ctx context.Context) {
+	s.t.Helper()
+	const each = 5000
+	begun := time.Now()
+	if err := s.w.H.WaitAcks(ctx, smallPartitions, begun, each); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Logf("at least %.0f records a second", smallPartitions*each/time.Since(begun).Seconds())
+}
+
+// startSmallProducers has each send a record to every partition at each tick.
+func startSmallProducers(t *testing.T, c *harness.Cluster, tick time.Duration, opts ...kgo.Opt) *smallProducers {
 	t.Helper()
 	c.CreateTopic(c.Node(1), smallTopic, smallPartitions)
 	var names []string
 	for i := range 64 {
 		names = append(names, fmt.Sprintf("producer-of-small-batches-%03d", i))
 	}
-	tick := time.Duration(harness.EnvInt(t, "UPGRADE_TICK_MS", 1000)) * time.Millisecond
-	return &smallProducers{t, c, harness.StartWorkloadWith(t, uncompressed, c.Bootstrap(), smallTopic, smallPartitions, tick, names...)}
+	return &smallProducers{t, c, harness.StartWorkloadWith(t, append(opts, uncompressed...), c.Bootstrap(), smallTopic, smallPartitions, tick, names...)}
 }
 
 // noneMerged fails if a running node has applied a merged batch. A node forgets its counters
