@@ -43,6 +43,7 @@ type ClusterOpts struct {
 	Program  *Program                    // in place of the binary under test
 	Begin    int                         // nodes that the cluster begins with, in place of three
 	Spare    int                         // nodes that may come later
+	Witness  bool                        // node 3 has no broker
 	PeerAddr func(from, to *Node) string // where one node looks for another
 	shared   bool                        // it outlives the test, see SharedCluster
 }
@@ -64,10 +65,8 @@ func NewClusterVia(t *testing.T, via func(*Broker) string) *Cluster {
 func (c *Cluster) kill() error {
 	var errs error
 	for _, n := range slices.Concat(c.Nodes, c.Spare) {
-		for _, p := range []*Process{n.Proc, n.Broker.Proc} {
-			if p != nil {
-				errs = errors.Join(errs, p.Kill9())
-			}
+		for _, p := range n.Processes() {
+			errs = errors.Join(errs, p.Kill9())
 		}
 	}
 	return errs
@@ -93,7 +92,7 @@ func (c *Cluster) Others(id int) []*Node {
 // Bootstrap lists the proxies' addresses.
 func (c *Cluster) Bootstrap() []string {
 	var out []string
-	for _, n := range c.Nodes {
+	for _, n := range c.Serving() {
 		out = append(out, n.KafkaAddr())
 	}
 	return out
@@ -102,9 +101,14 @@ func (c *Cluster) Bootstrap() []string {
 // KillNode is kill -9 of the proxy and its broker together.
 func (c *Cluster) KillNode(id int) {
 	c.T.Helper()
-	n := c.Node(id)
-	// Both get the signal before either is waited for.
-	errs := errors.Join(n.Proc.Signal(9), n.Broker.Proc.Signal(9), n.Proc.Kill9(), n.Broker.Proc.Kill9())
+	var errs error
+	both := c.Node(id).Processes()
+	for _, p := range both { // before either is waited for
+		errs = errors.Join(errs, p.Signal(9))
+	}
+	for _, p := range both {
+		errs = errors.Join(errs, p.Kill9())
+	}
 	if errs != nil {
 		c.T.Fatal(errs)
 	}
@@ -115,8 +119,10 @@ func (c *Cluster) KillNode(id int) {
 func (c *Cluster) RestartNode(id int) {
 	c.T.Helper()
 	n := c.Node(id)
-	if err := n.Broker.Spawn(); err != nil {
-		c.T.Fatal(err)
+	if !n.Witness {
+		if err := n.Broker.Spawn(); err != nil {
+			c.T.Fatal(err)
+		}
 	}
 	n.StartProxy(c.T)
 }
@@ -138,7 +144,7 @@ func (c *Cluster) CreateTopic(via *Node, topic string, partitions int32) {
 func (c *Cluster) WaitLed(topic string, partitions int32) {
 	c.T.Helper()
 	WaitFor(c.T, "leaders of "+topic, 30*time.Second, func(ctx context.Context) error {
-		for _, n := range c.Nodes {
+		for _, n := range c.Serving() {
 			if !n.Running() {
 				continue
 			}

@@ -53,7 +53,7 @@ func (s *Status) Complete(nodes int) error {
 		return fmt.Errorf("it lists %d nodes", len(s.Nodes))
 	}
 	for _, n := range s.Nodes {
-		if !n.Alive || n.Broker.State != "up" || n.Problem != "" {
+		if !n.Alive || n.Broker.State != "up" && n.Broker.State != "witness" || n.Problem != "" {
 			return fmt.Errorf("node %d: alive %t, broker %q, problem %q", n.ID, n.Alive, n.Broker.State, n.Problem)
 		}
 	}

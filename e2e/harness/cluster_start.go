@@ -63,8 +63,8 @@ func NewClusterWith(t *testing.T, o ClusterOpts) *Cluster {
 	}
 	c.startNodes(t, o, groups, logStore)
 	c.WaitHealthy()
-	t.Logf("%d brokers and proxies healthy after %s (raft.groups %d, log store %s)",
-		begins, time.Since(begin).Round(100*time.Millisecond), groups, logStore)
+	t.Logf("%d brokers and %d proxies healthy after %s (raft.groups %d, log store %s)",
+		len(c.Serving()), begins, time.Since(begin).Round(100*time.Millisecond), groups, logStore)
 	return c
 }
 
@@ -74,7 +74,9 @@ func (c *Cluster) addNodes(t *testing.T, o ClusterOpts, bin string, begins int) 
 	for i, brokerID := range []int{11, 27, 305, 4, 52}[:begins+o.Spare] {
 		dir := filepath.Join(c.Dir, fmt.Sprintf("kafka%d", i+1))
 		var b *Broker
+		witness := o.Witness && i+1 == witnessID
 		switch {
+		case witness:
 		case o.Embedded:
 			b = otherBroker(t, dir, brokerID, embeddedCommand(bin, o.Weak))
 		case o.Other != "":
@@ -85,7 +87,7 @@ func (c *Cluster) addNodes(t *testing.T, o ClusterOpts, bin string, begins int) 
 		}
 		c.Nodes = append(c.Nodes, &Node{
 			ID: i + 1, Bin: bin, Dir: filepath.Join(c.Dir, fmt.Sprintf("node%d", i+1)),
-			Broker:    b,
+			Broker: b, Witness: witness,
 			KafkaPort: FreePort(t), RaftPort: FreePort(t), AdminPort: FreePort(t),
 		})
 	}
@@ -95,7 +97,9 @@ func (c *Cluster) addNodes(t *testing.T, o ClusterOpts, bin string, begins int) 
 func (c *Cluster) startNodes(t *testing.T, o ClusterOpts, groups int, logStore string) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		n.Upstream = o.Via(n.Broker)
+		if !n.Witness {
+			n.Upstream = o.Via(n.Broker)
+		}
 		if o.PeerAddr != nil {
 			n.peerAddr = func(to *Node) string { return o.PeerAddr(n, to) }
 		}
@@ -106,13 +110,14 @@ func (c *Cluster) startNodes(t *testing.T, o ClusterOpts, groups int, logStore s
 	}
 }
 
-// StartBrokers formats and starts the three brokers at the same time.
+// StartBrokers formats and starts the brokers at the same time.
 func (c *Cluster) StartBrokers() {
 	c.T.Helper()
 	ctx, cancel := context.WithTimeout(c.T.Context(), BrokerReady)
 	defer cancel()
-	results := make(chan error, len(c.Nodes))
-	for _, n := range c.Nodes {
+	nodes := c.Serving()
+	results := make(chan error, len(nodes))
+	for _, n := range nodes {
 		go func() {
 			if err := n.Broker.Format(ctx); err != nil {
 				results <- err
@@ -122,7 +127,7 @@ func (c *Cluster) StartBrokers() {
 		}()
 	}
 	var err error
-	for range c.Nodes {
+	for range nodes {
 		err = errors.Join(err, <-results)
 	}
 	if err != nil {

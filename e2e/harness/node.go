@@ -24,16 +24,17 @@ type (
 		Node                nodeSection   `yaml:"node"`
 		Cluster             clusterPart   `yaml:"cluster"`
 		DataDir             string        `yaml:"data_dir"`
-		Listeners           []string      `yaml:"listeners"`
-		AdvertisedListeners []string      `yaml:"advertised_listeners"`
-		Broker              brokerSection `yaml:"broker"`
+		Listeners           []string      `yaml:"listeners,omitempty"`
+		AdvertisedListeners []string      `yaml:"advertised_listeners,omitempty"`
+		Broker              brokerSection `yaml:"broker,omitempty"`
 		Raft                raftSection   `yaml:"raft"`
 		Admin               listenSection `yaml:"admin"`
 		Log                 logSection    `yaml:"log"`
 	}
 	nodeSection struct {
-		ID   int    `yaml:"id"`
-		Rack string `yaml:"rack"`
+		ID      int    `yaml:"id"`
+		Rack    string `yaml:"rack"`
+		Witness bool   `yaml:"witness,omitempty"`
 	}
 	clusterPart struct {
 		ID string `yaml:"id"`
@@ -136,7 +137,8 @@ type Node struct {
 	ID        int
 	Dir       string
 	Bin       string
-	Broker    *Broker
+	Broker    *Broker // nil for a witness
+	Witness   bool
 	Upstream  string                // where the proxy looks for its broker
 	Settings  []string              // key=value, given with --set
 	Env       []string              // added to the environment of the proxy
@@ -192,7 +194,7 @@ func (n *Node) adminFlags() []string {
 // WriteConfig writes the node's YAML file; all nodes get the same peers.
 func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore string) error {
 	c := nodeConfig{
-		Node:                nodeSection{ID: n.ID, Rack: n.Rack()},
+		Node:                nodeSection{ID: n.ID, Rack: n.Rack(), Witness: n.Witness},
 		Cluster:             clusterPart{ID: clusterID},
 		DataDir:             n.DataDir(),
 		Listeners:           []string{"PLAINTEXT://" + n.KafkaAddr()},
@@ -201,6 +203,9 @@ func (n *Node) WriteConfig(all []*Node, clusterID string, groups int, logStore s
 		Raft:                raftSection{Listen: n.RaftAddr(), Advertise: n.RaftAddr(), Groups: groups, LogStore: logStore},
 		Admin:               listenSection{Listen: n.AdminAddr()},
 		Log:                 logSection{Level: EnvOr("E2E_LOG_LEVEL", "info"), Format: "text"},
+	}
+	if n.Witness {
+		c.Listeners, c.AdvertisedListeners = nil, nil
 	}
 	for _, p := range all {
 		at := p.RaftAddr()
