@@ -187,6 +187,7 @@ const (
 const (
 	AdoptAsk  = "ask"
 	AdoptAuto = "auto"
+	AdoptAll  = "all"
 )
 
 // Values of recovery.rebuild.

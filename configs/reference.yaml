@@ -348,7 +348,11 @@ topics:
   # until the operator adopts them with the adopt command. auto: the cluster
   # adopts topics that only one broker has, or that several have with the same
   # records, once nothing was written to them for some seconds. All brokers must
-  # be up. Different copies always wait for the operator.
+  # be up. Different copies always wait for the operator. all: for a node that
+  # takes the place of a broker whose clients keep running, and is the only one
+  # in raft.founders. At its first start it aborts the broker's open transactions,
+  # and adopts all topics, offsets, producers, ACLs and quotas before it serves a
+  # client. No client may reach the broker directly. Afterwards it is as auto.
   adopt: ask
 
 groups:

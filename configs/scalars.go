@@ -28,7 +28,7 @@ var choices = map[string][]string{
 	"log.format":                      {LogFormatText, LogFormatJSON},
 	"reads":                           {ReadsLeader, ReadsLinearizable},
 	"raft.log_store":                  {LogStoreWAL, LogStoreBoltDB},
-	"topics.adopt":                    {AdoptAsk, AdoptAuto},
+	"topics.adopt":                    {AdoptAsk, AdoptAuto, AdoptAll},
 	"recovery.rebuild":                {RebuildAuto, RebuildManual},
 	"ssl.client_auth":                 {ClientAuthNone, ClientAuthRequested, ClientAuthRequired},
 	"broker.security_protocol":        protocols,

@@ -380,7 +380,7 @@ func (c Config) validateRest(p *problems) {
 		p.add("topics.max_message_bytes", t.MaxMessageBytes, fmt.Sprintf("with the %[3]v that go with it, a batch of this size must fit both raft.max_entry_bytes %[1]v and limits.max_frame_bytes %[2]v", c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes, entryHeadroom), fmt.Sprintf("lower it to at most %v, or raise the smaller of the two", largest))
 	}
 	between(p, "topics.retention_check_interval", t.RetentionCheckInterval, 0, 24*time.Hour)
-	p.oneOf("topics.adopt", t.Adopt)
+	c.validateAdopt(p)
 	p.oneOf("reads", c.Reads)
 	between(p, "groups.offsets_retention", c.Groups.OffsetsRetention, time.Minute, 100*365*24*time.Hour)
 	between(p, "transactions.max_ids", c.Transactions.MaxIDs, 1, 10_000_000)

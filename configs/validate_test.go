@@ -60,6 +60,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"broker unreachable", []string{"broker.unreachable_after=0s"}, []string{"broker.unreachable_after", "at least 100ms"}},
 		{"no peers", []string{"raft.peers="}, []string{"raft.peers is not set"}},
 		{"founder twice", []string{"raft.founders=1,1"}, []string{"raft.founders", "listed twice"}},
+		{"takeover by three founders", []string{"topics.adopt=all"}, []string{"topics.adopt", "raft.founders"}},
 		{"founder 0", []string{"raft.founders=0"}, []string{"raft.founders", "start at 1"}},
 		{"founder without address", []string{"raft.founders=1,4"}, []string{"raft.founders", "not among raft.peers"}},
 		{"peer id twice", []string{"raft.peers=1=127.0.0.1:1,1=127.0.0.1:2"}, []string{"two peers have this id"}},

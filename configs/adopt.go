@@ -1,0 +1,27 @@
+package configs
+
+// founders returns the nodes that begin the cluster.
+func (c Config) founders() []int32 {
+	if len(c.Raft.Founders) > 0 {
+		return c.Raft.Founders
+	}
+	var all []int32
+	for _, p := range c.Raft.Peers {
+		all = append(all, p.ID)
+	}
+	return all
+}
+
+// FoundsAlone reports whether this node begins the cluster without another.
+func (c Config) FoundsAlone() bool {
+	founders := c.founders()
+	return !c.Raft.Join && (len(founders) == 0 || len(founders) == 1 && founders[0] == c.Node.ID)
+}
+
+func (c Config) validateAdopt(p *problems) {
+	p.oneOf("topics.adopt", c.Topics.Adopt)
+	if c.Topics.Adopt == AdoptAll && !c.Raft.Join && len(c.founders()) > 1 {
+		p.add("topics.adopt", c.Topics.Adopt, "one node takes over from its broker before the others join",
+			"name only that node in raft.founders, or set topics.adopt to auto")
+	}
+}
