@@ -1,0 +1,189 @@
+// Package kafkaconf reads the files that configure Kafka's brokers and clients, as Kafka reads
+// them: properties, listeners, JAAS options and keystores. No error has a password in it.
+package kafkaconf
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+)
+
+// maxFileBytes bounds a file of properties and a keystore.
+const maxFileBytes = 4 << 20
+
+// Properties are settings by name. The values are trimmed, as by Kafka.
+type Properties map[string]string
+
+// Entry is one setting of a file.
+type Entry struct {
+	Key, Value string
+	From, To   int // its bytes in the file, with all its lines and their ends
+}
+
+// Read returns the settings of a file. Of two with the same name the last counts.
+func Read(path string) (Properties, error) {
+	raw, err := ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return Collect(entries), nil
+}
+
+// ReadFile returns a file that is not too large to be a configuration.
+func ReadFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	raw, err := io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+	if err == nil && len(raw) > maxFileBytes {
+		err = fmt.Errorf("%s is larger than 4 MiB: is this the right file?", path)
+	}
+	return raw, err
+}
+
+// Collect returns the values that count.
+func Collect(entries []Entry) Properties {
+	p := make(Properties, len(entries))
+	for _, e := range entries {
+		p[e.Key] = strings.TrimFunc(e.Value, func(r rune) bool { return r <= ' ' })
+	}
+	return p
+}
+
+// List returns the items of a value with commas.
+func (p Properties) List(key string) (items []string) {
+	for item := range strings.SplitSeq(p[key], ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+const (
+	blanks        = " \t\f"
+	byteOrderMark = "\xef\xbb\xbf"
+)
+
+// Parse reads the format of java.util.Properties. Kafka takes the bytes for ISO 8859-1.
+func Parse(raw []byte) ([]Entry, error) {
+	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) || bytes.IndexByte(raw, 0) >= 0 {
+		return nil, errors.New("this is UTF-16 or no text, and Kafka cannot read it either: save the file as UTF-8")
+	}
+	var entries []Entry
+	var logical []byte
+	from := len(raw) - len(bytes.TrimPrefix(raw, []byte(byteOrderMark)))
+	for at, number := from, 1; at < len(raw); number++ {
+		line, next := lineAt(raw, at)
+		line = bytes.TrimLeft(line, blanks)
+		if len(logical) == 0 {
+			from = at
+		}
+		at = next
+		if len(logical) == 0 && (len(line) == 0 || line[0] == '#' || line[0] == '!') {
+			continue
+		}
+		continues := (len(line)-len(bytes.TrimRight(line, `\`)))%2 == 1
+		if logical = append(logical, line...); continues {
+			logical = logical[:len(logical)-1]
+		}
+		if len(logical) == 0 || continues && at < len(raw) {
+			continue
+		}
+		key, value := splitEntry(logical)
+		e, keyOK, valueOK := Entry{From: from, To: at}, false, false
+		e.Key, keyOK = unescape(key)
+		if e.Value, valueOK = unescape(value); !keyOK || !valueOK {
+			return nil, fmt.Errorf(`line %d: \u must be followed by four hexadecimal digits; write a backslash as \\`, number)
+		}
+		entries, logical = append(entries, e), nil
+	}
+	return entries, nil
+}
+
+// lineAt returns a line without its end, and where the next begins.
+func lineAt(raw []byte, at int) (line []byte, next int) {
+	n := bytes.IndexAny(raw[at:], "\r\n")
+	if n < 0 {
+		return raw[at:], len(raw)
+	}
+	if bytes.HasPrefix(raw[at+n:], []byte("\r\n")) {
+		return raw[at : at+n], at + n + 2
+	}
+	return raw[at : at+n], at + n + 1
+}
+
+// splitEntry splits at the first =, : or blank that is not escaped.
+func splitEntry(line []byte) (key, value []byte) {
+	end := 0
+	for ; end < len(line) && strings.IndexByte("=:"+blanks, line[end]) < 0; end++ {
+		if line[end] == '\\' && end+1 < len(line) {
+			end++
+		}
+	}
+	value = bytes.TrimLeft(line[end:], blanks)
+	if len(value) > 0 && (value[0] == '=' || value[0] == ':') {
+		value = bytes.TrimLeft(value[1:], blanks)
+	}
+	return line[:end], value
+}
+
+const escapeLetters, escapedBytes = "tnrf", "\t\n\r\f"
+
+func unescape(raw []byte) (text string, ok bool) {
+	units := make([]uint16, 0, len(raw))
+	for i := 0; i < len(raw); i++ {
+		unit := uint16(raw[i])
+		if unit == '\\' && i+1 < len(raw) {
+			i++
+			unit = uint16(raw[i])
+			if letter := strings.IndexByte(escapeLetters, raw[i]); letter >= 0 {
+				unit = uint16(escapedBytes[letter])
+			} else if unit == 'u' {
+				n, err := strconv.ParseUint(string(raw[i+1:min(i+5, len(raw))]), 16, 16)
+				if err != nil || i+5 > len(raw) {
+					return "", false
+				}
+				unit, i = uint16(n), i+4
+			}
+		}
+		units = append(units, unit)
+	}
+	return string(utf16.Decode(units)), true
+}
+
+// Line writes a setting as one line of printable ASCII, without the line's end.
+func Line(key, value string) string {
+	if value = escape(value, `\`); strings.HasPrefix(value, " ") {
+		value = `\` + value
+	}
+	return escape(key, `\=: #!`) + "=" + value
+}
+
+func escape(text, special string) string {
+	var b strings.Builder
+	for _, unit := range utf16.Encode([]rune(text)) {
+		switch {
+		case unit == '\n':
+			b.WriteString(`\n`)
+		case unit < ' ' || unit > '~':
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		case strings.ContainsRune(special, rune(unit)):
+			b.WriteString(`\` + string(rune(unit)))
+		default:
+			b.WriteByte(byte(unit))
+		}
+	}
+	return b.String()
+}
