@@ -93,6 +93,7 @@ func (c Config) validateBrokerSecurity(p *problems) {
 		p.add("broker.ssl", fmt.Sprintf("cert_file %s, key_file %s", b.SSL.CertFile, b.SSL.KeyFile), "one without the other", "set both or none")
 	}
 	c.validateClientCertificates(p)
+	c.validateBrokerListeners(p)
 	switch {
 	case !Authenticated(b.SecurityProtocol) && b.SASL != (SASL{}):
 		p.add("broker.sasl", b.SASL.Mechanism, "broker.security_protocol has no SASL", "set it to SASL_SSL or SASL_PLAINTEXT, or remove broker.sasl")
@@ -115,7 +116,7 @@ func (c Config) validateClientCertificates(p *problems) {
 		p.add(key+".server", cc.Server, "not an address", "write host:port of the broker's SSL listener that trusts "+key+".ca_cert_file")
 	case cc.CACertFile == "" || cc.CAKeyFile == "":
 		p.add(key, fmt.Sprintf("ca_cert_file %s, ca_key_file %s", cc.CACertFile, cc.CAKeyFile), "the node needs a CA of its own, with its key", "set both")
-	case c.SSL.ClientAuth == ClientAuthNone || !slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == ProtocolSSL }):
+	case c.SSL.ClientAuth == ClientAuthNone || !slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.SecurityProtocol() == ProtocolSSL }):
 		p.add(key+".server", cc.Server, "no listener uses a client's certificate as its principal",
 			"add a listener called SSL, and set ssl.client_auth to required or requested")
 	}

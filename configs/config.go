@@ -19,6 +19,7 @@ type Config struct {
 	DataDir             string       `yaml:"data_dir"`
 	Listeners           []Listener   `yaml:"listeners"`
 	AdvertisedListeners []Listener   `yaml:"advertised_listeners"`
+	ListenerProtocols   []string     `yaml:"listener_security_protocol_map"`
 	SSL                 SSL          `yaml:"ssl"`
 	SCRAM               SCRAM        `yaml:"scram"`
 	Broker              Broker       `yaml:"broker"`
@@ -40,6 +41,8 @@ type Config struct {
 type Node struct {
 	ID   int32  `yaml:"id"`
 	Rack string `yaml:"rack"`
+
+	finalID int32 // what {id} stands for, while Read runs
 }
 
 // Cluster identifies the cluster.
@@ -54,6 +57,8 @@ type Broker struct {
 	SecurityProtocol string `yaml:"security_protocol"`
 
 	ClientSecurityProtocol string `yaml:"client_security_protocol"`
+
+	Listeners []Listener `yaml:"listeners"`
 
 	ClientCertificates ClientCertificates `yaml:"client_certificates"`
 
@@ -261,6 +266,7 @@ func (c Config) Resolve() Config {
 	if len(c.AdvertisedListeners) == 0 {
 		c.AdvertisedListeners = slices.Clone(c.Listeners)
 	}
+	c.Listeners, c.AdvertisedListeners = c.withProtocols(c.Listeners), c.withProtocols(c.AdvertisedListeners)
 	own, _ := c.ownPeer()
 	if c.Raft.Advertise == "" {
 		c.Raft.Advertise = own.Address

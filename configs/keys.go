@@ -81,6 +81,10 @@ func (l leaf) setText(c *Config, text string) error {
 	if strings.Contains(text, unreadable) {
 		return fmt.Errorf("%q is not UTF-8: save the file as UTF-8, or type the value again", text)
 	}
+	text, err := expandID(l.path, text, c.Node.finalID)
+	if err != nil {
+		return err
+	}
 	switch field := l.in(c).Addr().Interface().(type) {
 	case *string:
 		*field = choice(l.path, text)

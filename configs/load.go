@@ -36,24 +36,10 @@ const maxFileBytes = 1 << 20
 // An error names all mistakes of the first stage that has any. It wraps ErrUnknownKey or
 // ErrInvalid unless the file could not be read.
 func Load(path string, sets []string, environ []string) (Config, error) {
-	c := Default()
-	if path != "" {
-		text, err := readFile(path)
-		if err != nil {
-			return Config{}, err
-		}
-		if err := c.applyYAML(text); err != nil {
-			return Config{}, fmt.Errorf("read %s: %w", path, err)
-		}
-	}
-	inFile := c.DataDir
-	if err := errors.Join(c.applyEnviron(environ), c.applySets(sets)); err != nil {
+	c, err := Read(path, sets, environ)
+	if err != nil {
 		return Config{}, err
 	}
-	if path != "" && c.DataDir == inFile {
-		c.anchorDataDir(path)
-	}
-	c = c.Resolve()
 	if err := errors.Join(c.Validate(), checkTilde(c.DataDir)); err != nil {
 		if path == "" {
 			err = fmt.Errorf("no file is given: name it with --config (configs/ has samples)\n%w", err)
@@ -61,6 +47,35 @@ func Load(path string, sets []string, environ []string) (Config, error) {
 		return Config{}, err
 	}
 	return c, nil
+}
+
+// Read is Load without the validation, for commands that need only a few settings.
+func Read(path string, sets []string, environ []string) (Config, error) {
+	var text []byte
+	if path != "" {
+		var err error
+		if text, err = readFile(path); err != nil {
+			return Config{}, err
+		}
+	}
+	// A later source may set the id that an earlier one uses as {id}. So the first pass only
+	// finds the id, and the second reports the mistakes.
+	first := Default()
+	_, _, _ = first.applyYAML(text), first.applyEnviron(environ), first.applySets(sets)
+	c := Default()
+	c.Node.finalID = first.Node.ID
+	if err := c.applyYAML(text); err != nil {
+		return Config{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	inFile := c.DataDir
+	if err := errors.Join(c.applyEnviron(environ), c.applySets(sets)); err != nil {
+		return Config{}, err
+	}
+	c.Node.finalID = 0
+	if path != "" && c.DataDir == inFile {
+		c.anchorDataDir(path)
+	}
+	return c.Resolve(), nil
 }
 
 func readFile(path string) ([]byte, error) {

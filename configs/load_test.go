@@ -80,7 +80,7 @@ func TestLoadValues(t *testing.T) {
 	want.Raft.BatchBytes = 128 * KiB
 	want.Raft.Insecure = true
 	want.Raft.Peers = []Peer{{1, "127.0.0.1:7400"}, {2, "[::1]:7401"}}
-	want.Listeners = []Listener{{"INTERNAL", "127.0.0.1", 9092}, {"EXTERNAL", "::1", 9093}}
+	want.Listeners = []Listener{{Name: "INTERNAL", Host: "127.0.0.1", Port: 9092}, {Name: "EXTERNAL", Host: "::1", Port: 9093}}
 	want.AdvertisedListeners = want.Listeners
 
 	inFile := mustLoad(t, `

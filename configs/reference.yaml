@@ -10,6 +10,11 @@
 # An unknown name is an error here and after --set. In the environment it is
 # ignored, with a warning if it resembles a setting. A key without a value has its
 # default. An empty variable counts as not set.
+#
+# Nodes can share a file. {id} stands for node.id, and {id+30090} or {id-1} for the
+# sum, in node.rack, in the node's own and its broker's addresses, and in cert_file
+# and key_file of ssl, raft.tls and admin.tls. YAML needs quotes around such a
+# value: ["EXTERNAL://kafka-{id}.example:{id+30090}"].
 
 node:
   # This node's id, from 1 up; it must be one of raft.peers and never changes.
@@ -35,13 +40,17 @@ data_dir: /var/lib/lockstep
 # Where Kafka clients connect, as NAME://host:port. Required. Listeners called SSL
 # and SASL_SSL use TLS with the files of ssl. On SASL_PLAINTEXT and SASL_SSL the
 # broker at broker.client_server authenticates clients. Any other name, such as
-# INTERNAL or EXTERNAL, means plaintext.
+# INTERNAL or EXTERNAL, means plaintext, unless it is mapped below.
 listeners: [PLAINTEXT://127.0.0.1:9092]
 
 # The addresses that clients get, by listener name: a client gets the one with the
 # name of the listener that it used. Default: the same as listeners, which then
 # must not be 0.0.0.0.
 advertised_listeners: [PLAINTEXT://127.0.0.1:9092]
+
+# The protocols of listeners whose names are no protocol's, as in Kafka:
+# [INTERNAL:SASL_PLAINTEXT, EXTERNAL:SASL_SSL].
+listener_security_protocol_map: []
 
 ssl:
   # The certificate of the listeners SSL and SASL_SSL, with its chain, as a PEM
@@ -84,6 +93,12 @@ broker:
   # The protocol of the clients' connections to client_server. With SASL, the
   # clients authenticate there.
   client_security_protocol: PLAINTEXT
+
+  # Other listeners of the broker for the clients of some of the node's listeners,
+  # by the names of those: [EXTERNAL://127.0.0.1:19094]. Needed if some clients
+  # authenticate and others do not, or by other mechanisms. They are on the host of
+  # client_server, and use TLS if that does.
+  listeners: []
 
   # Makes a client's certificate its principal, on the listener called SSL. The
   # node issues a certificate with the same subject and names, and presents that

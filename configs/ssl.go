@@ -4,7 +4,7 @@ import (
 	"fmt"
 )
 
-// SSL names the PEM files of the client listeners called SSL or SASL_SSL, and says whether
+// SSL names the PEM files of the client listeners that use TLS, and says whether
 // clients must present a certificate (in Kafka ssl.keystore, ssl.truststore and
 // ssl.client.auth).
 type SSL struct {
@@ -19,16 +19,10 @@ const (
 	ClientAuthRequired  = "required"
 )
 
-// Encrypted reports whether the listener uses TLS. Its name says so, as in Kafka.
-func (l Listener) Encrypted() bool { return l.Name == "SSL" || l.Name == "SASL_SSL" }
-
-// Authenticated reports whether clients must authenticate with SASL. The listener's name
-// says so, as in Kafka.
-func (l Listener) Authenticated() bool { return l.Name == "SASL_PLAINTEXT" || l.Name == "SASL_SSL" }
-
 // validateTrust refuses listeners whose names promise TLS or SASL without the settings for
 // it.
 func (c Config) validateTrust(p *problems) {
+	c.validateProtocolMap(p)
 	s := c.SSL
 	encrypted := ""
 	for _, l := range c.Listeners {
@@ -46,7 +40,7 @@ func (c Config) validateTrust(p *problems) {
 		p.add("listeners", encrypted, "TLS needs a certificate and its key", "set ssl.cert_file and ssl.key_file")
 	case encrypted == "" && s != Default().SSL:
 		p.add("ssl", fmt.Sprintf("cert_file %s, key_file %s, ca_file %s, client_auth %s", s.CertFile, s.KeyFile, s.CAFile, s.ClientAuth),
-			"no listener is called SSL or SASL_SSL, so nothing would be encrypted", "rename a listener, or remove ssl")
+			"no listener is called SSL or SASL_SSL, so nothing would be encrypted", "rename a listener, name it in listener_security_protocol_map, or remove ssl")
 	case s.ClientAuth != ClientAuthNone && s.CAFile == "":
 		p.add("ssl.client_auth", s.ClientAuth, "no CA is trusted for client certificates", "set ssl.ca_file")
 	}

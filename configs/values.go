@@ -58,6 +58,8 @@ type Listener struct {
 	Name string
 	Host string // a name, an IPv4 address or an IPv6 address without brackets; empty means every interface
 	Port int
+
+	Protocol string // from listener_security_protocol_map; see SecurityProtocol
 }
 
 // Address returns host:port, ready to listen on or to dial.

@@ -24,10 +24,10 @@ func TestParseSize(t *testing.T) {
 
 func TestParseListener(t *testing.T) {
 	for text, want := range map[string]Listener{
-		"PLAINTEXT://127.0.0.1:9092":   {"PLAINTEXT", "127.0.0.1", 9092},
-		"INTERNAL://:9092":             {"INTERNAL", "", 9092},
-		"EXTERNAL://[fe80::1]:9094":    {"EXTERNAL", "fe80::1", 9094},
-		"  CLIENTS://kafka.example:1 ": {"CLIENTS", "kafka.example", 1},
+		"PLAINTEXT://127.0.0.1:9092":   {Name: "PLAINTEXT", Host: "127.0.0.1", Port: 9092},
+		"INTERNAL://:9092":             {Name: "INTERNAL", Host: "", Port: 9092},
+		"EXTERNAL://[fe80::1]:9094":    {Name: "EXTERNAL", Host: "fe80::1", Port: 9094},
+		"  CLIENTS://kafka.example:1 ": {Name: "CLIENTS", Host: "kafka.example", Port: 1},
 	} {
 		got, err := ParseListener(text)
 		if err != nil || got != want {

@@ -104,7 +104,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 		Logger: log.Named("kafka"),
 	}
 	for _, l := range cfg.Listeners {
-		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address()})
+		out.Listeners = append(out.Listeners, server.Listener{Name: l.Name, Addr: l.Address(), Upstream: cfg.Broker.ServerFor(l.Name)})
 	}
 	return out
 }

@@ -101,9 +101,4 @@ func joinListeners(listeners []configs.Listener, text func(configs.Listener) str
 	return strings.Join(all, ",")
 }
 
-func withProtocol(l configs.Listener) string {
-	if l.Encrypted() || l.Authenticated() {
-		return l.Name + ":" + l.Name
-	}
-	return l.Name + ":" + configs.ProtocolPlaintext
-}
+func withProtocol(l configs.Listener) string { return l.Name + ":" + l.SecurityProtocol() }

@@ -94,6 +94,9 @@ type Listener struct {
 	// SASL requires clients to authenticate first, as Kafka's SASL_PLAINTEXT and SASL_SSL do.
 	// The local broker judges them.
 	SASL bool
+
+	// Upstream, if set, is the broker's host:port for these clients, in place of Config.Upstream.
+	Upstream string
 }
 
 // Limits bound what clients can make the node hold or wait for. Zeros stand for defaults.
