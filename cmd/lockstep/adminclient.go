@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"strconv"
@@ -21,10 +22,11 @@ import (
 // Environment variables in place of flags. The first holds the token itself, the others
 // name files.
 const (
-	adminTokenVariable = "LOCKSTEP_ADMIN_TOKEN"
-	adminCAVariable    = "LOCKSTEP_ADMIN_CA"
-	adminCertVariable  = "LOCKSTEP_ADMIN_CERT"
-	adminKeyVariable   = "LOCKSTEP_ADMIN_KEY"
+	adminTokenVariable     = "LOCKSTEP_ADMIN_TOKEN"
+	adminTokenFileVariable = "LOCKSTEP_ADMIN_TOKEN_FILE"
+	adminCAVariable        = "LOCKSTEP_ADMIN_CA"
+	adminCertVariable      = "LOCKSTEP_ADMIN_CERT"
+	adminKeyVariable       = "LOCKSTEP_ADMIN_KEY"
 )
 
 // adminTLSFlags adds the flags for admin ports with TLS.
@@ -36,23 +38,41 @@ func adminTLSFlags(cmd *cobra.Command) {
 
 // tokenFlag adds --token-file to a command that changes something.
 func tokenFlag(cmd *cobra.Command) {
-	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+adminTokenVariable)
+	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
 }
 
-// adminClient returns a client for nodes, as the flags and the environment say.
+// adminClient returns a client for nodes, as the flags and the environment say. What they leave
+// open comes from this machine's node, which also takes the place of the default of --admin.
 func adminClient(cmd *cobra.Command) (*admin.Client, error) {
 	secure, err := adminClientTLS(cmd)
 	if err != nil {
 		return nil, err
 	}
-	c := admin.NewClient(secure)
-	c.Token = os.Getenv(adminTokenVariable)
-	if file := textFlag(cmd, "token-file"); file != "" {
-		if c.Token, err = admin.ReadToken(file); err != nil {
-			return nil, err
-		}
+	own, err := useOwnNode(cmd)
+	if err != nil {
+		return nil, err
+	}
+	c := admin.NewClient(cmp.Or(secure, own.tls))
+	if c.Token, err = adminToken(cmd, own.tokenFile); err != nil {
+		return nil, err
 	}
 	return c, nil
+}
+
+// adminToken returns the token of a command that changes something.
+func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
+	if file := textFlag(cmd, "token-file"); file != "" {
+		return admin.ReadToken(file)
+	}
+	token, file := os.Getenv(adminTokenVariable), cmp.Or(os.Getenv(adminTokenFileVariable), ownFile)
+	if token != "" || file == "" || cmd.Flags().Lookup("token-file") == nil {
+		return token, nil
+	}
+	token, err := admin.ReadToken(file)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+		return "", nil // the command may only read; if not, the node asks for the token
+	}
+	return token, err
 }
 
 // adminClientTLS returns nil if neither an authority nor a certificate is given.

@@ -112,7 +112,7 @@ func LimitChecks(connections int, budget int64) []Check {
 			// Each client has a connection to this node and one to the broker.
 			if need := uint64(2*connections + 256); l.Cur < need {
 				return []Finding{{Severity: Warning, What: fmt.Sprintf("%d files may be open, limits.max_connections needs %d", l.Cur, need),
-					Why: "clients above the limit are disconnected", Next: "raise LimitNOFILE of the systemd unit (ulimit -n), or lower limits.max_connections"}}
+					Why: "clients above the limit are disconnected", Next: moreFiles(os.DirFS("/"), os.Getenv)}}
 			}
 			return ok("%d may be open", l.Cur)
 		}},

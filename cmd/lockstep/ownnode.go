@@ -1,0 +1,124 @@
+package main
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/tlsfiles"
+)
+
+// configVariable names the configuration file of this machine's node.
+const configVariable = "LOCKSTEP_CONFIG"
+
+// installedConfig is where the packages and lockstep init put that file.
+var installedConfig = "/etc/lockstep/lockstep.yaml"
+
+// ownConfig returns the settings of this machine's node. node.id is 0 if there is none.
+func ownConfig() (configs.Config, error) {
+	if file := os.Getenv(configVariable); file != "" {
+		cfg, err := configs.Read(file, nil, os.Environ())
+		if err != nil {
+			return cfg, fmt.Errorf("%s: %w", configVariable, err)
+		}
+		return cfg, nil
+	}
+	// Nobody asked for these two, so a mistake in them must not stop a command.
+	for _, file := range []string{installedConfig, ""} {
+		if cfg, err := configs.Read(file, nil, os.Environ()); err == nil {
+			return cfg, nil
+		}
+	}
+	return configs.Default(), nil
+}
+
+// ownAccess is what a command takes from this machine's node.
+type ownAccess struct {
+	tls       *tls.Config
+	tokenFile string
+}
+
+// useOwnNode points --admin at this machine's node, unless it was given. If it was, the node's CA
+// and token are used only for its peers: the token must not go to another cluster.
+func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
+	cfg, err := ownConfig()
+	flag := cmd.Flags().Lookup("admin")
+	if err != nil || cfg.Node.ID == 0 || flag == nil {
+		return ownAccess{}, err
+	}
+	if flag.Changed && slices.ContainsFunc(adminAddrs(cmd), func(addr string) bool { return !isPeerAdmin(cfg, addr) }) {
+		return ownAccess{}, nil
+	}
+	host, port, err := net.SplitHostPort(cfg.Admin.Listen)
+	if err != nil {
+		return ownAccess{}, fmt.Errorf("admin.listen of this machine's node: %w", err)
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	own := ownAccess{tokenFile: cfg.Admin.TokenFile}
+	if cfg.Admin.TLS.Enabled() {
+		trust, name, err := clusterTrust(cfg, host, !flag.Changed)
+		if err != nil && !errors.Is(err, fs.ErrPermission) { // the flags may name a copy of the CA
+			return ownAccess{}, fmt.Errorf("admin.tls of this machine's node: %w", err)
+		}
+		own.tls, host = trust, cmp.Or(name, host)
+	}
+	if flag.Changed {
+		return own, nil
+	}
+	return own, flag.Value.Set(net.JoinHostPort(host, port))
+}
+
+// isPeerAdmin reports whether addr is the admin port of a node in raft.peers.
+func isPeerAdmin(cfg configs.Config, addr string) bool {
+	if cfg.Admin.TLS.Enabled() {
+		addr = strings.TrimPrefix(addr, admin.TLSScheme)
+	}
+	host, port, err := net.SplitHostPort(addr)
+	_, ownPort, _ := net.SplitHostPort(cfg.Admin.Listen)
+	return err == nil && port == ownPort && slices.ContainsFunc(cfg.Raft.Peers, func(p configs.Peer) bool {
+		peer, _, _ := net.SplitHostPort(p.Address)
+		return strings.EqualFold(peer, host)
+	})
+}
+
+// clusterTrust returns TLS that trusts the node's own admin certificate and its peers', and a
+// name of the own node that its certificate has. If it has none and pin is set, the TLS is for
+// that certificate alone.
+func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, string, error) {
+	chain, err := tlsfiles.ReadCertificates(cfg.Admin.TLS.CertFile)
+	if err != nil {
+		return nil, "", err
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	peers, _ := tlsfiles.ReadCertificates(cfg.Raft.TLS.CAFile) // without it only the peers are not trusted
+	for _, cert := range slices.Concat(chain, peers) {
+		roots.AddCert(cert)
+	}
+	trust := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	advertised, _, _ := net.SplitHostPort(cfg.Raft.Advertise)
+	for _, name := range []string{host, advertised} {
+		if chain[0].VerifyHostname(name) == nil {
+			return trust, name, nil
+		}
+	}
+	if pin {
+		trust, err = ownTLS(cfg.Admin.TLS.CertFile)
+	}
+	return trust, "", err
+}
