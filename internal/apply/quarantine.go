@@ -17,6 +17,7 @@ type laneQuarantine struct {
 	pending string        // reason of a quarantine that the lane's goroutine has not begun yet
 	index   uint64        // the broker got no batch of later entries; 0: unknown
 	over    chan struct{} // ends the quarantine; capacity 1
+	refill  time.Time     // when it last ended because the replica was empty
 }
 
 // err returns the error that begins the pending quarantine.

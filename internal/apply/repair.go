@@ -70,7 +70,7 @@ func (a *Applier) Verified(ctx context.Context, topic uint64) []repair.Partition
 		if a.scrubber == nil {
 			out = append(out, repair.PartitionProof{Partition: l.tp.Partition, Reason: "the scrub is not set up"})
 		} else {
-			out = append(out, a.scrubber.Verify(ctx, repairLane{l}))
+			out = append(out, l.explain(ctx, a.scrubber.Verify(ctx, repairLane{l})))
 		}
 	}
 	return out

@@ -61,7 +61,9 @@ type Applier interface {
 
 	Damaged() []apply.Damage
 	Verified(ctx context.Context, topic uint64) []repair.PartitionProof
+	Dispensable(ctx context.Context, topic uint64) []int32
 	Rebuild(ctx context.Context, topic uint64, force bool) error
+	ReleaseEmpty(ctx context.Context, topic uint64) error
 
 	Refusals() []apply.Refusal
 	QuarantineRefused(b apply.Batch, reason string) bool
@@ -135,6 +137,7 @@ func (c *Controller) Open() {
 	c.wg.Go(func() { c.reconcileLoop(c.ctx) })
 	c.wg.Go(func() { c.balanceLoop(c.ctx) })
 	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
+	c.wg.Go(func() { c.refillLoop(c.ctx) })
 	c.wg.Go(func() { c.refusalLoop(c.ctx) })
 	c.wg.Go(func() { c.producerLoop(c.ctx) })
 }

@@ -5,9 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"lockstep/fsm"
@@ -18,119 +17,107 @@ import (
 	"lockstep/transport"
 )
 
-// othersComplete returns nil when, for each partition that this node holds, a majority of its
-// group's other voters has verified its copy up to the present log end offset. With force one
-// node is enough, and also if the whole replica is outdated.
+// othersComplete returns nil as soon as the other nodes have verified enough of their copies, up to
+// the present log end offsets. tally says what is enough.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
 	held, err := c.heldPartitions(d.Topic)
 	if err != nil {
 		return err
 	}
-	failed := c.askProofs(ctx, d.Topic, held)
-	var pending error
-	for _, p := range held {
-		if len(p.others) == 0 {
-			c.waitForOperator(d, errOnlyCopy.Error())
-			return errOnlyCopy
-		}
-		need := len(p.others)/2 + 1
-		if force || allOutdated(d, held) {
-			need = 1
-		}
-		var reasons []error
-		wrong := 0
-		for _, id := range p.others {
-			if why := failed[id]; why != nil {
-				reasons = append(reasons, fmt.Errorf("node %d: %w", id, why))
-				if errors.Is(why, errIncomplete) {
-					wrong++
-				}
-			}
-		}
-		if len(p.others)-len(reasons) < need {
-			pending = errors.Join(reasons...)
-		}
-		if len(p.others)-wrong < need {
-			c.waitForOperator(d, pending.Error())
-			return pending
-		}
+	t := newTally(held, d, c.applier.Dispensable(ctx, d.Topic), force)
+	c.askProofs(ctx, d.Topic, t)
+	why, stuck := t.result()
+	if stuck {
+		c.waitForOperator(d, why.Error())
+	} else if why != nil {
+		c.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, why.Error())
 	}
-	if pending != nil {
-		c.rebuilds.set(d.Topic, d.Name, monitor.StageVerifying, pending.Error())
-	}
-	return pending
+	return why
 }
 
-// allOutdated reports whether every held partition ends in a gap that no copy passes. Such a replica
-// can never count again, and two of them would wait for each other for ever.
-func allOutdated(d apply.Damage, held []heldPartition) bool {
-	return !slices.ContainsFunc(held, func(h heldPartition) bool {
-		return !slices.ContainsFunc(d.Partitions, func(p apply.PartitionStatus) bool {
-			return p.Partition == h.number && repair.CauseOf(p.Reason) == repair.CauseOutdated
-		})
-	})
-}
-
-// askProofs asks each node about the partitions that it shares with this one. It returns, by node,
-// why its copy does not count, or nil.
-func (c *rebuilder) askProofs(ctx context.Context, topic uint64, held []heldPartition) map[int32]error {
+// askProofs asks each node about the partitions that it shares with this one. It does not wait for
+// a node that is not needed: one whose broker is down never answers.
+func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 	shared := make(map[int32][]heldPartition)
-	for _, p := range held {
+	for _, p := range t.held {
 		for _, id := range p.others {
 			shared[id] = append(shared[id], p)
 		}
 	}
-	return watch.Gather(slices.Collect(maps.Keys(shared)), func(id int32) error { return c.askProof(ctx, id, topic, shared[id]) })
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	var mu sync.Mutex // guards t
+	var wg sync.WaitGroup
+	for id, partitions := range shared {
+		wg.Go(func() {
+			copies := c.askProof(ctx, id, topic, partitions)
+			mu.Lock()
+			defer mu.Unlock()
+			t.copies[id] = copies
+			if why, _ := t.result(); why == nil {
+				enough()
+			}
+		})
+	}
+	wg.Wait()
 }
 
-// errOnlyCopy is returned when no other node has a copy.
-var errOnlyCopy = errors.New("no other node votes in its Raft group: this is the only copy")
-
-// errIncomplete is returned when a node's copy is incomplete and will stay so for long.
-var errIncomplete = errors.New("its replica is not complete")
-
-// askProof asks a node until its copy is verified up to the given log ends, or until it reports
-// a reason that stays.
-func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []heldPartition) error {
+// askProof asks a node until each of its copies is verified up to the given log end, or has a reason
+// that stays.
+func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []heldPartition) map[int32]peerCopy {
+	copies := make(map[int32]peerCopy)
 	for try := 0; ; try++ {
-		raw, err := c.node.Call(ctx, id, transport.MethodVerified, strconv.AppendUint(nil, topic, 10))
-		if err != nil {
-			return err
+		proofs, err := c.callProofs(ctx, id, topic)
+		behind := false
+		for _, p := range partitions {
+			if err != nil {
+				copies[p.number] = peerCopy{why: err}
+			} else {
+				copies[p.number] = judgeProof(proofs, p)
+				behind = behind || copies[p.number].is == copyUnknown // it has not applied as much as this node yet
+			}
 		}
-		var proofs []repair.PartitionProof
-		if err := json.Unmarshal(raw, &proofs); err != nil {
-			return err
-		}
-		why, final := checkProofs(proofs, partitions)
-		if why == nil || final || try == 20 {
-			return why
-		}
-		if !watch.Pause(ctx, 100*time.Millisecond) { // it has not applied as much as this node yet
-			return context.Cause(ctx)
+		if !behind || try == 20 || !watch.Pause(ctx, 100*time.Millisecond) {
+			return copies
 		}
 	}
 }
 
-// checkProofs compares what a node has verified with the committed log ends. If final is true,
-// asking again soon would not help.
-func checkProofs(proofs []repair.PartitionProof, partitions []heldPartition) (why error, final bool) {
+// callProofs returns what a node has verified of a topic, by partition.
+func (c *rebuilder) callProofs(ctx context.Context, id int32, topic uint64) (map[int32]repair.PartitionProof, error) {
+	raw, err := c.node.Call(ctx, id, transport.MethodVerified, strconv.AppendUint(nil, topic, 10))
+	if err != nil {
+		return nil, err
+	}
+	var proofs []repair.PartitionProof
+	if err := json.Unmarshal(raw, &proofs); err != nil {
+		return nil, err
+	}
 	by := make(map[int32]repair.PartitionProof)
 	for _, p := range proofs {
 		by[p.Partition] = p
 	}
-	for _, want := range partitions {
-		n := want.number
-		p, ok := by[n]
-		switch {
-		case !ok:
-			why = fmt.Errorf("partition %d: it does not have it yet", n)
-		case !p.Ready:
-			return fmt.Errorf("partition %d: %w: %s", n, errIncomplete, p.Reason), true
-		case p.Verified < want.end:
-			why = fmt.Errorf("partition %d: verified up to offset %d of %d", n, p.Verified, want.end)
-		}
+	return by, nil
+}
+
+// judgeProof compares what a node has verified with the committed log end.
+func judgeProof(proofs map[int32]repair.PartitionProof, want heldPartition) peerCopy {
+	p, has := proofs[want.number]
+	switch {
+	case !has:
+		return peerCopy{why: fmt.Errorf("partition %d: it does not have it yet", want.number)}
+	case p.Ready && p.Verified < want.end:
+		return peerCopy{why: fmt.Errorf("partition %d: verified up to offset %d of %d", want.number, p.Verified, want.end)}
+	case p.Ready:
+		return peerCopy{is: copyVerified}
 	}
-	return why, false
+	out := peerCopy{is: copyWrong, why: fmt.Errorf("partition %d: its replica is not complete: %s", want.number, p.Reason)}
+	if p.Dispensable {
+		out.is = copyDispensable
+	} else if p.Filling {
+		out.is = copyFilling
+	}
+	return out
 }
 
 // heldPartition is a partition whose group this node holds.

@@ -43,3 +43,49 @@ func TestLearnerNeedsAMajorityToRebuild(t *testing.T) {
 		t.Error("the copy was destroyed")
 	}
 }
+
+// Two replicas that are outdated, each in another partition, do not wait for each other.
+func TestOutdatedReplicasAreRebuilt(t *testing.T) {
+	t.Parallel()
+	r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+		two, three := r.Members[2].Applier, r.Members[3].Applier
+		two.Edit(func() {
+			two.Proofs[1] = repair.PartitionProof{Partition: 1, Reason: "quarantined outdated", Dispensable: true}
+		})
+		three.Edit(func() { three.Replica.Dispensable = []int32{0} })
+	})
+	r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(r.Members[3].Applier); return len(rebuilt) > 0 })
+}
+
+// A node whose broker is down does not answer. A rebuild that does not need it does not wait.
+func TestRebuildDoesNotWaitForMoreThanItNeeds(t *testing.T) {
+	t.Parallel()
+	r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+		two, three := r.Members[2].Applier, r.Members[3].Applier
+		two.Edit(func() { two.Replica.Silent = true })
+		three.Edit(func() { three.Replica.Dispensable = []int32{0, 1, 2} })
+	})
+	r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(r.Members[3].Applier); return len(rebuilt) > 0 })
+}
+
+// A replica that is gone leaves its quarantine while its rebuild still waits. That attempt ends with
+// its lock, so that the next damage begins with the lock again.
+func TestReplicaThatIsGoneNeedsNoRebuild(t *testing.T) {
+	t.Parallel()
+	r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) {
+		two := r.Members[2].Applier
+		two.Edit(func() { two.Replica.Silent = true })
+	})
+	m, two := r.Members[3], r.Members[2].Applier
+	r.Until("the question", func() bool { asked, _ := rebuildCalls(two); return asked > 0 })
+	r.Holds(m, 0, "the lock", lockOf(topic, 3))
+	damage := m.Applier.Damaged()
+	m.Applier.Edit(func() { m.Applier.Replica.Gone = true })
+	r.Holds(m, 0, "no lock", lockOf(topic, 0))
+	if _, rebuilt := rebuildCalls(m.Applier); len(rebuilt) > 0 {
+		t.Fatal("the topic was deleted")
+	}
+	two.Edit(func() { two.Replica.Silent = false })
+	m.Applier.Edit(func() { m.Applier.Replica.Gone, m.Applier.Damage = false, damage })
+	r.Until("the next rebuild", func() bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) > 0 })
+}

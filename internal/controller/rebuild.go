@@ -21,11 +21,12 @@ import (
 
 // A rebuild ends a quarantine: the topic is deleted on this node's broker and copied again from
 // the others. The catalog's rebuild lock lets one node at a time rebuild a topic. The node only
-// begins when a majority of the others has verified its own copy. Otherwise the partition stays
-// in quarantine, and if no majority can become complete, an operator must decide.
+// begins when enough others have verified their own copies (tally.go). Otherwise the partition stays
+// in quarantine, and if too few can become complete, an operator must decide.
 
 const (
 	rebuildEvery = 500 * time.Millisecond
+	refillEvery  = 2 * time.Second
 	// rebuildTimeout bounds one attempt, with the verification of the other copies. That goes
 	// on where it stopped at the next attempt.
 	rebuildTimeout = 10 * time.Minute
@@ -142,7 +143,8 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 	defer t.Stop()
 	retries := make(map[uint64]retry)
 	done := make(chan attempt, 1)
-	trying := false
+	var trying uint64           // the topic of the attempt under way
+	var stop context.CancelFunc // ends that attempt; nil: there is none
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -151,24 +153,39 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 		case <-c.rebuilds.wake:
 			clear(retries)
 		case end := <-done:
-			trying = false
+			stop = nil
 			c.noteAttempt(end, retries)
 		case <-ctx.Done():
 			return
 		}
 		damaged := c.heldDamage(c.applier.Damaged())
+		if stop != nil && !slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == trying }) {
+			stop() // its lock is released next
+		}
 		c.releaseLocks(ctx, damaged)
 		for _, d := range damaged {
 			force, due := c.rebuildDue(d, retries)
-			if !due || trying || ctx.Err() != nil {
+			if !due || stop != nil || ctx.Err() != nil {
 				continue
 			}
-			trying = true
+			try, cancel := context.WithTimeout(ctx, rebuildTimeout)
+			trying, stop = d.Topic, cancel
 			wg.Go(func() {
-				try, cancel := context.WithTimeout(ctx, rebuildTimeout)
 				defer cancel()
 				done <- attempt{d, c.rebuild(try, d, force)}
 			})
+		}
+	}
+}
+
+// refillLoop ends the quarantines of replicas that are gone. That deletes nothing, so it needs no
+// lock, no other node and no order.
+func (c *rebuilder) refillLoop(ctx context.Context) {
+	for watch.Pause(ctx, refillEvery) {
+		for _, d := range c.heldDamage(c.applier.Damaged()) {
+			if err := c.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
+				c.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)
+			}
 		}
 	}
 }

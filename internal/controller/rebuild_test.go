@@ -365,27 +365,3 @@ func TestStatusTellsOfOtherNodes(t *testing.T) {
 	r.Start(other.ID)
 	r.Reports(asked, "node 3 up again", func(s monitor.Status) bool { return s.Nodes[2].State == monitor.NodeUp })
 }
-
-// Two outdated replicas do not wait for each other, unless one still has a partition that counts.
-func TestOutdatedReplicaNeedsOneOther(t *testing.T) {
-	t.Parallel()
-	for _, outdated := range []int32{2, 3} {
-		r, _ := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, topic uint64) {
-			r.Members[2].Applier.Proofs[1] = repair.PartitionProof{Partition: 1, Reason: "quarantined outdated"}
-		})
-		a := r.Members[3].Applier
-		a.Edit(func() {
-			d := a.Damage[0]
-			d.Partitions = nil
-			for n := range outdated {
-				d.Partitions = append(d.Partitions, apply.PartitionStatus{Partition: n, Reason: repair.CauseOutdated.Reasonf("offset 3")})
-			}
-			a.Damage = []apply.Damage{d}
-		})
-		if outdated == 3 {
-			r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(a); return len(rebuilt) > 0 })
-		} else {
-			awaitStage(r, r.Members[3], monitor.StageFrozen)
-		}
-	}
-}

@@ -18,7 +18,7 @@ const (
 	CauseDivergent  Cause = "divergent"     // the broker's log differs from the committed log
 	CauseRefused    Cause = "refused"       // only this broker refuses a batch
 	CauseTooLong    Cause = "too-long"      // the broker's log is longer than the committed log
-	CauseOutdated   Cause = "outdated"      // the broker's log has transactions, and ends in a gap of the others
+	CauseOutdated   Cause = "outdated"      // the broker missed a tombstone or a marker, which the others have removed
 )
 
 // Causes lists every cause.

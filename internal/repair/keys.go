@@ -109,7 +109,7 @@ func (c *Copier) ProveKeys(ctx context.Context, p CopyTarget) error {
 				continue
 			}
 			if d != nil && d.outdated() {
-				return CauseDivergent.Errorf("offset %d: %s: this broker missed a tombstone, which compaction has removed since",
+				return CauseOutdated.Errorf("offset %d: %s: this broker missed a tombstone, which compaction has removed since",
 					d.Offset(), d.Describe("this broker", fmt.Sprint("that of node ", node)))
 			}
 			p.ShowCopyError("")
@@ -156,6 +156,7 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Copier, p ScrubTarget) bool
 		return false
 	}
 	var found *finding
+	cause := CauseOutdated // while it only has values that the others have deleted
 	for _, node := range peers {
 		d, err := c.compare(ctx, localKeys{c.cfg.Broker, p, s.limiter, false}, node)
 		if err != nil {
@@ -165,7 +166,10 @@ func (s *Scrubber) scrubKeys(ctx context.Context, c *Copier, p ScrubTarget) bool
 		if d == nil {
 			return true
 		}
-		found = newFinding(CauseDivergent, d.Offset(), "%s, and no other broker agrees with this one", d.Describe("this broker", fmt.Sprint("that of node ", node)))
+		if d.There >= 0 {
+			cause = CauseDivergent
+		}
+		found = newFinding(cause, d.Offset(), "%s, and no other broker agrees with this one", d.Describe("this broker", fmt.Sprint("that of node ", node)))
 	}
 	if now, _, still := p.View(); !still || now != view {
 		return false

@@ -77,7 +77,7 @@ func TestCopyThatMissedATombstoneIsQuarantined(t *testing.T) {
 	for _, node := range []int32{2, 3} {
 		w.peers.order = []int32{node}
 		err := w.c.ProveKeys(t.Context(), w.p)
-		if q, is := errors.AsType[*QuarantineError](err); !is || !strings.Contains(q.Reason, "offset 0: a key has the value at offset 0 on this broker, and no value") {
+		if q, is := errors.AsType[*QuarantineError](err); !is || !strings.Contains(q.Reason, "outdated: offset 0: a key has the value at offset 0 on this broker, and no value") {
 			t.Errorf("compared with node %d: %v", node, err)
 		}
 	}
@@ -128,7 +128,10 @@ func TestScrubComparesKeysWithAMajority(t *testing.T) {
 		}
 		s := NewScrubber(nil, ScrubConfig{Broker: w.local, Interval: time.Hour}, hclog.NewNullLogger())
 		if done := s.scrubKeys(t.Context(), w.c, w.p); !done || (len(w.p.findings) == 0) != thirdAgrees {
-			t.Errorf("node 3 agrees %t: done %t, findings %q", thirdAgrees, done, w.p.findings)
+			t.Fatalf("node 3 agrees %t: done %t, findings %q", thirdAgrees, done, w.p.findings)
+		}
+		if !thirdAgrees && CauseOf(w.p.findings[0]) != CauseOutdated {
+			t.Errorf("a value that both others have deleted: %q", w.p.findings)
 		}
 	}
 }

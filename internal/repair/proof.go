@@ -15,6 +15,10 @@ type PartitionProof struct {
 	// Verified is the offset below which the broker's log was read not long ago and is right.
 	Verified int64  `json:"verified"`
 	Reason   string `json:"reason,omitempty"` // why Verified is not higher
+	// Filling and Dispensable say more of a copy that is not ready: it is being copied, or it is
+	// quarantined and only outdated or without records.
+	Filling     bool `json:"filling,omitempty"`
+	Dispensable bool `json:"dispensable,omitempty"`
 }
 
 // Verify reads the local broker's log of a partition, unless a recent proof exists, and reports how

@@ -36,8 +36,16 @@ type FakeApplier struct {
 	Asked     int // calls of Verified
 	OnRebuild func(topic uint64) error
 	Rebuilt   []bool // calls of Rebuild; true: by force
+	Replica   FakeReplica
 
 	Refused FakeRefusals
+}
+
+// FakeReplica is what a FakeApplier's broker has of a topic.
+type FakeReplica struct {
+	Dispensable []int32
+	Gone        bool // ReleaseEmpty repairs the damage
+	Silent      bool // Verified does not return, as with a broker that is down
 }
 
 // FakeRefusals is what a FakeApplier knows of batches that its broker refuses.
@@ -136,11 +144,31 @@ func (a *FakeApplier) Damaged() []apply.Damage {
 	return slices.Clone(a.Damage)
 }
 
-func (a *FakeApplier) Verified(_ context.Context, topic uint64) []repair.PartitionProof {
+func (a *FakeApplier) Verified(ctx context.Context, _ uint64) []repair.PartitionProof {
+	a.Mu.Lock()
+	a.Asked++
+	proofs, silent := slices.Clone(a.Proofs), a.Replica.Silent
+	a.Mu.Unlock()
+	if silent {
+		<-ctx.Done()
+		return nil
+	}
+	return proofs
+}
+
+func (a *FakeApplier) Dispensable(context.Context, uint64) []int32 {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	a.Asked++
-	return slices.Clone(a.Proofs)
+	return slices.Clone(a.Replica.Dispensable)
+}
+
+func (a *FakeApplier) ReleaseEmpty(_ context.Context, topic uint64) error {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	if a.Replica.Gone {
+		a.Damage = slices.DeleteFunc(a.Damage, func(d apply.Damage) bool { return d.Topic == topic })
+	}
+	return nil
 }
 
 // Rebuild calls OnRebuild, or repairs the damage.
