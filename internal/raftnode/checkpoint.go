@@ -99,7 +99,7 @@ func (m *machine) Bytes() (held, limit int64) {
 	if disk == nil {
 		return 0, m.limit
 	}
-	return disk.sizes.bytesAfter(m.checkpoint.moved.Get()), m.limit
+	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), m.limit
 }
 
 // Never implements apply.Log.

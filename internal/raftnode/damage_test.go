@@ -289,7 +289,7 @@ func TestLogContinuesItsSnapshot(t *testing.T) {
 					if tc.damaged != errors.Is(err, errDamaged) || !tc.damaged && err != nil {
 						t.Fatalf("round %d: %v", round, err)
 					}
-					first, last := s.disk.sizes.span()
+					first, last := s.disk.sizes.Span()
 					if !tc.damaged && (first != tc.first || last != tc.last) {
 						t.Errorf("round %d: the log is %d to %d, want %d to %d", round, first, last, tc.first, tc.last)
 					}

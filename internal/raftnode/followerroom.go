@@ -86,7 +86,7 @@ func (g *Group) needsFullFollower() bool {
 	copies := 1 // the leader's
 	for node, room := range fs.rooms {
 		switch {
-		case room != nil && sizes.bytesAfter(room.After) > room.Bytes:
+		case room != nil && sizes.BytesAfter(room.After) > room.Bytes:
 			full = append(full, node)
 		case fs.stored[node] >= committed:
 			copies++

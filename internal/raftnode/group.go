@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/repeatlog"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -22,7 +23,7 @@ type Group struct {
 	ID      uint32
 	n       *Node
 	log     hclog.Logger
-	raftLog *repeatLog // log, as Raft gets it
+	raftLog *repeatlog.Logger // log, as Raft gets it
 	machine *machine
 	limiter *raftLogLimiter
 	disk    diskUse
@@ -59,7 +60,7 @@ type instance struct {
 func newGroup(n *Node, id uint32) *Group {
 	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
 		machine: newMachine(id, n.fail, n.life.ctx.Done())}
-	g.raftLog = newRepeatLog(g.log)
+	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
 	g.machine.log, g.machine.limit = g.log, g.share(n.cfg.Retention.LogLimitBytes)
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
@@ -200,6 +201,6 @@ func (g *Group) stop() error {
 	err = errors.Join(err, down.Error())
 	close(g.down)
 	g.wg.Wait()
-	g.raftLog.flush()
+	g.raftLog.Flush()
 	return errors.Join(err, i.stores.close())
 }

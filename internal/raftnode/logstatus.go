@@ -69,10 +69,10 @@ func (g *Group) LogStatus() LogStatus {
 		return LogStatus{}
 	}
 	s := i.stores
-	st := LogStatus{LogBytes: s.disk.sizes.totalBytes(), CheckpointIndex: g.CheckpointIndex(), Throttled: g.limiter.full.Get(),
+	st := LogStatus{LogBytes: s.disk.sizes.TotalBytes(), CheckpointIndex: g.CheckpointIndex(), Throttled: g.limiter.full.Get(),
 		DiskBytes: g.disk.of(s.dir)}
 	st.HeldBytes, st.LimitBytes = g.machine.Bytes()
-	st.FirstIndex, st.LastIndex = s.disk.sizes.span()
+	st.FirstIndex, st.LastIndex = s.disk.sizes.Span()
 	st.SnapshotIndex = s.snaps.last().index
 	return st
 }
@@ -84,7 +84,7 @@ func (g *Group) LogBytes(after, to uint64) int64 {
 	if disk == nil {
 		return 0
 	}
-	return disk.sizes.bytesBetween(after, to)
+	return disk.sizes.BytesBetween(after, to)
 }
 
 // CheckpointIndex is the durable index as of the last checkpoint. Any goroutine.

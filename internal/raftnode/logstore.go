@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raftnode/logcache"
+	"lockstep/internal/raftnode/logsize"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/walstore"
 )
@@ -32,7 +34,7 @@ type guardedLog struct {
 	log      hclog.Logger
 	marks    logMarks
 	rules    trimRules
-	sizes    logSizes
+	sizes    logsize.Sizes
 	closed   atomic.Bool // set before the store is closed
 	onResize func()      // called after the log grew or shrank
 
@@ -166,7 +168,7 @@ func (s *guardedLog) StoreLogs(ls []*raft.Log) error {
 		return err
 	}
 	for _, l := range ls {
-		s.sizes.add(l.Index, len(l.Data))
+		s.sizes.Add(l.Index, len(l.Data))
 	}
 	s.onResize()
 	return nil
@@ -210,12 +212,12 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 		return err
 	}
 	if from > s.rules.covered() { // entries above every snapshot: a leader has others
-		return s.deleteRange(from, to, func() { s.sizes.deleteFrom(from) })
+		return s.deleteRange(from, to, func() { s.sizes.DeleteFrom(from) })
 	}
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {
 		return s.replaceBySnapshot(index, from, to)
 	}
-	if allowed := min(s.rules.limit(), s.sizes.indexKeeping(s.rules.retain)); to > allowed {
+	if allowed := min(s.rules.limit(), s.sizes.IndexKeeping(s.rules.retain)); to > allowed {
 		s.log.Debug("raft log is kept", "asked-to", to, "cut-to", allowed, "first", first)
 		to = allowed
 	}
@@ -223,7 +225,7 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 		return nil
 	}
 	failpoint.Hit(failpoint.LogTrimBefore)
-	err = s.deleteRange(from, to, func() { s.sizes.deleteUpTo(to) })
+	err = s.deleteRange(from, to, func() { s.sizes.DeleteUpTo(to) })
 	failpoint.Hit(failpoint.LogTrimAfter)
 	return err
 }
@@ -260,7 +262,7 @@ func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
 		return err
 	}
 	s.replacedUpTo.Store(0)
-	s.sizes.deleteUpTo(to)
+	s.sizes.DeleteUpTo(to)
 	s.log.Warn("raft log replaced by the leader's snapshot", "from", from, "to", to, "snapshot-index", index)
 	s.onResize()
 	return nil
@@ -270,13 +272,13 @@ func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
 // returned the error, Raft would panic, and the process would end before the node reports the
 // cause and closes its connections.
 type raftLog struct {
-	*cachedLog
+	*logcache.Log
 	guard *guard
 }
 
 // GetLog implements raft.LogStore.
 func (s raftLog) GetLog(index uint64, l *raft.Log) error {
-	err := s.cachedLog.GetLog(index, l)
+	err := s.Log.GetLog(index, l)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.failed() {
 		runtime.Goexit()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/logsize"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
@@ -73,7 +74,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	m.noteMerges(results)
 	m.outcomes.noteApplied(appliedEntry{l.Index, l.Term, results})
 	m.publish(l.Index)
-	m.onProgress(len(l.Data) + entryOverhead)
+	m.onProgress(len(l.Data) + logsize.EntryOverhead)
 	failpoint.Hit(failpoint.ApplyAfter)
 	return results
 }

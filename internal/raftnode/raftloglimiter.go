@@ -63,8 +63,8 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 
 // deletableBytes returns how much of the log could be deleted after a new snapshot.
 func (l *raftLogLimiter) deletableBytes() int64 {
-	total := l.disk.sizes.totalBytes()
-	return total - max(l.disk.sizes.bytesAfter(l.machine.checkpoint.moved.Get()), l.retain)
+	total := l.disk.sizes.TotalBytes()
+	return total - max(l.disk.sizes.BytesAfter(l.machine.checkpoint.moved.Get()), l.retain)
 }
 
 // updateFull sets full, which holds new records.

@@ -110,7 +110,7 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 			r.Servers, in = len(m.Configuration.Servers), g.isIn(m.Configuration)
 		}
 	}
-	first, last := s.disk.sizes.span()
+	first, last := s.disk.sizes.Span()
 	r.FirstIndex, r.LastIndex = first, max(last, r.LastIndex)
 	for i := max(first, 1); i <= last; i++ {
 		var l raft.Log

@@ -97,7 +97,7 @@ func testSnapshotTwice(t *testing.T, kind string) {
 		t.Fatalf("%+v, %v", resp, err)
 	}
 	g := c.nodes[behind].Group(1)
-	if _, kept := g.running.Load().stores.disk.sizes.span(); kept <= s.args.LastLogIndex {
+	if _, kept := g.running.Load().stores.disk.sizes.Span(); kept <= s.args.LastLogIndex {
 		t.Errorf("the log ends at entry %d, and has lost what came after the snapshot at %d", kept, s.args.LastLogIndex)
 	}
 	g.Read(func(s *fsm.Group) {

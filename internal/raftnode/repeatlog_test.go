@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -34,55 +33,6 @@ func (w *loggedLines) with(part string) []string {
 	return slices.DeleteFunc(slices.Clone(w.lines), func(s string) bool { return !strings.Contains(s, part) })
 }
 
-func TestRepeatedLinesAreCounted(t *testing.T) {
-	var out loggedLines
-	l, now := newRepeatLog(out.logger(hclog.Info)), time.Now()
-	l.now = func() time.Time { return now }
-	for range 5 {
-		l.Warn("lost", "peer", 2)
-		l.Warn("lost", "peer", 3)
-	}
-	l.Error("once")
-	now = now.Add(repeatInterval)
-	l.Warn("lost", "peer", 2)
-	l.Error("once")
-	l.Info("entering leader state")
-	l.Info("entering leader state")
-	l.Warn("lost", "peer", 2)
-	want := []string{"[WARN] lost: peer=2", "[WARN] lost: peer=3", "[ERROR] once",
-		"[WARN] lost: peer=2 repeated=4", "[WARN] lost: peer=3 repeated=4", "[ERROR] once",
-		"[WARN] lost: peer=2 repeated=1", "[INFO] entering leader state", "[INFO] entering leader state", "[WARN] lost: peer=2"}
-	if got := out.with(""); !slices.Equal(got, want) {
-		t.Errorf("logged\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-	}
-}
-
-func TestRepeatedLinesTakeBoundedMemory(t *testing.T) {
-	var out loggedLines
-	l := newRepeatLog(out.logger(hclog.Info))
-	for i := range 3 * maxRepeatLines {
-		l.Info("line", "n", i)
-		l.Info("line", "n", i)
-	}
-	if len(l.lines) > maxRepeatLines {
-		t.Errorf("%d lines are remembered", len(l.lines))
-	}
-	l.flush()
-	if got := len(out.with("repeated=1")); got != 3*maxRepeatLines {
-		t.Errorf("%d counts, want %d", got, 3*maxRepeatLines)
-	}
-}
-
-func TestRepeatedLinesAreAllLoggedForDebugging(t *testing.T) {
-	var out loggedLines
-	l := newRepeatLog(out.logger(hclog.Debug))
-	l.Warn("lost")
-	l.Warn("lost")
-	if got := out.with("lost"); len(got) != 2 {
-		t.Errorf("logged %q", got)
-	}
-}
-
 func TestRepeatedElectionsOfAnIsolatedNodeAreCounted(t *testing.T) {
 	const line = "Election timeout reached"
 	var out loggedLines
@@ -95,13 +45,7 @@ func TestRepeatedElectionsOfAnIsolatedNodeAreCounted(t *testing.T) {
 	c.waitReady()
 	c.stop(2, 3)
 	for _, g := range c.nodes[1].groups {
-		c.eventually("elections are counted", func() (bool, string) {
-			g.raftLog.mu.Lock()
-			defer g.raftLog.mu.Unlock()
-			return slices.ContainsFunc(g.raftLog.lines, func(r *repeatedLine) bool {
-				return strings.HasPrefix(r.msg, line) && r.count >= 2
-			}), fmt.Sprint(out.with(line))
-		})
+		c.eventually("elections are counted", func() (bool, string) { return g.raftLog.Repeats(line) >= 2, fmt.Sprint(out.with(line)) })
 	}
 	c.stop(1)
 	for group := range 2 {

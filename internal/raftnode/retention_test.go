@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/logsize"
 )
 
 func bothStores(t *testing.T, f func(*testing.T, string)) {
@@ -296,7 +297,7 @@ func TestFullLogHoldsRecords(t *testing.T) {
 	}
 	f.follow(g.Log().Applied().Get())
 	f.setCheckpoint()
-	if held, _ := g.Log().Bytes(); held > sizeBlockBytes {
+	if held, _ := g.Log().Bytes(); held > logsize.BlockBytes {
 		t.Errorf("%d bytes are held although the checkpoint has everything", held)
 	}
 }

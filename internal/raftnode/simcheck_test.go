@@ -169,7 +169,7 @@ func (w *simWorld) compareLogs(group uint32) {
 	seen := make(map[uint64]entry)
 	for _, m := range w.machines {
 		disk := m.running().Group(group).running.Load().stores.disk
-		first, last := disk.sizes.span()
+		first, last := disk.sizes.Span()
 		last = min(last, m.running().Group(group).Raft().CommitIndex())
 		// With one address for all nodes, each begins its log with the addresses that it knows.
 		for i := max(first, 1); i <= last; i++ {

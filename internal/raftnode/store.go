@@ -14,6 +14,7 @@ import (
 	boltstore "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"lockstep/internal/raftnode/logcache"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/walstore"
 )
@@ -27,6 +28,10 @@ const (
 const (
 	raftDir = "raft"
 
+	// cacheBytes is how much of the newest log one group keeps in memory. Followers that keep up
+	// and the applier read from there, not from disk.
+	cacheBytes = 32 << 20
+
 	// Keys in the stable store, besides Raft's term and vote.
 	incarnationKey = "lockstep-incarnation"
 	logBeganKey    = "lockstep-log-began"
@@ -37,7 +42,7 @@ const (
 
 // stores are a group's log, snapshots, term and vote on disk.
 type stores struct {
-	logs    *cachedLog // disk with a cache
+	logs    *logcache.Log // disk with a cache
 	disk    *guardedLog
 	stable  raft.StableStore
 	snaps   *snapshotStore // nil before openSnapshots
@@ -96,7 +101,7 @@ func openStores(c storeConfig) (*stores, error) {
 	if err := s.disk.marks.loadGaps(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
 	}
-	s.logs = newCachedLog(s.disk, cacheBytes)
+	s.logs = logcache.New(s.disk, cacheBytes)
 	return s, nil
 }
 

@@ -131,3 +131,11 @@ func TestGuardReportsHangingWrite(t *testing.T) {
 		t.Error("a write after one that hung is let through")
 	}
 }
+
+func entries(from, to uint64, term uint64, size int) []*raft.Log {
+	var out []*raft.Log
+	for i := from; i <= to; i++ {
+		out = append(out, &raft.Log{Index: i, Term: term, Data: make([]byte, size)})
+	}
+	return out
+}

@@ -75,7 +75,7 @@ func (s *guardedLog) scan(first, last uint64) error {
 		if err := s.read(i, &l); err != nil {
 			return fmt.Errorf("entry %d of %d to %d: %w: %w", i, first, last, err, errDamaged)
 		}
-		s.sizes.add(i, len(l.Data))
+		s.sizes.Add(i, len(l.Data))
 	}
 	return nil
 }

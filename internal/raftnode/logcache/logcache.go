@@ -1,4 +1,5 @@
-package raftnode
+// Package logcache keeps the newest entries of a Raft log in memory.
+package logcache
 
 import (
 	"sync"
@@ -6,14 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cacheBytes is how much of the newest log one group keeps in memory. Followers that keep up
-// and the applier read from there, not from disk.
-const cacheBytes = 32 << 20
-
-// cachedLog keeps the newest entries of a log in memory, limited by bytes. raft.LogCache limits
+// Log keeps the newest entries of a log in memory, limited by bytes. raft.LogCache limits
 // the number of entries, and 128 entries of 8 MiB take a gigabyte. Raft shares the entries, and
 // they are never modified.
-type cachedLog struct {
+type Log struct {
 	raft.LogStore
 	limit int
 
@@ -22,12 +19,13 @@ type cachedLog struct {
 	bytes int
 }
 
-func newCachedLog(inner raft.LogStore, limit int) *cachedLog {
-	return &cachedLog{LogStore: inner, limit: limit}
+// New returns a log that keeps limit bytes, and at least one entry.
+func New(inner raft.LogStore, limit int) *Log {
+	return &Log{LogStore: inner, limit: limit}
 }
 
 // GetLog implements raft.LogStore.
-func (c *cachedLog) GetLog(index uint64, log *raft.Log) error {
+func (c *Log) GetLog(index uint64, log *raft.Log) error {
 	c.mu.RLock()
 	if len(c.logs) > 0 && index >= c.logs[0].Index && index-c.logs[0].Index < uint64(len(c.logs)) {
 		*log = *c.logs[index-c.logs[0].Index]
@@ -39,10 +37,10 @@ func (c *cachedLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 // StoreLog implements raft.LogStore.
-func (c *cachedLog) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{log}) }
+func (c *Log) StoreLog(log *raft.Log) error { return c.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore. It caches entries only after they are stored.
-func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
+func (c *Log) StoreLogs(logs []*raft.Log) error {
 	if err := c.LogStore.StoreLogs(logs); err != nil {
 		return err
 	}
@@ -62,7 +60,7 @@ func (c *cachedLog) StoreLogs(logs []*raft.Log) error {
 }
 
 // dropOldest is called with c.mu held.
-func (c *cachedLog) dropOldest() {
+func (c *Log) dropOldest() {
 	c.bytes -= len(c.logs[0].Data)
 	c.logs[0] = nil
 	c.logs = c.logs[1:]
@@ -71,7 +69,7 @@ func (c *cachedLog) dropOldest() {
 // DeleteRange implements raft.LogStore. If the end of the log is deleted, other entries take
 // its place, so the whole cache is emptied first. If the beginning is deleted, the newer
 // entries stay cached.
-func (c *cachedLog) DeleteRange(from, to uint64) error {
+func (c *Log) DeleteRange(from, to uint64) error {
 	c.mu.Lock()
 	if n := len(c.logs); n == 0 || from > c.logs[0].Index || to >= c.logs[n-1].Index {
 		c.logs, c.bytes = nil, 0

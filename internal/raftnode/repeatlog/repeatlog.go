@@ -1,8 +1,10 @@
-package raftnode
+// Package repeatlog counts the lines that hashicorp/raft logs again and again.
+package repeatlog
 
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,14 +22,14 @@ const (
 // every count: what is said after them is news, even in the same words.
 var roleChanges = []string{"entering follower state", "entering leader state"}
 
-// repeatLog is the logger of one group's Raft instance. A node without a majority starts an
-// election several times a second, and Raft reports each. repeatLog logs a line the first time,
+// Logger is the logger of one group's Raft instance. A node without a majority starts an
+// election several times a second, and Raft reports each. Logger logs a line the first time,
 // and then once in repeatInterval with "repeated", the number of times it came since. Lines are
 // the same only if all their values are, so peers and terms stay apart. At level debug every line
 // is logged.
 //
-// It has no timer: a count that is due is written with the next line of any kind, or by flush.
-type repeatLog struct {
+// It has no timer: a count that is due is written with the next line of any kind, or by Flush.
+type Logger struct {
 	hclog.Logger
 	now func() time.Time
 
@@ -44,21 +46,22 @@ type repeatedLine struct {
 	count  int       // how often it came since
 }
 
-func newRepeatLog(log hclog.Logger) *repeatLog { return &repeatLog{Logger: log, now: time.Now} }
+// New returns a Logger that writes to log.
+func New(log hclog.Logger) *Logger { return &Logger{Logger: log, now: time.Now} }
 
 // Info logs or counts a line.
-func (l *repeatLog) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
+func (l *Logger) Info(msg string, args ...any) { l.Log(hclog.Info, msg, args...) }
 
 // Warn logs or counts a line.
-func (l *repeatLog) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
+func (l *Logger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) }
 
 // Error logs or counts a line.
-func (l *repeatLog) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
+func (l *Logger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
 // Log logs or counts a line.
-func (l *repeatLog) Log(level hclog.Level, msg string, args ...any) {
+func (l *Logger) Log(level hclog.Level, msg string, args ...any) {
 	if l.IsDebug() || slices.Contains(roleChanges, msg) {
-		l.flush()
+		l.Flush()
 		l.Logger.Log(level, msg, args...)
 		return
 	}
@@ -80,8 +83,20 @@ func (l *repeatLog) Log(level hclog.Level, msg string, args ...any) {
 	l.Logger.Log(level, msg, args...)
 }
 
-// flush writes all counts and forgets the lines.
-func (l *repeatLog) flush() {
+// Repeats returns the highest count that is not written yet, of the lines that begin with prefix.
+func (l *Logger) Repeats(prefix string) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.lines {
+		if strings.HasPrefix(r.msg, prefix) {
+			n = max(n, r.count)
+		}
+	}
+	return n
+}
+
+// Flush writes all counts and forgets the lines.
+func (l *Logger) Flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range l.lines {
@@ -91,7 +106,7 @@ func (l *repeatLog) flush() {
 }
 
 // reportDueLocked writes the counts that are due, and forgets the lines that did not come again.
-func (l *repeatLog) reportDueLocked(now time.Time) {
+func (l *Logger) reportDueLocked(now time.Time) {
 	l.lines = slices.DeleteFunc(l.lines, func(r *repeatedLine) bool {
 		return r.count == 0 && now.Sub(r.logged) >= repeatInterval
 	})
@@ -104,7 +119,7 @@ func (l *repeatLog) reportDueLocked(now time.Time) {
 }
 
 // reportLocked keeps the message as it is, so that filters of the log treat the count like the line.
-func (l *repeatLog) reportLocked(r *repeatedLine) {
+func (l *Logger) reportLocked(r *repeatedLine) {
 	if r.count > 0 {
 		l.Logger.Log(r.level, r.msg, append(slices.Clip(r.args), "repeated", r.count)...)
 		r.count = 0

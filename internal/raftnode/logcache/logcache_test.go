@@ -1,4 +1,4 @@
-package raftnode
+package logcache
 
 import (
 	"errors"
@@ -36,7 +36,7 @@ func entries(from, to uint64, term uint64, size int) []*raft.Log {
 
 func TestCacheHoldsTheNewestByBytes(t *testing.T) {
 	s := &countingStore{InmemStore: raft.NewInmemStore()}
-	c := newCachedLog(s, 1000)
+	c := New(s, 1000)
 	if err := c.StoreLogs(entries(1, 50, 1, 100)); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestCacheHoldsTheNewestByBytes(t *testing.T) {
 
 func TestCacheDropsDeletedEntries(t *testing.T) {
 	s := &countingStore{InmemStore: raft.NewInmemStore()}
-	c := newCachedLog(s, 1<<20)
+	c := New(s, 1<<20)
 	if err := c.StoreLogs(entries(1, 10, 1, 10)); err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestCacheDropsDeletedEntries(t *testing.T) {
 
 func TestCacheHoldsOnlyStoredEntries(t *testing.T) {
 	s := &countingStore{InmemStore: raft.NewInmemStore(), fail: errors.New("disk full")}
-	c := newCachedLog(s, 1<<20)
+	c := New(s, 1<<20)
 	if err := c.StoreLogs(entries(1, 3, 1, 10)); err == nil {
 		t.Fatal("the store's error is swallowed")
 	}
@@ -93,7 +93,7 @@ func TestCacheHoldsOnlyStoredEntries(t *testing.T) {
 // Deleting the beginning of the log leaves the newest entries in the cache.
 func TestCacheSurvivesTrim(t *testing.T) {
 	s := &countingStore{InmemStore: raft.NewInmemStore()}
-	c := newCachedLog(s, 1<<20)
+	c := New(s, 1<<20)
 	if err := c.StoreLogs(entries(1, 10, 1, 10)); err != nil {
 		t.Fatal(err)
 	}

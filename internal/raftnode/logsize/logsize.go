@@ -1,4 +1,5 @@
-package raftnode
+// Package logsize knows how many bytes lie between two indexes of a Raft log.
+package logsize
 
 import (
 	"slices"
@@ -8,41 +9,42 @@ import (
 // Sizes are stored in blocks of at most so many bytes or entries. Entries in a block count as
 // equally large.
 const (
-	sizeBlockBytes   = 64 << 10
-	sizeBlockEntries = 1024
-	entryOverhead    = 64 // of an entry in the store, besides its data
+	BlockBytes    = 64 << 10
+	blockEntries  = 1024
+	EntryOverhead = 64 // of an entry in the store, besides its data
 )
 
-// sizeBlock is the total size of consecutive entries.
-type sizeBlock struct {
+// block is the total size of consecutive entries.
+type block struct {
 	first, n uint64
 	before   int64 // size of everything before it, counted from an arbitrary point
 	bytes    int64
 }
 
-// logSizes holds the sizes of a log's entries. Any goroutine may call its methods.
-type logSizes struct {
+// Sizes holds the sizes of a log's entries. Any goroutine may call its methods.
+type Sizes struct {
 	mu     sync.Mutex
-	blocks []sizeBlock
+	blocks []block
 }
 
-func (s *logSizes) add(index uint64, bytes int) {
+// Add notes the next entry, with the size of its data.
+func (s *Sizes) Add(index uint64, bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	size := int64(bytes) + entryOverhead
+	size := int64(bytes) + EntryOverhead
 	if k := len(s.blocks); k > 0 {
 		b := &s.blocks[k-1]
-		if b.first+b.n == index && b.bytes+size <= sizeBlockBytes && b.n < sizeBlockEntries {
+		if b.first+b.n == index && b.bytes+size <= BlockBytes && b.n < blockEntries {
 			b.n++
 			b.bytes += size
 			return
 		}
 	}
-	s.blocks = append(s.blocks, sizeBlock{first: index, n: 1, before: s.endCounter(), bytes: size})
+	s.blocks = append(s.blocks, block{first: index, n: 1, before: s.endCounter(), bytes: size})
 }
 
 // endCounter returns the total size up to the last entry. Called with s.mu held.
-func (s *logSizes) endCounter() int64 {
+func (s *Sizes) endCounter() int64 {
 	if k := len(s.blocks); k > 0 {
 		return s.blocks[k-1].before + s.blocks[k-1].bytes
 	}
@@ -50,8 +52,8 @@ func (s *logSizes) endCounter() int64 {
 }
 
 // findBlock returns the index of the block with an entry, or of the first block after it.
-func (s *logSizes) findBlock(index uint64) int {
-	k, _ := slices.BinarySearchFunc(s.blocks, index, func(b sizeBlock, i uint64) int {
+func (s *Sizes) findBlock(index uint64) int {
+	k, _ := slices.BinarySearchFunc(s.blocks, index, func(b block, i uint64) int {
 		if b.first+b.n <= i {
 			return -1
 		}
@@ -61,7 +63,7 @@ func (s *logSizes) findBlock(index uint64) int {
 }
 
 // bytesBefore returns the total size before an entry. Called with s.mu held.
-func (s *logSizes) bytesBefore(index uint64) int64 {
+func (s *Sizes) bytesBefore(index uint64) int64 {
 	k := s.findBlock(index)
 	if k == len(s.blocks) {
 		return s.endCounter()
@@ -73,29 +75,30 @@ func (s *logSizes) bytesBefore(index uint64) int64 {
 	return b.before + b.bytes*int64(index-b.first)/int64(b.n)
 }
 
-// bytesAfter returns the size of the entries after index.
-func (s *logSizes) bytesAfter(index uint64) int64 {
+// BytesAfter returns the size of the entries after index.
+func (s *Sizes) BytesAfter(index uint64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.endCounter() - s.bytesBefore(index+1)
 }
 
-// bytesBetween returns the size of the entries after one index and up to another.
-func (s *logSizes) bytesBetween(after, to uint64) int64 {
+// BytesBetween returns the size of the entries after one index and up to another.
+func (s *Sizes) BytesBetween(after, to uint64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return max(0, s.bytesBefore(to+1)-s.bytesBefore(after+1))
 }
 
-func (s *logSizes) totalBytes() int64 { return s.bytesAfter(0) }
+// TotalBytes returns the size of all entries.
+func (s *Sizes) TotalBytes() int64 { return s.BytesAfter(0) }
 
-// indexKeeping returns the highest index after which at least so many bytes remain, 0 if the
+// IndexKeeping returns the highest index after which at least so many bytes remain, 0 if the
 // log is smaller.
-func (s *logSizes) indexKeeping(bytes int64) uint64 {
+func (s *Sizes) IndexKeeping(bytes int64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	target := s.endCounter() - bytes
-	k, _ := slices.BinarySearchFunc(s.blocks, target, func(b sizeBlock, at int64) int {
+	k, _ := slices.BinarySearchFunc(s.blocks, target, func(b block, at int64) int {
 		if b.before+b.bytes <= at {
 			return -1
 		}
@@ -111,8 +114,8 @@ func (s *logSizes) indexKeeping(bytes int64) uint64 {
 	return b.first + uint64(max(0, target-b.before)*int64(b.n)/b.bytes) - 1
 }
 
-// deleteUpTo removes the entries up to index.
-func (s *logSizes) deleteUpTo(index uint64) {
+// DeleteUpTo removes the entries up to index.
+func (s *Sizes) DeleteUpTo(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.findBlock(index + 1)
@@ -127,8 +130,8 @@ func (s *logSizes) deleteUpTo(index uint64) {
 	s.blocks = slices.Delete(s.blocks, 0, k)
 }
 
-// deleteFrom removes the entries from index on.
-func (s *logSizes) deleteFrom(index uint64) {
+// DeleteFrom removes the entries from index on.
+func (s *Sizes) DeleteFrom(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.findBlock(index)
@@ -143,8 +146,8 @@ func (s *logSizes) deleteFrom(index uint64) {
 	s.blocks = s.blocks[:k]
 }
 
-// span returns the first and the last index, both 0 if the log is empty.
-func (s *logSizes) span() (first, last uint64) {
+// Span returns the first and the last index, both 0 if the log is empty.
+func (s *Sizes) Span() (first, last uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.blocks) == 0 {
