@@ -1,59 +1,21 @@
 package fsm
 
 import (
-	"cmp"
-	"maps"
-	"math"
-	"slices"
-	"strings"
+	"errors"
+	"iter"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/access"
 	"lockstep/kafkawire"
 )
 
-// ACLs, client quotas and SCRAM users that were set through Lockstep. Every node gives its broker the
-// same ones, and leaves those alone that the catalog does not know. The catalog therefore
-// keeps deleted rules, marked as deleted: a broker that was down, or was restored from a
-// backup, still has them.
-
-// MaxRules is the most ACLs, quotas and users that the catalog holds. MaxDeletedRules is the most
-// deleted ones that it remembers; the oldest are forgotten first. A broker that was down
-// for more deletions than that keeps some deleted rules.
-const (
-	MaxRules        = 20_000
-	MaxDeletedRules = 10_000
+// Package access describes these.
+type (
+	Access     = access.Access
+	Rule       = access.Rule
+	SealedUser = access.SealedUser
 )
-
-// Rule is the catalog's record of one ACL, quota or user.
-type Rule struct {
-	Revision uint64  // Access.Revision at the rule's last change
-	Deleted  bool    // no broker may have it
-	Value    float64 // the quota's value, if it is not deleted
-	Sealed   string  // the user's credential, if it is not deleted
-}
-
-// Access holds all ACLs, quotas and users of the catalog. It is modified in place: readers copy
-// what they need.
-type Access struct {
-	Revision uint64 // counts changes
-	ACLs     map[kafkawire.ACL]Rule
-	Quotas   map[kafkawire.Quota]Rule
-	Users    map[kafkawire.User]Rule
-	deleted  int // how many rules are marked as deleted
-}
-
-func newAccess() *Access {
-	return &Access{ACLs: make(map[kafkawire.ACL]Rule), Quotas: make(map[kafkawire.Quota]Rule), Users: make(map[kafkawire.User]Rule)}
-}
-
-// Clone returns a copy that the caller may keep.
-func (a *Access) Clone() *Access {
-	return &Access{Revision: a.Revision, ACLs: maps.Clone(a.ACLs), Quotas: maps.Clone(a.Quotas), Users: maps.Clone(a.Users), deleted: a.deleted}
-}
-
-// live counts the rules that are not deleted.
-func (a *Access) live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
 
 // CreateACLs adds ACLs. Existing ones stay as they are.
 type CreateACLs struct {
@@ -70,27 +32,37 @@ type AlterQuotas struct {
 	Changes []kafkawire.QuotaChange `json:"changes"`
 }
 
+// AlterUsers sets and deletes SCRAM users, in this order. It needs IdentityLevel.
+type AlterUsers struct {
+	Changes []SealedUser `json:"changes"`
+}
+
 // applyAccess applies the commands of this file, and returns false for any other command.
 // The result has the revision with which the change takes effect.
-func (c *Catalog) applyAccess(index uint64, args any) (Result, bool) {
-	a := c.Access
-	before := a.Revision
-	var r Result
+func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
+	a, before := c.Access, c.Access.Revision
+	var err error
 	switch cmd := args.(type) {
 	case *CreateACLs:
-		r = a.create(cmd.ACLs)
+		err = a.CreateACLs(cmd.ACLs)
 	case *DeleteACLs:
-		for _, acl := range cmd.ACLs {
-			setRule(a, a.ACLs, acl, Rule{Deleted: true})
-		}
+		a.DeleteACLs(cmd.ACLs)
 	case *AlterQuotas:
-		r = a.alterQuotas(cmd.Changes)
+		err = a.AlterQuotas(cmd.Changes)
 	case *AlterUsers:
-		r = c.alterUsers(cmd.Changes)
+		if c.FeatureLevel < IdentityLevel {
+			r = rejected(kerr.UnsupportedVersion.Code, "SCRAM users need feature level %d", IdentityLevel)
+		} else {
+			err = a.AlterUsers(cmd.Changes)
+		}
 	default:
 		return Result{}, false
 	}
-	a.dropOldestDeleted()
+	if errors.Is(err, access.ErrTooMany) {
+		r = rejected(kerr.PolicyViolation.Code, "%v", err)
+	} else if err != nil {
+		r = rejected(kerr.InvalidRequest.Code, "%v", err)
+	}
 	if a.Revision != before {
 		c.Version = index
 	}
@@ -98,108 +70,13 @@ func (c *Catalog) applyAccess(index uint64, args any) (Result, bool) {
 	return r, true
 }
 
-// setRule stores a rule and counts the change, if there is one.
-func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
-	old, known := rules[k]
-	if known && old.Deleted == r.Deleted && old.Value == r.Value && old.Sealed == r.Sealed {
-		return
-	}
-	if known && old.Deleted {
-		a.deleted--
-	}
-	if r.Deleted {
-		a.deleted++
-	}
-	a.Revision++
-	r.Revision = a.Revision
-	rules[k] = r
-}
+// accessReader implements access.Reader.
+type accessReader struct{ *stateReader }
 
-// checkSize refuses a command that adds rules beyond MaxRules.
-func (a *Access) checkSize(added int) (Result, bool) {
-	if added == 0 || a.live()+added <= MaxRules {
-		return Result{}, false
-	}
-	return rejected(kerr.PolicyViolation.Code, "the catalog holds at most %d ACLs, quotas and SCRAM users", MaxRules), true
-}
-
-func (a *Access) create(acls []kafkawire.ACL) Result {
-	added := make(map[kafkawire.ACL]bool)
-	for _, acl := range acls {
-		if r, known := a.ACLs[acl]; !known || r.Deleted {
-			added[acl] = true
-		}
-	}
-	if r, refused := a.checkSize(len(added)); refused {
-		return r
-	}
-	for _, acl := range acls {
-		setRule(a, a.ACLs, acl, Rule{})
-	}
-	return Result{}
-}
-
-func (a *Access) alterQuotas(changes []kafkawire.QuotaChange) Result {
-	added := make(map[kafkawire.Quota]bool)
-	for _, c := range changes {
-		if c.Delete {
-			continue
-		}
-		if math.IsNaN(c.Value) || math.IsInf(c.Value, 0) {
-			return rejected(kerr.InvalidRequest.Code, "a quota is a finite number")
-		}
-		if r, known := a.Quotas[c.Quota]; !known || r.Deleted {
-			added[c.Quota] = true
-		}
-	}
-	if r, refused := a.checkSize(len(added)); refused {
-		return r
-	}
-	for _, c := range changes {
-		if c.Delete {
-			setRule(a, a.Quotas, c.Quota, Rule{Deleted: true})
-		} else {
-			setRule(a, a.Quotas, c.Quota, Rule{Value: c.Value})
-		}
-	}
-	return Result{}
-}
-
-// dropOldestDeleted forgets the oldest deleted rules beyond MaxDeletedRules.
-func (a *Access) dropOldestDeleted() {
-	excess := a.deleted - MaxDeletedRules
-	if excess <= 0 {
-		return
-	}
-	revisions := slices.Concat(deletedAt(a.ACLs), deletedAt(a.Quotas), deletedAt(a.Users))
-	slices.Sort(revisions)
-	last := revisions[excess-1]
-	dropDeleted(a.ACLs, last)
-	dropDeleted(a.Quotas, last)
-	dropDeleted(a.Users, last)
-	a.deleted -= excess
-}
-
-func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
-	for _, r := range rules {
-		if r.Deleted {
-			revisions = append(revisions, r.Revision)
-		}
-	}
-	return revisions
-}
-
-func dropDeleted[K comparable](rules map[K]Rule, upTo uint64) {
-	maps.DeleteFunc(rules, func(_ K, r Rule) bool { return r.Deleted && r.Revision <= upTo })
-}
-
-func compareACL(a, b kafkawire.ACL) int {
-	return cmp.Or(cmp.Compare(a.Resource, b.Resource), strings.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern),
-		strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
-		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
-}
-
-func compareQuota(a, b kafkawire.Quota) int {
-	return cmp.Or(cmp.Compare(a.UserIs, b.UserIs), strings.Compare(a.User, b.User),
-		cmp.Compare(a.ClientIs, b.ClientIs), strings.Compare(a.Client, b.Client), strings.Compare(a.Key, b.Key))
-}
+func (r accessReader) Fail(format string, args ...any)          { r.fail(format, args...) }
+func (r accessReader) Number(what string, limit uint64) uint64  { return r.number(what, limit) }
+func (r accessReader) Each(what string, size int) iter.Seq[int] { return r.each(what, size) }
+func (r accessReader) Bytes(what string, n int) []byte          { return r.bytes(what, n) }
+func (r accessReader) String(what string) string                { return r.string(what) }
+func (r accessReader) Uint64(what string) uint64                { return r.uint64(what) }
+func (r accessReader) Flag(what string) bool                    { return r.flag(what) }

@@ -8,12 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/access"
 	"lockstep/kafkawire"
 )
 
 // accessOf returns the catalog's ACLs and quotas as JSON, which has no structs as keys.
 func accessOf(c *Catalog) []string {
-	out := []string{fmt.Sprint("revision ", c.Access.Revision, " gone ", c.Access.deleted)}
+	out := []string{fmt.Sprint("revision ", c.Access.Revision, " live ", c.Access.Live())}
 	for k, r := range c.Access.ACLs {
 		out = append(out, fmt.Sprintf("%+v %+v", k, r))
 	}
@@ -127,20 +128,20 @@ func numbered(from, to int) (acls []kafkawire.ACL) {
 // The catalog refuses rules beyond its limit, and forgets the oldest deleted ones.
 func TestAccessIsBounded(t *testing.T) {
 	g := NewGroup(CatalogGroup)
-	applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(0, MaxRules)})
+	applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(0, access.MaxRules)})
 	for what, r := range map[string]Result{
-		"an ACL":  applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(MaxRules, MaxRules+1)}),
+		"an ACL":  applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(access.MaxRules, access.MaxRules+1)}),
 		"a quota": applyOne(t, g, KindAlterQuotas, AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: aQuota("u"), Value: 1}}}),
 	} {
-		if r.Verdict != Rejected || r.Code != kerr.PolicyViolation.Code || r.Revision != MaxRules {
+		if r.Verdict != Rejected || r.Code != kerr.PolicyViolation.Code || r.Revision != access.MaxRules {
 			t.Errorf("%s too many: %+v", what, r)
 		}
 	}
 	if r := applyOne(t, g, KindCreateACLs, CreateACLs{ACLs: numbered(5, 9)}); r.Verdict != Done {
 		t.Errorf("what is there already: %+v", r)
 	}
-	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(0, MaxDeletedRules)})
-	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(MaxDeletedRules, MaxDeletedRules+3)})
+	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(0, access.MaxDeletedRules)})
+	applyOne(t, g, KindDeleteACLs, DeleteACLs{ACLs: numbered(access.MaxDeletedRules, access.MaxDeletedRules+3)})
 	applyOne(t, g, KindAlterQuotas, AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: aQuota("u"), Delete: true}}})
 	_, gone := aclNames(g.Catalog.Access)
 	for n := range 5 {
@@ -148,7 +149,7 @@ func TestAccessIsBounded(t *testing.T) {
 			t.Errorf("deletion %d is known: %t", n, known)
 		}
 	}
-	if len(gone) != MaxDeletedRules-1 || !g.Catalog.Access.Quotas[aQuota("u")].Deleted {
+	if len(gone) != access.MaxDeletedRules-1 || !g.Catalog.Access.Quotas[aQuota("u")].Deleted {
 		t.Errorf("%d gone", len(gone))
 	}
 	reload(t, g)

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/access"
 )
 
 // CoordinatorSlots is the number of slots that consumer groups hash to (in Kafka
@@ -107,7 +109,7 @@ func newCatalog() *Catalog {
 		nextProducer:   ClientProducerBase,
 		ConsumerGroups: make(map[string]*ConsumerGroup),
 		Rebuilds:       make(map[uint64]int32),
-		Access:         newAccess(),
+		Access:         access.New(),
 		Transactions:   newTransactions(),
 		reserved:       make(map[uint64]string),
 	}

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+
+	"lockstep/fsm/access"
 )
 
 // The encoding of a group's whole state. Numbers are uvarints. Strings and documents have
@@ -22,7 +24,7 @@ import (
 //	count     partitions, sorted: see statepartition.go; each followed by its spans: see spans.go
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
 //	          consumer groups: see offsetscodec.go (from version 2 on)
-//	          ACLs, quotas and users: see accesscodec.go (from version 3 on)
+//	          ACLs, quotas and users: see access/codec.go (from version 3 on)
 //	          transactions: see transactionscodec.go (from version 11 on)
 //	4 bytes   CRC-32C of everything before, little-endian
 //
@@ -88,7 +90,7 @@ func (g *Group) Encode() []byte {
 	} else {
 		b = appendBytes(append(b, 1), mustJSON(g.Catalog.state()))
 		b = g.Catalog.appendConsumers(b)
-		b = g.Catalog.Access.appendTo(b, g.Catalog.FeatureLevel)
+		b = g.Catalog.Access.AppendTo(b, g.Catalog.FeatureLevel >= IdentityLevel)
 		if g.Catalog.FeatureLevel >= TransactionLevel {
 			b = g.Catalog.Transactions.appendTo(b)
 		}
@@ -225,7 +227,7 @@ func (g *Group) decodeCatalog(r *stateReader, version byte) {
 			r.consumers(g.Catalog, g.ClockMs)
 		}
 		if r.err == nil && version >= accessStateVersion {
-			g.Catalog.Access = r.access(g.Catalog.FeatureLevel)
+			g.Catalog.Access = access.Read(accessReader{r}, g.Catalog.FeatureLevel >= IdentityLevel)
 		}
 		if r.err == nil && g.Catalog.FeatureLevel >= TransactionLevel {
 			r.catalogTransactions(g)

@@ -19,7 +19,7 @@ func TestUsers(t *testing.T) {
 	alter(SealedUser{alice, []byte("one")}, SealedUser{bob, []byte("two")})
 	r := alter(SealedUser{alice, []byte("three")}, SealedUser{User: bob})
 	want := map[kafkawire.User]Rule{alice: {Revision: 3, Sealed: "three"}, bob: {Revision: 4, Deleted: true}}
-	if got := reload(t, m.Group).Catalog.Access; r.Revision != 4 || !maps.Equal(got.Users, want) || got.live() != 1 {
+	if got := reload(t, m.Group).Catalog.Access; r.Revision != 4 || !maps.Equal(got.Users, want) || got.Live() != 1 {
 		t.Errorf("revision %d, %+v", r.Revision, got)
 	}
 }

@@ -1,0 +1,209 @@
+// Package access holds the catalog's ACLs, client quotas and SCRAM users: those that were set through
+// Lockstep. Every node gives its broker the same ones, and leaves those alone that the catalog does
+// not know. The catalog therefore keeps deleted rules, marked as deleted: a broker that was down, or
+// was restored from a backup, still has them.
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"lockstep/kafkawire"
+)
+
+// MaxRules is the most ACLs, quotas and users that the catalog holds. MaxDeletedRules is the most
+// deleted ones that it remembers; the oldest are forgotten first. A broker that was down
+// for more deletions than that keeps some deleted rules.
+const (
+	MaxRules        = 20_000
+	MaxDeletedRules = 10_000
+)
+
+// Rule is the catalog's record of one ACL, quota or user.
+type Rule struct {
+	Revision uint64  // Access.Revision at the rule's last change
+	Deleted  bool    // no broker may have it
+	Value    float64 // the quota's value, if it is not deleted
+	Sealed   string  // the user's credential, if it is not deleted
+}
+
+// Access holds all ACLs, quotas and users of the catalog. It is modified in place: readers copy
+// what they need.
+type Access struct {
+	Revision uint64 // counts changes
+	ACLs     map[kafkawire.ACL]Rule
+	Quotas   map[kafkawire.Quota]Rule
+	Users    map[kafkawire.User]Rule
+	deleted  int // how many rules are marked as deleted
+}
+
+// New returns an Access without rules.
+func New() *Access {
+	return &Access{ACLs: make(map[kafkawire.ACL]Rule), Quotas: make(map[kafkawire.Quota]Rule), Users: make(map[kafkawire.User]Rule)}
+}
+
+// Clone returns a copy that the caller may keep.
+func (a *Access) Clone() *Access {
+	return &Access{Revision: a.Revision, ACLs: maps.Clone(a.ACLs), Quotas: maps.Clone(a.Quotas), Users: maps.Clone(a.Users), deleted: a.deleted}
+}
+
+// Live counts the rules that are not deleted.
+func (a *Access) Live() int { return len(a.ACLs) + len(a.Quotas) + len(a.Users) - a.deleted }
+
+// SealedUser is a user with its encrypted credential, or without one if it is deleted. The state
+// machine does not look into it.
+type SealedUser struct {
+	User   kafkawire.User `json:"user"`
+	Sealed []byte         `json:"sealed,omitempty"`
+}
+
+// Why a change is refused. Nothing of it is made then.
+var (
+	ErrTooMany   = fmt.Errorf("the catalog holds at most %d ACLs, quotas and SCRAM users", MaxRules)
+	ErrNotFinite = errors.New("a quota is a finite number")
+)
+
+// setRule stores a rule and counts the change, if there is one.
+func setRule[K comparable](a *Access, rules map[K]Rule, k K, r Rule) {
+	old, known := rules[k]
+	if known && old.Deleted == r.Deleted && old.Value == r.Value && old.Sealed == r.Sealed {
+		return
+	}
+	if known && old.Deleted {
+		a.deleted--
+	}
+	if r.Deleted {
+		a.deleted++
+	}
+	a.Revision++
+	r.Revision = a.Revision
+	rules[k] = r
+}
+
+// checkSize refuses a change that adds rules beyond MaxRules.
+func (a *Access) checkSize(added int) error {
+	if added == 0 || a.Live()+added <= MaxRules {
+		return nil
+	}
+	return ErrTooMany
+}
+
+// CreateACLs adds ACLs. Existing ones stay as they are.
+func (a *Access) CreateACLs(acls []kafkawire.ACL) error {
+	added := make(map[kafkawire.ACL]bool)
+	for _, acl := range acls {
+		if r, known := a.ACLs[acl]; !known || r.Deleted {
+			added[acl] = true
+		}
+	}
+	if err := a.checkSize(len(added)); err != nil {
+		return err
+	}
+	for _, acl := range acls {
+		setRule(a, a.ACLs, acl, Rule{})
+	}
+	a.dropOldestDeleted()
+	return nil
+}
+
+// DeleteACLs deletes ACLs, including ones that only brokers know.
+func (a *Access) DeleteACLs(acls []kafkawire.ACL) {
+	for _, acl := range acls {
+		setRule(a, a.ACLs, acl, Rule{Deleted: true})
+	}
+	a.dropOldestDeleted()
+}
+
+// AlterQuotas sets and deletes quotas, in this order.
+func (a *Access) AlterQuotas(changes []kafkawire.QuotaChange) error {
+	added := make(map[kafkawire.Quota]bool)
+	for _, c := range changes {
+		if c.Delete {
+			continue
+		}
+		if math.IsNaN(c.Value) || math.IsInf(c.Value, 0) {
+			return ErrNotFinite
+		}
+		if r, known := a.Quotas[c.Quota]; !known || r.Deleted {
+			added[c.Quota] = true
+		}
+	}
+	if err := a.checkSize(len(added)); err != nil {
+		return err
+	}
+	for _, c := range changes {
+		if c.Delete {
+			setRule(a, a.Quotas, c.Quota, Rule{Deleted: true})
+		} else {
+			setRule(a, a.Quotas, c.Quota, Rule{Value: c.Value})
+		}
+	}
+	a.dropOldestDeleted()
+	return nil
+}
+
+// AlterUsers sets and deletes users, in this order.
+func (a *Access) AlterUsers(changes []SealedUser) error {
+	added := make(map[kafkawire.User]bool)
+	for _, u := range changes {
+		if r, known := a.Users[u.User]; len(u.Sealed) > 0 && (!known || r.Deleted) {
+			added[u.User] = true
+		}
+	}
+	if err := a.checkSize(len(added)); err != nil {
+		return err
+	}
+	for _, u := range changes {
+		setRule(a, a.Users, u.User, Rule{Deleted: len(u.Sealed) == 0, Sealed: string(u.Sealed)})
+	}
+	a.dropOldestDeleted()
+	return nil
+}
+
+// dropOldestDeleted forgets the oldest deleted rules beyond MaxDeletedRules.
+func (a *Access) dropOldestDeleted() {
+	excess := a.deleted - MaxDeletedRules
+	if excess <= 0 {
+		return
+	}
+	revisions := slices.Concat(deletedAt(a.ACLs), deletedAt(a.Quotas), deletedAt(a.Users))
+	slices.Sort(revisions)
+	last := revisions[excess-1]
+	dropDeleted(a.ACLs, last)
+	dropDeleted(a.Quotas, last)
+	dropDeleted(a.Users, last)
+	a.deleted -= excess
+}
+
+func deletedAt[K comparable](rules map[K]Rule) (revisions []uint64) {
+	for _, r := range rules {
+		if r.Deleted {
+			revisions = append(revisions, r.Revision)
+		}
+	}
+	return revisions
+}
+
+func dropDeleted[K comparable](rules map[K]Rule, upTo uint64) {
+	maps.DeleteFunc(rules, func(_ K, r Rule) bool { return r.Deleted && r.Revision <= upTo })
+}
+
+func compareACL(a, b kafkawire.ACL) int {
+	return cmp.Or(cmp.Compare(a.Resource, b.Resource), strings.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern),
+		strings.Compare(a.Principal, b.Principal), strings.Compare(a.Host, b.Host),
+		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
+}
+
+func compareQuota(a, b kafkawire.Quota) int {
+	return cmp.Or(cmp.Compare(a.UserIs, b.UserIs), strings.Compare(a.User, b.User),
+		cmp.Compare(a.ClientIs, b.ClientIs), strings.Compare(a.Client, b.Client), strings.Compare(a.Key, b.Key))
+}
+
+func compareUser(a, b kafkawire.User) int {
+	return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Mechanism, b.Mechanism))
+}
