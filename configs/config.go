@@ -39,8 +39,9 @@ type Config struct {
 
 // Node identifies the node in the cluster.
 type Node struct {
-	ID   int32  `yaml:"id"`
-	Rack string `yaml:"rack"`
+	ID      int32  `yaml:"id"`
+	Rack    string `yaml:"rack"`
+	Witness bool   `yaml:"witness"`
 
 	finalID int32 // what {id} stands for, while Read runs
 }
@@ -102,6 +103,7 @@ type RaftLog struct {
 	SnapshotBytes  Size          `yaml:"snapshot_bytes"`
 	LogRetainBytes Size          `yaml:"log_retain_bytes"`
 	LogLimitBytes  Size          `yaml:"log_limit_bytes"`
+	ExcuseAtLimit  bool          `yaml:"excuse_at_limit"`
 }
 
 // Replication says on how many nodes each Raft group is placed.

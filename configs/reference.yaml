@@ -26,6 +26,12 @@ node:
   # replicas of a Raft group in different racks.
   rack: ""
 
+  # A witness has no broker and serves no clients. It votes and keeps the Raft
+  # logs, so that two nodes with a broker survive the loss of one. It ignores
+  # listeners, advertised_listeners, ssl and broker. A cluster has one at most.
+  # To change the role, replace the node.
+  witness: false
+
 cluster:
   # The name of the cluster, the same on every node. Required. Clients see it as
   # the cluster id. A node of another cluster is refused.
@@ -249,7 +255,16 @@ raft:
   # without it. If its broker is down, or slow while it follows, it discards the log
   # once a majority of the other nodes has the data, and later copies from another
   # node's broker. At least log_retain_bytes and snapshot_bytes.
+  #
+  # With a witness, every node keeps the log until it is durable on all brokers,
+  # and producers wait at the smallest limit that any node has.
   log_limit_bytes: 4GiB
+
+  # Only with a witness: at log_limit_bytes, excuse the node whose broker is away
+  # or behind, as lockstep members excuse does. Producers then go on, and new
+  # records have one copy until that broker has everything again. Set the same
+  # value on every node.
+  excuse_at_limit: false
 
   # How long a node must have been healthy again before it gets back its
   # leaderships. Its broker must also have caught up.

@@ -44,10 +44,7 @@ var (
 func (c Config) Validate() error {
 	p := &problems{}
 	c.validateIdentity(p)
-	c.validateListeners(p)
-	c.validateTrust(p)
-	c.validateBroker(p)
-	c.validateBrokerSecurity(p)
+	c.validateRole(p)
 	c.validatePeers(p)
 	c.validateFounders(p)
 	c.validateRaftTraffic(p)

@@ -65,6 +65,11 @@ type CatalogNode struct {
 	PreviousIncarnation string    `json:"former,omitempty"` // the last removed incarnation, which may not return
 	Replace             bool      `json:"again,omitempty"`  // after it has left, a new incarnation is awaited
 	StateIndex          uint64    `json:"since,omitempty"`  // when State last changed
+
+	// From WitnessLevel on.
+	Witness     bool   `json:"witness,omitempty"`       // it has no broker
+	Excused     bool   `json:"excused,omitempty"`       // the Raft logs do not wait for its broker
+	ExcuseIndex uint64 `json:"excused_since,omitempty"` // when it was excused
 }
 
 // CoordinatorSlot says which node coordinates the consumer groups of a slot. The epoch
@@ -194,20 +199,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 	var r Result
 	changed := true
 	switch a := args.(type) {
-	case *RegisterNode:
-		r, changed = c.registerNode(index, &a.Node)
-	case *AddNode:
-		r, changed = c.addNode(index, a)
-	case *RemoveNode:
-		r, changed = c.removeNode(index, a)
-	case *NodeLeft:
-		r, changed = c.nodeLeft(index, a)
-	case *NodeJoined:
-		r, changed = c.nodeJoined(index, a)
 	case *PlaceGroup:
 		r, changed = c.placeGroup(index, a)
-	case *KeepNode:
-		r, changed = c.keepNode(index, a)
 	case *RaiseFeatureLevel:
 		r, changed = c.raiseFeatureLevel(a)
 	case *CreateTopic:
@@ -241,6 +234,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.reserveTopic(a), false
 	case *AdoptTopic:
 		r = c.adoptTopic(a, clockMs)
+	default:
+		r, changed = c.applyMembers(index, args)
 	}
 	if changed && r.Verdict == Done {
 		c.Version = index

@@ -24,7 +24,8 @@ import (
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 //	6  small batches are merged
 //	7  transactions
-const FeatureLevel = 7
+//	8  a witness, and nodes that are excused
+const FeatureLevel = 8
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

@@ -45,6 +45,8 @@ const (
 	KindKeepNode           Kind = 31
 	KindAdoptTopic         Kind = 32
 	KindReserveTopic       Kind = 34
+	KindExcuseNode         Kind = 35
+	KindEndExcuse          Kind = 36
 	KindAlterTopicConfig   Kind = 48
 	KindTopicConfigured    Kind = 49
 	KindRaiseFeatureLevel  Kind = 50
@@ -130,6 +132,8 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindKeepNode:           decodeJSON[KeepNode],
 	KindAdoptTopic:         decodeJSON[AdoptTopic],
 	KindReserveTopic:       decodeJSON[ReserveTopic],
+	KindExcuseNode:         decodeJSON[ExcuseNode],
+	KindEndExcuse:          decodeJSON[EndExcuse],
 	KindAlterTopicConfig:   decodeJSON[AlterTopicConfig],
 	KindTopicConfigured:    decodeJSON[TopicConfigured],
 	KindRaiseFeatureLevel:  decodeRaise,

@@ -48,6 +48,8 @@ func (n *CatalogNode) BelongsInGroups() bool { return n.State == NodeMember || n
 type AddNode struct {
 	ID   int32  `json:"id"`
 	Raft string `json:"raft"` // host:port of its internode port
+	// Witness awaits a node without a broker. Only from WitnessLevel on.
+	Witness bool `json:"witness,omitempty"`
 }
 
 // RemoveNode removes a node from all groups. With Replace, a new incarnation of it is
@@ -75,6 +77,29 @@ type NodeLeft struct {
 type NodeJoined struct {
 	ID         int32  `json:"id"`
 	StateIndex uint64 `json:"since"`
+}
+
+// applyMembers applies a command about a node, and reports whether the catalog has changed.
+func (c *Catalog) applyMembers(index uint64, args any) (Result, bool) {
+	switch a := args.(type) {
+	case *RegisterNode:
+		return c.registerNode(index, &a.Node)
+	case *AddNode:
+		return c.addNode(index, a)
+	case *RemoveNode:
+		return c.removeNode(index, a)
+	case *NodeLeft:
+		return c.nodeLeft(index, a)
+	case *NodeJoined:
+		return c.nodeJoined(index, a)
+	case *KeepNode:
+		return c.keepNode(index, a)
+	case *ExcuseNode:
+		return c.excuseNode(index, a)
+	case *EndExcuse:
+		return Result{}, c.endExcuse(a)
+	}
+	return Result{}, true
 }
 
 // changingNode returns a node other than id that is joining or leaving. Only one node may
@@ -109,14 +134,17 @@ func (c *Catalog) addNode(index uint64, a *AddNode) (Result, bool) {
 	switch {
 	case old == nil:
 		old = &CatalogNode{ID: a.ID}
-	case old.State == NodeAwaited && old.Raft == a.Raft:
+	case old.State == NodeAwaited && old.Raft == a.Raft && old.Witness == a.Witness:
 		return Result{}, false
 	case old.State == NodeLeaving:
 		return rejected(kerr.InvalidRequest.Code, "node %d is leaving: wait until it is gone", a.ID), false
 	case old.BelongsInGroups():
 		return rejected(kerr.InvalidRequest.Code, "node %d is in the cluster already; to replace its machine or its disk, use members replace", a.ID), false
 	}
-	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index})
+	if why := c.witnessRefusal(a.ID); a.Witness && why != "" {
+		return rejected(kerr.InvalidRequest.Code, "%s", why), false
+	}
+	c.setNode(CatalogNode{ID: a.ID, Raft: a.Raft, State: NodeAwaited, PreviousIncarnation: old.PreviousIncarnation, StateIndex: index, Witness: a.Witness})
 	return Result{}, true
 }
 
@@ -132,21 +160,20 @@ func (c *Catalog) removeNode(index uint64, a *RemoveNode) (Result, bool) {
 		if a.Replace {
 			return Result{}, false
 		}
-		c.setState(*n, NodeGone, n.Replace, index)
+		gone := *n
+		gone.Witness = false
+		c.setState(gone, NodeGone, false, index)
 		c.reassignSeats(index, a.ID)
 		return Result{}, true
 	}
 	if other := c.changingNode(a.ID); other != nil {
 		return rejected(kerr.InvalidRequest.Code, "node %d is %s: changes go one at a time", other.ID, other.State), false
 	}
-	rest := 0
-	for _, o := range c.Nodes {
-		if o.ID != a.ID && o.State == NodeMember {
-			rest++
-		}
-	}
-	if rest == 0 {
+	if !c.hasOtherMember(a.ID, func(*CatalogNode) bool { return true }) {
 		return rejected(kerr.InvalidRequest.Code, "node %d is the last member", a.ID), false
+	}
+	if !c.hasOtherMember(a.ID, func(o *CatalogNode) bool { return !o.Witness }) {
+		return rejected(kerr.InvalidRequest.Code, "node %d has the last broker, and a witness keeps no history: add a node with a broker first", a.ID), false
 	}
 	c.setState(*n, NodeLeaving, a.Replace, index)
 	if !a.Replace {
@@ -183,13 +210,14 @@ func (c *Catalog) nodeLeft(index uint64, a *NodeLeft) (Result, bool) {
 }
 
 // endMembership removes the node's incarnation from the cluster. With replace, a new one is
-// awaited.
+// awaited. The witness may be replaced by a node of either role.
 func (c *Catalog) endMembership(n *CatalogNode, replace bool, index uint64) {
 	next := NodeGone
 	if replace {
 		next = NodeAwaited
 	}
-	c.setNode(CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index})
+	seat := replace && n.Witness
+	c.setNode(CatalogNode{ID: n.ID, Raft: n.Raft, State: next, PreviousIncarnation: n.Incarnation, StateIndex: index, Witness: seat, Replace: seat})
 	for topic, node := range c.Rebuilds {
 		if node == n.ID {
 			c.dropRebuild(topic)
@@ -211,6 +239,10 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	n := *a
 	n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = NodeMember, false, "", false, 0
+	n.Excused, n.ExcuseIndex = false, 0
+	if why := c.RoleRefusal(a); why != "" {
+		return rejected(kerr.InvalidRequest.Code, "%s", why), false
+	}
 	switch {
 	case old == nil:
 		// A founder: the groups started with it.
@@ -227,6 +259,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 		return Result{}, false
 	default:
 		n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = old.State, old.JoinedLater, old.PreviousIncarnation, old.Replace, old.StateIndex
+		n.Excused, n.ExcuseIndex = old.Excused, old.ExcuseIndex
 	}
 	c.setNode(n)
 	if n.State == NodeJoining {

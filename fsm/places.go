@@ -50,6 +50,8 @@ func (c *Catalog) placeGroup(index uint64, a *PlaceGroup) (Result, bool) {
 	switch {
 	case a.Group == CatalogGroup:
 		return rejected(kerr.InvalidRequest.Code, "Raft group 0 holds the catalog and stays on every node"), false
+	case c.witnessSeat() != nil:
+		return rejected(kerr.InvalidRequest.Code, "node %d is a witness, so every node holds every Raft group: replace it by a node with a broker first", c.witnessSeat().ID), false
 	case a.Factor < 1 || a.Factor > MaxFactor || a.Factor%2 == 0:
 		return rejected(kerr.InvalidRequest.Code, "an odd number of nodes holds a Raft group, 1 to %d", MaxFactor), false
 	case changeIndex != a.SeenIndex:

@@ -12,12 +12,12 @@ func TestUsers(t *testing.T) {
 	m := newMachine(t, CatalogGroup)
 	alter := func(changes ...SealedUser) Result { return m.applyOne(Control(KindAlterUsers, AlterUsers{changes})) }
 	m.applyOne(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: IdentityLevel - 1, Seed: 1}))
-	if r := alter(SealedUser{alice, []byte("one")}); r.Verdict != Rejected || len(m.Catalog.Access.Users) > 0 {
+	if r := alter(SealedUser{User: alice, Sealed: []byte("one")}); r.Verdict != Rejected || len(m.Catalog.Access.Users) > 0 {
 		t.Fatalf("below the level: %+v", r)
 	}
 	m.applyOne(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: IdentityLevel}))
-	alter(SealedUser{alice, []byte("one")}, SealedUser{bob, []byte("two")})
-	r := alter(SealedUser{alice, []byte("three")}, SealedUser{User: bob})
+	alter(SealedUser{User: alice, Sealed: []byte("one")}, SealedUser{User: bob, Sealed: []byte("two")})
+	r := alter(SealedUser{User: alice, Sealed: []byte("three")}, SealedUser{User: bob})
 	want := map[kafkawire.User]Rule{alice: {Revision: 3, Sealed: "three"}, bob: {Revision: 4, Deleted: true}}
 	if got := reload(t, m.Group).Catalog.Access; r.Revision != 4 || !maps.Equal(got.Users, want) || got.Live() != 1 {
 		t.Errorf("revision %d, %+v", r.Revision, got)

@@ -28,7 +28,7 @@ its leaderships. Any running node accepts the command, and lockstep members list
 progress.`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(membersListCommand(), membersAddCommand(),
+	cmd.AddCommand(membersListCommand(), membersAddCommand(), membersExcuseCommand(),
 		memberOrder("remove NODE", admin.OrderRemove, "Remove a node permanently",
 			`Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
 command is refused unless a majority of the other nodes is healthy and has correct replicas of
@@ -86,11 +86,29 @@ func membersAddCommand() *cobra.Command {
 		`Add a new node, or one that was removed. Then start it with an empty data_dir, its own
 broker, raft.join: true, and raft.peers with itself and at least one running node.
 
+With --witness the node has no broker: start it with node.witness: true. It votes and keeps the
+Raft logs, so that two nodes with a broker survive the loss of one. A cluster has one at most.
+
 Without --address: cancel the removal of a node that is still leaving. It stays in the
 cluster, and rejoins the Raft groups that it has left.`,
 		"accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
 	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
+	cmd.Flags().Bool("witness", false, "the new node is a witness: a voter without a broker")
 	return cmd
+}
+
+func membersExcuseCommand() *cobra.Command {
+	return memberOrder("excuse NODE", admin.OrderExcuse, "Let a cluster with a witness go on without a node's broker",
+		`Let a cluster with a witness go on without a node's broker.
+
+The Raft logs of such a cluster keep what a broker lacks. When they reach raft.log_limit_bytes,
+producers wait. After this command the logs no longer wait for that node, and producers go on.
+
+Risk: new records then have one copy. If the other broker's disk is lost, so are they.
+
+When the node is back, its broker copies what it lacks. The excuse ends by itself once it has
+everything. With raft.excuse_at_limit: true, the cluster gives this command at the limit.`,
+		"accepted: node %d is excused; new records have one copy until its broker has everything again\n")
 }
 
 // memberOrder returns the command for an order about one node. It prints done with the
@@ -110,6 +128,12 @@ func memberOrder(use, order, short, long, done string) *cobra.Command {
 					return fmt.Errorf("--address %q: %w", address, err)
 				}
 				done = "accepted: node %d may join; start it with an empty data_dir and raft.join: true\n"
+			}
+			if witness, _ := cmd.Flags().GetBool("witness"); witness { // it fails for a command without the flag
+				if address == "" {
+					return errors.New("--witness needs --address HOST:PORT")
+				}
+				order, done = admin.OrderAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
 			}
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				warnings, err := client.OrderMember(ctx, addr, order, id, address)

@@ -51,3 +51,29 @@ func TestOrdersWarn(t *testing.T) {
 		t.Errorf("asked %q", got)
 	}
 }
+
+// An older node refuses these orders, and would ignore a parameter of another one.
+func TestOrdersAboutAWitness(t *testing.T) {
+	var got []string
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		got = append(got, r.URL.RawQuery)
+		_ = json.NewEncoder(w).Encode(map[string]any{"ordered": true})
+	}))
+	defer s.Close()
+	run := func(args ...string) (string, error) {
+		out, _, err := runCommand(membersCommand(), append(args, "--admin", strings.TrimPrefix(s.URL, "http://"))...)
+		return out, err
+	}
+	if _, err := run("add", "3", "--witness"); err == nil || !strings.Contains(err.Error(), "--address") {
+		t.Errorf("a witness without an address: %v", err)
+	}
+	if out, err := run("add", "3", "--witness", "--address", "c:7400"); err != nil || !strings.Contains(out, "node.witness: true") {
+		t.Errorf("add: %q, %v", out, err)
+	}
+	if out, err := run("excuse", "2"); err != nil || !strings.Contains(out, "one copy") {
+		t.Errorf("excuse: %q, %v", out, err)
+	}
+	if want := "address=c%3A7400&node=3&order=add-witness address=&node=2&order=excuse"; strings.Join(got, " ") != want {
+		t.Errorf("asked %q", got)
+	}
+}

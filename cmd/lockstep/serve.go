@@ -70,7 +70,7 @@ func newLogger(cfg configs.Log, out io.Writer) hclog.Logger {
 // untilStopped returns nil when a signal stops the node, or an error when the node cannot
 // continue. It ignores SIGHUP: elsewhere that reloads settings, and it must not stop a
 // leader.
-func untilStopped(n *node.Node, log hclog.Logger, signals <-chan os.Signal) error {
+func untilStopped(n node.Process, log hclog.Logger, signals <-chan os.Signal) error {
 	raftFailed, applierFailed := n.Failed()
 	for {
 		select {
@@ -97,7 +97,7 @@ func serve(cfg configs.Config) error {
 	logNotices(log, cfg.Notices(os.Environ()))
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-	n, err := node.New(cfg, version, log, recent.lines)
+	n, err := node.NewProcess(cfg, version, log, recent.lines)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,11 @@ func serve(cfg configs.Config) error {
 			log.Warn("cannot notify the service manager", "error", err, "next", "check NotifyAccess and the unit's Type")
 		}
 	}
-	notify(notifyReady, fmt.Sprintf("node %d serves %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, n.Addrs(), node.AdminAddress(cfg)))
+	does := fmt.Sprint("serves ", n.Addrs())
+	if cfg.Node.Witness {
+		does = "is the witness"
+	}
+	notify(notifyReady, fmt.Sprintf("node %d %s; lockstep status --admin %s shows the cluster's health", cfg.Node.ID, does, node.AdminAddress(cfg)))
 	why := untilStopped(n, log, signals)
 	notify(notifyStopping, "handing over leaderships and letting clients finish")
 	done := make(chan error, 1)

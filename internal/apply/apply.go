@@ -57,6 +57,10 @@ type Config struct {
 	// leads. Nothing slows the producers then, so entries are given up as if it were down. nil:
 	// never. It is called as OthersDurable is.
 	LagsAsFollower func(group uint32) bool
+	// Awaited reports whether the other nodes keep a group's log for this broker, as in a cluster
+	// with a witness. Entries are then given up only for partitions that are copied anyway. nil:
+	// never. It is called as OthersDurable is.
+	Awaited func(group uint32) bool
 	// Transactions says whether the broker can hold transactions. nil: it is never examined.
 	Transactions *watch.Value[broker.TransactionSupport]
 

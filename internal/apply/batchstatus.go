@@ -54,13 +54,13 @@ func (a *Applier) BatchStatus(b Batch, pledge int32) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hurry()
-	return witness{l}.batchStatus(b, pledge)
+	return informant{l}.batchStatus(b, pledge)
 }
 
-// witness says what a lane's broker has of a refused batch. The lane's mu is held.
-type witness struct{ *lane }
+// informant says what a lane's broker has of a refused batch. The lane's mu is held.
+type informant struct{ *lane }
 
-func (l witness) batchStatus(b Batch, pledge int32) string {
+func (l informant) batchStatus(b Batch, pledge int32) string {
 	switch {
 	case l.quarantine.pending != "" || l.shown.state == StateClosed:
 		return BatchUnknown
@@ -88,7 +88,7 @@ func (l witness) batchStatus(b Batch, pledge int32) string {
 // brought it since; or the broker refused the batch and has not taken it since. In both cases
 // no client got an acknowledgement from this node or read the batch here. The lane must have
 // compared the broker's log end, and no copy may have reached the batch.
-func (l witness) neverHad(b Batch) bool {
+func (l informant) neverHad(b Batch) bool {
 	return l.progress.compared && l.copying.target > b.Offset && l.progress.maxQueued <= b.Offset &&
 		(b.Index > l.copying.completeIndex && l.f.log.Never(b.Index) || l.refusal.saved != nil && l.refusal.saved.Batch == b)
 }
@@ -96,7 +96,7 @@ func (l witness) neverHad(b Batch) bool {
 // rememberedRefusal returns the batch that the broker refused before a restart and still lacks,
 // nil if there is none. All Raft logs may begin after that batch. Then no broker refuses it
 // again, and only this note leads to its truncation.
-func (l witness) rememberedRefusal() *Refusal {
+func (l informant) rememberedRefusal() *Refusal {
 	t := l.refusal.saved
 	if t == nil || t.Details == nil || slices.ContainsFunc(l.history.truncations, t.truncatedBy) || !l.neverHad(t.Batch) {
 		return nil
@@ -107,7 +107,7 @@ func (l witness) rememberedRefusal() *Refusal {
 
 // addPledge makes a pledge to a node if to is not 0. It reports false if the lane is just
 // appending.
-func (l witness) addPledge(b Batch, to int32, pauses bool) bool {
+func (l informant) addPledge(b Batch, to int32, pauses bool) bool {
 	if to == 0 {
 		return true
 	}

@@ -237,8 +237,9 @@ func (f *feeder) giveUpEntries() {
 	}
 	up := f.a.brokerUp()
 	lags := f.a.cfg.LagsAsFollower != nil && f.a.cfg.LagsAsFollower(f.id)
+	awaited := f.a.cfg.Awaited != nil && f.a.cfg.Awaited(f.id)
 	var chosen *pendingCheckpoint
-	for _, c := range f.stalledCandidates(up && !lags) {
+	for _, c := range f.stalledCandidates(up && !lags, awaited) {
 		if allowed(f.id, c.index) { // without a lock, because it may call this applier
 			chosen = c
 			break
@@ -260,14 +261,14 @@ func (f *feeder) giveUpEntries() {
 
 // stalledCandidates returns the pending checkpoints that could be used to give up entries,
 // newest first.
-func (f *feeder) stalledCandidates(up bool) []*pendingCheckpoint {
+func (f *feeder) stalledCandidates(up, awaited bool) []*pendingCheckpoint {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.checkpoints.pendingMu.Lock()
 	defer f.checkpoints.pendingMu.Unlock()
 	var out []*pendingCheckpoint
 	for i := len(f.checkpoints.pending) - 1; i >= 0; i-- {
-		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up) {
+		if c := f.checkpoints.pending[i]; c.state != nil && f.stalled(c.index, up, awaited) {
 			out = append(out, c)
 		}
 	}
@@ -285,15 +286,17 @@ func (f *feeder) dropUpTo(c *pendingCheckpoint) bool {
 }
 
 // stalled reports whether an index will not become applied soon: the broker is down, lacks
-// batches that must be copied, or cannot hold transactions. It waits for a slow broker. f.mu is held.
-func (f *feeder) stalled(index uint64, up bool) bool {
-	if !up {
+// batches that must be copied, or cannot hold transactions. It waits for a slow broker. Of a broker
+// that is awaited only copies count: the entries are the second disk of its other partitions. f.mu is
+// held.
+func (f *feeder) stalled(index uint64, up, awaited bool) bool {
+	if !up && !awaited {
 		return true
 	}
 	stalled := false
 	for _, l := range f.lanes {
 		l.mu.Lock()
-		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred
+		blocks, forLong := l.blocks(index), l.copying.target > 0 || l.progress.barred && !awaited
 		l.mu.Unlock()
 		if blocks && !forLong {
 			return false

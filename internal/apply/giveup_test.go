@@ -127,3 +127,38 @@ func TestSlowFollowerGivesUpEntries(t *testing.T) {
 	w.step()
 	w.settled()
 }
+
+// With a witness the entries are the second disk of what this broker lacks. They are given up only
+// once the node is excused.
+func TestAwaitedBrokerKeepsItsEntries(t *testing.T) {
+	t.Parallel()
+	var excused atomic.Bool
+	var rounds atomic.Int64
+	w := newTrustingWorld(t, 1, func(c *Config) {
+		c.OthersDurable = func(uint32, uint64) bool { return true }
+		c.Awaited = func(uint32) bool { rounds.Add(1); return !excused.Load() }
+	})
+	w.open(1, 1, "a", 0)
+	w.send(tpA, 3)
+	w.settled()
+	w.based(1)
+	before := w.applier.Status(1).CheckpointIndex
+	w.broker.stop()
+	w.logs[1].mu.Lock()
+	w.logs[1].limit = 1
+	w.logs[1].mu.Unlock()
+	w.send(tpA, 3)
+	w.dealt(1)
+	w.await("the flusher has a pending checkpoint, and has looked at it", func() bool {
+		w.applier.flusher.nudge()
+		if w.applier.feeders[1].checkpoints.hasNews() {
+			rounds.Store(0)
+		}
+		return rounds.Load() > 2
+	})
+	if got := w.applier.Status(1).CheckpointIndex; got != before {
+		t.Fatalf("the checkpoint moved from %d to %d", before, got)
+	}
+	excused.Store(true)
+	w.await("the checkpoint moves", func() bool { return w.applier.Status(1).CheckpointIndex == w.heads[1].Index })
+}

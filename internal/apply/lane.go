@@ -50,7 +50,7 @@ func (s State) inactive() bool { return s.quarantined() || s == StateClosed }
 //	worker      the lane's goroutine: attempts, pauses, quarantine (worker.go)
 //	attachment  compares the broker's log with the committed one (attach.go)
 //	pipe        appends, and checks the answers (pipe.go, markers.go)
-//	witness     tells other nodes whether the broker has a refused batch (batchstatus.go)
+//	informant   tells other nodes whether the broker has a refused batch (batchstatus.go)
 type lane struct {
 	a    *Applier
 	f    *feeder

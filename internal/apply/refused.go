@@ -85,7 +85,7 @@ func (a *Applier) Refusals() []Refusal {
 		l.mu.Lock()
 		r := l.refusal.current
 		if r == nil {
-			r = witness{l}.rememberedRefusal()
+			r = informant{l}.rememberedRefusal()
 		}
 		if r != nil {
 			out = append(out, *r)

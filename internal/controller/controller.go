@@ -30,6 +30,8 @@ type Config struct {
 	ReplicationFactor int
 	// ReapAfter is raft.reap_after: a member that was silent for so long is removed; 0: never.
 	ReapAfter time.Duration
+	// ExcuseAtLimit is raft.excuse_at_limit: a node that producers wait for is excused.
+	ExcuseAtLimit bool
 
 	// Broker reports on the local broker. Any goroutine.
 	Broker           func() monitor.BrokerReport

@@ -22,6 +22,11 @@ const orderTimeout = 10 * time.Second
 // AddNode lets a node in at a Raft address. Without an address it takes back the removal of a
 // node that is still leaving. Any goroutine, on any node.
 func (c *Controller) AddNode(ctx context.Context, id int32, address string) error {
+	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address})
+}
+
+func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
+	id, address := order.ID, order.Raft
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
@@ -41,7 +46,12 @@ func (c *Controller) AddNode(ctx context.Context, id int32, address string) erro
 	if other := c.nodeAt(address, id, nodes); other != 0 {
 		return fmt.Errorf("node %d is at %s: give node %d another address, or remove node %d first", other, address, id, other)
 	}
-	return c.proposeOrder(ctx, fsm.KindAddNode, fsm.AddNode{ID: id, Raft: address})
+	if order.Witness {
+		if err := c.checkWitnessLevel(); err != nil {
+			return err
+		}
+	}
+	return c.proposeOrder(ctx, fsm.KindAddNode, order)
 }
 
 // nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.

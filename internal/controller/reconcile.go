@@ -30,6 +30,7 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 	defer work.wg.Wait()
 	reaping := newReaper(c.cfg.ReapAfter)
 	var raise levelRaise
+	var excused excuses
 	for {
 		g := c.node.Catalog()
 		_, changed := g.CatalogChanged().Changed()
@@ -39,9 +40,11 @@ func (c *Controller) reconcileLoop(ctx context.Context) {
 			c.advanceMembers(ctx)
 			c.reap(ctx, reaping)
 			c.raiseFeatureLevel(ctx, &raise)
+			c.reviewExcuses(ctx, &excused)
 		} else {
 			raise.majoritySince = time.Time{} // this node did not watch while another one led
 			reaping.reset()
+			excused = excuses{}
 		}
 		select {
 		case <-changed:

@@ -87,7 +87,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
 	}
 	rep.Pace = c.ownPace(&rep, l != nil)
-	rep.Pace.Room = new(g.LogRoom())
+	rep.Pace.Room, rep.Pace.Floor = new(g.LogRoom()), c.ownFloor(g)
 	if l == nil {
 		return rep
 	}
@@ -134,6 +134,7 @@ func pauseAfter(ctx context.Context, begin time.Time) bool {
 
 // sendAnnouncement stores this node's announcement and passes it to the senders.
 func (c *Monitor) sendAnnouncement() {
+	c.moveFloors()
 	a := c.ownAnnouncement()
 	raw, err := json.Marshal(a)
 	if err != nil {
@@ -213,6 +214,7 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 		c.node.KeepOut(a.Node, why)
 	}
 	if fresh {
+		c.node.NoteRole(a.Node, a.IsWitness())
 		c.tellIfOutdated(a)
 		c.noteLeadersApplied(a)
 		c.noteFollowers()

@@ -20,6 +20,8 @@ type BrokerReport struct {
 	Since time.Time `json:"since"`
 	Error string    `json:"error,omitempty"`
 	Kind  string    `json:"kind,omitempty"`
+	// Witness: the node has no broker by design. It is never up.
+	Witness bool `json:"witness,omitempty"`
 	// Authorizer is what the broker last said of itself, nil if it has not.
 	Authorizer *bool `json:"authorizer,omitempty"`
 	// Profile is nil until the broker has been up once.

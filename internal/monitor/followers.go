@@ -98,10 +98,10 @@ func (c *Monitor) Follows(p proxy.TopicPartition) bool {
 
 // OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group
 // up to index on disk, by their unexpired announcements. Nodes with an unsound copy in the
-// group do not count. Any goroutine.
+// group do not count, and the witness is not asked. Any goroutine.
 func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 	g := c.node.Group(group)
-	return g != nil && c.othersDurable(g.Voters(), group, index)
+	return g != nil && c.othersDurable(c.node.WithBroker(g.Voters()), group, index)
 }
 
 func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {

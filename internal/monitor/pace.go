@@ -43,6 +43,8 @@ type PaceReport struct {
 	Room *raftnode.LogRoom `json:"room,omitempty"`
 	// HeldFor are the followers for whose full logs this leader holds records.
 	HeldFor []int32 `json:"held_for,omitempty"`
+	// Floor is nil unless the cluster has a witness.
+	Floor *FloorReport `json:"floor,omitempty"`
 
 	// AppliedBefore is the node's applied index of maxRaftLag ago. A node knows only its own.
 	AppliedBefore uint64 `json:"-"`
@@ -68,6 +70,8 @@ type pace struct {
 	ledSlowly           bool // at the last sample
 	rest                time.Duration
 	restEnds            time.Time
+
+	logEnds commitMarks // how fast the Raft log grows; only with a floor
 }
 
 // note takes a sample. It counts towards Slow only if the broker is serving: up, and with no

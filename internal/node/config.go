@@ -30,7 +30,9 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 	}
 	advertised := make(map[string]string)
 	for _, l := range cfg.AdvertisedListeners {
-		advertised[l.Name] = l.Address()
+		if !cfg.Node.Witness {
+			advertised[l.Name] = l.Address()
+		}
 	}
 	var secure func() *tls.Config
 	if t := cfg.Raft.TLS; t.Enabled() {
@@ -54,7 +56,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		// Zero would mean the default, so "retain nothing" is one byte.
 		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes),
 			LogRetainBytes: max(1, int64(cfg.Raft.Log.LogRetainBytes)), LogLimitBytes: int64(cfg.Raft.Log.LogLimitBytes)},
-		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID]},
+		Self:   fsm.CatalogNode{Rack: cfg.Node.Rack, Listeners: advertised, Admin: AdminAddress(cfg), Raft: peers[cfg.Node.ID], Witness: cfg.Node.Witness},
 		Logger: log,
 	}, nil
 }
@@ -118,6 +120,12 @@ func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Re
 	return raftnode.Recover(c)
 }
 
+func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, log hclog.Logger) controller.Config {
+	return controller.Config{Self: cfg.Node.ID, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
+		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, ExcuseAtLimit: cfg.Raft.Log.ExcuseAtLimit, Broker: broker,
+		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: log}
+}
+
 func (n *Node) partsConfig(groups uint32) parts.Config {
 	cfg, self := n.cfg, n.cfg.Node.ID
 	return parts.Config{
@@ -126,11 +134,9 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
-			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics, int(cfg.Raft.MaxEntryBytes)) },
+			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics.State().Own, int(cfg.Raft.MaxEntryBytes)) },
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
-		Controller: controller.Config{Self: self, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
-			ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, Broker: n.broker.Report,
-			UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: n.log},
+		Controller:   controllerConfig(cfg, n.broker.Report, n.log),
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
 			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention,

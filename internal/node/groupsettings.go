@@ -7,13 +7,11 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/topicdefaults"
 )
 
 // groupSettings returns the broker's limits for consumer groups. A missing setting has
 // Kafka's default.
-func groupSettings(d *topicdefaults.Defaults, maxEntryBytes int) coordinator.Settings {
-	own := d.State().Own
+func groupSettings(own map[string]string, maxEntryBytes int) coordinator.Settings {
 	number := func(name string, fallback int64) int64 {
 		if n, err := strconv.ParseInt(own[name], 10, 64); err == nil && n >= 0 {
 			return n

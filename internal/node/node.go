@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/configs"
 	"lockstep/fsm"
@@ -34,7 +35,7 @@ import (
 // StopTimeout bounds Drain in a graceful stop.
 const StopTimeout = 15 * time.Second
 
-// Node is one node with all its parts. Only this file sees all of them.
+// Node is a node with a broker, and all its parts. Only this file sees all of them.
 type Node struct {
 	cfg     configs.Config
 	version string
@@ -73,7 +74,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if err != nil {
 		return nil, err
 	}
-	nodeCfg.Witness = witness{n.broker}
+	nodeCfg.Broker = brokerCheck{n.broker}
 	n.raft = raftnode.New(nodeCfg)
 	if err := n.raft.Init(); err != nil {
 		return nil, err
@@ -85,6 +86,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 		// are open.
 		OthersDurable:  func(group uint32, index uint64) bool { return n.parts.Monitor.OthersDurable(group, index) },
 		LagsAsFollower: func(group uint32) bool { return n.parts.Monitor.LagsAsFollower(group) },
+		Awaited:        func(group uint32) bool { return n.raft.Group(group).Awaited() },
 		Logger:         log})
 	n.topics = newTopicDefaults(cfg.Node.ID, n.broker, n.raft, log)
 	if n.access, err = n.newAccess(); err != nil {
@@ -139,37 +141,50 @@ func (n *Node) newProxy() (*server.Server, error) {
 }
 
 func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
-	cfg := n.cfg.Admin
+	cfg, err := adminConfig(n.cfg, n.version, n.certs, n.raft, n.log, recentLog)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Compacted, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Compacted, n.applier.CompareKeys, n.broker.keepsDeletedRecords
+	cfg.Transactions = n.applier.Transactions
+	cfg.Differences = func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) }
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions)
+	return admin.New(cfg, adminCluster(n.parts), n.raft, n.broker), nil
+}
+
+// adminConfig returns the settings of the admin port that need no broker.
+func adminConfig(c configs.Config, version string, certs certificates, raft *raftnode.Node, log hclog.Logger, recentLog func() []byte) (admin.Config, error) {
+	cfg := c.Admin
 	token, err := adminToken(cfg)
 	if err != nil {
-		return nil, err
+		return admin.Config{}, err
 	}
 	if cfg.ReadableToken() {
-		n.log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
+		log.Warn("the admin token is sent in cleartext: anyone on the network can read it and change the cluster", "admin", cfg.Listen,
 			"next", "set admin.tls, or bind admin.listen to loopback")
 	}
-	secure, err := n.certs.adminTLS(cfg.TLS)
+	secure, err := certs.adminTLS(cfg.TLS)
 	if err != nil {
-		return nil, err
+		return admin.Config{}, err
 	}
 	ofRaft, err := raftMetrics()
 	if err != nil {
-		return nil, err
+		return admin.Config{}, err
 	}
-	return admin.New(admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
-		Self: n.cfg.Node.ID, Version: n.version, Logger: n.log.Named("admin"), Log: recentLog,
-		Compacted: n.applier.Compacted, CompareKeys: n.applier.CompareKeys, KeepsDeletedRecords: n.broker.keepsDeletedRecords,
-		Transactions: n.applier.Transactions,
-		Differences:  func() []topicdefaults.Difference { return topicdefaults.Differences(n.topics.State().Nodes) },
-		Metrics:      append(n.parts.Requests.Metrics(), n.proxy, n.raft.Metrics(), ofRaft, n.certs, n.parts.Transactions)},
-		&admin.Cluster{Monitor: n.parts.Monitor, Controller: n.parts.Controller, Adopter: n.parts.Adopter}, n.raft, n.broker), nil
+	return admin.Config{Listen: cfg.Listen, Token: token, TLS: secure, Certificates: cfg.TLS.CAFile != "", Insecure: cfg.Insecure,
+		Self: c.Node.ID, Version: version, Logger: log.Named("admin"), Log: recentLog,
+		Metrics: []prometheus.Collector{raft.Metrics(), ofRaft, certs}}, nil
 }
 
-// witness implements raftnode.Witness with the local broker.
-type witness struct{ *localBroker }
+func adminCluster(p *parts.Parts) *admin.Cluster {
+	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter}
+}
 
-// Ahead implements raftnode.Witness.
-func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
+// brokerCheck implements raftnode.LocalBroker.
+type brokerCheck struct{ *localBroker }
+
+// Ahead implements raftnode.LocalBroker.
+func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
 	ahead, err := apply.Ahead(ctx, w.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
 		return ahead, err
@@ -178,16 +193,17 @@ func (w witness) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (s
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.
-func (n *Node) recovery() monitor.RecoveryReport {
-	var l monitor.LogReport
-	for _, g := range n.raft.Groups() {
+func (n *Node) recovery() monitor.RecoveryReport { return monitor.Report(n.applier, logReport(n.raft)) }
+
+func logReport(raft *raftnode.Node) (l monitor.LogReport) {
+	for _, g := range raft.Groups() {
 		s := g.LogStatus()
 		l.Bytes, l.Held, l.Limit, l.Disk = l.Bytes+s.LogBytes, l.Held+s.HeldBytes, l.Limit+s.LimitBytes, l.Disk+s.DiskBytes
 		if s.Throttled {
 			l.Throttled = append(l.Throttled, g.ID)
 		}
 	}
-	return monitor.Report(n.applier, l)
+	return l
 }
 
 // Open starts the parts, the broker's first and the clients' last.

@@ -47,6 +47,20 @@ func (c *checkpoint) advance(index uint64, state []byte) bool {
 	return true
 }
 
+// held returns how much of the log cannot be trimmed, and how much may be before records wait. It
+// lies after the checkpoint or the floor.
+func (m *machine) held() (held, limit int64) {
+	disk := m.disk.Load()
+	if disk == nil {
+		return 0, m.limit
+	}
+	after := disk.floor.Index()
+	if !m.witness {
+		after = min(after, m.checkpoint.moved.Get())
+	}
+	return disk.sizes.BytesAfter(after), disk.floor.Limit(m.limit)
+}
+
 // The rest of this file implements apply.Log. Any goroutine may call these methods.
 
 // Entry implements apply.Log.
@@ -93,13 +107,17 @@ func (m *machine) SetCheckpoint(index uint64, state []byte) {
 // Gone implements apply.Log.
 func (m *machine) Gone(err error) bool { return errors.Is(err, raft.ErrLogNotFound) }
 
-// Bytes implements apply.Log.
+// Bytes implements apply.Log. With a floor the applier must act before the limit: the other nodes
+// wait for its checkpoint, and their producers with them.
 func (m *machine) Bytes() (held, limit int64) {
 	disk := m.disk.Load()
 	if disk == nil {
 		return 0, m.limit
 	}
-	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), m.limit
+	if limit = disk.floor.Limit(m.limit); disk.floor.Get() != nil {
+		limit -= limit / 4
+	}
+	return disk.sizes.BytesAfter(m.checkpoint.moved.Get()), limit
 }
 
 // Never implements apply.Log.

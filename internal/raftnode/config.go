@@ -41,17 +41,18 @@ type Config struct {
 	Timing    Timing
 	Retention Retention
 
-	// Self is this node in the catalog. Init fills in its id and incarnation.
+	// Self is this node in the catalog. Init fills in its id and incarnation. Self.Witness
+	// is its role.
 	Self fsm.CatalogNode
 
-	// Witness detects an old data_dir; nil turns that off. See setback.go.
-	Witness Witness
+	// Broker detects an old data_dir; nil turns that off. See setback.go.
+	Broker LocalBroker
 
 	Logger hclog.Logger
 }
 
-// Witness is the local broker, which still has the records that this node applied.
-type Witness interface {
+// LocalBroker still has the records that this node applied.
+type LocalBroker interface {
 	// WaitUp returns when the broker is reachable.
 	WaitUp(ctx context.Context) error
 	// Ahead names committed records that the broker has and the groups' state machines lack,

@@ -38,7 +38,7 @@ func (g *Group) LogRoom() LogRoom {
 	if r := g.Raft(); r != nil {
 		room.After = r.LastIndex() // first: an entry that comes in between counts twice
 	}
-	held, limit := g.machine.Bytes()
+	held, limit := g.machine.held()
 	if room.Bytes = limit - held; g.limiter.full.Get() {
 		room.Bytes = -1
 	}

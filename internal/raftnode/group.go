@@ -62,7 +62,7 @@ func newGroup(n *Node, id uint32) *Group {
 		machine: newMachine(id, n.fail, n.life.ctx.Done())}
 	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
-	g.machine.log, g.machine.limit = g.log, g.share(n.cfg.Retention.LogLimitBytes)
+	g.machine.log, g.machine.limit, g.machine.witness = g.log, g.share(n.cfg.Retention.LogLimitBytes), n.cfg.Self.Witness
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
 	g.batcher.outcomes, g.batcher.log = &g.machine.outcomes, g.log
 	g.machine.onRefused = g.batcher.startOver
@@ -156,7 +156,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		<-ready // a peer may call before NewRaft returns
 		return r == nil || hasEntry(r, s.logs, index, term)
 	})
-	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard}, s.stable, s.snaps, hooked)
+	r, err = raft.NewRaft(g.raftConfig(notify), g.machine, raftLog{s.logs, s.guard, &s.disk.floor}, s.stable, s.snaps, hooked)
 	close(ready)
 	if err != nil {
 		return fmt.Errorf("start raft group %d: %w", g.ID, err)
@@ -173,6 +173,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	g.wg.Go(func() { g.watchLeading(ctx, notify) })
 	g.wg.Go(func() { g.watchLeader(ctx, r, changes) })
 	g.wg.Go(func() { g.limiter.run(ctx, r) })
+	g.wg.Go(func() { s.disk.floor.Run(ctx) })
 	return nil
 }
 

@@ -20,6 +20,11 @@ type identity struct {
 	Incarnation string `json:"incarnation"`
 	Groups      uint32 `json:"groups"`
 
+	// Witness is the node's role. It is fixed, or else a voter could have an empty broker.
+	Witness bool `json:"witness,omitempty"`
+	// KnownWitness is the witness in the catalog, 0 if it has none.
+	KnownWitness int32 `json:"known_witness,omitempty"`
+
 	// Member is set when the groups' stores exist. Before that the node never voted and may
 	// start over.
 	Member bool `json:"member"`
@@ -100,18 +105,26 @@ func (id *identity) clone() *identity {
 // sameNodes reports whether two identities know the same of all nodes.
 func (id *identity) sameNodes(other *identity) bool {
 	return maps.Equal(id.Known, other.Known) && maps.Equal(id.Peers, other.Peers) && maps.Equal(id.Outdated, other.Outdated) &&
-		maps.EqualFunc(id.Former, other.Former, slices.Equal)
+		maps.EqualFunc(id.Former, other.Former, slices.Equal) && id.KnownWitness == other.KnownWitness
 }
 
 // adviceIdentity ends the errors about an identity that cannot be read.
 const adviceIdentity = "restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`"
 
-// loadIdentity reads the identity, or makes a new one for an empty data_dir.
+// identityFor reads the identity, or makes a new one for an empty data_dir.
+func identityFor(cfg Config) (*identity, error) {
+	id, err := loadIdentity(cfg.DataDir, cfg.ClusterID, cfg.NodeID, cfg.Groups)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return newIdentity(cfg)
+	case err == nil && id.Witness != cfg.Self.Witness:
+		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness, or empty data_dir and, if this node was a member, run `lockstep members replace %d`", cfg.DataDir, id.Witness, id.NodeID)
+	}
+	return id, err
+}
+
 func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
 	raw, err := os.ReadFile(filepath.Join(dir, identityFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return newIdentity(dir, clusterID, nodeID, groups)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the node's identity: %w", err)
 	}
@@ -138,13 +151,14 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 	return id, nil
 }
 
-func newIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity, error) {
+func newIdentity(cfg Config) (*identity, error) {
+	dir := cfg.DataDir
 	if _, err := os.Stat(filepath.Join(dir, raftDir)); err == nil {
 		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`", dir, identityFile)
 	}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
-	id := &identity{ClusterID: clusterID, NodeID: nodeID, Groups: groups,
+	id := &identity{ClusterID: cfg.ClusterID, NodeID: cfg.NodeID, Groups: cfg.Groups, Witness: cfg.Self.Witness,
 		Incarnation: hex.EncodeToString(b[:]), Known: make(map[int32]string), Outdated: make(map[int32]string)}
 	return id, id.save(dir)
 }

@@ -39,6 +39,8 @@ type joinRequest struct {
 	// be able to object.
 	Enter bool            `json:"enter,omitempty"`
 	Node  fsm.CatalogNode `json:"node"`
+	// EnterAsWitness is a witness's Enter. An older build would register it as a node with a broker.
+	EnterAsWitness bool `json:"enter_as_witness,omitempty"`
 	// Served: this data_dir has been a member's already.
 	Served bool `json:"served,omitempty"`
 }
@@ -48,6 +50,7 @@ type joinAnswer struct {
 	Peers       []int32 `json:"peers"`       // the founders, by its settings
 	Member      bool    `json:"member"`
 	Admitted    bool    `json:"admitted"`
+	Witness     bool    `json:"witness,omitempty"` // the node that answers is one
 	// Changed: before the cluster was founded, the caller was seen with another
 	// incarnation.
 	Changed bool `json:"changed,omitempty"`
@@ -152,7 +155,11 @@ func (n *Node) enterExisting(ctx context.Context, answers map[int32]joinAnswer) 
 		admission, problem = admissionFrom(n.askAll(ctx, true))
 	}
 	if admission == nil {
-		n.setJoinProblem("the cluster does not let this node in: " + cmp.Or(problem, "it has no leader yet that could register it"))
+		silent := "it has no leader yet that could register it"
+		if n.cfg.Self.Witness {
+			silent += ", or a node's build is too old for a witness"
+		}
+		n.setJoinProblem("the cluster does not let this node in: " + cmp.Or(problem, silent))
 		return false, nil
 	}
 	n.founding.mu.Lock()
@@ -195,7 +202,8 @@ func (a *joinAnswer) newerThan(other *joinAnswer) bool {
 func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	raw, err := json.Marshal(joinRequest{Enter: enter, Node: n.cfg.Self, Served: n.Member()})
+	witness := n.cfg.Self.Witness
+	raw, err := json.Marshal(joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()})
 	if err != nil {
 		n.log.Error("cannot encode a join request", "error", err)
 		return nil
@@ -245,6 +253,10 @@ func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (
 			return false, nil
 		}
 	}
+	if problem := n.foundingRoles(answers); problem != "" {
+		n.setJoinProblem(problem)
+		return false, nil
+	}
 	known, problem := n.fixFounders(answers)
 	if problem != "" {
 		n.setJoinProblem(problem)
@@ -255,6 +267,9 @@ func (n *Node) foundCluster(ctx context.Context, answers map[int32]joinAnswer) (
 		conf.Servers = append(conf.Servers, raft.Server{ID: transport.ServerID(id), Address: raft.ServerAddress(n.cfg.Peers[id])})
 	}
 	n.log.Info("no peer has state: founding the cluster", "reached", len(answers)+1, "peers", len(founders), "groups", n.cfg.Groups)
+	for id, a := range answers {
+		n.NoteRole(id, a.Witness)
+	}
 	return n.enter(ctx, joinAnswer{Known: known}, conf)
 }
 

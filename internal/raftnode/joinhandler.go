@@ -25,7 +25,8 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, fmt.Errorf("read a join request: %w", err)
 	}
-	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders()}
+	answer := joinAnswer{Incarnation: n.cfg.Self.Incarnation, Peers: n.founders(), Witness: n.cfg.Self.Witness}
+	req.Enter = req.Enter || req.EnterAsWitness
 	if !n.Member() {
 		s, err := n.founding.see(from.NodeID, from.Incarnation)
 		if err != nil {
@@ -82,10 +83,10 @@ func (n *Node) registerPeer(ctx context.Context, from transport.Hello, req joinR
 	if node.ID != from.NodeID || node.Incarnation != from.Incarnation {
 		return errors.New("a node can only register itself")
 	}
-	if err := n.mayRegister(node.ID, req.Served); err != nil {
+	if err := n.mayRegister(&node, req.Served); err != nil {
 		return err
 	}
-	r, err := n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node}))
+	r, err := n.submitRegistration(ctx, node)
 	switch {
 	case err != nil:
 		return fmt.Errorf("register node %d: %w: %w", node.ID, errNotRegistered, err)
@@ -103,7 +104,7 @@ func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm
 	if node.ID != from.NodeID || node.Incarnation != from.Incarnation || c == nil || c.Raft == node.Raft {
 		return
 	}
-	if _, err := n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: node})); err != nil {
+	if _, err := n.submitRegistration(ctx, node); err != nil {
 		n.log.Debug("cannot register a node's new address yet", "node", node.ID, "error", err) // it asks again
 		return
 	}
@@ -113,17 +114,27 @@ func (n *Node) updateAddress(ctx context.Context, from transport.Hello, node fsm
 // mayRegister returns why a node that is not in the catalog must not register. Founders
 // may, and nodes that an operator added. A data_dir that has served (served) belongs to
 // a removed incarnation, not to the place that waits for a new one.
-func (n *Node) mayRegister(id int32, served bool) error {
+func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
+	id := node.ID
 	version, nodes := n.catalogNodes()
 	if version < n.identity.Load().Catalog {
 		return fmt.Errorf("this node has not read the catalog to its end yet: %w", errNotRegistered)
+	}
+	why := ""
+	n.Catalog().Read(func(g *fsm.Group) { why = g.Catalog.RoleRefusal(node) })
+	if why != "" {
+		return errors.New(why) // the catalog would refuse it, too
 	}
 	c := nodes[id]
 	if c == nil {
 		if _, founder := serverOf(n.Catalog().Servers(), id); founder {
 			return nil
 		}
-		return fmt.Errorf("no operator added node %d: run lockstep members add %d --address HOST:PORT", id, id)
+		role := ""
+		if node.Witness {
+			role = " --witness"
+		}
+		return fmt.Errorf("no operator added node %d: run lockstep members add %d%s --address HOST:PORT", id, id, role)
 	}
 	if c.State != fsm.NodeAwaited {
 		return nil
@@ -145,7 +156,7 @@ func (n *Node) mayRegister(id int32, served bool) error {
 func (n *Node) register(ctx context.Context) {
 	for ctx.Err() == nil {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)
-		r, err := n.Submit(try, fsm.CatalogGroup, fsm.Control(fsm.KindRegisterNode, fsm.RegisterNode{Node: n.cfg.Self}))
+		r, err := n.submitRegistration(try, n.cfg.Self)
 		cancel()
 		switch {
 		case err == nil && r.Verdict == fsm.Rejected:

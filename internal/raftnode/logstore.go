@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raftnode/floor"
 	"lockstep/internal/raftnode/logcache"
 	"lockstep/internal/raftnode/logsize"
 	"lockstep/internal/testkit/failpoint"
@@ -34,6 +35,7 @@ type guardedLog struct {
 	log      hclog.Logger
 	marks    logMarks
 	rules    trimRules
+	floor    floor.Keeper
 	sizes    logsize.Sizes
 	closed   atomic.Bool // set before the store is closed
 	onResize func()      // called after the log grew or shrank
@@ -217,7 +219,7 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 	if index := s.replacedUpTo.Load(); index != 0 && from <= first && to >= last {
 		return s.replaceBySnapshot(index, from, to)
 	}
-	if allowed := min(s.rules.limit(), s.sizes.IndexKeeping(s.rules.retain)); to > allowed {
+	if allowed := min(s.rules.limit(), s.floor.TrimLimit(), s.sizes.IndexKeeping(s.rules.retain)); to > allowed {
 		s.log.Debug("raft log is kept", "asked-to", to, "cut-to", allowed, "first", first)
 		to = allowed
 	}
@@ -274,13 +276,19 @@ func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
 type raftLog struct {
 	*logcache.Log
 	guard *guard
+	floor *floor.Keeper
 }
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. Of the entry before a log that began with a snapshot, it may have
+// the term: Raft asks for nothing else of that one.
 func (s raftLog) GetLog(index uint64, l *raft.Log) error {
 	err := s.Log.GetLog(index, l)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.failed() {
 		runtime.Goexit()
+	}
+	if term, ok := s.floor.TermOf(index); ok && errors.Is(err, raft.ErrLogNotFound) {
+		*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop}
+		return nil
 	}
 	return err
 }

@@ -39,6 +39,7 @@ type machine struct {
 	// Set before Raft starts.
 	log         hclog.Logger
 	incarnation string
+	witness     bool          // there is no applier
 	logs        raft.LogStore // as the applier reads it
 	disk        atomic.Pointer[guardedLog]
 	limit       int64           // bytes that the log may hold after the checkpoint
@@ -125,6 +126,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.mu.RLock()
 	index, state := m.state.Index, m.state.Encode()
 	m.mu.RUnlock()
+	if m.witness { // no broker needs an older state
+		m.checkpoint.advance(index, state)
+	}
 	checkpointIndex, checkpoint := m.checkpoint.get()
 	if checkpoint == nil {
 		checkpoint = fsm.NewGroup(m.group).Encode()

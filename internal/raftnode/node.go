@@ -36,6 +36,8 @@ type Node struct {
 	strangers strangers
 	problems  problems
 
+	saidWitness atomic.Int32 // the peer that last said that it is the witness
+
 	changes leaderChanges
 	queued  prometheus.Histogram
 }
@@ -76,7 +78,7 @@ func (n *Node) Init() error {
 	if err := os.MkdirAll(n.cfg.DataDir, 0o700); err != nil {
 		return fmt.Errorf("make data_dir: %w", err)
 	}
-	id, err := loadIdentity(n.cfg.DataDir, n.cfg.ClusterID, n.cfg.NodeID, n.cfg.Groups)
+	id, err := identityFor(n.cfg)
 	if err != nil {
 		return err
 	}
@@ -119,7 +121,7 @@ func (n *Node) Open() error {
 	if err := n.transport.Open(); err != nil {
 		return err
 	}
-	waitForBroker := n.cfg.Witness != nil && n.dataDirMoved()
+	waitForBroker := n.cfg.Broker != nil && n.dataDirMoved()
 	if n.Member() && !waitForBroker {
 		if err := n.startGroups(); err != nil {
 			return err
@@ -165,7 +167,7 @@ func (n *Node) startGroups() (err error) {
 			err = errors.Join(err, closeStores(opened))
 		}
 	}()
-	if err := n.checkSetBack(n.life.ctx, opened); errors.Is(err, errSetBack) {
+	if err := n.checkSetBack(n.life.ctx, opened); errors.Is(err, errSetBack) || errors.Is(err, errMovedWitness) {
 		n.setMemberProblem(err.Error())
 		return nil
 	} else if err != nil && n.life.ctx.Err() == nil {

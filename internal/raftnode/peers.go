@@ -108,7 +108,7 @@ func (n *Node) saveCatalogNodes() error {
 		return nil // after a restart the catalog is as old as the newest snapshot
 	}
 	next, moved := n.mergeCatalogNodes(old, nodes)
-	next.Catalog = version
+	next.Catalog, next.KnownWitness = version, fsm.WitnessOf(nodes)
 	for id, addr := range moved {
 		n.transport.SetPeer(id, addr)
 	}

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,8 +50,8 @@ func (l *raftLogLimiter) attach(m *machine, s *stores) {
 	s.disk.onResize = l.updateFull
 }
 
-// noteProgress is called with the bytes applied, or with 0 when the checkpoint moved. It never
-// waits.
+// noteProgress is called with the bytes applied, or with 0 when the checkpoint or the floor moved.
+// It never waits.
 func (l *raftLogLimiter) noteProgress(bytes int) {
 	if bytes == 0 {
 		l.updateFull()
@@ -63,28 +64,37 @@ func (l *raftLogLimiter) noteProgress(bytes int) {
 
 // deletableBytes returns how much of the log could be deleted after a new snapshot.
 func (l *raftLogLimiter) deletableBytes() int64 {
-	total := l.disk.sizes.TotalBytes()
-	return total - max(l.disk.sizes.BytesAfter(l.machine.checkpoint.moved.Get()), l.retain)
+	held, _ := l.machine.held()
+	return l.disk.sizes.TotalBytes() - max(held, l.retain)
 }
 
 // updateFull sets full, which holds new records.
 func (l *raftLogLimiter) updateFull() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held, limit := l.machine.Bytes()
+	held, limit := l.machine.held()
 	wasFull := l.full.Get()
 	margin := limit / 8 // keeps full from changing at every entry
 	if full := held > limit || wasFull && held > limit-margin; full != wasFull {
 		if now := time.Now(); full && now.Sub(l.warnedAt) >= warnAgain {
 			l.warned, l.warnedAt = true, now
-			l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
-				"held", held, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
+			l.warnFull(held, limit)
 		} else if !full && l.warned {
 			l.warned = false
 			l.log.Info("the raft log is below its limit again", "held", held, "limit", limit)
 		}
 		l.full.Set(full)
 	}
+}
+
+func (l *raftLogLimiter) warnFull(held, limit int64) {
+	if f := l.disk.floor.Get(); f != nil {
+		l.log.Warn("the raft log is over its limit: new records wait until every broker has what is committed on its disk",
+			"held", held, "limit", limit, "checkpoints", fmt.Sprint(f.Checkpoints), "next", "bring back the node with the lowest checkpoint, or run lockstep members excuse NODE")
+		return
+	}
+	l.log.Warn("the raft log is over its limit: if this node leads or the majority needs it, new records wait until the broker has what is committed on its disk",
+		"held", held, "limit", limit, "tail", l.machine.checkpoint.moved.Get())
 }
 
 // run takes snapshots until the context ends.

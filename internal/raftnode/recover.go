@@ -52,6 +52,9 @@ func Recover(cfg Config) (*Recovered, error) {
 	if !id.Member {
 		return nil, fmt.Errorf("recover from %s: this node has never been a member of the cluster", cfg.DataDir)
 	}
+	if id.Witness {
+		return nil, fmt.Errorf("recover from %s: this node is a witness, which keeps no history; recover on a node with a broker", cfg.DataDir)
+	}
 	n := New(cfg)
 	n.identity.Store(id)
 	var whole error // find all problems before anything changes

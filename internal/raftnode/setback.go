@@ -20,10 +20,10 @@ import (
 // A broker that does not answer only delays a node whose data_dir was copied or moved. After a
 // power cut two of three nodes must be able to start, whatever their brokers do.
 
-// witnessTimeout bounds the first question to the broker.
-const witnessTimeout = 2 * time.Second
+// brokerTimeout bounds the first question to the broker.
+const brokerTimeout = 2 * time.Second
 
-const waitsForWitness = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
+const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
 
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
@@ -33,7 +33,10 @@ const adviceSetBack = "stop the node, restore the newest data_dir, or empty it a
 // checkSetBack returns errSetBack if the broker has committed records that this node's logs
 // lack.
 func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
-	if n.cfg.Witness == nil || mutant.On(mutant.OldLogVotes) {
+	if n.cfg.Self.Witness && n.dataDirMoved() && !mutant.On(mutant.OldLogVotes) {
+		return errMovedWitness
+	}
+	if n.cfg.Broker == nil || mutant.On(mutant.OldLogVotes) {
 		return nil
 	}
 	states := make([]*fsm.Group, len(opened))
@@ -44,7 +47,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	if err != nil {
 		return err
 	}
-	ahead, err := n.askWitness(ctx, states)
+	ahead, err := n.askBroker(ctx, states)
 	switch {
 	case ahead != "":
 		return fmt.Errorf("%w: %s; %s", errSetBack, ahead, adviceSetBack)
@@ -55,14 +58,14 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 	return nil
 }
 
-// askWitness asks the broker. If data_dir was copied or moved, it repeats that until the broker
+// askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker
 // answers.
-func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
-	timeout, copied := witnessTimeout, n.dataDirMoved()
+func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
+	timeout, copied := brokerTimeout, n.dataDirMoved()
 	try := func() error {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		ahead, err = n.cfg.Witness.Ahead(ctx, states, copied)
+		ahead, err = n.cfg.Broker.Ahead(ctx, states, copied)
 		if ctx.Err() != nil {
 			timeout *= 2 // the question takes longer with every topic
 		}
@@ -75,9 +78,9 @@ func (n *Node) askWitness(ctx context.Context, states []*fsm.Group) (ahead strin
 		n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
 		return "", nil
 	}
-	n.setMemberProblem(waitsForWitness)
+	n.setMemberProblem(waitsForBroker)
 	for {
-		if err := n.cfg.Witness.WaitUp(ctx); err != nil {
+		if err := n.cfg.Broker.WaitUp(ctx); err != nil {
 			return "", err
 		}
 		if try() == nil {

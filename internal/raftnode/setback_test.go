@@ -14,8 +14,8 @@ import (
 	"lockstep/internal/watch"
 )
 
-// witnessed is a broker that has what its node applied.
-type witnessed struct {
+// keepingBroker is a broker that has what its node applied.
+type keepingBroker struct {
 	up watch.Value[bool]
 
 	mu  sync.Mutex // guards what follows
@@ -23,7 +23,7 @@ type witnessed struct {
 }
 
 // follow adds what a node has applied.
-func (w *witnessed) follow(n *Node) {
+func (w *keepingBroker) follow(n *Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n.Group(1).Read(func(s *fsm.Group) {
@@ -33,7 +33,7 @@ func (w *witnessed) follow(n *Node) {
 	})
 }
 
-func (w *witnessed) WaitUp(ctx context.Context) error {
+func (w *keepingBroker) WaitUp(ctx context.Context) error {
 	for {
 		up, changed := w.up.Changed()
 		if up {
@@ -47,7 +47,7 @@ func (w *witnessed) WaitUp(ctx context.Context) error {
 	}
 }
 
-func (w *witnessed) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
+func (w *keepingBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	if !w.up.Get() {
 		return "", errors.New("the broker is down")
 	}
@@ -63,14 +63,14 @@ func (w *witnessed) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (strin
 	return "", nil
 }
 
-// newWitnessedCluster returns a cluster with a broker beside each node.
-func newWitnessedCluster(t *testing.T) (*testCluster, map[int32]*witnessed) {
-	brokers := make(map[int32]*witnessed)
+// newClusterWithBrokers returns a cluster with a broker beside each node.
+func newClusterWithBrokers(t *testing.T) (*testCluster, map[int32]*keepingBroker) {
+	brokers := make(map[int32]*keepingBroker)
 	for id := int32(1); id <= 3; id++ {
-		brokers[id] = new(witnessed)
+		brokers[id] = new(keepingBroker)
 		brokers[id].up.Set(true)
 	}
-	return newTestCluster(t, 3, func(cfg *Config) { cfg.Witness = brokers[cfg.NodeID] }), brokers
+	return newTestCluster(t, 3, func(cfg *Config) { cfg.Broker = brokers[cfg.NodeID] }), brokers
 }
 
 // copyData replaces a directory with a copy of another.
@@ -85,7 +85,7 @@ func copyData(t *testing.T, to, from string) {
 // the newest records is down.
 func TestOldDataDirDoesNotVote(t *testing.T) {
 	t.Parallel()
-	c, brokers := newWitnessedCluster(t)
+	c, brokers := newClusterWithBrokers(t)
 	c.start(1, 2, 3)
 	c.waitReady()
 	c.openLoad()
@@ -123,7 +123,7 @@ func TestOldDataDirDoesNotVote(t *testing.T) {
 // A node with a copied data_dir waits for its broker. Any other node starts without it.
 func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 	t.Parallel()
-	c, brokers := newWitnessedCluster(t)
+	c, brokers := newClusterWithBrokers(t)
 	c.start(1, 2, 3)
 	c.waitReady()
 	c.openLoad()
@@ -157,13 +157,13 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 	}
 }
 
-// slowWitness is a broker with so many topics that it cannot answer within witnessTimeout.
-type slowWitness struct{}
+// slowBroker is a broker with so many topics that it cannot answer within brokerTimeout.
+type slowBroker struct{}
 
-func (slowWitness) WaitUp(context.Context) error { return nil }
+func (slowBroker) WaitUp(context.Context) error { return nil }
 
-func (slowWitness) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
-	if end, ok := ctx.Deadline(); ok && time.Until(end) <= witnessTimeout {
+func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) <= brokerTimeout {
 		<-ctx.Done()
 	}
 	return "", ctx.Err()
@@ -172,15 +172,15 @@ func (slowWitness) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, e
 // A node with a copied data_dir starts even if its broker needs long for the answer.
 func TestCopiedDataDirBesideASlowBroker(t *testing.T) {
 	t.Parallel()
-	var broker Witness
-	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Witness = broker })
+	var broker LocalBroker
+	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker = broker })
 	c.start(1)
 	c.waitReady()
 	c.stop(1)
 	kept := t.TempDir()
 	copyData(t, kept, c.dataDir(1))
 	copyData(t, c.dataDir(1), kept)
-	broker = slowWitness{}
+	broker = slowBroker{}
 	c.start(1)
 	c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 })
 }

@@ -160,10 +160,10 @@ func (b *simBroker) copyUpTo(ctx context.Context, state *fsm.Group) error {
 	return nil
 }
 
-// WaitUp implements Witness.
+// WaitUp implements LocalBroker.
 func (b *simBroker) WaitUp(context.Context) error { return nil }
 
-// Ahead implements Witness.
+// Ahead implements LocalBroker.
 func (b *simBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	known := int64(0)
 	if p := groups[1].Partitions[loadTP]; p != nil {

@@ -102,7 +102,7 @@ func (w *simWorld) equalEnds() error {
 		case s.index != first.index || s.part != first.part:
 			return fmt.Errorf("node 1 has %+v, node %d has %+v", *first, m.id, *s)
 		}
-		if end := m.broker.end(); end != s.part.next {
+		if end := m.broker.end(); end != s.part.next && !m.isWitness() {
 			return fmt.Errorf("broker %d ends at offset %d, its node at %d", m.id, end, s.part.next)
 		}
 	}
@@ -138,6 +138,9 @@ func (m *simMachine) state() *simState {
 func (w *simWorld) compare() {
 	acked := w.ackedNow()
 	for _, m := range w.machines {
+		if m.isWitness() {
+			continue
+		}
 		at := make(map[uint64]int64)
 		for offset, number := range m.broker.records {
 			if old, twice := at[number]; twice {

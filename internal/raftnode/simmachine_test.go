@@ -68,13 +68,17 @@ func (m *simMachine) config() Config {
 	if p.OneName {
 		peers[m.id] = "localhost:7400"
 	}
-	return Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simAddress(m.id), Peers: peers,
+	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simAddress(m.id), Peers: peers,
 		Groups: 2, LogStore: p.Store, MaxAppendEntries: 16, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
 			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 20 * time.Second, JoinGrace: 2 * time.Second},
 		Retention: Retention{SnapshotBytes: 64 << 10, LogRetainBytes: 32 << 10, LogLimitBytes: 64 << 20},
 		Self:      fsm.CatalogNode{Listeners: map[string]string{"PLAINTEXT": "localhost:9092"}, Raft: peers[m.id]},
-		Witness:   m.broker, Logger: simLogger(m.id)}
+		Broker:    m.broker, Logger: simLogger(m.id)}
+	if m.isWitness() {
+		cfg.Self.Witness, cfg.Broker = true, nil
+	}
+	return cfg
 }
 
 func simLogger(id int32) hclog.Logger {
@@ -140,7 +144,12 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 	}
 	following, stop := context.WithCancel(ctx)
 	var follower sync.WaitGroup
-	follower.Go(func() { m.broker.follow(following, n.Group(1).Log()) })
+	if !m.isWitness() {
+		follower.Go(func() { m.broker.follow(following, n.Group(1).Log()) })
+	}
+	if m.w.plan.Witness != 0 {
+		follower.Go(func() { m.hearCheckpoints(following, n) })
+	}
 	m.mu.Lock()
 	m.node = n
 	m.mu.Unlock()

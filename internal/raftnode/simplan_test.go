@@ -15,8 +15,9 @@ type simPlan struct {
 	Seed    uint64
 	Nodes   int
 	Store   string
-	OneName bool // all nodes have the same address
-	Pause   int  // milliseconds between two records of a client; an idle log has other faults
+	OneName bool  // all nodes have the same address
+	Pause   int   // milliseconds between two records of a client; an idle log has other faults
+	Witness int32 // the node that has no broker, 0: none
 	Events  []simEvent
 }
 
@@ -92,6 +93,9 @@ func newSimPlan(seed uint64) *simPlan {
 			e.Rule = simRule{Kinds: slices.Delete(slices.Clone(simKinds), heard, heard+1), Delay: time.Duration(200+rnd.IntN(1000)) * time.Millisecond}
 		}
 		p.Events = append(p.Events, e)
+	}
+	if seed%4 == 3 {
+		p.Witness = int32(1 + rnd.IntN(p.Nodes))
 	}
 	return p
 }

@@ -119,7 +119,7 @@ func shortest(t *testing.T, plan *simPlan) string {
 		}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "the shortest schedule found: %d nodes, store %s, one name %v, clients pause for %d ms", best.Nodes, best.Store, best.OneName, best.Pause)
+	fmt.Fprintf(&b, "the shortest schedule found: %d nodes, witness %d, store %s, one name %v, clients pause for %d ms", best.Nodes, best.Witness, best.Store, best.OneName, best.Pause)
 	for _, e := range best.Events {
 		fmt.Fprintf(&b, "\n  %s", e)
 	}

@@ -148,6 +148,11 @@ func (w *simWorld) begin(ctx context.Context) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
+		if w.plan.Witness != 0 {
+			if _, err := n.Submit(ctx, fsm.CatalogGroup, raiseToWitnessLevel()); err != nil {
+				return err
+			}
+		}
 		for name, tp := range map[string]fsm.TP{"t": loadTP, "transactions": simTransactionsTP} {
 			r, err := n.Submit(ctx, 1, fsm.Control(fsm.KindOpen, fsm.Open{CatalogIndex: 1, Topic: tp.Topic, Name: name, Total: 1, Partitions: []int32{0}}))
 			if err != nil {

@@ -38,6 +38,8 @@ type snapshotStore struct {
 	log         hclog.Logger
 	onInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
 
+	beforeInstall func(index, term uint64) error // called before it is on disk
+
 	creating chan struct{} // full while a snapshot is being created
 
 	mu     sync.Mutex       // guards what follows
@@ -56,7 +58,7 @@ func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap fun
 		return nil, fmt.Errorf("open the snapshots in %s: %w", dir, err)
 	}
 	s := &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotsDir), incarnation: incarnation, guard: g, log: log,
-		onInstalled: func(uint64) {}, creating: make(chan struct{}, 1)}
+		onInstalled: func(uint64) {}, beforeInstall: func(_, _ uint64) error { return nil }, creating: make(chan struct{}, 1)}
 	if wrap != nil {
 		s.SnapshotStore = wrap(inner)
 	}
@@ -207,6 +209,11 @@ func (k *snapshotSink) Close() error {
 		return nil
 	}
 	k.done = true
+	if !k.own {
+		if err := k.store.beforeInstall(k.index, k.term); err != nil {
+			return errors.Join(err, k.Cancel())
+		}
+	}
 	if err := k.store.guard.write("write a snapshot", k.SnapshotSink.Close); err != nil {
 		return err
 	}

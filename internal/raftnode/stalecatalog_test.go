@@ -140,10 +140,10 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 		t.Errorf("it asks for the place that is kept, and hears %+v, %v", answer, err)
 	}
 	// A member that no longer remembers it refuses a data_dir that is not empty.
-	if err := via.mayRegister(3, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+	if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "empty it") {
 		t.Errorf("a data_dir of a removed member is admitted: %v", err)
 	}
-	if err := via.mayRegister(3, false); err != nil {
+	if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, false); err != nil {
 		t.Errorf("a new one is not: %v", err)
 	}
 }

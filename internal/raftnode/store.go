@@ -60,6 +60,8 @@ type storeConfig struct {
 	logger       hclog.Logger
 	fatal        func(error)
 	retain       int64  // bytes of the log to keep for followers that lag
+	witness      bool   // this node is it
+	inFlight     uint64 // see floor.Keeper.Open
 	group        uint32 // for hooks
 	hooks        testHooks
 }
@@ -101,7 +103,14 @@ func openStores(c storeConfig) (*stores, error) {
 	if err := s.disk.marks.loadGaps(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
 	}
-	s.logs = logcache.New(s.disk, cacheBytes)
+	if err := s.disk.floor.Open(floorStore{stable, s.guard}, c.witness, c.inFlight); err != nil {
+		return nil, errors.Join(fmt.Errorf("read the floor of the raft log in %s: %w; %s", c.dir, err, adviceLost), s.close())
+	}
+	cached := cacheBytes
+	if c.witness {
+		cached = witnessCacheBytes
+	}
+	s.logs = logcache.New(s.disk, cached)
 	return s, nil
 }
 
@@ -113,6 +122,7 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 	}
 	s.snaps = snaps
 	s.disk.rules.covered, s.disk.rules.limit = snaps.covered, snaps.trimLimit
+	snaps.beforeInstall = s.disk.floor.NoteInstalled
 	return nil
 }
 

@@ -20,6 +20,9 @@ const (
 	OrderAdd     = "add"
 	OrderRemove  = "remove"
 	OrderReplace = "replace"
+	OrderExcuse  = "excuse"
+	// OrderAddWitness is no parameter of OrderAdd, which an older node would ignore.
+	OrderAddWitness = "add-witness"
 )
 
 // errBadOrder is returned when an order's parameters are wrong.
@@ -61,12 +64,16 @@ func (s *Server) orderMember(ctx context.Context, q url.Values) ([]string, error
 	switch q.Get("order") {
 	case OrderAdd:
 		return nil, s.cluster.AddNode(ctx, int32(id), q.Get("address"))
+	case OrderAddWitness:
+		return nil, s.cluster.AddWitness(ctx, int32(id), q.Get("address"))
+	case OrderExcuse:
+		return s.cluster.Excuse(ctx, int32(id))
 	case OrderRemove:
 		return s.cluster.RemoveNode(ctx, int32(id), false)
 	case OrderReplace:
 		return s.cluster.RemoveNode(ctx, int32(id), true)
 	}
-	return nil, fmt.Errorf("%w: ?order= is %s, %s or %s", errBadOrder, OrderAdd, OrderRemove, OrderReplace)
+	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s or %s", errBadOrder, OrderAdd, OrderAddWitness, OrderExcuse, OrderRemove, OrderReplace)
 }
 
 func (s *Server) orderTransfer(ctx context.Context, q url.Values) ([]string, error) {
@@ -98,8 +105,8 @@ func (c *Client) Members(ctx context.Context, addr string) (ms []monitor.MemberR
 	return ms, raw, err
 }
 
-// OrderMember gives an order for a node. address is for OrderAdd. It returns the node's
-// warnings.
+// OrderMember gives an order for a node. address is for OrderAdd and OrderAddWitness. It
+// returns the node's warnings.
 func (c *Client) OrderMember(ctx context.Context, addr, order string, node int32, address string) (warnings []string, err error) {
 	return c.orderWithWarnings(ctx, addr, "/members", url.Values{"order": {order}, "node": {strconv.Itoa(int(node))}, "address": {address}})
 }

@@ -52,6 +52,7 @@ type Automation struct {
 	AutoRebuild       bool
 	ReplicationFactor int
 	ReapAfter         time.Duration
+	ExcuseAtLimit     bool
 
 	Foreign    adopt.ForeignTopics
 	AutoAdopt  bool
@@ -63,8 +64,12 @@ type Automation struct {
 // Parts are the parts of a node, connected.
 type Parts = parts.Parts
 
-// New connects the parts of a node that is not open yet.
-func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
+// New connects the parts of a node that is not open yet. A witness uses neither fake nor foreign topics.
+func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
+	var a parts.Applier = fake
+	if n.IsWitness(cfg.Self) {
+		a, cfg.Auto.Foreign = parts.NoApplier(n), nil
+	}
 	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
 	return parts.Connect(parts.Config{
 		Transactions: cfg.Transactions,
@@ -75,7 +80,7 @@ func New(cfg Config, n *raftnode.Node, a *FakeApplier) *Parts {
 			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
-			ReapAfter: cfg.Auto.ReapAfter, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
+			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			Logger: cfg.Logger},
 		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, Broker: cfg.Broker,
 			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,

@@ -66,8 +66,10 @@ type Rig struct {
 	Peers    map[int32]string
 	Edit     func(*Config)
 	Members  map[int32]*Member
-	LogLimit int64            // raft.log_limit_bytes; 0: the default
-	Clients  map[int32]string // advertised to clients; the default is a port that no node listens on
+	LogLimit int64                  // raft.log_limit_bytes; 0: the default
+	Clients  map[int32]string       // advertised to clients; the default is a port that no node listens on
+	Witness  int32                  // the node that has no broker, 0: none
+	EditNode func(*raftnode.Config) // may change the settings of each node's Raft groups
 
 	links map[[2]int32]*link // by who dials whom; nil: the nodes connect directly
 }
@@ -119,7 +121,7 @@ func logger(id int32) hclog.Logger {
 // NewNode returns a node that is not open.
 func (r *Rig) NewNode(id int32) *raftnode.Node {
 	r.T.Helper()
-	n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
+	cfg := raftnode.Config{ClusterID: "test", NodeID: id, DataDir: r.DataDir(id), Version: "test",
 		Listen: r.Peers[id], Peers: r.peersOf(id), Groups: Groups, LogStore: raftnode.StoreWAL,
 		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
 		Timing: raftnode.Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
@@ -127,7 +129,14 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 			StoreTimeout: 20 * time.Second, JoinGrace: 500 * time.Millisecond},
 		Retention: raftnode.Retention{LogLimitBytes: r.LogLimit},
 		Self:      fsm.CatalogNode{Rack: RackOf(id), Raft: r.Peers[id], Listeners: map[string]string{"PLAINTEXT": cmp.Or(r.Clients[id], fmt.Sprintf("localhost:%d", 9091+id))}},
-		Logger:    logger(id)})
+		Logger:    logger(id)}
+	if id == r.Witness {
+		cfg.Self.Witness, cfg.Self.Listeners = true, nil
+	}
+	if r.EditNode != nil {
+		r.EditNode(&cfg)
+	}
+	n := raftnode.New(cfg)
 	if err := n.Init(); err != nil {
 		r.T.Fatal(err)
 	}
@@ -139,6 +148,9 @@ func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 	m := &Member{ID: id, Node: n, Broker: new(watch.Value[monitor.BrokerReport]),
 		Applier: NewApplier(n)}
 	m.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+	if id == r.Witness {
+		m.Broker.Set(monitor.BrokerReport{Witness: true})
+	}
 	cfg := Config{Self: id, ClusterID: "test", Version: "test", Groups: Groups, MaxBatchBytes: 1 << 20,
 		Lease:  time.Minute, // so that a loaded machine does not count as suspended
 		Broker: m.Broker.Get, BrokerChanged: func() <-chan struct{} { _, c := m.Broker.Changed(); return c },

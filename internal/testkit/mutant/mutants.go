@@ -42,6 +42,12 @@ const (
 	NoRuleOfConnections Mutant = "no-rule-of-connections"
 )
 
+// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor.
+const IgnoreFloor Mutant = "ignore-floor"
+
+// OfWitness returns the mutants that show only in a cluster with a witness.
+func OfWitness() []Mutant { return []Mutant{IgnoreFloor} }
+
 // Bugs that the simulator must find (internal/raftnode).
 const (
 	// HeartbeatRaisesTerm processes heartbeats outside Raft's main loop.

@@ -1,0 +1,20 @@
+package configs
+
+// validateRole checks what depends on node.witness. A witness ignores the settings for clients and
+// for the broker, so that one file may serve all nodes.
+func (c Config) validateRole(p *problems) {
+	if !c.Node.Witness {
+		c.validateListeners(p)
+		c.validateTrust(p)
+		c.validateBroker(p)
+		c.validateBrokerSecurity(p)
+		return
+	}
+	founders := c.Raft.Founders
+	if len(founders) == 0 && len(c.Raft.Peers) == 1 {
+		founders = []int32{c.Raft.Peers[0].ID}
+	}
+	if !c.Raft.Join && len(founders) == 1 && founders[0] == c.Node.ID {
+		p.add("node.witness", true, "this node alone would found the cluster, which then has no broker", "list the other nodes in raft.peers and raft.founders, or set raft.join: true")
+	}
+}

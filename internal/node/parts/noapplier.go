@@ -1,0 +1,52 @@
+package parts
+
+import (
+	"context"
+	"errors"
+
+	"lockstep/fsm"
+	"lockstep/internal/apply"
+	"lockstep/internal/apply/topics"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
+	"lockstep/internal/watch"
+)
+
+// NoApplier returns the Applier of a witness. It serves nothing and has nothing on a disk. No entry
+// waits for it either, so it reports no lag.
+func NoApplier(n *raftnode.Node) Applier { return &noApplier{node: n} }
+
+type noApplier struct {
+	node    *raftnode.Node
+	changes watch.Index // never grows
+}
+
+var errNoBroker = errors.New("this node is a witness, and has no broker")
+
+func (a *noApplier) Status(group uint32) apply.GroupStatus {
+	return apply.GroupStatus{BrokerApplied: a.node.Group(group).Log().Applied().Get()}
+}
+
+func (a *noApplier) Changes() *watch.Index        { return &a.changes }
+func (*noApplier) Ready(fsm.TP, int64) bool       { return false }
+func (*noApplier) BoundTopics(int) []topics.Bound { return nil }
+
+func (*noApplier) NoteFollowerRead(fsm.TP)          {}
+func (*noApplier) NoteLeaderApplied(uint32, uint64) {}
+
+func (*noApplier) WhenVisible(_ fsm.TP, _ int64, fn func(error)) { fn(apply.ErrNotOpen) }
+func (*noApplier) WhenStarted(_ fsm.TP, _ int64, fn func(error)) { fn(apply.ErrNotOpen) }
+func (*noApplier) WhenBatchVisible(_ fsm.TP, _ int64, _ fsm.LogPosition, fn func(error)) {
+	fn(apply.ErrNotOpen)
+}
+
+func (*noApplier) Damaged() []apply.Damage                                  { return nil }
+func (*noApplier) Verified(context.Context, uint64) []repair.PartitionProof { return nil }
+func (*noApplier) Rebuild(context.Context, uint64, bool) error              { return errNoBroker }
+func (*noApplier) Dispensable(context.Context, uint64) []int32              { return nil }
+func (*noApplier) ReleaseEmpty(context.Context, uint64) error               { return nil }
+
+func (*noApplier) Refusals() []apply.Refusal                  { return nil }
+func (*noApplier) QuarantineRefused(apply.Batch, string) bool { return false }
+func (*noApplier) BatchStatus(apply.Batch, int32) string      { return apply.BatchUnknown }
+func (*noApplier) Unpledge(fsm.TP, int32)                     {}

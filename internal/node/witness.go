@@ -1,0 +1,118 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/adopt"
+	"lockstep/internal/coordinator"
+	"lockstep/internal/monitor"
+	"lockstep/internal/node/parts"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/requests"
+	"lockstep/internal/transactions"
+)
+
+// Process is a node of either role. Node documents the methods.
+type Process interface {
+	Open() error
+	Drain(ctx context.Context)
+	Close() error
+	Monitor() *monitor.Monitor
+	Addrs() []net.Addr
+	Failed() (raft, applier <-chan struct{})
+	Err() error
+}
+
+// NewProcess creates the parts that node.witness asks for. recentLog returns the newest lines of log.
+func NewProcess(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (Process, error) {
+	if cfg.Node.Witness {
+		return newWitness(cfg, version, log, recentLog)
+	}
+	n, err := New(cfg, version, log, recentLog)
+	if err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+// witness is a node that only votes and keeps the Raft logs. It has no applier, no listener for
+// clients and no connection to a broker.
+type witness struct {
+	cfg     configs.Config
+	version string
+	log     hclog.Logger
+	raft    *raftnode.Node
+	admin   *admin.Server
+	certs   certificates
+	parts   *parts.Parts
+}
+
+func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (Process, error) {
+	w := &witness{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls"))}
+	raftCfg, err := raftConfig(cfg, version, w.certs, log)
+	if err != nil {
+		return nil, err
+	}
+	w.raft = raftnode.New(raftCfg)
+	if err := w.raft.Init(); err != nil {
+		return nil, err
+	}
+	w.parts = parts.Connect(w.partsConfig(raftCfg.Groups), w.raft, parts.NoApplier(w.raft), nil)
+	adminCfg, err := adminConfig(cfg, version, w.certs, w.raft, log, recentLog)
+	if err != nil {
+		return nil, err
+	}
+	w.admin = admin.New(adminCfg, adminCluster(w.parts), w.raft, nil)
+	return w, nil
+}
+
+// partsConfig has all parts, because a witness may lead any group for a moment.
+func (w *witness) partsConfig(groups uint32) parts.Config {
+	cfg, self, largest := w.cfg, w.cfg.Node.ID, int(w.cfg.Raft.MaxEntryBytes)
+	noBroker := func() monitor.BrokerReport { return monitor.BrokerReport{Witness: true} }
+	return parts.Config{
+		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: w.version,
+			Broker: noBroker, BrokerChanged: func() <-chan struct{} { return nil },
+			Recovery: func() monitor.RecoveryReport { return monitor.RecoveryReport{Log: logReport(w.raft)} },
+			Findings: []func() (problems, warnings []string){w.certs.Findings},
+			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: w.log},
+		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: largest, OffsetsRetention: cfg.Groups.OffsetsRetention,
+			GroupSettings: func() coordinator.Settings { return groupSettings(nil, largest) }, Logger: w.log},
+		Controller:   controllerConfig(cfg, noBroker, w.log),
+		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: largest, Logger: w.log},
+		Adopter:      adopt.Config{Self: self, Groups: groups, Broker: noBroker, Logger: w.log},
+	}
+}
+
+func (w *witness) Open() error {
+	w.certs.Open()
+	w.parts.Open()
+	if err := w.admin.Open(); err != nil {
+		return err
+	}
+	if err := w.raft.Open(); err != nil {
+		return err
+	}
+	w.log.Info("serving", "node", w.cfg.Node.ID, "version", w.version, "witness", true, "raft", w.cfg.Raft.Listen, "admin", w.cfg.Admin.Listen)
+	return nil
+}
+
+func (w *witness) Drain(ctx context.Context) { w.parts.Controller.HandOver(ctx) }
+
+func (w *witness) Close() error {
+	err := w.admin.Close()
+	w.parts.Close()
+	w.certs.Close()
+	return errors.Join(err, w.raft.Close())
+}
+
+func (w *witness) Monitor() *monitor.Monitor               { return w.parts.Monitor }
+func (w *witness) Addrs() []net.Addr                       { return nil }
+func (w *witness) Failed() (raft, applier <-chan struct{}) { return w.raft.Failed(), nil }
+func (w *witness) Err() error                              { return w.raft.Err() }

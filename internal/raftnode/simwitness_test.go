@@ -1,0 +1,41 @@
+package raftnode
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+)
+
+func (m *simMachine) isWitness() bool { return m.id == m.w.plan.Witness }
+
+// hearCheckpoints stands for the announcements. It also checks what the floor is for: a node with a
+// broker gets everything from a Raft log, and never a snapshot.
+func (m *simMachine) hearCheckpoints(ctx context.Context, n *Node) {
+	for simPause(ctx, 100) == nil {
+		var others []*Node
+		for _, o := range m.w.machines {
+			if peer := o.running(); peer != nil && o != m {
+				others = append(others, peer)
+			}
+		}
+		hear(n, others...)
+		if !m.isWitness() && n.Group(1).Log().SnapshotsInstalled().Get() > 0 {
+			m.w.faultf("node %d got a snapshot, although the logs wait for its broker", m.id)
+			return
+		}
+	}
+}
+
+// One broker's node is away for long. Then the other one's is, and the witness has to fill the first.
+func TestSimulatedWitnessFillsANode(t *testing.T) {
+	t.Parallel()
+	plan := &simPlan{Seed: 1, Nodes: 3, Witness: 3, Store: StoreWAL, Pause: 5, Events: []simEvent{
+		{At: time.Second, Kind: simPower, Node: 2, For: 7 * time.Second},
+		{At: 4 * time.Second, Kind: simPower, Node: 3, For: 100 * time.Millisecond},
+		{At: 7500 * time.Millisecond, Kind: simKill, Node: 1, For: 4 * time.Second},
+	}}
+	if faults, _ := simulate(t, plan); len(faults) > 0 {
+		t.Error(strings.Join(faults, "\n"))
+	}
+}

@@ -1,0 +1,42 @@
+package clustertest
+
+import (
+	"slices"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+)
+
+// Witnessed is Running with node 3 as the witness. Nodes 1 and 2 lead all groups.
+func Witnessed(t *testing.T, edit func(*Config)) *Rig {
+	t.Helper()
+	r := NewRig(t, edit)
+	r.Witness = 3
+	return r.RunWitnessed()
+}
+
+// RunWitnessed starts all three nodes of a rig whose Witness is set, and waits as Witnessed does.
+func (r *Rig) RunWitnessed() *Rig {
+	r.T.Helper()
+	r.Start(1, 2, 3)
+	for _, m := range r.Members {
+		r.Holds(m, fsm.CatalogGroup, "three nodes and a witness among them", func(g *fsm.Group) bool {
+			return len(g.Catalog.Nodes) == 3 && g.Catalog.Witness() == r.Witness
+		})
+		r.Sees(m, "leaders with a broker", func(s *monitor.Published) bool {
+			return s.View.CatalogReady && !slices.ContainsFunc(s.Leaders, func(id int32) bool { return id <= 0 || id == r.Witness })
+		})
+	}
+	return r
+}
+
+// Checkpoint moves a node's checkpoints to what it has applied, as its applier does after a flush.
+func (m *Member) Checkpoint() {
+	for _, g := range m.Node.Groups() {
+		var index uint64
+		var state []byte
+		g.Read(func(s *fsm.Group) { index, state = s.Index, s.Encode() })
+		g.Log().SetCheckpoint(index, state)
+	}
+}
