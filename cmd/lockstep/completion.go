@@ -20,23 +20,25 @@ const completionTimeout = time.Second
 // flagCompletions are the completions by flag. A flag means the same in every command. No
 // completion reports an error.
 var flagCompletions = map[string]cobra.CompletionFunc{
-	"admin-ca":    files("pem", "crt"),
-	"admin-cert":  files("pem", "crt"),
-	"admin-key":   files("pem", "key"),
-	"admin":       offer(defaultAdmin...),
-	"config":      files("yaml", "yml"),
-	"data-dir":    directories,
-	"dir":         directories,
-	"log-level":   offer("trace", "debug", "info", "warn", "error"),
-	"node":        nodeIDs,
-	"output":      offer(outputTable, outputJSON),
-	"to":          nodeIDs,
-	"topic":       topics,
-	"admin-ports": offer(), "kafka-ports": offer(), "set": offer(),
+	"admin-ca":       files("pem", "crt"),
+	"admin-cert":     files("pem", "crt"),
+	"admin-key":      files("pem", "key"),
+	"admin":          offer(defaultAdmin...),
+	"broker-config":  files("properties"),
+	"command-config": files("properties"),
+	"config":         files("yaml", "yml"),
+	"data-dir":       directories,
+	"dir":            directories,
+	"log-level":      offer("trace", "debug", "info", "warn", "error"),
+	"node":           nodeIDs,
+	"output":         offer(outputTable, outputJSON),
+	"to":             nodeIDs,
+	"topic":          topics,
+	"admin-ports":    offer(), "kafka-ports": offer(), "set": offer(),
 }
 
 // argCompletions are the completions by the name of the first argument in Use.
-var argCompletions = map[string]cobra.CompletionFunc{"TOPIC": topics, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs}
+var argCompletions = map[string]cobra.CompletionFunc{"TOPIC": topics, "NODE": nodeIDs, "ID": nodeIDs, "NODE_ID": nodeIDs, "FOLDER": directories}
 
 // completeAll registers completions for cmd and every command below it.
 func completeAll(cmd *cobra.Command) {

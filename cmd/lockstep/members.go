@@ -28,7 +28,7 @@ its leaderships. Any running node accepts the command, and lockstep members list
 progress.`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(membersListCommand(), membersAddCommand(), membersExcuseCommand(),
+	cmd.AddCommand(membersListCommand(), membersSetCommand(), membersAddCommand(), membersExcuseCommand(),
 		memberOrder("remove NODE", admin.OrderRemove, "Remove a node permanently",
 			`Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
 command is refused unless a majority of the other nodes is healthy and has correct replicas of

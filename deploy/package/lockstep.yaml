@@ -1,4 +1,5 @@
-# The node beside this machine's Kafka broker. Four keys are empty: fill them in.
+# The node beside this machine's Kafka broker. `lockstep init` writes this file for
+# you, with certificates. Otherwise fill in the four keys that are empty.
 # `lockstep serve` names those that are missing and touches nothing until then.
 #
 # /usr/share/doc/lockstep/configs/reference.yaml explains every key. When this file

@@ -13,6 +13,8 @@ type MemberReport struct {
 	Raft        string `json:"raft"`
 	Incarnation string `json:"incarnation,omitempty"`
 	Alive       bool   `json:"alive"`
+	Witness     bool   `json:"witness,omitempty"`
+	Excused     bool   `json:"excused,omitempty"`
 	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
 	// learner.
 	Leads  []uint32 `json:"leads,omitempty"`
@@ -37,9 +39,9 @@ func (c *Monitor) Members() []MemberReport {
 	strangers := c.strangers(announced)
 	var out []MemberReport
 	for _, id := range knownNodes(c.node, nodes) {
-		m := MemberReport{ID: id, State: "member", Raft: c.node.Address(id), Problem: strangers[id]}
+		m := MemberReport{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
 		if n := nodes[id]; n != nil {
-			m.Raft, m.Incarnation = n.Raft, n.Incarnation
+			m.Raft, m.Incarnation, m.Witness, m.Excused = n.Raft, n.Incarnation, n.Witness, n.Excused
 			if n.State != fsm.NodeMember {
 				m.State = string(n.State)
 			}

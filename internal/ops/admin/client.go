@@ -35,6 +35,14 @@ const (
 // ErrStalled is returned when a node stops sending in the middle of a digest.
 var ErrStalled = errors.New("the node sends nothing more")
 
+// AnswerError is a node's own answer to a request that it did not carry out.
+type AnswerError struct {
+	Status int // of HTTP
+	Text   string
+}
+
+func (e *AnswerError) Error() string { return e.Text }
+
 // Client sends requests to nodes' admin ports. Safe for use by many goroutines.
 type Client struct {
 	// Token is sent with every request that changes something. Set it before the first one.
@@ -196,7 +204,7 @@ func (c *Client) do(ctx context.Context, method, addr, path string, q url.Values
 		Error string `json:"error"`
 	}
 	if json.Unmarshal(text, &body) == nil && body.Error != "" {
-		return nil, errors.New(body.Error)
+		return nil, &AnswerError{Status: resp.StatusCode, Text: body.Error}
 	}
 	if u.Scheme == "http" && resp.StatusCode == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")) { // the words of net/http
 		return nil, ErrWantsTLS

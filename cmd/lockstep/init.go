@@ -1,0 +1,211 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/setup"
+)
+
+// operatorDir is the default of --dir.
+const operatorDir = "lockstep-cluster"
+
+func initCommand() *cobra.Command {
+	var o setup.Options
+	var source setup.Source
+	var certs certificateFlags
+	cmd := &cobra.Command{
+		Use:   "init NAME... [--witness NAME]",
+		Short: "Write the configuration, certificates and keys for each machine of a cluster",
+		Long: `Write a folder for each machine, with its configuration, certificates, token and keys, and
+print the next steps. NAME is the DNS name or IP address by which nodes and clients reach a
+machine. The nodes get the ids 1, 2, 3 in this order.
+
+The first name is the machine of the broker in service. Run the command there. It reads that
+broker, so that clients find the same ports, cluster id, security and defaults for new topics.
+With --new there is no such broker, and all nodes found an empty cluster.
+
+It only writes --dir, which must be new or empty. That directory also has the key of the
+cluster's CA: keep it, on none of the machines.`,
+		Example: `  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config /etc/kafka/server.properties
+  lockstep init --new kafka-1.example kafka-2.example --witness small.example`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			o.Names, o.Source = args, source
+			if o.Certificates, err = certs.get(); err != nil {
+				return err
+			}
+			if err := checkInit(o, source); err != nil {
+				return err
+			}
+			ctx, cancel := interruptible()
+			defer cancel()
+			source.Offline = source.Offline || o.New
+			b, err := setup.ReadBroker(ctx, source)
+			if err != nil {
+				return failed(err)
+			}
+			return printSteps(cmd.OutOrStdout())(setup.Create(o, b))
+		},
+	}
+	initFlags(cmd, &o, &source)
+	certs.add(cmd)
+	cmd.AddCommand(initInstallCommand(), initAddCommand(), initRenewCommand())
+	return cmd
+}
+
+func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
+	f := cmd.Flags()
+	f.StringVar(&o.Dir, "dir", operatorDir, "the directory to write")
+	f.StringVar(&o.Witness, "witness", "", "a machine without a broker that only votes")
+	f.BoolVar(&o.New, "new", false, "no broker is in service; --broker-config is then a pattern for all brokers")
+	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties; needed if it has users or keystores")
+	f.StringVar(&source.Address, "broker", "", "where the broker listens now, host:port; default: from --broker-config, or 127.0.0.1:9092")
+	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that may describe the broker's configs, as for Kafka's tools")
+	f.BoolVar(&source.Offline, "offline", false, "do not ask the broker, only read --broker-config")
+	f.StringVar(&o.ClusterID, "cluster-id", "", "the cluster id; default: the broker's")
+	f.StringSliceVar(&o.Listeners, "listeners", nil, "names of the broker's listeners that the nodes take over; default: all that are not on loopback")
+	f.IntVar(&o.RaftPort, "raft-port", 7400, "the nodes' internode port")
+	f.IntVar(&o.AdminPort, "admin-port", 7501, "the nodes' admin port")
+	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "added to the brokers' ports when they move to loopback")
+	f.StringVar(&o.Root, "root", "", "for several nodes on one machine: each has its /etc and /var below node-ID in this directory")
+	f.StringArrayVar(&o.Sets, "set", nil, "set one key on all nodes, for example --set raft.groups=1 (may be repeated)")
+	for _, without := range []string{"new", "offline"} {
+		cmd.MarkFlagsMutuallyExclusive(without, "broker")
+		cmd.MarkFlagsMutuallyExclusive(without, "command-config")
+	}
+}
+
+func checkInit(o setup.Options, source setup.Source) error {
+	switch {
+	case min(o.RaftPort, o.AdminPort) < 1 || max(o.RaftPort, o.AdminPort) > 65535:
+		return errors.New("--raft-port and --admin-port must be between 1 and 65535")
+	case o.PortOffset < -65535 || o.PortOffset > 65535:
+		return fmt.Errorf("--broker-port-offset %d: must be between -65535 and 65535", o.PortOffset)
+	case source.Offline && source.File == "":
+		return errors.New("--offline needs --broker-config")
+	}
+	return o.Check()
+}
+
+// printSteps returns what ends a command with the result of a function of setup.
+func printSteps(w io.Writer) func(string, error) error {
+	return func(steps string, err error) error {
+		if err == nil {
+			_, err = io.WriteString(w, steps)
+		}
+		return failed(err)
+	}
+}
+
+// certificateFlags are the flags of the commands that issue certificates.
+type certificateFlags struct {
+	setup.Certificates
+	days int
+}
+
+func (c *certificateFlags) add(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&c.days, "days", 730, "how long the nodes' certificates are valid")
+	cmd.Flags().StringVar(&c.ListenerCA, "listener-ca", "", "PEM file with a CA that the clients trust; it signs the certificates of TLS listeners")
+	cmd.Flags().StringVar(&c.ListenerCAKey, "listener-ca-key", "", "private key of --listener-ca; it is not copied")
+	cmd.MarkFlagsRequiredTogether("listener-ca", "listener-ca-key")
+}
+
+func (c *certificateFlags) get() (setup.Certificates, error) {
+	if c.days < 1 || c.days > 3650 {
+		return c.Certificates, fmt.Errorf("--days %d: must be between 1 and 3650", c.days)
+	}
+	c.Life = time.Duration(c.days) * 24 * time.Hour
+	return c.Certificates, nil
+}
+
+func initInstallCommand() *cobra.Command {
+	var o setup.InstallOptions
+	var group string
+	cmd := &cobra.Command{
+		Use:   "install FOLDER",
+		Short: "Put a node's folder in place on its machine",
+		Long: `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. With
+--broker-config it also adds the broker's lines to that file, and keeps a copy whose name ends
+with .before-lockstep. It starts and restarts nothing.
+
+It replaces the package's empty configuration. If any other file exists and differs, it changes
+nothing.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o.Folder, o.Group = args[0], -1
+			switch g, err := user.LookupGroup(group); {
+			case err != nil && cmd.Flags().Changed("group"):
+				return fmt.Errorf("--group: %w", err)
+			case err != nil:
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: there is no group lockstep, so only you can read the secrets; the package makes that group")
+			case os.Geteuid() == 0 || cmd.Flags().Changed("group"):
+				if o.Group, err = strconv.Atoi(g.Gid); err != nil {
+					return fmt.Errorf("--group: %w", err)
+				}
+			}
+			return printSteps(cmd.OutOrStdout())(setup.Install(o))
+		},
+	}
+	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the lines to")
+	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
+	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
+	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
+	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
+	return cmd
+}
+
+func initAddCommand() *cobra.Command {
+	var dir string
+	var witness bool
+	var certs certificateFlags
+	cmd := &cobra.Command{
+		Use:   "add NAME",
+		Short: "Write the folder of one more node",
+		Long: `Write the folder of one more node, with the next id, and print the next steps. The other nodes
+keep their files. Changes that you made to their configurations are not copied.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := certs.get()
+			if err != nil {
+				return err
+			}
+			return printSteps(cmd.OutOrStdout())(setup.Add(dir, args[0], witness, c))
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
+	cmd.Flags().BoolVar(&witness, "witness", false, "the node has no broker, and only votes")
+	certs.add(cmd)
+	return cmd
+}
+
+func initRenewCommand() *cobra.Command {
+	var dir string
+	var certs certificateFlags
+	cmd := &cobra.Command{
+		Use:   "renew",
+		Short: "Give all nodes' folders new certificates",
+		Long: `Replace the certificates and their keys in all nodes' folders. The CA stays, so old and new
+certificates work together. lockstep init install --certificates puts them in place, and the
+nodes use them without a restart.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := certs.get()
+			if err != nil {
+				return err
+			}
+			return printSteps(cmd.OutOrStdout())(setup.Renew(dir, c))
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", operatorDir, "the directory that lockstep init wrote")
+	certs.add(cmd)
+	return cmd
+}

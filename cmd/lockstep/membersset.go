@@ -1,0 +1,157 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/roster"
+	"lockstep/internal/progress"
+)
+
+// membersSet has the flags of lockstep members set.
+type membersSet struct {
+	adminFlags
+	witness                            int32
+	wait                               time.Duration
+	remove, onlyRemove, noWait, dryRun bool
+}
+
+func membersSetCommand() *cobra.Command {
+	var f membersSet
+	cmd := &cobra.Command{
+		Use:   "set [LIST]",
+		Short: "Add and remove nodes until the members are a list",
+		Long: `Add and remove nodes until the members are a list, written as ID=HOST:PORT,... with the nodes'
+internode ports. The default is raft.peers of this machine's node. The command can be repeated,
+and goes on where an earlier one ended.
+
+It adds one node at a time, and waits until that one has all data. Then, with --remove, it
+removes the nodes that are not listed, and waits until they are gone. It also waits for nodes
+that do not respond yet. The exit code is 0 when all is done, and 1 after --wait.`,
+		Example: `  lockstep members set --wait 24h
+  lockstep members set 1=kafka-1:7400,2=kafka-2:7400,3=small:7400 --witness 3 --remove`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			goal, err := f.goal(args)
+			if err != nil {
+				return err
+			}
+			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
+				ctx, cancel := context.WithTimeout(ctx, f.wait)
+				defer cancel()
+				if f.dryRun {
+					return f.printOrders(ctx, cmd, client, goal)
+				}
+				return f.run(ctx, cmd, client, goal)
+			})
+		},
+	}
+	f.add(cmd)
+	tokenFlag(cmd)
+	cmd.Flags().Int32Var(&f.witness, "witness", 0, "the id in the list that is the witness")
+	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time")
+	cmd.Flags().BoolVar(&f.remove, "remove", false, "permanently remove the nodes that are not in the list")
+	cmd.Flags().BoolVar(&f.onlyRemove, "only-remove", false, "remove as --remove does, and add nothing")
+	cmd.Flags().BoolVar(&f.noWait, "no-wait", false, "let all new nodes in, and do not wait until they have come")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print the changes")
+	cmd.MarkFlagsMutuallyExclusive("no-wait", "remove")
+	cmd.MarkFlagsMutuallyExclusive("no-wait", "only-remove")
+	return cmd
+}
+
+func (f *membersSet) goal(args []string) (roster.Goal, error) {
+	goal := roster.Goal{Add: !f.onlyRemove, Remove: f.remove || f.onlyRemove, NoWait: f.noWait}
+	if f.wait <= 0 || f.wait > maxStatusWait {
+		return goal, fmt.Errorf("--wait %s: must be above 0 and at most %s", f.wait, maxStatusWait)
+	}
+	if len(args) == 0 && goal.Remove {
+		return goal, errors.New("to remove nodes, write the list: raft.peers may lack nodes that were added later")
+	}
+	peers, err := listedPeers(args)
+	if err != nil {
+		return goal, err
+	}
+	for _, p := range peers {
+		if err := checkHostPort(p.Address); err != nil || p.ID < 1 {
+			return goal, fmt.Errorf("%q: write an id from 1 up and the node's raft.advertise, such as 2=kafka-2.example:7400", p)
+		}
+		if slices.ContainsFunc(goal.Nodes, func(n roster.Node) bool { return n.ID == p.ID || n.Address == p.Address }) {
+			return goal, fmt.Errorf("%q: another node of the list has this id or this address", p)
+		}
+		goal.Nodes = append(goal.Nodes, roster.Node{ID: p.ID, Address: p.Address, Witness: p.ID == f.witness})
+	}
+	switch {
+	case len(peers) == 0:
+		return goal, errors.New("the list is empty, or this machine has no node: write it as 1=kafka-1.example:7400,2=kafka-2.example:7400")
+	case f.witness != 0 && !slices.ContainsFunc(goal.Nodes, func(n roster.Node) bool { return n.Witness }):
+		return goal, fmt.Errorf("--witness %d: no node of the list has this id", f.witness)
+	}
+	return goal, nil
+}
+
+// listedPeers reads a list with commas or spaces. Without one it returns raft.peers.
+func listedPeers(args []string) (peers []configs.Peer, _ error) {
+	if len(args) == 0 {
+		cfg, err := ownConfig()
+		return cfg.Raft.Peers, err
+	}
+	for _, entry := range strings.Fields(strings.ReplaceAll(strings.Join(args, " "), ",", " ")) {
+		p, err := configs.ParsePeer(entry)
+		if err != nil {
+			return nil, err
+		}
+		peers = append(peers, p)
+	}
+	return peers, nil
+}
+
+func (f *membersSet) printOrders(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
+	_, members, err := roster.Members(ctx, client, f.addrs)
+	if err != nil {
+		return err
+	}
+	orders, err := goal.Orders(members)
+	if err != nil {
+		return err
+	}
+	lines := []string{}
+	for _, o := range orders {
+		lines = append(lines, o.String())
+	}
+	return printResult(cmd.OutOrStdout(), f.output, lines, printChanges)
+}
+
+func printChanges(w io.Writer, lines []string) error {
+	_, err := fmt.Fprintln(w, cmp.Or(strings.Join(lines, "\n"), "nothing to change"))
+	return err
+}
+
+func (f *membersSet) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
+	bar := progress.Start(cmd.ErrOrStderr(), "members")
+	defer bar.Done()
+	members, err := roster.Run(ctx, client, roster.Config{Goal: goal, Addrs: f.addrs, Every: statusAskEvery,
+		Waiting: func(what string, percent int) { bar.Set(int64(percent), 100, what) },
+		Ordered: func(step roster.Step, warnings []string) {
+			bar.Printf("accepted: %s", step)
+			for _, w := range warnings {
+				bar.Printf("warning: %s", w)
+			}
+		}})
+	bar.Done()
+	if err != nil {
+		return err
+	}
+	for _, m := range goal.Unlisted(members) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: node %d is not in the list, and stays: --remove removes it\n", m.ID)
+	}
+	return printResult(cmd.OutOrStdout(), f.output, members, printMembers)
+}

@@ -1,0 +1,197 @@
+// Package roster brings the members of a cluster to a list: lockstep members set. It keeps no
+// state. Each round reads the members and gives at most one order, so it can be repeated.
+package roster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/ops/admin"
+)
+
+// Node is an entry of the list.
+type Node struct {
+	ID      int32
+	Address string // of its internode port
+	Witness bool
+}
+
+// Goal says what the members shall be.
+type Goal struct {
+	Nodes []Node
+	// Add and Remove say which orders may be given.
+	Add, Remove bool
+	// NoWait orders all additions at once, and does not wait for the new nodes.
+	NoWait bool
+}
+
+// Step is what to do next. The zero Step means that the goal is reached.
+type Step struct {
+	Order string // admin.OrderAdd or admin.OrderRemove; "" to wait
+	Node  Node
+	Wait  string // for what
+}
+
+func (s Step) String() string {
+	switch {
+	case s.Order == admin.OrderAdd && s.Node.Witness:
+		return fmt.Sprintf("add node %d at %s as the witness", s.Node.ID, s.Node.Address)
+	case s.Order == admin.OrderAdd:
+		return fmt.Sprintf("add node %d at %s", s.Node.ID, s.Node.Address)
+	case s.Order == admin.OrderRemove:
+		return fmt.Sprintf("remove node %d", s.Node.ID)
+	}
+	return s.Wait
+}
+
+const (
+	stateMember  = "member"
+	stateAwaited = string(fsm.NodeAwaited)
+	stateLeaving = string(fsm.NodeLeaving)
+	stateGone    = string(fsm.NodeGone)
+)
+
+// Next returns the next step towards the goal. An error means that no order can reach it.
+//
+// Nodes are added before others are removed, so the cluster never has fewer copies than at
+// either end. Only nodes that stand in the way of an addition go first.
+func (g Goal) Next(members []monitor.MemberReport) (Step, error) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool { return m.State == stateGone })
+	if err := g.check(members); err != nil {
+		return Step{}, err
+	}
+	extra := g.Unlisted(members)
+	if !g.Remove {
+		extra = nil
+	}
+	newWitness := g.Add && slices.ContainsFunc(g.Nodes, func(n Node) bool { return n.Witness })
+	for _, m := range extra {
+		if m.State != stateMember || m.Witness && newWitness {
+			return removal(m), nil
+		}
+	}
+	if step := g.addition(members); step != (Step{}) {
+		return step, nil
+	}
+	if len(extra) == 0 {
+		return Step{}, nil
+	}
+	if i := slices.IndexFunc(extra, func(m monitor.MemberReport) bool { return m.Witness }); i >= 0 {
+		return removal(extra[i]), nil
+	}
+	return removal(extra[len(extra)-1]), nil
+}
+
+// Unlisted returns the nodes of the cluster that the list lacks.
+func (g Goal) Unlisted(members []monitor.MemberReport) []monitor.MemberReport {
+	return slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool {
+		return m.State == stateGone || slices.ContainsFunc(g.Nodes, func(n Node) bool { return n.ID == m.ID })
+	})
+}
+
+func find(members []monitor.MemberReport, id int32) *monitor.MemberReport {
+	if i := slices.IndexFunc(members, func(m monitor.MemberReport) bool { return m.ID == id }); i >= 0 {
+		return &members[i]
+	}
+	return nil
+}
+
+func (g Goal) check(members []monitor.MemberReport) error {
+	stays := false
+	for _, n := range g.Nodes {
+		m := find(members, n.ID)
+		if m == nil || m.State == stateAwaited {
+			continue
+		}
+		stays = true
+		switch {
+		case m.Incarnation == "" || m.Witness == n.Witness:
+		case m.Witness:
+			return fmt.Errorf("node %d is the witness: pass --witness %[1]d; to make it a full node, add one with another id and remove this one", n.ID)
+		default:
+			return fmt.Errorf("node %d has a broker, and the list makes it the witness: give the witness another id", n.ID)
+		}
+	}
+	if !stays {
+		return errors.New("no node of the list is in this cluster: check the list and --admin; to exchange all nodes, keep one of them in a first run")
+	}
+	return nil
+}
+
+func removal(m monitor.MemberReport) Step {
+	if m.State == stateLeaving {
+		return Step{Wait: fmt.Sprintf("node %d is leaving", m.ID)}
+	}
+	return Step{Order: admin.OrderRemove, Node: Node{ID: m.ID, Address: m.Raft, Witness: m.Witness}}
+}
+
+// addition returns the step for the first node of the list that is no member yet. The witness
+// comes last: beside one broker it would be a vote without a second copy.
+func (g Goal) addition(members []monitor.MemberReport) Step {
+	if !g.Add {
+		return Step{}
+	}
+	nodes := slices.Clone(g.Nodes)
+	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(rank(a), rank(b)) })
+	for _, n := range nodes {
+		m := find(members, n.ID)
+		if m == nil || m.State == stateAwaited && (m.Raft != n.Address || m.Witness != n.Witness) {
+			return Step{Order: admin.OrderAdd, Node: n}
+		}
+		if why := unfinished(n, m); why != "" && (!g.NoWait || m.State == stateLeaving) {
+			return Step{Node: n, Wait: why}
+		}
+	}
+	return Step{}
+}
+
+func rank(n Node) int64 {
+	if n.Witness {
+		return 1 << 32
+	}
+	return int64(n.ID)
+}
+
+// unfinished returns why a node is not yet the member that the list names.
+func unfinished(n Node, m *monitor.MemberReport) (why string) {
+	switch {
+	case m.State == stateLeaving:
+		// It may be replaced, so the removal is not cancelled.
+		why = fmt.Sprintf("node %d is leaving; lockstep members add %[1]d cancels that", n.ID)
+	case m.State == stateAwaited || m.Incarnation == "":
+		why = fmt.Sprintf("node %d has not come yet: start it at %s", n.ID, n.Address)
+	case m.State != stateMember:
+		why = fmt.Sprintf("node %d is %s", n.ID, m.State)
+	case m.Raft != n.Address:
+		why = fmt.Sprintf("node %d is at %s: start it with the address %s, or correct the list", n.ID, m.Raft, n.Address)
+	}
+	if why != "" && m.Problem != "" {
+		why += " (" + m.Problem + ")"
+	}
+	return why
+}
+
+// Orders returns the orders that reach the goal if each of them succeeds.
+func (g Goal) Orders(members []monitor.MemberReport) ([]Step, error) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool {
+		return m.State == stateLeaving || m.State == stateGone
+	})
+	g.NoWait = true
+	var orders []Step
+	for {
+		step, err := g.Next(members)
+		if err != nil || step.Order == "" {
+			return orders, err
+		}
+		orders = append(orders, step)
+		n := step.Node
+		members = slices.DeleteFunc(members, func(m monitor.MemberReport) bool { return m.ID == n.ID })
+		if step.Order == admin.OrderAdd {
+			members = append(members, monitor.MemberReport{ID: n.ID, State: stateMember, Raft: n.Address, Witness: n.Witness})
+		}
+	}
+}

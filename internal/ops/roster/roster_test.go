@@ -1,0 +1,149 @@
+package roster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"lockstep/internal/monitor"
+	"lockstep/internal/ops/admin"
+)
+
+// cluster reads words such as 1, 2:joining and 3w. The first leads.
+func cluster(text string) (members []monitor.MemberReport) {
+	for i, word := range strings.Fields(text) {
+		m := monitor.MemberReport{ID: int32(word[0] - '0'), State: stateMember, Raft: "n" + word[:1] + ":7400", Incarnation: "i", Witness: strings.HasPrefix(word[1:], "w")}
+		if _, state, ok := strings.Cut(word, ":"); ok {
+			m.State = state
+		}
+		if i == 0 {
+			m.Leads = []uint32{0}
+		}
+		members = append(members, m)
+	}
+	return members
+}
+
+func goal(list, flags string) Goal {
+	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait"}
+	for _, m := range cluster(list) {
+		g.Nodes = append(g.Nodes, Node{ID: m.ID, Address: m.Raft, Witness: m.Witness})
+	}
+	return g
+}
+
+func TestNext(t *testing.T) {
+	for _, tt := range []struct{ members, list, flags, want string }{
+		{"1 2 3", "3 2 1", "remove", "done"},
+		{"1", "3 2 1", "", "add node 2"},
+		{"1", "1 2w 3", "", "add node 3"},
+		{"1 2:awaited", "1 2 3", "", "node 2 has not come"},
+		{"1 2:joining", "1 2 3", "", "node 2 is joining"},
+		{"1 2:awaited", "1 2 3", "no-wait", "add node 3"},
+		{"1 2:awaited 3:awaited", "1 2 3", "no-wait", "done"},
+		{"1 2 3:awaited", "1 2 3w", "", "add node 3 at n3:7400 as the witness"},
+		{"1 2 3:gone", "1 2 3", "", "add node 3"},
+		{"1 2 3:leaving", "1 2 3", "", "node 3 is leaving"},
+		{"1 2 3:leaving", "1 2 3", "no-wait", "node 3 is leaving"},
+		{"1 2 3", "1", "", "done"},
+		{"1 2 3", "1", "remove", "remove node 3"},
+		{"1 2 3:leaving", "1", "remove", "node 3 is leaving"},
+		{"1 2 3:gone", "1 2", "remove", "done"},
+		{"1 2 3", "1 2 4", "remove", "add node 4"},
+		{"1 2 3 4:joining", "1 2 4", "remove", "node 4 is joining"},
+		{"1 2 3", "1 2 4", "only-remove", "remove node 3"},
+		{"1 2:joining", "1 3", "remove", "remove node 2"},
+		{"1 2w 3", "1", "remove", "remove node 2"},
+		{"1 2 3w", "1 2 4", "remove", "add node 4"},
+		{"1 2 3w", "1 2 4w", "remove", "remove node 3"},
+		{"1 2 3w", "1 2 3", "", "node 3 is the witness"},
+		{"1 2 3", "1 2 3w", "", "node 3 has a broker"},
+		{"1 2 3", "4 5 6", "only-remove", "no node of the list"},
+	} {
+		step, err := goal(tt.list, tt.flags).Next(cluster(tt.members))
+		got := step.String()
+		if err != nil {
+			got = err.Error()
+		} else if step == (Step{}) {
+			got = "done"
+		}
+		if !strings.HasPrefix(got, tt.want) {
+			t.Errorf("%+v: %s", tt, got)
+		}
+	}
+}
+
+func TestOrders(t *testing.T) {
+	orders, err := goal("1 4 5", "remove").Orders(cluster("1 2 3"))
+	if got := fmt.Sprint(orders, err); got != "[add node 4 at n4:7400 add node 5 at n5:7400 remove node 3 remove node 2] <nil>" {
+		t.Error(got)
+	}
+}
+
+// fakeNode is an admin port. It takes the order for node 2 unless refuse is set.
+type fakeNode struct {
+	members []monitor.MemberReport
+	sick    atomic.Int32 // for so many more questions
+	refuse  int
+	orders  atomic.Int32
+}
+
+func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var answer any = n.members
+	switch {
+	case r.URL.Path == "/status":
+		answer = monitor.Status{NodeID: 1, Nodes: []monitor.NodeStatus{{ID: 1}}, Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
+	case r.Method == http.MethodPost && n.refuse != 0:
+		w.WriteHeader(n.refuse)
+		answer = map[string]string{"error": "refused"}
+	case r.Method == http.MethodPost:
+		n.orders.Add(1)
+		answer = struct{}{}
+	case n.orders.Load() > 0:
+		answer = cluster("1 2")
+	}
+	_ = json.NewEncoder(w).Encode(answer) // the client reports it
+}
+
+// run brings the nodes to the list 1, 2, and gives up after five rounds of waiting.
+func run(t *testing.T, nodes ...*fakeNode) (waits []string, err error) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cfg := Config{Goal: goal("1 2", ""), Every: time.Millisecond, Ordered: func(Step, []string) {}, Waiting: func(what string, _ int) {
+		if waits = append(waits, what); len(waits) == 5 {
+			cancel()
+		}
+	}}
+	for _, n := range nodes {
+		s := httptest.NewServer(n)
+		defer s.Close()
+		cfg.Addrs = append(cfg.Addrs, s.URL)
+	}
+	client := admin.NewClient(nil)
+	defer client.Close()
+	_, err = Run(ctx, client, cfg)
+	return waits, err
+}
+
+func TestRun(t *testing.T) {
+	cutOff, first := &fakeNode{members: cluster("1 2")}, &fakeNode{members: cluster("1")}
+	cutOff.members[0].Leads = nil
+	first.sick.Store(2)
+	if waits, err := run(t, cutOff, first); err != nil || first.orders.Load() != 1 || len(waits) != 2 || !strings.Contains(waits[0], "it adopts") {
+		t.Errorf("%d orders after %q: %v", first.orders.Load(), waits, err)
+	}
+	if _, err := run(t, cutOff); err == nil || !strings.Contains(err.Error(), "knows no leader") {
+		t.Errorf("a node that is cut off is believed: %v", err)
+	}
+	for status, rounds := range map[int]int{http.StatusConflict: 5, http.StatusUnauthorized: 0} {
+		if waits, err := run(t, &fakeNode{members: cluster("1"), refuse: status}); len(waits) != rounds || err == nil || !strings.Contains(err.Error(), "refused") {
+			t.Errorf("HTTP %d: %q, %v", status, waits, err)
+		}
+	}
+}

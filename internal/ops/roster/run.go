@@ -1,0 +1,151 @@
+package roster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/ops/admin"
+)
+
+// Config says whom Run asks, and whom it tells.
+type Config struct {
+	Goal  Goal
+	Addrs []string      // admin ports; one that responds is enough
+	Every time.Duration // between two rounds
+	// Ordered is told of each accepted order, and Waiting of what each other round waits for.
+	Ordered func(step Step, warnings []string)
+	Waiting func(what string, percent int)
+}
+
+// Run gives orders until the goal is reached, and returns the members. It waits through nodes
+// that do not respond and orders that are refused. If ctx ends, the error says what was left.
+func Run(ctx context.Context, client *admin.Client, cfg Config) ([]monitor.MemberReport, error) {
+	tick := time.Tick(cfg.Every)
+	left := "no node has responded"
+	for {
+		members, step, err := cfg.round(ctx, client)
+		switch {
+		case err == nil && step == Step{}:
+			return members, nil
+		case final(err):
+			return nil, err
+		case ctx.Err() != nil: // the round before knew more
+		case err != nil:
+			left = err.Error()
+			cfg.Waiting(left, 0)
+		default:
+			left = step.String()
+		}
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("the members are not the list yet: %s; run the command again to go on", left)
+		}
+	}
+}
+
+// goalError is an error of Goal.Next.
+type goalError struct{ error }
+
+// final reports whether waiting cannot mend an error.
+func final(err error) bool {
+	if answer, ok := errors.AsType[*admin.AnswerError](err); ok {
+		return answer.Status == http.StatusUnauthorized || answer.Status == http.StatusForbidden
+	}
+	_, ofGoal := errors.AsType[goalError](err)
+	return ofGoal || slices.ContainsFunc([]error{admin.ErrWantsTLS, admin.ErrSpeaksPlain, admin.ErrUntrustedNode, admin.ErrRefusedCertificate},
+		func(cause error) bool { return errors.Is(err, cause) })
+}
+
+func (cfg Config) round(ctx context.Context, client *admin.Client) ([]monitor.MemberReport, Step, error) {
+	addr, members, err := Members(ctx, client, cfg.Addrs)
+	if err != nil {
+		return nil, Step{}, err
+	}
+	step, err := cfg.Goal.Next(members)
+	switch {
+	case err != nil:
+		return nil, step, goalError{err}
+	case step == Step{}:
+		return members, step, nil
+	case step.Order == "":
+		cfg.Waiting(step.Wait, copied(ctx, client, addr, step.Node.ID))
+		return members, step, nil
+	case step.Order == admin.OrderAdd && !cfg.Goal.NoWait:
+		if err := readyToGrow(ctx, client, addr); err != nil {
+			return nil, step, err
+		}
+	}
+	warnings, err := order(ctx, client, addr, step)
+	if err != nil {
+		return nil, step, fmt.Errorf("%s: %w", step, err)
+	}
+	cfg.Ordered(step, warnings)
+	return members, step, nil
+}
+
+func order(ctx context.Context, client *admin.Client, addr string, s Step) (warnings []string, err error) {
+	switch {
+	case s.Order == admin.OrderRemove:
+		s.Node.Address = ""
+	case s.Node.Witness:
+		s.Order = admin.OrderAddWitness
+	}
+	return client.OrderMember(ctx, addr, s.Order, s.Node.ID, s.Node.Address)
+}
+
+// Members returns the members as the first node sees them that is in touch with the catalog's
+// leader. A node that waits to join, was removed or is cut off has another list.
+func Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []monitor.MemberReport, _ error) {
+	var errs []error
+	for _, addr := range addrs {
+		members, _, err := client.Members(ctx, addr)
+		if err == nil && !slices.ContainsFunc(members, leadsCatalog) {
+			err = fmt.Errorf("the node at %s knows no leader of the catalog", addr)
+		}
+		if err == nil {
+			return addr, members, nil
+		}
+		errs = append(errs, err)
+	}
+	// One node's wrong certificate is no reason to give up on another that is starting.
+	if i := slices.IndexFunc(errs, func(err error) bool { return !final(err) }); i >= 0 {
+		return "", nil, errs[i]
+	}
+	return "", nil, errors.Join(errs...)
+}
+
+func leadsCatalog(m monitor.MemberReport) bool {
+	return m.Incarnation != "" && slices.Contains(m.Leads, fsm.CatalogGroup)
+}
+
+// readyToGrow holds the second node back until the first is healthy. It may still adopt its
+// broker's topics, and would then have to wait for a broker that has not come yet.
+func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
+	st, _, err := client.Status(ctx, addr)
+	if err != nil || len(st.Nodes) > 1 || st.Healthy {
+		return err
+	}
+	why := "it is not healthy"
+	if len(st.Problems) > 0 {
+		why = st.Problems[0]
+	}
+	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
+}
+
+// copied returns how far a node's broker is filled, 0 if that is not known.
+func copied(ctx context.Context, client *admin.Client, addr string, id int32) (percent int) {
+	st, _, _ := client.Status(ctx, addr) // only for the bar
+	for _, n := range st.Nodes {
+		if n.ID == id && n.Recovery != nil && n.Recovery.Copy != nil {
+			return int(n.Recovery.Copy.Percent)
+		}
+	}
+	return 0
+}

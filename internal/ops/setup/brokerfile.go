@@ -1,0 +1,108 @@
+package setup
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// These comments enclose Lockstep's lines in a broker's file, so that they can be replaced.
+const (
+	blockBegin = "# lockstep init: begin. These lines override those above."
+	blockEnd   = "# lockstep init: end"
+)
+
+// backupSuffix ends the name of a file's copy from before Install.
+const backupSuffix = ".before-lockstep"
+
+var (
+	oldBlock  = regexp.MustCompile(`(?s)(\r?\n)?` + regexp.QuoteMeta(blockBegin) + `.*?` + regexp.QuoteMeta(blockEnd) + `(\r?\n)?`)
+	lineStart = regexp.MustCompile(`[^\r\n]+`)
+)
+
+// editBrokerFile returns a broker's file with the lines at its end. Settings that would keep the
+// broker from starting beside them become comments. All else stays, byte for byte.
+func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config) ([]byte, error) {
+	raw = oldBlock.ReplaceAll(raw, nil)
+	entries, err := kafkaconf.Parse(raw)
+	if err != nil {
+		return nil, err
+	}
+	own := kafkaconf.Collect(entries)
+	if lines, err = withOwnController(lines, own, node); err != nil {
+		return nil, err
+	}
+	var out []byte
+	done := 0
+	for _, e := range entries {
+		if conflicts(e.Key, own, lines) {
+			out = append(append(out, raw[done:e.From]...), lineStart.ReplaceAll(raw[e.From:e.To], []byte("#lockstep# $0"))...)
+			done = e.To
+		}
+	}
+	out = append(out, raw[done:]...)
+	end := "\n"
+	if bytes.Contains(raw, []byte("\r\n")) {
+		end = "\r\n"
+	}
+	if !bytes.HasSuffix(out, []byte("\n")) {
+		out = append(out, end...)
+	}
+	// The empty line ends a last line that has a backslash.
+	block := slices.Concat([]string{"", blockBegin}, formatLines(lines, false), []string{blockEnd, ""})
+	return append(out, strings.Join(block, end)...), nil
+}
+
+// conflicts reports whether Kafka refuses a setting beside the lines. An empty value would not help.
+func conflicts(key string, own, lines kafkaconf.Properties) bool {
+	clients, controllers, _ := lines.Listeners() // withOwnController wrote them
+	switch key {
+	case "security.inter.broker.protocol":
+		return true
+	case "early.start.listeners", "control.plane.listener.name":
+		return slices.ContainsFunc(own.List(key), func(name string) bool { return kafkaconf.Find(slices.Concat(clients, controllers), name) == nil })
+	}
+	// A store is a file or PEM text, never both.
+	return slices.ContainsFunc(clients, func(l kafkaconf.Listener) bool {
+		inline := []string{"ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.truststore.certificates"}
+		return configs.Encrypted(l.Protocol) && slices.Contains(inline, strings.TrimPrefix(key, kafkaconf.Prefix(l.Name)))
+	})
+}
+
+// withOwnController returns the lines with the controller's listeners of the broker's own file.
+// The broker's disk may have been formatted with their names and addresses.
+func withOwnController(lines, own kafkaconf.Properties, node configs.Config) (kafkaconf.Properties, error) {
+	clients, planned, err := lines.Listeners()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", brokerFile, err)
+	}
+	_, controllers, err := own.Listeners()
+	if err != nil {
+		return nil, err
+	}
+	controllers, lines = controllersOnLoopback(own, controllers), maps.Clone(lines)
+	if len(planned) > 0 && len(controllers) > 0 && controllers[0].Bound.Port != 0 && lines["sasl.mechanism.controller.protocol"] != "" {
+		controllers[0].Protocol = planned[0].Protocol
+		for key, value := range maps.Clone(lines) {
+			if rest, ok := strings.CutPrefix(key, kafkaconf.Prefix(planned[0].Name)); ok {
+				delete(lines, key)
+				lines[kafkaconf.Prefix(controllers[0].Name)+rest] = value
+			}
+		}
+	}
+	for _, c := range controllers {
+		clash := slices.ContainsFunc(node.Listeners, func(l configs.Listener) bool { return l.Port == c.Bound.Port }) ||
+			slices.ContainsFunc(clients, func(l kafkaconf.Listener) bool { return l.Bound.Port == c.Bound.Port || l.Name == c.Name })
+		if clash {
+			return nil, fmt.Errorf("its controller's listener %q at %s has the name or the port of a listener for clients: give it another, also in controller.quorum.*, and format the empty broker again", c.Name, c.Bound)
+		}
+	}
+	lines.SetListeners(slices.Concat(clients, controllers))
+	return lines, nil
+}

@@ -1,0 +1,148 @@
+package setup
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// singleBroker are the settings without which a broker cannot stand alone behind a node.
+var singleBroker = kafkaconf.Properties{
+	"auto.create.topics.enable":                "false",
+	"delete.topic.enable":                      "true",
+	"min.insync.replicas":                      "1",
+	"offsets.topic.replication.factor":         "1",
+	"transaction.state.log.min.isr":            "1",
+	"transaction.state.log.replication.factor": "1",
+}
+
+// Settings on who may do what, by name or by the beginning of it.
+var accessSettings = []string{keyAuthorizer, "super.users", "allow.everyone.if.no.acl.found", "principal.builder.class",
+	"ssl.principal.mapping.rules", "connections.max.reauth.ms", "sasl.", "config.providers"}
+
+// share keeps the settings of the first broker that the others need, too.
+func (p *Plan) share(b *Broker) {
+	p.Shared = kafkaconf.Properties{}
+	for key, value := range b.Settings {
+		name := key
+		for _, l := range p.Listeners {
+			name = strings.TrimPrefix(name, kafkaconf.Prefix(l.Name))
+		}
+		access := slices.ContainsFunc(accessSettings, func(s string) bool { return strings.HasPrefix(name, s) })
+		// A listener's setting may have the name of a mechanism before it.
+		access = access || name != key && (strings.Contains(name, ".sasl.") || strings.HasSuffix(name, ".connections.max.reauth.ms"))
+		if strings.HasPrefix(key, "sasl.mechanism.") {
+			continue // between brokers and controllers
+		}
+		if broker.IsSharedSetting(key) || key == "socket.request.max.bytes" || access && p.User != "" {
+			p.Shared[key] = value
+		}
+	}
+}
+
+// brokerListeners returns the listeners of a node's broker but for its controller's. They keep
+// their names, so that their settings and JAAS sections still apply. TLS ends at the node.
+func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
+	add := func(name, protocol string, port int) {
+		if port != 0 {
+			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: n.onLoopback(port), Advertised: n.onLoopback(port)})
+		}
+	}
+	if p.User == "" {
+		add(configs.ProtocolPlaintext, configs.ProtocolPlaintext, p.OwnPort)
+		return all
+	}
+	add(ownListener, configs.ProtocolSASLPlaintext, p.OwnPort)
+	add(anonymousListener, configs.ProtocolPlaintext, p.AnonymousPort)
+	for _, l := range p.Listeners {
+		protocol := strings.Replace(l.Protocol, configs.ProtocolSSL, configs.ProtocolPlaintext, 1)
+		if l.Protocol == configs.ProtocolSSL && p.certified() != nil {
+			protocol = configs.ProtocolSSL
+		}
+		add(l.Name, protocol, l.BrokerPort)
+	}
+	return all
+}
+
+// newController returns the controller's listener of a new broker. Install puts the one of that
+// broker's own file in its place.
+func (p *Plan) newController(n Node) kafkaconf.Listener {
+	l := kafkaconf.Listener{Name: "CONTROLLER", Protocol: configs.ProtocolPlaintext, Controller: true, Bound: n.onLoopback(9093)}
+	if len(p.Controllers) > 0 && p.Controllers[0].Bound.Port != 0 {
+		l.Bound.Port = p.Controllers[0].Bound.Port
+	}
+	if p.Shared[keyAuthorizer] != "" {
+		// The broker needs rights at its own controller, and anonymous users may have none.
+		l.Protocol = configs.ProtocolSASLPlaintext
+	}
+	return l
+}
+
+// brokerLines returns the settings for a node's broker.
+func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Properties {
+	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
+	if !p.isFirst(n) {
+		maps.Copy(lines, p.Shared)
+		controllers = []kafkaconf.Listener{p.newController(n)}
+	}
+	maps.Copy(lines, singleBroker)
+	lines.SetListeners(slices.Concat(listeners, controllers))
+	lines["inter.broker.listener.name"] = listeners[0].Name
+	if p.User == "" {
+		return lines
+	}
+	logIn := func(listener string) {
+		prefix := kafkaconf.Prefix(listener)
+		lines[prefix+"sasl.enabled.mechanisms"] = configs.MechanismPlain
+		lines[prefix+"plain.connections.max.reauth.ms"] = "0"
+		lines[prefix+"plain.sasl.jaas.config"] = fmt.Sprintf(
+			"org.apache.kafka.common.security.plain.PlainLoginModule required username=%[1]q password=%[2]q user_%[1]s=%[2]q;", p.User, password)
+	}
+	logIn(ownListener)
+	lines["sasl.mechanism.inter.broker.protocol"] = configs.MechanismPlain
+	if p.Shared[keyAuthorizer] != "" {
+		lines["super.users"] = strings.TrimLeft(strings.TrimRight(p.Shared["super.users"], "; ")+";User:"+p.User, ";")
+		if !p.isFirst(n) {
+			logIn(controllers[0].Name)
+			lines["sasl.mechanism.controller.protocol"] = configs.MechanismPlain
+		}
+	}
+	if l := p.certified(); l != nil {
+		prefix := kafkaconf.Prefix(l.Name) + "ssl."
+		lines[prefix+"client.auth"], lines[prefix+"key.password"] = configs.ClientAuthRequired, storePassword
+		for store, file := range map[string]string{"keystore": brokerKeystore, "truststore": brokerTrust} {
+			lines[prefix+store+".type"], lines[prefix+store+".location"], lines[prefix+store+".password"] = "PKCS12", p.installed(n, file), storePassword
+		}
+	}
+	return lines
+}
+
+func isSecret(key string) bool {
+	return strings.HasSuffix(key, "password") || strings.HasSuffix(key, "sasl.jaas.config") || strings.HasSuffix(key, "secret")
+}
+
+// formatLines writes settings, the listeners first. With hide, secrets are left out.
+func formatLines(lines kafkaconf.Properties, hide bool) (out []string) {
+	first := []string{kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, kafkaconf.KeyProtocols, kafkaconf.KeyControllers}
+	rest := slices.DeleteFunc(slices.Sorted(maps.Keys(lines)), func(key string) bool { return slices.Contains(first, key) })
+	for _, key := range slices.Concat(first, rest) {
+		value, ok := lines[key]
+		if hide && isSecret(key) {
+			value = "(in the file)"
+		}
+		if ok {
+			out = append(out, kafkaconf.Line(key, value))
+		}
+	}
+	return out
+}
+
+const brokerFileHead = `# For the broker of this node. lockstep init install --broker-config adds these lines to its file.
+# By hand: append them, because the last line of a name counts. Keep the name and the address of
+# the controller's listener as that file has them, and delete security.inter.broker.protocol.
+`

@@ -1,0 +1,283 @@
+package setup
+
+import (
+	"cmp"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Files of the operator's directory, beside the nodes' folders and copies of their shared files.
+const (
+	planFile   = "cluster.json"
+	ownCA      = "ca.pem"
+	ownCAKey   = "ca.key"
+	readmeFile = "README.txt"
+)
+
+// Certificates says how certificates are issued.
+type Certificates struct {
+	Life time.Duration
+	// ListenerCA and ListenerCAKey name a CA that the clients trust. They may be empty.
+	ListenerCA, ListenerCAKey string
+}
+
+func (c Certificates) signers(ca *tls.Certificate, trust []byte) (s signers, err error) {
+	s = signers{ca: ca, trust: trust, life: c.Life}
+	if c.ListenerCA != "" {
+		s.listenerCA, err = loadCA(c.ListenerCA, c.ListenerCAKey)
+	}
+	return s, err
+}
+
+// Options are the choices of lockstep init.
+type Options struct {
+	Dir     string
+	Names   []string
+	Witness string
+	// New makes all nodes founders of an empty cluster. The broker is then only a pattern.
+	New       bool
+	ClusterID string   // default: the broker's
+	Listeners []string // to take over; default: all that other machines reach
+	Root      string
+	Sets      []string
+	Source    Source // only for the printed commands
+
+	RaftPort, AdminPort, PortOffset int
+	Certificates
+}
+
+// Check finds the mistakes that show without a broker.
+func (o Options) Check() error {
+	if _, err := o.plan(); err != nil {
+		return err
+	}
+	if entries, _ := os.ReadDir(o.Dir); len(entries) > 0 { // any other trouble shows when it is made
+		return fmt.Errorf("%s is not empty, and nothing is overwritten: choose another --dir; lockstep init add adds a node to a cluster", o.Dir)
+	}
+	return nil
+}
+
+func (o Options) plan() (*Plan, error) {
+	p := &Plan{Version: planVersion, Moved: !o.New, RaftPort: o.RaftPort, AdminPort: o.AdminPort, Founders: []int32{1}}
+	for _, name := range o.Names {
+		if _, err := p.addNode(name, false); err != nil {
+			return nil, err
+		}
+	}
+	if o.Witness != "" {
+		if _, err := p.addNode(o.Witness, true); err != nil {
+			return nil, err
+		}
+	}
+	if len(p.Nodes) == 0 {
+		return nil, errors.New("name the machines, the one with the broker first")
+	}
+	for _, n := range p.Nodes[1:] {
+		if o.New {
+			p.Founders = append(p.Founders, n.ID)
+		}
+	}
+	if _, err := configs.Read("", o.Sets, nil); err != nil {
+		return nil, err
+	}
+	if o.Root == "" {
+		return p, nil
+	}
+	var err error
+	p.Root, err = filepath.Abs(o.Root)
+	return p, err
+}
+
+// Create writes the operator's directory, and returns the next steps.
+func Create(o Options, b *Broker) (string, error) {
+	p, err := o.plan()
+	if err != nil {
+		return "", err
+	}
+	notes, err := p.takeListeners(b, o)
+	if err != nil {
+		return "", err
+	}
+	p.ClusterID = cmp.Or(o.ClusterID, b.ClusterID)
+	if o.New {
+		p.ClusterID = cmp.Or(o.ClusterID, "lockstep-"+secret()[:12])
+	}
+	if p.ClusterID == "" {
+		return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
+	}
+	p.share(b)
+	if p.Settings = b.nodeSettings(); p.Moved {
+		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
+	}
+	p.Settings = append(p.Settings, o.Sets...)
+	files, s, err := newSecrets(p, o.Certificates)
+	if err != nil {
+		return "", err
+	}
+	notes = slices.Concat(notes, p.readStores(b, files), p.advice(b))
+	for _, n := range p.Nodes {
+		folder, more, err := p.folder(n, s, files)
+		if err != nil {
+			return "", err
+		}
+		files.put(n.Folder(), folder)
+		notes = append(notes, more...)
+	}
+	steps := p.firstSteps(o, files, notes)
+	files[readmeFile] = []byte(steps)
+	if files[planFile], err = p.encode(); err != nil {
+		return "", err
+	}
+	return steps, files.create(o.Dir, func(staged string) error {
+		for _, n := range p.Nodes {
+			if err := p.checkConfig(n, filepath.Join(staged, n.Folder())); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (p *Plan) encode() ([]byte, error) {
+	text, err := json.MarshalIndent(p, "", "  ")
+	return append(text, '\n'), err
+}
+
+// newSecrets returns the CA and what all nodes share.
+func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
+	files := tree{tokenFile: []byte(secret() + "\n"), scramFile: []byte(secret() + "\n")}
+	ca, err := newCA("Lockstep CA " + secret()[:12])
+	if err == nil {
+		err = files.putPair(ownCA, ownCAKey, ca)
+	}
+	if err != nil {
+		return nil, signers{}, err
+	}
+	if c.ListenerCA != "" && !p.encrypted() {
+		return nil, signers{}, errors.New("--listener-ca: no listener uses TLS; leave it out")
+	}
+	s, err := c.signers(ca, files[ownCA])
+	return files, s, err
+}
+
+// readStores copies the broker's certificate and the CAs of its clients. What cannot be read is
+// left to the operator.
+func (p *Plan) readStores(b *Broker, shared tree) (notes []string) {
+	i := slices.IndexFunc(p.Listeners, func(l Listener) bool { return configs.Encrypted(l.Protocol) })
+	if i < 0 {
+		return nil
+	}
+	settings := b.Settings.Of(p.Listeners[i].Name)
+	pair, err := settings.KeyPair()
+	if pair != nil {
+		err = shared.putPair(listenerCert, listenerKey, pair)
+	}
+	if err != nil {
+		notes = append(notes, fmt.Sprintf("The broker's certificate is not copied: %v.", err))
+	}
+	if p.ClientAuth == configs.ClientAuthNone {
+		return notes
+	}
+	trusted, err := settings.Trusted()
+	for _, c := range trusted {
+		shared[clientsCA] = append(shared[clientsCA], certificatePEM(c.Raw)...)
+	}
+	if err != nil {
+		notes = append(notes, fmt.Sprintf("The CAs of the broker's clients are not copied: %v.", err))
+	}
+	return notes
+}
+
+// folder returns the files of a node, and notes on what the operator must add.
+func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, err error) {
+	t = tree{tokenFile: shared[tokenFile]}
+	if t[configFile], err = p.config(n); err != nil {
+		return nil, nil, err
+	}
+	if err := s.putNodeCertificate(t, n); err != nil || n.Witness {
+		return t, nil, err
+	}
+	password, storePassword := secret(), secret()
+	t[scramFile] = shared[scramFile]
+	t[brokerFile] = []byte(brokerFileHead + strings.Join(formatLines(p.brokerLines(n, password, storePassword), false), "\n") + "\n")
+	if p.User != "" {
+		t[passwordFile] = []byte(password + "\n")
+	}
+	if p.certified() != nil {
+		if err := t.putIssuer(n, storePassword); err != nil {
+			return nil, nil, err
+		}
+	}
+	if !p.encrypted() {
+		return t, nil, nil
+	}
+	if shared[clientsCA] != nil {
+		t[clientsCA] = shared[clientsCA]
+	} else if p.ClientAuth != configs.ClientAuthNone {
+		notes = append(notes, fmt.Sprintf("Put the CAs of the clients' certificates into %s/%s, as PEM.", n.Folder(), clientsCA))
+	}
+	hosts := p.clientHosts(n)
+	// The first node shows what clients have seen so far, whatever names that has.
+	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
+	switch {
+	case err == nil && (p.isFirst(n) || covers(old.Leaf, hosts)):
+		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
+	case s.listenerCA != nil:
+		return t, notes, s.putListenerCertificate(t, hosts)
+	default:
+		notes = append(notes, fmt.Sprintf("Node %d needs a certificate for %s that the clients trust. Put it into %s/%s and its key into %[3]s/%[5]s, as PEM, "+
+			"or have it issued: lockstep init renew --listener-ca FILE --listener-ca-key FILE.", n.ID, strings.Join(hosts, " and "), n.Folder(), listenerCert, listenerKey))
+	}
+	return t, notes, nil
+}
+
+// checkConfig loads a configuration as its node will.
+func (p *Plan) checkConfig(n Node, folder string) error {
+	cfg, err := configs.Load(filepath.Join(folder, configFile), nil, nil)
+	switch {
+	case err != nil:
+		return fmt.Errorf("nothing is written, because node %d would refuse its configuration; --set and --cluster-id change it:\n%w", n.ID, err)
+	case cfg.Node.ID != n.ID || cfg.Raft.TLS.CAFile != p.installed(n, caFile) || cfg.Raft.TLS.CertFile != p.installed(n, nodeCert):
+		return fmt.Errorf("nothing is written, because --set or --root changes the id of node %d or the place of its certificates", n.ID)
+	}
+	return nil
+}
+
+// advice returns what the operator must know of this broker.
+func (p *Plan) advice(b *Broker) (notes []string) {
+	if len(p.Nodes) == 2 {
+		notes = append(notes, "Two nodes stop when either fails. Add a third, or a small machine as --witness.")
+	}
+	if strings.EqualFold(b.Settings["delete.topic.enable"], "false") {
+		notes = append(notes, "delete.topic.enable becomes true, because Lockstep rebuilds a replica by deleting it. ACLs can forbid clients to delete topics.")
+	}
+	if len(b.Users) > 0 {
+		notes = append(notes, fmt.Sprintf("No broker reveals SCRAM passwords. Before the other nodes join, set those of %s again through node 1, with kafka-configs.sh.", strings.Join(b.Users, ", ")))
+	}
+	for _, l := range p.Listeners {
+		if _, told := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && told.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.Bound.Port}).String() {
+			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), told))
+		}
+		if configs.Authenticated(l.Protocol) && slices.Contains(b.Settings.Of(l.Name).List("sasl.enabled.mechanisms"), "GSSAPI") {
+			notes = append(notes, fmt.Sprintf("%s has GSSAPI: each new broker needs a keytab and a principal for its own machine.", l.nodeName()))
+		}
+		jaas := false
+		for key := range p.Shared {
+			jaas = jaas || strings.HasPrefix(key, kafkaconf.Prefix(l.Name)) && strings.HasSuffix(key, "sasl.jaas.config")
+		}
+		if configs.Authenticated(l.Protocol) && !jaas {
+			notes = append(notes, fmt.Sprintf("The logins of %s are in a JAAS file: start the new brokers with a copy of it.", l.nodeName()))
+		}
+	}
+	return notes
+}

@@ -1,0 +1,209 @@
+package setup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// tree has files by their paths below a directory.
+type tree map[string][]byte
+
+// put adds the files of another tree below dir.
+func (t tree) put(dir string, other tree) {
+	for name, data := range other {
+		t[filepath.Join(dir, name)] = data
+	}
+}
+
+// changes returns the tree as files below dir that only their owner can read.
+func (t tree) changes(dir string) (all []change) {
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		all = append(all, change{path: filepath.Join(dir, name), data: t[name], mode: 0o600, uid: -1, gid: -1})
+	}
+	return all
+}
+
+// create makes the directory dir with the files, whole or not at all. check sees it first, under
+// another name. An empty directory is replaced.
+func (t tree) create(dir string, check func(staged string) error) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	staged, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+"-")
+	if err != nil {
+		return fmt.Errorf("make %s: %w", dir, err)
+	}
+	if err = apply(t.changes(staged), 0o700); err == nil {
+		err = check(staged)
+	}
+	if err == nil {
+		// Unlike os.Rename, this takes an empty directory.
+		if err = syscall.Rename(staged, dir); err == nil {
+			return syncDir(filepath.Dir(dir))
+		}
+		err = fmt.Errorf("make %s: %w", dir, err)
+	}
+	return errors.Join(err, os.RemoveAll(staged))
+}
+
+// change is the new content of a file.
+type change struct {
+	path     string
+	data     []byte
+	mode     fs.FileMode
+	uid, gid int // -1: the process's own
+}
+
+// like returns the change with the mode and the owner of an existing file.
+func (c change) like(info fs.FileInfo) change {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		c.uid, c.gid = int(st.Uid), int(st.Gid)
+	}
+	c.mode = info.Mode().Perm()
+	return c
+}
+
+// replacing returns the change for an existing file, which keeps its mode and owner, and before
+// it one for a copy of the file. It returns none if the content stays.
+func replacing(path string, data []byte) ([]change, error) {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return nil, err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	old, err := os.ReadFile(path)
+	if err != nil || bytes.Equal(old, data) {
+		return nil, err
+	}
+	backup := path + backupSuffix
+	for n := 2; exists(backup); n++ {
+		backup = fmt.Sprintf("%s%s.%d", path, backupSuffix, n)
+	}
+	return []change{change{path: backup, data: old}.like(info), change{path: path, data: data}.like(info)}, nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// undoLog has the steps that take a failed apply back.
+type undoLog []func() error
+
+// apply makes all changes or none. It writes every file under another name first, so a full disk
+// or a missing right shows before anything is replaced. A crash leaves each file old or new.
+func apply(changes []change, dirMode fs.FileMode) (err error) {
+	var undo undoLog
+	var temporary []string
+	defer func() {
+		for _, name := range temporary {
+			_ = os.Remove(name) // most were renamed
+		}
+		if err != nil {
+			for _, step := range slices.Backward(undo) {
+				err = errors.Join(err, step())
+			}
+		}
+	}()
+	for _, c := range changes {
+		if err := undo.makeDir(filepath.Dir(c.path), dirMode); err != nil {
+			return err
+		}
+		name, err := c.stage()
+		if err != nil {
+			return fmt.Errorf("write %s: %w", c.path, err)
+		}
+		temporary = append(temporary, name)
+	}
+	dirs := map[string]bool{}
+	for i, c := range changes {
+		if err := undo.rename(temporary[i], c.path); err != nil {
+			return fmt.Errorf("replace %s: %w", c.path, err)
+		}
+		dirs[filepath.Dir(c.path)] = true
+	}
+	for dir := range dirs {
+		err = errors.Join(err, syncDir(dir))
+	}
+	return err
+}
+
+func (u *undoLog) makeDir(dir string, mode fs.FileMode) error {
+	if exists(dir) {
+		return nil
+	}
+	if err := u.makeDir(filepath.Dir(dir), mode); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, mode); err != nil {
+		return err
+	}
+	*u = append(*u, func() error { return os.Remove(dir) })
+	return os.Chmod(dir, mode) // whatever the umask
+}
+
+func (u *undoLog) rename(from, to string) error {
+	back := func() error { return os.Remove(to) }
+	if info, err := os.Stat(to); err == nil {
+		old, err := os.ReadFile(to)
+		if err != nil {
+			return err
+		}
+		back = func() error {
+			name, err := change{path: to, data: old}.like(info).stage()
+			if err != nil {
+				return err
+			}
+			return os.Rename(name, to)
+		}
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	*u = append(*u, back)
+	return nil
+}
+
+// stage writes the file beside its place, and returns its name there.
+func (c change) stage() (string, error) {
+	f, err := os.CreateTemp(filepath.Dir(c.path), "."+filepath.Base(c.path)+"-")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(c.data)
+	if err = errors.Join(err, f.Chown(c.uid, c.gid), f.Chmod(c.mode), f.Sync(), f.Close()); err != nil {
+		return "", errors.Join(err, os.Remove(f.Name()))
+	}
+	return f.Name(), nil
+}
+
+func syncDir(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// lockDir keeps two commands from giving out the same node id. Closing the file ends the lock.
+func lockDir(dir string) (*os.File, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}

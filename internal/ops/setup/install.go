@@ -1,0 +1,190 @@
+package setup
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// InstallOptions are the choices of lockstep init install.
+type InstallOptions struct {
+	Folder     string
+	BrokerFile string // to which the broker's lines are added; may be empty
+	// Group may read the secrets. With -1 only the owner may.
+	Group int
+	// Force replaces files that differ. Certificates replaces only those that Renew writes.
+	Force, Certificates bool
+}
+
+// installer is one run of Install.
+type installer struct {
+	InstallOptions
+	cfg     configs.Config
+	dir     string // where the configuration says that its files are
+	changes []change
+	notes   []string
+}
+
+// Install puts a node's folder in place, whole or not at all, and returns what it did and the
+// next steps. It starts nothing, and can be repeated.
+func Install(o InstallOptions) (string, error) {
+	cfg, err := configs.Load(filepath.Join(o.Folder, configFile), nil, nil)
+	if err != nil {
+		return "", fmt.Errorf("%s must be the folder of one node, such as lockstep-cluster/node-1: %w", o.Folder, err)
+	}
+	dir, ok := strings.CutSuffix(cfg.Raft.TLS.CAFile, "/"+caFile)
+	if !ok || !filepath.IsAbs(dir) {
+		return "", fmt.Errorf("raft.tls.ca_file in %s does not end with /%s, so its place is not known: copy the files yourself", o.Folder, caFile)
+	}
+	in := &installer{InstallOptions: o, cfg: cfg, dir: dir}
+	files, err := in.readFolder()
+	if err != nil {
+		return "", err
+	}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := in.place(name, files[name]); err != nil {
+			return "", err
+		}
+	}
+	if o.BrokerFile != "" {
+		if err := in.editBroker(); err != nil {
+			return "", err
+		}
+	}
+	if err := apply(in.changes, 0o755); err != nil {
+		return "", fmt.Errorf("nothing is changed: %w", err)
+	}
+	return in.steps(), nil
+}
+
+// readFolder returns the files that the configuration names. Nothing else in the folder is copied.
+func (in *installer) readFolder() (tree, error) {
+	c := in.cfg
+	paths := []string{c.Raft.TLS.CAFile, c.Raft.TLS.CertFile, c.Raft.TLS.KeyFile, c.Admin.TLS.CertFile, c.Admin.TLS.KeyFile, c.SSL.CertFile, c.SSL.KeyFile}
+	if in.Certificates {
+		own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
+		if err != nil || own.Node.ID != c.Node.ID || own.Cluster != c.Cluster {
+			return nil, fmt.Errorf("node %d of the cluster %s is not installed in %s: copy this machine's own folder", c.Node.ID, c.Cluster.ID, in.dir)
+		}
+	} else {
+		cc := c.Broker.ClientCertificates
+		paths = append(paths, filepath.Join(in.dir, configFile), c.Admin.TokenFile, c.Admin.TLS.CAFile, c.SCRAM.KeyFile, c.SSL.CAFile,
+			c.Broker.SASL.PasswordFile, c.Broker.SSL.CAFile, c.Broker.SSL.CertFile, c.Broker.SSL.KeyFile, cc.CACertFile, cc.CAKeyFile)
+		if cc.Enabled() {
+			paths = append(paths, filepath.Join(in.dir, brokerKeystore), filepath.Join(in.dir, brokerTrust))
+		}
+	}
+	files := tree{}
+	for _, path := range paths {
+		name, below := strings.CutPrefix(filepath.Clean(path), in.dir+"/")
+		if !below {
+			continue // not set, or the operator's own
+		}
+		data, err := kafkaconf.ReadFile(filepath.Join(in.Folder, name))
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && exists(path): // the operator has put it there
+		case errors.Is(err, fs.ErrNotExist):
+			return nil, fmt.Errorf("the node needs %s, and %s lacks it: add it as %s of lockstep init says", name, in.Folder, readmeFile)
+		case err != nil:
+			return nil, err
+		default:
+			files[name] = data
+		}
+	}
+	return files, in.checkPairs(files)
+}
+
+// checkPairs refuses certificates with which the node would not start.
+func (in *installer) checkPairs(files tree) error {
+	for cert, key := range map[string]string{nodeCert: nodeKey, listenerCert: listenerKey} {
+		if files[cert] == nil && files[key] == nil {
+			continue
+		}
+		pair, err := tls.X509KeyPair(files[cert], files[key])
+		if err != nil {
+			return fmt.Errorf("%s and %s in %s are not a certificate and its key, as PEM: %w", cert, key, in.Folder, err)
+		}
+		for _, l := range in.cfg.AdvertisedListeners {
+			if cert == listenerCert && l.Encrypted() && !covers(pair.Leaf, []string{l.Host}) {
+				in.notes = append(in.notes, fmt.Sprintf("%s is not valid for %q, which the node advertises. Clients that check names may refuse it.", cert, l.Host))
+			}
+		}
+		// The operator may have renewed this one on the machine since.
+		if now, err := tls.LoadX509KeyPair(filepath.Join(in.dir, cert), filepath.Join(in.dir, key)); in.Certificates && cert == listenerCert &&
+			err == nil && now.Leaf.NotBefore.After(pair.Leaf.NotBefore) {
+			in.notes = append(in.notes, cert+" stays: the installed one is newer.")
+			delete(files, cert)
+			delete(files, key)
+		}
+	}
+	return nil
+}
+
+// place plans the copy of a file. Certificates and the configuration are public, so that every
+// user can run lockstep status. The broker's stores are protected by their passwords.
+func (in *installer) place(name string, data []byte) error {
+	c := change{path: filepath.Join(in.dir, name), data: data, mode: 0o600, uid: -1, gid: in.Group}
+	switch public := slices.Contains([]string{configFile, caFile, nodeCert, listenerCert, clientsCA, issuerCert, brokerKeystore, brokerTrust}, name); {
+	case public && !bytes.Contains(data, []byte("PRIVATE KEY")):
+		c.mode = 0o644
+	case in.Group >= 0:
+		c.mode = 0o640
+	}
+	if !exists(c.path) {
+		in.changes = append(in.changes, c)
+		return nil
+	}
+	replace, err := replacing(c.path, data)
+	switch {
+	case err != nil || replace == nil:
+		return err
+	case in.Certificates:
+		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
+	case in.Force || name == configFile && unfilled(c.path):
+		c.path = replace[1].path
+		in.changes = append(in.changes, replace[0], c)
+	default:
+		return fmt.Errorf("%s exists and differs, so nothing is changed: --certificates installs renewed certificates; --force replaces all files, and keeps copies", c.path)
+	}
+	return nil
+}
+
+// unfilled reports whether a configuration is the package's form, which names no node yet.
+func unfilled(path string) bool {
+	cfg, err := configs.Read(path, nil, nil)
+	return err == nil && cfg.Node.ID == 0 && cfg.Cluster.ID == ""
+}
+
+func (in *installer) editBroker() error {
+	if in.cfg.Node.Witness {
+		return errors.New("a witness has no broker: leave out --broker-config")
+	}
+	lines, err := kafkaconf.Read(filepath.Join(in.Folder, brokerFile))
+	if err != nil {
+		return err
+	}
+	raw, _, err := readBrokerFile(in.BrokerFile)
+	if err != nil {
+		return err
+	}
+	if raw, err = editBrokerFile(raw, lines, in.cfg); err != nil {
+		return fmt.Errorf("nothing is changed: %s: %w", in.BrokerFile, err)
+	}
+	replace, err := replacing(in.BrokerFile, raw)
+	in.changes = append(in.changes, replace...)
+	// The mode stays: the broker may read its file only as one of the others.
+	if info, _ := os.Stat(in.BrokerFile); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
+		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))
+	}
+	return err
+}

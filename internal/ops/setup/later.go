@@ -1,0 +1,154 @@
+package setup
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/tlsfiles"
+)
+
+// directory is the operator's directory, locked against another command.
+type directory struct {
+	path string
+	plan *Plan
+	signers
+	lock *os.File
+}
+
+func open(path string, c Certificates) (d *directory, err error) {
+	d = &directory{path: path}
+	if d.lock, err = lockDir(path); err != nil {
+		return nil, fmt.Errorf("--dir must be the directory that lockstep init wrote: %w", err)
+	}
+	if err := d.read(c); err != nil {
+		return nil, errors.Join(err, d.lock.Close())
+	}
+	return d, nil
+}
+
+func (d *directory) read(c Certificates) error {
+	raw, err := kafkaconf.ReadFile(filepath.Join(d.path, planFile))
+	if err != nil {
+		return fmt.Errorf("--dir must be the directory that lockstep init wrote: %w", err)
+	}
+	if d.plan, err = decodePlan(raw); err != nil {
+		return fmt.Errorf("%s: %w", filepath.Join(d.path, planFile), err)
+	}
+	ca, err := loadCA(filepath.Join(d.path, ownCA), filepath.Join(d.path, ownCAKey))
+	if err != nil {
+		return err
+	}
+	if c.ListenerCA != "" && !d.plan.encrypted() {
+		return errors.New("--listener-ca: no listener uses TLS; leave it out")
+	}
+	d.signers, err = c.signers(ca, certificatePEM(ca.Certificate...))
+	return err
+}
+
+// decodePlan reads a Plan that the operator may have edited.
+func decodePlan(raw []byte) (*Plan, error) {
+	p := new(Plan)
+	if err := json.Unmarshal(raw, p); err != nil {
+		return nil, err
+	}
+	if p.Version != planVersion {
+		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, planVersion)
+	}
+	if len(p.Nodes) == 0 || len(p.Listeners) == 0 || p.OwnPort == 0 || slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Name == "" }) {
+		return nil, errors.New("it lacks nodes, listeners or ports: restore it")
+	}
+	for _, n := range p.Nodes {
+		if name, err := cleanHost(n.Name); err != nil || name != n.Name || n.ID < 1 {
+			return nil, fmt.Errorf("node %d, %q: write an id from 1 up, and a DNS name in lower case or an IP address", n.ID, n.Name)
+		}
+	}
+	return p, nil
+}
+
+// Add writes the folder of one more node, and returns the next steps.
+func Add(dir, name string, witness bool, c Certificates) (string, error) {
+	d, err := open(dir, c)
+	if err != nil {
+		return "", err
+	}
+	defer d.lock.Close()
+	p := d.plan
+	n, err := p.addNode(name, witness)
+	if err != nil {
+		return "", err
+	}
+	place := filepath.Join(dir, n.Folder())
+	if exists(place) {
+		return "", fmt.Errorf("%s exists, and %s has no node %d: move that folder away", place, planFile, n.ID)
+	}
+	shared := tree{}
+	for _, name := range []string{tokenFile, scramFile, listenerCert, listenerKey, clientsCA} {
+		optional := filepath.Dir(name) != "."
+		if shared[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil && (!optional || !errors.Is(err, fs.ErrNotExist)) {
+			return "", fmt.Errorf("copy this file from a node: %w", err)
+		}
+	}
+	folder, notes, err := p.folder(n, d.signers, shared)
+	if err != nil {
+		return "", err
+	}
+	plan, err := p.encode()
+	if err != nil {
+		return "", err
+	}
+	if err := folder.create(place, func(staged string) error { return p.checkConfig(n, staged) }); err != nil {
+		return "", err
+	}
+	if err := apply(tree{planFile: plan}.changes(dir), 0o700); err != nil {
+		return "", errors.Join(err, os.RemoveAll(place))
+	}
+	return p.addSteps(dir, n, folder, notes), nil
+}
+
+// Renew gives every node's folder new certificates and keys, and returns the next steps.
+func Renew(dir string, c Certificates) (string, error) {
+	d, err := open(dir, c)
+	if err != nil {
+		return "", err
+	}
+	defer d.lock.Close()
+	p, files := d.plan, tree{}
+	var renewed []Node
+	var notes []string
+	for _, n := range p.Nodes {
+		if !exists(filepath.Join(dir, n.Folder(), configFile)) {
+			notes = append(notes, fmt.Sprintf("Node %d is left out: %s/%s is missing. If the node still runs, copy its own file there.", n.ID, n.Folder(), configFile))
+			continue
+		}
+		t := tree{}
+		if err := d.putNodeCertificate(t, n); err != nil {
+			return "", err
+		}
+		if d.listenerCA != nil && !n.Witness {
+			hosts := p.clientHosts(n)
+			if old, err := tlsfiles.ReadCertificates(filepath.Join(dir, n.Folder(), listenerCert)); err == nil {
+				hosts = append(hosts, hostsOf(old[0])...) // clients may bootstrap by any of them
+			}
+			if err := d.putListenerCertificate(t, hosts); err != nil {
+				return "", err
+			}
+		}
+		files.put(n.Folder(), t)
+		renewed = append(renewed, n)
+	}
+	if renewed == nil {
+		return "", fmt.Errorf("%s has no node's folder: copy each node's %s to node-ID there", dir, configFile)
+	}
+	if p.encrypted() && d.listenerCA == nil {
+		notes = append(notes, "The certificates for clients are not renewed: pass --listener-ca and --listener-ca-key, or replace "+listenerCert+" and its key yourself.")
+	}
+	end := time.Now().Add(min(c.Life, time.Until(d.ca.Leaf.NotAfter)))
+	return renewSteps(dir, renewed, end, notes), apply(files.changes(dir), 0o700)
+}

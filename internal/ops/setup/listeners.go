@@ -1,0 +1,210 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Listeners that the brokers get for Lockstep.
+const (
+	ownListener       = "LOCKSTEP"
+	anonymousListener = "LOCKSTEP_ANONYMOUS"
+)
+
+const keyAuthorizer = "authorizer.class.name"
+
+// takeListeners decides which of the broker's listeners the nodes take over, and where the
+// brokers listen afterwards. It returns notes for the operator.
+func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
+	all, controllers, err := b.Settings.Listeners()
+	if err != nil {
+		return nil, err
+	}
+	p.Controllers = controllersOnLoopback(b.Settings, controllers)
+	for _, name := range o.Listeners {
+		if kafkaconf.Find(all, name) == nil {
+			return nil, fmt.Errorf("--listeners %q: the broker has no such listener for clients, only %s", name, names(all))
+		}
+	}
+	for _, l := range all {
+		take := slices.ContainsFunc(o.Listeners, func(name string) bool { return strings.EqualFold(name, l.Name) })
+		if len(o.Listeners) == 0 {
+			// A node's listener must be reached from other machines, and nothing is opened unasked.
+			take = !kafkaconf.IsLoopback(l.Bound.Host) || kafkaconf.IsLoopback(p.Nodes[0].Name)
+		}
+		if take {
+			p.Listeners = append(p.Listeners, Listener{Listener: l})
+		} else {
+			notes = append(notes, fmt.Sprintf("The listener %q at %s is closed by the move. To keep it, on all machines and open to the network, name it in --listeners.", l.Name, l.Bound))
+		}
+	}
+	if len(p.Listeners) == 0 {
+		return nil, fmt.Errorf("the broker listens only on loopback, and the clients of a cluster must reach all machines: --listeners %s opens that to the network", names(all))
+	}
+	if err := p.chooseSecurity(b); err != nil {
+		return nil, err
+	}
+	return notes, p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
+}
+
+func names(listeners []kafkaconf.Listener) string {
+	var all []string
+	for _, l := range listeners {
+		all = append(all, shellWord(l.Name))
+	}
+	return strings.Join(all, ",")
+}
+
+// controllersOnLoopback binds the controller's listener to loopback if it is only dialled there.
+// Its address is part of the broker's quorum, and must not change.
+func controllersOnLoopback(settings kafkaconf.Properties, controllers []kafkaconf.Listener) []kafkaconf.Listener {
+	if len(controllers) == 0 || !controllers[0].Bound.Everywhere() {
+		return controllers
+	}
+	first := &controllers[0]
+	dialled := settings.List("controller.quorum.voters")
+	if first.Advertised.Port != 0 {
+		dialled = append(dialled, first.Advertised.String())
+	}
+	if len(dialled) == 0 {
+		return controllers // it advertises the machine's name
+	}
+	dialled = append(dialled, settings.List("controller.quorum.bootstrap.servers")...)
+	for _, host := range []string{"localhost", "127.0.0.1", "::1"} {
+		at := kafkaconf.Endpoint{Host: host, Port: first.Bound.Port}
+		if !slices.ContainsFunc(dialled, func(addr string) bool { return addr[strings.Index(addr, "@")+1:] != at.String() }) {
+			first.Bound = at
+		}
+	}
+	return controllers
+}
+
+// tlsSettings must be the same on all TLS listeners, because a node has one set of them.
+var tlsSettings = []string{"ssl.keystore.location", "ssl.keystore.certificate.chain"}
+
+func (p *Plan) chooseSecurity(b *Broker) error {
+	p.ClientAuth = configs.ClientAuthNone
+	secured := b.Settings[keyAuthorizer] != ""
+	var first *Listener
+	for i := range p.Listeners {
+		l := &p.Listeners[i]
+		secured = secured || configs.Authenticated(l.Protocol)
+		if strings.HasPrefix(l.Name, ownListener) {
+			return fmt.Errorf("the broker has a listener %q: it stands behind a node already, or that listener needs another name", l.Name)
+		}
+		if !configs.Encrypted(l.Protocol) {
+			continue
+		}
+		if first == nil {
+			first, p.ClientAuth = l, b.Settings.ClientAuth(l.Listener)
+		}
+		compared := tlsSettings
+		if p.ClientAuth != configs.ClientAuthNone {
+			secured, compared = true, slices.Concat(tlsSettings, []string{"ssl.truststore.location", "ssl.truststore.certificates"})
+		}
+		one, other := b.Settings.Of(first.Name), b.Settings.Of(l.Name)
+		if b.Settings.ClientAuth(l.Listener) != p.ClientAuth || slices.ContainsFunc(compared, func(key string) bool { return one[key] != other[key] }) {
+			return fmt.Errorf("the listeners %q and %q differ in their certificates or in ssl.client.auth, and a node has one setting for all: choose with --listeners", first.Name, l.Name)
+		}
+	}
+	if !secured {
+		return nil
+	}
+	if !b.HasFile {
+		return errors.New("the broker knows users, and does not tell its super.users and its JAAS settings: pass its server.properties as --broker-config")
+	}
+	// No client may have this name by chance: it becomes a super user.
+	p.User = "lockstep-" + secret()[:12]
+	return nil
+}
+
+// choosePorts gives the brokers' listeners their ports on loopback. None is a port that the broker
+// has now: a client of a listener that is closed would write past the node.
+func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
+	taken := map[int]string{p.RaftPort: "--raft-port", p.AdminPort: "--admin-port"}
+	if len(taken) < 2 {
+		return errors.New("--raft-port and --admin-port are the same")
+	}
+	for _, l := range old {
+		if flag := taken[l.Bound.Port]; flag != "" {
+			return fmt.Errorf("the broker's listener %q has port %d: choose another %s", l.Name, l.Bound.Port, flag)
+		}
+		taken[l.Bound.Port] = ""
+	}
+	next := func(port int) int {
+		for port += offset; ; port++ {
+			if port > 65535 || port < 1024 {
+				port = 1024 + (port+65536)%(65536-1024)
+			}
+			if _, used := taken[port]; !used {
+				taken[port] = ""
+				return port
+			}
+		}
+	}
+	first := p.Listeners[0].Bound.Port
+	if p.User == "" {
+		p.OwnPort = next(first) // all clients go there too
+		return nil
+	}
+	for i := range p.Listeners {
+		if l := &p.Listeners[i]; l.Protocol != configs.ProtocolSSL || p.certified() == nil || l == p.certified() {
+			l.BrokerPort = next(l.Bound.Port)
+		}
+	}
+	p.OwnPort = next(first)
+	if p.certified() != nil && p.ClientAuth == configs.ClientAuthRequested {
+		p.AnonymousPort = next(first)
+	}
+	return nil
+}
+
+var notInNames = regexp.MustCompile(`[^A-Z0-9_]`)
+
+// nodeName returns the listener's name on the nodes, which take fewer characters than Kafka.
+// Clients never see it.
+func (l Listener) nodeName() string {
+	name := notInNames.ReplaceAllString(l.Name, "_")
+	if name[0] < 'A' || name[0] > 'Z' {
+		name = "L" + name
+	}
+	return name
+}
+
+// addresses returns where a node has a listener. The first keeps the broker's addresses, if other
+// machines can use them. A listener that was bound to one interface does not get all.
+func (p *Plan) addresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
+	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.Bound.Port}
+	oneMachine := kafkaconf.IsLoopback(n.Name)
+	if !oneMachine && !l.Bound.Everywhere() && !kafkaconf.IsLoopback(l.Bound.Host) {
+		if bound.Host = n.Name; p.isFirst(n) {
+			bound.Host = l.Bound.Host
+		}
+	}
+	if !p.isFirst(n) {
+		return bound, advertised
+	}
+	old := cmp.Or(l.Advertised, l.Bound)
+	host, err := cleanHost(old.Host)
+	if err == nil && (!oneMachine && !kafkaconf.IsLoopback(host) || host == "localhost" && n.Name == "127.0.0.1") {
+		advertised = kafkaconf.Endpoint{Host: host, Port: old.Port}
+	}
+	return bound, advertised
+}
+
+// clientHosts returns the names that clients get for a node's TLS listeners.
+func (p *Plan) clientHosts(n Node) (hosts []string) {
+	for _, l := range p.Listeners {
+		if _, advertised := p.addresses(n, l); configs.Encrypted(l.Protocol) && !slices.Contains(hosts, advertised.Host) {
+			hosts = append(hosts, advertised.Host)
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,175 @@
+// Package setup writes what the machines of a cluster need: lockstep init. It reads a broker,
+// makes a Plan of it, and writes a folder for each node. Install puts a folder in place.
+//
+// The Plan stays in the operator's directory with the CA, so that later nodes fit the first.
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// planVersion is raised when an older build would misread cluster.json.
+const planVersion = 1
+
+// Plan is everything that the nodes' folders are made from, but for keys.
+type Plan struct {
+	Version   int    `json:"version"`
+	ClusterID string `json:"cluster_id"`
+	Nodes     []Node `json:"nodes"`
+	// Moved says that node 1 takes the place of a broker in service, and founds the cluster alone.
+	Moved    bool    `json:"moved"`
+	Founders []int32 `json:"founders"`
+
+	Root      string   `json:"root,omitempty"`
+	RaftPort  int      `json:"raft_port"`
+	AdminPort int      `json:"admin_port"`
+	Settings  []string `json:"settings,omitempty"` // key=value for every node; the last counts
+
+	Listeners  []Listener `json:"listeners"`
+	ClientAuth string     `json:"client_auth"`
+	// Controllers are the first broker's.
+	Controllers []kafkaconf.Listener `json:"controllers,omitempty"`
+	// OwnPort is the brokers' port for their nodes. AnonymousPort, if not 0, is for clients of a
+	// listener that asks for a certificate, if they show none.
+	OwnPort       int `json:"own_port"`
+	AnonymousPort int `json:"anonymous_port,omitempty"`
+	// User is the nodes' name at their brokers. It is empty if the brokers know no users.
+	User string `json:"user,omitempty"`
+	// Shared are the first broker's settings that the others get too.
+	Shared kafkaconf.Properties `json:"shared,omitempty"`
+}
+
+// Node is one machine.
+type Node struct {
+	ID      int32  `json:"id"`
+	Name    string `json:"name"`
+	Witness bool   `json:"witness,omitempty"`
+}
+
+// Listener is a listener of the first broker that the nodes take over.
+type Listener struct {
+	kafkaconf.Listener
+	// BrokerPort is where the brokers have it afterwards, on loopback; 0 if they do not.
+	BrokerPort int `json:"broker_port,omitempty"`
+}
+
+// Folder is the name of the node's folder.
+func (n Node) Folder() string { return "node-" + strconv.Itoa(int(n.ID)) }
+
+// bind returns the host on which the node's own ports listen. Several nodes on one machine have
+// a loopback address each.
+func (n Node) bind() string {
+	if kafkaconf.IsLoopback(n.Name) {
+		return n.Name
+	}
+	return "0.0.0.0"
+}
+
+// onLoopback returns a port of the node's broker.
+func (n Node) onLoopback(port int) kafkaconf.Endpoint {
+	if _, err := netip.ParseAddr(n.Name); err == nil && kafkaconf.IsLoopback(n.Name) {
+		return kafkaconf.Endpoint{Host: n.Name, Port: port}
+	}
+	return kafkaconf.Endpoint{Host: "127.0.0.1", Port: port}
+}
+
+func (p *Plan) raftAddress(n Node) string {
+	return kafkaconf.Endpoint{Host: n.Name, Port: p.RaftPort}.String()
+}
+
+// path returns where a file of the node is on its machine.
+func (p *Plan) path(n Node, elem ...string) string {
+	root := "/"
+	if p.Root != "" {
+		root = filepath.Join(p.Root, n.Folder())
+	}
+	return filepath.Join(append([]string{root}, elem...)...)
+}
+
+func (p *Plan) installed(n Node, name string) string { return p.path(n, "etc/lockstep", name) }
+
+// isFirst reports whether the node's broker is the one in service.
+func (p *Plan) isFirst(n Node) bool { return p.Moved && n.ID == 1 }
+
+func (p *Plan) encrypted() bool {
+	return slices.ContainsFunc(p.Listeners, func(l Listener) bool { return configs.Encrypted(l.Protocol) })
+}
+
+// certified returns the listener at which the brokers learn of clients' certificates, or nil.
+func (p *Plan) certified() *Listener {
+	i := slices.IndexFunc(p.Listeners, func(l Listener) bool { return l.Protocol == configs.ProtocolSSL })
+	if i < 0 || p.ClientAuth == configs.ClientAuthNone {
+		return nil
+	}
+	return &p.Listeners[i]
+}
+
+var (
+	hostPattern = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?)*$`)
+	allNumbers  = regexp.MustCompile(`^[0-9.]+$`)
+)
+
+// cleanHost returns a DNS name or an IP address in one spelling. Nothing else gets into a file,
+// a certificate or a printed command.
+func cleanHost(text string) (string, error) {
+	host := strings.ToLower(strings.TrimSpace(text))
+	if addr, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")); err == nil {
+		if addr = addr.Unmap(); addr.Zone() != "" || addr.IsUnspecified() || addr.IsMulticast() {
+			return "", fmt.Errorf("%q is no address at which other machines reach one machine: write its name or its own address", text)
+		}
+		return addr.String(), nil
+	}
+	if host = strings.TrimSuffix(host, "."); len(host) > 253 || !hostPattern.MatchString(host) || allNumbers.MatchString(host) {
+		return "", fmt.Errorf("%q is neither a DNS name nor an IP address: write one such as kafka-1.example, without a port", text)
+	}
+	return host, nil
+}
+
+// maxNodes is the most that raft.peers takes.
+const maxNodes = 15
+
+// addNode gives a machine the next id.
+func (p *Plan) addNode(text string, witness bool) (Node, error) {
+	name, err := cleanHost(text)
+	if err != nil {
+		return Node{}, err
+	}
+	n := Node{ID: 1, Name: name, Witness: witness}
+	for _, other := range p.Nodes {
+		n.ID = max(n.ID, other.ID+1)
+		switch {
+		case other.Name == name:
+			return n, fmt.Errorf("%s is the machine of node %d already: every node needs its own", name, other.ID)
+		case kafkaconf.IsLoopback(other.Name) != kafkaconf.IsLoopback(name):
+			return n, fmt.Errorf("%s and %s cannot reach each other: write the names that the other machines use, or only loopback addresses", other.Name, name)
+		case witness && other.Witness:
+			return n, fmt.Errorf("node %d is the witness, and a cluster has one at most: if it is gone, delete its entry in %s", other.ID, planFile)
+		}
+	}
+	switch {
+	case strings.HasPrefix(name, peerName) && !strings.Contains(name, ".") && name != n.peerName():
+		// Its certificate would be that of another node.
+		return n, fmt.Errorf("%s cannot be the name of node %d: write the names in the order of their numbers, or with their domain", name, n.ID)
+	case witness && len(p.Nodes) < 2:
+		return n, errors.New("a witness stands beside two machines with a broker: name both")
+	case len(p.Nodes) >= maxNodes:
+		return n, fmt.Errorf("a cluster has %d nodes at most", maxNodes)
+	}
+	p.Nodes = append(p.Nodes, n)
+	return n, nil
+}
+
+// peerName and the id are the name by which nodes know each other's certificates.
+const peerName = "lockstep-node-"
+
+func (n Node) peerName() string { return peerName + strconv.Itoa(int(n.ID)) }

@@ -1,0 +1,221 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Source says where the first broker is read.
+type Source struct {
+	File          string // its server.properties; may be empty
+	Address       string // default: from File
+	CommandConfig string // a client's properties; may be empty
+	Offline       bool   // read only File, and the cluster id in its log directory
+}
+
+// Broker is what is known of the first broker.
+type Broker struct {
+	ClusterID string
+	// Settings are the file's, and over them what the running broker reports as set.
+	Settings kafkaconf.Properties
+	HasFile  bool
+	// Users have SCRAM passwords.
+	Users []string
+}
+
+const askTimeout = 10 * time.Second
+
+// ReadBroker reads a broker, and changes nothing.
+func ReadBroker(ctx context.Context, s Source) (*Broker, error) {
+	b := &Broker{Settings: kafkaconf.Properties{}, HasFile: s.File != ""}
+	if b.HasFile {
+		raw, props, err := readBrokerFile(s.File)
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(string(raw), blockBegin) {
+			return nil, fmt.Errorf("%s has Lockstep's lines already: lockstep init add adds a node to that cluster; to begin again, restore %[1]s%s", s.File, backupSuffix)
+		}
+		b.Settings = props
+	}
+	if s.Offline {
+		b.ClusterID = storedClusterID(b.Settings)
+		return b, nil
+	}
+	client := kafkaconf.Properties{}
+	if s.CommandConfig != "" {
+		var err error
+		if client, err = kafkaconf.Read(s.CommandConfig); err != nil {
+			return nil, fmt.Errorf("--command-config: %w", err)
+		}
+	}
+	addr, host, err := b.address(s.Address, client)
+	if err != nil {
+		return nil, err
+	}
+	secure, login, err := kafkaconf.ClientSecurity(client, host)
+	if err != nil {
+		return nil, fmt.Errorf("--command-config: %w; with --offline only the broker's file is read", err)
+	}
+	admin := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, SASL: login, RequestTimeout: askTimeout})
+	return b, errors.Join(b.ask(ctx, admin, addr, client.ClientProtocol()), admin.Close())
+}
+
+// readBrokerFile reads a server.properties, and refuses other files.
+func readBrokerFile(path string) ([]byte, kafkaconf.Properties, error) {
+	raw, err := kafkaconf.ReadFile(path)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--broker-config: %w", err)
+	}
+	entries, err := kafkaconf.Parse(raw)
+	props := kafkaconf.Collect(entries)
+	if err == nil && cmp.Or(props[kafkaconf.KeyListeners], props["process.roles"], props["zookeeper.connect"], props["log.dirs"]) == "" {
+		err = errors.New("it sets none of listeners, process.roles and log.dirs: name the broker's server.properties")
+	}
+	if err == nil {
+		_, _, err = props.Listeners()
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("--broker-config %s: %w", path, err)
+	}
+	return raw, props, nil
+}
+
+// storedClusterID returns the id with which the broker's disk was formatted, "" if it is not found.
+func storedClusterID(p kafkaconf.Properties) string {
+	for _, dir := range slices.Concat(p.List("log.dirs"), p.List("log.dir")) {
+		if meta, err := kafkaconf.Read(filepath.Join(dir, "meta.properties")); err == nil {
+			return meta["cluster.id"]
+		}
+	}
+	return ""
+}
+
+// address returns where to ask the broker, and the name that its certificate must have.
+func (b *Broker) address(given string, client kafkaconf.Properties) (addr, host string, err error) {
+	if servers := client.List("bootstrap.servers"); given == "" && !b.HasFile && len(servers) > 0 {
+		given = servers[0]
+	}
+	if given != "" || !b.HasFile {
+		addr = cmp.Or(given, "127.0.0.1:9092")
+		if host, _, err = net.SplitHostPort(addr); err != nil {
+			return "", "", fmt.Errorf("the broker's address %q: write host:port", addr)
+		}
+		return addr, host, nil
+	}
+	listeners, _, _ := b.Settings.Listeners() // readBrokerFile has checked them
+	for _, l := range listeners {
+		if l.Protocol != client.ClientProtocol() {
+			continue
+		}
+		at := l.Bound
+		if at.Everywhere() {
+			at.Host = "127.0.0.1"
+		}
+		return at.String(), cmp.Or(l.Advertised.Host, at.Host), nil
+	}
+	return "", "", fmt.Errorf("the broker has no listener with the protocol %q: pass --command-config with the properties of an administrator's client, as for kafka-configs.sh", client.ClientProtocol())
+}
+
+func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol string) error {
+	nodes, err := admin.Nodes(ctx)
+	if err == nil {
+		b.ClusterID, err = admin.ClusterID(ctx)
+	}
+	switch {
+	case err != nil:
+		// The cause is not wrapped: the general advice for it is about nodes.
+		cause := strings.NewReplacer("broker.ssl and broker.security_protocol", "--command-config", "broker.sasl", "--command-config").Replace(err.Error())
+		return fmt.Errorf("no Kafka broker responds to %s at %s: %s; start it, or pass --broker and --command-config; --new is for a cluster without a broker in service", protocol, addr, cause)
+	case len(nodes) == 0:
+		return fmt.Errorf("the broker at %s is still starting: try again", addr)
+	case len(nodes) > 1:
+		return fmt.Errorf("the broker at %s belongs to a cluster of %d: Lockstep stands in front of single brokers", addr, len(nodes))
+	}
+	id := slices.Collect(maps.Keys(nodes))[0]
+	if err := b.askSettings(ctx, admin, id); err != nil {
+		return err
+	}
+	if b.Settings[kafkaconf.KeyListeners] == "" { // Kafka's default, or another broker than Kafka
+		_, port, _ := net.SplitHostPort(addr) // it was dialled
+		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
+		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]
+	}
+	users, _ := admin.Users(ctx) // only for advice, and many brokers have none
+	for _, u := range users {
+		b.Users = append(b.Users, strconv.Quote(u.Name))
+	}
+	slices.Sort(b.Users)
+	b.Users = slices.Compact(b.Users)
+	return nil
+}
+
+// askSettings lays the running broker's settings over the file's. New listeners in the file
+// would have no effect if the broker takes its own from elsewhere.
+func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32) error {
+	static, err := admin.SettingsFrom(ctx, id, kmsg.ConfigSourceStaticBrokerConfig)
+	var dynamic map[string]string
+	if err == nil {
+		dynamic, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDynamicBrokerConfig, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	}
+	if err != nil {
+		return fmt.Errorf("read the broker's settings: %w; pass --command-config of a user with DESCRIBE_CONFIGS on the cluster, or --offline", err)
+	}
+	for _, key := range []string{kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, kafkaconf.KeyProtocols} {
+		if dynamic[key] != "" {
+			return fmt.Errorf("the broker has %s as a dynamic setting, which would override its file: write it into the file, and delete it with kafka-configs.sh", key)
+		}
+	}
+	inFile, _, _ := b.Settings.Listeners() // readBrokerFile has checked them
+	maps.Copy(b.Settings, static)
+	maps.Copy(b.Settings, dynamic)
+	running, _, err := b.Settings.Listeners()
+	if err != nil {
+		return fmt.Errorf("the broker's settings: %w", err)
+	}
+	if b.HasFile && !slices.EqualFunc(inFile, running, func(a, b kafkaconf.Listener) bool { return a.Name == b.Name && a.Bound == b.Bound }) {
+		return fmt.Errorf("the broker runs with the listeners %q, and --broker-config has others: name the file that it was started with, and set them there instead of by --override", b.Settings[kafkaconf.KeyListeners])
+	}
+	return nil
+}
+
+// nodeSettings returns the settings of a node that take the place of the broker's.
+func (b *Broker) nodeSettings() (sets []string) {
+	if strings.EqualFold(b.Settings["auto.create.topics.enable"], "false") {
+		sets = append(sets, "topics.auto_create_topics_enable=false")
+	}
+	number := func(key string) int64 {
+		n, _ := strconv.ParseInt(b.Settings[key], 10, 64) // 0 if it is not set
+		return n
+	}
+	if n := number("offsets.retention.minutes"); n > 0 {
+		sets = append(sets, fmt.Sprintf("groups.offsets_retention=%dm", min(n, 100*365*24*60)))
+	}
+	if n := number("connections.max.idle.ms"); n != 0 {
+		const day = 24 * 60 * 60
+		seconds := min(max(n/1000, 1), day)
+		if n < 0 { // never
+			seconds = day
+		}
+		sets = append(sets, fmt.Sprintf("limits.idle_timeout=%ds", seconds))
+	}
+	if number("message.max.bytes") > int64(configs.Default().Raft.MaxEntryBytes-4*configs.KiB) {
+		sets = append(sets, "raft.max_entry_bytes="+configs.MaxEntryBytesCeiling.String())
+	}
+	return sets
+}
