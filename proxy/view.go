@@ -9,12 +9,13 @@ type View struct {
 	ClusterID  string
 	Self       int32
 	Controller int32  // a live node; -1 if none is known
-	Nodes      []Node // every member, by ascending id
+	Nodes      []Node // every member with a broker, by ascending id
+	Witness    bool   // another member has none, and clients do not see it
 	Topics     map[string]*Topic
-	Replicas   int32 // how many nodes hold a new partition
+	Replicas   int32 // how many nodes hold a new partition, a witness included
 
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
-	// if there is none, or if the catalog is below fsm.CoordinatorLevel.
+	// if there is none, if that is the witness, or if the catalog is below fsm.CoordinatorLevel.
 	Coordinator int32
 	// ConsumerProtocol says that members may use the protocol of KIP-848.
 	ConsumerProtocol bool
@@ -79,6 +80,31 @@ type Partition struct {
 	Leader   int32   // -1 if there is none that clients can trust
 	Replicas []int32 // members that hold it, as many as its creator asked for
 	ISR      []int32 // the in-sync replicas among them
+
+	// A witness is in neither list, but its disk has every record until the brokers do.
+	WitnessIsReplica bool // the creator asked for more replicas than Replicas has
+	WitnessInSync    bool
+}
+
+// Copies counts the in-sync replicas and all replicas, a witness included.
+func (p *Partition) Copies() (inSync, all int) {
+	inSync, all = len(p.ISR), len(p.Replicas)
+	if p.WitnessInSync {
+		inSync++
+	}
+	if p.WitnessIsReplica {
+		all++
+	}
+	return inSync, all
+}
+
+// MaxReplicas is the highest replication factor of a new topic. A witness counts, because
+// applications ask for three.
+func (v *View) MaxReplicas() int {
+	if v.Witness {
+		return len(v.Nodes) + 1
+	}
+	return len(v.Nodes)
 }
 
 // TopicSpec describes a topic to create.

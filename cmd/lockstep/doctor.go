@@ -45,7 +45,10 @@ Each finding says what is wrong, why it matters and what to do. The exit code is
 an error, and 0 if there are only warnings.
 
 Before the first start the doctor only sees the topics of the node's own broker. With --brokers
-it also checks the other nodes' brokers, and reports conflicting topics.`,
+it also checks the other nodes' brokers, and reports conflicting topics.
+
+On a witness it checks the disk, fsync, raft.log_limit_bytes and the round trip to the other
+nodes, and warns if one of them is on the same machine or in the same rack.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
@@ -57,6 +60,9 @@ it also checks the other nodes' brokers, and reports conflicting topics.`,
 			}
 			ctx, cancel := interruptible()
 			defer cancel()
+			if cfg.Node.Witness {
+				return failed(examineWitness(ctx, cfg, output, cmd.OutOrStdout()))
+			}
 			return failed(examine(ctx, cfg, others, output, cmd.OutOrStdout()))
 		},
 	}
@@ -87,6 +93,11 @@ func examine(ctx context.Context, cfg configs.Config, others []string, output st
 	if err != nil {
 		return err
 	}
+	return showFindings(w, output, found)
+}
+
+// showFindings returns errFindings if one of them is an error.
+func showFindings(w io.Writer, output string, found []doctor.Finding) error {
 	if err := printResult(w, output, found, printFindings); err != nil {
 		return err
 	}
@@ -100,12 +111,6 @@ func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	var advertised []string
 	for _, l := range cfg.AdvertisedListeners {
 		advertised = append(advertised, l.Address())
-	}
-	var peers []doctor.Peer
-	for _, p := range cfg.Raft.Peers {
-		if p.ID != cfg.Node.ID {
-			peers = append(peers, doctor.Peer{ID: p.ID, Address: p.Address})
-		}
 	}
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	for _, l := range cfg.Listeners {
@@ -122,13 +127,22 @@ func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	checks = append(checks, doctor.DiskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
 	checks = append(checks, flushCheck(cfg.Broker, l.own.Admin))
 	checks = append(checks, doctor.LimitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
-	checks = append(checks, doctor.AddressChecks(advertised, peers)...)
+	checks = append(checks, doctor.AddressChecks(advertised, doctorPeers(cfg))...)
 	checks = append(checks, certificateChecks(cfg)...)
 	checks = append(checks, accessChecks(cfg, l)...)
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, doctor.ReadableTokenCheck(cfg.Admin.Listen))
 	}
 	return append(checks, doctor.RunningCheck(func(ctx context.Context) (*doctor.Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+}
+
+func doctorPeers(cfg configs.Config) (peers []doctor.Peer) {
+	for _, p := range cfg.Raft.Peers {
+		if p.ID != cfg.Node.ID {
+			peers = append(peers, doctor.Peer{ID: p.ID, Address: p.Address})
+		}
+	}
+	return peers
 }
 
 func flushCheck(cfg configs.Broker, own *broker.Admin) doctor.Check {
@@ -163,7 +177,7 @@ func askRunning(ctx context.Context, cfg configs.Admin) (*doctor.Running, error)
 	if err != nil {
 		return nil, err
 	}
-	out := &doctor.Running{Problems: st.Problems, Warnings: st.Warnings, Versions: make(map[int32]string)}
+	out := &doctor.Running{Problems: st.Problems, Warnings: st.Warnings, Nodes: st.Nodes, Versions: make(map[int32]string)}
 	for _, n := range st.Nodes {
 		if n.Alive {
 			out.Versions[n.ID] = n.Version

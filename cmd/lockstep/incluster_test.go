@@ -33,7 +33,7 @@ const inclusterWait = 60 * time.Second
 // together as serve does, before an embedded broker.
 type testNode struct {
 	cfg        configs.Config
-	app        *node.Node
+	app        node.Process
 	stopBroker func()
 }
 
@@ -46,6 +46,12 @@ type inCluster struct {
 
 // startInCluster starts three nodes before brokers that have these weaknesses.
 func startInCluster(t *testing.T, weak ...weakbroker.Weakness) *inCluster {
+	t.Helper()
+	return startWithWitness(t, 0, weak...)
+}
+
+// startWithWitness is startInCluster, with a node that has no broker unless it is 0.
+func startWithWitness(t *testing.T, witness int32, weak ...weakbroker.Weakness) *inCluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), inclusterWait)
 	t.Cleanup(cancel)
@@ -62,7 +68,7 @@ func startInCluster(t *testing.T, weak ...weakbroker.Weakness) *inCluster {
 		cfg, err := configs.Load("", []string{
 			"node.id=" + strconv.Itoa(int(id)), "cluster.id=test", "data_dir=" + filepath.Join(dir, fmt.Sprint("node", id)),
 			"listeners=PLAINTEXT://" + a[0], "broker.bootstrap_server=" + a[1], "admin.listen=" + a[2],
-			"raft.peers=" + peers, "broker.unreachable_after=300ms",
+			"raft.peers=" + peers, "broker.unreachable_after=300ms", fmt.Sprint("node.witness=", id == witness),
 		}, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -72,7 +78,9 @@ func startInCluster(t *testing.T, weak ...weakbroker.Weakness) *inCluster {
 	t.Cleanup(c.close)
 	for id, n := range c.nodes {
 		n.cfg.Log.Level = "off"
-		c.startBroker(id, filepath.Join(dir, fmt.Sprint("broker", id)))
+		if id != witness {
+			c.startBroker(id, filepath.Join(dir, fmt.Sprint("broker", id)))
+		}
 		c.start(id)
 	}
 	return c
@@ -121,7 +129,7 @@ func (c *inCluster) start(id int32) {
 	if os.Getenv("LOCKSTEP_TEST_LOG") != "" {
 		log = hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", id), Level: hclog.Debug, Output: recent.tee(os.Stderr)})
 	}
-	a, err := node.New(n.cfg, version, log, recent.lines)
+	a, err := node.NewProcess(n.cfg, version, log, recent.lines)
 	if err != nil {
 		c.t.Fatal(err)
 	}

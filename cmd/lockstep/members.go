@@ -75,7 +75,14 @@ func printMembers(w io.Writer, ms []monitor.MemberReport) error {
 		if m.Alive {
 			alive = "yes"
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, m.State, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
+		state := m.State
+		if m.Witness {
+			state += ",witness"
+		}
+		if m.Excused {
+			state += ",excused"
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, state, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
 			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Unsound, dash(m.Problem))
 	}
 	return t.Flush()

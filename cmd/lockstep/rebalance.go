@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ nodes that you add later get no Raft group before the next rebalance.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				r, raw, err := client.Placement(ctx, addr)
-				if err != nil {
+				if err := cmp.Or(err, controller.RefusePlacement(r.Witness)); err != nil {
 					return err
 				}
 				if f.output == outputJSON {

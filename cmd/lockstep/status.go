@@ -70,8 +70,8 @@ func statusCommand() *cobra.Command {
 cluster is not healthy.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
-broker is up, and every Raft group has a leader. Another node may be down. This is meant for
-health checks.`,
+broker is up, and every Raft group has a leader. A witness must vote in every Raft group
+instead of having a broker. Another node may be down. This is meant for health checks.`,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,
@@ -194,7 +194,7 @@ func printStatus(w io.Writer, st *monitor.Status) error {
 			fmt.Fprintf(t, "%s\t%s\t%s\t-\t-\t-\t-\t-\t-\t-\n", group, leader, term)
 		}
 		for _, m := range g.Members {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%d\t%d\t%d\t%d\t%s\n", group, leader, term, m.Node, m.Role, m.Commit, m.Applied, m.Broker, m.Lag, behind(&m))
+			fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%s\t%d\t%d\t%s\t%d\t%s\n", group, leader, term, m.Node, m.Role, m.Commit, m.Applied, brokerIndex(&m), m.Lag, behind(&m))
 			group, leader, term = "", "", "" // only in the first row of a group
 		}
 	}
@@ -212,6 +212,13 @@ func printTransactions(w io.Writer, t monitor.TransactionStatus) {
 	case t.Reason != "":
 		fmt.Fprintf(w, "  transactions: off, %d open: %s\n", t.Open, t.Reason)
 	}
+}
+
+func brokerIndex(m *monitor.MemberStatus) string {
+	if m.Witness {
+		return "-"
+	}
+	return strconv.FormatUint(m.Broker, 10)
 }
 
 // behind returns how far a broker is behind, in time and bytes.
@@ -232,8 +239,12 @@ func printRecovery(w io.Writer, st *monitor.Status) error {
 			fmt.Fprintf(t, "%d\t-\t-\t-\t-\t-\n", n.ID)
 			continue
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s/%s\t%s\t%s\t%d/%d partitions\n", n.ID, mib(r.Log.Bytes), mib(r.Log.Held), mib(r.Log.Limit),
-			mib(r.Log.Disk), copyText(r.Copy), r.Scrub.Verified, r.Scrub.Partitions)
+		verified := fmt.Sprintf("%d/%d partitions", r.Scrub.Verified, r.Scrub.Partitions)
+		if n.Witness {
+			verified = "-"
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s/%s\t%s\t%s\t%s\n", n.ID, mib(r.Log.Bytes), mib(r.Log.Held), mib(r.Log.Limit),
+			mib(r.Log.Disk), copyText(r.Copy), verified)
 	}
 	return t.Flush()
 }
@@ -256,6 +267,9 @@ func headline(st *monitor.Status) string {
 	health := "healthy"
 	if !st.Healthy {
 		health = "NOT HEALTHY"
+	}
+	if len(st.OneCopy) > 0 {
+		health += ", one copy"
 	}
 	catalog := "no catalog leader"
 	if len(st.Groups) > 0 && st.Groups[0].Leader > 0 {
@@ -294,10 +308,14 @@ func brokerText(b monitor.BrokerStatus) string {
 }
 
 func nodeState(n *monitor.NodeStatus) string {
+	state := "unreachable"
 	if n.Alive {
-		return "alive"
+		state = "alive"
 	}
-	return "unreachable"
+	if n.Excused {
+		state += ", excused"
+	}
+	return state
 }
 
 func leaderID(id int32) string {

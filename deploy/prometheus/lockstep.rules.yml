@@ -67,6 +67,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a full log in {{ $value }} Raft groups"
           description: "Its log is at raft.log_limit_bytes. Producers wait if it leads, or if there is no majority without it. Bring its broker back, or the nodes that are away."
+      - alert: LockstepLogLimitNear
+        expr: min(lockstep_log_wait_seconds_left >= 0) < 15 * 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "producers wait in {{ $value | humanizeDuration }}: the Raft logs keep what a broker lacks"
+          description: "With a witness no log is trimmed until both brokers have it. lockstep status names the node. Bring its broker back, or go on with one copy: lockstep members excuse NODE."
+      - alert: LockstepOneCopy
+        expr: max(lockstep_one_copy) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "acknowledged records are on one broker only"
+          description: "The other broker is excused, being refilled or missing, and a witness keeps no history. lockstep status names the reason. Leave the complete broker alone until that has ended."
       - alert: LockstepLeadersFlap
         expr: max by (group) (changes(lockstep_raft_term[10m])) > 5
         labels: {severity: warning}

@@ -16,6 +16,8 @@ tests:
       - {series: 'lockstep_raft_log_held_bytes{instance="a"}', values: '100x80'}
       - {series: 'lockstep_raft_log_limit_bytes{instance="a"}', values: '1000x80'}
       - {series: 'lockstep_raft_groups_throttled{instance="a"}', values: '0x80'}
+      - {series: 'lockstep_log_wait_seconds_left{instance="a"}', values: '-1x80'}
+      - {series: 'lockstep_one_copy{instance="a"}', values: '0x80'}
       - {series: 'lockstep_raft_term{instance="a",group="0"}', values: '3x40 4x40'}
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '0x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
@@ -74,3 +76,15 @@ tests:
         eval_time: 39m
         exp_samples:
           - {labels: '{alertname="LockstepStableOffsetStuck",group="0"}', value: 1}
+  - interval: 15s
+    name: beside a witness a broker is away for 24 minutes, and is excused at the limit
+    input_series:
+      - {series: 'lockstep_log_wait_seconds_left{instance="a"}', values: '1440-15x96 0x7 -1x40'}
+      - {series: 'lockstep_log_wait_seconds_left{instance="w"}', values: '-1x145'}
+      - {series: 'lockstep_one_copy{instance="a"}', values: '0x104 1x40'}
+      - {series: 'lockstep_one_copy{instance="w"}', values: '0x104 1x40'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 8m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="LockstepLogLimitNear"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{alertname="LockstepLogLimitNear"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="LockstepOneCopy"}', value: 1}]}

@@ -63,7 +63,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.decide(c.node.Catalog().Voters()); err != nil {
+	if err := p.decide(c.node.WithBroker(c.node.Catalog().Voters())); err != nil {
 		return nil, err
 	}
 	config, dropped := topicsettings.Adoptable(p.survey.Config)

@@ -101,7 +101,7 @@ func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32]
 // askBrokers asks every node whose broker is up; here answers for this node.
 func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q Q, here func(context.Context, Q) (A, error)) (answers map[int32]A, silent map[int32]string) {
 	announced := c.view.Announcements()
-	answers, errs := askEach(c.node.Peers(), func(id int32) (none A, err error) {
+	answers, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (none A, err error) {
 		switch a := announced[id]; {
 		case a == nil:
 			return none, errors.New("the node is unreachable")

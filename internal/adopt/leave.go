@@ -57,7 +57,7 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport
 		}
 	}
 	announced := c.view.Announcements()
-	reports, errs := askEach(c.node.Peers(), func(id int32) (LeaveReport, error) {
+	reports, errs := askEach(c.node.WithBroker(c.node.Peers()), func(id int32) (LeaveReport, error) {
 		switch {
 		case id == c.cfg.Self:
 			return c.leaveHere(ctx, o), nil

@@ -54,5 +54,5 @@ func (c *Adopter) abortOpen(ctx context.Context, p *adoptPlan, topic uint64) err
 		return err
 	}
 	p.discard, p.result = nil, AdoptResult{AbortedOn: nodes}
-	return p.decide(c.node.Catalog().Voters())
+	return p.decide(c.node.WithBroker(c.node.Catalog().Voters()))
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // A leader hands over when its broker is down or slow, when its node stops, and when the group's
-// preferred leader is healthy and current again. The preferred leader of group g is the g-th node,
-// so that leaders are spread.
+// preferred leader is healthy and current again. The preferred leader of group g is the g-th node
+// with a broker, so that leaders are spread.
 
 const (
 	balanceEvery = 250 * time.Millisecond
@@ -134,7 +134,7 @@ func (c *balancer) leaving() bool {
 // preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
 // can.
 func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
-	ids := c.onlyPlaced(g.ID, monitor.Remaining(c.node, g.Voters()))
+	ids := c.onlyPlaced(g.ID, monitor.Remaining(c.node, c.node.WithBroker(g.Voters())))
 	if len(ids) == 0 {
 		return 0
 	}

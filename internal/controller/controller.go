@@ -135,9 +135,14 @@ func itoa(n int32) string { return strconv.Itoa(int(n)) }
 func (c *Controller) Open() {
 	for _, g := range c.node.Groups() {
 		c.wg.Go(func() { c.memberLoop(c.ctx, g) })
+		if c.isWitness() {
+			c.wg.Go(func() { c.yieldLoop(c.ctx, g) })
+		}
+	}
+	if !c.isWitness() {
+		c.wg.Go(func() { c.balanceLoop(c.ctx) })
 	}
 	c.wg.Go(func() { c.reconcileLoop(c.ctx) })
-	c.wg.Go(func() { c.balanceLoop(c.ctx) })
 	c.wg.Go(func() { c.rebuildLoop(c.ctx) })
 	c.wg.Go(func() { c.refillLoop(c.ctx) })
 	c.wg.Go(func() { c.refusalLoop(c.ctx) })

@@ -83,3 +83,5 @@ func (r Reaper) Silence(id int32) time.Duration { return r.r.silent[id] }
 func (c *Controller) Reap(ctx context.Context, r Reaper) { c.reap(ctx, r.r) }
 
 func (c *Controller) ExpireProducers(ctx context.Context) { c.expireProducers(ctx) }
+
+var Successor = successor

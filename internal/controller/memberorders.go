@@ -121,12 +121,17 @@ func (c *Controller) checkLeave(id int32) error {
 	}
 	announced := c.view.Announcements()
 	stay := monitor.Without(monitor.Remaining(c.node, c.node.Catalog().Voters()), id)
-	bad := unhealthy(stay, announced)
+	bad := c.unfit(stay, announced)
 	if group, ok := c.soundWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
 	}
 	if 2*len(bad) >= len(stay) {
 		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; fix that first", id, len(stay), errors.Join(bad...))
+	}
+	// A witness makes a majority, but has no copy. The catalog itself keeps the last broker.
+	brokers := c.node.WithBroker(stay)
+	if bad := c.unfit(brokers, announced); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
+		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; fix that first", id, len(brokers), errors.Join(bad...))
 	}
 	return nil
 }

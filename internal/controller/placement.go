@@ -17,6 +17,8 @@ import (
 type PlacementReport struct {
 	Factor int              `json:"factor"` // replication.factor of the asked node
 	Groups []GroupPlacement `json:"groups"`
+	// Witness is the cluster's witness, 0 if it has none. With one, no group can be placed.
+	Witness int32 `json:"witness,omitempty"`
 }
 
 // GroupPlacement is one group of a PlacementReport.
@@ -36,7 +38,7 @@ type GroupPlacement struct {
 
 // Placement reports on every group except the catalog's. Any goroutine.
 func (c *Controller) Placement() PlacementReport {
-	out := PlacementReport{Factor: c.cfg.ReplicationFactor, Groups: []GroupPlacement{}}
+	out := PlacementReport{Factor: c.cfg.ReplicationFactor, Groups: []GroupPlacement{}, Witness: c.node.Witness()}
 	_, nodes := monitor.CatalogNodes(c.node)
 	places := monitor.Placements(c.node)
 	announced := c.view.Announcements()
@@ -179,6 +181,9 @@ func (c *Controller) PlaceGroup(ctx context.Context, group uint32, nodes []int32
 	defer cancel()
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
+	}
+	if err := RefusePlacement(c.node.Witness()); err != nil {
+		return err
 	}
 	if bad := unhealthy(nodes, c.view.Announcements()); len(bad) > 0 {
 		return fmt.Errorf("Raft group %d cannot move there: %w; fix that first", group, errors.Join(bad...))

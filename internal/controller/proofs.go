@@ -124,7 +124,7 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want heldPartition) peer
 type heldPartition struct {
 	number int32
 	end    int64   // its log end offset in this node's state machine
-	others []int32 // the other voters of its group
+	others []int32 // the other voters of its group that have a broker
 }
 
 // heldPartitions returns what this node holds of a topic. It reads the catalog, because the view
@@ -145,7 +145,7 @@ func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := heldPartition{number: int32(n), others: monitor.Without(g.Voters(), c.cfg.Self)}
+		h := heldPartition{number: int32(n), others: monitor.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.end = p.NextOffset

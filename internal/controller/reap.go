@@ -128,9 +128,13 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		return
 	}
 	r.logged = ""
+	again := "empty its data_dir and its broker, then lockstep members add " + itoa(dead)
+	if nodes[dead].Witness {
+		again = "empty its data_dir, then lockstep members add " + itoa(dead) + " --witness"
+	}
 	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", silent.String(),
 		"raft.reap_after", r.after.String(), "incarnation", nodes[dead].Incarnation, "raft", nodes[dead].Raft,
-		"next", "to add it again: empty its data_dir and its broker, then lockstep members add "+itoa(dead)+" --address "+nodes[dead].Raft)
+		"next", "to add it again: "+again+" --address "+nodes[dead].Raft)
 }
 
 // logWaiting logs why a silent member cannot be removed yet, once for each reason.
@@ -149,6 +153,9 @@ func (r *reaper) logWaiting(c *Controller, dead int32, why string, more ...any) 
 // have everything that was applied when the member had been silent for too long. An operator
 // may know better.
 func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*monitor.Announcement) string {
+	if nodes[dead].Witness {
+		return "" // it has acknowledged nothing to a client
+	}
 	if refused := c.applier.Refusals(); len(refused) > 0 {
 		return partitionIs(refused[0].Topic, refused[0].TP.Partition, string(apply.StateRefused), c.cfg.Self)
 	}
@@ -166,7 +173,7 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 		r.markedNode = dead
 	}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
-		if n := nodes[id]; id == dead || n == nil || !n.BelongsInGroups() {
+		if n := nodes[id]; id == dead || n == nil || n.Witness || !n.BelongsInGroups() {
 			continue
 		}
 		for _, g := range groups {

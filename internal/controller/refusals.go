@@ -22,6 +22,7 @@ import (
 // broker is at fault, and its node quarantines the copy. If every broker refuses or lacks the
 // batch, no broker has anything behind it, and nothing from there on was acknowledged. The
 // group's leader then truncates the log. All nodes wait as long as one member does not answer.
+// A witness is not asked: it has served no batch.
 
 const (
 	refusalsEvery      = 500 * time.Millisecond
@@ -190,8 +191,8 @@ func allowsTruncation(said string) bool {
 	return said == apply.BatchRefused || said == apply.BatchMissing
 }
 
-// askMembers asks all members, this node included. It returns a node whose broker holds the
-// batch, 0 if none does, and whether all answers allow the truncation.
+// askMembers asks all members with a broker, this node included. It returns a node whose broker
+// holds the batch, 0 if none does, and whether all answers allow the truncation.
 func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
@@ -200,7 +201,7 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 		return 0, false
 	}
 	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	answers := watch.Gather(monitor.Without(c.replicaNodes(q.TP), c.cfg.Self), func(id int32) (said string) {
+	answers := watch.Gather(monitor.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) (said string) {
 		raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
 		if err != nil || json.Unmarshal(raw, &said) != nil {
 			return apply.BatchUnknown

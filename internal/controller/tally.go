@@ -38,7 +38,7 @@ type peerCopy struct {
 }
 
 // errOnlyCopy is returned when no other node has a copy.
-var errOnlyCopy = errors.New("no other node votes in its Raft group: this is the only copy")
+var errOnlyCopy = errors.New("no other node with a broker votes in its Raft group: this is the only copy")
 
 var errNoAnswer = errors.New("it has not answered")
 

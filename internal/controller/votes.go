@@ -115,12 +115,13 @@ func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announc
 
 // checkVote refuses to make a node a voter before its broker has everything committed, because
 // records survive on a majority of copies. No partition may still be on its way. An
-// announcement of the node's previous incarnation does not count.
+// announcement of the node's previous incarnation does not count. A witness announces its log in
+// place of a broker.
 func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) error {
 	id := n.ID
 	announced := c.view.Announcements()
 	a := announced[id]
-	if !monitor.Healthy(a) || a.Incarnation != n.Incarnation {
+	if !monitor.CanVote(a) || !n.Witness && !monitor.Healthy(a) || a.Incarnation != n.Incarnation {
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
 	}
 	rep := &a.Groups[g.ID]
@@ -128,8 +129,10 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	switch {
 	case rep.Unsound > 0 || len(rep.Troubled) > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
-	case !c.reconciled.hasCaughtUp(g.ID, n.Incarnation, near, rep.BrokerIndex, g.Log().Applied().Get()):
-		return fmt.Errorf("let node %d vote: its broker does not have everything yet", id)
+	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, near, rep.BrokerIndex, g.Log().Applied().Get()):
+		return nil
+	case n.Witness:
+		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)
 	}
-	return nil
+	return fmt.Errorf("let node %d vote: its broker does not have everything yet", id)
 }

@@ -209,22 +209,27 @@ func (rep *GroupReport) troubled(tp fsm.TP) bool {
 	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
 }
 
-// Healthy says whether a node is heard of, does not stop, has no problem, and has its broker.
-func Healthy(a *Announcement) bool {
-	return a != nil && a.Broker.Up && !a.Stopping && a.Problem == ""
-}
+// CanVote says whether a node is heard of, does not stop, and has no problem. Majorities count
+// these nodes.
+func CanVote(a *Announcement) bool { return a != nil && !a.Stopping && a.Problem == "" }
+
+// Healthy says whether a node can vote, and has its broker. Copies count these nodes, so never a
+// witness.
+func Healthy(a *Announcement) bool { return CanVote(a) && a.Broker.Up }
 
 // UnhealthyReason returns why a node cannot take over anything, empty if it can.
 func UnhealthyReason(a *Announcement) string {
 	switch {
 	case a == nil:
 		return "is unreachable"
-	case !a.Broker.Up:
+	case !a.Broker.Up && !a.IsWitness():
 		return "has no broker"
 	case a.Stopping:
 		return "is stopping"
 	case a.Problem != "":
 		return a.Problem
+	case a.IsWitness():
+		return "is a witness: it has no broker, and serves no client"
 	}
 	for i := range a.Groups {
 		if a.Groups[i].Unsound > 0 {

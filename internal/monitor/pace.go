@@ -131,6 +131,8 @@ func (c *Monitor) LagsAsFollower(group uint32) bool {
 // lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
 func (m *MemberStatus) lagProblem(group uint32) string {
 	switch {
+	case m.Witness && m.Lag > FarBehind:
+		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
 	case m.Slow:
 		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
 	case m.Lag > FarBehind:

@@ -30,6 +30,10 @@ type Status struct {
 	FeatureLevel int `json:"feature_level"`
 	// Transactions is missing in the status of a build without them.
 	Transactions TransactionStatus `json:"transactions,omitzero"`
+	// OneCopy says why acknowledged records of a cluster with a witness may be on one disk only.
+	OneCopy []string `json:"one_copy,omitempty"`
+	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
+	LogWait *LogWait `json:"log_wait,omitempty"`
 	// NotReady counts the partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
 	// Rebuilds are the topics that the asked node rebuilds, or has to.
@@ -49,6 +53,8 @@ type NodeStatus struct {
 	Admin       string            `json:"admin,omitempty"`
 	Incarnation string            `json:"incarnation,omitempty"`
 	Membership  string            `json:"membership,omitempty"` // awaited, joining or leaving; empty: a member
+	Witness     bool              `json:"witness,omitempty"`
+	Excused     bool              `json:"excused,omitempty"` // the Raft logs do not wait for its broker
 	Problem     string            `json:"problem,omitempty"`
 	Broker      BrokerStatus      `json:"broker"`
 	Recovery    *RecoveryReport   `json:"recovery,omitempty"`
@@ -65,7 +71,7 @@ type NodeStatus struct {
 
 // BrokerStatus is a member's broker.
 type BrokerStatus struct {
-	State string `json:"state"` // up, down or unknown
+	State string `json:"state"` // up, down, unknown or BrokerWitness
 	Kind  string `json:"kind,omitempty"`
 	Error string `json:"error,omitempty"`
 	// Profile is nil until the broker has been up once, and if the node's build does not
@@ -88,6 +94,7 @@ type GroupStatus struct {
 type MemberStatus struct {
 	Node        int32    `json:"node"`
 	Role        string   `json:"role"`
+	Witness     bool     `json:"witness,omitempty"` // its applied index stands for a broker's
 	Term        uint64   `json:"term"`
 	Commit      uint64   `json:"commit_index"`
 	Applied     uint64   `json:"applied_index"`
@@ -118,16 +125,18 @@ func (c *Monitor) Status() Status {
 	for _, id := range listed {
 		n := c.nodeStatus(id, announced[id], registered[id])
 		n.Problem = cmp.Or(n.Problem, strangers[id])
+		c.addRole(&n, registered[id])
 		c.addState(&n, announced[id], s.View.Coordinator)
 		out.Nodes = append(out.Nodes, n)
 		out.addProblems(&n)
 		out.addFindings(announced[id])
-		if p := fullLogProblem(announced[id], announced); p != "" {
+		if p := fullLogProblem(announced[id], announced); p != "" && c.node.Witness() == 0 { // see addLogWait
 			out.Problems = append(out.Problems, p)
 		}
 		out.addRecovery(id, n.Recovery)
 	}
 	out.Problems = slices.Concat(out.Problems, sharedBrokers(announced), brokenLinks(announced, c.cfg.Self))
+	c.addWitnessStatus(&out, announced)
 	if s.View.CatalogReady { // else the level may be out of date
 		out.addLevelProblem(c.node, registered, announced)
 	}
@@ -208,7 +217,7 @@ func (s *Status) addProblems(n *NodeStatus) {
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+": "+n.Problem)
 	case !n.Alive:
 		s.Problems = append(s.Problems, "node "+itoa(n.ID)+" is unreachable")
-	case n.Broker.State != "up":
+	case n.Broker.State != "up" && !n.Witness:
 		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
 	}
 }
@@ -231,7 +240,7 @@ func (s *Status) addFindings(a *Announcement) {
 
 func (s *Status) addGroupProblems(g *GroupStatus) {
 	if g.Leader == 0 {
-		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader")
+		s.Problems = append(s.Problems, "group "+itoa(int32(g.Group))+" has no leader"+g.witnessLeads())
 	}
 	for _, m := range g.Members {
 		for _, q := range m.Quarantined {
@@ -259,7 +268,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 		}
 		newest = max(newest, rep.AppliedIndex)
 		out.Term = max(out.Term, rep.Term)
-		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Term: rep.Term, Commit: rep.CommitIndex,
+		out.Members = append(out.Members, MemberStatus{Node: node, Role: rep.Role, Witness: announced[node].IsWitness(), Term: rep.Term, Commit: rep.CommitIndex,
 			Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Trusted: rep.DurableIndex, LagReport: rep.LagReport, Slow: rep.Pace.Slow, recentLag: rep.RecentLag(),
 			Quarantined: rep.Quarantined, Troubled: rep.Troubled, stuck: rep.Stuck})
 	}

@@ -9,8 +9,8 @@ import (
 // Tolerance says how many failures a cluster survives.
 type Tolerance struct {
 	Up int // nodes that are alive and have no problem
-	// Spare is how many more nodes may fail before a group loses its majority. It is negative
-	// if one has lost it.
+	// Spare is how many more nodes may fail before a group loses its majority or its last
+	// broker. It is negative if one has lost its majority.
 	Spare       int
 	AnyMajority bool // at least one group has its majority
 }
@@ -27,7 +27,22 @@ func (s *Status) Tolerance() Tolerance {
 		spare := s.spareVoters(g.Placed)
 		t.Spare, t.AnyMajority = min(t.Spare, spare), t.AnyMajority || spare >= 0
 	}
+	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Witness }) {
+		t.Spare = min(t.Spare, s.spareBrokers())
+	}
 	return t
+}
+
+// spareBrokers returns how many brokers serve beyond the last one. A witness may keep the majority
+// when that one is gone.
+func (s *Status) spareBrokers() int {
+	serving := 0
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Broker.State == "up" && n.Problem == "" && !n.Excused {
+			serving++
+		}
+	}
+	return max(serving-1, 0)
 }
 
 // spareVoters returns how many voters of a group are up beyond a majority. Without placed

@@ -11,7 +11,7 @@ import (
 // examined, it is not known. why names that node. Any goroutine.
 func (c *Monitor) TransactionSupport() (able, known bool, why string) {
 	_, nodes := CatalogNodes(c.node)
-	return transactionSupport(ListedNodes(c.node, nodes), nodes, c.Announcements())
+	return transactionSupport(c.node.WithBroker(ListedNodes(c.node, nodes)), nodes, c.Announcements())
 }
 
 func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (able, known bool, why string) {

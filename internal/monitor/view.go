@@ -58,12 +58,15 @@ type topicInputs struct {
 	groupISR      [][]int32 // by group: its in-sync replicas, in place of isr
 	groupReplicas [][]int32 // by group: its replicas, the preferred leader first
 	notReady      []fsm.TP  // sorted
+	witness       bool      // the cluster has one
+	witnessed     []bool    // by group: the witness counts as an in-sync replica
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
 	return f.version == old.version && slices.Equal(f.leaders, old.leaders) && slices.Equal(f.replicas, old.replicas) &&
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
-		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady)
+		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
+		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -116,6 +119,7 @@ func (c *Monitor) buildView() *Published {
 	}
 	c.views.presence.hideNodes(v.Nodes, announced)
 	c.addGroups(s, &from, places, last, announced)
+	c.addWitness(s, &from, nodes)
 	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
 	if coordinates {
 		v.Coordinator = s.Leaders[fsm.CatalogGroup]
@@ -133,6 +137,9 @@ func (c *Monitor) buildView() *Published {
 func (c *Monitor) visibleNodes(nodes []*fsm.CatalogNode, places map[uint32]*fsm.Placement, announced map[int32]*Announcement) (out []proxy.Node, up []int32) {
 	slices.SortFunc(nodes, func(a, b *fsm.CatalogNode) int { return int(a.ID) - int(b.ID) })
 	for _, n := range nodes {
+		if n.Witness {
+			continue
+		}
 		if n.State != fsm.NodeMember && n.State != fsm.NodeLeaving && !(n.State == fsm.NodeJoining && c.leadsAny(n.ID, places, announced)) {
 			continue // clients cannot use them yet, or no longer
 		}
@@ -259,6 +266,8 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
 			p.Replicas, p.ISR = few, intersect(p.ISR, few)
 		}
+		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
+		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g]
 		out.Partitions[n] = p
 	}
 	return out

@@ -21,7 +21,7 @@ func (n *Node) newAccess() (*aclsync.Enforcer, error) {
 		Authorizes: n.brokerAuthorizes, NoACLs: !n.cfg.Broker.AuthorizerHasACLs,
 		Authenticates: n.cfg.Broker.AuthenticatesClients(), Keys: keys,
 		Peers: func() []int32 {
-			return slices.DeleteFunc(slices.Clone(n.raft.Peers()), func(id int32) bool { return id == n.cfg.Node.ID })
+			return slices.DeleteFunc(n.brokerNodes(), func(id int32) bool { return id == n.cfg.Node.ID })
 		},
 		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
 			return n.raft.Call(ctx, node, transport.MethodHoldings, payload)
@@ -49,3 +49,6 @@ func SCRAMKeys(cfg configs.Config) (aclsync.Keys, error) {
 func (n *Node) brokerAuthorizes() bool {
 	return n.cfg.Broker.MayRefuseClients() || n.broker.MayAuthorize(n.parts.Monitor.Authorizers)
 }
+
+// brokerNodes returns a new list of the nodes that have a broker, this one included.
+func (n *Node) brokerNodes() []int32 { return n.raft.WithBroker(n.raft.Peers()) }

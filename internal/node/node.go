@@ -96,7 +96,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles,
-		Alone: func() bool { return len(n.raft.Peers()) == 1 }})
+		Alone: func() bool { return len(n.brokerNodes()) == 1 }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
@@ -253,7 +253,7 @@ func (n *Node) Open() error {
 func (n *Node) Drain(ctx context.Context) {
 	n.stopRiders()
 	n.parts.Controller.HandOver(ctx)
-	if len(n.raft.Peers()) > 1 {
+	if len(n.brokerNodes()) > 1 {
 		n.proxy.RedirectMembers(ctx)
 	}
 	if err := n.proxy.Shutdown(ctx); err != nil {

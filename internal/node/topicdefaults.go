@@ -18,7 +18,7 @@ import (
 
 // newTopicDefaults returns the part that compares the brokers' defaults for topics.
 func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Logger) *topicdefaults.Defaults {
-	d := topicdefaults.New(topicdefaults.Config{
+	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
 		Self:          self,
 		Ask:           b.TopicDefaults,
 		Alter:         b.AlterDefaults,
@@ -27,12 +27,16 @@ func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Lo
 			changed := b.health.Changed()
 			return b.health.State().Up, changed
 		},
-		Nodes: n.Peers,
-		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
-			return n.Call(ctx, node, transport.MethodTopicDefaults, payload)
-		},
-		Logger: log.Named("settings"),
 	})
+}
+
+// exchangeDefaults creates that part with its ways to the other nodes.
+func exchangeDefaults(create func(topicdefaults.Config) *topicdefaults.Defaults, n *raftnode.Node, log hclog.Logger, cfg topicdefaults.Config) *topicdefaults.Defaults {
+	cfg.Nodes, cfg.Witness, cfg.Logger = n.Peers, n.Witness, log.Named("settings")
+	cfg.Call = func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
+		return n.Call(ctx, node, transport.MethodTopicDefaults, payload)
+	}
+	d := create(cfg)
 	n.Handle(transport.MethodTopicDefaults, func(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
 		return d.HandleCall(ctx, from.NodeID, payload)
 	})

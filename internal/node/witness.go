@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/topicdefaults"
 	"lockstep/internal/transactions"
 )
 
@@ -51,6 +52,7 @@ type witness struct {
 	admin   *admin.Server
 	certs   certificates
 	parts   *parts.Parts
+	topics  *topicdefaults.Defaults // of the others' brokers
 }
 
 func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (Process, error) {
@@ -64,6 +66,7 @@ func newWitness(cfg configs.Config, version string, log hclog.Logger, recentLog 
 		return nil, err
 	}
 	w.parts = parts.Connect(w.partsConfig(raftCfg.Groups), w.raft, parts.NoApplier(w.raft), nil)
+	w.topics = exchangeDefaults(topicdefaults.NewWitness, w.raft, log, topicdefaults.Config{Self: cfg.Node.ID})
 	adminCfg, err := adminConfig(cfg, version, w.certs, w.raft, log, recentLog)
 	if err != nil {
 		return nil, err
@@ -92,6 +95,7 @@ func (w *witness) partsConfig(groups uint32) parts.Config {
 
 func (w *witness) Open() error {
 	w.certs.Open()
+	w.topics.Open()
 	w.parts.Open()
 	if err := w.admin.Open(); err != nil {
 		return err
@@ -108,6 +112,7 @@ func (w *witness) Drain(ctx context.Context) { w.parts.Controller.HandOver(ctx) 
 func (w *witness) Close() error {
 	err := w.admin.Close()
 	w.parts.Close()
+	w.topics.Close()
 	w.certs.Close()
 	return errors.Join(err, w.raft.Close())
 }

@@ -154,9 +154,13 @@ func (g *Group) hastenElection(ctx context.Context, dead int32) {
 	}
 }
 
-// rank is this node's position among the survivors.
+// rank is this node's position among the survivors. A witness is first, because the first attempt
+// fails: see electionStagger.
 func (n *Node) rank(dead int32) time.Duration {
-	ids := n.Peers()
+	ids := n.WithBroker(n.Peers())
+	if witness := n.Witness(); witness != 0 {
+		ids = slices.Insert(ids, 0, witness)
+	}
 	ids = slices.DeleteFunc(ids, func(id int32) bool { return id == dead })
 	return time.Duration(slices.Index(ids, n.cfg.NodeID))
 }

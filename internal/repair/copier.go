@@ -42,7 +42,7 @@ type CopyConfig struct {
 	// HolesKnown reports whether every node understands the answer that a log may have holes.
 	// nil: no. Any goroutine may call it.
 	HolesKnown func() bool
-	// Alone reports whether this node is the only member. nil: no. Any goroutine may call it.
+	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
 }
 

@@ -28,8 +28,12 @@ func (c *Requests) Coordinator() proxy.Coordinator { return ForClients(c.GroupCo
 // GroupCoordinator returns this node's coordinator, nil if it has none.
 func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Load() }
 
-// manageGroups starts and ends coordinators until the context ends.
+// manageGroups starts and ends coordinators until the context ends. A witness has none: no member
+// reaches it, so it would remove them all.
 func (c *Requests) manageGroups(ctx context.Context) {
+	if c.node.IsWitness(c.cfg.Self) {
+		return
+	}
 	g := c.node.Catalog()
 	defer c.endCoordinator()
 	for {

@@ -33,7 +33,7 @@ const settleAgain = time.Second
 type unsettled struct {
 	partitionLog
 	group  uint32
-	voters []int32
+	voters []int32 // with a broker
 	// ahead is the local broker's log start if that is surely above the committed one, else 0.
 	ahead int64
 	// brokersJob is the offset below which the brokers were to apply retention.
@@ -52,7 +52,7 @@ func (e *Enforcer) settleLoop(ctx context.Context) {
 		var all []*unsettled
 		for _, g := range e.node.Groups() {
 			if !e.cfg.Away(g) {
-				all = append(all, unsettledOf(g, ahead)...)
+				all = append(all, e.unsettledOf(g, ahead)...)
 			}
 		}
 		all = slices.DeleteFunc(all, func(u *unsettled) bool {
@@ -75,8 +75,8 @@ func (e *Enforcer) settleLoop(ctx context.Context) {
 
 // unsettledOf returns a group's partitions that are ahead on the local broker. While the group keeps
 // no spans it returns all that have records, because brokers beside older builds delete by themselves.
-func unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unsettled) {
-	voters := g.Voters()
+func (e *Enforcer) unsettledOf(g *raftnode.Group, ahead map[fsm.TP]int64) (all []*unsettled) {
+	voters := e.node.WithBroker(g.Voters())
 	g.Read(func(s *fsm.Group) {
 		if s.KeepsSpans && len(ahead) == 0 {
 			return

@@ -43,7 +43,7 @@ func (d *Defaults) alterAll(ctx context.Context, c broker.SettingsChange) map[in
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	errs := make(map[int32]error)
-	for _, id := range d.cfg.Nodes() {
+	for _, id := range d.brokers() {
 		wg.Go(func() {
 			err := d.alterAt(ctx, id, c)
 			if err == nil {

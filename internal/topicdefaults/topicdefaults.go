@@ -61,6 +61,8 @@ type Config struct {
 	Up func() (bool, <-chan struct{})
 	// Nodes returns all members, this node included.
 	Nodes func() []int32
+	// Witness returns the member without a broker, 0 if there is none. nil: there never is one.
+	Witness func() int32
 	// Call sends a message to another node's HandleCall.
 	Call func(ctx context.Context, node int32, payload []byte) ([]byte, error)
 
@@ -316,7 +318,7 @@ func (d *Defaults) noteSettings(node int32, settings map[string]string) bool {
 
 // publish sets a new state if something has changed.
 func (d *Defaults) publish() {
-	members := d.cfg.Nodes()
+	members, brokers := d.cfg.Nodes(), d.brokers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := &State{Nodes: make(map[int32]map[string]string)}
@@ -331,7 +333,8 @@ func (d *Defaults) publish() {
 		delete(s.Own, refusedCodecs)
 	}
 	s.Merged = merge(s.Nodes)
-	s.Complete = s.Own != nil && (len(s.Nodes) == len(members) || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
+	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })
+	s.Complete = s.Own != nil && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
 	if old := d.state.Get(); old.Complete != s.Complete || !maps.EqualFunc(old.Nodes, s.Nodes, maps.Equal) {
 		d.state.Set(s)
 	}

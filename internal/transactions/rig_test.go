@@ -32,14 +32,7 @@ func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 	t.Helper()
 	t.Parallel()
 	r := &rig{Rig: with(t, func(c *clustertest.Config) {
-		report := c.Broker
-		c.Broker = func() monitor.BrokerReport {
-			b := report()
-			if b.Profile == nil {
-				b.Profile = &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Able: true}}
-			}
-			return b
-		}
+		holdsTransactions(c)
 		if c.Transactions.EndWait = clustertest.Wait; edit != nil {
 			edit(c)
 		}
@@ -49,6 +42,18 @@ func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 		r.Sees(m, "the topic", func(s *monitor.Published) bool { return s.View.Topics["orders"] != nil })
 	}
 	return r
+}
+
+// holdsTransactions lets a node's broker pass the examination, unless the test gives it a profile.
+func holdsTransactions(c *clustertest.Config) {
+	report := c.Broker
+	c.Broker = func() monitor.BrokerReport {
+		b := report()
+		if b.Profile == nil {
+			b.Profile = &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Able: true}}
+		}
+		return b
+	}
 }
 
 func (r *rig) at(partition int32) fsm.TP { return fsm.TP(r.topic.At(partition)) }

@@ -104,8 +104,12 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	return c
 }
 
-// Open starts to coordinate whenever this node leads the catalog.
+// Open starts to coordinate whenever this node leads the catalog. A witness does not: no producer
+// reaches it, so their transactions would time out.
 func (c *Transactions) Open() {
+	if c.node.IsWitness(c.cfg.Self) {
+		return
+	}
 	c.wg.Go(c.followLeadership)
 	c.wg.Go(c.watchPartitions)
 }

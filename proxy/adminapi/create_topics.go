@@ -86,14 +86,15 @@ func createdTopic(v *proxy.View, spec proxy.TopicSpec, p *proxy.KafkaError) kmsg
 	if rt.ErrorCode, rt.ErrorMessage = p.Wire(); p != nil {
 		return rt
 	}
-	rt.NumPartitions, rt.ReplicationFactor = spec.Partitions, int16(len(v.Nodes))
+	rt.NumPartitions, rt.ReplicationFactor = spec.Partitions, int16(v.MaxReplicas())
 	if spec.Replicas > 0 {
 		rt.ReplicationFactor = int16(spec.Replicas)
 	}
 	if t := v.Topics[spec.Name]; t != nil {
 		rt.TopicID = t.KafkaID
 		if len(t.Partitions) > 0 && len(t.Partitions[0].Replicas) > 0 {
-			rt.ReplicationFactor = int16(len(t.Partitions[0].Replicas))
+			_, all := t.Partitions[0].Copies()
+			rt.ReplicationFactor = int16(all)
 		}
 	}
 	for name, value := range spec.Config {
@@ -190,8 +191,8 @@ func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 		if spec.Partitions < 1 {
 			return spec, proxy.Errorf(kerr.InvalidPartitions, "the number of partitions must be at least 1, or -1 for the default")
 		}
-		if rf := t.ReplicationFactor; rf != -1 && (rf < 1 || int(rf) > len(v.Nodes)) {
-			return spec, proxy.Errorf(kerr.InvalidReplicationFactor, "the replication factor must be between 1 and the %d nodes, or -1 for the default", len(v.Nodes))
+		if rf := t.ReplicationFactor; rf != -1 && (rf < 1 || int(rf) > v.MaxReplicas()) {
+			return spec, proxy.Errorf(kerr.InvalidReplicationFactor, "the replication factor must be between 1 and the %d nodes, or -1 for the default", v.MaxReplicas())
 		}
 		if spec.Replicas = int32(t.ReplicationFactor); spec.Replicas == -1 {
 			spec.Replicas = s.DefaultReplicas(v)

@@ -55,6 +55,37 @@ func TestMinInSyncReplicas(t *testing.T) {
 	}
 }
 
+// A witness counts for min.insync.replicas, although clients see two replicas.
+func TestMinInSyncReplicasWithAWitness(t *testing.T) {
+	f := newFixture(t, nil)
+	c := f.dial()
+	for i, tc := range []struct {
+		least   string
+		inSync  []int32
+		witness bool
+		code    int16
+	}{
+		{"2", []int32{1}, true, 0},
+		{"2", []int32{1}, false, kerr.NotEnoughReplicas.Code},
+		{"2", []int32{1, 2}, false, 0},
+		{"3", []int32{1, 2}, true, 0},
+		{"3", []int32{1, 2}, false, kerr.NotEnoughReplicas.Code},
+	} {
+		name := string(rune('a' + i))
+		f.createTopic(name, 1, map[string]string{"min.insync.replicas": tc.least})
+		f.cluster.update(func(v *proxy.View) {
+			topic := *v.Topics[name]
+			topic.Partitions = []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2}, ISR: tc.inSync, WitnessIsReplica: true, WitnessInSync: tc.witness}}
+			v.Topics[name] = &topic
+		})
+		req := produceTo(name, 0, batchOf("a"))
+		req.Acks = -1
+		if got := do[*kmsg.ProduceResponse](c, 9, req).Topics[0].Partitions[0].ErrorCode; got != tc.code {
+			t.Errorf("%+v: code %d", tc, got)
+		}
+	}
+}
+
 // TestStoredForm: batches are appended with the topic's codec, or with the leader's time, which
 // the client is told.
 func TestStoredForm(t *testing.T) {

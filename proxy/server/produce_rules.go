@@ -87,9 +87,8 @@ func (r *topicRules) limitsAt(s *topicsettings.Effective, partition int32, nowMs
 // min.insync.replicas, or than all replicas if those are fewer. It is checked before
 // anything is proposed.
 func (r *topicRules) tooFewInSync(partition int32) *proxy.KafkaError {
-	p := &r.topic.Partitions[partition]
-	if inSync := len(p.ISR); inSync < min(r.minInSync, len(p.Replicas)) {
-		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, len(p.Replicas), r.minInSync)
+	if inSync, all := r.topic.Partitions[partition].Copies(); inSync < min(r.minInSync, all) {
+		return proxy.Errorf(kerr.NotEnoughReplicas, "%d of %d replicas are in sync, min.insync.replicas is %d", inSync, all, r.minInSync)
 	}
 	return nil
 }

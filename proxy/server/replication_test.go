@@ -47,6 +47,16 @@ func TestReplicasOfNewTopics(t *testing.T) {
 	if _, p := spec(4); p == nil || p.Code != kerr.InvalidReplicationFactor.Code {
 		t.Errorf("more replicas than nodes: %v", p)
 	}
+	// A witness counts, but cannot be named.
+	v.Nodes, v.Witness = v.Nodes[:2], true
+	want(3, 3)
+	want(3, -1)
+	if _, p := spec(4); p == nil || p.Code != kerr.InvalidReplicationFactor.Code {
+		t.Errorf("more replicas than nodes and witness: %v", p)
+	}
+	if _, p := spec(-1, 1, 2, 3); p == nil || p.Code != kerr.InvalidReplicaAssignment.Code {
+		t.Errorf("assigned to the witness: %v", p)
+	}
 }
 
 // TestReplicasOfAutoCreatedTopics: they are like those of a topic that CreateTopics creates with

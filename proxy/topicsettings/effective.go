@@ -100,7 +100,7 @@ func (e *Effective) DefaultReplicas(v *proxy.View) int32 {
 	if err != nil || n < 1 {
 		return 0
 	}
-	return int32(min(n, int64(len(v.Nodes))))
+	return int32(min(n, int64(v.MaxReplicas())))
 }
 
 // MaxTransactionTimeout is the largest of the brokers' transaction.max.timeout.ms. It reports false

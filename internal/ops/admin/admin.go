@@ -127,7 +127,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /profile", s.profile)
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
-	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	s.http = &http.Server{Handler: s.refuseOnWitness(mux), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	if cfg.TLS != nil {
 		s.http.ErrorLog = log.New(&complaints{log: cfg.Logger}, "", 0)
 	}
@@ -168,7 +168,7 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 	checks{{"process", nil}, {"disk", s.node.Err()}}.write(w)
 }
 
-// readyz reports whether clients can use this node.
+// readyz reports whether clients can use this node, or whether a witness votes.
 func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 	st := s.cluster.Status()
 	cs := checks{{"member", nil}, {"broker", nil}, {"groups", nil}}
@@ -176,7 +176,9 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 		cs[0].err = errors.New(cmp.Or(p, "not a member yet"))
 	}
 	for _, n := range st.Nodes {
-		if n.ID == s.cfg.Self && n.Broker.State != "up" {
+		if n.ID == s.cfg.Self && n.Witness {
+			cs[1].name, cs[1].err = "votes", votesEverywhere(s.cluster.Members(), n.ID, len(st.Groups))
+		} else if n.ID == s.cfg.Self && n.Broker.State != "up" {
 			cs[1].err = fmt.Errorf("broker is %s: %s", n.Broker.State, n.Broker.Error)
 		}
 	}

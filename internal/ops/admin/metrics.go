@@ -39,6 +39,9 @@ var metrics = []struct {
 	{"raft_log_limit_bytes", "How much may be held before producers are slowed.", nil},
 	{"raft_disk_bytes", "What the Raft directories take on the disk.", nil},
 	{"raft_groups_throttled", "Raft groups whose log is over its limit. Producers wait if this node leads, or if there is no majority without it.", nil},
+	{"one_copy", "With a witness: 1 if acknowledged records may be on one disk only.", nil},
+	{"log_wait_percent", "With a witness: how full the fastest filling Raft log is of what a broker lacks, 0 if all brokers keep up.", nil},
+	{"log_wait_seconds_left", "Time until that log is full at the present rate: 0 if producers wait, -1 if no log is filling.", nil},
 	{"copy_partitions", "Partitions that are still copied from a peer's broker.", nil},
 	{"copy_received_bytes_total", "Bytes received for copies.", nil},
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},
@@ -104,10 +107,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for _, n := range st.Nodes {
 		emit("node_alive", flag(n.Alive), strconv.Itoa(int(n.ID)))
 		if n.ID == c.self {
-			emit("broker_up", flag(n.Broker.State == "up"))
 			collectRecovery(emit, n.Recovery)
 		}
+		if n.ID == c.self && !n.Witness {
+			emit("broker_up", flag(n.Broker.State == "up"))
+		}
 	}
+	collectWitness(emit, &st)
 	for _, g := range st.Groups {
 		id := strconv.FormatUint(uint64(g.Group), 10)
 		emit("group_leader", float64(g.Leader), id)
@@ -124,6 +130,9 @@ func collectMember(emit emit, m *monitor.MemberStatus, group string) {
 	emit("raft_term", float64(m.Term), group)
 	emit("raft_commit_index", float64(m.Commit), group)
 	emit("raft_applied_index", float64(m.Applied), group)
+	if m.Witness {
+		return
+	}
 	emit("broker_applied_index", float64(m.Broker), group)
 	emit("broker_lag_entries", float64(m.Lag), group)
 	emit("broker_lag_bytes", float64(m.LagBytes), group)

@@ -186,6 +186,8 @@ func (p *page) judge(st *monitor.Status) {
 		p.Tolerance = fmt.Sprintf("%d of %d nodes are up as node %d sees it: nothing can be written", up, len(st.Nodes), st.NodeID)
 	case led < len(st.Groups) || st.NotReady > 0:
 		p.Verdict = bad("Not everything can be used")
+	case len(st.OneCopy) > 0:
+		p.Verdict = warn("One copy")
 	default:
 		p.Verdict = warn("Needs attention")
 	}
@@ -249,6 +251,9 @@ func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
 	if p := n.Broker.Profile; p != nil && p.Transactions.Reason != "" {
 		out.BrokerNote += ", no transactions, because " + p.Transactions.Reason
 	}
+	if n.Excused {
+		out.BrokerNote = strings.TrimSpace("excused " + out.BrokerNote)
+	}
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = size(r.Log.Disk)
@@ -269,6 +274,9 @@ func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup 
 				continue
 			}
 			m = pageMember{Node: s.Node, Role: s.Role, Chip: warn(s.Role), Commit: count(s.Commit), Applied: count(s.Applied), Broker: count(s.Broker), Lag: count(s.Lag)}
+			if s.Witness {
+				m.Broker = "–"
+			}
 			switch s.Role {
 			case "leader":
 				m.Chip = calm(s.Role)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -51,18 +52,33 @@ func resolve(ctx context.Context, addr string) error {
 }
 
 func dialPeer(ctx context.Context, p Peer) []Finding {
+	if _, failed := connect(ctx, p); failed != nil {
+		return failed
+	}
+	return ok("%s is reachable", p.Address)
+}
+
+// connection is what is left of a connection to a peer.
+type connection struct {
+	took          time.Duration // to open it: one round trip, and looking up the name
+	local, remote net.IP
+}
+
+// connect opens a connection and closes it, or returns why it cannot.
+func connect(ctx context.Context, p Peer) (connection, []Finding) {
 	if err := resolve(ctx, p.Address); err != nil {
-		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "this node cannot find it", Next: "correct raft.peers, or DNS"}}
+		return connection{}, []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "this node cannot find it", Next: "correct raft.peers, or DNS"}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialLimit)
 	defer cancel()
+	begin := time.Now()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.Address)
 	if err != nil {
-		return []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
+		return connection{}, []Finding{{Severity: Warning, What: fmt.Sprintf("%s: %v", p.Address, err), Why: "without a majority of the nodes nothing is acknowledged",
 			Next: "start that node, or open its internode port to this machine"}}
 	}
-	_ = c.Close() // nothing was sent
-	return ok("%s is reachable", p.Address)
+	defer c.Close() // nothing was sent
+	return connection{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}, nil
 }
 
 // ReadableTokenCheck warns that the admin token is sent in plain HTTP outside loopback.
@@ -77,6 +93,7 @@ func ReadableTokenCheck(listen string) Check {
 type Running struct {
 	Problems   []string
 	Warnings   []string
+	Nodes      []monitor.NodeStatus
 	Versions   map[int32]string            // of the nodes that are alive
 	Peers      map[int32]monitor.PeerReach // how other nodes see this one
 	ReachError string                      // why the node did not ask its peers
@@ -97,7 +114,11 @@ func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operations.md, and lockstep status"})
 		}
 		for _, w := range st.Warnings {
-			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see docs/security.md"})
+			page := "docs/security.md"
+			if strings.HasPrefix(w, monitor.OneCopy) {
+				page = "docs/witness.md"
+			}
+			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + page})
 		}
 		seen := make(map[string]int32)
 		for id, v := range st.Versions {
@@ -107,7 +128,7 @@ func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the nodes run %d versions: %v", len(seen), st.Versions),
 				Why: "an older node stops at the first command that it does not know", Next: "finish the upgrade"})
 		}
-		out = append(out, reachFindings(st.Peers)...)
+		out = slices.Concat(out, reachFindings(st.Peers), witnessFindings(st.Nodes))
 		if st.ReachError != "" {
 			out = append(out, unknown("upgrade the node", "whether other nodes reach this one is not known: %s", st.ReachError)...)
 		}

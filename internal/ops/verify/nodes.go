@@ -57,6 +57,9 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 	}
 	for i := range known.Nodes {
 		n := &known.Nodes[i]
+		if n.Witness {
+			continue // it has no broker
+		}
 		t, ok := found[n.ID]
 		if !ok {
 			if t, err = r.reach(ctx, known.ClusterID, n); err != nil {

@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -39,4 +40,31 @@ func (m *Member) Checkpoint() {
 		g.Read(func(s *fsm.Group) { index, state = s.Index, s.Encode() })
 		g.Log().SetCheckpoint(index, state)
 	}
+}
+
+// Excuse excuses a node, and waits until every running node knows.
+func (r *Rig) Excuse(id int32) {
+	r.T.Helper()
+	r.Submit(r.LeaderOf(fsm.CatalogGroup).Node, fsm.CatalogGroup, fsm.KindExcuseNode, fsm.ExcuseNode{ID: id})
+	for _, m := range r.Members {
+		r.Holds(m, fsm.CatalogGroup, "the excuse", func(g *fsm.Group) bool { return g.Catalog.Nodes[id].Excused })
+	}
+}
+
+// LetWitnessLead makes the witness lead the catalog until another node is started again. The others
+// announce that they stop, so it has nobody to hand over to.
+func (r *Rig) LetWitnessLead() {
+	r.T.Helper()
+	witness, others := r.Members[r.Witness], monitor.Without(slices.Collect(maps.Keys(r.Members)), r.Witness)
+	for _, id := range others {
+		r.Members[id].Cluster.AnnounceStop()
+		r.Until("the announcement of a stop", func() bool { a := witness.Cluster.Announcements()[id]; return a != nil && a.Stopping })
+	}
+	r.Until("the witness leads the catalog", func() bool {
+		for _, id := range others {
+			_ = r.Members[id].Node.Catalog().Transfer(r.Ctx(), r.Witness, "a test") // only the leader can
+		}
+		leader, _ := monitor.AnnouncedLeader(fsm.CatalogGroup, r.Members[others[0]].Cluster.Announcements())
+		return leader == r.Witness
+	})
 }

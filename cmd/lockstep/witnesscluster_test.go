@@ -1,0 +1,93 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/watch"
+)
+
+// prints repeats a command against a node until it ends with that code, and its output or its error
+// matches every pattern.
+func (c *inCluster) prints(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) {
+	c.t.Helper()
+	for {
+		out, got, err := runCommand(command(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
+		if err != nil {
+			out += err.Error()
+		}
+		missing := ""
+		for _, p := range patterns {
+			if !regexp.MustCompile(p).MatchString(out) {
+				missing = p
+			}
+		}
+		if got == code && missing == "" {
+			return
+		}
+		if !watch.Pause(c.ctx, 50*time.Millisecond) {
+			c.t.Fatalf("%s %v at node %d: code %d, lacks %q:\n%s", command().Name(), args, id, got, missing, out)
+		}
+	}
+}
+
+// Two whole nodes and a witness, as applications and operators meet them.
+func TestTwoNodesAndAWitness(t *testing.T) {
+	c := startWithWitness(t, 3)
+	c.prints(3, statusCommand, nil, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
+	c.prints(3, statusCommand, []string{"--ready"}, 0, `\[\+\]votes ok`)
+	c.prints(1, membersListCommand, nil, 0, `(?m)^3 +member,witness `)
+	c.prints(1, rebalanceCommand, nil, 1, `node 3 is a witness`)
+	c.prints(3, leaveCommand, nil, 1, `node 3 is a witness, and has no broker`)
+
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.TimeoutMillis, req.Topics = 30_000, []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 3, ReplicationFactor: 3,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("2")}}}}
+	if got := c.request(1, req).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != 0 || got.ReplicationFactor != 3 {
+		t.Fatalf("a topic with three replicas: %+v", got)
+	}
+	if got := c.request(2, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse); len(got.Brokers) != 2 {
+		t.Errorf("clients see %+v", got.Brokers)
+	}
+	c.produce(c.client(c.kafka(1)), "t", "all", 3, 2)
+	c.identical()
+	c.checkWitnessMetrics()
+	var doctor strings.Builder
+	if err := examineWitness(c.ctx, c.nodes[3].cfg, outputTable, &doctor); !strings.Contains(doctor.String(), "node 2 is on this machine") || strings.Contains(doctor.String(), "bootstrap_server") {
+		t.Errorf("doctor: %v\n%s", err, doctor.String())
+	}
+
+	// One broker and the witness are two copies, also after a start without the other broker.
+	c.stop(2)
+	c.stop(1)
+	c.start(1)
+	c.led(1, "t", 2, 3)
+	c.produce(c.client(c.kafka(1)), "t", "alone", 3, 2)
+	c.prints(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 lacks`, `tolerates 0 failures`)
+
+	c.prints(1, membersCommand, []string{"excuse", "2"}, 0)
+	c.prints(1, statusCommand, nil, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
+	c.start(2)
+	c.prints(1, statusCommand, nil, 0, `  healthy  `)
+	c.identical()
+}
+
+// checkWitnessMetrics: no alert about a broker can fire on the witness.
+func (c *inCluster) checkWitnessMetrics() {
+	c.t.Helper()
+	client := admin.NewClient(nil)
+	defer client.Close()
+	raw, err := client.Raw(c.ctx, c.nodes[3].cfg.Admin.Listen, "/metrics")
+	if text := string(raw); err != nil || !strings.Contains(text, "\nlockstep_one_copy 0\n") || strings.Contains(text, "lockstep_broker_up") || strings.Contains(text, "lockstep_broker_lag") {
+		c.t.Errorf("metrics of the witness: %v\n%s", err, text)
+	}
+	if raw, err := client.Raw(c.ctx, c.nodes[3].cfg.Admin.Listen, "/"); err != nil || !strings.Contains(string(raw), "witness") {
+		c.t.Errorf("status page of the witness: %v\n%s", err, raw)
+	}
+}

@@ -1,0 +1,97 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+)
+
+// A witness may win an election, because it may have the only log with an acknowledged entry. No
+// client is served while it leads. So it hands over at once, and again and again until that
+// succeeds: Raft ends a transfer after one election timeout, also if the other node is still
+// catching up.
+
+// yieldAgain is the pause before a witness tries again to hand over.
+const yieldAgain = 20 * time.Millisecond
+
+func (c *links) isWitness() bool { return c.node.IsWitness(c.cfg.Self) }
+
+// yieldLoop takes the place of balanceLoop on a witness.
+func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
+	var warned *raftnode.Leadership
+	for ctx.Err() == nil {
+		l, changed := g.Leading.Changed()
+		if l == nil {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if to := successor(g.ID, c.node.WithBroker(g.Voters()), monitor.Remaining(c.node, g.Voters()), c.view.Announcements()); to != 0 {
+			err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" is a witness")
+			if err != nil && warned != l && ctx.Err() == nil {
+				warned = l
+				c.log.Warn("the witness has not handed over yet, and keeps trying", "group", g.ID, "to", to, "error", err)
+			}
+		}
+		watch.Pause(ctx, yieldAgain)
+	}
+}
+
+// successor returns the one of ids that is best able to serve a group, 0 if none can lead it. Any
+// node with a broker is better than the witness: it coordinates even while its broker is down.
+func successor(group uint32, ids, remaining []int32, announced map[int32]*monitor.Announcement) int32 {
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
+		// The announcement may be from before the election. The node that led then may be dead.
+		a := announced[id]
+		return !monitor.CanVote(a) || a.Groups[group].Role != "follower" && a.Groups[group].Role != "candidate"
+	})
+	if len(ids) == 0 {
+		return 0
+	}
+	return slices.MaxFunc(ids, func(x, y int32) int {
+		a, b := announced[x], announced[y]
+		return cmp.Or(compareBools(a.Broker.Up, b.Broker.Up), compareBools(slices.Contains(remaining, x), slices.Contains(remaining, y)),
+			cmp.Compare(b.Groups[group].Unsound, a.Groups[group].Unsound), cmp.Compare(a.Groups[group].BrokerIndex, b.Groups[group].BrokerIndex))
+	})
+}
+
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// unfit returns an error for each of the nodes that the cluster cannot rely on. A witness only has
+// to vote.
+func (c *Controller) unfit(ids []int32, announced map[int32]*monitor.Announcement) (bad []error) {
+	for _, id := range ids {
+		switch why := monitor.UnhealthyReason(announced[id]); {
+		case c.node.IsWitness(id) && monitor.CanVote(announced[id]):
+		case why != "":
+			bad = append(bad, fmt.Errorf("node %d %s", id, why))
+		case slices.Contains(c.node.Excused(), id):
+			bad = append(bad, fmt.Errorf("node %d is excused, and its broker does not have everything yet", id))
+		}
+	}
+	return bad
+}
+
+// RefusePlacement returns why no Raft group can be placed in a cluster with that witness, nil for 0.
+func RefusePlacement(witness int32) error {
+	if witness == 0 {
+		return nil
+	}
+	return fmt.Errorf("node %d is a witness, and with one every node holds every Raft group: first make it a full node, or remove it", witness)
+}

@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"lockstep/internal/monitor"
+)
+
+// needBroker are the paths that a witness cannot serve.
+var needBroker = []string{"/digest", "/keys", "/partitions", "/rebuild", "/foreign", "/differences", "/adopt", "/leave"}
+
+// refuseOnWitness answers the requests that need a broker, if this node has none.
+func (s *Server) refuseOnWitness(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if slices.Contains(needBroker, r.URL.Path) && s.node.IsWitness(s.cfg.Self) {
+			writeError(w, http.StatusConflict, fmt.Errorf("node %d is a witness, and has no broker: name another node with --admin", s.cfg.Self))
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// votesEverywhere returns nil if the leaders of all groups say that a node votes.
+func votesEverywhere(members []monitor.MemberReport, id int32, groups int) error {
+	votes := 0
+	if i := slices.IndexFunc(members, func(m monitor.MemberReport) bool { return m.ID == id }); i >= 0 {
+		votes = len(members[i].Votes)
+	}
+	if votes < groups {
+		return fmt.Errorf("the witness is known to vote in %d of %d Raft groups", votes, groups)
+	}
+	return nil
+}
+
+// collectWitness reports what only a cluster with a witness has.
+func collectWitness(emit emit, st *monitor.Status) {
+	if !slices.ContainsFunc(st.Nodes, func(n monitor.NodeStatus) bool { return n.Witness }) {
+		return
+	}
+	wait := monitor.LogWait{Seconds: -1}
+	if st.LogWait != nil {
+		wait = *st.LogWait
+	}
+	emit("one_copy", flag(len(st.OneCopy) > 0))
+	emit("log_wait_percent", wait.Percent)
+	emit("log_wait_seconds_left", wait.Seconds)
+}

@@ -1,0 +1,76 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"lockstep/internal/monitor"
+)
+
+const (
+	// slowRoundTrip is from when a witness slows producers noticeably while a broker is away.
+	slowRoundTrip = 20 * time.Millisecond
+	// roundTrips are measured; the shortest counts.
+	roundTrips = 3
+)
+
+// WitnessChecks check a witness's limit, and where it is from its peers. logLimit is
+// raft.log_limit_bytes.
+func WitnessChecks(peers []Peer, logLimit int64, groups int) []Check {
+	checks := []Check{{"log limit", func(context.Context) []Finding {
+		part := logLimit / int64(groups)
+		return ok("while a broker is away, each Raft group takes %d MiB: that is %s at 1 MB/s", part>>20, time.Duration(part/1e6)*time.Second)
+	}}}
+	for _, p := range peers {
+		checks = append(checks, Check{fmt.Sprintf("peer %d", p.ID), func(ctx context.Context) []Finding { return measurePeer(ctx, p) }})
+	}
+	return checks
+}
+
+func measurePeer(ctx context.Context, p Peer) []Finding {
+	best, failed := connect(ctx, p)
+	if failed != nil {
+		return failed
+	}
+	_, port, _ := net.SplitHostPort(p.Address) // it was dialed
+	for range roundTrips {
+		// By number, so that no name is looked up.
+		if c, failed := connect(ctx, Peer{p.ID, net.JoinHostPort(best.remote.String(), port)}); failed == nil {
+			best.took = min(best.took, c.took)
+		}
+	}
+	return distanceFindings(p, best)
+}
+
+func distanceFindings(p Peer, c connection) []Finding {
+	what := fmt.Sprintf("a round trip to %s takes %s", p.Address, c.took.Round(10*time.Microsecond))
+	switch {
+	case c.remote.IsLoopback() || c.remote.Equal(c.local):
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("node %d is on this machine: %s", p.ID, what),
+			Why: "if the machine fails, two of three votes are gone", Next: "run the witness on a machine without a broker"}}
+	case c.took > slowRoundTrip:
+		return []Finding{{Severity: Warning, What: what, Why: "while a broker is away, every acknowledgement waits for the witness",
+			Next: "run the witness closer to the brokers"}}
+	}
+	return ok("%s", what)
+}
+
+// witnessFindings compares the witness of a running cluster with the other nodes.
+func witnessFindings(nodes []monitor.NodeStatus) (out []Finding) {
+	i := slices.IndexFunc(nodes, func(n monitor.NodeStatus) bool { return n.Witness })
+	if i < 0 {
+		return nil
+	}
+	w := &nodes[i]
+	for _, n := range nodes {
+		if n.Witness || n.Rack == "" || n.Rack != w.Rack {
+			continue
+		}
+		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the witness, node %d, shares rack %q with node %d", w.ID, w.Rack, n.ID),
+			Why: "if the rack fails, two of three votes are gone", Next: "run the witness in a third place"})
+	}
+	return out
+}
