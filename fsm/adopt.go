@@ -83,6 +83,10 @@ type AdoptTopic struct {
 	// Offsets are the consumer groups' committed offsets at the broker whose copy is
 	// adopted.
 	Offsets []AdoptedOffset `json:"offsets,omitempty"`
+
+	// From WitnessLevel on.
+	KnownAs      *KnownAs `json:"known_as,omitempty"`
+	LastProducer int64    `json:"last_producer,omitempty"` // the highest id of a client in its logs
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -148,6 +152,9 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	if a.Adopted.Transactions && c.FeatureLevel < TransactionLevel {
 		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
 	}
+	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
+		return belowSurveys()
+	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
 			return rejected(kerr.InvalidRequest.Code, "partition %d of topic %q: %s", i, a.Name, why)
@@ -155,10 +162,12 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	}
 	delete(c.reserved, a.Topic)
 	// Revision 1 makes the nodes send the settings to the brokers that hold the topic.
-	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted}
+	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs}
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.byName[t.Name] = t.ID
+	c.setWaiting(c.Survey.Waiting)
+	c.avoidProducer(a.LastProducer)
 	for i := range a.Offsets {
 		c.adoptOffset(t.ID, &a.Offsets[i], clockMs)
 	}

@@ -44,7 +44,8 @@ type CatalogTopic struct {
 	Revision   uint64 `json:"revision,omitempty"`   // counts the changes of Config
 	Configured uint64 `json:"configured,omitempty"` // the newest revision that every group has
 
-	Adopted *Adopted `json:"adopted,omitempty"` // the topic as brokers held it; nil if it was not adopted
+	Adopted *Adopted `json:"adopted,omitempty"`  // the topic as brokers held it; nil if it was not adopted
+	KnownAs *KnownAs `json:"known_as,omitempty"` // by the clients of those brokers
 
 	// From feature level 1 on.
 	Replicas  int32 `json:"replicas,omitempty"`  // per partition, as clients see them; 0: all nodes
@@ -101,6 +102,7 @@ type Catalog struct {
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
+	Survey       Survey
 
 	term uint64 // Raft's term of the entry that is being applied
 }
@@ -277,6 +279,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	c.unreserve(a.Name)
 	c.Topics[t.ID] = t
 	c.byName[t.Name] = t.ID
+	c.setWaiting(c.Survey.Waiting)
 	return Result{Topic: t.ID}
 }
 

@@ -222,6 +222,8 @@ func (g *Group) apply(args any, log gains) Result {
 		return g.expireProducers()
 	case *KeepSpans:
 		return g.keepSpans()
+	case *AdoptProducers:
+		return g.adoptProducers(a)
 	}
 	if r, ok := g.applyInPartitions(args, log); ok {
 		return r
@@ -231,6 +233,9 @@ func (g *Group) apply(args any, log gains) Result {
 	}
 	if g.Catalog == nil {
 		return rejected(kerr.InvalidRequest.Code, "only group 0 has a catalog")
+	}
+	if a, ok := args.(*NoteSurvey); ok {
+		return g.Catalog.noteSurvey(g.Index, a)
 	}
 	if a, ok := args.(catalogTransaction); ok {
 		return g.applyTransaction(a)

@@ -22,6 +22,7 @@ const (
 	KindAppendInTransaction   Kind = 12 // append a transaction's batch
 	KindEndTransaction        Kind = 13 // append a transaction's markers
 	KindRaiseTransactionFloor Kind = 14 // abort the transactions that a recovery left open
+	KindAdoptProducers        Kind = 15 // the idempotent producers of an adopted partition
 	KindOpenAdopted           Kind = 33 // as KindOpen, for an adopted topic
 )
 
@@ -49,6 +50,7 @@ const (
 	KindEndExcuse          Kind = 36
 	KindAlterTopicConfig   Kind = 48
 	KindTopicConfigured    Kind = 49
+	KindNoteSurvey         Kind = 37
 	KindRaiseFeatureLevel  Kind = 50
 
 	// Consumer groups.
@@ -78,6 +80,7 @@ const (
 	KindForgetTransactionalIDs Kind = 70
 	KindSwitchTransactions     Kind = 71
 	KindSettleTransactions     Kind = 72
+	KindAdoptTransactionalIDs  Kind = 73
 )
 
 // OfConsumerGroup says whether a command concerns the members or the offsets of consumer
@@ -109,6 +112,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindOpenAdopted:     decodeJSON[Open],
 	KindExpireProducers: decodeJSON[ExpireProducers],
 	KindKeepSpans:       decodeJSON[KeepSpans],
+	KindAdoptProducers:  decodeJSON[AdoptProducers],
 
 	KindAppendInTransaction:   decodeAppendInTransaction,
 	KindEndTransaction:        decodeJSON[EndTransaction],
@@ -136,6 +140,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindEndExcuse:          decodeJSON[EndExcuse],
 	KindAlterTopicConfig:   decodeJSON[AlterTopicConfig],
 	KindTopicConfigured:    decodeJSON[TopicConfigured],
+	KindNoteSurvey:         decodeJSON[NoteSurvey],
 	KindRaiseFeatureLevel:  decodeRaise,
 
 	KindCommitOffsets:    decodeCommit,
@@ -162,6 +167,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindForgetTransactionalIDs: decodeJSON[ForgetTransactionalIDs],
 	KindSwitchTransactions:     decodeJSON[SwitchTransactions],
 	KindSettleTransactions:     decodeJSON[SettleTransactions],
+	KindAdoptTransactionalIDs:  decodeJSON[AdoptTransactionalIDs],
 }
 
 // CheckReadable returns an error if this build cannot apply the command. A leader must not

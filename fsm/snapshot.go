@@ -252,6 +252,7 @@ type catalogState struct {
 	DeletedNames     []string          `json:"former,omitempty"`
 	FeatureLevel     int               `json:"feature_level,omitempty"`
 	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
+	Survey           Survey            `json:"survey,omitzero"`
 }
 
 func (c *Catalog) state() *catalogState {
@@ -266,6 +267,7 @@ func (c *Catalog) state() *catalogState {
 		DeletedNames:     c.deletedNames,
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
+		Survey:           c.Survey,
 	}
 	for slot, number := range c.proposalNumbers {
 		if number != 0 {
@@ -315,7 +317,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > maxDeletedNames {
 		r.fail("%d names of deleted topics", len(c.deletedNames))
 	}
-	c.FeatureLevel, c.TopicSeed = s.FeatureLevel, s.TopicSeed
+	c.FeatureLevel, c.TopicSeed, c.Survey = s.FeatureLevel, s.TopicSeed, s.Survey
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}

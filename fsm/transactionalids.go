@@ -52,6 +52,7 @@ type TransactionalID struct {
 	Name string
 	ProducerEpoch
 	TimeoutMs int32
+	Handover  Handover // 0 unless its producer began with a broker's own coordinator
 
 	State      TransactionState
 	Current    Transaction     // or the last one; zero if there was none
@@ -196,6 +197,7 @@ func (g *Group) beginTransaction(t *TransactionalID, nowMs int64) {
 		next.Writer = partlog.NewWriter(uint64(g.Catalog.TopicSeed) + next.Number)
 	}
 	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
+	t.Handover &^= Committed
 	ts.idle.Remove(t.place)
 	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.unended.PushBack(t)
 }

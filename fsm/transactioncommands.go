@@ -90,6 +90,12 @@ func (g *Group) applyTransaction(a catalogTransaction) Result {
 	if c.FeatureLevel < TransactionLevel {
 		return rejected(kerr.CoordinatorNotAvailable.Code, "transactions need feature level %d", TransactionLevel)
 	}
+	if ids, ok := a.(*AdoptTransactionalIDs); ok {
+		if c.FeatureLevel < WitnessLevel {
+			return belowSurveys()
+		}
+		c.noteTransactionalIDs(g.Index, ids)
+	}
 	if c.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
 		if len(c.Transactions.byName) > 0 {
 			c.Transactions = newTransactions()
@@ -133,6 +139,7 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 		named = NoProducer
 	}
 	t, r := ts.byName[a.ID], TransactionResult{}
+	t.recognize(named, true)
 	repeat := t != nil && named != NoProducer && named == t.before
 	switch {
 	case t == nil:
@@ -145,6 +152,9 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 		ts.add(t)
 	case named != NoProducer && named != t.ProducerEpoch && !repeat:
 		return refusal(kerr.ProducerFenced)
+	}
+	t.beginAgain(named)
+	switch {
 	case t.State == TransactionEnding:
 		if named == NoProducer {
 			t.before = NoProducer // it has a successor now
@@ -187,6 +197,9 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	case t.Epoch != by.Epoch || t.Epoch == lastEpoch || t.recovery != g.Recovery:
 		return nil, kerr.ProducerFenced
 	}
+	if by.Connection == Unasked {
+		return t, nil
+	}
 	last := &t.requests
 	if stages {
 		last = &t.staging
@@ -199,12 +212,24 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	return t, nil
 }
 
-func (a *AddToTransaction) applyTo(g *Group, _ *Transactions) TransactionResult {
-	t, e := g.admit(&a.Requester, false)
-	if e == nil {
-		e = a.check(g, t)
+func (a *AddToTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
+	if t := ts.byName[a.ID]; a.Connection == Unasked && t != nil && t.Handover&AddsNothing == 0 {
+		return refusal(kerr.InvalidTxnState)
 	}
+	ts.byName[a.ID].recognize(a.ProducerEpoch, false)
+	t, e := g.admit(&a.Requester, false)
 	if e != nil {
+		return refusal(e)
+	}
+	r := a.add(g, t)
+	if r.Code == 0 && a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
+		t.Handover = 0 // it speaks the first protocol
+	}
+	return r
+}
+
+func (a *AddToTransaction) add(g *Group, t *TransactionalID) TransactionResult {
+	if e := a.check(g, t); e != nil {
 		return refusal(e)
 	}
 	if t.State != TransactionOpen {
@@ -246,14 +271,19 @@ func (a *AddToTransaction) check(g *Group, t *TransactionalID) *kerr.Error {
 	return nil
 }
 
-func (a *DecideTransaction) applyTo(g *Group, _ *Transactions) TransactionResult {
+func (a *DecideTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
 	outcome := partlog.Abort
 	if a.Commit {
 		outcome = partlog.Commit
 	}
-	switch t, e := g.admit(&a.Requester, false); {
-	case e != nil:
+	ts.byName[a.ID].recognize(a.ProducerEpoch, true)
+	t, e := g.admit(&a.Requester, false)
+	if e != nil {
 		return refusal(e)
+	}
+	switch r, answered := t.decideHandedOver(a.Commit); {
+	case answered:
+		return r
 	case t.State == TransactionOpen:
 		if t.State, t.Outcome = TransactionEnding, outcome; a.Commit {
 			g.Catalog.commitStaged(t, g.ClockMs)

@@ -20,7 +20,7 @@ import (
 //	count of ids: those with an unended transaction by number, then the others by their last use; each:
 //	  name, producer id, epoch, both plus 1 of who may ask again, recovery number, timeout, clock of its last use
 //	  for requests, then for offsets: index, and unless it is 0 the connection (8 bytes)
-//	  state, 1 if it has had a transaction; then number, broker producer, turn, outcome
+//	  state, twice its Handover plus 1 if it has had a transaction; then number, broker producer, turn, outcome
 //	  if that has not ended: time of its begin, partitions, consumer groups with their offsets and order
 
 const (
@@ -127,7 +127,7 @@ func (t *TransactionalID) appendTo(b []byte) []byte {
 			b = binary.LittleEndian.AppendUint64(b, last.connection)
 		}
 	}
-	if b = append(b, byte(t.State), flag(t.Current.Number > 0)); t.Current.Number > 0 {
+	if b = append(b, byte(t.State), byte(t.Handover)<<1|flag(t.Current.Number > 0)); t.Current.Number > 0 {
 		b = append(t.Current.appendTo(b), byte(t.Outcome))
 	}
 	return b
@@ -186,7 +186,9 @@ func (r *stateReader) transactionalID(g *Group) *TransactionalID {
 			last.connection = r.uint64("connection")
 		}
 	}
-	if t.State = TransactionState(r.number("state of a transaction", uint64(TransactionEnded))); r.flag("transaction") {
+	t.State = TransactionState(r.number("state of a transaction", uint64(TransactionEnded)))
+	flags := r.number("flags of a transactional id", uint64(allHandovers)<<1|1)
+	if t.Handover = Handover(flags >> 1); flags&1 != 0 {
 		t.Current, t.Outcome = r.transaction(), r.outcome()
 	}
 	open := t.State == TransactionOpen

@@ -113,8 +113,15 @@ func Lookup(key int16) (API, bool) {
 	return API{}, false
 }
 
+// UnaddedProduce is the version of Produce in which a transactional producer need not add its
+// partitions first. It has the fields of the one before. It is always accepted, and offered only where
+// such producers may have come with a broker.
+const UnaddedProduce = 12
+
 // Accepts reports whether a request of this version is served.
-func (a API) Accepts(version int16) bool { return version >= a.Min && version <= a.Max }
+func (a API) Accepts(version int16) bool {
+	return version >= a.Min && version <= a.Max || a.Key == keyProduce && version == UnaddedProduce
+}
 
 // Intersect reduces served to the versions that the brokers support. It removes an API that
 // they lack, unless the proxy answers it without a broker.

@@ -2,29 +2,30 @@ package kafkawire
 
 import "math"
 
-// BatchEpochs sets the leader epoch of every batch in a partition's records to 0, piece by
+// BatchEpochs sets the leader epoch of every batch in a partition's records to one value, piece by
 // piece. The checksum does not cover that field.
 //
 // Each broker writes its own epoch there, and raises it at every restart. Clients order
 // positions by epoch first. After a failover to a broker with a lower epoch, librdkafka would
 // take newer records for older ones and commit no more offsets; so would franz-go with
-// AutoCommitMarks. The value is not −1, because running consumers have seen 0 from older builds.
+// AutoCommitMarks. The value is not −1, because running consumers have seen 0 from older builds. For an
+// adopted partition it is the epoch that its broker had.
 type BatchEpochs struct {
 	at     int    // position in the current batch's header
 	length uint32 // of that batch, as far as it was read
 	ahead  int64  // bytes before the next batch
-	fill   byte   // each byte of the epoch
+	epoch  int32
 }
 
-// HideEpochs sets the leader epoch of every batch to −1, which stands for none.
-func HideEpochs(records []byte) { fillEpochs(records, 0xff) }
+// SetEpochs sets the leader epoch of every batch; −1 stands for none.
+func SetEpochs(records []byte, epoch int32) { fillEpochs(records, epoch) }
 
 // clearEpochs patches the first piece of records.
 func clearEpochs(first []byte) BatchEpochs { return fillEpochs(first, 0) }
 
 // fillEpochs leaves older formats than batches alone: they have their checksum in that place.
-func fillEpochs(first []byte, fill byte) BatchEpochs {
-	e := BatchEpochs{fill: fill}
+func fillEpochs(first []byte, epoch int32) BatchEpochs {
+	e := BatchEpochs{epoch: epoch}
 	if len(first) <= offMagic || first[offMagic] != 2 {
 		e.ahead = math.MaxInt64
 	}
@@ -43,7 +44,7 @@ func (e *BatchEpochs) Clear(piece []byte) {
 		if e.at < offLeaderEpoch {
 			e.length = e.length<<8 | uint32(piece[0]) // the base offset is shifted out
 		} else {
-			piece[0] = e.fill
+			piece[0] = byte(e.epoch >> (8 * (offMagic - 1 - e.at)))
 		}
 		piece = piece[1:]
 		if e.at++; e.at == offMagic {

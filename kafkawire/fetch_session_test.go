@@ -129,7 +129,7 @@ func FuzzFetchInSession(f *testing.F) {
 	f.Fuzz(func(t *testing.T, version int16, body []byte, mask uint64) {
 		FetchSessionOf(version, body)
 		checkInSession(t, version, bytes.Clone(body), mask)
-		if version < fetchSessionMin || PatchFetchHead(version, len(body), body, 0) == nil {
+		if version < fetchSessionMin || PatchFetchHead(version, len(body), body, 0, 0) == nil {
 			return
 		}
 		whole := bytes.Clone(body)

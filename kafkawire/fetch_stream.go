@@ -5,12 +5,12 @@ package kafkawire
 // bytes. The response must have one partition, and no errors, session or aborted
 // transactions. After head only records may follow, and the leader must not have set the
 // first batch's timestamps. Then PatchFetchHead removes the preferred read replica and raises
-// the log start offset in place, and returns what patches the rest. Otherwise it changes nothing and returns nil, and the
+// the log start offset and sets the batches' leader epoch in place, and returns what patches the rest. Otherwise it changes nothing and returns nil, and the
 // caller needs the whole response for WalkFetchResponse.
 //
 // From version 12 on, three sections of tagged fields follow the records. The lengths show
 // that each has one byte, and so is empty.
-func PatchFetchHead(version int16, size int, head []byte, logStart int64) *BatchEpochs {
+func PatchFetchHead(version int16, size int, head []byte, logStart int64, epoch int32) *BatchEpochs {
 	if version < fetchMin || version > fetchMax || size < len(head) {
 		return nil
 	}
@@ -42,6 +42,6 @@ func PatchFetchHead(version int16, size int, head []byte, logStart int64) *Batch
 	}
 	p.SetPreferredReadReplica(-1)
 	p.RaiseLogStart(logStart)
-	epochs := clearEpochs(head[w.pos:min(len(head), w.pos+records)])
+	epochs := fillEpochs(head[w.pos:min(len(head), w.pos+records)], epoch)
 	return &epochs
 }

@@ -28,7 +28,7 @@ func TestPatchFetchHead(t *testing.T) {
 		for _, topic := range []string{"t", strings.Repeat("n", 249)} {
 			resp := plainFetchResponse(version, topic, records)
 			body := resp.AppendTo(nil)
-			if PatchFetchHead(version, len(body), body[:400], 0) == nil {
+			if PatchFetchHead(version, len(body), body[:400], 0, 0) == nil {
 				t.Fatalf("v%d: a plain answer is refused", version)
 			}
 			resp.Topics[0].Partitions[0].PreferredReadReplica = -1
@@ -59,17 +59,17 @@ func TestPatchFetchHead(t *testing.T) {
 			}
 			body := resp.AppendTo(nil)
 			before := bytes.Clone(body)
-			if PatchFetchHead(version, len(body), body[:min(len(body), 400)], 0) != nil || !bytes.Equal(body, before) {
+			if PatchFetchHead(version, len(body), body[:min(len(body), 400)], 0, 0) != nil || !bytes.Equal(body, before) {
 				t.Errorf("v%d: %s: taken, or changed", version, name)
 			}
 		}
 		body := plainFetchResponse(version, "t", records).AppendTo(nil)
 		for n := range 40 { // the head is incomplete
-			if PatchFetchHead(version, len(body), bytes.Clone(body[:n]), 0) != nil {
+			if PatchFetchHead(version, len(body), bytes.Clone(body[:n]), 0, 0) != nil {
 				t.Errorf("v%d: taken by its first %d bytes", version, n)
 			}
 		}
-		if PatchFetchHead(version, len(body)+1, body[:400], 0) != nil || PatchFetchHead(version, len(body)-1, body[:400], 0) != nil {
+		if PatchFetchHead(version, len(body)+1, body[:400], 0, 0) != nil || PatchFetchHead(version, len(body)-1, body[:400], 0, 0) != nil {
 			t.Errorf("v%d: taken with another length", version)
 		}
 	}
@@ -86,7 +86,7 @@ func FuzzFetchHead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, version int16, cut int, body []byte) {
 		cut = min(max(cut, 0), len(body))
 		walked, before := bytes.Clone(body), bytes.Clone(body)
-		epochs := PatchFetchHead(version, len(body), body[:cut], 0)
+		epochs := PatchFetchHead(version, len(body), body[:cut], 0, 0)
 		if epochs == nil {
 			if !bytes.Equal(body, before) {
 				t.Fatal("refused, and changed")

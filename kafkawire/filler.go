@@ -64,9 +64,9 @@ func appendFillerRecords(dst []byte, count int) []byte {
 	return dst
 }
 
-// mayBeFiller checks the header. It excludes all batches but fillers and those of clients
+// MayBeFiller checks the header. It excludes all batches but fillers and those of clients
 // with timestamp 1.
-func (b Batch) mayBeFiller() bool {
+func (b Batch) MayBeFiller() bool {
 	return b.MaxTimestamp() == fillerTimestampMs && max(b.ProducerID(), ^b.ProducerID()) >= fillerMinProducer // masked or not
 }
 
@@ -74,7 +74,7 @@ func (b Batch) mayBeFiller() bool {
 // left of one. A client's batch never is: CheckProduce refuses records with that key and
 // timestamp.
 func (b Batch) IsFiller() bool {
-	if !b.mayBeFiller() || b.Count() < 1 {
+	if !b.MayBeFiller() || b.Count() < 1 {
 		return false
 	}
 	found := false

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -32,7 +34,27 @@ type View struct {
 	// Growing are the topics whose partitions are being opened, sorted. Topics lacks these
 	// partitions, and another node may have them.
 	Growing []string
+	// Adoption is about what brokers had before Lockstep.
+	Adoption Adoption
 }
+
+// Adoption says which topics brokers may hold that the cluster does not have yet.
+type Adoption struct {
+	Unsurveyed bool     // any: not every broker has been asked
+	Waiting    []string // sorted
+	// Transactional says that transactional producers came with a broker.
+	Transactional bool
+}
+
+// Awaits reports whether a topic is not in the View, and may be adopted.
+func (v *View) Awaits(topic string) bool {
+	_, waiting := slices.BinarySearch(v.Adoption.Waiting, topic)
+	return (waiting || v.Adoption.Unsurveyed) && v.Topics[topic] == nil
+}
+
+// MayLack reports whether a topic or a partition of it may exist although the View does not have it.
+// Clients are told "not yet" then. After "unknown" they would drop records, or create the topic.
+func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(topic) }
 
 // Contact is how well a node is connected with the others, from best to worst.
 type Contact uint8
@@ -69,6 +91,8 @@ type Topic struct {
 	Name       string
 	Config     map[string]string
 	Partitions []Partition
+	// Epochs are the leader epochs that an adopted topic had on its broker, by partition.
+	Epochs []int32
 
 	// Before returns the settings that a partition still has, and false once it has Config. It is
 	// nil if all partitions have Config.
@@ -140,6 +164,14 @@ func (t *Topic) Has(partition int32) bool {
 	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)
 }
 
+// LeaderEpoch returns the leader epoch that clients see, -1 for none. It never changes.
+func (t *Topic) LeaderEpoch(partition int32) int32 {
+	if t == nil || partition < 0 || int(partition) >= len(t.Epochs) {
+		return -1
+	}
+	return t.Epochs[partition]
+}
+
 // At names one of the topic's partitions.
 func (t *Topic) At(partition int32) TopicPartition {
 	return TopicPartition{Topic: t.ID, Partition: partition}
@@ -149,7 +181,7 @@ func (t *Topic) At(partition int32) TopicPartition {
 func (v *View) Serves(topic string, partition int32) (*Topic, int16) {
 	t := v.Topics[topic]
 	switch {
-	case !t.Has(partition) && !v.CatalogReady: // it may exist; clients ask Metadata again
+	case !t.Has(partition) && v.MayLack(topic): // clients ask Metadata again
 		return nil, kerr.NotLeaderForPartition.Code
 	case !t.Has(partition):
 		return nil, kerr.UnknownTopicOrPartition.Code
@@ -168,9 +200,12 @@ func (v *View) StillLeads(t *Topic, partition int32) bool {
 
 // MissingTopic is what an administrator is told of a topic that the View does not have.
 // NOT_CONTROLLER makes admin clients ask again.
-func (v *View) MissingTopic() *KafkaError {
+func (v *View) MissingTopic(name string) *KafkaError {
 	if !v.CatalogReady {
 		return Errorf(kerr.NotController, "this node has not heard from the catalog's leader yet")
+	}
+	if v.Awaits(name) {
+		return Errorf(kerr.NotController, "a broker may hold this topic, and it is not adopted yet: lockstep adopt lists such topics")
 	}
 	return Errorf(kerr.UnknownTopicOrPartition, "there is no such topic")
 }

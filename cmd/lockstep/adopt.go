@@ -176,7 +176,7 @@ func (a *adoptRun) adopt(ctx context.Context, names []string, o adopt.AdoptOrder
 			return errSilentBrokers
 		}
 		for _, f := range r.Topics {
-			if f.State == adopt.CopySingle || f.State == adopt.CopySame || f.State == adopt.CopyConflict {
+			if f.State == adopt.CopySingle || f.State == adopt.CopySame || f.State == adopt.CopyConflict || f.State == adopt.CopyEmpty {
 				names = append(names, f.Name)
 			}
 		}

@@ -30,6 +30,7 @@ const doctorRequestTimeout = 5 * time.Second
 func doctorCommand() *cobra.Command {
 	var file, output string
 	var sets, others []string
+	var running runningBroker
 	cmd := &cobra.Command{
 		Use:   "doctor --config FILE",
 		Short: "Check a node's environment, before it starts and while it runs",
@@ -48,7 +49,11 @@ Before the first start the doctor only sees the topics of the node's own broker.
 it also checks the other nodes' brokers, and reports conflicting topics.
 
 On a witness it checks the disk, fsync, raft.log_limit_bytes and the round trip to the other
-nodes, and warns if one of them is on the same machine or in the same rack.`,
+nodes, and warns if one of them is on the same machine or in the same rack.
+
+With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
+finds it there, reads every topic, and names what stands in the way of the move and how long
+clients will wait.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
@@ -63,12 +68,22 @@ nodes, and warns if one of them is on the same machine or in the same rack.`,
 			if cfg.Node.Witness {
 				return failed(examineWitness(ctx, cfg, output, cmd.OutOrStdout()))
 			}
-			return failed(examine(ctx, cfg, others, output, cmd.OutOrStdout()))
+			bc, err := running.find(ctx, cfg)
+			if err != nil {
+				return err
+			}
+			if bc == nil {
+				return failed(examine(ctx, cfg, others, output, cmd.OutOrStdout()))
+			}
+			found, err := examineBeforeMove(ctx, cfg, *bc, cmd.ErrOrStderr())
+			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, found)))
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
+	cmd.Flags().StringVar(&running.addr, "broker", "", "HOST:PORT at which the broker still serves its clients, before the move")
+	cmd.Flags().StringVar(&running.commandConfig, "command-config", "", "TLS and login for that port, as for Kafka's tools")
 	outputFlag(cmd, &output)
 	return cmd
 }
@@ -107,11 +122,24 @@ func showFindings(w io.Writer, output string, found []doctor.Finding) error {
 	return nil
 }
 
-func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
-	var advertised []string
+func advertisedAddresses(cfg configs.Config) (all []string) {
 	for _, l := range cfg.AdvertisedListeners {
-		advertised = append(advertised, l.Address())
+		all = append(all, l.Address())
 	}
+	return all
+}
+
+// machineChecks do not depend on the port at which the broker listens.
+func machineChecks(cfg configs.Config, own *broker.Admin) []doctor.Check {
+	checks := []doctor.Check{noticeCheck(cfg.Notices(os.Environ()))}
+	checks = append(checks, doctor.DiskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
+	checks = append(checks, flushCheck(cfg.Broker, own))
+	checks = append(checks, doctor.LimitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
+	checks = append(checks, doctor.AddressChecks(advertisedAddresses(cfg), doctorPeers(cfg))...)
+	return append(checks, certificateChecks(cfg)...)
+}
+
+func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	for _, l := range cfg.Listeners {
 		ports["listeners "+l.Name] = l.Address()
@@ -120,15 +148,10 @@ func doctorChecks(cfg configs.Config, l *topicLister) []doctor.Check {
 	if configs.Authenticated(cfg.Broker.SecurityProtocol) {
 		user = cfg.Broker.SASL.Username
 	}
-	checks := []doctor.Check{noticeCheck(cfg.Notices(os.Environ()))}
-	checks = append(checks, doctor.BrokerChecks(l.own.Admin, cfg.Broker.BootstrapServer, user, advertised, int64(cfg.Raft.MaxEntryBytes))...)
+	checks := doctor.BrokerChecks(l.own.Admin, cfg.Broker.BootstrapServer, user, advertisedAddresses(cfg), int64(cfg.Raft.MaxEntryBytes))
 	checks = append(checks, doctor.SameSettingsCheck(l.differences))
 	checks = append(checks, doctor.TopicChecks(l.own.Admin, l.list, int64(cfg.Raft.MaxEntryBytes))...)
-	checks = append(checks, doctor.DiskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
-	checks = append(checks, flushCheck(cfg.Broker, l.own.Admin))
-	checks = append(checks, doctor.LimitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
-	checks = append(checks, doctor.AddressChecks(advertised, doctorPeers(cfg))...)
-	checks = append(checks, certificateChecks(cfg)...)
+	checks = append(checks, machineChecks(cfg, l.own.Admin)...)
 	checks = append(checks, accessChecks(cfg, l)...)
 	if cfg.Admin.ReadableToken() {
 		checks = append(checks, doctor.ReadableTokenCheck(cfg.Admin.Listen))

@@ -132,8 +132,7 @@ func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) 
 
 func nodeName(id int32) string { return fmt.Sprintf("node %d", id) }
 
-// heldTopics converts a report. It leaves out topics without records, because they hinder
-// nothing.
+// heldTopics converts a report.
 func heldTopics(found []adopt.ForeignTopic, silent map[int32]string) *doctor.Topics {
 	out := &doctor.Topics{Silent: make(map[string]string)}
 	for id, why := range silent {
@@ -142,7 +141,7 @@ func heldTopics(found []adopt.ForeignTopic, silent map[int32]string) *doctor.Top
 	for _, f := range found {
 		h := doctor.Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside}
 		for _, c := range f.Copies {
-			if c.End > 0 {
+			if c.End > 0 || f.State == adopt.CopyEmpty {
 				h.Records[nodeName(c.Node)] = c.Offsets
 			}
 		}

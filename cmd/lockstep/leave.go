@@ -17,62 +17,73 @@ import (
 
 // errIncompleteLeave ends leave with exit code 1. The output names the nodes and consumer
 // groups.
-var errIncompleteLeave = errors.New("some brokers lack committed offsets, markers or retention: see above, then run the command again; it does not change correct offsets")
+var errIncompleteLeave = errors.New("some brokers lack committed offsets, markers or settings: see above, then run the command again; it does not change correct offsets")
 
 func leaveCommand() *cobra.Command {
 	var f adminFlags
 	var o adopt.LeaveOrder
+	var dirs []string
 	cmd := &cobra.Command{
 		Use:   "leave",
-		Short: "Give every broker the committed offsets and the retention of its topics, before you stop using lockstep",
-		Long: `Write the committed offsets of all consumer groups to every broker, before you stop using
-lockstep.
+		Short: "Give every broker the committed offsets and its topics' settings, before you stop using lockstep",
+		Long: `Prepare every broker to go on without lockstep. For a backup use "lockstep backup".
 
-Each broker has every record at the same offset. The committed offsets are in lockstep's
-catalog, and a broker only has those that it accepted itself. First stop the clients:
-consumer groups with members are skipped and listed. After this command, stop the proxies
-and connect the clients to a broker. Consumers continue at their offsets.
+Each broker has every record at the same offset. First stop the clients: consumer groups
+with members are skipped and listed. The command then writes the committed offsets to every
+broker, and gives its topics their own settings again. A node takes a topic's settings back
+when it is restarted or the topic is written to.
 
-The brokers also get the retention of their topics back, which lockstep applies for them. A
-node takes it again when it is restarted, or when ten minutes have passed and the cluster
-was written to.
-
-Open transactions are listed. No broker would ever end them, so before you stop the proxies
+Open transactions are listed. No broker would ever end them, so before you stop the nodes
 for good, use --end-transactions. It aborts them, waits until every broker has all markers,
 and lets the brokers verify transactions again.
 
 Any node accepts the command and forwards it to the others. You may repeat it. The cluster
-continues to work.`,
+continues to work.
+
+A copied log may have fillers, which only a node hides from consumers. So stop the node and
+the broker that clients are to use, and run the command there once more with --log-dir. It
+then asks no node, and empties the fillers in the broker's files.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				reports, err := client.Leave(ctx, addr, o)
-				if err != nil {
-					return err
-				}
-				return printLeave(cmd.OutOrStdout(), reports, o, f.output)
-			})
+			if len(dirs) > 0 {
+				return emptyFillers(cmd, dirs, f.output)
+			}
+			return handBack(cmd, &f, o)
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&o.EndTransactions, "end-transactions", false, "abort the open transactions, and wait until every broker has all markers")
+	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, in which fillers are emptied")
+	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
 	tokenFlag(cmd)
 	return cmd
 }
 
+// handBack has the nodes give their brokers what only the cluster stores.
+func handBack(cmd *cobra.Command, f *adminFlags, o adopt.LeaveOrder) error {
+	return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+		reports, err := client.Leave(ctx, addr, o)
+		if err != nil {
+			return err
+		}
+		return printLeave(cmd.OutOrStdout(), reports, o, f.output)
+	})
+}
+
 func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveOrder, output string) error {
-	if err := printResult(w, output, reports, tableLeave); err != nil {
+	table := func(w io.Writer, reports map[int32]adopt.LeaveReport) error { return tableLeave(w, reports, o.Backup) }
+	if err := printResult(w, output, reports, table); err != nil {
 		return err
 	}
 	for _, r := range reports {
-		if r.Error != "" || len(r.Occupied) > 0 || o.EndTransactions && len(r.Transactions) > 0 {
+		if r.Error != "" || len(r.Occupied) > 0 || o.EndTransactions && len(r.Transactions)+len(r.Busy) > 0 {
 			return errIncompleteLeave
 		}
 	}
 	return nil
 }
 
-func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport) error {
+func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) error {
 	t := newTable(w, "BROKER OF\tGROUPS\tOFFSETS\tMISSING PARTITIONS")
 	ids := slices.Sorted(maps.Keys(reports))
 	for _, id := range ids {
@@ -89,7 +100,13 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport) error {
 		if len(r.Occupied) > 0 {
 			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
 		}
-		if len(r.Transactions) > 0 {
+		if len(r.Busy) > 0 {
+			fmt.Fprintf(w, "! node %d: topics without their own settings, stop their producers: %s\n", id, strings.Join(r.Busy, ", "))
+		}
+		if r.WithFillers > 0 {
+			fmt.Fprintf(w, "node %d: %d topics may have fillers: when its broker is stopped, run lockstep leave --log-dir DIR there\n", id, r.WithFillers)
+		}
+		if len(r.Transactions) > 0 && !backup {
 			fmt.Fprintf(w, "! open transactions, stop their producers and use --end-transactions before you stop the nodes for good: %q\n", r.Transactions)
 		}
 	}

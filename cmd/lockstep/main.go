@@ -51,6 +51,7 @@ func rootCommand() *cobra.Command {
 		bundleCommand(),
 		rebuildCommand(),
 		adoptCommand(),
+		backupCommand(),
 		leaveCommand(),
 		recoverCommand(),
 		membersCommand(),

@@ -149,8 +149,8 @@ func (b *Broker) Format(ctx context.Context) error {
 		return nil
 	}
 	conf := filepath.Join(b.Dir, "server.properties")
-	if err := os.WriteFile(conf, []byte(b.properties()), 0o644); err != nil {
-		return fmt.Errorf("write broker configuration: %w", err)
+	if err := b.WriteProperties(); err != nil {
+		return err
 	}
 	if b.clusterID == "" {
 		b.clusterID = newClusterID()
@@ -159,6 +159,14 @@ func (b *Broker) Format(ctx context.Context) error {
 		return b.Dist.blank.format(ctx, b, conf)
 	}
 	return b.formatByTool(ctx, conf)
+}
+
+// WriteProperties writes the file that the broker reads at its next start.
+func (b *Broker) WriteProperties() error {
+	if err := os.WriteFile(filepath.Join(b.Dir, "server.properties"), []byte(b.properties()), 0o644); err != nil {
+		return fmt.Errorf("write broker configuration: %w", err)
+	}
+	return nil
 }
 
 func newClusterID() string {

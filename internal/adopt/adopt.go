@@ -73,14 +73,17 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	held, silent := c.brokers.held(ctx, "")
+	return c.report(c.brokers.held(ctx, "")), nil
+}
+
+func (c *Adopter) report(held map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
 	out := &ForeignReport{Topics: CompareForeign(held), Silent: silent}
 	for i := range out.Topics {
 		if f := &out.Topics[i]; monitor.TopicNamed(c.node, f.Name) != nil {
 			f.State = CopyAside
 		}
 	}
-	return out, nil
+	return out
 }
 
 // CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The

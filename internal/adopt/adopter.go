@@ -12,6 +12,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
+	"lockstep/proxy"
 	"lockstep/transport"
 )
 
@@ -22,12 +24,18 @@ type Config struct {
 
 	// AutoAdopt adopts topics that need no decision without an order (topics.adopt: auto).
 	AutoAdopt bool
+	// TakeOver is nil unless topics.adopt is all.
+	TakeOver *TakeOver
 	// Broker reports on the local broker. Any goroutine.
 	Broker func() monitor.BrokerReport
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets OffsetBroker
 	// HandBackRetention gives the local broker the retention of its topics; nil: it has it.
 	HandBackRetention func(ctx context.Context) error
+	// HandBackSettings gives it all their settings, and names the topics that are being written to.
+	// WithFillers counts its topics that may have fillers. nil: neither is needed.
+	HandBackSettings func(ctx context.Context) (busy []string, err error)
+	WithFillers      func() int
 
 	// AwaitMarkers returns when the local broker has every committed marker. RestoreVerification lets it
 	// verify transactions again. nil: it needs neither.
@@ -43,6 +51,7 @@ type View interface {
 	Announcements() map[int32]*monitor.Announcement
 	AwaitFeatureLevel(ctx context.Context, level int) bool
 	SetFormerTopics(names []string)
+	Changed() (*proxy.View, <-chan struct{})
 }
 
 // Requests is what an adoption needs of the path that client requests take.
@@ -68,6 +77,11 @@ type Adopter struct {
 	transactions Transactions
 	brokers      *BrokerTopics // nil: nothing can be adopted
 
+	takenOver  chan struct{}       // closed when clients may be accepted
+	progress   watch.Value[string] // of the takeover
+	rulesLeft  watch.Value[string] // why it did not adopt ACLs or quotas
+	unsurveyed watch.Value[string] // the nodes that the first survey waits for
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -77,6 +91,10 @@ type Adopter struct {
 // calls, so the node must not be open yet.
 func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions Transactions, brokers *BrokerTopics) *Adopter {
 	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
+	c.takenOver = make(chan struct{})
+	if brokers != nil {
+		brokers.awaitAll = cfg.AutoAdopt
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodLeave, c.handleLeave)
 	return c
@@ -84,9 +102,15 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 
 // Open starts to look for foreign topics.
 func (c *Adopter) Open() {
-	if c.brokers != nil {
-		c.wg.Go(func() { c.adoptLoop(c.ctx) })
+	if c.brokers == nil {
+		close(c.takenOver)
+		return
 	}
+	c.wg.Go(func() {
+		c.takeOver(c.ctx)
+		close(c.takenOver)
+		c.adoptLoop(c.ctx)
+	})
 }
 
 // Close returns when all goroutines have ended.

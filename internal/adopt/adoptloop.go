@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/internal/monitor"
+	"lockstep/internal/watch"
 )
 
 const (
@@ -16,28 +17,41 @@ const (
 	adoptAgain = time.Minute
 )
 
-// adoptLoop reports the foreign topics of the local broker once. With AutoAdopt the catalog's
-// leader also adopts the topics that need no decision.
+// adoptLoop reports the foreign topics of the local broker once. The catalog's leader also surveys the
+// brokers, and with AutoAdopt adopts the topics that need no decision.
 func (c *Adopter) adoptLoop(ctx context.Context) {
-	t := time.NewTicker(cmp.Or(c.cfg.AdoptEvery, adoptEvery))
-	defer t.Stop()
-	warned, done := false, false
+	every := cmp.Or(c.cfg.AdoptEvery, adoptEvery)
+	warned, done, last := false, false, time.Now()
 	auto := &autoAdopt{c: c, retryAt: make(map[string]time.Time)}
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
+	survey := &surveyor{c: c}
+	for pause := time.Duration(0); watch.Pause(ctx, pause); {
+		_, awaited := surveyOf(c.node)
+		round := time.Since(last) >= every
+		if pause = every; awaited {
+			pause = min(every, firstSurveyEvery)
+			c.takeOver(ctx) // if the cluster grew before it was done
 		}
-		if !done && c.cfg.Broker().Up {
-			done = c.reportForeign(ctx, &warned)
+		if round {
+			last = time.Now()
+			done = done || c.cfg.Broker().Up && c.reportForeign(ctx, &warned)
 		}
-		switch {
-		case !c.cfg.AutoAdopt:
-		case c.node.Catalog().Leading.Get() == nil:
-			auto.lastSeen = nil // this node did not watch while another one led
-		default:
-			auto.adoptNext(ctx)
+		if c.node.Catalog().Leading.Get() == nil {
+			auto.lastSeen, survey.at = nil, time.Time{} // this node did not watch while another one led
+			continue
+		}
+		adopts := c.cfg.AutoAdopt && round
+		if awaited && c.cfg.TakeOver != nil || !adopts && !survey.due() { // the founder makes the first survey
+			continue
+		}
+		r, err := c.Foreign(ctx)
+		if err != nil {
+			continue
+		}
+		if err := survey.note(ctx, r); err != nil {
+			c.log.Debug("cannot note the topics that wait for adoption yet", "error", err)
+		}
+		if adopts {
+			auto.adoptNext(ctx, r)
 		}
 	}
 }
@@ -55,7 +69,7 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	var names, former []string
 	for i := range topics {
 		t := &topics[i]
-		if t.Empty() || monitor.TopicNamed(c.node, t.Name) != nil {
+		if monitor.TopicNamed(c.node, t.Name) != nil {
 			continue
 		}
 		names = append(names, t.Name)
@@ -86,9 +100,8 @@ type autoAdopt struct {
 // adoptNext adopts the topics whose copies do not conflict, if every broker answered and
 // nothing was written to them since the last call. If a client still wrote to the broker
 // directly, the copy would go into quarantine.
-func (a *autoAdopt) adoptNext(ctx context.Context) {
-	r, err := a.c.Foreign(ctx)
-	if err != nil || len(r.Silent) > 0 {
+func (a *autoAdopt) adoptNext(ctx context.Context, r *ForeignReport) {
+	if len(r.Silent) > 0 {
 		a.lastSeen = nil
 		return
 	}
@@ -96,7 +109,7 @@ func (a *autoAdopt) adoptNext(ctx context.Context) {
 	a.lastSeen = make(map[string]ForeignTopic, len(r.Topics))
 	for _, t := range r.Topics {
 		a.lastSeen[t.Name] = t
-		if ctx.Err() != nil || t.State != CopySingle && t.State != CopySame || !t.unchanged(before[t.Name]) || time.Now().Before(a.retryAt[t.Name]) {
+		if ctx.Err() != nil || t.State != CopySingle && t.State != CopySame && t.State != CopyEmpty || !t.unchanged(before[t.Name]) || time.Now().Before(a.retryAt[t.Name]) {
 			continue
 		}
 		if _, err := a.c.Adopt(ctx, AdoptOrder{Topic: t.Name}); err != nil && ctx.Err() == nil {

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -50,12 +52,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	held, silent := c.brokers.held(ask, o.Topic)
 	cancel()
-	p := &adoptPlan{order: o, copies: make(map[int32]foreigntopics.ForeignTopic), silent: silent}
-	for id, ts := range held {
-		if len(ts) > 0 && !ts[0].Empty() {
-			p.copies[id] = ts[0]
-		}
-	}
+	p := &adoptPlan{order: o, copies: worthAdopting(held), silent: silent}
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
@@ -79,19 +76,53 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 		return nil, err
 	}
 	p.result.TopicID, p.result.Dropped = topic, dropped
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: topic, Name: o.Topic,
-		Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.survey.Offsets}); err != nil {
+	return c.enter(ctx, p, config)
+}
+
+// enter proposes what was decided.
+func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
+	r := &p.result
+	order := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.survey.Offsets}
+	if monitor.FeatureLevel(c.node) >= fsm.WitnessLevel {
+		order.KnownAs, order.LastProducer = &p.survey.KnownAs, p.survey.LastProducer
+	}
+	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, order); err != nil {
 		return nil, err
 	}
-	c.log.Info("adopted a topic that brokers held", "topic", o.Topic, "topic-id", topic, "from", p.source,
-		"holders", p.result.Holders, "kept-aside", p.result.Aside, "discarded", p.result.Discarded)
-	return &p.result, c.requests.AwaitPartitions(ctx, topic, o.Topic, p.result.Partitions)
+	c.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,
+		"holders", r.Holders, "kept-aside", r.Aside, "discarded", r.Discarded)
+	if len(r.Dropped) > 0 {
+		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
+	}
+	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
+	// Only the producers of one broker can go on: those of several have the same ids.
+	if err == nil && c.cfg.TakeOver != nil && c.cfg.TakeOver.Founder && order.KnownAs != nil {
+		err = c.adoptProducers(ctx, r.Topic, p.survey)
+	}
+	return r, err
+}
+
+// worthAdopting returns the copies with records, by node. If there is none, it returns the empty ones:
+// partitions and settings are data, too.
+func worthAdopting(held map[int32][]foreigntopics.ForeignTopic) map[int32]foreigntopics.ForeignTopic {
+	written, empty := make(map[int32]foreigntopics.ForeignTopic), make(map[int32]foreigntopics.ForeignTopic)
+	for id, ts := range held {
+		if len(ts) > 0 && ts[0].Empty() {
+			empty[id] = ts[0]
+		} else if len(ts) > 0 {
+			written[id] = ts[0]
+		}
+	}
+	if len(written) == 0 {
+		return empty
+	}
+	return written
 }
 
 // adoptPlan is the state of one Adopt call. It belongs to that call's goroutine.
 type adoptPlan struct {
 	order  AdoptOrder
-	copies map[int32]foreigntopics.ForeignTopic // by node, only copies with records
+	copies map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
 	silent map[int32]string
 
 	source  int32
@@ -109,6 +140,9 @@ func (p *adoptPlan) choose() error {
 		return fmt.Errorf("adopt topic %s: %w%s", p.order.Topic, ErrNothingForeign, p.silence())
 	case p.order.From == 0:
 		p.source = nodes[0]
+		if first := p.copies[p.source]; first.Empty() { // a reader may have made the others, with the defaults
+			p.source = slices.MaxFunc(nodes, func(a, b int32) int { return len(p.copies[a].Partitions) - len(p.copies[b].Partitions) })
+		}
 	default:
 		if _, ok := p.copies[p.order.From]; !ok {
 			return fmt.Errorf("adopt topic %s from node %d: %w there%s", p.order.Topic, p.order.From, ErrNothingForeign, p.silence())
@@ -207,7 +241,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 			r.Discarded = append(r.Discarded, id)
 			r.Copying = append(r.Copying, id)
 			p.discard = append(p.discard, t.CopyID)
-		case has:
+		case has && !t.Empty():
 			differ = append(differ, fmt.Sprint(id))
 			r.Aside = append(r.Aside, id)
 		case !silent:
@@ -225,11 +259,14 @@ func (p *adoptPlan) decide(nodes []int32) error {
 	return nil
 }
 
+// noCopy stands for an empty topic on a broker without topic ids. That broker creates it again.
+const noCopy = "none"
+
 // adopted is the part of the plan that the catalog stores.
 func (p *adoptPlan) adopted() *fsm.Adopted {
 	a := &fsm.Adopted{Discard: p.discard, Partitions: p.survey.Partitions, Transactions: p.survey.Transactions}
 	for _, id := range p.result.Holders {
-		a.Holders = append(a.Holders, p.same[id].CopyID)
+		a.Holders = append(a.Holders, cmp.Or(p.same[id].CopyID, noCopy))
 	}
 	return a
 }

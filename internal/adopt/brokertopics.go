@@ -35,6 +35,8 @@ type BrokerTopics struct {
 	foreign ForeignTopics
 	node    *raftnode.Node
 	view    View
+
+	awaitAll bool // see unsurveyed
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this
@@ -139,17 +141,17 @@ func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreignt
 	return c.foreign.Judge(ctx, t.Name, t.Partitions, t.Config)
 }
 
-// CheckName refuses a name under which a broker holds records.
+// CheckName refuses a name under which a broker holds a topic, or may hold one.
 func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaError {
-	held, _ := c.held(ctx, name)
+	held, silent := c.held(ctx, name)
 	var nodes []string
 	for _, id := range slices.Sorted(maps.Keys(held)) {
-		if len(held[id]) > 0 && !held[id][0].Empty() {
+		if len(held[id]) > 0 && c.inTheWay(&held[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}
 	}
 	if len(nodes) == 0 {
-		return nil
+		return c.notYet(name, silent)
 	}
 	return &proxy.KafkaError{Code: kerr.TopicAlreadyExists.Code, Message: fmt.Sprintf(
 		"the broker of node %s holds a topic %q from before lockstep: `lockstep adopt %s` adopts it", strings.Join(nodes, ", "), name, name)}

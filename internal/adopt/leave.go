@@ -43,7 +43,11 @@ type LeaveReport struct {
 	// Transactions are the transactional ids with an open transaction. Only the node that took the
 	// order names them.
 	Transactions []string `json:"open_transactions,omitempty"`
-	Error        string   `json:"error,omitempty"`
+	// Busy are topics that keep Lockstep's settings on the broker, because they are being written to.
+	Busy []string `json:"busy_topics,omitempty"`
+	// WithFillers counts the topics in which the broker may have fillers.
+	WithFillers int    `json:"topics_with_fillers,omitempty"`
+	Error       string `json:"error,omitempty"`
 }
 
 // Leave commits the offsets of all consumer groups to the brokers of all nodes, as the catalog
@@ -94,10 +98,14 @@ func (c *Adopter) leaveHere(ctx context.Context, o LeaveOrder) LeaveReport {
 	if o.EndTransactions {
 		ended = c.handBackTransactions(ctx)
 	}
-	r, err := c.commitToBroker(ctx)
+	r, err := c.commitToBroker(ctx, o.Backup)
 	err = errors.Join(ended, err)
 	if c.cfg.HandBackRetention != nil {
 		err = errors.Join(err, c.cfg.HandBackRetention(ctx))
+	}
+	if c.cfg.HandBackSettings != nil && !o.Backup {
+		busy, failed := c.cfg.HandBackSettings(ctx)
+		r.Busy, r.WithFillers, err = busy, c.cfg.WithFillers(), errors.Join(err, failed)
 	}
 	if err != nil {
 		r.Error = err.Error()
@@ -106,8 +114,8 @@ func (c *Adopter) leaveHere(ctx context.Context, o LeaveOrder) LeaveReport {
 }
 
 // commitToBroker commits the catalog's offsets to the local broker. It skips consumer groups
-// with members, because it could overwrite their next commit.
-func (c *Adopter) commitToBroker(ctx context.Context) (r LeaveReport, err error) {
+// with members, because they will commit again. For a backup it skips only those on the broker itself.
+func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveReport, err error) {
 	b := c.cfg.Offsets
 	if b == nil {
 		return r, errors.New("the broker has no consumer groups")
@@ -120,7 +128,9 @@ func (c *Adopter) commitToBroker(ctx context.Context) (r LeaveReport, err error)
 		return r, fmt.Errorf("ask the broker which consumer groups have members: %w", err)
 	}
 	all, members := c.committedOffsets()
-	occupied = append(occupied, members...)
+	if !backup {
+		occupied = append(occupied, members...)
+	}
 	for _, group := range slices.Sorted(maps.Keys(all)) {
 		if slices.Contains(occupied, group) {
 			r.Occupied = append(r.Occupied, group)

@@ -25,6 +25,9 @@ type LeaveOrder struct {
 	// EndTransactions aborts the open transactions, waits until every broker has all markers, and lets
 	// the brokers verify transactions again.
 	EndTransactions bool `json:"end_transactions,omitempty"`
+	// Backup says that the cluster goes on: consumer groups with members get their offsets too, and topics
+	// only their retention.
+	Backup bool `json:"backup,omitempty"`
 }
 
 // markersTimeout bounds each wait for markers, so that the rest has its time.

@@ -47,3 +47,22 @@ func (a *Applier) FreeEmptied(ctx context.Context, topic uint64, ends int64, wit
 		})
 	})
 }
+
+// HandBackSettings gives the broker's topics their own settings, until the next write. It returns the
+// topics that are being written to.
+func (a *Applier) HandBackSettings(ctx context.Context) (busy []string, err error) {
+	b, able := a.cfg.Broker.(topics.OwnSettings)
+	if !able {
+		return nil, nil
+	}
+	return a.topics.HandBack(ctx, b, func(topic uint64) bool {
+		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return !l.serves() || l.queue.load.batches > 0
+		})
+	})
+}
+
+// WithFillers counts the broker's topics that may have fillers.
+func (a *Applier) WithFillers() int { return a.topics.WithFillers() }

@@ -26,6 +26,8 @@ type TopicInfo struct {
 	Internal bool
 	// Ready is true when every partition has a leader.
 	Ready bool
+	// Epochs are the partitions' leader epochs, -1 if the broker names none.
+	Epochs []int32
 
 	hasOffsets bool // a log end offset is above 0; only awaitLed sets it
 }
@@ -136,9 +138,13 @@ func topicInfo(t *kmsg.MetadataResponseTopic) TopicInfo {
 		Partitions: int32(len(t.Partitions)),
 		Internal:   t.IsInternal || kafkawire.IsScratchTopic(*t.Topic),
 		Ready:      len(t.Partitions) > 0,
+		Epochs:     make([]int32, len(t.Partitions)),
 	}
 	for _, p := range t.Partitions {
 		info.Ready = info.Ready && p.ErrorCode == 0 && p.Leader >= 0
+		if p.Partition >= 0 && p.Partition < info.Partitions {
+			info.Epochs[p.Partition] = max(p.LeaderEpoch, -1)
+		}
 	}
 	return info
 }

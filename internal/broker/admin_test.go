@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"maps"
+	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -77,7 +78,7 @@ func checkTopics(t *testing.T, addr string) {
 	}
 	found := false
 	for _, info := range topics {
-		found = found || info == again
+		found = found || reflect.DeepEqual(info, again)
 	}
 	if !found {
 		t.Fatalf("%+v not among %+v", again, topics)

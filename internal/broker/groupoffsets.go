@@ -20,55 +20,67 @@ type GroupOffset struct {
 // TopicOffsets returns what all consumer groups have committed to the broker for the first
 // partitions of a topic. It leaves out groups that the broker forgets in the meantime.
 func (a *Admin) TopicOffsets(ctx context.Context, topic string, partitions int32) ([]GroupOffset, error) {
+	all, err := a.committed(ctx, []kmsg.OffsetFetchRequestTopic{{Topic: topic, Partitions: allPartitions(partitions)}})
+	return all[topic], err
+}
+
+// AllOffsets is TopicOffsets for all topics, by name.
+func (a *Admin) AllOffsets(ctx context.Context) (map[string][]GroupOffset, error) {
+	return a.committed(ctx, nil)
+}
+
+func (a *Admin) committed(ctx context.Context, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
+	if err := a.awaitGroups(ctx); err != nil {
+		return nil, err
+	}
 	groups, err := a.listGroups(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var out []GroupOffset
+	all := make(map[string][]GroupOffset)
 	for _, g := range groups {
-		var offsets []GroupOffset
+		var offsets map[string][]GroupOffset
 		err := await(ctx, func() (done bool, err error) { // the broker may still be loading the group
-			offsets, err = a.groupOffsets(ctx, g.Group, topic, partitions)
+			offsets, err = a.groupOffsets(ctx, g.Group, topics)
 			return err == nil, err
 		})
-		if hasCode(err, kerr.GroupIDNotFound) {
-			continue
-		}
-		if err != nil {
+		if err != nil && !hasCode(err, kerr.GroupIDNotFound) {
 			return nil, fmt.Errorf("read what consumer group %s has committed: %w", g.Group, err)
 		}
-		out = append(out, offsets...)
+		for topic, some := range offsets {
+			all[topic] = append(all[topic], some...)
+		}
 	}
-	return out, nil
+	return all, nil
 }
 
-func (a *Admin) groupOffsets(ctx context.Context, group, topic string, partitions int32) ([]GroupOffset, error) {
+func (a *Admin) groupOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group = group
-	t := kmsg.NewOffsetFetchRequestTopic()
-	t.Topic, t.Partitions = topic, allPartitions(partitions)
-	req.Topics = append(req.Topics, t)
+	req.Group, req.Topics = group, topics
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err == nil {
 		err = codeError(resp.ErrorCode, nil)
 	}
+	if err == nil && topics == nil && req.Version < 2 {
+		err = fmt.Errorf("%w: OffsetFetch for all topics", ErrUnsupported)
+	}
 	if err != nil {
 		return nil, err
 	}
-	var out []GroupOffset
+	out := make(map[string][]GroupOffset)
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := codeError(p.ErrorCode, nil); err != nil {
 				return nil, err
 			}
-			if p.Offset < 0 || t.Topic != topic {
+			if p.Offset < 0 {
 				continue // the group has committed nothing
 			}
 			o := GroupOffset{Group: group, Partition: p.Partition, Offset: p.Offset}
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
 			}
-			out = append(out, o)
+			out[t.Topic] = append(out[t.Topic], o)
 		}
 	}
 	return out, nil

@@ -52,12 +52,10 @@ type Coordinated struct {
 	timeoutMs int32
 }
 
-const ongoing = "Ongoing" // Kafka's name of the state
-
 // CoordinatedTransactions returns those that have added a partition of a topic.
 func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all []Coordinated, err error) {
 	list := kmsg.NewPtrListTransactionsRequest()
-	list.StateFilters = []string{ongoing, "PrepareCommit", "PrepareAbort"}
+	list.StateFilters = []string{Ongoing, prepareCommit, prepareAbort}
 	listed, err := list.RequestWith(ctx, a.caller)
 	if err == nil {
 		err = codeError(listed.ErrorCode, nil)
@@ -81,7 +79,7 @@ func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all 
 			return nil, fmt.Errorf("describe the broker's transaction %q: %w", t.TransactionalID, err)
 		}
 		if slices.Contains(list.StateFilters, t.State) && slices.ContainsFunc(t.Topics, func(in kmsg.DescribeTransactionsResponseTransactionStateTopic) bool { return in.Topic == topic }) {
-			all = append(all, Coordinated{t.TransactionalID, t.State != ongoing, t.TimeoutMillis})
+			all = append(all, Coordinated{t.TransactionalID, t.State != Ongoing, t.TimeoutMillis})
 		}
 	}
 	return all, nil

@@ -197,8 +197,8 @@ func (h *EpochHeartbeat) answerWith(c *Coordinator, m *fsm.EpochMember, assignme
 	if assignment {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, tp := range m.Assigned {
-			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != c.topics.Seed.ID(tp.Topic) {
-				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: c.topics.Seed.ID(tp.Topic)})
+			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != c.topics.kafkaID(tp.Topic) {
+				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: c.topics.kafkaID(tp.Topic)})
 			}
 			last := &a.Topics[len(a.Topics)-1]
 			last.Partitions = append(last.Partitions, tp.Partition)

@@ -49,7 +49,7 @@ func (t *Topics) show(partitions []fsm.TP) kmsg.Assignment {
 		}
 		if n := len(a.TopicPartitions); n == 0 || a.TopicPartitions[n-1].Topic != name {
 			one := kmsg.NewAssignmentTopicPartition()
-			one.TopicID, one.Topic = t.Seed.ID(tp.Topic), name
+			one.TopicID, one.Topic = t.kafkaID(tp.Topic), name
 			a.TopicPartitions = append(a.TopicPartitions, one)
 		}
 		last := &a.TopicPartitions[len(a.TopicPartitions)-1]

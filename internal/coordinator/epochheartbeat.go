@@ -115,7 +115,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 		g.epochs, g.protocolType = newEpochGroup(g.generation), consumerProtocol
 	}
 	topics := c.latestTopics()
-	owned := h.owned(topics.Seed)
+	owned := h.owned(topics)
 	m, r := g.epochs.find(h, owned)
 	switch {
 	case r != nil:
@@ -187,14 +187,14 @@ func (c *Coordinator) update(g *group, u *fsm.UpdateMembers, then, ended func())
 }
 
 // owned returns the partitions that the member reports, nil if it reports none.
-func (h *EpochHeartbeat) owned(seed fsm.TopicSeed) []fsm.TP {
+func (h *EpochHeartbeat) owned(topics *Topics) []fsm.TP {
 	if h.Topics == nil {
 		return nil
 	}
 	all := []fsm.TP{}
 	for _, t := range h.Topics {
 		for _, p := range t.Partitions {
-			all = append(all, fsm.TP{Topic: seed.Topic(t.TopicID), Partition: p})
+			all = append(all, fsm.TP{Topic: topics.number(t.TopicID), Partition: p})
 		}
 	}
 	slices.SortFunc(all, fsm.TP.Compare)

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/fnv"
 	"io"
@@ -15,8 +16,10 @@ type Topics struct {
 	Seed    fsm.TopicSeed
 	ByName  map[string]Topic
 
-	names    map[uint64]string
-	patterns patternCache
+	names     map[uint64]string
+	adopted   map[uint64][16]byte // the ids that topics had on their broker
+	adoptedAs map[[16]byte]uint64 // the inverse
+	patterns  patternCache
 }
 
 // Topic is what the consumer protocol needs of a topic.
@@ -30,14 +33,25 @@ func TopicsOf(c *fsm.Catalog, known uint64) *Topics {
 	if c.Version == known {
 		return nil
 	}
-	t := &Topics{Version: c.Version, Seed: c.TopicSeed, ByName: make(map[string]Topic, len(c.Topics))}
+	t := &Topics{Version: c.Version, Seed: c.TopicSeed, ByName: make(map[string]Topic, len(c.Topics)),
+		adopted: make(map[uint64][16]byte), adoptedAs: make(map[[16]byte]uint64)}
 	for id, topic := range c.Topics {
 		if topic.State != fsm.TopicDeleting {
 			t.ByName[topic.Name] = Topic{Number: id, Partitions: int32(len(topic.Groups))}
 		}
+		if topic.KnownAs != nil {
+			t.adopted[id] = topic.KafkaID(t.Seed)
+			t.adoptedAs[t.adopted[id]] = id
+		}
 	}
 	return t
 }
+
+// kafkaID returns the id that clients see for a topic of the catalog.
+func (t *Topics) kafkaID(number uint64) [16]byte { return cmp.Or(t.adopted[number], t.Seed.ID(number)) }
+
+// number is the inverse of kafkaID. It returns 0 for ids of other clusters.
+func (t *Topics) number(id [16]byte) uint64 { return cmp.Or(t.adoptedAs[id], t.Seed.Topic(id)) }
 
 // latestTopics returns the catalog's current topics. The coordinator's lock is held.
 func (c *Coordinator) latestTopics() *Topics {

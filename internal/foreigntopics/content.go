@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
@@ -28,6 +30,13 @@ type Content struct {
 	IDTaken bool `json:"id_taken,omitempty"`
 	// Problem is why the topic cannot be adopted, empty if it can.
 	Problem string `json:"problem,omitempty"`
+
+	KnownAs      fsm.KnownAs `json:"known_as,omitzero"`
+	LastProducer int64       `json:"last_producer,omitempty"` // the highest id of a client
+	// Senders are the last batches of each partition's idempotent producers, and Bytes what was read.
+	// Only the node that read the topic has them.
+	Senders [][]fsm.AdoptedBatch `json:"-"`
+	Bytes   int64                `json:"-"`
 }
 
 // Survey reads a whole topic, as it would be adopted under a topic id of the catalog. Surveys
@@ -64,14 +73,43 @@ func (s *Surveyor) surveyOnce(ctx context.Context, name string, topic uint64) (*
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
 	}
-	out := new(Content)
 	if s.owner.IsBound(info) {
-		out.Problem = "it is one of lockstep's already"
+		return &Content{Problem: "it is one of lockstep's already"}, nil
 	}
-	if out.Config, err = s.b.OwnTopicConfig(ctx, name); err != nil {
+	out, err := s.readTopic(ctx, info, topic)
+	if err != nil || out.Problem != "" {
+		return out, err
+	}
+	ends := make([]int64, info.Partitions)
+	for n := range out.Partitions {
+		if ends[n] = out.Partitions[n].End; out.Transactions {
+			beginHashAtEnd(&out.Partitions[n])
+		}
+	}
+	out.CopyID = CopyID(s.self, info.UUID, ends)
+	out.Offsets, err = s.offsets(ctx, name, info.Partitions)
+	return out, err
+}
+
+// Inspect reads a whole topic for its settings, its producers and what stands in the way of an adoption.
+// Clients may write to it meanwhile, and it may be adopted already.
+func (s *Surveyor) Inspect(ctx context.Context, name string) (*Content, error) {
+	info, err := s.b.Topic(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("look the topic up: %w", err)
+	}
+	return s.readTopic(ctx, info, 0)
+}
+
+// partitionsAtOnce is how many partitions of a topic are read at the same time.
+const partitionsAtOnce = 4
+
+func (s *Surveyor) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
+	out = &Content{KnownAs: fsm.KnownAs{ID: info.UUID, Epochs: info.Epochs}}
+	if out.Config, err = s.b.OwnTopicConfig(ctx, info.Name); err != nil {
 		return nil, err
 	}
-	all, err := s.b.TopicConfig(ctx, name)
+	all, err := s.b.TopicConfig(ctx, info.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -79,35 +117,27 @@ func (s *Surveyor) surveyOnce(ctx context.Context, name string, topic uint64) (*
 	if compacted {
 		out.Config["cleanup.policy"] = all["cleanup.policy"]
 	}
-	ends := make([]int64, info.Partitions)
+	read := make([]*partitionSurvey, info.Partitions)
+	readers, reading := errgroup.WithContext(ctx)
+	readers.SetLimit(partitionsAtOnce)
 	for n := range info.Partitions {
-		if out.Problem != "" {
-			break
-		}
-		r, err := s.read(ctx, name, topic, n, compacted)
-		if err != nil {
-			return nil, err
-		}
-		out.Partitions, out.Stamped, ends[n] = append(out.Partitions, r.p), out.Stamped || r.stamped, r.p.End
-		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
-		if r.problem != "" {
-			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
-		}
+		readers.Go(func() (err error) {
+			read[n], err = s.read(reading, info.Name, topic, n, compacted)
+			return err
+		})
 	}
-	if out.Problem != "" {
-		return out, nil
-	}
-	if err := s.noteProducers(ctx, name, topic, out); err != nil {
+	if err := readers.Wait(); err != nil {
 		return nil, err
 	}
-	if out.Transactions {
-		for n := range out.Partitions {
-			beginHashAtEnd(&out.Partitions[n])
+	for n, r := range read {
+		out.Partitions, out.Stamped, out.Bytes = append(out.Partitions, r.p), out.Stamped || r.stamped, out.Bytes+r.total
+		out.Transactions, out.IDTaken = out.Transactions || r.transactions, out.IDTaken || r.idTaken
+		if out.LastProducer = max(out.LastProducer, r.senders.highest); r.problem != "" {
+			out.Problem = fmt.Sprintf("partition %d %s", n, r.problem)
+			return out, nil
 		}
 	}
-	out.CopyID = CopyID(s.self, info.UUID, ends)
-	out.Offsets, err = s.offsets(ctx, name, info.Partitions)
-	return out, err
+	return out, s.noteProducers(ctx, info.Name, topic, out, read)
 }
 
 // beginHashAtEnd drops what flat copies will not have: the last batch, and the hashes within the log.
@@ -118,8 +148,11 @@ func beginHashAtEnd(p *fsm.AdoptedPartition) {
 }
 
 func (s *Surveyor) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
-	committed, err := s.b.TopicOffsets(ctx, name, partitions)
-	if err != nil {
+	var committed []broker.GroupOffset
+	var err error
+	if all := s.settled.Load(); all != nil {
+		committed = (*all)[name]
+	} else if committed, err = s.b.TopicOffsets(ctx, name, partitions); err != nil {
 		return nil, err
 	}
 	var out []fsm.AdoptedOffset
@@ -165,6 +198,8 @@ type partitionSurvey struct {
 	stamped   bool  // the broker set some timestamps
 	bytes     int64 // since the newest hash point
 	spacing   int64 // bytes between two hash points
+	total     int64 // all bytes
+	senders   senders
 	problem   string
 
 	transactions, idTaken bool // as in Content
@@ -187,7 +222,7 @@ func (r *partitionSurvey) take(raw []byte) string {
 		return fmt.Sprintf("has a batch of %d bytes at offset %d, above %d", len(b), b.BaseOffset(), maxAdoptedBatch)
 	case partlog.LastOffset(b) >= r.p.End || b.LastOffsetDelta() < 0:
 		return fmt.Sprintf("has a batch at offset %d that ends beyond its log end offset %d: something writes to it", b.BaseOffset(), r.p.End)
-	case !r.compacted && (!partlog.IsComplete(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
+	case !r.compacted && (!partlog.IsComplete(b) && !emptiedFiller(b) || b.BaseOffset() != r.pos && r.bytes+r.spacing > 0 || b.BaseOffset() > r.pos):
 		return fmt.Sprintf("has holes at offset %d, though it is not compacted", r.pos)
 	}
 	if !r.compacted && r.spacing == 0 { // the first batch
@@ -196,6 +231,8 @@ func (r *partitionSurvey) take(raw []byte) string {
 			r.addHashPoint()
 		}
 	}
+	r.total += int64(len(b))
+	r.senders.note(b)
 	r.transactions = r.transactions || partlog.NeedsFlatCopy(b)
 	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
 		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
@@ -217,6 +254,9 @@ func (r *partitionSurvey) take(raw []byte) string {
 	}
 	return ""
 }
+
+// emptiedFiller reports whether lockstep leave has emptied the batch, in a flat copy.
+func emptiedFiller(b kafkawire.Batch) bool { return b.Count() == 0 && partlog.Of(b).ByCopier() }
 
 // addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
 // last place, which is for the log end, it drops every second one.

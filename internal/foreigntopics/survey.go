@@ -1,12 +1,13 @@
 // Package foreigntopics reads the topics on the local broker that are not Lockstep's: their names and
 // extents, their whole content for an adoption, and whether one stands in the way of a new topic.
-// It changes nothing, unless an operator has open transactions aborted.
+// It changes nothing, unless it is told to abort open transactions.
 package foreigntopics
 
 import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
@@ -43,6 +44,8 @@ type Surveyor struct {
 	self  int32
 	owner Owner
 	b     Broker
+
+	settled atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.Settle
 }
 
 // New returns the surveyor of a node's broker.
@@ -75,11 +78,15 @@ func (t *ForeignTopic) Empty() bool {
 // without Kafka's internal ones.
 func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
+	all = slices.DeleteFunc(all, s.leftOver)
 	for i := range all {
 		all[i].Deleted = NamesNode(all[i].CopyID) && s.owner.HadTopic(all[i].Name)
 	}
 	return all, err
 }
+
+// leftOver reports whether this node may have created the topic, and not bound it.
+func (s *Surveyor) leftOver(t ForeignTopic) bool { return t.Empty() && s.owner.HadTopic(t.Name) }
 
 // Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
 // topic.
@@ -138,7 +145,11 @@ func (s *Surveyor) Named(ctx context.Context, name string) (*ForeignTopic, error
 	if err != nil || info.Internal || s.owner.IsBound(info) {
 		return nil, err
 	}
-	return bounds(ctx, s.b, s.self, info)
+	t, err := bounds(ctx, s.b, s.self, info)
+	if err != nil || s.leftOver(*t) {
+		return nil, err
+	}
+	return t, nil
 }
 
 func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*ForeignTopic, error) {

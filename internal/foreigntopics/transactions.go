@@ -9,10 +9,13 @@ import (
 
 // noteProducers adds what the broker remembers beside the logs. It may know a producer whose batches
 // are deleted. A broker without transactions need not answer that.
-func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64, out *Content) error {
+func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionSurvey) error {
 	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
 	if err != nil && out.Transactions {
 		return err
+	}
+	for n, r := range read {
+		out.Senders = append(out.Senders, r.senders.batches(int32(n), producers))
 	}
 	for _, p := range producers {
 		if p.Partition < 0 || int(p.Partition) >= len(out.Partitions) {
@@ -35,8 +38,7 @@ func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64,
 	return ctx.Err()
 }
 
-// AbortOpen aborts the open transactions of a foreign topic. It is the only change that this package
-// makes.
+// AbortOpen aborts the open transactions of a foreign topic.
 func (s *Surveyor) AbortOpen(ctx context.Context, name string) error {
 	info, err := s.b.Topic(ctx, name)
 	switch {

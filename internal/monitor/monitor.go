@@ -37,6 +37,9 @@ type Config struct {
 	// Findings are called as often, and must not wait.
 	Findings []func() (problems, warnings []string)
 
+	// Surveys says that the nodes ask their brokers for topics from before Lockstep.
+	Surveys bool
+
 	// Lease is raft.leader_lease_timeout. If this process stood still for half of it, its
 	// leaderships must be confirmed before it serves them.
 	Lease time.Duration

@@ -44,7 +44,8 @@ type publishedTopics struct {
 	topics map[string]*proxy.Topic
 	routes map[uint64][]uint32 // group by partition, by topic id
 
-	growing []string
+	growing  []string
+	adopting []string // adopted, and not open yet
 }
 
 // topicInputs is everything that publishedTopics are built from.
@@ -105,7 +106,7 @@ func (c *Monitor) buildView() *Published {
 			from.catalog = slices.Collect(maps.Values(g.Catalog.Topics))
 		}
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
-		places = g.Catalog.Placements
+		places, v.Adoption = g.Catalog.Placements, c.adoption(g.Catalog)
 		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
 		v.ConsumerProtocol = g.Catalog.FeatureLevel >= fsm.ConsumerProtocolLevel
 		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
@@ -128,6 +129,7 @@ func (c *Monitor) buildView() *Published {
 	if c.views.lastTopics == nil || !from.same(&c.views.lastTopics.inputs) {
 		c.views.lastTopics = from.build(c.previousSettings)
 	}
+	v.Adoption.Waiting = withOpening(v.Adoption.Waiting, c.views.lastTopics)
 	s.topics, v.Topics, v.Growing = c.views.lastTopics, c.views.lastTopics.topics, c.views.lastTopics.growing
 	return s
 }
@@ -199,6 +201,9 @@ func (f *topicInputs) build(before func(*fsm.CatalogTopic) func(int32) (map[stri
 	out := &publishedTopics{inputs: *f, topics: make(map[string]*proxy.Topic, len(f.catalog)), routes: make(map[uint64][]uint32, len(f.catalog))}
 	out.growing = growingTopics(f.catalog)
 	for _, t := range f.catalog {
+		if t.Adopted != nil && t.Opened == 0 && t.State != fsm.TopicDeleting {
+			out.adopting = append(out.adopting, t.Name)
+		}
 		if t.State == fsm.TopicDeleting || t.Opened == 0 {
 			continue
 		}
@@ -244,7 +249,10 @@ func (m *catalogMark) reached(leader int32, said *GroupReport, applied uint64) b
 }
 
 func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
-	out := &proxy.Topic{ID: t.ID, KafkaID: f.seed.ID(t.ID), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
+	out := &proxy.Topic{ID: t.ID, KafkaID: t.KafkaID(f.seed), Name: t.Name, Config: t.Config, Partitions: make([]proxy.Partition, t.Opened)}
+	if t.KnownAs != nil {
+		out.Epochs = t.KnownAs.Epochs
+	}
 	for n := range out.Partitions {
 		p := proxy.Partition{Leader: -1, Replicas: f.replicas, ISR: f.isr}
 		g := t.Groups[n]

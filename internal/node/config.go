@@ -138,7 +138,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
 		Controller:   controllerConfig(cfg, n.broker.Report, n.log),
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
-		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt == configs.AdoptAuto,
+		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
 			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention,
 			AwaitMarkers: n.awaitMarkers, RestoreVerification: n.broker.RestoreVerification, Logger: n.log},
 	}

@@ -19,7 +19,6 @@ import (
 	"lockstep/internal/aclsync"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
-	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
@@ -92,7 +91,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if n.access, err = n.newAccess(); err != nil {
 		return nil, err
 	}
-	n.parts = parts.Connect(n.partsConfig(nodeCfg.Groups), n.raft, n.applier, foreigntopics.New(cfg.Node.ID, n.applier, n.broker))
+	n.connectParts(nodeCfg.Groups)
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles,
@@ -114,7 +113,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 func (n *Node) newProxy() (*server.Server, error) {
 	cfg := proxyConfig(n.cfg, n.log, n.parts.Monitor, n.broker)
 	cfg.BrokerAuthorizes, cfg.HostRules, cfg.Quotas = n.brokerAuthorizes, n.access.HostRules, n.access.Quotas
-	cfg.Transactions = n.parts.Transactions
+	cfg.Transactions, cfg.AwaitOpening = n.parts.Transactions, n.parts.Adopter.AwaitTakeOver
 	cfg.Brokers = brokerSettings{n.topics, n.applier, fixedSettings(n.cfg)}
 	var err error
 	if cfg.UpstreamTLS, err = UpstreamTLS(n.cfg.Broker, cfg.Upstream); err != nil {

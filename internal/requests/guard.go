@@ -28,7 +28,7 @@ const (
 
 // checkBrokersTake refuses a topic that a broker would refuse. It also refuses a name under
 // which a broker holds records from before Lockstep: the client would not expect them to be
-// kept aside. Brokers that do not answer in time are ignored.
+// kept aside. Brokers that do not answer in time are ignored, once they have been surveyed.
 func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) error {
 	if c.topics == nil || monitor.TopicNamed(c.node, spec.Name) != nil {
 		return nil

@@ -65,7 +65,7 @@ type View interface {
 
 // TopicChecker asks all brokers about a topic before it is created.
 type TopicChecker interface {
-	// CheckName refuses a name under which a broker holds records.
+	// CheckName refuses a name under which a broker holds a topic, or may hold one.
 	CheckName(ctx context.Context, name string) *proxy.KafkaError
 	// Obstacle returns why a broker permanently refuses a topic, nil if none does.
 	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError

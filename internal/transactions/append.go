@@ -33,6 +33,8 @@ type verifyAnswer struct {
 	Code        int16           `json:"code,omitempty"`
 	Transaction fsm.Transaction `json:"transaction,omitzero"`
 	Partitions  []fsm.TP        `json:"partitions,omitempty"` // sorted
+	// Once says that the yes is for this batch only: see verifyUnasked.
+	Once bool `json:"once,omitempty"`
 }
 
 // verified holds the coordinator's last yes for each transactional id. This node's catalog may learn of it
@@ -133,7 +135,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 	if t, ok := c.verified.get(id, p, tp); ok && !hasEnded(g, tp, t) {
 		return t, 0
 	}
-	if a := c.lookUp(id, p, tp); a.Code == 0 && !hasEnded(g, tp, a.Transaction) {
+	if a := c.lookUp(id, p, tp); a.Code == 0 && !a.Once && !hasEnded(g, tp, a.Transaction) {
 		return a.Transaction, 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(deadline), submitTimeout))
@@ -154,7 +156,9 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 		case a.Code != 0:
 			return fsm.Transaction{}, a.Code
 		case !hasEnded(g, tp, a.Transaction):
-			c.verified.put(id, p, a)
+			if !a.Once {
+				c.verified.put(id, p, a)
+			}
 			return a.Transaction, 0
 		case current: // it has ended since
 			return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
@@ -170,6 +174,8 @@ func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a veri
 		if t, a.Code = ts.Verify(id, p, tp); t != nil {
 			a.Transaction, a.Partitions = t.Current, t.Partitions
 		}
+		t = ts.Named(id)
+		a.Once = t != nil && t.Handover&fsm.AddsNothing != 0
 	})
 	return a
 }
@@ -177,11 +183,32 @@ func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a veri
 // verifyHere answers transport.MethodVerifyTransaction.
 func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verifyAnswer, error) {
 	id, p := string(q.ID), fsm.ProducerEpoch{Producer: q.Producer, Epoch: q.Epoch}
-	if a := c.lookUp(id, p, q.TP); a.Code == 0 && !q.Current {
+	if a := c.lookUp(id, p, q.TP); a.Code == 0 && !q.Current && !a.Once {
 		return a, nil
 	}
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return verifyAnswer{}, err
 	}
-	return c.lookUp(id, p, q.TP), nil
+	a := c.lookUp(id, p, q.TP)
+	if a.Code != 0 && a.Once {
+		return c.verifyUnasked(ctx, id, p, q.TP)
+	}
+	return a, nil
+}
+
+// verifyUnasked adds the partition for a producer that adds nothing. Such a producer does not wait until
+// its last transaction has ended, so an old yes could put a batch into that one.
+func (c *Transactions) verifyUnasked(ctx context.Context, id string, p fsm.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
+	add := fsm.AddToTransaction{Requester: fsm.Requester{ID: id, ProducerEpoch: p, Connection: fsm.Unasked}, NowMs: time.Now().UnixMilli(), Partitions: []fsm.TP{tp}}
+	added := make(chan int16, 1)
+	c.enqueue(id, add.Command(), func(r fsm.TransactionResult) { added <- r.Code })
+	select {
+	case code := <-added:
+		if kerr.IsRetriable(kerr.ErrorForCode(code)) || code == kerr.ConcurrentTransactions.Code {
+			return verifyAnswer{Code: kerr.NotEnoughReplicas.Code}, nil
+		}
+		return c.lookUp(id, p, tp), nil
+	case <-ctx.Done():
+		return verifyAnswer{}, context.Cause(ctx)
+	}
 }

@@ -241,7 +241,7 @@ func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResourc
 		res := topics[i]
 		topic := v.Topics[res.name]
 		if res.problem == nil && topic == nil {
-			res.problem = v.MissingTopic()
+			res.problem = v.MissingTopic(res.name)
 		}
 		if res.problem != nil {
 			return

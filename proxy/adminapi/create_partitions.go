@@ -57,7 +57,7 @@ func createPartitions(r *client.Request, req *kmsg.CreatePartitionsRequest) (kms
 func checkNewPartitions(v *proxy.View, t *kmsg.CreatePartitionsRequestTopic) *proxy.KafkaError {
 	topic := v.Topics[t.Topic]
 	if topic == nil {
-		return v.MissingTopic()
+		return v.MissingTopic(t.Topic)
 	}
 	have := int32(len(topic.Partitions))
 	switch {

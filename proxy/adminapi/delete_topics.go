@@ -41,7 +41,7 @@ func deleteTopics(r *client.Request, req *kmsg.DeleteTopicsRequest) (kmsg.Respon
 		}
 		p := cmp.Or(t.wrong, hidden)
 		if p == nil && v.Topics[t.name] == nil { // before DELETE is checked (ControllerApis.deleteTopics)
-			p = v.MissingTopic()
+			p = v.MissingTopic(t.name)
 		}
 		p = cmp.Or(p, allowed.May(rights.Delete, t.name).Problem())
 		if p == nil {
@@ -87,7 +87,7 @@ func topicsToDelete(v *proxy.View, req *kmsg.DeleteTopicsRequest) []topicToDelet
 		case topic != nil:
 			t.name, key = topic.Name, topicKey{name: topic.Name}
 		case !v.CatalogReady:
-			t.wrong = v.MissingTopic()
+			t.wrong = v.MissingTopic("")
 		default:
 			t.wrong = proxy.Errorf(kerr.UnknownTopicID, "there is no topic with this id")
 		}

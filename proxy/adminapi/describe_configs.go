@@ -123,7 +123,7 @@ func undescribed(kind kmsg.ConfigResourceType, name string, p *proxy.KafkaError)
 func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
 	t := v.Topics[res.ResourceName]
 	if t == nil {
-		*res = undescribed(res.ResourceType, res.ResourceName, v.MissingTopic())
+		*res = undescribed(res.ResourceType, res.ResourceName, v.MissingTopic(res.ResourceName))
 		return
 	}
 	if !s.DefaultsKnown() {

@@ -61,7 +61,7 @@ func electLeaders(r *client.Request, req *kmsg.ElectLeadersRequest) (kmsg.Respon
 func shownPartition(v *proxy.View, topic string, partition int32) (*proxy.Partition, *proxy.KafkaError) {
 	t := v.Topics[topic]
 	if t == nil || !t.Has(partition) && !v.CatalogReady {
-		return nil, v.MissingTopic()
+		return nil, v.MissingTopic(topic)
 	}
 	if !t.Has(partition) {
 		return nil, proxy.Errorf(kerr.UnknownTopicOrPartition, "topic %s has no partition %d", topic, partition)

@@ -73,8 +73,8 @@ func coordinatorFor(r *client.Request, op rights.Operations, group string) (prox
 }
 
 // missingPartition is the error of a partition that the View does not have.
-func missingPartition(v *proxy.View) int16 {
-	if !v.CatalogReady {
+func missingPartition(v *proxy.View, topic string) int16 {
+	if v.MayLack(topic) {
 		return kerr.CoordinatorNotAvailable.Code
 	}
 	return kerr.UnknownTopicOrPartition.Code

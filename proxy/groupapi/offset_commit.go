@@ -62,7 +62,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			switch {
 			case *code != 0:
 			case !topic.Has(p.Partition):
-				*code = missingPartition(v)
+				*code = missingPartition(v, t.Topic)
 			default:
 				o := proxy.OffsetToCommit{Partition: proxy.TopicPartition{Topic: topic.ID, Partition: p.Partition}, Offset: p.Offset}
 				if p.Metadata != nil {

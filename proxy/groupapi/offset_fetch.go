@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +34,7 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 			names = append(names, g.Group)
 		}
 	}
+	v := r.Cluster.View() // before the offsets: a topic that it has came with its offsets
 	var committed map[string][]proxy.CommittedOffset
 	var err error
 	if len(names) > 0 {
@@ -45,6 +47,8 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		case g.ErrorCode != 0:
 		case err != nil:
 			g.ErrorCode = fetchCode(catalogCode(err))
+		case awaitsOffsets(v, asked[i].Topics):
+			g.ErrorCode = kerr.CoordinatorLoadInProgress.Code
 		default:
 			g.Topics, g.ErrorCode = shownOffsets(r, asked[i].Topics, committed[g.Group], req.RequireStable)
 		}
@@ -53,6 +57,12 @@ func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response
 		return &kmsg.OffsetFetchResponse{Groups: answers}, nil
 	}
 	return oneGroup(r, req, &answers[0]), nil
+}
+
+// awaitsOffsets reports whether a broker may have offsets that are not adopted yet. A consumer that is
+// told of none would begin anew.
+func awaitsOffsets(v *proxy.View, asked []kmsg.OffsetFetchRequestGroupTopic) bool {
+	return v.Adoption.Unsurveyed || slices.ContainsFunc(asked, func(t kmsg.OffsetFetchRequestGroupTopic) bool { return v.Awaits(t.Topic) })
 }
 
 // fetchDenied returns for each consumer group why the client may not fetch its offsets here, or 0.

@@ -24,8 +24,25 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		return client.AnswerCode(req, kerr.InvalidRequest.Code), nil
 	}
 	r.c.habits.noteSoftware(req)
-	return kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered()), nil
+	v, offered := r.Cluster.View(), r.c.srv.offered()
+	// Once franz-go speaks the second protocol, a batch counts for it only in this version. After an older
+	// one it takes its transaction for empty, aborts it and reports success. So a node that does not know
+	// yet offers it too.
+	if i := slices.IndexFunc(offered, isProduce); i >= 0 && (v.Adoption.Transactional || !v.CatalogReady) {
+		offered[i].Max = kafkawire.UnaddedProduce
+	}
+	resp := kafkawire.ApiVersionsResponse(r.Version, offered)
+	if v.Adoption.Transactional {
+		resp.FinalizedFeaturesEpoch = newestFeatures
+	}
+	return resp, nil
 }
+
+func isProduce(a kafkawire.API) bool { return a.Key == int16(kmsg.Produce) }
+
+// newestFeatures is above the epoch of any broker's features. Java keeps those with the highest epoch
+// that it has seen. So a producer that came with a broker leaves the second transaction protocol.
+const newestFeatures = 1 << 62
 
 // unsupportedAPIVersions answers a version above those served: in version 0, with error 35 and
 // the range that is served (KIP-511).

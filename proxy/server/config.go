@@ -71,6 +71,10 @@ type Config struct {
 	// any answer that says where a log ends. Otherwise the leader's lease is enough.
 	LinearizableReads bool
 
+	// AwaitOpening, if not nil, returns when clients may be accepted. They wait in the listeners' queues
+	// meanwhile, as they do while a broker loads its logs.
+	AwaitOpening func(context.Context)
+
 	Limits Limits
 	Topics Topics
 	Logger hclog.Logger

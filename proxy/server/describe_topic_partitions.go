@@ -22,7 +22,7 @@ var errCatalogUnknown = errors.New("this node has not heard from the catalog's l
 
 // DescribeTopicPartitions 0.
 //
-// It is Metadata in pages. Deviations from Kafka: leader epochs are -1, and there are no
+// It is Metadata in pages. Deviations from Kafka: leader epochs are those of Metadata, and there are no
 // eligible leader replicas (KIP-966). Clients take the error of a topic for the last word. So
 // if this node does not know a topic yet, or the broker does not say whether the client may see
 // it, the connection is closed, and the client asks again.
@@ -33,7 +33,7 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 		return invalidCursor(req), nil
 	}
 	all := len(req.Topics) == 0
-	if !all && !v.CatalogReady && slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil }) {
+	if !all && slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil && v.MayLack(name) }) {
 		return nil, r.CloseAfterReply(errCatalogUnknown)
 	}
 	allowed := r.May().Topics(r.Context, names)

@@ -48,6 +48,7 @@ type fetching struct {
 	followed  bool                 // a partition is served as a follower
 	compacted bool                 // a topic may hold fillers
 	deleted   bool                 // a partition's log starts above 0
+	adopted   bool                 // a partition has the leader epoch of its broker
 	noEpochs  bool                 // see hidesEpochs
 	next      int                  // index in parts at which find looks first
 	places    map[partitionKey]int // indexes in parts; nil until find needs them
@@ -158,6 +159,7 @@ func (f *fetching) readParts() error {
 // judge looks a partition up in the View.
 func (f *fetching) judge(p *fetchPart) {
 	p.topic, p.code = f.view.Serves(p.name, p.partition)
+	f.adopted = f.adopted || p.topic.LeaderEpoch(p.partition) > 0
 	f.compacted = f.compacted || p.topic != nil && f.r.Settings.MayHaveFillers(p.topic)
 }
 

@@ -27,7 +27,7 @@ func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bo
 	if err != nil {
 		return false
 	}
-	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body, f.parts[0].start)
+	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body, f.parts[0].start, f.batchEpoch(&f.parts[0]))
 	if epochs == nil {
 		return false
 	}
@@ -104,16 +104,15 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 	}
 	decode := f.ids != nil
 	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) {
-		if f.compacted || f.deleted {
-			asked := f.find(string(p.Topic), p.Partition)
+		var asked *fetchPart
+		if f.compacted || f.deleted || f.adopted {
+			asked = f.find(string(p.Topic), p.Partition)
 			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
 			if asked != nil {
 				p.RaiseLogStart(asked.start)
 			}
 		}
-		if f.noEpochs {
-			kafkawire.HideEpochs(p.Records)
-		}
+		f.showEpochs(asked, p.Records)
 		a.records = a.records || len(p.Records) > 0
 		code := p.ErrorCode()
 		if a.first == 0 {
@@ -179,9 +178,8 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
-			if kafkawire.ShowBatches(p.RecordBatches); f.noEpochs {
-				kafkawire.HideEpochs(p.RecordBatches)
-			}
+			kafkawire.ShowBatches(p.RecordBatches)
+			f.showEpochs(asked, p.RecordBatches)
 			p.PreferredReadReplica = -1
 			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
 		}

@@ -8,11 +8,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 )
 
 // A broker's own leader epochs reach no consumer, whether the answer is read whole or passed
 // on while it comes.
 func TestFetchedBatchesHaveOneLeaderEpoch(t *testing.T) {
+	fetchedEpochs(t, 0)
+	fetchedEpochs(t, 0x0105) // of an adopted partition
+}
+
+func fetchedEpochs(t *testing.T, shown int32) {
 	for name, sizes := range map[string][]int{
 		"whole":    {10, 300, 1},
 		"streamed": {10, 700, 300 << 10, 1, 20 << 10, 64 << 10, 5},
@@ -30,8 +36,14 @@ func TestFetchedBatchesHaveOneLeaderEpoch(t *testing.T) {
 				return kafkawire.AppendResponse(nil, int16(kmsg.Fetch), version, corr, resp)
 			}
 			f, b := newHandFixture(t)
+			f.cluster.update(func(v *proxy.View) {
+				if adopted := *v.Topics["orders"]; shown > 0 {
+					adopted.Epochs = []int32{shown}
+					v.Topics["orders"] = &adopted
+				}
+			})
 			c := f.dial()
-			want := answer(c.send(oneFetch(version)), 0)
+			want := answer(c.send(oneFetch(version)), shown)
 			up := b.next()
 			frame := answer(int32(b.asked(up)), 0x01020304)
 			f.awaitWriter()
@@ -42,7 +54,7 @@ func TestFetchedBatchesHaveOneLeaderEpoch(t *testing.T) {
 				t.Fatalf("the answer is incomplete: %v", err)
 			}
 			if !bytes.Equal(got, want) {
-				t.Error("the answer is not the broker's with leader epoch 0")
+				t.Errorf("the answer is not the broker's with leader epoch %d", shown)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/gather"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/memory"
 )
@@ -31,3 +32,21 @@ func (h *habits) noteSoftware(req *kmsg.ApiVersionsRequest) {
 // commits with the epoch of the batch. In releases that fetch in version 11 it takes that for news if
 // Metadata has named none: after each commit it stops fetching, and asks for Metadata.
 func (r *request) hidesEpochs() bool { return r.c.habits.java && r.Version == 11 }
+
+// batchEpoch returns the leader epoch of a partition's batches; p may be nil.
+func (f *fetching) batchEpoch(p *fetchPart) int32 {
+	switch {
+	case f.noEpochs:
+		return -1
+	case p == nil:
+		return 0
+	}
+	return max(0, p.topic.LeaderEpoch(p.partition))
+}
+
+// showEpochs follows kafkawire.ShowBatches, which has set the epochs to 0.
+func (f *fetching) showEpochs(p *fetchPart, records []byte) {
+	if epoch := f.batchEpoch(p); epoch != 0 {
+		kafkawire.SetEpochs(records, epoch)
+	}
+}

@@ -18,8 +18,9 @@ import (
 // Metadata 0 to 13.
 //
 // The answer is made from the View. Deviations from Kafka: leader epochs are -1, because those
-// of different brokers are unrelated; until this node has heard from the catalog's leader, an
-// unknown topic is LEADER_NOT_AVAILABLE, which clients retry; a new topic is shown with its
+// of different brokers are unrelated, or stay as they were adopted; a topic that waits for adoption, and
+// any unknown one until this node has heard from the catalog's leader, is LEADER_NOT_AVAILABLE, which
+// clients retry; a new topic is shown with its
 // leaders if they are there within autoCreateWait. The broker decides what the client may see.
 // While it does not say, topics are LEADER_NOT_AVAILABLE, and the client is sent to another
 // node, without an answer if it knows topics. A node that is out of touch answers what it knows,
@@ -135,7 +136,7 @@ func (r *request) autoCreate(names []string) map[string]error {
 func missingTopics(v *proxy.View, names []string, allowed rights.Topics) []string {
 	var missing []string
 	for _, name := range names {
-		if v.Topics[name] == nil && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
+		if v.Topics[name] == nil && !v.Awaits(name) && allowed.May(rights.Describe, name).Yes() && kafkawire.TopicNameProblem(name) == "" && !adminapi.IsInternalTopic(name) {
 			missing = append(missing, name)
 		}
 	}
@@ -155,7 +156,7 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	mt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(t.Partitions))
 	for i, p := range t.Partitions {
 		mp := kmsg.NewMetadataResponseTopicPartition()
-		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.Leader, -1
+		mp.Partition, mp.Leader, mp.LeaderEpoch = int32(i), p.Leader, t.LeaderEpoch(int32(i))
 		if _, ok := nodes[p.Leader]; !ok {
 			mp.Leader, mp.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 		}
@@ -176,9 +177,9 @@ func missingTopicCode(v *proxy.View, name string, created map[string]error) int1
 	switch {
 	case kafkawire.TopicNameProblem(name) != "":
 		return kerr.InvalidTopicException.Code
-	case errors.As(err, &ke) && ke.Code != kerr.TopicAlreadyExists.Code:
+	case errors.As(err, &ke) && ke.Code != kerr.TopicAlreadyExists.Code && ke.Code != kerr.NotController.Code:
 		return ke.Code
-	case tried, !v.CatalogReady:
+	case tried, v.MayLack(name):
 		return kerr.LeaderNotAvailable.Code
 	}
 	return kerr.UnknownTopicOrPartition.Code
@@ -228,7 +229,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 		default:
 			mt := kmsg.NewMetadataResponseTopic()
 			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, rights.NoOperations, kerr.UnknownTopicID.Code
-			if !v.CatalogReady {
+			if !v.CatalogReady || v.Adoption.Unsurveyed || len(v.Adoption.Waiting) > 0 {
 				mt.ErrorCode = kerr.LeaderNotAvailable.Code
 			}
 			a.unknown = append(a.unknown, mt)

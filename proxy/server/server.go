@@ -114,6 +114,9 @@ func (s *Server) Addrs() []net.Addr {
 // Serve accepts clients until the server is closed, and returns ErrServerClosed
 // then.
 func (s *Server) Serve() error {
+	if s.cfg.AwaitOpening != nil {
+		s.cfg.AwaitOpening(s.stopCtx)
+	}
 	s.mu.Lock()
 	if s.stopCtx.Err() == nil {
 		for i, ln := range s.listeners {

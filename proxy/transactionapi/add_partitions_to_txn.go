@@ -2,6 +2,7 @@ package transactionapi
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +22,9 @@ func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) 
 		return client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code), nil
 	}
 	v := r.ViewWith(client.PartitionsOf(req))
+	if slices.ContainsFunc(client.TopicNames(req), func(name string) bool { return v.Awaits(name) && allowed.May(rights.Write, name).Yes() }) {
+		return client.AnswerCode(req, kerr.CoordinatorLoadInProgress.Code), nil
+	}
 	partitions, refusal := toAdd(v, req, allowed)
 	if refusal != nil && v.CatalogReady {
 		return refusal, nil

@@ -44,11 +44,11 @@ func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.
 // toStage enters the errors of partitions in the answer. It returns the offsets of the others, and
 // where their codes belong.
 func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse, allowed rights.Topics) (offsets []proxy.OffsetToCommit, codes []*int16) {
-	missing := kerr.UnknownTopicOrPartition.Code
-	if !v.CatalogReady { // it may exist
-		missing = kerr.CoordinatorNotAvailable.Code
-	}
 	for i, t := range req.Topics {
+		missing := kerr.UnknownTopicOrPartition.Code
+		if v.MayLack(t.Topic) {
+			missing = kerr.CoordinatorNotAvailable.Code
+		}
 		topic, denied := v.Topics[t.Topic], allowed.May(rights.Read, t.Topic).Code(kerr.CoordinatorNotAvailable)
 		for j, p := range t.Partitions {
 			code := &resp.Topics[i].Partitions[j].ErrorCode

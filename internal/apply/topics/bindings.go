@@ -28,6 +28,8 @@ type Binding struct {
 	// offsets when it had that for long enough. See emptied.go.
 	Freeing bool  `json:"freeing,omitempty"`
 	Freed   int64 `json:"freed,omitempty"`
+	// HandedBack says that the broker's topic may have its own settings. See handback.go.
+	HandedBack bool `json:"handed_back,omitempty"`
 }
 
 // maxFormer bounds Binding.Former.

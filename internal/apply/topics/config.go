@@ -31,7 +31,8 @@ func (s seenConfig) has(revision, defaults uint64) bool {
 // configProgress says which settings the broker has. The keeper's mu guards it.
 type configProgress struct {
 	seen    map[uint64]seenConfig
-	sending map[uint64]bool // topics whose new settings are being sent
+	sending map[uint64]bool     // topics whose new settings are being sent
+	lent    map[uint64]*freeing // topics that have their own settings; see handback.go
 	changed watch.Index
 }
 
@@ -59,10 +60,13 @@ func MergeOpens(old, o *fsm.Open) *fsm.Open {
 // directly. The name is locked, and the topic is bound.
 func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 	k.mu.Lock()
-	s, number := k.configs.seen[want.Topic], k.defaults.number
+	s, number, lent := k.configs.seen[want.Topic], k.defaults.number, k.configs.lent[want.Topic]
 	k.mu.Unlock()
-	if s.has(want.Revision, number) && time.Since(s.at) < configAgain {
+	if s.has(want.Revision, number) && (lent != nil || time.Since(s.at) < configAgain) {
 		return nil
+	}
+	if lent != nil { // the cluster is in use
+		watch.Signal(lent.needed)
 	}
 	if b, _ := k.bound.Get(want.Topic); want.Revision < b.Revision {
 		k.noteConfigSeen(want, number) // the log is read again after a restart, and newer settings follow

@@ -87,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
 		live: make(map[uint64]Binding), freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
-		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool)}, catalogTopics: make(map[uint64]int32)}
+		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), lent: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
@@ -107,6 +107,10 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 		if b.Freeing {
 			k.freeing[id] = newFreeing()
 			k.wg.Go(func() { k.endFreeing(id, b.Name, b.Freed) })
+		}
+		if b.HandedBack {
+			k.configs.lent[id] = newFreeing()
+			k.wg.Go(func() { k.takeBack(id) })
 		}
 	}
 	return k, nil

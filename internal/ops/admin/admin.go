@@ -229,7 +229,8 @@ func (s *Server) leave(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusOK)
 	// Both fail if the client is gone.
 	_ = http.NewResponseController(w).Flush()
-	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveOrder{EndTransactions: r.URL.Query().Get("end_transactions") == "true"}))
+	q := r.URL.Query()
+	_ = json.NewEncoder(w).Encode(s.cluster.Leave(r.Context(), adopt.LeaveOrder{EndTransactions: q.Get("end_transactions") == "true", Backup: q.Get("backup") == "true"}))
 }
 
 // rebuild orders the rebuild of a topic on this node's broker.

@@ -114,7 +114,7 @@ func (c *Client) Rebuild(ctx context.Context, addr, topic string, force bool) er
 // Leave writes the committed offsets of consumer groups to every broker.
 func (c *Client) Leave(ctx context.Context, addr string, o adopt.LeaveOrder) (map[int32]adopt.LeaveReport, error) {
 	out := make(map[int32]adopt.LeaveReport)
-	q := url.Values{"end_transactions": {strconv.FormatBool(o.EndTransactions)}}
+	q := url.Values{"end_transactions": {strconv.FormatBool(o.EndTransactions)}, "backup": {strconv.FormatBool(o.Backup)}}
 	if err := c.decode(ctx, &out, http.MethodPost, addr, "/leave", q); err != nil {
 		return nil, fmt.Errorf("have %s tell the brokers what was committed: %w", addr, err)
 	}

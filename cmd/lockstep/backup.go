@@ -1,0 +1,28 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/adopt"
+)
+
+func backupCommand() *cobra.Command {
+	var f adminFlags
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Prepare the brokers for a backup of their directories, while the cluster keeps serving",
+		Long: `Prepare the brokers for a backup of their directories, while the cluster keeps serving.
+
+Each broker has every record. This command adds what only lockstep stores: the committed
+offsets of all consumer groups, and the retention of the topics. Clients may keep running.
+Within ten minutes, stop one node and its broker, copy the broker's directories, and start
+both again.
+
+The command copies no file itself, and no node leaves the cluster.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
+	}
+	f.add(cmd)
+	tokenFlag(cmd)
+	return cmd
+}

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/configs"
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/node"
+	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/progress"
+	"lockstep/proxy/topicsettings"
+)
+
+// runningBroker says how doctor reaches a broker that still has the port which its node is to take.
+type runningBroker struct {
+	addr          string // --broker
+	commandConfig string // --command-config
+}
+
+// find returns that broker's connection, nil if no move is ahead.
+func (r runningBroker) find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
+	var props kafkaconf.Properties
+	var err error
+	if r.commandConfig != "" {
+		if props, err = kafkaconf.Read(r.commandConfig); err != nil {
+			return nil, fmt.Errorf("--command-config: %w", err)
+		}
+	}
+	addr, name := r.addr, ""
+	if addr == "" && movesAhead(cfg) && refuses(ctx, cfg.Broker.BootstrapServer) {
+		if addr, name = formerListener(cfg, props.ClientProtocol()); refuses(ctx, addr) {
+			addr = ""
+		}
+	} else if name, _, err = net.SplitHostPort(addr); err != nil && addr != "" {
+		return nil, fmt.Errorf("--broker %q: write HOST:PORT", addr)
+	}
+	if addr == "" {
+		return nil, nil
+	}
+	bc := &broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, doctorRequestTimeout), Logger: hclog.NewNullLogger()}
+	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, name); err != nil {
+		return nil, fmt.Errorf("--command-config: %w", err)
+	}
+	return bc, nil
+}
+
+// movesAhead reports whether the node's first start will take over from its broker.
+func movesAhead(cfg configs.Config) bool {
+	return cfg.Topics.Adopt == configs.AdoptAll && cfg.FoundsAlone() && neverStarted(cfg.DataDir)
+}
+
+func refuses(ctx context.Context, addr string) bool {
+	c, err := (&net.Dialer{Timeout: doctorRequestTimeout}).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		_ = c.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// formerListener returns the address of the node's listener with a security protocol, or of its first,
+// and the host by which clients know it.
+func formerListener(cfg configs.Config, protocol string) (addr, name string) {
+	l := cfg.Listeners[max(0, slices.IndexFunc(cfg.Listeners, func(l configs.Listener) bool {
+		return l.Authenticated() == configs.Authenticated(protocol) && l.Encrypted() == configs.Encrypted(protocol)
+	}))]
+	host, port, _ := net.SplitHostPort(l.Address()) // the configuration is valid
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	name = host
+	for _, advertised := range cfg.AdvertisedListeners {
+		if advertised.Name == l.Name {
+			name, _, _ = net.SplitHostPort(advertised.Address())
+		}
+	}
+	return net.JoinHostPort(host, port), name
+}
+
+// examineBeforeMove is the doctor while the broker runs on its old port. Its new listeners do not exist yet.
+func examineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []doctor.Finding, err error) {
+	own := newBrokerLists(bc)
+	defer func() { err = errors.Join(err, own.close()) }()
+	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
+	checks := append(machineChecks(cfg, own.Admin),
+		doctor.RunningCheck(func(ctx context.Context) (*doctor.Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+	if cfg.Broker.AuthenticatesClients() {
+		_, err := node.SCRAMKeys(cfg)
+		checks = append(checks, doctor.KeyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
+	}
+	first := doctor.Finding{Check: "broker", Severity: doctor.OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
+	moved, err := movedChecks(ctx, cfg, bc, own, bars)
+	if err != nil {
+		first.Severity, first.What = doctor.Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
+		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
+	} else {
+		checks = append(checks, doctor.SettingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(cfg, bc, own.Admin))
+		if cfg.Broker.AuthorizerHasACLs {
+			checks = append(checks, doctor.HostACLCheck(own.Admin))
+		}
+	}
+	if cfg.Topics.Adopt != configs.AdoptAll {
+		found = append(found, doctor.Finding{Check: "topics.adopt", Severity: doctor.Error, What: "it is " + cfg.Topics.Adopt,
+			Why: "running clients would wait for lockstep adopt, and their producers would not go on", Next: "set it to all"})
+	}
+	return slices.Concat([]doctor.Finding{first}, found, doctor.Examine(ctx, append(moved, checks...))), nil
+}
+
+// readAtOnce is how many logs the doctor reads at the same time, as the node will.
+const readAtOnce = 4
+
+// inspected is a broker whose topics are all its own.
+type inspected struct {
+	brokerLists
+	readers *broker.Readers
+}
+
+func (inspected) IsBound(broker.TopicInfo) bool { return false }
+func (inspected) HadTopic(string) bool          { return false }
+
+func (b inspected) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
+	return b.readers.Batches(ctx, topic, partition, from, to, fn)
+}
+
+// movedChecks reads every topic, which may take longer than a check may.
+func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, bars io.Writer) ([]doctor.Check, error) {
+	infos, err := own.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
+	m := &doctor.Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]doctor.MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
+		MaxBatchBytes: int64(min(cfg.Raft.MaxEntryBytes, cfg.Limits.MaxFrameBytes)), Transactions: cfg.Transactions.Enabled,
+		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
+	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
+	surveyor, began, bar := foreigntopics.New(cfg.Node.ID, b, b), time.Now(), progress.Start(bars, "doctor")
+	var all errgroup.Group
+	var done atomic.Int64
+	all.SetLimit(readAtOnce)
+	for i, info := range infos {
+		all.Go(func() error {
+			bar.Set(done.Load(), int64(len(infos)), "reading "+info.Name)
+			m.Topics[i] = inspect(ctx, surveyor, info)
+			done.Add(1)
+			return ctx.Err()
+		})
+	}
+	err = all.Wait()
+	m.Reading = time.Since(began)
+	bar.Done()
+	return doctor.MoveChecks(m), errors.Join(err, b.readers.Close())
+}
+
+func inspect(ctx context.Context, s *foreigntopics.Surveyor, info broker.TopicInfo) doctor.MovedTopic {
+	t := doctor.MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
+	content, err := s.Inspect(ctx, info.Name)
+	if errors.Is(err, broker.ErrNoBatch) { // records were deleted meanwhile
+		content, err = s.Inspect(ctx, info.Name)
+	}
+	if t.Err = err; err == nil {
+		t.Bytes, t.Config, t.Problem, t.Transactions, t.Open = content.Bytes, content.Config, content.Problem, content.Transactions, content.Open != ""
+		_, t.Dropped = topicsettings.Adoptable(content.Config)
+	}
+	return t
+}

@@ -1,0 +1,154 @@
+package fsm
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/kafkawire"
+)
+
+// The producers of a broker go on when a node takes its place. Everything here needs WitnessLevel.
+
+// AdoptProducers tells an adopted partition the last batches of idempotent producers, which may come
+// again. It changes nothing once the log has grown.
+type AdoptProducers struct {
+	TP      TP             `json:"tp"`
+	End     int64          `json:"end"`
+	Batches []AdoptedBatch `json:"batches"` // by ascending offset
+}
+
+// AdoptedBatch is a batch from before the adoption.
+type AdoptedBatch struct {
+	Producer int64 `json:"producer"`
+	Epoch    int16 `json:"epoch,omitempty"`
+	Sequence int32 `json:"sequence"`
+	Count    int32 `json:"count"`
+	Offset   int64 `json:"offset"`
+}
+
+// LastSequence returns the sequence of the batch's last record.
+func (b AdoptedBatch) LastSequence() int32 { return addSequence(b.Sequence, b.Count-1) }
+
+// Precedes reports whether next goes on where the batch ends.
+func (b AdoptedBatch) Precedes(next AdoptedBatch) bool {
+	return b.Epoch == next.Epoch && addSequence(b.Sequence, b.Count) == next.Sequence
+}
+
+func (g *Group) adoptProducers(a *AdoptProducers) Result {
+	p, ok := g.Partitions[a.TP]
+	if !ok {
+		return g.notOpen(a.TP)
+	}
+	if p.NextOffset != a.End || len(p.producers) > 0 {
+		return Result{TP: a.TP}
+	}
+	next := int64(0)
+	for _, b := range a.Batches {
+		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > a.End-int64(b.Count) {
+			continue
+		}
+		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, g.ClockMs)
+		next = b.Offset + int64(b.Count)
+	}
+	return Result{TP: a.TP}
+}
+
+// Handover is what is special about a transactional producer that began with a broker's own
+// coordinator. The bits are in the Raft log and in snapshots.
+type Handover uint8
+
+const (
+	// AddsNothing says that it may write without adding partitions first. That is Kafka's second
+	// protocol, and a running client may never leave it.
+	AddsNothing Handover = 1 << iota
+	// Interrupted says that it believes in a transaction that was aborted. It learns that from its
+	// commit: that is the one place where every client takes an error without giving up.
+	Interrupted
+	// Committed says that its last transaction was committed. It may ask for that again.
+	Committed
+	// EpochAhead says that the end of its last transaction raised the epoch, and it may not know.
+	EpochAhead
+
+	allHandovers = EpochAhead<<1 - 1
+)
+
+// Unasked is the connection of an AddToTransaction that the coordinator makes for a batch of a producer
+// that adds nothing. No client has it.
+const Unasked = 1<<64 - 1
+
+// AdoptTransactionalIDs adds the ids of a broker's coordinator. Known ones stay as they are.
+type AdoptTransactionalIDs struct {
+	IDs    []AdoptedTransactionalID `json:"ids"`
+	MaxIDs int32                    `json:"max_ids"`
+}
+
+// AdoptedTransactionalID is one of them.
+type AdoptedTransactionalID struct {
+	Name      []byte   `json:"name"`
+	Producer  int64    `json:"producer"`
+	Epoch     int16    `json:"epoch,omitempty"`
+	TimeoutMs int32    `json:"timeout_ms"`
+	Handover  Handover `json:"handover,omitempty"`
+}
+
+func (a *AdoptTransactionalIDs) applyTo(g *Group, ts *Transactions) (r TransactionResult) {
+	for _, id := range a.IDs {
+		name := string(id.Name)
+		if name == "" || len(name) > MaxTransactionalID || id.Producer < 0 || id.Epoch < 0 || id.TimeoutMs < 1 || ts.byName[name] != nil {
+			continue
+		}
+		forgotten, room := ts.makeRoom(name, a.MaxIDs)
+		if r.Forgotten += forgotten; room {
+			ts.add(&TransactionalID{Name: name, ProducerEpoch: ProducerEpoch{id.Producer, id.Epoch}, TimeoutMs: id.TimeoutMs,
+				Handover: id.Handover&allHandovers | AddsNothing, before: NoProducer, recovery: g.Recovery, usedMs: g.ClockMs})
+		}
+	}
+	return r
+}
+
+// noteTransactionalIDs is the part of the command that every state machine applies, also one that
+// follows only the partitions.
+func (c *Catalog) noteTransactionalIDs(index uint64, a *AdoptTransactionalIDs) {
+	for _, id := range a.IDs {
+		c.avoidProducer(id.Producer)
+	}
+	c.Survey.Transactional, c.Version = true, index
+}
+
+// recognize settles which of two epochs the producer has, by its first request. Only the end of a
+// commit may come again with the older one: it has sent everything else.
+func (t *TransactionalID) recognize(p ProducerEpoch, ends bool) {
+	if t == nil || t.Handover&EpochAhead == 0 || p.Producer != t.Producer || p.Epoch < 0 {
+		return
+	}
+	switch committed := t.Handover&Committed != 0; {
+	case p.Epoch == t.Epoch:
+	case p.Epoch != t.Epoch-1, committed && !ends:
+		return
+	case committed:
+		t.Epoch--
+	default:
+		t.Epoch--
+		t.Handover |= Interrupted
+	}
+	t.Handover &^= EpochAhead
+}
+
+// beginAgain notes an InitProducerId. A successor names no producer, and has never seen the broker's
+// coordinator.
+func (t *TransactionalID) beginAgain(named ProducerEpoch) {
+	if t.Handover &= AddsNothing; named == NoProducer {
+		t.Handover = 0
+	}
+}
+
+// decideHandedOver answers an EndTxn that means something else for such a producer.
+func (t *TransactionalID) decideHandedOver(commit bool) (r TransactionResult, answered bool) {
+	if commit && t.Handover&Interrupted != 0 {
+		return refusal(kerr.UnknownProducerID), true // abortable for every client
+	}
+	t.Handover &^= Interrupted
+	if commit {
+		return r, t.Handover&Committed != 0
+	}
+	return r, t.Handover&AddsNothing != 0 && t.State != TransactionOpen // none of its batches has arrived
+}

@@ -1,0 +1,153 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
+	m := newMachine(t, 1)
+	logs := make([]AdoptedPartition, testTP.Partition+1)
+	logs[testTP.Partition].End = 100
+	m.applyOne(Control(KindOpenAdopted, Open{CatalogIndex: 1, Topic: testTP.Topic, Name: "t", Total: 4, Partitions: []int32{testTP.Partition},
+		Adopted: &Adopted{Holders: []string{"a"}, Partitions: logs}}))
+	adopt := Control(KindAdoptProducers, AdoptProducers{TP: testTP, End: 100, Batches: []AdoptedBatch{
+		{Producer: 7, Sequence: 40, Count: 2, Offset: 90},
+		{Producer: 8, Sequence: 1, Count: 5, Offset: 91}, // overlaps
+		{Producer: 7, Sequence: 42, Count: 3, Offset: 95},
+		{Producer: ClientProducerBase, Sequence: 9, Count: 1, Offset: 98}, // may be given out here
+		{Producer: 9, Count: 2, Offset: 99},                               // beyond the end
+	}})
+	m.entry(0, adopt, adopt)
+	m.Group = reload(t, m.Group)
+	if n := len(m.Partitions[testTP].producers); n != 1 {
+		t.Errorf("%d producers", n)
+	}
+	for seq, want := range map[int32][2]int32{40: {2, 90}, 42: {3, 95}} {
+		if r := m.send(batchSpec{pid: 7, seq: seq, count: want[0]}); r.Verdict != Duplicate || r.BaseOffset != int64(want[1]) {
+			t.Errorf("sequence %d again: %+v", seq, r)
+		}
+	}
+	if r := m.send(batchSpec{pid: 7, seq: 46}); r.Code != kerr.OutOfOrderSequenceNumber.Code {
+		t.Errorf("a gap: %+v", r)
+	}
+	if r := m.send(batchSpec{pid: 7, seq: 45}); r.Verdict != Appended || r.BaseOffset != 100 {
+		t.Errorf("the next batch: %+v", r)
+	}
+}
+
+// moved returns a producer that a broker's coordinator knew with epoch 5.
+func moved(t *testing.T, h Handover, epoch int16) (*ledger, caller) {
+	l := newLedger(t)
+	order := Control(KindAdoptTransactionalIDs, AdoptTransactionalIDs{MaxIDs: 10,
+		IDs: []AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, Epoch: 5, TimeoutMs: 1000, Handover: h}, {Producer: 4}}})
+	if l.step(order).Verdict != Rejected {
+		t.Fatal("adopted below the feature level")
+	}
+	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
+	l.step(order)
+	c := l.caller("a")
+	c.ProducerEpoch = ProducerEpoch{3, epoch}
+	return l, c
+}
+
+// unasked is what the coordinator does for a batch.
+func (c caller) unasked(tp TP) int16 {
+	c.Connection = Unasked
+	return c.add(tp)
+}
+
+var movedTP = TP{Topic: 1}
+
+func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
+	for name, start := range map[string]Handover{"aborted by the move": Interrupted, "timed out on the broker": EpochAhead} {
+		t.Run(name, func(t *testing.T) {
+			l, c := moved(t, start, 5-int16(start&EpochAhead/EpochAhead))
+			l.is("another partition", c.add(TP{Topic: 2}), nil)
+			l.is("a batch for one that it added before", c.unasked(movedTP), nil)
+			l.is("offsets", c.stage("g", movedTP, 9), nil)
+			l.is("the commit of half a transaction", c.decide(true), kerr.UnknownProducerID)
+			l.is("that commit again", c.decide(true), kerr.UnknownProducerID)
+			l.is("the abort", c.decide(false), nil)
+			c.complete()
+			l.is("the next transaction", c.add(movedTP), nil)
+			l.is("a batch that nobody added", c.unasked(TP{Topic: 2}), kerr.InvalidTxnState)
+			l.is("its commit", c.decide(true), nil)
+			if l.Catalog.ConsumerGroups["g"] != nil {
+				t.Error("the aborted offsets were committed")
+			}
+		})
+	}
+	l, c := moved(t, Interrupted, 5)
+	l.is("a commit without another request", c.decide(true), kerr.UnknownProducerID)
+	l.is("a new epoch in place of an abort", c.init(), nil)
+	l.is("a batch", c.unasked(movedTP), nil)
+	l.is("its commit", c.decide(true), nil)
+}
+
+func TestMovedProducerThatAddsNothing(t *testing.T) {
+	l, c := moved(t, 0, 5)
+	for range 2 {
+		l.is("a batch", c.unasked(movedTP), nil)
+		l.is("offsets", c.stage("g", movedTP, 9), nil)
+		l.is("the commit", c.decide(true), nil)
+		l.is("a batch before the markers", c.unasked(movedTP), kerr.ConcurrentTransactions)
+		c.complete()
+		l.is("the abort of a transaction without a batch", c.decide(false), nil)
+	}
+	next := l.producer("a")
+	l.is("a batch of its successor", next.unasked(movedTP), kerr.InvalidTxnState)
+	l.is("its own", c.decide(true), kerr.ProducerFenced)
+}
+
+func TestMovedProducerRepeatsItsCommit(t *testing.T) {
+	l, c := moved(t, Committed, 5)
+	l.is("the commit", c.decide(true), nil)
+	l, c = moved(t, Committed, 4)
+	l.is("the commit of a fenced producer", c.decide(true), kerr.ProducerFenced)
+	l, c = moved(t, Committed|EpochAhead, 4)
+	l.is("a batch of the committed epoch", c.unasked(movedTP), kerr.ProducerFenced)
+	l.is("the commit that raised the epoch", c.decide(true), nil)
+	l.is("the next transaction", c.unasked(movedTP), nil)
+	l.is("its abort", c.decide(false), nil)
+	l.is("a commit after it", c.decide(true), kerr.InvalidTxnState)
+	l, c = moved(t, Committed|EpochAhead, 5)
+	l.is("a batch of the new epoch", c.unasked(movedTP), nil)
+	c.Epoch--
+	l.is("the older epoch afterwards", c.decide(true), kerr.ProducerFenced)
+	l, c = moved(t, 0, 5)
+	l.is("a commit of nothing", c.decide(true), kerr.InvalidTxnState)
+}
+
+func TestSurveyAndWhatClientsKnow(t *testing.T) {
+	l := &ledger{machine: newMachine(t, CatalogGroup)}
+	survey := Control(KindNoteSurvey, NoteSurvey{Waiting: []string{"b", "a", "b"}})
+	if l.step(survey).Verdict != Rejected || !l.Catalog.AwaitsSurvey() {
+		t.Fatal("a new cluster is surveyed below the feature level")
+	}
+	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel, Seed: seedA}))
+	adopt := func(name string, known *KnownAs) *CatalogTopic {
+		id := l.step(Control(KindReserveTopic, ReserveTopic{Name: name})).Topic
+		l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: name, Groups: 1, KnownAs: known, LastProducer: ClientProducerBase + 77,
+			Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
+		return l.Catalog.Topics[id]
+	}
+	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.AwaitsSurvey() {
+		t.Errorf("adopted before the survey: %+v, which is awaited: %t", got, l.Catalog.AwaitsSurvey())
+	}
+	l.step(survey)
+	if got := adopt("a", &KnownAs{}); got.KafkaID(seedA) != TopicSeed(seedA).ID(got.ID) {
+		t.Errorf("the id of a topic that had none: %x", got.KafkaID(seedA))
+	}
+	if l.Catalog.Unsurveyed() || !slices.Equal(l.Catalog.Survey.Waiting, []string{"b"}) {
+		t.Errorf("the survey: %+v", l.Catalog.Survey)
+	}
+	if first := l.step(Control(KindAllocateProducers, AllocateProducers{Count: 1})).FirstProducerID; first != ClientProducerBase+78 {
+		t.Errorf("the first producer id is %d above the base", first-ClientProducerBase)
+	}
+	if newLedger(t).Catalog.Unsurveyed() {
+		t.Error("an older cluster with topics waits for a survey")
+	}
+}

@@ -1,0 +1,88 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A broker may hold topics from before Lockstep. Until the catalog knows their names, no topic can be
+// called unknown or be created. Everything here needs WitnessLevel.
+
+// Survey is what the catalog knows of the brokers' own topics. It is replaced, never modified.
+type Survey struct {
+	Done    bool     `json:"done,omitempty"`    // every broker has been asked once
+	Waiting []string `json:"waiting,omitempty"` // the topics that wait for adoption, sorted
+	// Transactional says that transactional producers came with a broker.
+	Transactional bool `json:"transactional,omitempty"`
+}
+
+// NoteSurvey says that every broker has been asked, and which topics wait for adoption now.
+type NoteSurvey struct {
+	Waiting []string `json:"waiting,omitempty"`
+}
+
+// KnownAs is how running clients know a topic that is adopted. They take another id for another
+// topic, and ignore Metadata with a lower leader epoch. So both stay as they were, for ever.
+type KnownAs struct {
+	ID     [16]byte `json:"id,omitzero"`      // zero if the broker has no topic ids
+	Epochs []int32  `json:"epochs,omitempty"` // by partition; -1 if the broker named none
+}
+
+// KafkaID returns the id that clients see.
+func (t *CatalogTopic) KafkaID(seed TopicSeed) [16]byte {
+	if t.KnownAs != nil && t.KnownAs.ID != [16]byte{} {
+		return t.KnownAs.ID
+	}
+	return seed.ID(t.ID)
+}
+
+// Unsurveyed reports whether the cluster is new, and brokers may hold topics that it has not heard of.
+// An older cluster is not new once it has had a topic.
+func (c *Catalog) Unsurveyed() bool {
+	if c.Survey.Done || len(c.deletedNames) > 0 {
+		return false
+	}
+	for _, t := range c.Topics {
+		if t.Adopted == nil || c.FeatureLevel < WitnessLevel {
+			return false
+		}
+	}
+	return true
+}
+
+// AwaitsSurvey is Unsurveyed where a NoteSurvey will come. A new cluster begins at level 0.
+func (c *Catalog) AwaitsSurvey() bool {
+	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.Unsurveyed()
+}
+
+func belowSurveys() Result {
+	return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", WitnessLevel)
+}
+
+func (c *Catalog) noteSurvey(index uint64, a *NoteSurvey) Result {
+	if c.FeatureLevel < WitnessLevel {
+		return belowSurveys()
+	}
+	c.Survey.Done, c.Version = true, index
+	c.setWaiting(slices.Compact(slices.Sorted(slices.Values(a.Waiting))))
+	return Result{}
+}
+
+// setWaiting stores those of the sorted names that no topic has.
+func (c *Catalog) setWaiting(names []string) {
+	c.Survey.Waiting = nil
+	for _, name := range names {
+		if c.TopicByName(name) == nil {
+			c.Survey.Waiting = append(c.Survey.Waiting, name)
+		}
+	}
+}
+
+// avoidProducer keeps an id that a running client has from being given out. Only an earlier cluster's
+// ids come near those of the catalog.
+func (c *Catalog) avoidProducer(id int64) {
+	if id >= c.nextProducer && id < 1<<60 {
+		c.nextProducer = id + 1
+	}
+}

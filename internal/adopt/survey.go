@@ -1,0 +1,150 @@
+package adopt
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// The catalog's leader notes in the catalog which topics wait for adoption. So every node can tell
+// clients "not yet", also while the broker that holds such a topic is down.
+
+const (
+	// firstSurveyEvery is the pause between attempts in a new cluster, whose clients wait.
+	firstSurveyEvery = 100 * time.Millisecond
+	// quietSurveyEvery is the pause while nothing waits. Only a write past the nodes makes a new topic then.
+	quietSurveyEvery = time.Minute
+	// maxWaitingBytes bounds the names in the catalog. No topic can be created under the others either,
+	// while their broker is up.
+	maxWaitingBytes = 256 << 10
+)
+
+// surveyOf returns the catalog's survey, and whether it waits for the first.
+func surveyOf(n *raftnode.Node) (s fsm.Survey, awaited bool) {
+	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Survey, g.Catalog.AwaitsSurvey() })
+	return s, awaited
+}
+
+// surveyor keeps the catalog's survey up to date. It belongs to adoptLoop's goroutine.
+type surveyor struct {
+	c      *Adopter
+	at     time.Time // of the last survey
+	silent []int32   // at that time
+}
+
+// due reports whether the brokers must be asked.
+func (s *surveyor) due() bool {
+	known, _ := surveyOf(s.c.node)
+	announced := s.c.view.Announcements()
+	return !known.Done && monitor.FeatureLevel(s.c.node) >= fsm.WitnessLevel || len(known.Waiting) > 0 || time.Since(s.at) > quietSurveyEvery ||
+		slices.ContainsFunc(s.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
+}
+
+// note proposes what the brokers have answered, if it is news.
+func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
+	s.at, s.silent = time.Now(), slices.Collect(maps.Keys(r.Silent))
+	known, _ := surveyOf(s.c.node)
+	missing := s.c.brokers.unsurveyed(r.Silent)
+	s.c.unsurveyed.Set(missing)
+	if monitor.FeatureLevel(s.c.node) < fsm.WitnessLevel || !known.Done && missing != "" {
+		return nil
+	}
+	var waiting []string
+	if len(r.Silent) > 0 { // they may hold them
+		waiting = slices.Clone(known.Waiting)
+	}
+	for _, t := range r.Topics {
+		if t.State != CopyAside && t.State != CopyDeleted && !wasDeleted(s.c.node, t.Name) {
+			waiting = append(waiting, t.Name)
+		}
+	}
+	slices.Sort(waiting)
+	waiting = slices.Compact(waiting)
+	for i, size := 0, 0; i < len(waiting); i++ {
+		if size += len(waiting[i]) + 3; size > maxWaitingBytes {
+			waiting = waiting[:i]
+		}
+	}
+	if known.Done && slices.Equal(waiting, known.Waiting) {
+		return nil
+	}
+	_, err := s.c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteSurvey, fsm.NoteSurvey{Waiting: waiting})
+	return err
+}
+
+func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
+	n.Catalog().Read(func(g *fsm.Group) { deleted = g.Catalog.DeletedName(name) })
+	return deleted
+}
+
+// inTheWay reports whether a broker's topic keeps a new one from being created. An empty one without an id
+// does only if the survey has it: some such brokers create a topic when they are asked about it.
+func (c *BrokerTopics) inTheWay(t *foreigntopics.ForeignTopic) bool {
+	known, awaited := surveyOf(c.node)
+	return !t.Empty() || !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
+}
+
+// unsurveyed names the silent nodes for which a new cluster waits, "" if there is none. A founder that
+// has never been up counts only if topics are adopted without an order: a cluster begins with a majority.
+func (c *BrokerTopics) unsurveyed(silent map[int32]string) string {
+	var missing []string
+	for _, id := range slices.Sorted(maps.Keys(silent)) {
+		if c.awaitAll || id == c.self || c.node.HasMet(id) {
+			missing = append(missing, fmt.Sprintf("node %d: %s", id, silent[id]))
+		}
+	}
+	return strings.Join(missing, "; ")
+}
+
+// notYet refuses a new topic for now if a silent broker may hold one of that name. Administrators'
+// clients repeat a request after this code.
+func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.KafkaError {
+	if len(silent) == 0 {
+		return nil
+	}
+	var unsurveyed, waiting bool
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		unsurveyed = g.Catalog.Unsurveyed()
+		_, waiting = slices.BinarySearch(g.Catalog.Survey.Waiting, name)
+	})
+	if waiting {
+		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)
+	}
+	if missing := c.unsurveyed(silent); unsurveyed && missing != "" {
+		return proxy.Errorf(kerr.NotController, "no topic is created before every broker has been asked for its own (%s)", missing)
+	}
+	return nil
+}
+
+// Findings says what clients wait for. Only the catalog's leader does, so that it is said once.
+func (c *Adopter) Findings() (problems, warnings []string) {
+	if why := c.rulesLeft.Get(); why != "" {
+		return []string{why}, nil
+	}
+	if c.brokers == nil || c.node.Catalog().Leading.Get() == nil {
+		return nil, nil
+	}
+	switch known, awaited := surveyOf(c.node); {
+	case awaited && c.cfg.TakeOver != nil:
+		return []string{"clients wait until it has taken over from its broker: " + c.progress.Get()}, nil
+	case awaited:
+		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unsurveyed.Get(), ": ")}, nil
+	case len(known.Waiting) == 0:
+		return nil, nil
+	case c.cfg.TakeOver != nil:
+		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, nil
+	default:
+		return nil, []string{fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0])}
+	}
+}

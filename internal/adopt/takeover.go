@@ -1,0 +1,268 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/watch"
+	"lockstep/proxy"
+)
+
+// A node that founds a cluster alone can take the place of a broker whose clients keep running. It
+// accepts no client until it has adopted all that they count on, so to them the broker's start takes a
+// little longer. Every step may be repeated. The first survey in the catalog ends it.
+
+// TakeOver are the settings of topics.adopt: all.
+type TakeOver struct {
+	Founder bool // this node does it
+	Broker  FormerBroker
+	// Access enters the broker's ACLs and quotas in the catalog.
+	Access func(ctx context.Context) error
+
+	MaxIDs int // transactions.max_ids
+}
+
+// FormerBroker is the local broker as its clients left it (foreigntopics.Handover).
+type FormerBroker interface {
+	TransactionalIDs(ctx context.Context) ([]fsm.AdoptedTransactionalID, error)
+	// Settle aborts the open transactions. done is called when the topics are read.
+	Settle(ctx context.Context) (done func(), err error)
+	// Inspect reads a topic, also one that is adopted.
+	Inspect(ctx context.Context, name string) (*foreigntopics.Content, error)
+}
+
+const (
+	// topicsAtOnce is how many topics are adopted at the same time. Most of that time is spent waiting.
+	topicsAtOnce = 16
+	// topicAttempts is how often a topic is tried before the other clients are served without it.
+	topicAttempts = 5
+	// idsAtOnce bounds the transactional ids in one entry.
+	idsAtOnce = 200
+	// leadersWithin bounds the wait for the partitions' leaders. Clients without one try again.
+	leadersWithin = 5 * time.Second
+)
+
+// AwaitTakeOver returns when clients may be accepted. Any goroutine.
+func (c *Adopter) AwaitTakeOver(ctx context.Context) {
+	select {
+	case <-c.takenOver:
+	case <-ctx.Done():
+	}
+}
+
+// mustTakeOver also holds before the catalog is read from the log, unless the cluster has grown.
+func (c *Adopter) mustTakeOver() bool {
+	unsurveyed := false
+	c.node.Catalog().Read(func(g *fsm.Group) { unsurveyed = g.Catalog.Unsurveyed() })
+	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || monitor.FeatureLevel(c.node) > 0)
+}
+
+// takeOver returns when the catalog has its first survey.
+func (c *Adopter) takeOver(ctx context.Context) {
+	if t := c.cfg.TakeOver; t == nil || !t.Founder {
+		return
+	}
+	var began time.Time
+	for said := ""; c.mustTakeOver(); {
+		err := c.mayTakeOver(ctx)
+		if err == nil && c.mustTakeOver() {
+			if began.IsZero() {
+				began = time.Now()
+			}
+			if err = c.takeEverything(ctx); err != nil && ctx.Err() == nil && err.Error() != said {
+				said = err.Error()
+				c.log.Warn("cannot take over from the broker yet; clients wait", "error", err)
+			}
+		}
+		if err != nil {
+			c.progress.Set(err.Error())
+			if !watch.Pause(ctx, firstSurveyEvery) {
+				return
+			}
+		}
+	}
+	if !began.IsZero() {
+		c.awaitLeaders(ctx)
+		c.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String())
+	}
+}
+
+func (c *Adopter) mayTakeOver(ctx context.Context) error {
+	switch a := c.view.Announcements()[c.cfg.Self]; {
+	case a == nil || !a.Broker.Up:
+		return errors.New("the broker does not respond yet")
+	case monitor.FeatureLevel(c.node) < fsm.WitnessLevel:
+		return errors.New("the cluster has not begun yet")
+	}
+	return c.requests.CatalogCurrent(ctx)
+}
+
+func (c *Adopter) takeEverything(ctx context.Context) error {
+	c.progress.Set("it reads ACLs, quotas and transactions")
+	// First, because a quota for all clients would slow the reading down until the node has its own.
+	access, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	if err := c.cfg.TakeOver.Access(access); lasts(err) {
+		c.log.Error("the broker's ACLs or quotas were not adopted", "error", err)
+		c.rulesLeft.Set(fmt.Sprintf("its broker's ACLs or quotas were not adopted, and other brokers would lack them (%v): set them through this node, and restart it", err))
+	} else if err != nil {
+		return fmt.Errorf("adopt ACLs and quotas: %w", err)
+	}
+	// Before the abort, which raises the epochs.
+	if err := c.takeTransactionalIDs(ctx); lasts(err) {
+		c.log.Error("the broker's transactional ids were not adopted", "error", err, "next", "start the transactional producers again")
+	} else if err != nil {
+		return fmt.Errorf("adopt transactional ids: %w", err)
+	}
+	done, err := c.cfg.TakeOver.Broker.Settle(ctx)
+	if err == nil {
+		defer done()
+	} else if !lasts(err) { // else each topic says what it lacks
+		return err
+	}
+	if err := c.resumeProducers(ctx); err != nil {
+		return err
+	}
+	if err := c.takeTopics(ctx); err != nil {
+		return err
+	}
+	left, err := c.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are surveyed later
+	if err != nil {
+		return fmt.Errorf("list the broker's topics: %w", err)
+	}
+	if err := (&surveyor{c: c}).note(ctx, c.report(map[int32][]foreigntopics.ForeignTopic{c.cfg.Self: left}, nil)); err != nil {
+		return err
+	}
+	return c.requests.CatalogCurrent(ctx)
+}
+
+// lasts reports whether another attempt would fail in the same way.
+func lasts(err error) bool {
+	refusal, refused := errors.AsType[*proxy.KafkaError](err)
+	return broker.IsPermanent(err) || errors.Is(err, ErrNotAdoptable) || errors.Is(err, ErrConflict) || refused && !kerr.IsRetriable(kerr.ErrorForCode(refusal.Code))
+}
+
+func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
+	ids, err := c.cfg.TakeOver.Broker.TransactionalIDs(ctx)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(ids, idsAtOnce) {
+		order := fsm.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
+		if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, order); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeTopics adopts all that can be adopted. It fails if the broker goes down.
+func (c *Adopter) takeTopics(ctx context.Context) error {
+	topics, err := c.brokers.foreign.Foreign(ctx)
+	if err != nil {
+		return fmt.Errorf("list the broker's topics: %w", err)
+	}
+	var all errgroup.Group
+	var adopted atomic.Int32
+	all.SetLimit(topicsAtOnce)
+	c.progress.Set(fmt.Sprintf("it reads %d topics", len(topics)))
+	for _, t := range topics {
+		all.Go(func() error {
+			err := c.takeTopic(ctx, t.Name)
+			c.progress.Set(fmt.Sprintf("it has read %d of %d topics", adopted.Add(1), len(topics)))
+			return err
+		})
+	}
+	return all.Wait()
+}
+
+func (c *Adopter) takeTopic(ctx context.Context, name string) error {
+	for attempt := 1; monitor.TopicNamed(c.node, name) == nil; attempt++ {
+		_, err := c.Adopt(ctx, AdoptOrder{Topic: name, From: c.cfg.Self, AbortOpen: true})
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil || !c.cfg.Broker().Up || monitor.TopicNamed(c.node, name) != nil:
+			return err // the next round goes on with its producers
+		case lasts(err) || attempt == topicAttempts:
+			c.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
+			return nil
+		}
+		watch.Pause(ctx, time.Duration(attempt)*firstSurveyEvery)
+	}
+	return nil
+}
+
+// resumeProducers adopts the producers of the topics that an earlier attempt has entered in the catalog.
+func (c *Adopter) resumeProducers(ctx context.Context) error {
+	var entered []*fsm.CatalogTopic
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		for _, t := range g.Catalog.Topics {
+			entered = append(entered, t)
+		}
+	})
+	for _, t := range entered {
+		content, err := c.cfg.TakeOver.Broker.Inspect(ctx, t.Name)
+		if err == nil {
+			err = c.requests.AwaitPartitions(ctx, t.ID, t.Name, len(t.Groups))
+		}
+		if err == nil {
+			err = c.adoptProducers(ctx, t.Name, content)
+		}
+		if err != nil && !lasts(err) && !errors.Is(err, broker.ErrNoTopic) {
+			return fmt.Errorf("adopt the producers of topic %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// adoptProducers tells the partitions of an adopted topic which batches may come again.
+func (c *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
+	t := monitor.TopicNamed(c.node, name)
+	var all errgroup.Group
+	all.SetLimit(64) // they share entries
+	for n, batches := range content.Senders {
+		if t == nil || n >= len(t.Groups) || len(batches) == 0 {
+			continue
+		}
+		all.Go(func() error {
+			order := fsm.AdoptProducers{TP: fsm.TP{Topic: t.ID, Partition: int32(n)}, End: content.Partitions[n].End, Batches: batches}
+			_, err := c.requests.Submit(ctx, t.Groups[n], fsm.KindAdoptProducers, order)
+			return err
+		})
+	}
+	return all.Wait()
+}
+
+// awaitLeaders spares clients their retries: some have few, and others pause for seconds between them.
+func (c *Adopter) awaitLeaders(ctx context.Context) {
+	late := time.After(leadersWithin)
+	for {
+		v, changed := c.view.Changed()
+		ready := v.CatalogReady && !v.Adoption.Unsurveyed && v.Coordinator >= 0 && (!v.Adoption.Transactional || v.Transactions || v.NoTransactions != "")
+		for _, t := range v.Topics {
+			ready = ready && !slices.ContainsFunc(t.Partitions, func(p proxy.Partition) bool { return p.Leader < 0 })
+		}
+		if ready {
+			return
+		}
+		select {
+		case <-changed:
+		case <-late:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package adopt_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/adopt"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/testkit/clustertest"
+	"lockstep/proxy"
+)
+
+// slowBroker does not list its topics until it has started.
+type slowBroker struct {
+	*clustertest.ForeignBroker
+	started atomic.Bool
+}
+
+var errStarting = errors.New("it is starting")
+
+func (b *slowBroker) Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error) {
+	if !b.started.Load() {
+		return nil, errStarting
+	}
+	return b.ForeignBroker.Foreign(ctx)
+}
+
+func (b *slowBroker) Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error) {
+	if !b.started.Load() {
+		return nil, errStarting
+	}
+	return b.ForeignBroker.Named(ctx, name)
+}
+
+func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
+	t.Parallel()
+	slow := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}
+	slow.Put("orders", 5, 1)
+	slow.Put("empty", 0, 2)
+	r := clustertest.Running(t, func(c *clustertest.Config) {
+		if c.Auto.Foreign = new(clustertest.ForeignBroker); c.Self == 3 {
+			c.Auto.Foreign = slow
+		}
+	})
+	m := r.Members[2]
+	refused := func(name string, want *kerr.Error) {
+		t.Helper()
+		if got := proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1})); got == nil || got.Code != want.Code {
+			t.Fatalf("create %s: %v, want %v", name, got, want)
+		}
+	}
+	refused("orders", kerr.NotController)
+	r.Reports(m, "which broker it waits for", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
+	if !m.Cluster.View().MayLack("any") {
+		t.Error("a topic is unknown before the survey")
+	}
+	slow.started.Store(true)
+	r.Sees(m, "what waits", func(s *monitor.Published) bool {
+		return slices.Equal(s.View.Adoption.Waiting, []string{"empty", "orders"}) && !s.View.MayLack("any")
+	})
+	refused("empty", kerr.TopicAlreadyExists)
+	slow.started.Store(false)
+	refused("orders", kerr.NotController)
+	r.Create(m, "new", 1)
+	slow.started.Store(true)
+	if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "empty"}); err != nil || !slices.Equal(got.Holders, []int32{3}) {
+		t.Fatalf("a topic without records: %+v, %v", got, err)
+	}
+	if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
+		t.Errorf("its settings are %v, and %v wait", v.Topics["empty"].Config, v.Adoption.Waiting)
+	}
+}
+
+// formerBroker has a producer in each topic, and a topic that cannot be adopted.
+type formerBroker struct {
+	*clustertest.ForeignBroker
+	settle chan struct{}
+}
+
+func (b formerBroker) TransactionalIDs(context.Context) ([]fsm.AdoptedTransactionalID, error) {
+	return []fsm.AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, TimeoutMs: 1000}}, nil
+}
+
+func (b formerBroker) Settle(ctx context.Context) (func(), error) {
+	select {
+	case <-b.settle:
+	case <-ctx.Done():
+	}
+	return func() {}, ctx.Err()
+}
+
+func (b formerBroker) Inspect(ctx context.Context, name string) (*foreigntopics.Content, error) {
+	return b.Survey(ctx, name, 0)
+}
+
+func (b formerBroker) Survey(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error) {
+	c, err := b.ForeignBroker.Survey(ctx, name, topic)
+	c.KnownAs, c.Senders = fsm.KnownAs{ID: [16]byte{name[0]}, Epochs: []int32{4}}, [][]fsm.AdoptedBatch{{{Producer: 7, Sequence: 40, Count: 1, Offset: 4}}}
+	if name == "damaged" {
+		c.Problem = "is damaged"
+	}
+	return c, err
+}
+
+func TestTakeOver(t *testing.T) {
+	t.Parallel()
+	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{})}
+	for _, name := range []string{"orders", "halfway", "damaged"} {
+		former.Put(name, 5, 1)
+	}
+	var access atomic.Bool
+	r := clustertest.Running(t, func(c *clustertest.Config) {
+		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { access.Store(true); return nil }}
+		if c.Auto.Foreign, c.Auto.AdoptEvery = new(clustertest.ForeignBroker), time.Hour; c.Self == 1 {
+			c.Auto.Foreign = former
+		}
+	})
+	m := r.Members[1]
+	r.Reports(m, "that clients wait", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
+	// As after a crash between the entry in the catalog and the producers.
+	id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: "halfway"}).Topic
+	r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: "halfway", Groups: clustertest.Groups,
+		Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
+	close(former.settle)
+	r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unsurveyed })
+	v := m.Cluster.View()
+	if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
+		t.Fatalf("clients see %+v", orders)
+	}
+	if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {
+		t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
+	}
+	for _, name := range []string{"orders", "halfway"} {
+		topic := v.Topics[name]
+		if a := r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again")); a.Code != 0 || a.BaseOffset != 4 {
+			t.Errorf("a batch that the broker has in %s: %+v", name, a)
+		}
+	}
+	r.Reports(m, "what is left", func(s monitor.Status) bool {
+		return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
+	})
+}

@@ -1,0 +1,182 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A broker that has just started lists no consumer group and no transaction of a partition that its
+// coordinators have not begun to load. It says so only if it is asked for a name in that partition.
+
+// Kafka's topics of the two coordinators.
+const (
+	groupsLog       = "__consumer_offsets"
+	transactionsLog = "__transaction_state"
+)
+
+// awaitCoordinator returns when a coordinator answers for every partition of its topic. ask returns the
+// code for each name. A broker without that topic has nothing to load.
+func (a *Admin) awaitCoordinator(ctx context.Context, topic string, ask func(names []string) ([]int16, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
+	defer cancel()
+	err := await(ctx, func() (bool, error) {
+		info, err := a.Topic(ctx, topic)
+		if err != nil {
+			return errors.Is(err, ErrNoTopic), err
+		}
+		codes, err := ask(namesInEach(info.Partitions))
+		return errors.Is(err, ErrUnsupported) || err == nil && !slices.ContainsFunc(codes, stillLoads), err
+	})
+	if err != nil {
+		return fmt.Errorf("wait until the broker has loaded %s: %w", topic, err)
+	}
+	return nil
+}
+
+func stillLoads(code int16) bool {
+	return code == kerr.CoordinatorLoadInProgress.Code || code == kerr.CoordinatorNotAvailable.Code || code == kerr.NotCoordinator.Code
+}
+
+// namesInEach returns a name for each partition of a coordinator's topic. Kafka places a name by Java's
+// hash of strings.
+func namesInEach(partitions int32) []string {
+	names := make([]string, partitions)
+	for i, left := 0, partitions; left > 0; i++ {
+		name, hash := probeGroup+"-"+strconv.Itoa(i), int32(0)
+		for _, c := range name {
+			hash = 31*hash + c
+		}
+		if at := max(hash, -hash, 0) % partitions; names[at] == "" {
+			names[at] = name
+			left--
+		}
+	}
+	return names
+}
+
+func (a *Admin) awaitGroups(ctx context.Context) error {
+	return a.awaitCoordinator(ctx, groupsLog, func(names []string) (codes []int16, err error) {
+		resp, err := (&kmsg.DescribeGroupsRequest{Groups: names}).RequestWith(ctx, a.caller)
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range resp.Groups {
+			codes = append(codes, g.ErrorCode)
+		}
+		return codes, nil
+	})
+}
+
+// TransactionalID is what the broker's coordinator knows of one.
+type TransactionalID struct {
+	Name      string
+	Producer  int64
+	Epoch     int16
+	TimeoutMs int32
+	State     string // one of the constants, or another of Kafka's names
+}
+
+// Kafka's names of the states of a transactional id.
+const (
+	Ongoing        = "Ongoing"
+	CompleteCommit = "CompleteCommit"
+	CompleteAbort  = "CompleteAbort"
+	prepareCommit  = "PrepareCommit"
+	prepareAbort   = "PrepareAbort"
+)
+
+// describedAtOnce bounds the transactional ids in one request.
+const describedAtOnce = 1000
+
+// TransactionalIDs returns the ids of the broker's coordinator, once it has loaded them and has written
+// the markers of all that is decided. A broker without transactions has none.
+func (a *Admin) TransactionalIDs(ctx context.Context) (all []TransactionalID, err error) {
+	if _, err := a.Topic(ctx, transactionsLog); errors.Is(err, ErrNoTopic) {
+		return nil, nil
+	}
+	err = a.awaitCoordinator(ctx, transactionsLog, func(names []string) (codes []int16, err error) {
+		resp, err := (&kmsg.DescribeTransactionsRequest{TransactionalIDs: names}).RequestWith(ctx, a.caller)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range resp.TransactionStates {
+			codes = append(codes, t.ErrorCode)
+		}
+		return codes, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 4*adminTimeout)
+	defer cancel()
+	err = await(ctx, func() (bool, error) {
+		all, err = a.transactionalIDs(ctx)
+		return err == nil && !slices.ContainsFunc(all, func(t TransactionalID) bool { return t.State == prepareCommit || t.State == prepareAbort }), err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the broker's transactional ids: %w", err)
+	}
+	return all, nil
+}
+
+func (a *Admin) transactionalIDs(ctx context.Context) (all []TransactionalID, err error) {
+	listed, err := kmsg.NewPtrListTransactionsRequest().RequestWith(ctx, a.caller)
+	if err == nil {
+		err = codeError(listed.ErrorCode, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for some := range slices.Chunk(listed.TransactionStates, describedAtOnce) {
+		req := kmsg.NewPtrDescribeTransactionsRequest()
+		for _, t := range some {
+			req.TransactionalIDs = append(req.TransactionalIDs, t.TransactionalID)
+		}
+		described, err := req.RequestWith(ctx, a.caller)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range described.TransactionStates {
+			if t.ErrorCode == kerr.TransactionalIDNotFound.Code { // it has just expired
+				continue
+			}
+			if err := codeError(t.ErrorCode, nil); err != nil {
+				return nil, err
+			}
+			all = append(all, TransactionalID{t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.TimeoutMillis, t.State})
+		}
+	}
+	return all, nil
+}
+
+// AbortCoordinated returns when the broker's coordinator has aborted all its open transactions.
+func (a *Admin) AbortCoordinated(ctx context.Context) error {
+	for {
+		all, err := a.TransactionalIDs(ctx)
+		open := slices.DeleteFunc(all, func(t TransactionalID) bool { return t.State != Ongoing })
+		if err != nil || len(open) == 0 {
+			return err
+		}
+		for _, t := range open {
+			if err := a.fence(ctx, Coordinated{ID: t.Name, timeoutMs: t.TimeoutMs}); err != nil {
+				return fmt.Errorf("abort the transaction of %q: %w", t.Name, err)
+			}
+		}
+	}
+}
+
+// GroupsByProtocol returns the broker's groups by their protocol type, such as "consumer" or "share".
+func (a *Admin) GroupsByProtocol(ctx context.Context) (map[string][]string, error) {
+	list, err := a.listGroups(ctx)
+	groups := make(map[string][]string)
+	for _, g := range list {
+		groups[g.ProtocolType] = append(groups[g.ProtocolType], g.Group)
+	}
+	return groups, err
+}

@@ -1,0 +1,42 @@
+package broker
+
+import (
+	"context"
+	"errors"
+)
+
+// Readers read several logs at the same time, each over a connection of its own. Safe for use by many
+// goroutines.
+type Readers struct {
+	all  []*Reader
+	free chan *Reader
+}
+
+// NewReaders returns n of them. Each connects at its first call.
+func NewReaders(cfg Config, n int) *Readers {
+	r := &Readers{free: make(chan *Reader, n)}
+	for i := range n {
+		r.all = append(r.all, NewReader(cfg))
+		r.free <- r.all[i]
+	}
+	return r
+}
+
+// Batches is Reader.Batches, once a reader is free.
+func (r *Readers) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error {
+	select {
+	case one := <-r.free:
+		defer func() { r.free <- one }()
+		return one.Batches(ctx, topic, partition, from, to, fn)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Close aborts the requests in progress and closes the connections. Idempotent.
+func (r *Readers) Close() (err error) {
+	for _, one := range r.all {
+		err = errors.Join(err, one.Close())
+	}
+	return err
+}

@@ -1,0 +1,87 @@
+package foreigntopics
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// Coordinators are the broker's own coordinators of transactions and consumer groups.
+type Coordinators interface {
+	TransactionalIDs(ctx context.Context) ([]broker.TransactionalID, error)
+	AbortCoordinated(ctx context.Context) error
+	AllOffsets(ctx context.Context) (map[string][]broker.GroupOffset, error)
+}
+
+// Handover reads what running clients need of a broker that no client reaches any longer. Any goroutine
+// may call its methods.
+type Handover struct {
+	*Surveyor
+	Coordinators Coordinators
+}
+
+// TransactionalIDs returns the coordinator's ids as their producers know them. Call it before Settle.
+func (h Handover) TransactionalIDs(ctx context.Context) (all []fsm.AdoptedTransactionalID, err error) {
+	ids, err := h.Coordinators.TransactionalIDs(ctx)
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	raised, err := h.raisedByMarkers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range ids {
+		one := fsm.AdoptedTransactionalID{Name: []byte(t.Name), Producer: t.Producer, Epoch: t.Epoch, TimeoutMs: t.TimeoutMs}
+		if t.State == broker.Ongoing {
+			one.Handover = fsm.Interrupted
+		} else if t.State == broker.CompleteCommit {
+			one.Handover = fsm.Committed
+		}
+		if (t.State == broker.CompleteCommit || t.State == broker.CompleteAbort) && raised[fsm.ProducerEpoch{Producer: t.Producer, Epoch: t.Epoch}] {
+			one.Handover |= fsm.EpochAhead
+		}
+		all = append(all, one)
+	}
+	return all, nil
+}
+
+// raisedByMarkers returns the epochs that partitions have from a marker alone: the end of a transaction
+// has raised them, and no producer has written with them.
+func (h Handover) raisedByMarkers(ctx context.Context) (map[fsm.ProducerEpoch]bool, error) {
+	topics, err := h.b.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	raised, written := make(map[fsm.ProducerEpoch]bool), make(map[fsm.ProducerEpoch]bool)
+	for _, t := range slices.DeleteFunc(topics, func(t broker.TopicInfo) bool { return t.Internal }) {
+		producers, err := h.b.Producers(ctx, t.Name, t.Partitions)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range producers {
+			at := fsm.ProducerEpoch{Producer: p.ID, Epoch: p.Epoch}
+			written[at] = written[at] || p.LastSequence >= 0
+			raised[at] = !written[at]
+		}
+	}
+	return raised, nil
+}
+
+// Settle aborts the open transactions, and reads all committed offsets. Surveys use these until done is
+// called: asking each consumer group about each topic would take long.
+func (h Handover) Settle(ctx context.Context) (done func(), err error) {
+	if err := h.Coordinators.AbortCoordinated(ctx); err != nil && !errors.Is(err, broker.ErrUnsupported) {
+		return nil, err
+	}
+	offsets, err := h.Coordinators.AllOffsets(ctx)
+	if err != nil && !errors.Is(err, broker.ErrUnsupported) {
+		return nil, err
+	}
+	if err == nil {
+		h.settled.Store(&offsets)
+	}
+	return func() { h.settled.Store(nil) }, nil
+}

@@ -1,0 +1,80 @@
+package foreigntopics
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+const (
+	// repeatable is how many batches of a partition a producer may have without an answer.
+	repeatable = 5
+	// maxSenders bounds the producers of a partition that are adopted. They are those that wrote last.
+	maxSenders = 1000
+)
+
+// senders collects the last batches of a log's idempotent producers. The zero value is ready.
+type senders struct {
+	last    map[int64][]fsm.AdoptedBatch // by producer, without gaps between their sequences
+	highest int64                        // id of a client
+}
+
+// clientsBelow is above every id that a broker or a cluster gives to clients.
+const clientsBelow = 1 << 60
+
+func (s *senders) note(b kafkawire.Batch) {
+	sender := b.Sender()
+	id := sender.ID
+	if id < 0 || id >= clientsBelow {
+		return
+	}
+	s.highest = max(s.highest, id)
+	// An open transaction is aborted, so none of its batches may pass for a repeat.
+	if b.IsTransactional() || sender.Sequence < 0 {
+		return
+	}
+	next := fsm.AdoptedBatch{Producer: id, Epoch: sender.Epoch, Sequence: sender.Sequence, Count: b.LastOffsetDelta() + 1, Offset: b.BaseOffset()}
+	kept := s.last[id]
+	switch n := len(kept); {
+	case n > 0 && !kept[n-1].Precedes(next):
+		kept = kept[:0]
+	case n == repeatable:
+		kept = append(kept[:0], kept[1:]...)
+	case s.last == nil:
+		s.last = make(map[int64][]fsm.AdoptedBatch)
+	}
+	if s.last[id] = append(kept, next); len(s.last) > 2*maxSenders {
+		s.trim()
+	}
+}
+
+// trim keeps the producers that wrote last.
+func (s *senders) trim() {
+	var newest []fsm.AdoptedBatch
+	for _, kept := range s.last {
+		newest = append(newest, kept[len(kept)-1])
+	}
+	slices.SortFunc(newest, byOffset)
+	for _, b := range newest[:max(0, len(newest)-maxSenders)] {
+		delete(s.last, b.Producer)
+	}
+}
+
+func byOffset(a, b fsm.AdoptedBatch) int { return cmp.Compare(a.Offset, b.Offset) }
+
+// batches returns the last batches of the producers that the broker remembers at the same sequence. The
+// cleaner may have removed newer ones of the others, and they would be refused for a gap.
+func (s *senders) batches(partition int32, remembered []broker.Producer) (all []fsm.AdoptedBatch) {
+	s.trim()
+	for _, p := range remembered {
+		kept := s.last[p.ID]
+		if n := len(kept); p.Partition == partition && n > 0 && kept[n-1].Epoch == p.Epoch && kept[n-1].LastSequence() == p.LastSequence {
+			all = append(all, kept...)
+		}
+	}
+	slices.SortFunc(all, byOffset)
+	return all
+}

@@ -1,0 +1,76 @@
+package foreigntopics
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+func TestLastBatchesOfProducers(t *testing.T) {
+	var s senders
+	offset := int64(0)
+	write := func(producer int64, epoch int16, sequences ...int32) {
+		for _, sequence := range sequences {
+			raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte("\x02k\x02v\x00")}}, producer, epoch, sequence)
+			if err != nil {
+				t.Fatal(err)
+			}
+			binary.BigEndian.PutUint64(raw, uint64(offset))
+			s.note(raw)
+			offset++
+		}
+	}
+	for id := range int64(3 * maxSenders) {
+		write(100+id, 0, 0)
+	}
+	write(1, 0, 0, 1, 2, 3, 4, 5, 6)
+	write(2, 0, 0, 1, 7, 8) // compacted
+	write(3, 0, 5)
+	write(3, 1, 0)
+	write(4, 0, 0) // its last batch is gone
+	write(1<<61, 0, 0)
+	var got [][2]int64
+	for _, b := range s.batches(0, []broker.Producer{{ID: 1, LastSequence: 6}, {ID: 2, LastSequence: 8}, {ID: 3, Epoch: 1}, {ID: 4, LastSequence: 9}, {ID: 100}}) {
+		got = append(got, [2]int64{b.Producer, int64(b.Sequence)})
+	}
+	if want := [][2]int64{{1, 2}, {1, 3}, {1, 4}, {1, 5}, {1, 6}, {2, 7}, {2, 8}, {3, 0}}; !slices.Equal(got, want) || s.highest != 99+3*maxSenders {
+		t.Errorf("producers and sequences: %v, want %v; the highest id is %d", got, want, s.highest)
+	}
+}
+
+type coordinated struct {
+	Broker
+	Coordinators
+}
+
+func (coordinated) Topics(context.Context) ([]broker.TopicInfo, error) {
+	return []broker.TopicInfo{{Name: "t", Partitions: 2}}, nil
+}
+
+func (coordinated) Producers(context.Context, string, int32) ([]broker.Producer, error) {
+	return []broker.Producer{{ID: 2, Epoch: 5, LastSequence: 3}, {ID: 2, Partition: 1, Epoch: 5, LastSequence: -1},
+		{ID: 3, Epoch: 5, LastSequence: -1}, {ID: 4, Epoch: 5, LastSequence: -1}, {ID: 5, Epoch: 5, LastSequence: -1}}, nil
+}
+
+func (coordinated) TransactionalIDs(context.Context) (all []broker.TransactionalID, err error) {
+	for i, state := range []string{broker.Ongoing, broker.CompleteCommit, broker.CompleteCommit, broker.CompleteAbort, "Empty"} {
+		all = append(all, broker.TransactionalID{Producer: int64(i + 1), Epoch: 5, State: state})
+	}
+	return all, nil
+}
+
+func TestWhatTransactionalProducersBelieve(t *testing.T) {
+	ids, err := Handover{New(1, nil, coordinated{}), coordinated{}}.TransactionalIDs(t.Context())
+	var got []fsm.Handover
+	for _, id := range ids {
+		got = append(got, id.Handover)
+	}
+	if want := []fsm.Handover{fsm.Interrupted, fsm.Committed, fsm.Committed | fsm.EpochAhead, fsm.EpochAhead, 0}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%v, %v; want %v", got, err, want)
+	}
+}

@@ -1,0 +1,21 @@
+package monitor
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/proxy"
+)
+
+// adoption returns what the catalog says of the brokers' own topics.
+func (c *Monitor) adoption(catalog *fsm.Catalog) proxy.Adoption {
+	return proxy.Adoption{Unsurveyed: c.cfg.Surveys && catalog.AwaitsSurvey(), Waiting: catalog.Survey.Waiting, Transactional: catalog.Survey.Transactional}
+}
+
+// withOpening adds the adopted topics that clients cannot see yet.
+func withOpening(waiting []string, topics *publishedTopics) []string {
+	if len(topics.adopting) == 0 {
+		return waiting
+	}
+	return slices.Sorted(slices.Values(slices.Concat(waiting, topics.adopting)))
+}

@@ -1,0 +1,202 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/kafkawire"
+)
+
+// Move is a broker that still serves its clients, and whose place a node is to take.
+type Move struct {
+	Broker    MovedBroker
+	ClusterID string // cluster.id
+
+	Topics  []MovedTopic
+	Reading time.Duration // of all topics
+
+	MaxPartitions int
+	MaxBatchBytes int64 // that the node takes from a client
+	// Transactions is transactions.enabled, and KeyFile says that scram.key_file is set.
+	Transactions, KeyFile bool
+	User                  string // by which the node will log in
+}
+
+// MovedBroker are the questions to that broker.
+type MovedBroker interface {
+	UserLister
+	ClusterID(ctx context.Context) (string, error)
+	GroupsByProtocol(ctx context.Context) (map[string][]string, error)
+}
+
+// MovedTopic is one of its topics, read completely.
+type MovedTopic struct {
+	Name       string
+	Partitions int
+	Bytes      int64
+	Config     map[string]string // its own
+	Dropped    []string          // settings that the cluster cannot keep
+	Problem    string            // why it cannot be adopted
+	Err        error             // why it could not be read
+
+	Transactions, Open bool // it has had some; one is open now
+}
+
+// longPause is the wait after which a client with its defaults fails requests.
+const longPause = 20 * time.Second
+
+// MoveChecks name what stands in the way of the move, and what clients will notice.
+func MoveChecks(m *Move) []Check {
+	return []Check{
+		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
+		{"transactions", func(context.Context) []Finding { return m.transactions() }},
+		{"cluster id", m.clusterID},
+		{"consumer groups", m.groups},
+		{"SCRAM users", m.users},
+	}
+}
+
+func (m *Move) topics() (out []Finding) {
+	var bytes int64
+	for i := range m.Topics {
+		bytes += m.Topics[i].Bytes
+		out = append(out, m.obstacles(&m.Topics[i])...)
+	}
+	pause := Finding{Severity: OK, What: fmt.Sprintf("%s with %d MiB, read in %s: clients wait about that much longer than the broker's restart",
+		topics(len(m.Topics)), bytes>>20, m.Reading.Round(100*time.Millisecond))}
+	if m.Reading > longPause {
+		pause.Severity, pause.Why = Warning, "the node reads every record once before it serves; producers fail what is not sent within delivery.timeout.ms"
+		pause.Next = "delete records that nobody needs, or raise the clients' timeouts, or choose a quiet hour"
+	}
+	return append(out, pause)
+}
+
+func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
+	const waits = "the topic would not be adopted, and its clients would wait"
+	add := func(s Severity, what, why, next string) {
+		out = append(out, Finding{Severity: s, What: "topic " + t.Name + ": " + what, Why: why, Next: next})
+	}
+	switch {
+	case t.Err != nil:
+		add(Error, fmt.Sprintf("it cannot be read: %v", t.Err), "what stands in its way is not known", "run doctor again, with --command-config of a super user")
+	case t.Partitions > m.MaxPartitions:
+		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer, and delete it")
+	case strings.Contains(t.Problem, "not compacted"):
+		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last hole with kafka-delete-records.sh")
+	case t.Problem != "":
+		add(Error, t.Problem, waits, "delete the records up to there with kafka-delete-records.sh, or copy the topic to a new one")
+	}
+	if t.Config["remote.storage.enable"] == "true" {
+		add(Error, "it has tiered storage", "each broker keeps all records on its own disk", "set remote.storage.enable=false with remote.log.delete.on.disable=true, which deletes the remote records, or copy the topic to a new one")
+	} else if len(t.Dropped) > 0 {
+		add(Warning, "the cluster cannot keep "+strings.Join(t.Dropped, ", "), "the topic is adopted without that", "remove it with kafka-configs.sh, and see whether its clients need it")
+	}
+	if most, err := strconv.ParseInt(t.Config["max.message.bytes"], 10, 64); err == nil && most > m.MaxBatchBytes {
+		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),
+			"producers of larger ones would be refused", "raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
+	}
+	return out
+}
+
+func (m *Move) transactions() []Finding {
+	var used, open []string
+	for _, t := range m.Topics {
+		if t.Transactions {
+			used = append(used, t.Name)
+		}
+		if t.Open {
+			open = append(open, t.Name)
+		}
+	}
+	switch {
+	case len(used) > 0 && !m.Transactions:
+		return []Finding{{Severity: Error, What: "transactions.enabled is false, and these topics have transactions: " + firstNames(used),
+			Why: "their producers would be refused", Next: "set transactions.enabled to true on all nodes"}}
+	case len(open) > 0:
+		return []Finding{{Severity: Warning, What: "a transaction is open in " + firstNames(open),
+			Why:  "one that is open at the restart is aborted: its commit fails, and its producer must abort it and may go on",
+			Next: "nothing, if the application repeats an aborted transaction; stop Flink with a savepoint"}}
+	}
+	return ok("none is open now")
+}
+
+func (m *Move) clusterID(ctx context.Context) []Finding {
+	switch id, err := m.Broker.ClusterID(ctx); {
+	case err != nil:
+		return unknown("compare cluster.id with the broker's meta.properties", "the broker cannot be queried: %v", err)
+	case id != "" && id != m.ClusterID:
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker's is %q, and cluster.id is %q", id, m.ClusterID),
+			Why: "running clients see it change, and tools take the cluster for another one", Next: "set cluster.id to the broker's on all nodes"}}
+	}
+	return ok("clients see the same as before")
+}
+
+// unserved are the protocols of groups that no node coordinates, with their remedies.
+var unserved = map[string]string{
+	"share":   "move their consumers to consumer groups",
+	"streams": "set group.protocol=classic in these applications",
+}
+
+func (m *Move) groups(ctx context.Context) (out []Finding) {
+	groups, err := m.Broker.GroupsByProtocol(ctx)
+	if err != nil {
+		return unknown("list them with kafka-groups.sh", "the broker does not return them: %v", err)
+	}
+	n := 0
+	for _, protocol := range slices.Sorted(maps.Keys(groups)) {
+		names := slices.Sorted(slices.Values(groups[protocol]))
+		if n += len(names); unserved[protocol] != "" {
+			out = append(out, Finding{Severity: Error, What: fmt.Sprintf("these are %s groups: %q", protocol, firstNames(names)),
+				Why: "lockstep refuses their members", Next: unserved[protocol] + ", and delete the groups"})
+		}
+	}
+	if out == nil {
+		return ok("%d go on at their committed offsets; their members join again", n)
+	}
+	return out
+}
+
+func (m *Move) users(ctx context.Context) []Finding {
+	users, err := m.Broker.Users(ctx)
+	if err != nil {
+		return unknown("list them with kafka-configs.sh --describe --entity-type users", "the broker does not return them: %v", err)
+	}
+	var names []string
+	for _, u := range slices.DeleteFunc(users, func(u kafkawire.User) bool { return u.Name == m.User }) {
+		names = append(names, u.String())
+	}
+	if slices.Sort(names); len(names) == 0 {
+		return ok("the broker has none")
+	}
+	f := Finding{Severity: Warning, What: "only this broker has " + firstNames(names),
+		Why:  "Kafka tells no password, so these users can log in here but not at the nodes that join",
+		Next: "when this node runs, and before others join, set the same passwords through it with kafka-configs.sh"}
+	if !m.KeyFile {
+		f.Next = "set scram.key_file on all nodes; " + f.Next
+	}
+	return []Finding{f}
+}
+
+// SettingsAtRestart checks the settings of a broker whose file may have changed since it started.
+func SettingsAtRestart(b Broker, maxMessage int64) Check {
+	return Check{"broker's settings", func(ctx context.Context) (out []Finding) {
+		for _, f := range brokerSettings(ctx, b, maxMessage) {
+			if name, _, _ := strings.Cut(f.What, " "); !slices.Contains(writtenByInit, name) {
+				out = append(out, f)
+			}
+		}
+		if out == nil {
+			return ok("they cause no problem, with the lines of lockstep init")
+		}
+		return out
+	}}
+}
+
+// writtenByInit are the settings that lockstep init puts into the broker's file.
+var writtenByInit = []string{"auto.create.topics.enable", "delete.topic.enable", "min.insync.replicas", "offsets.topic.replication.factor",
+	"transaction.state.log.replication.factor"}
