@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,7 +28,8 @@ import (
 // the nodes judges by deploy/prometheus/lockstep.rules.yml, with its times
 // divided by hasten: every alert fires on its cause, names the node or the group
 // that it is about, and is gone when the cause is; none fires before. And every
-// metric of the tables in docs/operations.md takes more than one value.
+// metric of the tables in docs/operations.md takes more than one value. Those that need a
+// witness are left to TestMetricsWithAWitness.
 func TestMetrics(t *testing.T) {
 	ca, certs := testcert.NewCA(t, "nodes"), map[*harness.Node]*testcert.Cert{}
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Groups: 3, Settings: func(n *harness.Node) []string {
@@ -75,12 +77,12 @@ func TestMetrics(t *testing.T) {
 	}
 	s.seen.stop()
 	for _, name := range documentedMetrics(t) {
-		if err := s.seen.moved(name); err != nil {
+		if err := s.seen.moved(name); err != nil && !slices.Contains(witnessMetrics, name) {
 			t.Error(err)
 		}
 	}
 	for _, name := range s.prom.alerts {
-		if !s.prom.fired[name] {
+		if !s.prom.fired[name] && !slices.Contains(witnessAlerts, name) {
 			t.Errorf("nothing here provokes %s", name)
 		}
 	}
