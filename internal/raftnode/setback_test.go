@@ -98,7 +98,10 @@ func TestOldDataDirDoesNotVote(t *testing.T) {
 	c.stop(3)
 	c.load(64<<10, 8<<10)
 	end := c.loadEnds()[1]
-	c.waitState(c.nodes[1].Group(1), "node 1 has everything", func(s *fsm.Group) bool { return s.Partitions[loadTP].NextOffset == end })
+	c.waitState(c.nodes[1].Group(1), "node 1 has everything", func(s *fsm.Group) bool {
+		p := s.Partitions[loadTP] // nil until the node has read its log again
+		return p != nil && p.NextOffset == end
+	})
 	brokers[1].follow(c.nodes[1])
 	c.stop(1, 2)
 	copyData(t, c.dataDir(1), old)
@@ -117,7 +120,10 @@ func TestOldDataDirDoesNotVote(t *testing.T) {
 	if got := c.leader(1).Group(1); got.n.cfg.NodeID == 1 {
 		t.Error("the node that was set back leads")
 	}
-	c.waitState(c.nodes[3].Group(1), "node 3 has everything", func(s *fsm.Group) bool { return s.Partitions[loadTP].NextOffset >= end+1 })
+	c.waitState(c.nodes[3].Group(1), "node 3 has everything", func(s *fsm.Group) bool {
+		p := s.Partitions[loadTP] // nil until the node has read its log again
+		return p != nil && p.NextOffset >= end+1
+	})
 }
 
 // A node with a copied data_dir waits for its broker. Any other node starts without it.
