@@ -70,6 +70,7 @@ type Broker struct {
 	UnreachableAfter  time.Duration `yaml:"unreachable_after"`
 	LogDirs           []string      `yaml:"log_dirs"`
 	TrustAfter        time.Duration `yaml:"trust_after"`
+	WaitAtStart       time.Duration `yaml:"wait_at_start"`
 }
 
 // Raft has the addresses, the timing and the sizes of the Raft groups.
@@ -117,6 +118,7 @@ type Recovery struct {
 	ScrubInterval       time.Duration `yaml:"scrub_interval"`
 	ScrubBytesPerSecond Size          `yaml:"scrub_bytes_per_second"`
 	Rebuild             string        `yaml:"rebuild"`
+	Replace             string        `yaml:"replace"`
 }
 
 // TLS names PEM files: this node's certificate and key, and the authority that signs its
@@ -203,6 +205,12 @@ const (
 	RebuildManual = "manual"
 )
 
+// Values of recovery.replace.
+const (
+	ReplaceAuto   = "auto"
+	ReplaceManual = "manual"
+)
+
 // Values of log.format.
 const (
 	LogFormatText = "text"
@@ -240,6 +248,7 @@ func Default() Config {
 			ScrubInterval:       time.Hour,
 			ScrubBytesPerSecond: 8 * MiB,
 			Rebuild:             RebuildAuto,
+			Replace:             ReplaceManual,
 		},
 		Limits: Limits{
 			MaxConnections:        16384,

@@ -164,6 +164,12 @@ broker:
   # kernel writes back later. Otherwise at least 1s.
   trust_after: 0s
 
+  # How long a member waits for its broker when it starts, at most 1h. The broker's
+  # records show whether data_dir was set back to an older state. The node does not
+  # vote while it waits, and then starts without that check. Set it where node and
+  # broker start together, as in a pod.
+  wait_at_start: 0s
+
 raft:
   # Where this node accepts its peers, as host:port. Default: raft.advertise.
   listen: 127.0.0.1:7400
@@ -318,6 +324,12 @@ recovery:
   # to be complete. manual: the operator decides. The bad replica is not served
   # either way.
   rebuild: auto
+
+  # What happens if a member comes back with an empty data_dir. manual: it waits for
+  # lockstep members replace. auto: it takes its old place, if its broker has no
+  # topics, its address and role are the same, and all other members are healthy and have
+  # everything. Set the same on all nodes.
+  replace: manual
 
 limits:
   # The largest Kafka request (Kafka: socket.request.max.bytes), at most 100MiB. A

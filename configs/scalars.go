@@ -30,6 +30,7 @@ var choices = map[string][]string{
 	"raft.log_store":                  {LogStoreWAL, LogStoreBoltDB},
 	"topics.adopt":                    {AdoptAsk, AdoptAuto, AdoptAll},
 	"recovery.rebuild":                {RebuildAuto, RebuildManual},
+	"recovery.replace":                {ReplaceAuto, ReplaceManual},
 	"ssl.client_auth":                 {ClientAuthNone, ClientAuthRequested, ClientAuthRequired},
 	"broker.security_protocol":        protocols,
 	"broker.client_security_protocol": protocols,

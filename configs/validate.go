@@ -191,6 +191,7 @@ func (c Config) validateBroker(p *problems) {
 	}
 	between(p, "broker.request_timeout", c.Broker.RequestTimeout, 100*time.Millisecond, time.Hour)
 	between(p, "broker.unreachable_after", c.Broker.UnreachableAfter, 100*time.Millisecond, time.Hour)
+	between(p, "broker.wait_at_start", c.Broker.WaitAtStart, 0, time.Hour)
 	if c.Broker.TrustAfter != 0 {
 		between(p, "broker.trust_after", c.Broker.TrustAfter, time.Second, 24*time.Hour)
 	}
@@ -235,22 +236,6 @@ func (c Config) validatePeers(p *problems) {
 	}
 	if c.Raft.Advertise != own.Address {
 		p.add("raft.advertise", c.Raft.Advertise, "raft.peers has "+own.Address+" for this node", "remove raft.advertise, or make the two the same")
-	}
-}
-
-// validateFounders checks raft.founders. A node that only joins need not list the founders among its
-// peers: they may have left long ago.
-func (c Config) validateFounders(p *problems) {
-	founders := c.Raft.Founders
-	for i, id := range founders {
-		switch listed := slices.ContainsFunc(c.Raft.Peers, func(peer Peer) bool { return peer.ID == id }); {
-		case id < 1:
-			p.add("raft.founders", id, "node ids start at 1", "list the ids of the nodes that begin the cluster")
-		case slices.Contains(founders[:i], id):
-			p.add("raft.founders", id, "listed twice", "list every founder once")
-		case !listed && !c.Raft.Join && slices.Contains(founders, c.Node.ID):
-			p.add("raft.founders", id, "not among raft.peers "+formatList(c.Raft.Peers), "a founder needs the addresses of all founders: add that node to raft.peers")
-		}
 	}
 }
 
@@ -392,6 +377,7 @@ func (c Config) validateRest(p *problems) {
 		between(p, "recovery.scrub_interval", r.ScrubInterval, time.Second, 30*24*time.Hour)
 	}
 	p.oneOf("recovery.rebuild", r.Rebuild)
+	p.oneOf("recovery.replace", r.Replace)
 	p.oneOf("log.level", c.Log.Level)
 	p.oneOf("log.format", c.Log.Format)
 }

@@ -113,6 +113,8 @@ func TestValidateRefuses(t *testing.T) {
 		{"copy", []string{"recovery.copy_bytes_per_second=1"}, []string{"recovery.copy_bytes_per_second", "at least 64KiB"}},
 		{"scrub rate", []string{"recovery.scrub_bytes_per_second=1"}, []string{"recovery.scrub_bytes_per_second", "at least 64KiB"}},
 		{"scrub", []string{"recovery.scrub_interval=1ms"}, []string{"recovery.scrub_interval", "at least 1s"}},
+		{"replace", []string{"recovery.replace=yes"}, []string{"recovery.replace", "use one of auto, manual"}},
+		{"wait at start", []string{"broker.wait_at_start=2h"}, []string{"broker.wait_at_start", "at most 1h"}},
 		{"rebuild", []string{"recovery.rebuild=never"}, []string{"recovery.rebuild", "use one of auto, manual"}},
 		{"level", []string{"log.level=loud"}, []string{"log.level", "use one of trace, debug, info, warn, error"}},
 		{"format", []string{"log.format=xml"}, []string{"log.format", "use one of text, json"}},

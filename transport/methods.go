@@ -17,6 +17,7 @@ const (
 	MethodSurveyTopic   uint8 = 37 // one of these topics, read through
 	MethodCheckTopic    uint8 = 38 // whether a node's broker would create a topic
 	MethodTransfer      uint8 = 40 // hand over the leadership of a group
+	MethodReplace       uint8 = 41 // an empty node asks for the place of the member with its id; strangers may call it
 	MethodVisible       uint8 = 45 // which committed batches a node's broker has
 	MethodReach         uint8 = 56 // whether a node can connect to the caller
 	MethodLeave         uint8 = 57 // write committed offsets to the broker before the proxies stop for good

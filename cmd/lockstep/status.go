@@ -61,7 +61,7 @@ func interruptible() (context.Context, context.CancelFunc) {
 func statusCommand() *cobra.Command {
 	var f adminFlags
 	var wait time.Duration
-	var ready bool
+	var ready, strict bool
 	var file string
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -71,7 +71,11 @@ cluster is not healthy.
 
 With --ready it asks one node whether clients can use that node: it is a member, its
 broker is up, and every Raft group has a leader. A witness must vote in every Raft group
-instead of having a broker. Another node may be down. This is meant for health checks.`,
+instead of having a broker. Another node may be down. This is meant for health checks.
+
+With --strict the node must also be able to stand in for another: it votes in all its Raft
+groups, every node that is up reaches it, and it neither copies nor lags. Wait for that
+before you stop the next node.`,
 		Example: `  lockstep status --wait 5m
   lockstep status --ready --config /etc/lockstep/lockstep.yaml`,
 		Args: cobra.NoArgs,
@@ -82,6 +86,9 @@ instead of having a broker. Another node may be down. This is meant for health c
 			if err := checkStatusWait(wait); err != nil {
 				return err
 			}
+			if strict && !ready {
+				return errors.New("--strict needs --ready")
+			}
 			client, err := f.client(cmd, file)
 			if err != nil {
 				return err
@@ -90,7 +97,7 @@ instead of having a broker. Another node may be down. This is meant for health c
 			ctx, cancel := interruptible()
 			defer cancel()
 			if ready {
-				return failed(showReady(ctx, client, f.addrs[0], cmd.OutOrStdout()))
+				return failed(showReady(ctx, client, f.addrs[0], strict, cmd.OutOrStdout()))
 			}
 			if err := awaitHealthy(ctx, client, &f, wait, cmd.ErrOrStderr()); err != nil {
 				return failed(err)
@@ -101,6 +108,7 @@ instead of having a broker. Another node may be down. This is meant for health c
 	f.add(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and no replica is being copied")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
+	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether another node may be stopped in reliance on this one (/readyz?strict=true)")
 	cmd.Flags().StringVar(&file, "config", "", "ask the node with this configuration file, which names its port and certificate, instead of --admin")
 	for _, other := range []string{"wait", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
@@ -129,8 +137,8 @@ func (f *adminFlags) client(cmd *cobra.Command, file string) (*admin.Client, err
 
 // showReady prints the node's checks. A failed check is an error with that text, which a
 // container engine shows with the container's health.
-func showReady(ctx context.Context, client *admin.Client, addr string, w io.Writer) error {
-	text, err := client.Raw(ctx, addr, "/readyz")
+func showReady(ctx context.Context, client *admin.Client, addr string, strict bool, w io.Writer) error {
+	text, err := client.Ready(ctx, addr, strict)
 	if err == nil {
 		_, err = w.Write(text)
 	}

@@ -32,6 +32,9 @@ type Config struct {
 	ReapAfter time.Duration
 	// ExcuseAtLimit is raft.excuse_at_limit: a node that producers wait for is excused.
 	ExcuseAtLimit bool
+	// AutoReplace is recovery.replace: auto. BrokerTopics counts the local broker's topics; nil on a witness.
+	AutoReplace  bool
+	BrokerTopics func(context.Context) (int, error)
 
 	// Broker reports on the local broker. Any goroutine.
 	Broker           func() monitor.BrokerReport
@@ -100,6 +103,7 @@ type Controller struct {
 	*balancer
 	*rebuilder
 	*refusalResolver
+	replacer replacer
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -119,6 +123,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 	n.Handle(transport.MethodBatchStatus, c.handleBatchStatus)
 	n.Handle(transport.MethodVerified, c.handleVerified)
 	n.Handle(transport.MethodTransfer, c.handleTransfer)
+	n.HandleStrangers(transport.MethodReplace, c.handleReplace)
 	return c
 }
 
@@ -147,6 +152,9 @@ func (c *Controller) Open() {
 	c.wg.Go(func() { c.refillLoop(c.ctx) })
 	c.wg.Go(func() { c.refusalLoop(c.ctx) })
 	c.wg.Go(func() { c.producerLoop(c.ctx) })
+	if c.cfg.AutoReplace {
+		c.wg.Go(func() { c.askForReplacement(c.ctx) })
+	}
 }
 
 // Close returns when all goroutines have ended.

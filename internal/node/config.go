@@ -51,7 +51,7 @@ func raftConfig(cfg configs.Config, version string, certs certificates, log hclo
 		Timing: raftnode.Timing{
 			HeartbeatTimeout: cfg.Raft.HeartbeatTimeout, ElectionTimeout: cfg.Raft.ElectionTimeout,
 			LeaseTimeout: cfg.Raft.LeaderLeaseTimeout, CommitTimeout: cfg.Raft.CommitTimeout,
-			StoreTimeout: cfg.Raft.Log.StoreTimeout,
+			StoreTimeout: cfg.Raft.Log.StoreTimeout, BrokerWait: cfg.Broker.WaitAtStart,
 		},
 		// Zero would mean the default, so "retain nothing" is one byte.
 		Retention: raftnode.Retention{SnapshotBytes: int64(cfg.Raft.Log.SnapshotBytes),
@@ -121,13 +121,15 @@ func Recover(cfg configs.Config, version string, log hclog.Logger) (*raftnode.Re
 }
 
 func controllerConfig(cfg configs.Config, broker func() monitor.BrokerReport, log hclog.Logger) controller.Config {
-	return controller.Config{Self: cfg.Node.ID, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto,
+	return controller.Config{Self: cfg.Node.ID, AutoRebuild: cfg.Recovery.Rebuild == configs.RebuildAuto, AutoReplace: cfg.Recovery.Replace == configs.ReplaceAuto,
 		ReplicationFactor: cfg.Replication.Factor, ReapAfter: cfg.Raft.ReapAfter, ExcuseAtLimit: cfg.Raft.Log.ExcuseAtLimit, Broker: broker,
 		UnreachableAfter: cfg.Broker.UnreachableAfter, RebalanceDelay: cfg.Raft.LeaderRebalanceDelay, Logger: log}
 }
 
 func (n *Node) partsConfig(groups uint32) parts.Config {
 	cfg, self := n.cfg, n.cfg.Node.ID
+	control := controllerConfig(cfg, n.broker.Report, n.log)
+	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version,
 			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery,
@@ -136,7 +138,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
 			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics.State().Own, int(cfg.Raft.MaxEntryBytes)) },
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
-		Controller:   controllerConfig(cfg, n.broker.Report, n.log),
+		Controller:   control,
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
 			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention,

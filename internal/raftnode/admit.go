@@ -20,7 +20,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 		return n.stopAfterRecovery(peer)
 	}
 	if !raftStream {
-		return n.strangers.message(peer.NodeID) // of all handlers only handleJoin answers strangers
+		return n.strangers.message(peer.NodeID) // only handleJoin and those of HandleStrangers answer strangers
 	}
 	if !member {
 		return errors.New("this node is not a member yet")

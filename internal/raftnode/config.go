@@ -70,6 +70,8 @@ type Timing struct {
 	// JoinGrace is how long a majority without state waits for the other peers before it founds
 	// the cluster (default 2 s).
 	JoinGrace time.Duration
+	// BrokerWait is how long a member waits at its start for the broker to confirm its log (default 0).
+	BrokerWait time.Duration
 }
 
 // Retention limits the groups' logs. Zero values mean the defaults.

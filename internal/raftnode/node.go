@@ -110,6 +110,9 @@ func (n *Node) Handle(method uint8, h transport.Handler) {
 	})
 }
 
+// HandleStrangers is Handle for a call that nodes make before they are members.
+func (n *Node) HandleStrangers(method uint8, h transport.Handler) { n.transport.Handle(method, h) }
+
 // Call calls a peer; see transport.Transport.Call for its errors.
 func (n *Node) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
 	return n.transport.Call(ctx, node, method, payload)
@@ -121,7 +124,7 @@ func (n *Node) Open() error {
 	if err := n.transport.Open(); err != nil {
 		return err
 	}
-	waitForBroker := n.cfg.Broker != nil && n.dataDirMoved()
+	waitForBroker := n.cfg.Broker != nil && (n.dataDirMoved() || n.cfg.Timing.BrokerWait > 0)
 	if n.Member() && !waitForBroker {
 		if err := n.startGroups(); err != nil {
 			return err

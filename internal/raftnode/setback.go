@@ -18,12 +18,15 @@ import (
 // these records. So the node asks the broker before it votes.
 //
 // A broker that does not answer only delays a node whose data_dir was copied or moved. After a
-// power cut two of three nodes must be able to start, whatever their brokers do.
+// power cut two of three nodes must be able to start, whatever their brokers do. So any other
+// node waits for Timing.BrokerWait at most.
 
 // brokerTimeout bounds the first question to the broker.
 const brokerTimeout = 2 * time.Second
 
 const waitsForBroker = "data_dir was copied or moved: this node does not vote until its broker has confirmed that the raft log is not an old one; waiting for the broker"
+
+const waitsAtStart = "waiting for the broker to confirm that the raft log is the newest, for at most broker.wait_at_start"
 
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
@@ -59,7 +62,7 @@ func (n *Node) checkSetBack(ctx context.Context, opened []*stores) error {
 }
 
 // askBroker asks the broker. If data_dir was copied or moved, it repeats that until the broker
-// answers.
+// answers, else for Timing.BrokerWait.
 func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string, err error) {
 	timeout, copied := brokerTimeout, n.dataDirMoved()
 	try := func() error {
@@ -71,26 +74,32 @@ func (n *Node) askBroker(ctx context.Context, states []*fsm.Group) (ahead string
 		}
 		return err
 	}
+	wait := n.cfg.Timing.BrokerWait
 	if try() == nil {
 		return ahead, nil
 	}
-	if !copied {
-		n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
-		return "", nil
+	if copied {
+		n.setMemberProblem(waitsForBroker)
+	} else if wait > 0 {
+		n.setMemberProblem(waitsAtStart)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wait)
+		defer cancel()
 	}
-	n.setMemberProblem(waitsForBroker)
-	for {
-		if err := n.cfg.Broker.WaitUp(ctx); err != nil {
-			return "", err
-		}
+	for (copied || wait > 0) && n.cfg.Broker.WaitUp(ctx) == nil {
 		if try() == nil {
 			return ahead, nil
 		}
 		n.log.Debug("the broker cannot confirm yet that the raft log is the newest", "error", err)
 		if !watch.Pause(ctx, joinPause) {
-			return "", context.Cause(ctx)
+			break
 		}
 	}
+	if copied {
+		return "", context.Cause(ctx)
+	}
+	n.log.Info("the broker cannot confirm that the raft log is the newest", "error", err)
+	return "", nil
 }
 
 // dataDirMoved reports whether data_dir is another directory than at the last start.

@@ -169,7 +169,12 @@ func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 }
 
 // readyz reports whether clients can use this node, or whether a witness votes.
-func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	strict, err := s.strictChecks(r.URL.Query())
+	if err != nil {
+		writeError(w, http.StatusBadRequest, err)
+		return
+	}
 	st := s.cluster.Status()
 	cs := checks{{"member", nil}, {"broker", nil}, {"groups", nil}}
 	if p := s.node.Problem(); p != "" || !s.node.Member() {
@@ -187,7 +192,7 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 			cs[2].err = fmt.Errorf("Raft group %d has no leader", g.Group)
 		}
 	}
-	cs.write(w)
+	append(cs, strict...).write(w)
 }
 
 type checks []struct {

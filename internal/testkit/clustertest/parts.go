@@ -53,6 +53,8 @@ type Automation struct {
 	ReplicationFactor int
 	ReapAfter         time.Duration
 	ExcuseAtLimit     bool
+	AutoReplace       bool
+	BrokerTopics      func(context.Context) (int, error)
 
 	Foreign    adopt.ForeignTopics
 	AutoAdopt  bool
@@ -82,7 +84,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
-			Logger: cfg.Logger},
+			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},
 		Adopter: adopt.Config{Self: cfg.Self, Groups: cfg.Groups, AutoAdopt: cfg.Auto.AutoAdopt, TakeOver: cfg.Auto.TakeOver, Broker: cfg.Broker,
 			Offsets: cfg.GroupBroker, Logger: cfg.Logger, AdoptEvery: cfg.Auto.AdoptEvery,
 			AwaitMarkers: cfg.Auto.AwaitMarkers, RestoreVerification: cfg.Auto.RestoreVerification},

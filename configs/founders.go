@@ -1,0 +1,19 @@
+package configs
+
+import "slices"
+
+// validateFounders checks raft.founders. A node that only joins need not list the founders among its
+// peers: they may have left long ago.
+func (c Config) validateFounders(p *problems) {
+	founders := c.Raft.Founders
+	for i, id := range founders {
+		switch listed := slices.ContainsFunc(c.Raft.Peers, func(peer Peer) bool { return peer.ID == id }); {
+		case id < 1:
+			p.add("raft.founders", id, "node ids start at 1", "list the ids of the nodes that begin the cluster")
+		case slices.Contains(founders[:i], id):
+			p.add("raft.founders", id, "listed twice", "list every founder once")
+		case !listed && !c.Raft.Join && slices.Contains(founders, c.Node.ID):
+			p.add("raft.founders", id, "not among raft.peers "+formatList(c.Raft.Peers), "a founder needs the addresses of all founders: add that node to raft.peers")
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package monitor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+)
+
+// A rolling restart stops the next node when the last one is back. Back must mean that this node can
+// stand in for the next: otherwise the cluster is left with one voter, or with one complete broker.
+
+// maxStandInLag is how old an entry may be that the broker of such a node lacks.
+const maxStandInLag = 3 * time.Second
+
+// Shortfalls are what keeps a node from standing in for another. Each is nil, or the first reason.
+type Shortfalls struct {
+	Votes    error // it is no voter of a group that it should hold
+	Peers    error // a node that is up does not reach it
+	Replicas error // its broker lacks a partition, or it is not known yet that it does not
+	Lag      error // its log or its broker is behind
+}
+
+// Shortfalls judges this node alone: that another one is down is no shortfall. Any goroutine.
+func (c *Monitor) Shortfalls() (s Shortfalls) {
+	announced := c.Announcements()
+	own := announced[c.cfg.Self]
+	if own == nil {
+		err := fmt.Errorf("node %d has not announced itself yet", c.cfg.Self)
+		return Shortfalls{err, err, err, err}
+	}
+	note := func(first *error, err error) {
+		if *first == nil {
+			*first = err
+		}
+	}
+	s.Votes, s.Peers = c.membershipShortfall(own), c.peersShortfall(announced)
+	if own.Recovery != nil && own.Recovery.Copy != nil {
+		s.Replicas = fmt.Errorf("%d partitions are being copied", own.Recovery.Copy.Partitions)
+	}
+	places := Placements(c.node)
+	for _, g := range c.node.Groups() {
+		if p := places[g.ID]; p != nil && !p.Includes(c.cfg.Self) {
+			continue
+		}
+		rep := &own.Groups[g.ID]
+		leader, lead := AnnouncedLeader(g.ID, announced)
+		switch {
+		case lead == nil || g.Leader.Get() != leader:
+			note(&s.Votes, fmt.Errorf("it follows no leader in Raft group %d", g.ID))
+		case !lead.Servers[c.cfg.Self]:
+			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
+		default:
+			note(&s.Lag, lagShortfall(g, rep, lead))
+		}
+		if len(rep.Troubled) > 0 {
+			p := &rep.Troubled[0]
+			note(&s.Replicas, fmt.Errorf("partition %s/%d is %s", p.Topic, p.Partition, p.State))
+		}
+	}
+	return s
+}
+
+func (c *Monitor) membershipShortfall(own *Announcement) error {
+	_, nodes := CatalogNodes(c.node)
+	switch n := nodes[c.cfg.Self]; {
+	case own.Stopping:
+		return fmt.Errorf("node %d is stopping", c.cfg.Self)
+	case own.Problem != "":
+		return fmt.Errorf("node %d: %s", c.cfg.Self, own.Problem)
+	case n == nil || n.Incarnation != own.Incarnation:
+		return fmt.Errorf("node %d is not in the catalog yet", c.cfg.Self)
+	case n.State != fsm.NodeMember:
+		return fmt.Errorf("node %d is %s", c.cfg.Self, n.State)
+	case n.Excused:
+		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", c.cfg.Self)
+	}
+	return nil
+}
+
+// peersShortfall names a node that the others hear and this one does not. After a restart at a new
+// address, a peer may dial the old one for as long as DNS remembers it.
+func (c *Monitor) peersShortfall(announced map[int32]*Announcement) error {
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		for _, heard := range announced[id].Hears {
+			if announced[heard] == nil {
+				return fmt.Errorf("node %d is up, and does not reach this node", heard)
+			}
+		}
+	}
+	return nil
+}
+
+func lagShortfall(g *raftnode.Group, own, lead *GroupReport) error {
+	switch applied := g.Log().Applied().Get(); {
+	case applied+FarBehind < lead.AppliedIndex:
+		return fmt.Errorf("its log lacks %d entries of Raft group %d", lead.AppliedIndex-applied, g.ID)
+	case own.BrokerIndex+FarBehind < own.AppliedIndex:
+		return fmt.Errorf("its broker lacks %d entries of Raft group %d", own.AppliedIndex-own.BrokerIndex, g.ID)
+	case own.LagSeconds > maxStandInLag.Seconds():
+		return fmt.Errorf("its broker lags in Raft group %d by %.1f s", g.ID, own.LagSeconds)
+	}
+	return nil
+}

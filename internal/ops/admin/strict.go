@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+)
+
+// strictChecks returns what /readyz?strict=true adds: whether another node may be stopped in
+// reliance on this one.
+func (s *Server) strictChecks(q url.Values) (checks, error) {
+	if !q.Has("strict") {
+		return nil, nil
+	}
+	if text := q.Get("strict"); text != "" {
+		strict, err := strconv.ParseBool(text)
+		if err != nil {
+			return nil, fmt.Errorf("?strict=%q is neither true nor false", text)
+		}
+		if !strict {
+			return nil, nil
+		}
+	}
+	short := s.cluster.Shortfalls()
+	return checks{{"voter", short.Votes}, {"peers", short.Peers}, {"replicas", short.Replicas}, {"lag", short.Lag}}, nil
+}
+
+// Ready returns the checks of /readyz. If one fails, the error has their text.
+func (c *Client) Ready(ctx context.Context, addr string, strict bool) ([]byte, error) {
+	var q url.Values
+	if strict {
+		q = url.Values{"strict": {"true"}}
+	}
+	text, err := c.ask(ctx, addr, "/readyz", q)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s for /readyz: %w", addr, err)
+	}
+	if strict && !bytes.Contains(text, []byte("[+]voter")) {
+		return nil, fmt.Errorf("the node at %s is of a release without the strict check: use lockstep status --wait", addr)
+	}
+	return text, nil
+}
