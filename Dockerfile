@@ -1,4 +1,4 @@
-# docker build --build-arg VERSION=$(deploy/package/version) -t lockstep .
+# make image builds it, and names it by its version.
 FROM golang:1.26 AS build
 WORKDIR /src
 # The libraries change less often than the code, so they get a layer of their own.

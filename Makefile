@@ -15,6 +15,13 @@ GOLANGCI := .cache/bin/golangci-lint-$(GOLANGCI_VERSION)-$(shell $(GO) env GOVER
 NFPM_VERSION := v2.46.3
 NFPM := .cache/bin/nfpm-$(NFPM_VERSION)
 
+# helm-check takes the machine's helm, or else one from conda-forge or its makers' module.
+HELM_VERSION := 4.2.0
+HELM ?= $(or $(shell command -v helm 2>/dev/null),$(CURDIR)/.cache/helm-$(HELM_VERSION)/bin/helm)
+
+# image: its name, without a tag. ENGINE=podman builds with that.
+IMAGE ?= lockstep
+
 # dist: where the packages go, and for which architectures.
 DIST   ?= dist
 ARCHES ?= amd64 arm64
@@ -175,6 +182,17 @@ $(GOLANGCI):
 rules: ## the alert rules, by promtool (Debian: prometheus)
 	promtool check rules deploy/prometheus/lockstep.rules.yml
 	promtool test rules deploy/prometheus/lockstep.rules_test.yml
+
+.PHONY: helm-check image
+helm-check: $(HELM) ## helm lint, and the chart's settings as nodes read them
+	HELM='$(HELM)' $(GO) test -tags helm -count=1 ./deploy/helm
+
+$(CURDIR)/.cache/helm-$(HELM_VERSION)/bin/helm:
+	micromamba create -qy -p '$(@D)/..' -c conda-forge --override-channels kubernetes-helm=$(HELM_VERSION) || \
+	  GOBIN='$(@D)' $(GO) install helm.sh/helm/v4/cmd/helm@v$(HELM_VERSION)
+
+image: ## the container image, named by the version: make image IMAGE=registry.example/lockstep
+	deploy/image '$(IMAGE)'
 
 fuzz: ## every fuzz target for FUZZ_TIME, FUZZ_JOBS at once: make fuzz FUZZ_TIME=1h
 	.ci/fuzz $(FUZZ_TIME) $(FUZZ_JOBS)

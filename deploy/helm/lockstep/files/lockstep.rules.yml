@@ -1,0 +1,1 @@
+../../../prometheus/lockstep.rules.yml

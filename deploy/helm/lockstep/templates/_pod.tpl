@@ -1,0 +1,131 @@
+{{/* What every pod of the release has. It needs no rights at the API server. */}}
+{{- define "lockstep.podBasics" -}}
+automountServiceAccountToken: false
+{{- /* A Service called lockstep or kafka would set variables that look like settings. */}}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "lockstep.containerBasics" -}}
+image: {{ include "lockstep.image" . }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The template of a member's pod up to its containers, from (list $ COMPONENT PLACEMENT). */}}
+{{- define "lockstep.memberPod" -}}
+{{- $ := index . 0 }}{{ $placement := index . 2 -}}
+metadata:
+  labels:
+    {{- include "lockstep.memberSelector" $ | nindent 4 }}
+    app.kubernetes.io/component: {{ index . 1 }}
+    {{- with $.Values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
+  annotations:
+    lockstep/settings: {{ include "lockstep.settings" $ | sha256sum | quote }}
+    kubectl.kubernetes.io/default-container: node
+    {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  {{- include "lockstep.podBasics" $ | nindent 2 }}
+  {{- /* The node takes up to 30 s to hand over. The broker is stopped after it. */}}
+  terminationGracePeriodSeconds: 90
+  nodeSelector: {{ toJson $placement.nodeSelector }}
+  tolerations: {{ toJson $placement.tolerations }}
+  {{- $members := dict "matchLabels" (include "lockstep.memberSelector" $ | fromYaml) }}
+  {{- $machine := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+  {{- if $placement.affinity }}
+  affinity: {{ toJson $placement.affinity }}
+  {{- else if eq $.Values.spread "required" }}
+  affinity:
+    podAntiAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $machine }}]
+  {{- else }}
+  affinity:
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $machine }}}]
+  {{- end }}
+  topologySpreadConstraints:
+    - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ toJson $members }}}
+  volumes:
+    {{- /* No subPath: renewed certificates and new members would not arrive. */}}
+    - name: config
+      projected:
+        defaultMode: 288 # 0440
+        sources:
+          - configMap: {name: {{ quote $.Release.Name }}}
+          - secret:
+              name: {{ include "lockstep.tlsSecret" $ }}
+              items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+          - secret:
+              name: {{ include "lockstep.keysSecret" $ }}
+              items:
+                - {key: admin.token, path: admin.token}
+                {{- /* A witness has the encrypted passwords in its log, and no use for their key. */}}
+                {{- if eq (index . 1) "node" }}
+                - {key: scram.key, path: scram.key}
+                {{- end }}
+          {{- if and $.Values.tls.listenersSecret (eq (index . 1) "node") }}
+          - secret:
+              name: {{ quote $.Values.tls.listenersSecret }}
+              items: [{key: tls.crt, path: listeners.crt}, {key: tls.key, path: listeners.key}]
+          {{- end }}
+    {{- with $.Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end }}
+
+{{/* A member's container, up to the end of its env. */}}
+{{- define "lockstep.memberContainer" -}}
+name: node
+{{ include "lockstep.containerBasics" . }}
+args: [serve, --config, /etc/lockstep/lockstep.yaml]
+startupProbe:
+  httpGet: {path: /livez, port: admin, scheme: HTTPS}
+  periodSeconds: 2
+  timeoutSeconds: 5
+  failureThreshold: 450
+{{- /* Never /readyz here: a node whose broker is down still votes. */}}
+livenessProbe:
+  httpGet: {path: /livez, port: admin, scheme: HTTPS}
+  periodSeconds: 10
+  timeoutSeconds: 10
+  failureThreshold: 6
+{{- /* Rollouts and evictions take the next pod when this one is ready. An election is shorter than three probes. */}}
+readinessProbe:
+  httpGet: {path: "/readyz?strict=true", port: admin, scheme: HTTPS}
+  periodSeconds: 3
+  timeoutSeconds: 5
+  failureThreshold: 3
+env:
+  {{- if not (contains "node.rack " (include "lockstep.paths" (list "" .Values.config))) }}
+  - name: LOCKSTEP_NODE_RACK
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- end }}
+  {{- with .Values.node.extraEnv }}{{ toYaml . | nindent 2 }}{{ end }}
+{{- end }}
+
+{{/* From (list NAME STORAGE). */}}
+{{- define "lockstep.claim" -}}
+metadata:
+  name: {{ index . 0 }}
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with (index . 1).className }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources:
+    requests: {storage: {{ quote (index . 1).size }}}
+{{- end }}

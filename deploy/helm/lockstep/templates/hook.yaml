@@ -1,0 +1,60 @@
+{{- /*
+Before anything changes: nodes leave while their pods still run, and new ones are let in. That cannot
+wait until afterwards, because helm --wait would first wait for pods that the cluster refuses.
+*/}}
+{{- $members := include "lockstep.members" . | fromJson }}
+{{- $ask := list "--admin" (join "," $members.admins) "--wait" .Values.upgrade.timeout }}
+{{- $set := concat (list "members" "set" (join "," $members.peers)) $ask }}
+{{- if .Values.witness.enabled }}{{ $set = concat $set (list "--witness" (include "lockstep.witnessID" .)) }}{{ end }}
+{{- $remove := dict "name" "remove" "args" (append $set "--only-remove") }}
+{{- $add := dict "name" "add" "args" (append $set "--no-wait") }}
+{{- $upgrade := list }}
+{{- if $members.join }}{{ $upgrade = append $upgrade $remove }}{{ end }}
+{{- /* Nodes that an earlier attempt has let in count as missing. */}}
+{{- if and .Values.upgrade.requireHealthy (or $members.installed $members.join) (not $members.adds) }}
+{{- $upgrade = append $upgrade (dict "name" "healthy" "args" (prepend $ask "status")) }}
+{{- end }}
+{{- if $members.join }}{{ $upgrade = append $upgrade $add }}{{ end }}
+{{- range $event, $steps := dict "upgrade" $upgrade "rollback" (list $remove $add) }}
+{{- if $steps }}
+{{- $containers := list }}
+{{- range $steps }}
+{{- $container := merge (dict) . (include "lockstep.containerBasics" $ | fromYaml) }}
+{{- $_ := set $container "env" (list (dict "name" "LOCKSTEP_ADMIN_CA" "value" "/etc/lockstep/ca.crt") (dict "name" "LOCKSTEP_ADMIN_TOKEN_FILE" "value" "/etc/lockstep/admin.token")) }}
+{{- $_ = set $container "volumeMounts" (list (dict "name" "access" "mountPath" "/etc/lockstep" "readOnly" true)) }}
+{{- $_ = set $container "resources" (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" (dict "memory" "256Mi")) }}
+{{- $containers = append $containers $container }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $.Release.Name }}-pre-{{ $event }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{- include "lockstep.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-{{ $event }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        {{- include "lockstep.selector" $ | nindent 8 }}
+        app.kubernetes.io/component: hook
+    spec:
+      {{- include "lockstep.podBasics" $ | nindent 6 }}
+      restartPolicy: Never
+      nodeSelector: {{ toJson $.Values.nodeSelector }}
+      tolerations: {{ toJson $.Values.tolerations }}
+      initContainers: {{- initial $containers | toYaml | nindent 8 }}
+      containers: {{- list (last $containers) | toYaml | nindent 8 }}
+      volumes:
+        - name: access
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret: {name: {{ include "lockstep.tlsSecret" $ }}, items: [{key: ca.crt, path: ca.crt}]}
+              - secret: {name: {{ include "lockstep.keysSecret" $ }}, items: [{key: admin.token, path: admin.token}]}
+{{- end }}
+{{- end }}

@@ -1,0 +1,58 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ quote .Release.Name }}
+  namespace: {{ quote .Release.Namespace }}
+  labels: {{- include "lockstep.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ .Release.Name }}-nodes
+  replicas: {{ int .Values.replicas }}
+  ordinals: {start: 1}
+  {{- /* No pod is ready without a majority, so one after the other would wait for ever. */}}
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels:
+      {{- include "lockstep.selector" . | nindent 6 }}
+      app.kubernetes.io/component: node
+  template:
+    {{- include "lockstep.memberPod" (list . "node" .Values) | nindent 4 }}
+      {{- /* As a sidecar the broker stops last, so it still responds while the node hands over. It has no
+      probe: the node must start, and vote, beside a broken broker. */}}
+      initContainers:
+        - name: broker
+          restartPolicy: Always
+          image: {{ quote .Values.broker.image }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            runAsUser: {{ int .Values.broker.runAsUser }}
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          env:
+            {{- /* First, so that settings can refer to them as $(NAME). */}}
+            {{- with .Values.broker.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- include "lockstep.brokerEnv" . | nindent 12 }}
+          resources: {{ toJson .Values.broker.resources }}
+          volumeMounts:
+            - {name: broker, mountPath: /var/lib/kafka/data}
+            {{- with .Values.broker.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      containers:
+        - {{ include "lockstep.memberContainer" . | indent 10 | trim }}
+            - name: LOCKSTEP_NODE_ID
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            {{- if .Values.external.enabled }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
+            - {name: raft, containerPort: 7400}
+            - {name: admin, containerPort: 7501}
+          resources: {{ toJson .Values.node.resources }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/lockstep, readOnly: true}
+            - {name: node, mountPath: /var/lib/lockstep}
+            {{- /* The node flushes the broker's files, and can then trim its Raft log. */}}
+            - {name: broker, mountPath: /var/lib/kafka/data, readOnly: true}
+            {{- with .Values.node.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+  volumeClaimTemplates:
+    - {{ include "lockstep.claim" (list "node" .Values.node.storage) | indent 6 | trim }}
+    - {{ include "lockstep.claim" (list "broker" .Values.broker.storage) | indent 6 | trim }}

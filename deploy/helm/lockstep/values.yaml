@@ -1,0 +1,129 @@
+# docs/kubernetes.md explains how these work together.
+
+# Required: no image is published. `make image` builds one, and prints both values.
+image:
+  repository: ""
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The nodes with a broker, each in a pod. Change it with helm upgrade, never with
+# kubectl scale: nodes must leave the cluster before their pods go.
+replicas: 3
+
+# A voter without a broker, for replicas: 2. Its node id is 100.
+witness:
+  enabled: false
+  storage: {size: 8Gi, className: ""}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# No pod starts a new cluster, and upgrades add and remove members. Helm turns this on by itself
+# when the members change. With a tool that only renders the chart, set it once the cluster runs.
+join: false
+
+# The cluster id that clients see. It never changes. Default: the name of the release.
+clusterId: ""
+clusterDomain: cluster.local
+
+# Settings of the nodes, as in configs/reference.yaml: {recovery: {replace: auto}}.
+config: {}
+
+node:
+  storage: {size: 8Gi, className: ""}
+  resources:
+    requests: {cpu: 500m, memory: 1280Mi}
+  extraEnv: []
+  extraVolumeMounts: []
+
+broker:
+  # Any image that takes its settings as this one does.
+  image: apache/kafka:4.3.1
+  runAsUser: 1000
+  heap: 1G
+  # Lines of server.properties: {num.partitions: 6}.
+  config:
+    # A broker that was killed waits this long for its previous registration to expire.
+    broker.session.timeout.ms: 4000
+    broker.heartbeat.interval.ms: 1000
+  storage: {size: 50Gi, className: ""}
+  resources:
+    requests: {cpu: 500m, memory: 2Gi}
+  extraEnv: []
+  extraVolumeMounts: []
+
+# Clients inside Kubernetes, on port 9092: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
+internal:
+  protocol: PLAINTEXT
+
+# Clients outside Kubernetes: one Service for each node. {id} stands for the node's id.
+external:
+  enabled: false
+  protocol: SSL
+  # LoadBalancer or NodePort.
+  type: LoadBalancer
+  # How clients reach a node, such as "kafka-{id}.example". With NodePort, all may have one name.
+  host: ""
+  # Of each load balancer.
+  port: 9094
+  # Node N has this port plus N.
+  nodePortBase: 30090
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# The certificate of the internode port, of the admin port and of listeners with TLS. Choose its
+# source before you install.
+tls:
+  # helm: the chart makes a CA and a certificate, valid for ten years.
+  # secret: existingSecret has tls.crt, tls.key and ca.crt.
+  # cert-manager: a Certificate from issuerRef, or else from a CA of this release.
+  source: helm
+  existingSecret: ""
+  issuerRef: {}
+  # With source helm: raise it to get a new certificate and key from the same CA.
+  generation: 1
+  # A Secret with tls.crt and tls.key that the listeners show to clients instead.
+  listenersSecret: ""
+
+# A Secret with admin.token and scram.key, each from `openssl rand -hex 32`. Default: the chart makes one.
+keys:
+  existingSecret: ""
+
+upgrade:
+  # Change nothing unless the cluster is healthy: a rollout stops a pod even if another is down.
+  requireHealthy: true
+  # How long each step before an upgrade may take. Keep helm's --timeout above it.
+  timeout: 4m
+
+disruptionBudget:
+  enabled: true
+
+networkPolicy:
+  enabled: true
+  # Peers of a NetworkPolicy that may reach port 9092. Empty: all.
+  clientsFrom: []
+  # Those that may read the admin port, such as Prometheus. Empty: only this release's pods.
+  adminFrom: []
+
+# Both need the Prometheus operator.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+# Each pod on a machine of its own: required or preferred. Zones are always preferred.
+spread: required
+nodeSelector: {}
+tolerations: []
+# Takes the place of spread.
+affinity: {}
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+extraVolumes: []
