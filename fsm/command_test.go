@@ -55,8 +55,8 @@ func someEntries() [][]byte {
 // someCommits returns commits with a value in every field.
 func someCommits() []OffsetCommit {
 	return []OffsetCommit{
-		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 5, "m"}, {TP{2, 1}, -1, ""}}},
-		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []OffsetToCommit{{TP{1 << 63, 1<<31 - 1}, 1<<63 - 1, "\xfe"}}},
+		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 5, "m", 3}, {TP{2, 1}, -1, "", 0}}},
+		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []OffsetToCommit{{TP{1 << 63, 1<<31 - 1}, 1<<63 - 1, "\xfe", 0}}},
 		{},
 	}
 }

@@ -93,7 +93,7 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 		return (&AssignGeneration{Term: term, Group: "g", Number: number, Assignments: make([][]byte, n)}).Command()
 	}
 	commit := func(term int64) Command {
-		return CommitCommand([]OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, term, ""}}}})
+		return CommitCommand([]OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, term, "", 0}}}})
 	}
 	m.in(3, begin(3, 5))
 	m.in(3, commit(3))
@@ -134,7 +134,7 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 func TestMembersPreventExpiry(t *testing.T) {
 	m := generationsMachine(t)
 	m.in(1, (&BeginGeneration{Term: 1, Group: "g", Number: 1, Roster: twoMembers()}).Command())
-	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, ""}}}}))
+	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
 	expire := Control(KindExpireOffsets, ExpireOffsets{RetentionMs: 50_000})
 	m.entry(60_000, expire)
 	if len(m.Catalog.ConsumerGroups["g"].Offsets) != 1 {
@@ -144,7 +144,7 @@ func TestMembersPreventExpiry(t *testing.T) {
 	if g := m.Catalog.ConsumerGroups["g"]; g == nil || g.Generation.Size != 2 {
 		t.Errorf("a consumer group with members is gone with its offsets: %+v", g)
 	}
-	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, ""}}}}))
+	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
 	m.in(1, (&BeginGeneration{Term: 1, Group: "g", Number: 2, Roster: Roster{ProtocolType: "consumer"}}).Command())
 	m.entry(40_000, expire)
 	if m.Catalog.ConsumerGroups["g"] == nil {

@@ -89,7 +89,7 @@ func (c caller) addGroup(group string) int16 {
 }
 
 func (c caller) stage(group string, tp TP, offset int64) int16 {
-	r := c.l.step((&StageOffsets{c.Requester, ledgerTerm, group, []OffsetToCommit{{tp, offset, "m"}}}).Command()).Transaction
+	r := c.l.step((&StageOffsets{c.Requester, ledgerTerm, group, []OffsetToCommit{{tp, offset, "m", 0}}}).Command()).Transaction
 	return slices.Max(append(r.Codes, r.Code))
 }
 

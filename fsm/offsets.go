@@ -26,6 +26,8 @@ type CommittedOffset struct {
 	Metadata string
 	CommitMs int64 // the replicated clock at the commit
 	ExpireMs int64 // when the client asked it to expire; 0: with the consumer group
+
+	LeaderEpoch LeaderEpoch
 }
 
 // ConsumerGroup is a consumer group that has committed offsets or had members. It is
@@ -57,9 +59,10 @@ type OffsetCommit struct {
 
 // OffsetToCommit is one partition's part of a commit.
 type OffsetToCommit struct {
-	TP       TP
-	Offset   int64
-	Metadata string
+	TP          TP
+	Offset      int64
+	Metadata    string
+	LeaderEpoch LeaderEpoch
 }
 
 // DeleteGroup deletes the offsets of a consumer group without members.
@@ -172,7 +175,7 @@ func (c *Catalog) commitOffset(commit *OffsetCommit, o *OffsetToCommit, clockMs 
 	if code := c.checkOffset(o); code != 0 {
 		return code
 	}
-	committed := CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs}
+	committed := CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs, LeaderEpoch: c.keptEpoch(o.LeaderEpoch)}
 	if commit.RetentionMs >= 0 {
 		committed.ExpireMs = clockMs + min(commit.RetentionMs, maxRetentionMs)
 	}

@@ -42,7 +42,7 @@ func (m *machine) commit(group string, epoch, offset int64) int16 {
 func (m *machine) commitNumbered(group string, epoch, turn, offset int64) int16 {
 	m.t.Helper()
 	r := m.applyOne(CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: turn, Member: true, RetentionMs: -1,
-		Offsets: []OffsetToCommit{{TP{1, 0}, offset, ""}}}}))
+		Offsets: []OffsetToCommit{{TP{1, 0}, offset, "", 0}}}}))
 	if r.Verdict != Done {
 		m.t.Fatalf("commit: %+v", r)
 	}
@@ -102,11 +102,11 @@ func TestCommitsGetTheirOwnCodes(t *testing.T) {
 	version := m.Catalog.Version
 	r := m.applyOne(CommitCommand([]OffsetCommit{
 		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{
-			{TP{1, 0}, 1, strings.Repeat("x", MaxOffsetMetadata)}, {TP{1, 3}, 1, ""}, {TP{9, 0}, 1, ""}, {TP{1, 1}, 1, strings.Repeat("x", MaxOffsetMetadata+1)}}},
-		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, ""}}},
-		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, ""}}},
-		{Group: strings.Repeat("d", MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, ""}}},
-		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 2}, 7, ""}}},
+			{TP{1, 0}, 1, strings.Repeat("x", MaxOffsetMetadata), 0}, {TP{1, 3}, 1, "", 0}, {TP{9, 0}, 1, "", 0}, {TP{1, 1}, 1, strings.Repeat("x", MaxOffsetMetadata+1), 0}}},
+		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: strings.Repeat("d", MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 2}, 7, "", 0}}},
 	}))
 	want := []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicOrPartition.Code, kerr.OffsetMetadataTooLarge.Code, kerr.NotCoordinator.Code, kerr.NotCoordinator.Code, kerr.InvalidGroupID.Code, 0}
 	if !slices.Equal(r.Codes, want) {
@@ -129,7 +129,7 @@ func TestOffsetsExpire(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	commit := func(group string, p int32, member bool, asked int64) {
 		m.entry(0, CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, Member: member, RetentionMs: asked,
-			Offsets: []OffsetToCommit{{TP{1, p}, 1, ""}}}}))
+			Offsets: []OffsetToCommit{{TP{1, p}, 1, "", 0}}}}))
 	}
 	kept := func() string {
 		m.entry(0, Control(KindExpireOffsets, ExpireOffsets{RetentionMs: retention}))
@@ -179,7 +179,7 @@ func TestOffsetsAreDeleted(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	for _, group := range []string{"a", "b"} {
 		m.applyOne(CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: 1, RetentionMs: -1,
-			Offsets: []OffsetToCommit{{TP{1, 0}, 1, ""}, {TP{1, 1}, 1, ""}, {TP{other, 0}, 1, ""}}}}))
+			Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}, {TP{1, 1}, 1, "", 0}, {TP{other, 0}, 1, "", 0}}}}))
 	}
 	m.commit("c", epoch, 3)
 	deleteOffsets := func(tps ...TP) Result {
@@ -221,8 +221,9 @@ func TestCommitsSurviveTheCodec(t *testing.T) {
 	if !reflect.DeepEqual(got.Commits, commits) {
 		t.Errorf("%+v became %+v", commits, got.Commits)
 	}
+	const epochBytes = 3 // without them it is the command of an older build
 	for n := range cmd.Body {
-		if _, err := decodeCommit(cmd.Body[:n]); !errors.Is(err, ErrCorruptEntry) {
+		if _, err := decodeCommit(cmd.Body[:n]); errors.Is(err, ErrCorruptEntry) == (n == len(cmd.Body)-epochBytes) {
 			t.Fatalf("the first %d bytes: %v", n, err)
 		}
 	}
@@ -305,7 +306,7 @@ func TestRequestedRetentionStartsWithoutMembers(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	m.entry(1000)
 	m.entry(0, CommitCommand([]OffsetCommit{{Group: "g", Slot: 5, Epoch: epoch, Member: true, RetentionMs: 10,
-		Offsets: []OffsetToCommit{{TP{1, 0}, 7, ""}}}}))
+		Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
 	kept := func() bool {
 		m.entry(0, Control(KindExpireOffsets, ExpireOffsets{RetentionMs: 1000, QuietMs: 500}))
 		return m.Catalog.ConsumerGroups["g"] != nil
@@ -338,7 +339,7 @@ func TestMetadataIsMeasuredInUTF16(t *testing.T) {
 	} {
 		m := offsetsMachine(t)
 		r := m.applyOne(CommitCommand([]OffsetCommit{{Group: "g", Slot: 5, Epoch: m.Catalog.Coordinators[5].Epoch, RetentionMs: -1,
-			Offsets: []OffsetToCommit{{TP{1, 0}, 1, metadata}}}}))
+			Offsets: []OffsetToCommit{{TP{1, 0}, 1, metadata, 0}}}}))
 		if got := append(r.Codes, 0)[0]; got != want {
 			t.Errorf("%d bytes that begin with %q: code %d, want %d", len(metadata), metadata[:4], got, want)
 		}

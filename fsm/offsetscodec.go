@@ -17,12 +17,13 @@ import (
 //	  byte         1 if from a member
 //	  number       retention in milliseconds plus 1, 0 for the default
 //	  count        partitions: topic, number, offset, metadata
+//	after the last commit, if an offset has a leader epoch: that of each, plus 1
 //
 //	consumer groups of a state, sorted by name:
 //	  string       name
 //	  number       clock when it last had members
 //	  count        partitions, sorted: topic, number, offset, metadata, clock at the
-//	               commit, clock at the expiry or 0
+//	               commit, clock at the expiry or 0; from LeaderEpochLevel on, leader epoch plus 1
 //	  generation   from CoordinatorLevel on: see generationcodec.go
 //	  members      from ConsumerProtocolLevel on: see consumerprotocolcodec.go
 
@@ -50,7 +51,7 @@ func CommitCommand(commits []OffsetCommit) Command {
 			b = appendCommitted(b, o.TP, o.Offset, o.Metadata)
 		}
 	}
-	return Command{Kind: KindCommitOffsets, Body: b}
+	return Command{Kind: KindCommitOffsets, Body: appendEpochs(b, offsetsOf(commits)...)}
 }
 
 func appendCommitted(b []byte, tp TP, offset int64, metadata string) []byte {
@@ -89,6 +90,7 @@ func decodeCommit(body []byte) (any, error) {
 			break
 		}
 	}
+	r.leaderEpochs(offsetsOf(a.Commits)...)
 	return r.command(a)
 }
 
@@ -104,7 +106,7 @@ func (c *Catalog) appendConsumers(b []byte) []byte {
 			o := g.Offsets[tp]
 			b = appendCommitted(b, tp, o.Offset, o.Metadata)
 			b = binary.AppendUvarint(b, uint64(o.CommitMs))
-			b = binary.AppendUvarint(b, uint64(o.ExpireMs))
+			b = c.appendEpoch(binary.AppendUvarint(b, uint64(o.ExpireMs)), o.LeaderEpoch)
 		}
 		if c.FeatureLevel >= CoordinatorLevel {
 			b = g.Generation.appendTo(b)
@@ -152,7 +154,7 @@ func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int
 		var tp TP
 		tp, o.Offset, o.Metadata = r.committed()
 		o.CommitMs = r.clock("commit", clockMs)
-		o.ExpireMs = r.int63("end of an offset")
+		o.ExpireMs, o.LeaderEpoch = r.int63("end of an offset"), r.keptEpoch(c)
 		switch {
 		case i > 0 && last.Compare(tp) >= 0:
 			r.fail("the offset of %s follows that of %s: not sorted", tp, last)

@@ -253,7 +253,7 @@ func (g *generator) offsetsCommand(topic uint64) Command {
 		return Control(KindExpireOffsets, ExpireOffsets{RetentionMs: g.rnd.Int63n(200_000)})
 	}
 	return CommitCommand([]OffsetCommit{{Group: name, Slot: slot, Epoch: epoch, Member: g.rnd.Intn(2) == 0, RetentionMs: -1,
-		Offsets: []OffsetToCommit{{tp, g.rnd.Int63n(100), ""}, {TP{topic, 0}, g.rnd.Int63n(100), "m"}}}})
+		Offsets: []OffsetToCommit{{tp, g.rnd.Int63n(100), "", 0}, {TP{topic, 0}, g.rnd.Int63n(100), "m", 0}}}})
 }
 
 func (g *generator) accessCommand(acl kafkawire.ACL) Command {

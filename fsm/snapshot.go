@@ -92,7 +92,7 @@ func (g *Group) Encode() []byte {
 		b = g.Catalog.appendConsumers(b)
 		b = g.Catalog.Access.AppendTo(b, g.Catalog.FeatureLevel >= IdentityLevel)
 		if g.Catalog.FeatureLevel >= TransactionLevel {
-			b = g.Catalog.Transactions.appendTo(b)
+			b = g.Catalog.appendTransactions(b)
 		}
 	}
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))

@@ -67,8 +67,8 @@ func fullState(t testing.TB) *Group {
 	m.applyOne(Control(KindAssignCoordinators, AssignCoordinators{Slots: []SlotAssignment{{Slot: 7, Node: 3}}}))
 	epoch := m.Catalog.Coordinators[7].Epoch
 	m.entry(1000, CommitCommand([]OffsetCommit{
-		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{2, 0}, 8, "note"}, {TP{2, 1}, -1, ""}}},
-		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []OffsetToCommit{{TP{2, 1}, 1 << 40, ""}}},
+		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{2, 0}, 8, "note", 0}, {TP{2, 1}, -1, "", 0}}},
+		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []OffsetToCommit{{TP{2, 1}, 1 << 40, "", 0}}},
 	}))
 	m.entry(1000)
 	m.applyOne(Control(KindCreateACLs, CreateACLs{ACLs: []kafkawire.ACL{anACL("kept"), {Resource: 4, Name: "kafka-cluster", Pattern: 3, Principal: "User:CN=x,O=y", Host: "10.0.0.1", Operation: 7, Permission: 2}}}))

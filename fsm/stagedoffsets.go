@@ -63,6 +63,7 @@ func (a *StageOffsets) applyTo(g *Group, ts *Transactions) (r TransactionResult)
 			ts.unstage(old)
 		}
 		ts.lastStaged++
+		o.LeaderEpoch = g.Catalog.keptEpoch(o.LeaderEpoch)
 		ts.stage(&stagedOffset{*o, a.Group, t, ts.lastStaged})
 	}
 	return r
@@ -125,7 +126,7 @@ func (ts *Transactions) dropStagedOfTopic(topic uint64) {
 func (c *Catalog) commitStaged(t *TransactionalID, clockMs int64) {
 	for group, offsets := range t.offsets {
 		for tp, o := range offsets {
-			c.storeOffset(group, tp, CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs})
+			c.storeOffset(group, tp, CommittedOffset{Offset: o.Offset, Metadata: o.Metadata, CommitMs: clockMs, LeaderEpoch: o.LeaderEpoch})
 			c.Transactions.dropStagedIf(group, tp, func(other *stagedOffset) bool { return other.order < o.order })
 		}
 	}

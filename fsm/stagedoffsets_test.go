@@ -43,7 +43,7 @@ func (l *ledger) staging(id string, offset int64) caller {
 }
 
 func plainCommit(group string, tp TP, offset int64) Command {
-	return CommitCommand([]OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []OffsetToCommit{{tp, offset, ""}}}})
+	return CommitCommand([]OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []OffsetToCommit{{tp, offset, "", 0}}}})
 }
 
 func TestStagedOffsets(t *testing.T) {
@@ -226,7 +226,7 @@ func FuzzTransactionalIDs(f *testing.F) {
 	f.Add(raw[4:len(raw)-4], []byte{})
 	by := Requester{ID: "empty", ProducerEpoch: ProducerEpoch{ClientProducerBase + 4, 1}, Connection: 9, Accepted: 99}
 	for _, cmd := range []Command{(&InitProducer{by, 5, 6, 7}).Command(), (&AddToTransaction{by, 5, []TP{inOrders}, []string{"g"}}).Command(),
-		(&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{inOrders, 1, "m"}}}).Command(), (&DecideTransaction{by, true}).Command()} {
+		(&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{inOrders, 1, "m", 0}}}).Command(), (&DecideTransaction{by, true}).Command()} {
 		f.Add(raw[4:len(raw)-4], append([]byte{byte(cmd.Kind - KindInitProducer)}, cmd.Body...))
 	}
 	f.Fuzz(func(t *testing.T, state, command []byte) {

@@ -21,7 +21,8 @@ import (
 //	  name, producer id, epoch, both plus 1 of who may ask again, recovery number, timeout, clock of its last use
 //	  for requests, then for offsets: index, and unless it is 0 the connection (8 bytes)
 //	  state, twice its Handover plus 1 if it has had a transaction; then number, broker producer, turn, outcome
-//	  if that has not ended: time of its begin, partitions, consumer groups with their offsets and order
+//	  if that has not ended: time of its begin, partitions, consumer groups with their offsets, order and
+//	  leader epochs as in offsetscodec.go
 
 const (
 	minTransactionalIDSize = 13
@@ -92,7 +93,7 @@ func (a *StageOffsets) Command() Command {
 	for _, o := range a.Offsets {
 		b = appendCommitted(b, o.TP, o.Offset, o.Metadata)
 	}
-	return Command{Kind: KindStageOffsets, Body: b}
+	return Command{Kind: KindStageOffsets, Body: appendEpochs(b, a.Offsets)}
 }
 
 func decodeStageOffsets(body []byte) (any, error) {
@@ -103,14 +104,16 @@ func decodeStageOffsets(body []byte) (any, error) {
 		o.TP, o.Offset, o.Metadata = r.committed()
 		a.Offsets = append(a.Offsets, o)
 	}
+	r.leaderEpochs(a.Offsets)
 	return r.command(a)
 }
 
-func (ts *Transactions) appendTo(b []byte) []byte {
+func (c *Catalog) appendTransactions(b []byte) []byte {
+	ts := c.Transactions
 	b = appendNumbers(appendString(append(b, flag(ts.On)), ts.WhyOff), int64(ts.Settled), int64(ts.lastNumber), int64(ts.lastStaged))
 	b = appendNumbers(appendStrings(b, ts.Differences), ts.differencesMs, int64(len(ts.byName)))
 	for t := range idsOf(&ts.unended) {
-		b = t.appendUnended(t.appendTo(b))
+		b = t.appendUnended(t.appendTo(b), c)
 	}
 	for t := range idsOf(&ts.idle) {
 		b = t.appendTo(b)
@@ -133,20 +136,20 @@ func (t *TransactionalID) appendTo(b []byte) []byte {
 	return b
 }
 
-func (t *TransactionalID) appendUnended(b []byte) []byte {
+func (t *TransactionalID) appendUnended(b []byte, c *Catalog) []byte {
 	b = appendNumbers(appendTransactionPartitions(appendNumbers(b, t.BeganMs), t.Partitions), int64(len(t.offsets)))
 	for _, group := range slices.Sorted(maps.Keys(t.offsets)) {
 		offsets := t.offsets[group]
 		b = appendNumbers(appendString(b, group), int64(len(offsets)))
 		for _, tp := range slices.SortedFunc(maps.Keys(offsets), TP.Compare) {
 			o := offsets[tp]
-			b = binary.AppendUvarint(appendCommitted(b, tp, o.Offset, o.Metadata), o.order)
+			b = c.appendEpoch(binary.AppendUvarint(appendCommitted(b, tp, o.Offset, o.Metadata), o.order), o.LeaderEpoch)
 		}
 	}
 	return b
 }
 
-// catalogTransactions reads what Transactions.appendTo wrote into the group's catalog.
+// catalogTransactions reads what appendTransactions wrote into the group's catalog.
 func (r *stateReader) catalogTransactions(g *Group) {
 	ts := g.Catalog.Transactions
 	ts.On, ts.WhyOff, ts.Settled = r.flag("switch"), r.string("reason"), int16(r.number("settled recovery", uint64(g.Recovery)))
@@ -220,7 +223,7 @@ func (r *stateReader) unended(c *Catalog, t *TransactionalID, staged []*stagedOf
 		for j := range r.each("staged offsets", minCommittedSize+1) {
 			o := &stagedOffset{group: group, owner: t}
 			o.TP, o.Offset, o.Metadata = r.committed()
-			o.order = r.number("order of a staged offset", c.Transactions.lastStaged)
+			o.order, o.LeaderEpoch = r.number("order of a staged offset", c.Transactions.lastStaged), r.keptEpoch(c)
 			if c.checkOffset(&o.OffsetToCommit) != 0 || j > 0 && staged[len(staged)-1].TP.Compare(o.TP) >= 0 {
 				r.fail("the staged offset of %s cannot be committed, or is out of order", o.TP)
 			}

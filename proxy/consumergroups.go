@@ -25,10 +25,11 @@ type ConsumerGroups interface {
 
 // CommittedOffset is what a consumer group has committed for a partition.
 type CommittedOffset struct {
-	Topic     string
-	Partition int32
-	Offset    int64
-	Metadata  string
+	Topic       string
+	Partition   int32
+	Offset      int64
+	LeaderEpoch int32 // -1: none
+	Metadata    string
 	// Unstable says that a transaction which has not ended has staged another offset. If nothing is
 	// committed yet, Offset is -1.
 	Unstable bool

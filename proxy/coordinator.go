@@ -35,9 +35,10 @@ type Sender struct {
 
 // OffsetToCommit is one partition's part of a commit.
 type OffsetToCommit struct {
-	Partition TopicPartition
-	Offset    int64
-	Metadata  string
+	Partition   TopicPartition
+	Offset      int64
+	LeaderEpoch int32 // -1: none
+	Metadata    string
 }
 
 // TopicOffsets names partitions of one topic.

@@ -48,6 +48,9 @@ func TestCommitOffsets(t *testing.T) {
 	answers := []int16{kerr.CoordinatorLoadInProgress.Code, kerr.UnknownTopicOrPartition.Code}
 	c.ControlKey(int16(kmsg.OffsetCommit), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
+		if epoch := kreq.(*kmsg.OffsetCommitRequest).Topics[0].Partitions[0].LeaderEpoch; epoch != -1 {
+			t.Errorf("the broker is given leader epoch %d, which means something else there", epoch)
+		}
 		resp := kreq.ResponseKind().(*kmsg.OffsetCommitResponse)
 		rt, rp := kmsg.NewOffsetCommitResponseTopic(), kmsg.NewOffsetCommitResponseTopicPartition()
 		rt.Topic, rp.ErrorCode = testTopic, answers[0]

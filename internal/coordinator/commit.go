@@ -22,6 +22,7 @@ type Committer struct {
 // all partitions, or with one for each.
 func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(code int16, codes []int16)) {
 	commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
+	c.limitToLevel(commit.Offsets)
 	cmd := fsm.CommitCommand([]fsm.OffsetCommit{commit})
 	if !c.fits(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
@@ -55,6 +56,15 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 			done(r.Code, r.Codes)
 		})
 	}, func() { done(kerr.NotCoordinator.Code, nil) })
+}
+
+// limitToLevel removes the leader epochs while a member's build would stop at them.
+func (c *Coordinator) limitToLevel(offsets []fsm.OffsetToCommit) {
+	if !c.settings().LeaderEpochs {
+		for i := range offsets {
+			offsets[i].LeaderEpoch = 0
+		}
+	}
 }
 
 // mayCommit decides whether a client may commit offsets. g may be nil.

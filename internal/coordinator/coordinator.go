@@ -33,6 +33,8 @@ type Settings struct {
 	ConsumerMaxSize   int           // group.consumer.max.size
 
 	MaxBytes int // raft.max_entry_bytes; see limits.go
+
+	LeaderEpochs bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
 }
 
 // Log is the catalog's log, as the leader of one term sees it. Propose and Confirm do not

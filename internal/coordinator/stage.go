@@ -10,6 +10,7 @@ import (
 // producer. It calls done with one code for all partitions, or with one for each.
 func (c *Coordinator) Stage(by Committer, stage fsm.StageOffsets, done func(code int16, codes []int16)) {
 	stage.Term = c.term
+	c.limitToLevel(stage.Offsets)
 	cmd := stage.Command()
 	if !c.fits(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)

@@ -73,3 +73,32 @@ func TestStageInTheConsumerProtocol(t *testing.T) {
 		stage("no member", Committer{Generation: -1}, 0, nil, 0)
 	})
 }
+
+// An older build would stop at a commit with a leader epoch, so none is proposed until all know it.
+func TestLeaderEpochsWaitForTheirLevel(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.stager()
+		w.catalog.Catalog.FeatureLevel = fsm.LeaderEpochLevel // it keeps what it is given
+		by, done := Committer{Generation: -1}, make(chan int16, 1)
+		answer := func(code int16, _ []int16) { done <- code }
+		at := func(n int32) []fsm.OffsetToCommit {
+			return []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: n}, LeaderEpoch: 5}}
+		}
+		producer := fsm.Requester{ID: "tx", ProducerEpoch: fsm.ProducerEpoch{Producer: 7}}
+		w.coordinator().Commit(by, fsm.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: at(0)}, answer)
+		<-done
+		w.coordinator().Stage(by, fsm.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
+		<-done
+		upgraded := testSettings
+		upgraded.LeaderEpochs = true
+		w.settings.Store(&upgraded)
+		w.coordinator().Stage(by, fsm.StageOffsets{Requester: producer, Group: "g", Offsets: at(2)}, answer)
+		<-done
+		w.apply((&fsm.DecideTransaction{Requester: producer, Commit: true}).Command())
+		for n, want := range []fsm.LeaderEpoch{0, 0, 5} {
+			if o, has := w.catalog.Catalog.ConsumerGroups["g"].Offsets[fsm.TP{Topic: 1, Partition: int32(n)}]; !has || o.LeaderEpoch != want {
+				t.Errorf("partition %d: %+v, committed: %t", n, o, has)
+			}
+		}
+	})
+}

@@ -102,12 +102,12 @@ func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
 	for tp := range cat.Transactions.Unstable(group) {
 		unstable[tp] = true
 		if _, ok := committed[tp]; !ok {
-			offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition, Offset: -1, Unstable: true})
+			offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition, Offset: -1, LeaderEpoch: -1, Unstable: true})
 		}
 	}
 	for tp, o := range committed {
 		offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition,
-			Offset: o.Offset, Metadata: o.Metadata, Unstable: unstable[tp]})
+			Offset: o.Offset, LeaderEpoch: o.LeaderEpoch.Kafka(), Metadata: o.Metadata, Unstable: unstable[tp]})
 	}
 	return offsets
 }

@@ -43,7 +43,7 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
 	commit := fsm.OffsetCommit{Group: req.Group, RetentionMs: retentionMs, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
 	for i, o := range offsets {
-		commit.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata}
+		commit.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: fsm.LeaderEpochOf(o.LeaderEpoch)}
 	}
 	c.Coordinator.Commit(coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}, commit, done)
 }

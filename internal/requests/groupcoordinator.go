@@ -69,6 +69,20 @@ func (c *Requests) endCoordinator() {
 	}
 }
 
+// groupSettings returns the settings for a coordinator. The feature level never falls, so the catalog is
+// read only until it is reached.
+func (c *Requests) groupSettings() func() coordinator.Settings {
+	var epochs atomic.Bool
+	return func() coordinator.Settings {
+		if !epochs.Load() && monitor.FeatureLevel(c.node) >= fsm.LeaderEpochLevel {
+			epochs.Store(true)
+		}
+		s := c.cfg.GroupSettings()
+		s.LeaderEpochs = epochs.Load()
+		return s
+	}
+}
+
 // coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
 func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
 	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
@@ -95,7 +109,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 			}
 		}
 	})
-	next, err := coordinator.New(leading.Term, committed, c.cfg.GroupSettings, &groupsLog{c, g, leading.Term}, c.log)
+	next, err := coordinator.New(leading.Term, committed, c.groupSettings(), &groupsLog{c, g, leading.Term}, c.log)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (m *consumer) heartbeat(c *coordinator.Coordinator) int16 {
 func (m *consumer) commit(c *coordinator.Coordinator, topic uint64, offset int64) int16 {
 	done := make(chan int16, 1)
 	c.Commit(coordinator.Committer{MemberID: m.id, Generation: m.generation, Version: 8},
-		fsm.OffsetCommit{Group: "billing", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: topic}, Offset: offset}}},
+		fsm.OffsetCommit{Group: "billing", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: topic}, Offset: offset, LeaderEpoch: fsm.LeaderEpochOf(2)}}},
 		func(code int16, _ []int16) { done <- code })
 	return <-done
 }
@@ -87,7 +87,7 @@ func TestGroupCoordinatorFollowsTheCatalog(t *testing.T) {
 		t.Errorf("SyncGroup at the next one: %q, code %d", has, code)
 	}
 	committed, err := second.Cluster.Committed(r.Ctx(), []string{"billing"})
-	if err != nil || len(committed["billing"]) != 1 || committed["billing"][0] != (proxy.CommittedOffset{Topic: "orders", Offset: 7}) {
+	if err != nil || len(committed["billing"]) != 1 || committed["billing"][0] != (proxy.CommittedOffset{Topic: "orders", Offset: 7, LeaderEpoch: 2}) {
 		t.Errorf("committed is %v, %v", committed, err)
 	}
 	if code := m.commit(next, topic.ID, 8); code != 0 {

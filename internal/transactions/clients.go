@@ -99,7 +99,7 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 	}
 	stage := fsm.StageOffsets{Requester: requester(p), Group: req.Group, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
 	for i, o := range offsets {
-		stage.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata}
+		stage.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: fsm.LeaderEpochOf(o.LeaderEpoch)}
 	}
 	by := coordinator.Committer{Generation: -1}
 	if req.Version >= 3 {

@@ -58,6 +58,8 @@ type Request struct {
 	// the client may do. It is fixed when the request arrives.
 	Authorizes bool
 
+	Java bool // the client is Kafka's own, as far as ApiVersions tells
+
 	// Finish gives the client its answer. Only the first call counts.
 	Finish func(resp kmsg.Response, held *memory.Hold)
 

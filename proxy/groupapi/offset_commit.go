@@ -12,9 +12,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// OffsetCommit 2 to 9 (10 carries topic ids). Deviation from Kafka: the committed leader
-// epoch becomes -1, because epochs of different brokers are unrelated. A consumer that
-// got it back would wait for Metadata to reach it.
+// OffsetCommit 2 to 9 (10 carries topic ids).
 func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
 	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code != 0 {
@@ -64,7 +62,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			case !topic.Has(p.Partition):
 				*code = missingPartition(v, t.Topic)
 			default:
-				o := proxy.OffsetToCommit{Partition: proxy.TopicPartition{Topic: topic.ID, Partition: p.Partition}, Offset: p.Offset}
+				o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset, LeaderEpoch: p.LeaderEpoch}
 				if p.Metadata != nil {
 					o.Metadata = *p.Metadata
 				}

@@ -12,9 +12,9 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// OffsetFetch 1 to 9 (10 carries topic ids). Committed leader epochs are -1. Deviation
-// from Kafka: a coordinator that is not available is answered as NOT_COORDINATOR, the
-// one code after which every client looks for another.
+// OffsetFetch 1 to 9 (10 carries topic ids). Deviations from Kafka: a coordinator that is not
+// available is answered as NOT_COORDINATOR, the one code after which every client looks for
+// another; and see shownEpoch.
 func offsetFetch(r *client.Request, req *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
 	asked, _ := client.OnceEach(req.Groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group })
 	if r.Version < 8 { // it names one consumer group
@@ -138,7 +138,7 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 				continue
 			}
 			seen[partition{t.Topic, n}] = true
-			shown.Partitions = append(shown.Partitions, shownOffset(n, at[partition{t.Topic, n}], denied, stable))
+			shown.Partitions = append(shown.Partitions, shownOffset(r, n, at[partition{t.Topic, n}], denied, stable))
 		}
 		if len(shown.Partitions) > 0 || len(t.Partitions) == 0 {
 			topics = append(topics, shown)
@@ -149,7 +149,7 @@ func shownOffsets(r *client.Request, asked []kmsg.OffsetFetchRequestGroupTopic, 
 
 // shownOffset shows one partition; c is nil if nothing is committed. A client that requires stable
 // offsets must ask again while a transaction may still change this one (KIP-447).
-func shownOffset(partition int32, c *proxy.CommittedOffset, denied int16, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
+func shownOffset(r *client.Request, partition int32, c *proxy.CommittedOffset, denied int16, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition, p.Offset, p.Metadata, p.ErrorCode = partition, -1, kmsg.StringPtr(""), denied
 	switch {
@@ -157,9 +157,21 @@ func shownOffset(partition int32, c *proxy.CommittedOffset, denied int16, stable
 	case c.Unstable && stable:
 		p.ErrorCode = kerr.UnstableOffsetCommit.Code
 	default:
-		p.Offset, p.Metadata = c.Offset, kmsg.StringPtr(c.Metadata)
+		p.Offset, p.LeaderEpoch, p.Metadata = c.Offset, shownEpoch(r, c), kmsg.StringPtr(c.Metadata)
 	}
 	return p
+}
+
+// shownEpoch returns the committed leader epoch, or -1 where it would stop a consumer.
+//
+// An epoch above that of fetched batches comes from another cluster or an older build, and is never
+// reached. librdkafka would take every position for an older one and commit no more, and Java would
+// wait for Metadata that names it. Java up to 2.4 does that briefly at each commit for any epoch.
+func shownEpoch(r *client.Request, c *proxy.CommittedOffset) int32 {
+	if c.LeaderEpoch > max(0, r.Cluster.View().Topics[c.Topic].LeaderEpoch(c.Partition)) || r.Java && r.Version <= 6 {
+		return -1
+	}
+	return c.LeaderEpoch
 }
 
 // oneGroup is the answer up to version 7. Version 1 has no error of the whole, so every

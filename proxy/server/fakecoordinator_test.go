@@ -44,9 +44,9 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 			}
 		}
 	}
-	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.ConsumerProtocolLevel, 1<<56 // as of the cluster's topics
+	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.LeaderEpochLevel, 1<<56 // as of the cluster's topics
 	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100,
-		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20}
+		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20, LeaderEpochs: true}
 	var err error
 	c.Coordinator, err = coordinator.New(1, nil, func() coordinator.Settings { return settings }, c, hclog.NewNullLogger())
 	if err != nil {
@@ -97,7 +97,8 @@ func (c *fakeCatalog) committed(group string) (out []proxy.CommittedOffset, know
 		return nil, false
 	}
 	for tp, o := range g.Offsets {
-		out = append(out, proxy.CommittedOffset{Topic: c.names[tp.Topic], Partition: tp.Partition, Offset: o.Offset, Metadata: o.Metadata})
+		out = append(out, proxy.CommittedOffset{Topic: c.names[tp.Topic], Partition: tp.Partition, Offset: o.Offset,
+			LeaderEpoch: o.LeaderEpoch.Kafka(), Metadata: o.Metadata})
 	}
 	slices.SortFunc(out, func(a, b proxy.CommittedOffset) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

@@ -164,7 +164,7 @@ func addGroupOf(id, group string) *kmsg.AddOffsetsToTxnRequest {
 
 func stageOf(id, group, topic string, partitions ...int32) *kmsg.TxnOffsetCommitRequest {
 	offsets := each(partitions, func(n int32) kmsg.TxnOffsetCommitRequestTopicPartition {
-		return kmsg.TxnOffsetCommitRequestTopicPartition{Partition: n, Offset: 40, Metadata: new("note")}
+		return kmsg.TxnOffsetCommitRequestTopicPartition{Partition: n, Offset: 40, LeaderEpoch: 6, Metadata: new("note")}
 	})
 	return &kmsg.TxnOffsetCommitRequest{Version: 4, TransactionalID: id, ProducerID: 7, ProducerEpoch: 3, Group: group, Generation: -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: topic, Partitions: offsets}}}

@@ -111,21 +111,35 @@ func TestGroupsOfOthers(t *testing.T) {
 	}
 }
 
-// TestCommittedEpochsAreHidden: a committed leader epoch comes back as -1.
-func TestCommittedEpochsAreHidden(t *testing.T) {
+// A committed leader epoch comes back, unless it would stop the consumer.
+func TestCommittedEpochsComeBack(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	c := f.dial()
-	do[*kmsg.OffsetCommitResponse](c, 8, groupRequests("g")[kmsg.OffsetCommit].req)
-	req := groupRequests("g")[kmsg.OffsetFetch].req
-	for version := int16(5); version <= 9; version++ {
-		resp := do[*kmsg.OffsetFetchResponse](c, version, req)
-		if version >= 8 {
-			if p := resp.Groups[0].Topics[0].Partitions[0]; p.Offset != 1 || p.LeaderEpoch != -1 {
-				t.Errorf("v%d: %+v", version, p)
+	c, java := f.dial(), f.dialAs(3, "apache-kafka-java")
+	commit, fetch := groupRequests("g")[kmsg.OffsetCommit].req.(*kmsg.OffsetCommitRequest), groupRequests("g")[kmsg.OffsetFetch].req
+	for _, tc := range []struct {
+		commitVersion            int16
+		adopted, committed, want int32
+	}{{8, -1, 0, 0}, {8, -1, 7, -1}, {8, -1, -1, -1}, {6, -1, 0, 0}, {5, -1, 0, -1}, {8, -1, -9, -1}, {8, 4, 4, 4}, {8, 4, 3, 3}, {8, 4, 5, -1}} {
+		f.cluster.update(func(v *proxy.View) {
+			orders := *v.Topics["orders"]
+			orders.Epochs = []int32{tc.adopted}
+			v.Topics["orders"] = &orders
+		})
+		commit.Topics[0].Partitions[0].LeaderEpoch = tc.committed
+		do[*kmsg.OffsetCommitResponse](c, tc.commitVersion, commit)
+		for version := int16(5); version <= 9; version++ {
+			for conn, want := range map[*rawClient]int32{c: tc.want, java: map[bool]int32{true: -1, false: tc.want}[version <= 6]} {
+				var p kmsg.OffsetFetchResponseTopicPartition
+				if resp := do[*kmsg.OffsetFetchResponse](conn, version, fetch); version >= 8 {
+					p = kmsg.OffsetFetchResponseTopicPartition(resp.Groups[0].Topics[0].Partitions[0])
+				} else {
+					p = resp.Topics[0].Partitions[0]
+				}
+				if p.Offset != 1 || p.LeaderEpoch != want {
+					t.Errorf("%+v, OffsetFetch %d, Java %t: %+v", tc, version, conn == java, p)
+				}
 			}
-		} else if p := resp.Topics[0].Partitions[0]; p.Offset != 1 || p.LeaderEpoch != -1 {
-			t.Errorf("v%d: %+v", version, p)
 		}
 	}
 }

@@ -3,10 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
 
@@ -14,8 +17,9 @@ import (
 //
 // A client asks where the log of an epoch ended, to see whether its position was truncated.
 // Committed records are never truncated, so the answer is the epoch of the request and the log
-// end offset. Deviation from Kafka: current leader epochs are not checked; replica ids are
-// refused.
+// end offset. A majority confirms that this node leads: a consumer that is told of an older end
+// goes back there, and reads records twice. Deviation from Kafka: current leader epochs are not
+// checked; replica ids are refused.
 func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
 	v := r.ViewServing(r.Cluster.View, client.PartitionsOf(req))
 	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
@@ -23,33 +27,48 @@ func (s *Server) offsetForLeaderEpoch(r *client.Request, req *kmsg.OffsetForLead
 	allowed := r.May().LogEnds(ctx, client.TopicNames(req))
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	client.Outline(resp, req)
-	ends := make(map[partitionKey]int64) // each may cost a question to a majority
+	led := make(map[proxy.TopicPartition]*proxy.Topic)
 	for i, t := range req.Topics {
 		for j, asked := range t.Partitions {
-			p := &resp.Topics[i].Partitions[j]
 			topic, code := v.Serves(t.Topic, asked.Partition)
 			if r.Version >= 3 && req.ReplicaID >= 0 {
 				code = kerr.InvalidRequest.Code
 			}
 			code = cmp.Or(allowed.Of(t.Topic).Code(kerr.NotLeaderForPartition), code)
-			if code == 0 {
-				key := partitionKey{t.Topic, asked.Partition}
-				end, known := ends[key]
-				if !known {
-					var err error
-					if end, err = r.Cluster.EndOffset(ctx, topic, asked.Partition, s.cfg.LinearizableReads); err != nil {
-						end = -1
-					}
-					ends[key] = end
-				}
-				if end < 0 {
-					code = kerr.NotLeaderForPartition.Code
-				} else {
-					p.LeaderEpoch, p.EndOffset = asked.LeaderEpoch, end
-				}
+			if resp.Topics[i].Partitions[j].ErrorCode = code; code == 0 {
+				led[topic.At(asked.Partition)] = topic
 			}
-			p.ErrorCode = code
+		}
+	}
+	ends := confirmedEnds(ctx, r.Cluster, led)
+	for i, t := range req.Topics {
+		for j, asked := range t.Partitions {
+			p := &resp.Topics[i].Partitions[j]
+			if p.ErrorCode != 0 {
+				continue
+			}
+			if end, known := ends[partitionKey{t.Topic, asked.Partition}]; known {
+				p.LeaderEpoch, p.EndOffset = asked.LeaderEpoch, end
+			} else {
+				p.ErrorCode = kerr.NotLeaderForPartition.Code
+			}
 		}
 	}
 	return resp, nil
+}
+
+// confirmedEnds returns the log end offsets of those partitions that this node surely leads.
+func confirmedEnds(ctx context.Context, c proxy.Cluster, led map[proxy.TopicPartition]*proxy.Topic) map[partitionKey]int64 {
+	ends := make(map[partitionKey]int64, len(led))
+	partitions := slices.Collect(maps.Keys(led))
+	for i, confirmed := range c.Confirmed(ctx, partitions) {
+		if !confirmed {
+			continue
+		}
+		topic, n := led[partitions[i]], partitions[i].Partition
+		if end, err := c.EndOffset(ctx, topic, n, false); err == nil {
+			ends[partitionKey{topic.Name, n}] = end
+		}
+	}
+	return ends
 }

@@ -82,3 +82,15 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		}
 	}
 }
+
+// A deposed leader's log may end below a consumer's committed offset. The consumer would go back there.
+func TestDeposedLeaderNamesNoEndOfAnEpoch(t *testing.T) {
+	f := newFixture(t, nil)
+	f.createTopic("orders", 1, nil)
+	f.cluster.behave(func() { f.cluster.reads.deposed = map[uint64]bool{1: true} })
+	req := &kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: -1}}}}}
+	if p := do[*kmsg.OffsetForLeaderEpochResponse](f.dial(), 4, req).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code || p.EndOffset != -1 {
+		t.Errorf("%+v", p)
+	}
+}

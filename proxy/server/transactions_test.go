@@ -32,7 +32,7 @@ func ofCoordinator(id string) map[kmsg.Request]string {
 		initOf(id):                    "init 1m0s",
 		addOf(id, "orders", 1, 0, 1):  "add [{1 1} {1 0}]",
 		addGroupOf(id, "g"):           "add g",
-		stageOf(id, "g", "orders", 1): "stage g [{{1 1} 40 note}]",
+		stageOf(id, "g", "orders", 1): "stage g [{{1 1} 40 6 note}]",
 		endOf(id):                     "commit true",
 	}
 }
@@ -201,7 +201,7 @@ func TestOffsetsAreStagedOneByOne(t *testing.T) {
 	f := transactionFixture(t, noAuthorizer)
 	f.transactions.behave(func() { f.transactions.each = []int16{kerr.OffsetMetadataTooLarge.Code, 0} })
 	got, calls := codesOf(f.dial(), stageOf("tx", "g", "orders", 1, 9, 0)), f.transactions.take()
-	if got != "12 3 0" || len(calls) != 1 || calls[0].what != "stage g [{{1 1} 40 note} {{1 0} 40 note}]" {
+	if got != "12 3 0" || len(calls) != 1 || calls[0].what != "stage g [{{1 1} 40 6 note} {{1 0} 40 6 note}]" {
 		t.Errorf("codes %s, %+v", got, calls)
 	}
 }

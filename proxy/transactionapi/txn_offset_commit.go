@@ -12,8 +12,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// TxnOffsetCommit 0 to 4 (5 is the second transaction protocol). As with OffsetCommit, the leader epoch
-// becomes -1.
+// TxnOffsetCommit 0 to 4 (5 is the second transaction protocol).
 func txnOffsetCommit(r *client.Request, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
 	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) bool { return len(t.Partitions) == 0 })
 	if code := cmp.Or(mayCommit(r, req.TransactionalID, req.Group), coordinates(r.Cluster.View())); code != 0 {
@@ -56,7 +55,7 @@ func toStage(v *proxy.View, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffs
 				*code = cmp.Or(denied, missing)
 				continue
 			}
-			o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset}
+			o := proxy.OffsetToCommit{Partition: topic.At(p.Partition), Offset: p.Offset, LeaderEpoch: p.LeaderEpoch}
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
 			}

@@ -1,0 +1,87 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"math"
+)
+
+// LeaderEpochLevel is the feature level from which committed offsets keep their leader epoch. An older
+// build stops at a commit that has one.
+const LeaderEpochLevel = WitnessLevel
+
+// LeaderEpoch is the leader epoch that a client committed with an offset, plus 1. Zero is none.
+type LeaderEpoch uint32
+
+// LeaderEpochOf converts Kafka's field, in which a negative number is none.
+func LeaderEpochOf(epoch int32) LeaderEpoch { return LeaderEpoch(max(int64(epoch), -1) + 1) }
+
+// Kafka returns Kafka's field.
+func (e LeaderEpoch) Kafka() int32 { return int32(int64(e) - 1) }
+
+// keptEpoch returns what the state can hold of a leader epoch.
+func (c *Catalog) keptEpoch(e LeaderEpoch) LeaderEpoch {
+	if c.FeatureLevel < LeaderEpochLevel {
+		return 0
+	}
+	return e
+}
+
+// appendEpoch encodes the leader epoch of an offset in a state.
+func (c *Catalog) appendEpoch(b []byte, e LeaderEpoch) []byte {
+	if c.FeatureLevel < LeaderEpochLevel {
+		return b
+	}
+	return binary.AppendUvarint(b, uint64(e))
+}
+
+// keptEpoch reads what appendEpoch wrote.
+func (r *stateReader) keptEpoch(c *Catalog) LeaderEpoch {
+	if c.FeatureLevel < LeaderEpochLevel {
+		return 0
+	}
+	return r.leaderEpoch()
+}
+
+func (r *stateReader) leaderEpoch() LeaderEpoch {
+	return LeaderEpoch(r.number("leader epoch", math.MaxInt32+1))
+}
+
+// appendEpochs ends a command with the leader epochs of all its offsets. If none has one it adds
+// nothing, so that older builds can read the command.
+func appendEpochs(b []byte, lists ...[]OffsetToCommit) []byte {
+	without, some := len(b), false
+	for _, offsets := range lists {
+		for i := range offsets {
+			b, some = binary.AppendUvarint(b, uint64(offsets[i].LeaderEpoch)), some || offsets[i].LeaderEpoch != 0
+		}
+	}
+	if !some {
+		return b[:without]
+	}
+	return b
+}
+
+// leaderEpochs reads what appendEpochs wrote into the offsets.
+func (r *stateReader) leaderEpochs(lists ...[]OffsetToCommit) {
+	if len(r.rest) == 0 {
+		return
+	}
+	some := false
+	for _, offsets := range lists {
+		for i := range offsets {
+			offsets[i].LeaderEpoch = r.leaderEpoch()
+			some = some || offsets[i].LeaderEpoch != 0
+		}
+	}
+	if !some {
+		r.fail("bytes follow the offsets, and are no leader epochs")
+	}
+}
+
+func offsetsOf(commits []OffsetCommit) [][]OffsetToCommit {
+	lists := make([][]OffsetToCommit, len(commits))
+	for i := range commits {
+		lists[i] = commits[i].Offsets
+	}
+	return lists
+}
