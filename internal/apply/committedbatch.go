@@ -80,6 +80,14 @@ func (it *committedBatch) fences(next *committedBatch, now time.Time) bool {
 		it.Producer == next.Producer && it.Epoch == next.Epoch && it.isFenced(now)
 }
 
+// step is broker.Append.Step: a turn has its batches, and then its markers.
+func (it *committedBatch) step() int {
+	if it.Kind == partlog.Marker {
+		return 2*int(it.Writer().Turn) + 1
+	}
+	return 2 * int(it.Writer().Turn)
+}
+
 func (it *committedBatch) size() int64 { return int64(len(it.Batch)) }
 func (it *committedBatch) load() load  { return load{it.size(), 1, int64(it.pinned)} }
 

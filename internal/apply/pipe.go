@@ -235,6 +235,7 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 
 // hand gives the next pending item to the session.
 func (p *pipe) hand(at *attachment, a broker.Append) {
+	a.Step = p.pending[p.sent].step()
 	p.sent++
 	if at.results == nil { // most lanes never send anything
 		at.results = make(chan broker.Result, maxInFlight)

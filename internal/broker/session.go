@@ -27,6 +27,8 @@ type Append struct {
 	Marker *Marker
 	// MayWait says that nobody waits for the batch. See riders.go.
 	MayWait bool
+	// Step orders the batches and markers of a producer's transactions. See laggards.go.
+	Step int
 }
 
 // Result is the outcome of one Append. If Err is nil, the broker answered: with Code 0 it
@@ -50,6 +52,7 @@ type pending struct {
 	head [batchHeader]byte
 	body []byte
 	id   identity
+	step int
 	done func(Result)
 	due  time.Time // until when it may wait for a request; zero: not at all
 }
@@ -64,6 +67,7 @@ type request struct {
 	written bool // bytes of it may have been sent: the outcome is unknown until the answer
 	sentAt  time.Time
 	id      identity // of its transaction, if it has one
+	step    int
 	batch   []pending
 	bytes   int
 }
@@ -94,14 +98,16 @@ type Session struct {
 	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
 	late          []pending // queued after fail
-	apart         bool      // plain batches share no request with a transaction's
-	draining      bool      // after fail: a goroutine will still report what is in late
+	laggards      laggards
+	apart         bool // plain batches share no request with a transaction's
+	draining      bool // after fail: a goroutine will still report what is in late
 }
 
 // partitionQueue holds the queued batches of one partition.
 type partitionQueue struct {
-	tp    topicPartition
-	items []pending
+	tp     topicPartition
+	items  []pending
+	passed int // requests that went without its first item
 }
 
 func newSession(cfg *Config, c *conn) (*Session, error) {
@@ -130,6 +136,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		head: a.Head,
 		body: a.Body,
 		id:   identityOf(&a),
+		step: a.Step,
 		done: done,
 	}
 	if !s.Fences() {
@@ -246,7 +253,7 @@ func (s *Session) pop(corr int32) (*request, error) {
 	r := s.inflight[0]
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
-	if s.busy() && len(s.order) > 0 {
+	if awaited := s.laggards.noteAnswer(r, time.Now()); awaited || s.busy() && len(s.order) > 0 {
 		watch.Signal(s.wake)
 	}
 	s.inflightBytes -= r.bytes

@@ -23,7 +23,7 @@ func (s *Session) busy() bool { return s.inflightBytes >= busyRequests*s.cfg.Max
 
 // writeLoop combines queued batches into requests. It first waits for a free slot and
 // then reads the queue, so that all batches that arrived in the meantime share a request.
-// It delays only riders.
+// It delays only riders, and what waits for a laggard.
 func (s *Session) writeLoop() {
 	idle := time.NewTimer(s.cfg.KeepAlive)
 	defer idle.Stop()
@@ -33,15 +33,15 @@ func (s *Session) writeLoop() {
 		case <-s.lost:
 			return
 		}
-		r, ridersWait := s.take(false)
+		r, again := s.take(false)
 		for r == nil {
-			idle.Reset(cmp.Or(ridersWait, s.cfg.KeepAlive))
+			idle.Reset(cmp.Or(again, s.cfg.KeepAlive))
 			select {
 			case <-s.wake:
 				runtime.Gosched() // the lanes that one entry woke queue their batches first
-				r, ridersWait = s.take(false)
+				r, again = s.take(false)
 			case <-idle.C:
-				r, ridersWait = s.take(ridersWait == 0)
+				r, again = s.take(again == 0)
 			case <-s.lost:
 				return
 			}
@@ -56,61 +56,67 @@ func (s *Session) writeLoop() {
 // per partition. The first batch may have any size. Together the batches have up to
 // MaxRequestBytes, or half of that beside a large first batch.
 //
-// If a batch does not fit, by its size or its transaction, its partition keeps its place, and
-// batches behind it may fill the request. A partition that was served goes to the back, so that a
-// busy one cannot starve the others. If nothing is queued, or enough is in flight, take returns
-// nil, or a keep-alive if keepAlive is set. If only riders are queued, it returns how long they
-// may still wait.
-func (s *Session) take(keepAlive bool) (r *request, ridersWait time.Duration) {
+// If nothing is queued, or enough is in flight, take returns nil, or a keep-alive if keepAlive is
+// set. If all that is queued waits, it may return when to look again.
+func (s *Session) take(keepAlive bool) (r *request, again time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var batch []pending
-	var id identity
+	var filled request
+	if !s.busy() {
+		if again = s.ridersWait(); again > 0 {
+			return nil, again
+		}
+		again = s.findLaggards(time.Now())
+		s.fill(&filled)
+	}
+	if filled.batch == nil && !keepAlive {
+		return nil, again
+	}
+	s.conn.corr++
+	r = new(filled)
+	r.corr = s.conn.corr
+	s.inflightBytes += r.bytes
+	s.inflight = append(s.inflight, r)
+	return r, 0
+}
+
+// fill moves queued batches into a request. If a batch does not fit, by its size or its transaction,
+// its partition keeps its place, and batches behind it may fill the request. A partition that was
+// served goes to the back, so that a busy one cannot starve the others. The caller holds mu.
+func (s *Session) fill(r *request) {
 	var more []*partitionQueue // served, with more batches queued
 	size := 0
-	queues := s.order
-	if s.busy() {
-		queues = nil
-	} else if ridersWait = s.ridersWait(); ridersWait > 0 {
-		return nil, ridersWait
-	}
 	waiting := s.order[:0]
-	for i, q := range queues {
-		p := q.items[0]
+	for _, q := range s.order {
+		p, first := q.items[0], r.batch == nil
 		switch {
-		case i == 0 && p.size() > s.cfg.MaxRequestBytes/2:
-			size = s.cfg.MaxRequestBytes / 2 // leaves half a request for small batches
-		case i > 0 && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(id, p.id)):
+		case s.waitsForLaggard(q), !first && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(r.id, p.id)):
 			waiting = append(waiting, q)
 			continue
+		case first && p.size() > s.cfg.MaxRequestBytes/2:
+			size = s.cfg.MaxRequestBytes / 2 // leaves half a request for small batches
 		default:
 			size += p.size()
 		}
-		batch, id = append(batch, p), cmp.Or(id, p.id)
-		q.items[0] = pending{}
+		r.batch, r.bytes = append(r.batch, p), r.bytes+p.size()
+		r.id, r.step = cmp.Or(r.id, p.id), cmp.Or(r.step, p.step)
+		q.items[0], q.passed = pending{}, 0
 		if q.items = q.items[1:]; len(q.items) > 0 {
 			more = append(more, q)
 		} else {
 			delete(s.queues, q.tp)
 		}
 	}
-	if batch == nil && !keepAlive {
-		return nil, 0
+	if r.batch == nil {
+		return
 	}
-	if batch != nil {
-		s.lastRequest = time.Now()
-		clear(s.order[len(waiting):])
-		s.order = append(waiting, more...)
+	for _, q := range waiting {
+		q.passed++
 	}
-	byTopic(batch)
-	s.conn.corr++
-	r = &request{corr: s.conn.corr, id: id, batch: batch}
-	for i := range batch {
-		r.bytes += batch[i].size()
-	}
-	s.inflightBytes += r.bytes
-	s.inflight = append(s.inflight, r)
-	return r, 0
+	s.lastRequest = time.Now()
+	clear(s.order[len(waiting):])
+	s.order = append(waiting, more...)
+	byTopic(r.batch)
 }
 
 // send writes one request and reports whether the session is still alive.
