@@ -135,7 +135,7 @@ func proofsOf(ends ...int64) []repair.PartitionProof {
 func rebuildCalls(a *clustertest.FakeApplier) (asked int, rebuilt []bool) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	return a.Asked, slices.Clone(a.Rebuilt)
+	return a.Replica.Asked, slices.Clone(a.Rebuilt)
 }
 
 // damagedRig returns a running rig with topic t. Node 3 has its partition 0 in quarantine, all

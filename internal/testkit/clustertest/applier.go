@@ -33,7 +33,6 @@ type FakeApplier struct {
 
 	Damage    []apply.Damage
 	Proofs    []repair.PartitionProof
-	Asked     int // calls of Verified
 	OnRebuild func(topic uint64) error
 	Rebuilt   []bool // calls of Rebuild; true: by force
 	Replica   FakeReplica
@@ -44,6 +43,7 @@ type FakeApplier struct {
 // FakeReplica is what a FakeApplier's broker has of a topic.
 type FakeReplica struct {
 	Dispensable []int32
+	Asked       int  // calls of Verified
 	Gone        bool // ReleaseEmpty repairs the damage
 	Silent      bool // Verified does not return, as with a broker that is down
 }
@@ -146,7 +146,7 @@ func (a *FakeApplier) Damaged() []apply.Damage {
 
 func (a *FakeApplier) Verified(ctx context.Context, _ uint64) []repair.PartitionProof {
 	a.Mu.Lock()
-	a.Asked++
+	a.Replica.Asked++
 	proofs, silent := slices.Clone(a.Proofs), a.Replica.Silent
 	a.Mu.Unlock()
 	if silent {
