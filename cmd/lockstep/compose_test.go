@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,12 +15,21 @@ import (
 	"lockstep/configs"
 )
 
-// loadCompose reads docker-compose.yml, and files over it, with Compose's own library,
+const composeFile, composeWitnessFile = "docker-compose.yml", "docker-compose.witness.yml"
+
+// eachCompose runs a test for each compose file.
+func eachCompose(t *testing.T, test func(t *testing.T, project *types.Project, brokers int)) {
+	for file, brokers := range map[string]int{composeFile: 3, composeWitnessFile: 2} {
+		t.Run(file, func(t *testing.T) { test(t, loadCompose(t, file), brokers) })
+	}
+}
+
+// loadCompose reads a compose file, and files over it, with Compose's own library,
 // as docker compose config does.
-func loadCompose(t *testing.T, over ...string) *types.Project {
+func loadCompose(t *testing.T, file string, over ...string) *types.Project {
 	t.Helper()
 	root := filepath.Join("..", "..")
-	options, err := cli.NewProjectOptions(append([]string{filepath.Join(root, "docker-compose.yml")}, over...), cli.WithWorkingDirectory(root))
+	options, err := cli.NewProjectOptions(append([]string{filepath.Join(root, file)}, over...), cli.WithWorkingDirectory(root))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,10 +53,11 @@ func mounted(t *testing.T, s types.ServiceConfig, path string) string {
 }
 
 // What every service must have, and what engines before 25 refuse.
-func TestComposeServices(t *testing.T) {
-	project := loadCompose(t)
-	if len(project.Services) != 6 {
-		t.Errorf("services %v, not three brokers and three nodes", project.ServiceNames())
+func TestComposeServices(t *testing.T) { eachCompose(t, composeServices) }
+
+func composeServices(t *testing.T, project *types.Project, brokers int) {
+	if len(project.Services) != brokers+3 {
+		t.Errorf("services %v, not %d brokers and three nodes", project.ServiceNames(), brokers)
 	}
 	for name, s := range project.Services {
 		kept := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == name })
@@ -68,8 +79,9 @@ func TestComposeServices(t *testing.T) {
 }
 
 // Three builds of one image would take three times as long, and the last one would win.
-func TestComposeBuildsOneImage(t *testing.T) {
-	project := loadCompose(t)
+func TestComposeBuildsOneImage(t *testing.T) { eachCompose(t, composeBuildsOneImage) }
+
+func composeBuildsOneImage(t *testing.T, project *types.Project, _ int) {
 	var built []string
 	image := project.Services["node-1"].Image
 	for name, s := range project.Services {
@@ -87,8 +99,9 @@ func TestComposeBuildsOneImage(t *testing.T) {
 
 // The health check is a command of this binary that asks the node itself: its flags are
 // right, and it finds the node's port in the file that is mounted.
-func TestComposeHealthChecks(t *testing.T) {
-	project := loadCompose(t)
+func TestComposeHealthChecks(t *testing.T) { eachCompose(t, composeHealthChecks) }
+
+func composeHealthChecks(t *testing.T, project *types.Project, brokers int) {
 	for id := 1; id <= 3; id++ {
 		s := project.Services["node-"+strconv.Itoa(id)]
 		test := s.HealthCheck.Test
@@ -103,9 +116,32 @@ func TestComposeHealthChecks(t *testing.T) {
 			t.Fatalf("%s is asked by %q: %v", s.Name, test, err)
 		}
 		cfg, err := configs.Load(mounted(t, s, textFlag(cmd, "config")), nil, nil)
-		if err != nil || cfg.Node.ID != int32(id) || cfg.Admin.Listen != "0.0.0.0:7501" {
+		if err != nil || cfg.Node.ID != int32(id) || cfg.Node.Witness != (id > brokers) || cfg.Admin.Listen != "0.0.0.0:7501" {
 			t.Errorf("%s: node %d at %s, %v", s.Name, cfg.Node.ID, cfg.Admin.Listen, err)
 		}
+	}
+}
+
+// The witness is the third node of the other two, and its project shares no data with three brokers.
+func TestComposeWitness(t *testing.T) {
+	three, project := loadCompose(t, composeFile), loadCompose(t, composeWitnessFile)
+	for name, v := range project.Volumes {
+		if v.Name == three.Volumes[name].Name {
+			t.Errorf("both files use the volume %s", v.Name)
+		}
+	}
+	const file = "/etc/lockstep/lockstep.yaml"
+	s := project.Services["node-3"]
+	witness, errWitness := configs.Load(mounted(t, s, file), nil, nil)
+	first, errFirst := configs.Load(mounted(t, project.Services["node-1"], file), nil, nil)
+	if err := errors.Join(errWitness, errFirst); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(witness.Raft.Peers, first.Raft.Peers) || witness.Cluster != first.Cluster || witness.Raft.Groups != first.Raft.Groups {
+		t.Errorf("the witness is of another cluster than node 1: %+v", witness)
+	}
+	if _, ok := s.Networks["nodes"]; !ok || len(s.Networks) != 1 || len(s.Ports) != 1 || s.Ports[0].Target != 7501 {
+		t.Errorf("the witness is in the networks %v, and publishes %+v", s.Networks, s.Ports)
 	}
 }
 
@@ -134,7 +170,7 @@ func TestDocumentedComposeOverride(t *testing.T) {
 	if err := os.WriteFile(over, []byte(documented(t, "yaml", "services:")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	project := loadCompose(t, over)
+	project := loadCompose(t, composeFile, over)
 	for id := 1; id <= 3; id++ {
 		s := project.Services["node-"+strconv.Itoa(id)]
 		value := s.Environment["LOCKSTEP_ADVERTISED_LISTENERS"]

@@ -23,6 +23,7 @@ case " $* " in
 " version "*) echo 20.10.24 ;;
 " compose version "*) echo 2.24.4 ;;
 *" up "* | *" down "*)
+  cp "$7" "$FAKE/own.yml"
   exec 3<>"/dev/tcp/127.0.0.1/$FAKE_ENGINE"
   echo "$*" >&3
   read -r _ <&3 ;;
@@ -87,8 +88,14 @@ func TestComposeCheck(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
 		t.Skip("deploy/compose-check is a bash script, and there is no bash")
 	}
-	for edit, want := range map[string]string{"": "none lost, none twice", "5d": "1999 records were read", "interrupt": "it failed"} {
-		dir, port := t.TempDir(), sixPorts(t)
+	for _, c := range []struct {
+		file, edit, want string
+		flags            []string
+	}{
+		{composeFile, "", "none lost, none twice", nil}, {composeFile, "5d", "1999 records were read", nil}, {composeFile, "interrupt", "it failed", nil},
+		{composeWitnessFile, "", "none lost, none twice", []string{"--witness"}},
+	} {
+		edit, want, dir, port := c.edit, c.want, t.TempDir(), sixPorts(t)
 		if err := os.WriteFile(filepath.Join(dir, "docker"), []byte(fakeDocker), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -98,20 +105,27 @@ func TestComposeCheck(t *testing.T) {
 		}
 		defer control.Close()
 		go fakeEngine(t, control, port+3)
-		cmd := exec.CommandContext(t.Context(), filepath.Join("..", "..", "deploy", "compose-check"), strconv.Itoa(port))
+		cmd := exec.CommandContext(t.Context(), filepath.Join("..", "..", "deploy", "compose-check"), append(c.flags, strconv.Itoa(port))...)
 		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "FAKE="+dir, "FAKE_EDIT="+edit,
 			"FAKE_ENGINE="+strconv.Itoa(control.Addr().(*net.TCPAddr).Port))
 		out, err := cmd.CombinedOutput()
 		if (err == nil) != (edit == "") || !strings.Contains(string(out), want) {
 			t.Errorf("edit %q: %v, no %q\n%s", edit, err, want, out)
 		}
-		checkCalls(t, filepath.Join(dir, "calls"))
+		checkCalls(t, filepath.Join(dir, "calls"), c.file)
+		for name, s := range loadCompose(t, c.file, filepath.Join(dir, "own.yml")).Services {
+			for _, p := range s.Ports {
+				if n, _ := strconv.Atoi(p.Published); n < port || n >= port+6 {
+					t.Errorf("%s of %s is published at %s, not at one of the check's ports", name, c.file, p.Published)
+				}
+			}
+		}
 	}
 }
 
 // checkCalls fails unless the last order but one removes the check's own volumes, and all
 // are about its own project.
-func checkCalls(t *testing.T, file string) {
+func checkCalls(t *testing.T, file, composed string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -122,7 +136,7 @@ func checkCalls(t *testing.T, file string) {
 		t.Errorf("its volumes stay: %q", calls)
 	}
 	for _, call := range calls {
-		if strings.HasPrefix(call, "compose ") && call != "compose version --short" && !strings.HasPrefix(call, "compose --project-name lockstep-check ") {
+		if strings.HasPrefix(call, "compose ") && call != "compose version --short" && !strings.HasPrefix(call, "compose --project-name lockstep-check --file "+composed+" ") {
 			t.Errorf("another project: %s", call)
 		}
 	}

@@ -35,6 +35,7 @@ func demoCommand() *cobra.Command {
 	cmd.PersistentFlags().StringVar(&cfg.Dir, "data-dir", demo.DefaultDir, "directory for all data; a demo continues with existing data")
 	cmd.PersistentFlags().IntSliceVar(&cfg.KafkaPorts, "kafka-ports", []int{9092, 9093, 9094}, "ports of 127.0.0.1 for Kafka clients, one per node")
 	cmd.PersistentFlags().IntSliceVar(&cfg.AdminPorts, "admin-ports", []int{7501, 7502, 7503}, "ports of 127.0.0.1 for status and metrics, one per node")
+	cmd.PersistentFlags().BoolVar(&cfg.Witness, "witness", false, "node 3 is a witness: it votes, and has no broker and no port for Kafka clients")
 	return cmd
 }
 

@@ -50,10 +50,10 @@ type runningDemo struct {
 	exited       chan error
 }
 
-func startDemo(t *testing.T, bin, dir string, kafka, admin []int) *runningDemo {
+func startDemo(t *testing.T, bin, dir string, kafka, admin []int, flags ...string) *runningDemo {
 	t.Helper()
 	d := &runningDemo{t: t, bin: bin, dir: dir, kafka: kafka, admin: admin, out: newOutput(), exited: make(chan error, 1)}
-	d.cmd = exec.Command(bin, "demo", "--data-dir", dir, "--kafka-ports", commas(kafka), "--admin-ports", commas(admin))
+	d.cmd = exec.Command(bin, append([]string{"demo", "--data-dir", dir, "--kafka-ports", commas(kafka), "--admin-ports", commas(admin)}, flags...)...)
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -83,6 +84,32 @@ func TestKillLeader(t *testing.T) {
 		t.Errorf("the control file of a demo that was stopped: %v", err)
 	}
 	d.interruptedDrill()
+}
+
+// TestKillLeaderWithAWitness: the witness that was dead is started, and with it one broker goes on.
+func TestKillLeaderWithAWitness(t *testing.T) {
+	bin := buildLockstep(t)
+	ports := testPorts(t, 6)
+	d := startDemo(t, bin, filepath.Join(t.TempDir(), "demo"), ports[:3], ports[3:], "--witness")
+	d.out.await(t, 60*time.Second, `(?m)^ready .*Kafka on [^,]*, [^,]*$`)
+	pid, err := strconv.Atoi(d.out.await(t, time.Second, `(?m)^  node 3 +witness .* pid (\d+)$`)[1])
+	if err == nil {
+		err = syscall.Kill(pid, syscall.SIGKILL)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.out.await(t, 10*time.Second, `(?m)^node 3 .* start it again with: `)
+	cmd := exec.CommandContext(t.Context(), bin, d.killLeaderArgs("-o", "json")...)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	raw, err := cmd.Output()
+	var r drill.Result
+	if err = errors.Join(err, json.Unmarshal(raw, &r)); err != nil || !r.OK() || len(r.Brokers) != 2 || r.NewLeader != 3-r.Killed {
+		t.Errorf("kill-leader: %v\n%s%s", err, raw, &stderr)
+	}
+	d.verifySays(true, 3)
+	d.stop()
 }
 
 // interruptedDrill has kill-leader start a demo of its own and presses Ctrl-C

@@ -34,6 +34,7 @@ type Config struct {
 	Dir        string
 	KafkaPorts []int
 	AdminPorts []int
+	Witness    bool // the last node has no broker
 
 	DefaultAdmin string // what commands ask without --admin
 }
@@ -48,7 +49,8 @@ func (c *Config) Check() error {
 		flag  string
 		ports []int
 	}{{"--kafka-ports", c.KafkaPorts}, {"--admin-ports", c.AdminPorts}} {
-		if len(f.ports) != Nodes {
+		// A witness serves no clients.
+		if len(f.ports) != Nodes && (f.flag != "--kafka-ports" || len(f.ports) != c.brokers()) {
 			return fmt.Errorf("%s names %d ports: it takes %d, one per node", f.flag, len(f.ports), Nodes)
 		}
 		for _, p := range f.ports {
@@ -64,27 +66,46 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// demoPorts are the ports between the demo's own processes.
+// brokers returns how many nodes have one.
+func (c *Config) brokers() int {
+	if c.Witness {
+		return Nodes - 1
+	}
+	return Nodes
+}
+
+// errNoWitness is returned if --witness names a demo that began without one.
+func (c *Config) errNoWitness() error {
+	return fmt.Errorf("the demo in %s has three brokers, and a node keeps its role: for a witness stop that demo if it runs, and name another directory, as in --data-dir %s",
+		c.Dir, shellWord(filepath.Clean(c.Dir)+"-witness"))
+}
+
+// demoPorts are the ports between the demo's own processes. A witness has none for a broker.
 type demoPorts struct {
 	Raft   []int `json:"raft"`
 	Broker []int `json:"broker"`
 }
 
-// internalPorts returns the ports of the data directory. The first call chooses them.
+// internalPorts returns the ports of the data directory. The first call chooses them. A directory
+// with a witness sets c.Witness.
 func (c *Config) internalPorts() (demoPorts, error) {
 	var p demoPorts
 	file := filepath.Join(c.Dir, "ports.json")
 	raw, err := os.ReadFile(file)
 	if err == nil {
-		if err := json.Unmarshal(raw, &p); err != nil || len(p.Raft) != Nodes || len(p.Broker) != Nodes {
+		if err := json.Unmarshal(raw, &p); err != nil || len(p.Raft) != Nodes || len(p.Broker) != Nodes && len(p.Broker) != Nodes-1 {
 			return p, fmt.Errorf("%s was not written by a demo; remove it to choose new ports", file)
 		}
+		if c.Witness && len(p.Broker) == Nodes {
+			return p, c.errNoWitness()
+		}
+		c.Witness = len(p.Broker) < Nodes
 		return p, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return p, fmt.Errorf("read the demo's ports: %w", err)
 	}
-	free, err := freePorts(2*Nodes, slices.Concat(c.KafkaPorts, c.AdminPorts))
+	free, err := freePorts(Nodes+c.brokers(), slices.Concat(c.KafkaPorts, c.AdminPorts))
 	if err != nil {
 		return p, err
 	}
@@ -134,7 +155,7 @@ func (c *Config) checkPorts(own demoPorts) error {
 		flag    string
 		ports   []int
 		example string
-	}{{"--kafka-ports", c.KafkaPorts, "19092,19093,19094"}, {"--admin-ports", c.AdminPorts, "17501,17502,17503"}} {
+	}{{"--kafka-ports", c.KafkaPorts[:min(len(c.KafkaPorts), c.brokers())], "19092,19093,19094"}, {"--admin-ports", c.AdminPorts, "17501,17502,17503"}} {
 		for _, p := range f.ports {
 			if err := checkFree(p); err != nil {
 				return fmt.Errorf("127.0.0.1:%d (%s): %w; stop what listens there, or choose others, as in %s %s",
@@ -154,10 +175,13 @@ func (c *Config) checkPorts(own demoPorts) error {
 // node describes one node of the demo.
 func (c *Config) node(i int, own demoPorts) demoNode {
 	dir := filepath.Join(c.Dir, "node"+strconv.Itoa(i+1))
-	return demoNode{id: i + 1, kafka: loopback(c.KafkaPorts[i]), admin: loopback(c.AdminPorts[i]),
-		raft: loopback(own.Raft[i]), broker: loopback(own.Broker[i]), dir: dir,
-		config: filepath.Join(dir, "lockstep.yaml"), log: filepath.Join(dir, "lockstep.log"),
-		brokerDir: filepath.Join(dir, "broker"), brokerLog: filepath.Join(dir, "broker.log")}
+	n := demoNode{id: i + 1, admin: loopback(c.AdminPorts[i]), raft: loopback(own.Raft[i]), dir: dir,
+		config: filepath.Join(dir, "lockstep.yaml"), log: filepath.Join(dir, "lockstep.log"), witness: i >= c.brokers()}
+	if !n.witness {
+		n.kafka, n.broker = loopback(c.KafkaPorts[i]), loopback(own.Broker[i])
+		n.brokerDir, n.brokerLog = filepath.Join(dir, "broker"), filepath.Join(dir, "broker.log")
+	}
+	return n
 }
 
 // demoNode is one node of the demo: its addresses and files.
@@ -166,6 +190,7 @@ type demoNode struct {
 	kafka, admin, raft, broker  string
 	dir, config, log, brokerDir string
 	brokerLog                   string
+	witness                     bool // it has neither kafka nor a broker
 }
 
 // writeConfig writes the node's configuration file.
@@ -176,11 +201,15 @@ func (n *demoNode) writeConfig(all []demoNode) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Node %d of lockstep demo, which overwrites this file at every start.\n", n.id)
-	fmt.Fprintf(&b, "node: {id: %d, rack: rack-%d}\n", n.id, n.id)
+	if n.witness {
+		fmt.Fprintf(&b, "node: {id: %d, rack: rack-%d, witness: true}\n", n.id, n.id)
+	} else {
+		fmt.Fprintf(&b, "node: {id: %d, rack: rack-%d}\n", n.id, n.id)
+		fmt.Fprintf(&b, "listeners: [\"PLAINTEXT://%s\"]\n", n.kafka)
+		fmt.Fprintf(&b, "broker: {bootstrap_server: \"%s\"}\n", n.broker)
+	}
 	fmt.Fprintf(&b, "cluster: {id: demo}\n")
 	fmt.Fprintf(&b, "data_dir: %s\n", yamlText(data))
-	fmt.Fprintf(&b, "listeners: [\"PLAINTEXT://%s\"]\n", n.kafka)
-	fmt.Fprintf(&b, "broker: {bootstrap_server: \"%s\"}\n", n.broker)
 	fmt.Fprintf(&b, "raft:\n  listen: %s\n  peers:\n", n.raft)
 	for _, p := range all {
 		fmt.Fprintf(&b, "    - {id: %d, address: \"%s\"}\n", p.id, p.raft)

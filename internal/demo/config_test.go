@@ -58,3 +58,41 @@ func TestDemoConfiguration(t *testing.T) {
 		t.Errorf("configuration %+v", got)
 	}
 }
+
+// A directory keeps the role of its third node, and the witness's file is one that serve reads.
+func TestDemoWithAWitness(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), KafkaPorts: []int{1, 2}, AdminPorts: []int{4, 5, 6}}
+	if err := cfg.Check(); err == nil {
+		t.Error("two ports for three brokers are accepted")
+	}
+	cfg.Witness = true
+	if err := cfg.Check(); err != nil {
+		t.Fatal(err)
+	}
+	own, err := cfg.internalPorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes := []demoNode{cfg.node(0, own), cfg.node(1, own), cfg.node(2, own)}
+	for i, n := range nodes {
+		if err := n.writeConfig(nodes); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := configs.Load(n.config, nil, nil); err != nil || got.Node.Witness != (i == 2) {
+			t.Errorf("node %d: %+v, %v", n.id, got.Node, err)
+		}
+	}
+	cfg.Witness = false
+	if _, err := cfg.internalPorts(); err != nil || !cfg.Witness {
+		t.Errorf("without the flag the directory has a witness: %t, %v", cfg.Witness, err)
+	}
+
+	three := Config{Dir: t.TempDir()}
+	if _, err := three.internalPorts(); err != nil {
+		t.Fatal(err)
+	}
+	three.Witness = true
+	if _, err := three.internalPorts(); err == nil || !strings.Contains(err.Error(), "--data-dir "+three.Dir+"-witness") {
+		t.Errorf("a witness in the directory of three brokers: %v", err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -47,6 +48,12 @@ type demoMember struct {
 	PID       int    `json:"pid"`
 	BrokerPID int    `json:"broker_pid"`
 	Dead      bool   `json:"dead"` // one of the two has ended
+	Witness   bool   `json:"witness,omitempty"`
+}
+
+// withBrokers returns the nodes without the witness.
+func withBrokers(nodes []demoMember) []demoMember {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n demoMember) bool { return n.Witness })
 }
 
 // demoControl lets another process kill and start the demo's nodes. Only the demo signals
@@ -137,10 +144,11 @@ func (d *demo) do(ctx context.Context, req controlRequest) controlAnswer {
 	switch req.what {
 	case "nodes":
 	case "kill":
-		d.killed[d.brokers[i].PID()], d.killed[d.nodeProcesses[i].PID()] = true, true
 		var both sync.WaitGroup // at the same time, as when a machine fails
-		both.Go(d.brokers[i].Kill)
-		both.Go(d.nodeProcesses[i].Kill)
+		for _, p := range d.processes(i) {
+			d.killed[p.PID()] = true
+			both.Go(p.Kill)
+		}
 		both.Wait()
 	case "start":
 		err = d.startAgain(ctx, i)
@@ -153,17 +161,29 @@ func (d *demo) do(ctx context.Context, req controlRequest) controlAnswer {
 	return controlAnswer{Nodes: d.members()}
 }
 
+// processes returns a node's own process and its broker's, if it has one.
+func (d *demo) processes(i int) []demoProcess {
+	if d.nodes[i].witness {
+		return []demoProcess{d.nodeProcesses[i]}
+	}
+	return []demoProcess{d.nodeProcesses[i], d.brokers[i]}
+}
+
 func (d *demo) members() (out []demoMember) {
 	for i, n := range d.nodes {
-		out = append(out, demoMember{ID: int32(n.id), Kafka: n.kafka, Admin: n.admin, Broker: n.broker,
-			PID: d.nodeProcesses[i].PID(), BrokerPID: d.brokers[i].PID(), Dead: d.nodeProcesses[i].Ended() || d.brokers[i].Ended()})
+		m := demoMember{ID: int32(n.id), Kafka: n.kafka, Admin: n.admin, Broker: n.broker, Witness: n.witness,
+			PID: d.nodeProcesses[i].PID(), Dead: slices.ContainsFunc(d.processes(i), demoProcess.Ended)}
+		if !n.witness {
+			m.BrokerPID = d.brokers[i].PID()
+		}
+		out = append(out, m)
 	}
 	return out
 }
 
 // startAgain starts the processes of a node that have ended.
 func (d *demo) startAgain(ctx context.Context, i int) error {
-	if d.brokers[i].Ended() {
+	if !d.nodes[i].witness && d.brokers[i].Ended() {
 		if err := d.startBroker(ctx, i); err != nil {
 			return err
 		}

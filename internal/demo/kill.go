@@ -41,7 +41,9 @@ func KillLeader(ctx context.Context, demo *Config, cfg *KillConfig, steps io.Wri
 	bar := progress.Start(steps, "kill-leader")
 	defer bar.Done()
 	kill := func(ctx context.Context) error { return killOnce(ctx, demo.Dir, cfg, bar) }
-	switch _, _, err := findDemo(ctx, demo.Dir); {
+	switch _, members, err := findDemo(ctx, demo.Dir); {
+	case err == nil && demo.Witness && len(withBrokers(members)) == Nodes:
+		return demo.errNoWitness()
 	case err == nil:
 		return kill(ctx)
 	case !errors.Is(err, errNoDemo):
@@ -61,7 +63,7 @@ func killOnce(ctx context.Context, dir string, cfg *KillConfig, bar *progress.Ba
 	defer nodes.client.Close()
 	d := drill.Config{Topic: cfg.Topic, Rate: cfg.Rate, Timeout: cfg.Timeout, Say: bar.Printf,
 		Progress: func(step int, what string) { bar.SetStep(step, drill.Steps, what) }}
-	for _, m := range members {
+	for _, m := range withBrokers(members) {
 		d.Nodes = append(d.Nodes, drill.Node{ID: m.ID, Kafka: m.Kafka, Broker: m.Broker})
 	}
 	if err := nodes.startDead(ctx, bar); err != nil {

@@ -49,7 +49,7 @@ type demo struct {
 	out           io.Writer
 	self          string // this program
 	nodes         []demoNode
-	brokers       []demoProcess // by node
+	brokers       []demoProcess // by node; a witness is the last, and has none
 	nodeProcesses []demoProcess // by node
 	control       *demoControl
 
@@ -119,7 +119,11 @@ func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n",
 // start returns when the demo can serve clients.
 func (d *demo) start(ctx context.Context) error {
 	began := time.Now()
-	d.say("three nodes with embedded brokers, data and logs in %s", d.cfg.Dir)
+	what := "three nodes with embedded brokers"
+	if d.cfg.Witness {
+		what = "two nodes with embedded brokers and a witness"
+	}
+	d.say("%s, data and logs in %s", what, d.cfg.Dir)
 	for i := range d.nodes {
 		if err := d.nodes[i].writeConfig(d.nodes); err != nil {
 			return fmt.Errorf("write the configuration of node %d: %w", i+1, err)
@@ -129,8 +133,8 @@ func (d *demo) start(ctx context.Context) error {
 	if d.control, err = openDemoControl(d.cfg.Dir); err != nil {
 		return err
 	}
-	d.brokers, d.nodeProcesses = make([]demoProcess, len(d.nodes)), make([]demoProcess, len(d.nodes))
-	for i := range d.nodes {
+	d.brokers, d.nodeProcesses = make([]demoProcess, d.cfg.brokers()), make([]demoProcess, len(d.nodes))
+	for i := range d.brokers {
 		if err := d.startBroker(ctx, i); err != nil {
 			return err
 		}
@@ -141,6 +145,10 @@ func (d *demo) start(ctx context.Context) error {
 		}
 	}
 	for i, n := range d.nodes {
+		if n.witness {
+			d.say("  node %d   %-*s  admin %s  pid %d", n.id, len("kafka "+d.nodes[0].kafka), "witness", n.admin, d.nodeProcesses[i].PID())
+			continue
+		}
 		d.say("  node %d   kafka %s  admin %s  pid %-7d  broker %s pid %d", n.id, n.kafka, n.admin,
 			d.nodeProcesses[i].PID(), n.broker, d.brokers[i].PID())
 	}
@@ -152,7 +160,7 @@ func (d *demo) start(ctx context.Context) error {
 		return err
 	}
 	var kafka []string
-	for _, n := range d.nodes {
+	for _, n := range d.nodes[:len(d.brokers)] {
 		kafka = append(kafka, n.kafka)
 	}
 	d.say("ready after %.1f s: Kafka on %s", time.Since(began).Seconds(), strings.Join(kafka, ", "))
@@ -225,7 +233,7 @@ func (d *demo) watch(p demoProcess) {
 	}
 }
 
-// awaitReady asks the nodes until all can serve clients and each leads a group.
+// awaitReady asks the nodes until all can serve clients and each with a broker leads a group.
 func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 	ctx, cancel := context.WithTimeout(ctx, demoReadyTimeout)
 	defer cancel()
@@ -252,7 +260,7 @@ func (d *demo) awaitReady(ctx context.Context, bar *progress.Bar) error {
 // notReady returns why the first of the nodes cannot serve clients yet, nil if all can.
 func notReady(ctx context.Context, client *admin.Client, nodes []demoMember) error {
 	for _, n := range nodes {
-		if err := notServing(ctx, client, n.Admin, n.Kafka); err != nil {
+		if err := notServing(ctx, client, n, len(withBrokers(nodes))); err != nil {
 			return fmt.Errorf("node %d: %w", n.ID, err)
 		}
 	}
@@ -260,22 +268,22 @@ func notReady(ctx context.Context, client *admin.Client, nodes []demoMember) err
 }
 
 // notServing returns why a node of the demo cannot serve clients yet.
-func notServing(ctx context.Context, client *admin.Client, adminAddr, kafka string) error {
-	st, _, err := client.Status(ctx, adminAddr)
+func notServing(ctx context.Context, client *admin.Client, n demoMember, brokers int) error {
+	st, _, err := client.Status(ctx, n.Admin)
 	if err != nil {
 		return err
 	}
-	if err := spreadAndHealthy(&st); err != nil {
+	if err := spreadAndHealthy(&st, brokers); err != nil || n.Witness {
 		return err
 	}
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", kafka)
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.Kafka)
 	if err != nil {
 		return err
 	}
 	return conn.Close()
 }
 
-func spreadAndHealthy(st *monitor.Status) error {
+func spreadAndHealthy(st *monitor.Status, brokers int) error {
 	if !st.Healthy {
 		return errors.New(strings.Join(st.Problems, "; "))
 	}
@@ -283,7 +291,7 @@ func spreadAndHealthy(st *monitor.Status) error {
 	for _, g := range st.Groups {
 		leaders[g.Leader] = true
 	}
-	if len(leaders) < min(Nodes, len(st.Groups)) {
+	if len(leaders) < min(brokers, len(st.Groups)) {
 		return errors.New("the Raft leaders are not yet spread over the nodes")
 	}
 	return nil

@@ -43,8 +43,12 @@ func endOfLog(file string) string {
 
 // hints prints what to try next.
 func (d *demo) hints() {
-	// first and last are the nodes in the commands, so the victim is the third.
+	// first and last are the nodes in the commands, so the victim is the third. With a witness,
+	// first is in all of them.
 	first, victim, last := d.nodes[0], 1, d.nodes[Nodes-1]
+	if last.witness {
+		last = first
+	}
 	flags, KillLeader := []string(nil), []string{"demo", "kill-leader"}
 	if d.cfg.Dir != DefaultDir {
 		KillLeader = append(KillLeader, "--data-dir", d.cfg.Dir)
