@@ -31,14 +31,14 @@ const healWithin = 3 * time.Minute
 //
 // CHAOS_SEED (random), CHAOS_DURATION (60s), CHAOS_BROKER (embedded; weak: the
 // same without what weaker brokers lack; kafka; or the command of any other, see
-// otherCommand);
+// otherCommand); CHAOS_WITNESS (0);
 // CHAOS_LOAD (1), CHAOS_FAULTS (all), CHAOS_EVERY (at random) and CHAOS_POLL (0s), as chaosConfig has them;
 // CHAOS_SCHEDULE replays a file in place of these. CHAOS_SHRINK (0s) is how
 // long a schedule that failed is made smaller. A seed repeats the faults, not
 // how the processes happen to run meanwhile.
 func TestChaos(t *testing.T) {
 	cfg := chaosFromEnv(t)
-	t.Logf("make chaos SEED=%d DURATION=%s BROKER=%s: %d faults", cfg.Seed, cfg.Duration, cfg.Broker, len(cfg.Steps))
+	t.Logf("make chaos SEED=%d DURATION=%s BROKER=%s WITNESS=%d: %d faults", cfg.Seed, cfg.Duration, cfg.Broker, harness.BoolInt(cfg.Witness), len(cfg.Steps))
 	r, dir := runChaos(t, cfg)
 	t.Log(r.String())
 	switch r.Verdict() {
@@ -59,8 +59,9 @@ type chaos struct {
 	net     *harness.Network
 	l       *load
 	log     *check.Log
-	disks   map[int]bool // nodes that have a small disk of their own
-	began   time.Time
+	disks   map[int]bool  // nodes that have a small disk of their own
+	began   time.Time     // by the schedule's clock
+	stood   time.Duration // for which that stood still
 	cfg     chaosConfig
 	d       *deletion
 	tx      *transactions // nil if the brokers hold none
@@ -93,10 +94,12 @@ func (x *chaos) afterwards(d time.Duration, do func()) {
 func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
 	x := &chaos{t: t, net: harness.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
-	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings,
+	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness,
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			x.smallDisk(n)
-			n.Broker.Settings = eagerKafka
+			if !n.Witness {
+				n.Broker.Settings = eagerKafka
+			}
 		}}
 	if cfg.Broker == "embedded" {
 		opts.Seed = eagerEmbedded
@@ -150,7 +153,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 }
 
 func (x *chaos) batchRate() float64 {
-	return float64(x.l.batches.Load()) / time.Since(x.began).Seconds()
+	return float64(x.l.batches.Load()) / (time.Since(x.began) + x.stood).Seconds()
 }
 
 // dumpAfter prints what every goroutine of the test does, unless the function
@@ -163,10 +166,13 @@ func dumpAfter(d time.Duration) (stop func() bool) {
 // chaosSettings make the log be cut every few seconds, on one node by age and
 // on the others by flush.
 func chaosSettings(n *harness.Node) []string {
-	s := []string{"raft.snapshot_bytes=128KiB", "raft.log_retain_bytes=512KiB", "broker.trust_after=3s",
+	s := []string{"raft.snapshot_bytes=128KiB", "raft.log_retain_bytes=512KiB",
 		"raft.max_entry_bytes=2MiB", "raft.segment_bytes=2MiB", "topics.retention_check_interval=500ms"}
+	if !n.Witness {
+		s = append(s, "broker.trust_after=3s")
+	}
 	if n.ID != 2 {
-		s = append(s, "broker.log_dirs="+n.Broker.DataDir())
+		s = n.Flushing(s...)
 	}
 	return s
 }
@@ -191,7 +197,7 @@ func (x *chaos) start(times int, poll time.Duration) {
 	x.l.plain("plain-2", b, 100*time.Millisecond, 500*time.Millisecond)
 	x.l.crowd(b, 150*time.Millisecond)
 	x.l.watchMerges(time.Second)
-	for i, n := range x.c.Nodes {
+	for i, n := range x.c.Serving() {
 		x.l.assigned(fmt.Sprintf("assigned-%d", n.ID), n)
 		x.l.group(fmt.Sprintf("member-%d", i), "chaos", n)
 		x.l.askEnds(n, 100*time.Millisecond)
@@ -208,9 +214,18 @@ func (x *chaos) heal() {
 		x.fatalIfEnded(n)
 		x.revive(n)
 	}
+	begin := time.Now()
+	if err := x.awaitHealth(); err != nil {
+		x.l.fatal("not healthy after the last fault: %v", err)
+		return
+	}
+	x.t.Logf("healthy and producing %s after the last fault", harness.Ms(time.Since(begin)))
+}
+
+// awaitHealth returns when every node calls the cluster healthy, and records are acknowledged.
+func (x *chaos) awaitHealth() error {
 	ctx, cancel := context.WithTimeout(x.t.Context(), healWithin)
 	defer cancel()
-	begin := time.Now()
 	err := harness.WaitUntil(ctx, 200*time.Millisecond, func(ctx context.Context) error {
 		for _, n := range x.c.Nodes {
 			x.fatalIfEnded(n)
@@ -228,14 +243,10 @@ func (x *chaos) heal() {
 		}
 		return nil
 	})
-	if err == nil {
-		err = x.l.waitAcks(ctx, 3)
-	}
 	if err != nil {
-		x.l.fatal("not healthy after the last fault: %v", err)
-		return
+		return err
 	}
-	x.t.Logf("healthy and producing %s after the last fault", harness.Ms(time.Since(begin)))
+	return x.l.waitAcks(ctx, 3)
 }
 
 // finish drains and reads everything.
@@ -254,7 +265,7 @@ func (x *chaos) finish(checker *check.Checker) {
 	}
 	hold, cancelHold := context.WithTimeout(ctx, healWithin)
 	defer cancelHold()
-	if err := harness.WaitUntil(hold, 200*time.Millisecond, func(ctx context.Context) error { return x.l.brokersHold(ctx, x.c.Nodes) }); err != nil {
+	if err := harness.WaitUntil(hold, 200*time.Millisecond, func(ctx context.Context) error { return x.l.brokersHold(ctx, x.c.Serving()) }); err != nil {
 		x.l.fatal("brokers do not come up to date: %v", err)
 	}
 	members, cancelMembers := context.WithTimeout(ctx, 2*time.Minute+x.cfg.Duration/4)
@@ -263,7 +274,7 @@ func (x *chaos) finish(checker *check.Checker) {
 	reading, cancelReading := context.WithTimeout(ctx, 30*time.Second+x.cfg.Duration/4)
 	defer cancelReading()
 	x.l.finishReading(reading)
-	if err := x.l.dump(ctx, x.c.Nodes); err != nil {
+	if err := x.l.dump(ctx, x.c.Serving()); err != nil {
 		x.l.fatal("brokers cannot be read: %v", err)
 	}
 	read := time.Now()

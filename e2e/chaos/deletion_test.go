@@ -81,7 +81,7 @@ func newDeletion(l *load, topics ...*agingTopic) *deletion {
 		}
 		l.log.Add(check.Event{Kind: check.Altered, Topic: topic.Topic})
 	}
-	for _, n := range l.c.Nodes {
+	for _, n := range l.c.Serving() {
 		d.readers.Go(func() { d.keepReading(n) })
 	}
 	return d
@@ -227,6 +227,10 @@ func (d *deletion) compacted(line string) bool {
 func (d *deletion) finish(ctx context.Context, within time.Duration, direct bool) {
 	d.stopWorking()
 	d.workers.Wait()
+	// A change that is still on its way could overtake the last one. It ends when reading does.
+	late := time.AfterFunc(within, d.stopReading)
+	d.requests.Wait()
+	late.Stop()
 	var all sync.WaitGroup
 	for _, topic := range d.topics {
 		all.Go(func() { d.expire(ctx, topic, within, direct) })
@@ -234,7 +238,7 @@ func (d *deletion) finish(ctx context.Context, within time.Duration, direct bool
 	all.Wait()
 	d.stopReading()
 	d.readers.Wait()
-	for _, n := range d.l.c.Nodes {
+	for _, n := range d.l.c.Serving() {
 		all.Go(func() { d.readLast(ctx, n, within, direct) })
 	}
 	all.Wait()
@@ -244,7 +248,7 @@ func (d *deletion) expire(ctx context.Context, topic *agingTopic, within time.Du
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	// What is missing early must be seen before the last settings allow it.
-	for _, n := range d.l.c.Nodes {
+	for _, n := range d.l.c.Serving() {
 		for _, r := range d.readersOf(n, "before", direct) {
 			_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(ctx context.Context) error { return r.scan(ctx, topic) })
 			r.conn.Close()

@@ -18,7 +18,8 @@ import (
 // acknowledged within some seconds. A node that is paused may make it much later, so the
 // request stays open until that node answers or ends.
 func (d *deletion) alter(ctx context.Context, topic *agingTopic, to check.Settings) bool {
-	conn := &harness.KeptConn{Addr: d.l.c.Nodes[rand.IntN(len(d.l.c.Nodes))].KafkaAddr()}
+	addrs := d.l.c.Bootstrap()
+	conn := &harness.KeptConn{Addr: addrs[rand.IntN(len(addrs))]}
 	hello, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	if _, err := conn.RoundTrip(hello, harness.APIVersionsRequest(0)); err != nil {

@@ -40,7 +40,7 @@ var eagerKafka = []string{"log.retention.check.interval.ms=500", "log.initial.ta
 
 // eagerEmbedded does so for embedded brokers, before they have topics.
 func eagerEmbedded(c *harness.Cluster) {
-	for _, n := range c.Nodes {
+	for _, n := range c.Serving() {
 		req := alterRequest(kmsg.ConfigResourceTypeBroker, "", map[string]string{"log.cleaner.backoff.ms": "500"})
 		if resp, err := harness.RawRoundTrip(c.T.Context(), n.Broker.Addr(), req); err != nil || !wasAltered(resp) {
 			c.T.Fatalf("make the broker of node %d compact: %+v, %v", n.ID, resp, err)

@@ -53,6 +53,16 @@ type chaosKind struct {
 	// replaced, 0 if it need not be.
 	deposes time.Duration
 	begin   func(x *chaos, n *harness.Node) (undo func(), landed func() bool)
+	// alone takes the place of begin in the faults of a cluster with a witness that lose a
+	// machine for good. It returns that node, and the one that is away meanwhile.
+	alone func(x *chaos) (lost, away *harness.Node)
+	// ofBroker: it has no meaning without a broker, though it also uses the proxy.
+	ofBroker bool
+}
+
+// fits reports whether a node can have the fault.
+func (k *chaosKind) fits(n *harness.Node) bool {
+	return !n.Witness || k.uses != usesBroker && !k.ofBroker
 }
 
 // certainly is how long a leader that hears no peer, or does not run, may stay
@@ -76,13 +86,16 @@ var chaosKinds = []chaosKind{
 	{name: "pause-broker", uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.pause(n.Broker.Proc) }},
 	{name: "pause-node", uses: usesProxy | usesBroker, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		undoProxy, landed := x.pauseProxy(n)
+		if n.Witness {
+			return undoProxy, landed
+		}
 		undoBroker, _ := x.pause(n.Broker.Proc)
 		return func() { undoProxy(); undoBroker() }, landed
 	}},
 	{name: "restart-broker", uses: usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.down(syscall.SIGTERM, n.Broker.Proc), awaited
 	}},
-	{name: "late-appends", uses: usesProxy | usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
+	{name: "late-appends", ofBroker: true, uses: usesProxy | usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		// What the dead proxy sent is executed beside what the next one sends.
 		undo, landed := x.pause(n.Broker.Proc)
 		dead := n.Proc
@@ -108,10 +121,10 @@ var chaosKinds = []chaosKind{
 		return x.down(syscall.SIGKILL, n.Broker.Proc), n.Broker.Proc.Exited
 	}},
 	{name: "kill-node", realOnly: true, uses: usesProxy | usesBroker, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
-		return x.down(syscall.SIGKILL, n.Proc, n.Broker.Proc), n.Proc.Exited
+		return x.down(syscall.SIGKILL, n.Processes()...), n.Proc.Exited
 	}},
 	{name: "kill-everything", realOnly: true, everyNode: true, uses: usesProxy | usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
-		return x.down(syscall.SIGKILL, n.Proc, n.Broker.Proc), n.Proc.Exited
+		return x.down(syscall.SIGKILL, n.Processes()...), n.Proc.Exited
 	}},
 	{name: "isolate", uses: usesLinks, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.OneWay(n.ID, o.ID), x.net.OneWay(o.ID, n.ID)} })
@@ -158,6 +171,9 @@ var chaosKinds = []chaosKind{
 	{name: "slow-links", uses: usesLinks, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.Slow(n.ID, o.ID, 60*time.Millisecond)} })
 	}},
+	{name: loseBroker, fixed: new(0.7), lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.mayLose(), x.keeper() }},
+	{name: "lose-broker-witness-away", lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.mayLose(), x.witness() }},
+	{name: "lose-witness-broker-away", lasts: aloneGap, once: true, alone: func(x *chaos) (lost, away *harness.Node) { return x.witness(), x.keeper() }},
 }
 
 func chaosKindOf(name string) *chaosKind {

@@ -69,7 +69,7 @@ func newLoad(t *testing.T, c *harness.Cluster, log *check.Log, topics ...loadTop
 	l.groupReads.next = map[harness.TopicPartition]int64{}
 	l.clients.readers, l.clients.stopReaders = context.WithCancel(context.Background())
 	for i, topic := range topics {
-		c.CreateTopic(c.Nodes[i%len(c.Nodes)], topic.name, topic.partitions)
+		c.CreateTopic(c.Serving()[i%len(c.Serving())], topic.name, topic.partitions)
 		l.ends[topic.name], l.acked[topic.name] = map[int32]int64{}, map[int32]int{}
 	}
 	t.Cleanup(l.close)

@@ -180,9 +180,10 @@ func definite(code int16) bool {
 }
 
 func (l *load) lookUp(topic loadTopic, p int32) int {
-	for _, i := range rand.Perm(len(l.c.Nodes)) {
+	nodes := l.c.Serving()
+	for _, i := range rand.Perm(len(nodes)) {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
-		md, err := harness.Metadata(ctx, l.c.Nodes[i].KafkaAddr(), topic.name)
+		md, err := harness.Metadata(ctx, nodes[i].KafkaAddr(), topic.name)
 		cancel()
 		if err != nil {
 			continue

@@ -30,7 +30,8 @@ type mutantRun struct {
 	tx      *transactions // likewise
 	brokers brokerRelays
 	topic   loadTopic
-	seq     int // of the directed producer
+	lost    *harness.Node // for good; may be nil
+	seq     int           // of the directed producer
 }
 
 // runMutant runs a schedule on a cluster of its own and returns what the
@@ -45,7 +46,7 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	if mc.relayed {
 		via = brokers.via(t)
 	}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: via, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Embedded: true, Via: via, Groups: 1, Program: &harness.Sabotaged, Seed: mc.seed, Witness: mc.witness, PeerAddr: w.Addr, Prepare: func(_ *testing.T, n *harness.Node) {
 		n.Env = []string{mutantVariable + "=" + mutant}
 	}, Settings: func(n *harness.Node) []string {
 		s := []string{"recovery.rebuild=manual"}
@@ -95,11 +96,12 @@ func (m *mutantRun) finish(checker *check.Checker, quarantineExpected bool) {
 	if err := within(5*time.Second, func(ctx context.Context) error { return m.l.finishProducing(ctx) }); err != nil {
 		m.l.fatal("producers got no answer: %v", err)
 	}
+	left := slices.DeleteFunc(m.c.Serving(), func(n *harness.Node) bool { return n == m.lost })
 	whole := func() []*harness.Node {
-		return slices.DeleteFunc(slices.Clone(m.c.Nodes), func(n *harness.Node) bool { return len(n.LogLines("partition quarantined")) > 0 })
+		return slices.DeleteFunc(slices.Clone(left), func(n *harness.Node) bool { return len(n.LogLines("partition quarantined")) > 0 })
 	}
 	err := within(10*time.Second, func(ctx context.Context) error {
-		if nodes := whole(); len(nodes) < 3 && !quarantineExpected {
+		if nodes := whole(); len(nodes) < len(left) && !quarantineExpected {
 			return nil // it will not come right any more
 		}
 		return m.l.brokersHold(ctx, whole())

@@ -30,6 +30,7 @@ type mutantCase struct {
 	// quarantine: the schedule damages a broker, so that a product without
 	// mistakes takes a partition there out of service.
 	quarantine bool
+	witness    bool                     // node 3 has no broker
 	relayed    bool                     // the nodes reach their brokers through relays
 	seed       func(c *harness.Cluster) // what is done to the brokers before the nodes start; may be nil
 	prepare    func(m *mutantRun)       // what is there before the schedule begins; may be nil
@@ -168,6 +169,7 @@ var mutantCases = []mutantCase{
 	continueCopy,
 	markerTwice,
 	noRuleOfConnections,
+	ignoreFloor,
 }
 
 // TestMutants: for each mistake that a test build can be made to make there is

@@ -42,9 +42,13 @@ func (x *chaos) begin(number int, s step) {
 	if k == nil {
 		x.t.Fatalf("schedule: there is no fault %q", s.Kind)
 	}
+	if k.alone != nil {
+		x.beginAlone(number, s, k)
+		return
+	}
 	r := &running{step: s, kind: k, number: number}
 	for _, n := range x.targets(s.Target) {
-		if k.loses && x.loss.node != nil && n != x.loss.node || k.ready != nil && !k.ready(x) {
+		if !k.fits(n) || k.loses && x.loss.node != nil && n != x.loss.node || k.ready != nil && !k.ready(x) {
 			continue
 		}
 		if !x.busy(n, k.uses) && (k.everyNode || len(r.nodes) == 0) {
@@ -124,7 +128,7 @@ func (x *chaos) end(number int) {
 
 // revive starts what is dead of a node, and of which no other fault keeps it so.
 func (x *chaos) revive(n *harness.Node) {
-	if n.Broker.Proc.Exited() && !x.busy(n, usesBroker) {
+	if !n.Witness && n.Broker.Proc.Exited() && !x.busy(n, usesBroker) {
 		if err := n.Broker.Spawn(); err != nil {
 			x.t.Fatal(err)
 		}
@@ -139,7 +143,7 @@ func (x *chaos) fatalIfEnded(n *harness.Node) {
 	if n.Proc.Exited() && !x.busy(n, usesProxy) {
 		x.l.fatal("lockstep of node %d ended by itself: %v: %s", n.ID, n.Proc.Err, harness.Tail(n.LogFile(), 1))
 	}
-	if n.Broker.Proc.Exited() && !x.busy(n, usesBroker) {
+	if !n.Witness && n.Broker.Proc.Exited() && !x.busy(n, usesBroker) {
 		x.l.fatal("the broker of node %d ended by itself: %v: %s", n.ID, n.Broker.Proc.Err, harness.Tail(n.Broker.OutFile(), 3))
 	}
 }

@@ -21,11 +21,12 @@ import (
 type chaosConfig struct {
 	Seed     uint64        `json:"seed"`
 	Duration time.Duration `json:"duration"`
-	Broker   string        `json:"broker"` // embedded, weak, kafka, or a command
-	Load     int           `json:"load"`   // times the usual 400 batches a second
-	Faults   string        `json:"faults"` // a regular expression; the others are left out
-	Every    time.Duration `json:"every"`  // from one fault to the next; 0: at random
-	Poll     time.Duration `json:"poll"`   // a consumer's pause between fetches
+	Broker   string        `json:"broker"`            // embedded, weak, kafka, or a command
+	Load     int           `json:"load"`              // times the usual 400 batches a second
+	Faults   string        `json:"faults"`            // a regular expression; the others are left out
+	Every    time.Duration `json:"every"`             // from one fault to the next; 0: at random
+	Poll     time.Duration `json:"poll"`              // a consumer's pause between fetches
+	Witness  bool          `json:"witness,omitempty"` // node 3 has no broker
 	Steps    []step        `json:"steps"`
 }
 
@@ -58,6 +59,9 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 		t.Fatalf("CHAOS_POLL: %v", err)
 	}
 	cfg.Load, cfg.Faults = harness.EnvInt(t, "CHAOS_LOAD", 1), os.Getenv("CHAOS_FAULTS")
+	if cfg.Witness, err = strconv.ParseBool(harness.EnvOr("CHAOS_WITNESS", "0")); err != nil {
+		t.Fatalf("CHAOS_WITNESS: want 1 or 0: %v", err)
+	}
 	if _, err := regexp.Compile(cfg.Faults); err != nil {
 		t.Fatalf("CHAOS_FAULTS: %v", err)
 	}
@@ -92,6 +96,9 @@ func (c *chaosConfig) other() string {
 func (c *chaosConfig) kinds() (names []string) {
 	wanted := regexp.MustCompile(c.Faults)
 	for _, k := range chaosKinds {
+		if k.alone != nil && !c.Witness {
+			continue
+		}
 		if (!k.realOnly || !c.fake()) && (!k.alters || c.compacts()) && (wanted.MatchString(k.name) || k.name == backUpBroker && wanted.MatchString(restoreBroker)) {
 			names = append(names, k.name)
 		}
@@ -196,13 +203,13 @@ func TestChaosSchedule(t *testing.T) {
 			t.Errorf("seed %d gives %d faults in a minute", seed, len(a))
 		}
 		for _, k := range chaosKinds {
-			if k.fixed != nil && !slices.ContainsFunc(a, func(s step) bool { return s.Kind == k.name }) {
+			if k.fixed != nil && k.alone == nil && !slices.ContainsFunc(a, func(s step) bool { return s.Kind == k.name }) {
 				t.Errorf("seed %d gives no %s", seed, k.name)
 			}
 		}
 		for _, s := range a {
 			k := chaosKindOf(s.Kind)
-			if k == nil || k.realOnly || s.At+s.Lasts > cfg.Duration {
+			if k == nil || k.realOnly || k.alone != nil || s.At+s.Lasts > cfg.Duration {
 				t.Errorf("seed %d: %+v", seed, s)
 			}
 		}

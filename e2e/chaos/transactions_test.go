@@ -60,7 +60,7 @@ func newTransactions(l *load) *transactions {
 		req.TransactionalID, req.TransactionTimeoutMillis = new("first"), 1000
 		return x.askCoordinator(ctx, req, func(r kmsg.Response) error { return kerr.ErrorForCode(r.(*kmsg.InitProducerIDResponse).ErrorCode) })
 	})
-	for _, n := range l.c.Nodes {
+	for _, n := range l.c.Serving() {
 		x.readers.Go(func() { x.keepReading(n) })
 	}
 	return x
@@ -98,7 +98,7 @@ func (x *transactions) createTopics() {
 
 // askCoordinator asks one node after the other, until judge takes an answer.
 func (x *transactions) askCoordinator(ctx context.Context, req kmsg.Request, judge func(kmsg.Response) error) (err error) {
-	for _, n := range x.l.c.Nodes {
+	for _, n := range x.l.c.Serving() {
 		limit, cancel := context.WithTimeout(ctx, 3*time.Second)
 		resp, failed := harness.RawRoundTrip(limit, n.KafkaAddr(), req)
 		cancel()
@@ -135,10 +135,11 @@ func (c *chaosConfig) transactionsNeed() check.Transactions {
 	if !c.compacts() {
 		return check.Transactions{}
 	}
-	need := check.Transactions{Committed: 1, Aborted: 1, Finals: finalReadings}
+	finals := finalReadings(3 - harness.BoolInt(c.Witness))
+	need := check.Transactions{Committed: 1, Aborted: 1, Finals: finals}
 	if c.Duration >= time.Minute {
 		need = check.Transactions{Committed: 30, Aborted: 10, Unknown: 1, Fenced: 2, Abandoned: 1, Copied: 50, LateEnds: 3, LateProduces: 2,
-			FromLeaders: 100, FromFollowers: 100, Finals: finalReadings}
+			FromLeaders: 100, FromFollowers: 100, Finals: finals}
 		// The embedded broker compacts no topic with transactions.
 		need.Compacted = 10 * harness.BoolInt(!c.fake())
 	}

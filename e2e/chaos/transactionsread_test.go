@@ -17,8 +17,10 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// finalReadings counts the partitions with transactions, through three nodes and from three brokers.
-var finalReadings = 6 * int(mixedTopic.partitions+keysTopic.partitions+copiesTopic.partitions)
+// finalReadings counts the partitions with transactions, through so many nodes and from their brokers.
+func finalReadings(brokers int) int {
+	return 2 * brokers * int(mixedTopic.partitions+keysTopic.partitions+copiesTopic.partitions)
+}
 
 // committedReader reads one node's copy with read_committed, from its start. It names the node's rack,
 // so a follower serves it too. One goroutine uses it.
@@ -70,7 +72,7 @@ func (x *transactions) keepReading(n *harness.Node) {
 // readLast reads each copy when it has caught up, or as it is if it does not.
 func (x *transactions) readLast(ctx context.Context, within time.Duration) {
 	var all sync.WaitGroup
-	for _, n := range x.l.c.Nodes {
+	for _, n := range x.l.c.Serving() {
 		for direct, name := range map[bool]string{false: "last-committed-node-", true: "last-committed-broker-"} {
 			all.Go(func() {
 				r := x.reader(n, fmt.Sprint(name, n.ID), direct)

@@ -40,13 +40,10 @@ const (
 	MarkerTwice Mutant = "marker-twice"
 	// NoRuleOfConnections lets a delayed EndTxn count on a connection that its client has left.
 	NoRuleOfConnections Mutant = "no-rule-of-connections"
+	// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor. The
+	// simulator must find it too.
+	IgnoreFloor Mutant = "ignore-floor"
 )
-
-// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor.
-const IgnoreFloor Mutant = "ignore-floor"
-
-// OfWitness returns the mutants that show only in a cluster with a witness.
-func OfWitness() []Mutant { return []Mutant{IgnoreFloor} }
 
 // Bugs that the simulator must find (internal/raftnode).
 const (
@@ -70,5 +67,5 @@ func Simulated() []Mutant {
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
 		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart,
-		MarkerTwice, NoRuleOfConnections}
+		MarkerTwice, NoRuleOfConnections, IgnoreFloor}
 }
