@@ -40,7 +40,8 @@ FUZZ_JOBS    ?= $(shell nproc 2>/dev/null || echo 2)
 # chaos: a seed gives the faults; SHRINK is how long a schedule that failed is
 # made smaller. LOAD is times the usual 400 batches a second; FAULTS is a regular
 # expression on their names, EVERY the time from one to the next, POLL a consumer's
-# pause between fetches. mutants: how often each mistake's schedule is run.
+# pause between fetches; with WITNESS=1 node 3 has no broker.
+# mutants: how often each mistake's schedule is run.
 SEED     ?=
 DURATION ?= 60s
 BROKER   ?= embedded
@@ -49,6 +50,7 @@ LOAD     ?=
 FAULTS   ?=
 EVERY    ?=
 POLL     ?=
+WITNESS  ?=
 RUNS     ?= 20
 # simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
 # that it must find.
@@ -64,7 +66,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
 CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
@@ -133,9 +135,13 @@ cutoff: ## clients while a node is cut off or loses power, in network namespaces
 exactly-once: ## delayed commits of every client, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestStreamsThroughKills)$$)' ./e2e/compat
 
+.PHONY: witness
+witness: ## two brokers and a witness through every failure: make witness ONLY=Failures/embedded
+	$(GO) test -tags e2e -count=1 -v -p 1 -timeout 2h -run '^TestWitness$(ONLY)' ./e2e/...
+
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
 	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
-	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' \
+	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' CHAOS_WITNESS='$(WITNESS)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e/chaos
 
 lab: ## three real brokers with nodes, to try things: make lab RUN='kcat -b $NODE -L'

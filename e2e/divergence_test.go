@@ -23,8 +23,13 @@ const scrubEvery = 3 * time.Second
 // happen: the partition must be taken out of service with the cause named, the
 // wrong record must not reach a consumer, and the copy must be rebuilt from
 // the peers without anybody's help.
-func TestDivergence(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(n *harness.Node) []string {
+func TestDivergence(t *testing.T) { divergence(t, false) }
+
+// TestWitnessDivergence: the one other broker is enough for the rebuild.
+func TestWitnessDivergence(t *testing.T) { divergence(t, true) }
+
+func divergence(t *testing.T, witness bool) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Witness: witness, Settings: func(n *harness.Node) []string {
 		return append(shortLog(n), "recovery.scrub_interval="+scrubEvery.String(), "recovery.scrub_bytes_per_second=64MiB")
 	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
@@ -90,8 +95,8 @@ func TestDivergence(t *testing.T) {
 	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
-	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.WaitBrokersHold(c.Serving(), topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Serving(), topic, partitions), partitions).Report(t)
 	c.Verify()
 }
 

@@ -282,7 +282,7 @@ func (g *consumers) coordinator(ctx context.Context) int {
 // findCoordinator asks one node after the other. Any goroutine may call it.
 func findCoordinator(ctx context.Context, c *harness.Cluster, group string) (int, error) {
 	var errs error
-	for _, n := range c.Nodes {
+	for _, n := range c.Serving() {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.SetVersion(3)
 		req.CoordinatorKey = group

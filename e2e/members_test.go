@@ -89,13 +89,19 @@ func (m *membership) order(via *harness.Node, args ...string) {
 // bounce kills a node, broker and proxy, and starts it again.
 func (m *membership) bounce(n *harness.Node) {
 	m.c.T.Helper()
-	m.c.KillNode(n.ID)
+	m.c.TakeAway(n)
 	m.c.RestartNode(n.ID)
 }
 
 func (m *membership) prepare(n *harness.Node, join bool) {
 	t := m.c.T
 	t.Helper()
+	if join {
+		n.Settings = append(n.Settings, "raft.join=true")
+	}
+	if n.Witness {
+		return
+	}
 	ctx, cancel := context.WithTimeout(m.ctx, harness.BrokerReady)
 	defer cancel()
 	if err := n.Broker.Format(ctx); err != nil {
@@ -104,9 +110,7 @@ func (m *membership) prepare(n *harness.Node, join bool) {
 	if err := n.Broker.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if join {
-		n.Settings = append(n.Settings, "raft.join=true")
-	}
+	n.Upstream = n.Broker.Addr()
 }
 
 // grow lets a node in, and kills the oldest one that is there meanwhile.
@@ -116,11 +120,14 @@ func (m *membership) grow(id int) {
 	begin := time.Now()
 	n, old := c.Node(id), c.Nodes[0]
 	m.prepare(n, true)
-	n.Upstream = n.Broker.Addr()
 	if err := n.WriteConfig(append(slices.Clone(c.Nodes), n), m.clusterID(old), harness.EnvInt(t, "E2E_GROUPS", 3), harness.EnvOr("E2E_LOG_STORE", "wal")); err != nil {
 		t.Fatal(err)
 	}
-	m.order(old, "add", strconv.Itoa(id), "--address", n.RaftAddr())
+	add := []string{"add", strconv.Itoa(id), "--address", n.RaftAddr()}
+	if n.Witness {
+		add = append(add, "--witness")
+	}
+	m.order(old, add...)
 	n.StartProxy(t)
 	m.bounce(old)
 	m.is(old, id, "member")

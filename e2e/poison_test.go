@@ -164,7 +164,7 @@ func (r *poisonRun) refused(n *harness.Node, before int) (offset string) {
 func (r *poisonRun) cutEverywhere(offset string) {
 	r.t.Helper()
 	harness.WaitFor(r.t, "the cut at offset "+offset, 30*time.Second, func(context.Context) error {
-		for _, n := range r.c.Nodes {
+		for _, n := range r.c.Serving() {
 			if !slices.ContainsFunc(n.LogLines("at a batch that all brokers reject"), func(s string) bool {
 				return strings.HasSuffix(s, " offset="+offset)
 			}) {
@@ -179,8 +179,11 @@ func (r *poisonRun) cutEverywhere(offset string) {
 // delays its own partition only, and is cut; its producer is told; nothing
 // acknowledged is touched; a kill in between changes nothing. A batch that one
 // broker alone refuses costs that broker its copy, until it is rebuilt.
-func TestPoisonedBatch(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: &harness.Sabotaged})
+func TestPoisonedBatch(t *testing.T) { poisonedBatch(t, false, (*poisonRun).killed) }
+
+// poisonedBatch takes what is to be done with a node down.
+func poisonedBatch(t *testing.T, witness bool, oneDown func(*poisonRun)) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: &harness.Sabotaged, Witness: witness})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c.CreateTopic(c.Node(1), poisonTopic, 1)
@@ -199,7 +202,7 @@ func TestPoisonedBatch(t *testing.T) {
 	for _, name := range []string{"garbage", "gzip that is none"} {
 		r.poison(name)
 	}
-	r.killed()
+	oneDown(r)
 	r.oneRefuses()
 
 	flush, cancelFlush := context.WithTimeout(ctx, time.Minute)
@@ -211,8 +214,8 @@ func TestPoisonedBatch(t *testing.T) {
 	}
 	for topic, w := range map[string]*harness.Workload{poisonTopic: r.w, otherTopic: r.others} {
 		parts := int32(len(w.H.Ends()))
-		c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
-		w.H.Check(c.ReadBrokers(c.Nodes, topic, parts), parts).Report(t)
+		c.WaitBrokersHold(c.Serving(), topic, w.H.Ends())
+		w.H.Check(c.ReadBrokers(c.Serving(), topic, parts), parts).Report(t)
 	}
 	c.Verify()
 }
@@ -227,7 +230,7 @@ func (r *poisonRun) poison(name string) {
 	lead := r.leader()
 	before := len(lead.LogLines("permanently refuses a committed batch"))
 	counted := map[int]float64{}
-	for _, n := range r.c.Nodes {
+	for _, n := range r.c.Serving() {
 		counted[n.ID] = harness.Metric(t, n, `lockstep_recoveries_total{path="cut"}`)
 	}
 	begin := time.Now()
@@ -243,7 +246,7 @@ func (r *poisonRun) poison(name string) {
 	if others > poisonLimit {
 		t.Errorf("%s: another partition paused for %s, want at most %s", name, harness.Ms(others), poisonLimit)
 	}
-	for _, n := range r.c.Nodes {
+	for _, n := range r.c.Serving() {
 		if now := harness.Metric(t, n, `lockstep_recoveries_total{path="cut"}`); now != counted[n.ID]+1 {
 			t.Errorf("%s: node %d counts %v cuts, before it were %v", name, n.ID, now, counted[n.ID])
 		}
@@ -261,7 +264,7 @@ func (r *poisonRun) killed() {
 	two := r.c.Others(lead.ID)
 	awake, away := two[0], two[1]
 	before := map[int]int{}
-	for _, n := range r.c.Nodes {
+	for _, n := range r.c.Serving() {
 		before[n.ID] = len(n.LogLines("permanently refuses a committed batch"))
 	}
 	kill := func(n *harness.Node) {

@@ -24,22 +24,60 @@ import (
 // themselves lose what they had not synced.
 func TestPowerCut(t *testing.T) {
 	for name, settings := range map[string]func(*harness.Node) []string{
-		// The log is cut often and only flushing makes that safe.
-		"syncfs": func(n *harness.Node) []string {
-			return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0", "raft.log_limit_bytes=64MiB"}
-		},
+		"syncfs": flushedLog,
 		// The broker's own disk is not seen: age decides.
 		"age": func(*harness.Node) []string {
 			return []string{"broker.trust_after=60s", "raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0"}
 		},
 	} {
-		t.Run(name, func(t *testing.T) { powerCut(t, settings) })
+		t.Run(name, func(t *testing.T) { powerCut(t, harness.ClusterOpts{Settings: settings}) })
 	}
 }
 
-func powerCut(t *testing.T, settings func(*harness.Node) []string) {
+// TestWitnessPowerCut is that with two brokers and a witness. In the second case node 2 is away
+// before the cut, and node 1 does not come back from it: the witness alone has what was
+// acknowledged last.
+func TestWitnessPowerCut(t *testing.T) {
+	opts := harness.ClusterOpts{Settings: flushedLog, Witness: true}
+	t.Run("all come back", func(t *testing.T) { powerCut(t, opts) })
+	t.Run("on the witness alone", func(t *testing.T) { powerCutWithLoss(t, opts) })
+}
+
+// flushedLog has the log cut often, and only flushing makes that safe.
+func flushedLog(n *harness.Node) []string {
+	return n.Flushing("raft.snapshot_bytes=256KiB", "raft.log_retain_bytes=0", "raft.log_limit_bytes=64MiB")
+}
+
+func powerCutWithLoss(t *testing.T, opts harness.ClusterOpts) {
 	d := mountDisk(t, 3<<30)
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Dir: d.dir, Settings: settings})
+	opts.Dir = d.dir
+	r := newWitnessRun(t, opts)
+	r.begin(t, "power")
+	r.c.TakeAway(r.b)
+	// All that node 2 has is older than the last write-back.
+	if err := command("sync", "--file-system", d.dir); err != nil {
+		t.Fatal(err)
+	}
+	r.outrun(r.a)
+	if err := d.cutPower(); err != nil {
+		t.Fatal(err)
+	}
+	r.c.KillNode(r.a.ID)
+	r.c.KillNode(r.w.ID)
+	if err := d.remount(); err != nil {
+		t.Fatal(err)
+	}
+	r.c.Lose(r.a)
+	r.c.RestartNode(r.w.ID)
+	r.filledByWitness()
+	r.replace(r.a)
+	r.end()
+}
+
+func powerCut(t *testing.T, opts harness.ClusterOpts) {
+	d := mountDisk(t, 3<<30)
+	opts.Dir = d.dir
+	c := harness.NewClusterWith(t, opts)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	const topic, partitions = "power", 6
@@ -61,15 +99,13 @@ func powerCut(t *testing.T, settings func(*harness.Node) []string) {
 			t.Fatal(err)
 		}
 		for _, n := range c.Nodes { // what still runs has no disk any more
-			if err := errors.Join(n.Proc.Kill9(), n.Broker.Proc.Kill9()); err != nil {
-				t.Fatal(err)
-			}
+			c.KillNode(n.ID)
 		}
 		ends := w.H.Ends()
 		if err := d.remount(); err != nil {
 			t.Fatal(err)
 		}
-		for _, n := range c.Nodes {
+		for _, n := range c.Serving() {
 			c.RestartBrokerOf(n)
 		}
 		lost := lostOffsets(c, topic, before)
@@ -78,7 +114,7 @@ func powerCut(t *testing.T, settings func(*harness.Node) []string) {
 		}
 		c.WaitHealthy()
 		w.BrokenDisks.Store(false)
-		c.WaitBrokersHold(c.Nodes, topic, ends)
+		c.WaitBrokersHold(c.Serving(), topic, ends)
 		c.Trusted(ctx)
 		t.Logf("power cut %d: the brokers had lost %d offsets that they had acknowledged; shorter or replayed: %d lines",
 			round+1, lost, len(c.LogLines("filling it again")))
@@ -91,8 +127,8 @@ func powerCut(t *testing.T, settings func(*harness.Node) []string) {
 	if err := w.StopProducing(flush); err != nil {
 		t.Errorf("wait for the last answers: %v", err)
 	}
-	c.WaitBrokersHold(c.Nodes, topic, w.H.Ends())
-	w.H.Check(c.ReadBrokers(c.Nodes, topic, partitions), partitions).Report(t)
+	c.WaitBrokersHold(c.Serving(), topic, w.H.Ends())
+	w.H.Check(c.ReadBrokers(c.Serving(), topic, partitions), partitions).Report(t)
 	c.Verify()
 	_, acked := w.H.Counts()
 	t.Logf("%d records acknowledged", acked)
@@ -104,7 +140,7 @@ func endOffsets(c *harness.Cluster, topic string, partitions int32) map[int]map[
 	ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Second)
 	defer cancel()
 	out := map[int]map[int32]int64{}
-	for _, n := range c.Nodes {
+	for _, n := range c.Serving() {
 		out[n.ID] = map[int32]int64{}
 		for p := range partitions {
 			end, err := harness.EndOffset(ctx, n.Broker.Addr(), topic, p)
@@ -120,7 +156,7 @@ func endOffsets(c *harness.Cluster, topic string, partitions int32) map[int]map[
 // lostOffsets returns by how much the brokers' logs are shorter than they were.
 func lostOffsets(c *harness.Cluster, topic string, before map[int]map[int32]int64) (lost int64) {
 	c.T.Helper()
-	for _, n := range c.Nodes {
+	for _, n := range c.Serving() {
 		harness.WaitFor(c.T, "the broker's end offsets", harness.HealthyWithin, func(ctx context.Context) error {
 			sum := int64(0)
 			for p, was := range before[n.ID] {

@@ -20,8 +20,7 @@ import (
 // shortLog makes the Raft logs so short that a broker which is behind needs its
 // peers.
 func shortLog(n *harness.Node) []string {
-	return []string{"broker.log_dirs=" + n.Broker.DataDir(), "raft.snapshot_bytes=4MiB", "raft.log_retain_bytes=8MiB",
-		"raft.log_limit_bytes=" + harness.EnvOr("E2E_LOG_LIMIT", "64MiB")}
+	return n.Flushing("raft.snapshot_bytes=4MiB", "raft.log_retain_bytes=8MiB", "raft.log_limit_bytes="+harness.EnvOr("E2E_LOG_LIMIT", "64MiB"))
 }
 
 // TestWipedBroker empties the data directory of one of three brokers while
