@@ -19,7 +19,8 @@ func rebuildCommand() *cobra.Command {
 
 If a broker's replica of a topic is bad, the node quarantines the topic and does not serve
 it. A rebuild deletes the replica and copies the topic from the other nodes' brokers. Before
-that, a majority of the other nodes must have read and verified their own replicas. With
+that, a majority of the other nodes must have read and verified their own replicas;
+replicas that are outdated or empty are not counted, and need only one other. With
 recovery.rebuild: auto the node starts the rebuild by itself.
 
 With --force one complete replica elsewhere is enough, and topics from before lockstep are
