@@ -158,8 +158,13 @@ func (c *simCatalog) raiseFloor(n *Node) {
 	if err != nil {
 		return
 	}
-	_ = simPause(context.Background(), 5)
-	items, index := c.ledger.from(c.stored)
+	var items []simItem
+	var index uint64
+	// Brokers fill the ledger. While the witness leads, they learn of the commit with its next message.
+	for try := 0; try < 40 && index < r.At.Index; try++ {
+		_ = simPause(context.Background(), 5)
+		items, index = c.ledger.from(c.stored)
+	}
 	if index < r.At.Index {
 		return
 	}
