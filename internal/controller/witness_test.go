@@ -51,6 +51,11 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 	r := clustertest.Witnessed(t, nil)
 	one := r.Members[1].Cluster
 	r.Sees(r.Members[1], "the preferred leaders", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 1}) })
+	r.Until("a transfer away from the preferred leader", func() bool { return one.Transfer(r.Ctx(), 2, 2) == nil })
+	r.Reports(r.Members[1], "that group 2 has come back", func(s monitor.Status) bool {
+		i := slices.IndexFunc(s.LeaderChanges, func(c raftnode.LeaderChange) bool { return c.Group == 2 })
+		return s.LeaderChanges[i].From == 2 && s.LeaderChanges[i].To == 1 && s.Groups[2].Leader == 1
+	})
 	r.Until("the refusal of a transfer", func() bool {
 		err := one.Transfer(r.Ctx(), 1, 3)
 		if err == nil {
