@@ -108,15 +108,15 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.HandleFunc("GET /status", serveJSON(func() monitor.Status { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
-	mux.HandleFunc("GET /digest", s.digest)
-	mux.HandleFunc("GET /keys", s.keys)
-	mux.HandleFunc("GET /partitions", s.partitions)
-	mux.HandleFunc("POST /rebuild", s.rebuild)
-	mux.HandleFunc("GET /foreign", s.foreign)
+	mux.HandleFunc("GET /digest", s.needsBroker(s.digest))
+	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
+	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
+	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
+	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))
 	mux.HandleFunc("GET /reach", s.reach)
-	mux.HandleFunc("GET /differences", serveJSON(cfg.Differences))
-	mux.HandleFunc("POST /adopt", s.adopt)
-	mux.HandleFunc("POST /leave", s.leave)
+	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
+	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
+	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
 	mux.HandleFunc("GET /members", serveJSON(func() []monitor.MemberReport { return c.Members() }))
 	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
@@ -127,7 +127,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /profile", s.profile)
 	mux.HandleFunc("GET /log", s.log)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(c, cfg), promhttp.HandlerOpts{}))
-	s.http = &http.Server{Handler: s.refuseOnWitness(mux), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	s.http = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	if cfg.TLS != nil {
 		s.http.ErrorLog = log.New(&complaints{log: cfg.Logger}, "", 0)
 	}

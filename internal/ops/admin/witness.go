@@ -8,18 +8,15 @@ import (
 	"lockstep/internal/monitor"
 )
 
-// needBroker are the paths that a witness cannot serve.
-var needBroker = []string{"/digest", "/keys", "/partitions", "/rebuild", "/foreign", "/differences", "/adopt", "/leave"}
-
-// refuseOnWitness answers the requests that need a broker, if this node has none.
-func (s *Server) refuseOnWitness(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if slices.Contains(needBroker, r.URL.Path) && s.node.IsWitness(s.cfg.Self) {
+// needsBroker refuses a request on a witness.
+func (s *Server) needsBroker(handle http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if s.node.IsWitness(s.cfg.Self) {
 			writeError(w, http.StatusConflict, fmt.Errorf("node %d is a witness, and has no broker: name another node with --admin", s.cfg.Self))
 			return
 		}
-		next.ServeHTTP(w, r)
-	})
+		handle(w, r)
+	}
 }
 
 // votesEverywhere returns nil if the leaders of all groups say that a node votes.
