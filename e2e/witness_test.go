@@ -26,7 +26,8 @@ func finishWitnessed(ctx context.Context, c *harness.Cluster, w *harness.Workloa
 }
 
 // TestWitnessLeaderKills kills the leader of the catalog E2E_KILLS times. The witness may win any of these
-// elections. No record is lost, and no member of a consumer group joins again, as in TestCoordinatorKills.
+// elections. No record is lost, and a member of a consumer group joins again only if it gave its session up
+// itself, as in TestCoordinatorKills.
 func TestWitnessLeaderKills(t *testing.T) {
 	onBothBrokers(t, func(t *testing.T, opts harness.ClusterOpts) {
 		kills := harness.EnvInt(t, "E2E_KILLS", 20)
@@ -42,6 +43,7 @@ func TestWitnessLeaderKills(t *testing.T) {
 		}
 		balanced()
 		var pauses []time.Duration
+		stayed := 0
 		for kill := range kills {
 			began, victim := g.generations(), c.Node(g.coordinator(ctx))
 			died := time.Now()
@@ -54,11 +56,17 @@ func TestWitnessLeaderKills(t *testing.T) {
 			c.RestartNode(victim.ID)
 			c.WaitHealthy()
 			balanced()
-			if now, gaveUp := g.generations(), g.gaveUp.Swap(false); now != began && !gaveUp {
+			if now, gaveUp := g.generations(), g.gaveUp.Swap(false); now == began {
+				stayed++
+			} else if !gaveUp {
 				t.Errorf("kill %d, of node %d: the members were %s and are %s", kill+1, victim.ID, began, now)
 			}
 		}
 		t.Logf("longest pause of a partition at each kill: %s; median %s", list(pauses), harness.Ms(harness.Median(pauses)))
+		t.Logf("the group kept its generation through %d of %d kills", stayed, kills)
+		if stayed == 0 {
+			t.Error("at every kill a member gave its session up: the test shows nothing about the group")
+		}
 		finishWitnessed(ctx, c, w, partitions)
 		g.waitAll(ctx, w.H.Ends())
 		c.Verify()
