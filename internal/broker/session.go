@@ -97,10 +97,15 @@ type Session struct {
 	inflightBytes int
 	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
-	late          []pending // queued after fail
+	late          lateBatches
 	laggards      laggards
 	apart         bool // plain batches share no request with a transaction's
-	draining      bool // after fail: a goroutine will still report what is in late
+}
+
+// lateBatches were queued after fail.
+type lateBatches struct {
+	items    []pending
+	draining bool // a goroutine will still report them
 }
 
 // partitionQueue holds the queued batches of one partition.
@@ -146,11 +151,11 @@ func (s *Session) Append(a Append, done func(Result)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cause != nil {
-		s.late = append(s.late, p)
+		s.late.items = append(s.late.items, p)
 		// The goroutine that reports the loss reports these batches too, after those that
 		// were queued before.
-		if !s.draining {
-			s.draining = true
+		if !s.late.draining {
+			s.late.draining = true
 			go s.drainLate()
 		}
 		return
@@ -186,7 +191,7 @@ func (s *Session) fail(cause error) {
 		return
 	}
 	s.cause = cause
-	s.draining = true // the reader goroutine will drain
+	s.late.draining = true // the reader goroutine will drain
 	close(s.lost)
 	s.conn.close()
 }
@@ -352,10 +357,10 @@ func (s *Session) drain() {
 func (s *Session) drainLate() {
 	for {
 		s.mu.Lock()
-		late, cause := s.late, s.cause
-		s.late = nil
+		late, cause := s.late.items, s.cause
+		s.late.items = nil
 		if len(late) == 0 {
-			s.draining = false
+			s.late.draining = false
 			s.mu.Unlock()
 			return
 		}
