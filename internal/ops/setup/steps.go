@@ -116,6 +116,9 @@ func (p *Plan) firstSteps(o Options, files tree, notes []string) string {
 		w.command("lockstep doctor --config %s%s", shellWord(p.installed(first, configFile)), o.Source.flags())
 		w.command("systemctl restart kafka && systemctl enable --now lockstep")
 	}
+	if kafkaconf.IsLoopback(first.Name) {
+		properties = someBrokerFile // on one machine each broker has another
+	}
 	for _, n := range others {
 		w.start(n, properties)
 	}
