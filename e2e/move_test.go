@@ -192,7 +192,7 @@ func (m *move) leave(c *harness.Cluster) {
 	for _, n := range c.Nodes {
 		n.StopProxy(m.t)
 	}
-	if out, err := n.CLI(m.ctx, "leave", "--log-dir", n.Broker.DataDir()); err == nil || !strings.Contains(out, "still runs") {
+	if out, err := n.CLI(m.ctx, "leave", "--log-dir", n.Broker.DataDir()); err == nil || !strings.Contains(err.Error(), "still runs") {
 		m.t.Errorf("the files of a running broker: %v\n%s", err, out)
 	}
 	n.Broker.Stop(m.t)
