@@ -90,9 +90,9 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	alone := n.Findings(ctx, t, 0)
-	harness.Says(t, alone, "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	harness.Says(t, alone, "warning", "the broker of node 1 holds 3 topics from before lockstep")
 	both := n.Findings(ctx, t, 0, "--brokers", "2="+two.Addr()+",3="+harness.Loopback(harness.FreePort(t)))
-	harness.Says(t, both, "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	harness.Says(t, both, "warning", "the broker of node 1 holds 3 topics from before lockstep")
 	harness.Says(t, both, "warning", "the broker of node 2 holds 2 topics from before lockstep")
 	harness.Says(t, both, "warning", "topic both is in conflict: the brokers of node 1 and node 2")
 	harness.Says(t, both, "unknown", "the broker of node 3 cannot be queried")
@@ -104,7 +104,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		}
 	})
 	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, n.Ready)
-	harness.Says(t, n.Findings(ctx, t, 0), "warning", "the broker of node 1 holds 2 topics from before lockstep")
+	harness.Says(t, n.Findings(ctx, t, 0), "warning", "the broker of node 1 holds 3 topics from before lockstep")
 	if outcomes, err := adopt(ctx, t, n, "--all"); err != nil {
 		t.Fatalf("%+v: %v", outcomes, err)
 	}
