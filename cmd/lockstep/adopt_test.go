@@ -75,8 +75,8 @@ func TestAdoptCommandAdopts(t *testing.T) {
 		t.Errorf("all: exit %d, %v: %s", code, err, out)
 	}
 	slices.Sort(*asked)
-	if want := []string{"GET /foreign", "POST /adopt?topic=one", "POST /adopt?topic=two"}; !slices.Equal(*asked, want) {
-		t.Errorf("asked %q, want %q: neither what is empty nor what is kept aside", *asked, want)
+	if want := []string{"GET /foreign", "POST /adopt?topic=none", "POST /adopt?topic=one", "POST /adopt?topic=two"}; !slices.Equal(*asked, want) {
+		t.Errorf("asked %q, want %q: also what is empty, but not what is kept aside", *asked, want)
 	}
 	*asked = nil
 	if out, code, err = runCommand(adoptCommand(), "two", "--admin", addr, "--from", "2", "--discard", "1,3", "-o", "json"); code != 0 || !strings.Contains(out, `"kept_aside":[5]`) {
