@@ -199,7 +199,8 @@ report() {
   kubectl get pods,pvc -o wide || true
   kubectl get events --field-selector type=Warning --sort-by lastTimestamp | tail -n 15 || true
   for pod in $(kubectl get pods -o name); do
-    kubectl logs --all-containers --prefix --ignore-errors --tail 20 "$pod" || true
+    kubectl logs --all-containers --prefix --ignore-errors "$pod" | grep -v ' repeated=' | tail -n 40 || true
+    kubectl exec "$pod" -- lockstep status --ready --strict || true
   done
   tail -n 5 "$work"/logs/*.log
   echo "to go on: deploy/kubernetes-check ${left[*]}"

@@ -127,6 +127,9 @@ func (n *Node) knownIncarnation(id int32) (string, bool) {
 		return own.Incarnation, true
 	}
 	incarnation, ok := own.Known[id]
+	if !ok && own.Catalog == 0 {
+		return n.founding.introduction(id)
+	}
 	return incarnation, ok
 }
 

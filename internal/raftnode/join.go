@@ -75,6 +75,8 @@ type founding struct {
 	done      bool       // this node enters a cluster, and no longer answers that it has no state
 	sightings map[int32]sighting
 	obstacles map[int32]obstacle // by peer
+
+	introduced map[int32]string // incarnations; see introduced.go
 }
 
 // sighting is what was seen of a node before the cluster was founded.

@@ -166,7 +166,7 @@ func (n *Node) register(ctx context.Context) {
 			return
 		}
 		n.log.Debug("cannot register yet", "error", err)
-		n.askAll(ctx, true)
+		n.noteIntroductions(n.askAll(ctx, true))
 		watch.Pause(ctx, joinPause)
 	}
 }
