@@ -66,7 +66,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
 CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
@@ -91,7 +91,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff exactly-once chaos failpoints mutants bench bench-page bench-limits compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
+.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff one-to-three exactly-once chaos failpoints mutants bench bench-page bench-limits compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -131,6 +131,9 @@ coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=1
 
 cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
 	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
+
+one-to-three: ## the commands of docs/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
+	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
 
 exactly-once: ## delayed commits of every client, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestStreamsThroughKills)$$)' ./e2e/compat

@@ -194,9 +194,9 @@ func formatValue(v reflect.Value) string {
 	return strings.Join(items, ",")
 }
 
-// The configuration in the README is valid.
-func TestReadmeConfigurationIsValid(t *testing.T) {
-	text, err := os.ReadFile("../README.md")
+// The configuration to begin with is valid.
+func TestManualsConfigurationIsValid(t *testing.T) {
+	text, err := os.ReadFile("../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,6 +216,6 @@ func TestReadmeConfigurationIsValid(t *testing.T) {
 		}
 	}
 	if found == 0 {
-		t.Error("the README shows no configuration")
+		t.Error("the manual shows no configuration")
 	}
 }

@@ -202,7 +202,11 @@ func (g *groupRun) committedAll(ctx context.Context) error {
 
 // compatCommittedOffsets asks the group's coordinator, wherever it is.
 func compatCommittedOffsets(ctx context.Context, c *harness.Cluster, group, topic string, partitions int32) (map[int32]int64, error) {
-	cl, err := kgo.NewClient(harness.ClientOpts(runningAddrs(c))...)
+	return committedOffsetsAt(ctx, runningAddrs(c), group, topic, partitions)
+}
+
+func committedOffsetsAt(ctx context.Context, seeds []string, group, topic string, partitions int32) (map[int32]int64, error) {
+	cl, err := kgo.NewClient(harness.ClientOpts(seeds)...)
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ const inNamespace = "E2E_IN_NAMESPACE"
 
 // InOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs
 // the test again in one, and the caller returns. Whatever needs a download must be there before.
+// The test's mounts are its own too.
 func InOwnNetwork(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(inNamespace) == t.Name() {
@@ -30,7 +31,7 @@ func InOwnNetwork(t *testing.T) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"--net", self, "-test.v", "-test.run=^" + t.Name() + "$"}
+	args := []string{"--net", "--mount", "--propagation", "private", self, "-test.v", "-test.run=^" + t.Name() + "$"}
 	if os.Geteuid() != 0 {
 		args = append([]string{"--map-root-user"}, args...)
 	}
