@@ -144,12 +144,22 @@ func find(ctx context.Context, f io.ReaderAt, size int64) (found []filler, err e
 				return nil, err
 			}
 			if b, _, err := kafkawire.ParseBatch(raw); err == nil && b.ChecksumOK() && b.IsFiller() {
-				found = append(found, filler{at, n, kafkawire.AppendEmptied(nil, b)})
+				found = append(found, filler{at, n, emptied(b)})
 			}
 		}
 		at += n
 	}
 	return found, context.Cause(ctx)
+}
+
+// emptied returns a filler without records. It stays in its transaction: Kafka cannot load a log in
+// which a producer with an open transaction writes outside it.
+func emptied(b kafkawire.Batch) []byte {
+	empty := kafkawire.AppendEmptied(nil, b)
+	if b.IsTransactional() {
+		kafkawire.MarkTransactional(empty)
+	}
+	return empty
 }
 
 // emptySegment replaces a segment if it has fillers. The indexes go first: after a crash Kafka then builds

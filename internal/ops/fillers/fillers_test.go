@@ -53,6 +53,18 @@ func TestFillersAreEmptied(t *testing.T) {
 	}
 }
 
+func TestAFillerStaysInItsTransaction(t *testing.T) {
+	raw := kafkawire.AppendFiller(nil, 3, 1<<62, 8, 5)
+	kafkawire.MarkTransactional(raw)
+	found, err := find(t.Context(), bytes.NewReader(raw), int64(len(raw)))
+	if err != nil || len(found) != 1 {
+		t.Fatalf("%d fillers, %v", len(found), err)
+	}
+	if b := kafkawire.Batch(found[0].emptied); b.Count() != 0 || !b.IsTransactional() || !b.ChecksumOK() {
+		t.Errorf("emptied to %x", b)
+	}
+}
+
 func FuzzFind(f *testing.F) {
 	f.Add(segment(f))
 	f.Fuzz(func(t *testing.T, raw []byte) {
