@@ -123,7 +123,9 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 }
 
 func isSecret(key string) bool {
-	return strings.HasSuffix(key, "password") || strings.HasSuffix(key, "sasl.jaas.config") || strings.HasSuffix(key, "secret")
+	return slices.ContainsFunc([]string{"passw", "passphrase", "secret", "jaas", ".param.", "keystore.key"}, func(part string) bool {
+		return strings.Contains(key, part)
+	})
 }
 
 // formatLines writes settings, the listeners first. With hide, secrets are left out.
