@@ -151,3 +151,14 @@ func TestSurveyAndWhatClientsKnow(t *testing.T) {
 		t.Error("an older cluster with topics waits for a survey")
 	}
 }
+
+func TestAnUpgradedClusterOfAdoptedTopicsIsNotNew(t *testing.T) {
+	l := &ledger{machine: newMachine(t, CatalogGroup)}
+	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: seedA}))
+	id := l.step(Control(KindReserveTopic, ReserveTopic{Name: "a"})).Topic
+	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
+	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
+	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsSurvey() {
+		t.Errorf("with %d topics it waits for a survey", len(l.Catalog.Topics))
+	}
+}
