@@ -22,11 +22,17 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 	resp := committing(req, func(topic string, _ int32) int16 {
 		return allowed.May(rights.Read, topic).Code(kerr.CoordinatorNotAvailable)
 	})
-	offsets, codes := toCommit(r.ViewWith(client.PartitionsOf(req)), req, resp)
+	v := r.ViewWith(client.PartitionsOf(req))
+	offsets, codes := toCommit(v, req, resp)
 	if len(offsets) == 0 {
 		return resp, nil
 	}
 	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
+		// A consumer group without offsets is not adopted, and its members may still run. Java joins
+		// again if its member is unknown, and gives up if its group is.
+		if code == kerr.GroupIDNotFound.Code && hasAdopted(v, resp) {
+			code = kerr.UnknownMemberID.Code
+		}
 		for i := range codes {
 			if *codes[i] = code; code == 0 && each != nil {
 				*codes[i] = each[i]
@@ -35,6 +41,11 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 		r.Reply(resp)
 	})
 	return nil, nil
+}
+
+// hasAdopted reports whether a commit names a topic that came with a broker.
+func hasAdopted(v *proxy.View, resp *kmsg.OffsetCommitResponse) bool {
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.OffsetCommitResponseTopic) bool { return v.Topics[t.Topic].LeaderEpoch(0) >= 0 })
 }
 
 // committing outlines the answer. As in Kafka, topics without a partition are left out.
