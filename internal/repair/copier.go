@@ -72,6 +72,7 @@ type Copier struct {
 	runs       map[fsm.TP]*copyRun
 	logStarts  map[fsm.TP]int64 // where copied logs began at the peer, since the start
 	total      int64            // bytes received since the start
+	ended      int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
 	byteRate   meter            // of received bytes
 	offsetRate meter            // of copied offsets
 }

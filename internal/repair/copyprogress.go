@@ -23,7 +23,7 @@ type PartitionCopy struct {
 // CopyProgress is the progress of all copies to this node's broker.
 type CopyProgress struct {
 	Partitions     []PartitionCopy `json:"partitions,omitempty"` // ordered by topic and partition
-	Percent        float64         `json:"percent"`              // of the offsets of the running copies
+	Percent        float64         `json:"percent"`              // of the offsets of the copies since none ran
 	BytesPerSecond float64         `json:"bytes_per_second"`     // over the last 10 s
 	Left           time.Duration   `json:"left"`                 // time left at that rate, -1 if unknown
 	TotalBytes     int64           `json:"total_bytes"`          // received since the start of the process
@@ -36,7 +36,7 @@ func (c *Copier) progress(now time.Time) CopyProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := CopyProgress{Percent: 100, BytesPerSecond: c.byteRate.perSecond(now), TotalBytes: c.total}
-	var done, all int64
+	done, all := c.ended, c.ended
 	for _, r := range c.runs {
 		p.Partitions = append(p.Partitions, r.shown)
 		done += r.shown.At - r.shown.From
@@ -72,6 +72,10 @@ func (r *copyRun) unregister() {
 	defer r.c.mu.Unlock()
 	if r.c.runs[r.p.TP()] == r {
 		delete(r.c.runs, r.p.TP())
+		r.c.ended += r.shown.At - r.shown.From
+	}
+	if len(r.c.runs) == 0 {
+		r.c.ended = 0
 	}
 }
 

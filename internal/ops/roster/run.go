@@ -21,12 +21,15 @@ type Config struct {
 	// Ordered is told of each accepted order, and Waiting of what each other round waits for.
 	Ordered func(step Step, warnings []string)
 	Waiting func(what string, percent int)
+
+	filled filling
 }
 
 // Run gives orders until the goal is reached, and returns the members. It waits through nodes
 // that do not respond and orders that are refused. If ctx ends, the error says what was left.
 func Run(ctx context.Context, client *admin.Client, cfg Config) ([]monitor.MemberReport, error) {
 	tick := time.Tick(cfg.Every)
+	cfg.filled = filling{}
 	left := "no node has responded"
 	for {
 		members, step, err := cfg.round(ctx, client)
@@ -38,7 +41,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]monitor.Membe
 		case ctx.Err() != nil: // the round before knew more
 		case err != nil:
 			left = err.Error()
-			cfg.Waiting(left, 0)
+			cfg.Waiting(left, cfg.filled.percent())
 		default:
 			left = step.String()
 		}
@@ -68,6 +71,7 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]monitor.Me
 	if err != nil {
 		return nil, Step{}, err
 	}
+	cfg.filled.note(cfg.Goal.Nodes, members)
 	step, err := cfg.Goal.Next(members)
 	switch {
 	case err != nil:
@@ -75,7 +79,10 @@ func (cfg Config) round(ctx context.Context, client *admin.Client) ([]monitor.Me
 	case step == Step{}:
 		return members, step, nil
 	case step.Order == "":
-		cfg.Waiting(step.Wait, copied(ctx, client, addr, step.Node.ID))
+		if percent, copies := copied(ctx, client, addr, step.Node.ID); copies {
+			cfg.filled[step.Node.ID] = percent
+		}
+		cfg.Waiting(step.Wait, cfg.filled.percent())
 		return members, step, nil
 	case step.Order == admin.OrderAdd && !cfg.Goal.NoWait:
 		if err := readyToGrow(ctx, client, addr); err != nil {
@@ -139,13 +146,35 @@ func readyToGrow(ctx context.Context, client *admin.Client, addr string) error {
 	return fmt.Errorf("node %d is not ready for a second node: %s", st.NodeID, why)
 }
 
-// copied returns how far a node's broker is filled, 0 if that is not known.
-func copied(ctx context.Context, client *admin.Client, addr string, id int32) (percent int) {
+// copied returns how far a node's broker is filled, if it is being filled.
+func copied(ctx context.Context, client *admin.Client, addr string, id int32) (percent int, copies bool) {
 	st, _, _ := client.Status(ctx, addr) // only for the bar
 	for _, n := range st.Nodes {
 		if n.ID == id && n.Recovery != nil && n.Recovery.Copy != nil {
-			return int(n.Recovery.Copy.Percent)
+			return int(n.Recovery.Copy.Percent), true
 		}
 	}
-	return 0
+	return 0, false
+}
+
+// filling has the percentage of each new node with a broker. One bar shows them all, and does not
+// fall back when a copy ends or the next node begins.
+type filling map[int32]int
+
+func (f filling) note(nodes []Node, members []monitor.MemberReport) {
+	for _, n := range nodes {
+		percent, isNew := f[n.ID]
+		if m := find(members, n.ID); !n.Witness && (m == nil || m.State != stateMember) {
+			f[n.ID] = percent
+		} else if isNew {
+			f[n.ID] = 100
+		}
+	}
+}
+
+func (f filling) percent() (sum int) {
+	for _, percent := range f {
+		sum += percent
+	}
+	return sum / max(1, len(f))
 }

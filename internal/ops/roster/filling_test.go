@@ -1,0 +1,24 @@
+package roster
+
+import (
+	"testing"
+
+	"lockstep/internal/monitor"
+)
+
+func TestOneBarForAllNewNodes(t *testing.T) {
+	nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Witness: true}}
+	members := []monitor.MemberReport{{ID: 1, State: stateMember}, {ID: 2, State: "joining"}}
+	f := filling{}
+	want := func(percent int) {
+		t.Helper()
+		if f.note(nodes, members); f.percent() != percent {
+			t.Errorf("%d %% of %v, want %d", f.percent(), f, percent)
+		}
+	}
+	want(0)
+	f[2] = 90
+	want(45)
+	members[1].State = stateMember
+	want(50)
+}
