@@ -142,8 +142,8 @@ type steadyFeed struct {
 	err    error
 }
 
-func startFeed(ctx context.Context, bootstrap []string, records func(i int) []*kgo.Record) (*steadyFeed, error) {
-	cl, err := kgo.NewClient(harness.ClientOpts(bootstrap)...)
+func startFeed(ctx context.Context, bootstrap []string, records func(i int) []*kgo.Record, opts ...kgo.Opt) (*steadyFeed, error) {
+	cl, err := kgo.NewClient(append(harness.ClientOpts(bootstrap), opts...)...)
 	if err != nil {
 		return nil, err
 	}

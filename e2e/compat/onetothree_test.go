@@ -177,7 +177,7 @@ func (m *moveRun) startApplications(python string) {
 			records = append(records, streamsInput(app, i)...)
 		}
 		return records
-	})
+	}, kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF()) // it asks so often that it meets every moment of the restart
 	check(t, err)
 	t.Cleanup(func() { <-m.feed.done })
 }
@@ -208,6 +208,15 @@ func (m *moveRun) await(what string, ok func(context.Context) error) {
 		for _, o := range m.apps {
 			if o.proc.Exited() {
 				m.t.Fatalf("%s: %v", what, o.stop(ctx))
+			}
+		}
+		if m.feed != nil {
+			select {
+			case <-m.feed.done:
+				if m.feed.err != nil {
+					m.t.Fatalf("%s: the input of the Streams applications ended: %v", what, m.feed.err)
+				}
+			default:
 			}
 		}
 		return ok(ctx)

@@ -28,7 +28,7 @@ func offsetCommit(r *client.Request, req *kmsg.OffsetCommitRequest) (kmsg.Respon
 		return resp, nil
 	}
 	c.Commit(req, retention(r, req), offsets, func(code int16, each []int16) {
-		// A consumer group without offsets is not adopted, and its members may still run. Java joins
+		// The members of a broker's consumer group are not adopted, and may still run. Java joins
 		// again if its member is unknown, and gives up if its group is.
 		if code == kerr.GroupIDNotFound.Code && hasAdopted(v, resp) {
 			code = kerr.UnknownMemberID.Code

@@ -9,7 +9,7 @@ import (
 	"lockstep/proxy"
 )
 
-// A consumer group that had committed nothing at its broker is unknown after the move. Its
+// After the move the coordinator knows no consumer group until a member joins. The old
 // members must be told to join again: GROUP_ID_NOT_FOUND ends a Streams application.
 func TestFirstCommitAfterTheMove(t *testing.T) {
 	f := newFixture(t, nil)
