@@ -16,7 +16,7 @@ func TestCommitsOutliveTheirCoordinator(t *testing.T) {
 	for offset := range int64(5) {
 		r.Commit("g", offsetOf(topic, offset))
 		for _, m := range r.Members {
-			if got, want := committedAt(r, m, "g"), fmt.Sprintf("[{orders 0 %d m false}]", offset); got != want {
+			if got, want := committedAt(r, m, "g"), fmt.Sprintf("[{orders 0 %d -1 m false}]", offset); got != want {
 				t.Fatalf("node %d reads %s, want %s", m.ID, got, want)
 			}
 		}
@@ -27,7 +27,7 @@ func TestCommitsOutliveTheirCoordinator(t *testing.T) {
 	}
 	r.Stop(first.ID)
 	second, _ := r.Coordinator()
-	if got := committedAt(r, second, "g"); got != "[{orders 0 4 m false}]" {
+	if got := committedAt(r, second, "g"); got != "[{orders 0 4 -1 m false}]" {
 		t.Errorf("the next coordinator reads %s", got)
 	}
 }
@@ -58,7 +58,7 @@ func TestOffsetsExpire(t *testing.T) {
 	}
 	r.Commit("later", offsetOf(topic, 5))
 	expire("later")
-	if got := committedAt(r, leader, "billing"); got != "[{orders 0 7  false}]" {
+	if got := committedAt(r, leader, "billing"); got != "[{orders 0 7 2  false}]" {
 		t.Errorf("the consumer group with a member has %s", got)
 	}
 }

@@ -38,7 +38,7 @@ func TestNextCoordinatorGoesOn(t *testing.T) {
 	r.is("a batch", open.send(0), nil)
 	r.is("the commit of the open one", open.end(true), nil)
 	open.becomes("CompleteCommit")
-	r.offsetIs("committed", "[{orders 0 7  false}]")
+	r.offsetIs("committed", "[{orders 0 7 0  false}]")
 	gone.becomes("CompleteAbort") // at the next leader's timeout
 	r.ends(3, 2, 2)
 }

@@ -69,7 +69,7 @@ func TestEndWaitsForTheBrokers(t *testing.T) {
 	c := r.producer("tx", time.Hour)
 	c.write(1, 2)
 	r.is("TxnOffsetCommit", c.stage(7), nil)
-	r.offsetIs("staged", "[{orders 0 -1  true}]")
+	r.offsetIs("staged", "[{orders 0 -1 -1  true}]")
 	slow := r.leader(2)
 	waiting := r.hold(slow)
 	r.is("commit", c.end(true), nil)
@@ -79,13 +79,13 @@ func TestEndWaitsForTheBrokers(t *testing.T) {
 	r.Reports(slow, "the marker that lacks", func(s monitor.Status) bool {
 		return s.Transactions.Open == 1 && slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, `"tx" is decided and does not end`) })
 	})
-	r.offsetIs("decided", "[{orders 0 7  true}]")
+	r.offsetIs("decided", "[{orders 0 7 0  true}]")
 	if state := c.state(); state != "PrepareCommit" || len(next) > 0 {
 		t.Fatalf("%s, and %d answers to the next transaction", state, len(next))
 	}
 	slow.Applier.Release(nil)
 	r.is("the next transaction", <-next, nil)
-	r.offsetIs("ended", "[{orders 0 7  false}]")
+	r.offsetIs("ended", "[{orders 0 7 0  false}]")
 	r.ends(0, 2, 2)
 }
 
