@@ -43,6 +43,8 @@ type simMachine struct {
 	copyEnd int64       // the broker's end when data_dir was copied, 0 without a copy; owned by run
 	aside   atomic.Bool // data_dir is an older copy
 
+	gotSnapshot atomic.Bool // from a leader, in a cluster with a witness
+
 	mu   sync.Mutex // guards what follows
 	node *Node      // nil while it is down
 }

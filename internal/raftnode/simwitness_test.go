@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,11 +21,21 @@ func (m *simMachine) hearCheckpoints(ctx context.Context, n *Node) {
 			}
 		}
 		hear(n, others...)
-		if !m.isWitness() && n.Group(1).Log().SnapshotsInstalled().Get() > 0 {
+		if n.Group(1).Log().SnapshotsInstalled().Get() == 0 {
+			continue
+		}
+		if m.gotSnapshot.Store(true); !m.isWitness() && !m.w.witnessMayLackEntries() {
 			m.w.faultf("node %d got a snapshot, although the logs wait for its broker", m.id)
 			return
 		}
 	}
+}
+
+// witnessMayLackEntries reports whether the witness's log may begin after the end of another node's.
+// Only among more than three nodes can a majority go on without both, and it then has several brokers
+// to copy from.
+func (w *simWorld) witnessMayLackEntries() bool {
+	return w.plan.Nodes > 3 && slices.ContainsFunc(w.machines, func(m *simMachine) bool { return m.isWitness() && m.gotSnapshot.Load() })
 }
 
 // One broker's node is away for long. Then the other one's is, and the witness has to fill the first.
