@@ -4,9 +4,11 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -115,7 +117,7 @@ func TestBackupWithTransactions(t *testing.T) {
 	l.plain(ctx, t, c)
 	succeeds(t, second.write(ctx, journal, balances))
 	succeeds(t, first.rounds(ctx, 3))
-	leaveNames(c, "second")
+	backupNames(c, "second")
 	c.Verify()
 	first.cl.Close()
 	second.cl.Close()
@@ -132,7 +134,7 @@ func TestBackupWithTransactions(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.StartProxy(t)
 	}
-	c.WaitHealthy()
+	waitFitToAdopt(c)
 	if outcomes, err := adopt(ctx, t, c.Node(2), journal, "--abort-open"); err != nil {
 		t.Fatalf("adopt --abort-open: %+v, %v", outcomes, err)
 	}
@@ -145,4 +147,42 @@ func TestBackupWithTransactions(t *testing.T) {
 	l.isEverywhere(c, 0)
 	c.Verify()
 	c.Trusted(ctx)
+}
+
+// backupNames prepares a backup, until only one transaction is open.
+func backupNames(c *harness.Cluster, id string) {
+	c.T.Helper()
+	via := c.Node(2)
+	harness.WaitFor(c.T, "a backup with one open transaction", harness.SettleWithin, func(ctx context.Context) error {
+		out, err := via.CLI(ctx, "backup", "-o", "json")
+		if err != nil {
+			return err
+		}
+		var reports map[int]struct {
+			Open []string `json:"open_transactions"`
+		}
+		if err := json.Unmarshal([]byte(out), &reports); err != nil || !slices.Equal(reports[via.ID].Open, []string{id}) {
+			return errors.Join(errors.New(out), err)
+		}
+		return nil
+	})
+}
+
+// waitFitToAdopt waits until nothing is wrong but the topics of an earlier cluster. Once a node has
+// found these, the cluster is not healthy before they are adopted.
+func waitFitToAdopt(c *harness.Cluster) {
+	c.T.Helper()
+	harness.WaitFor(c.T, "a cluster that can adopt", harness.HealthyWithin, func(ctx context.Context) error {
+		for _, n := range c.Nodes {
+			s, err := n.Status(ctx)
+			if err != nil {
+				return err
+			}
+			others := slices.DeleteFunc(s.Problems, func(p string) bool { return strings.Contains(p, "an earlier lockstep cluster wrote") })
+			if err := s.Complete(len(c.Nodes)); err != nil || len(others) > 0 {
+				return errors.Join(fmt.Errorf("node %d says %q", n.ID, others), err)
+			}
+		}
+		return nil
+	})
 }

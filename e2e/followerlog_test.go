@@ -20,7 +20,9 @@ func TestFollowersLogStaysBounded(t *testing.T) {
 	const limit, inFlight = 16 << 20, 8 * 512 << 10 // raft.max_inflight_entries of two batches each
 	var brakes []*atomic.Bool
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Groups: 1,
-		Settings: func(n *harness.Node) []string { return append(shortLog(n), fmt.Sprint("raft.log_limit_bytes=", limit)) },
+		Settings: func(n *harness.Node) []string {
+			return append(shortLog(n), fmt.Sprint("raft.log_limit_bytes=", limit), "raft.batch_bytes=256KiB")
+		},
 		Via: func(b *harness.Broker) string {
 			brakes = append(brakes, new(atomic.Bool))
 			return startBrake(t, b.Addr(), brakes[len(brakes)-1])

@@ -40,9 +40,9 @@ func TestOldBuildStopsAtANewCommand(t *testing.T) {
 		o.StartProxy(t)
 	}
 	waitLevel(others[0], t, newestLevel)
-	if err := harness.CreateTopic(ctx, others[0].KafkaAddr(), topic, partitions, -1); err != nil {
-		t.Fatal(err)
-	}
+	harness.WaitFor(t, "a topic", time.Minute, func(ctx context.Context) error { // refused until both brokers have listed their own
+		return harness.CreateTopic(ctx, others[0].KafkaAddr(), topic, partitions, -1)
+	})
 	h := harness.NewHistory(topic)
 	without := []string{others[0].KafkaAddr(), others[1].KafkaAddr()}
 	n.Bin = old.Get(t)
