@@ -3,13 +3,11 @@ package raftnode
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/failpoint"
@@ -134,9 +132,7 @@ func (g *Group) Propose(cmd fsm.Command, done func(fsm.Result, error)) {
 		return
 	}
 	if err := checkCommand(cmd); err != nil {
-		g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
-		go done(fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
-			Message: fmt.Sprintf("node %d, which leads Raft group %d, cannot accept the command: %v", g.n.cfg.NodeID, g.ID, err)}, nil)
+		go done(g.refusal(cmd, err), nil)
 		return
 	}
 	g.batcher.propose(fsm.TP{}, cmd, defaultOutcomeTimeout, done)

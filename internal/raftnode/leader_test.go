@@ -296,8 +296,10 @@ func TestHarmfulCommandsAreRefused(t *testing.T) {
 		}
 	}
 	huge := fsm.CommitCommand([]fsm.OffsetCommit{{Group: string(make([]byte, maxCommandBytes))}})
-	if r, err := c.leader(fsm.CatalogGroup).Submit(c.ctx(), fsm.CatalogGroup, huge); err != nil || r.Verdict != fsm.Rejected {
-		t.Fatalf("a huge command: %+v, %v", r, err)
+	for id, n := range c.nodes {
+		if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, huge); err != nil || r.Verdict != fsm.Rejected {
+			t.Fatalf("a huge command from node %d: %+v, %v", id, r, err)
+		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm"
 	"lockstep/transport"
 )
@@ -26,6 +28,13 @@ func checkCommand(cmd fsm.Command) error {
 		return nil
 	}
 	return fsm.CheckReadable(cmd)
+}
+
+// refusal is the result of a command that is not proposed because of err.
+func (g *Group) refusal(cmd fsm.Command, err error) fsm.Result {
+	g.log.Warn("refused a command that this build could not apply", "kind", cmd.Kind, "error", err)
+	return fsm.Result{Kind: cmd.Kind, Verdict: fsm.Rejected, Code: kerr.InvalidRequest.Code,
+		Message: fmt.Sprintf("node %d cannot accept the command for Raft group %d: %v", g.n.cfg.NodeID, g.ID, err)}
 }
 
 // verdict is the part of an fsm.Result that is sent between nodes.
@@ -81,6 +90,8 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	payload = append(payload, fsm.EncodeEntry(0, []fsm.Command{cmd})...)
 	answer, err := n.transport.Call(ctx, leader, transport.MethodSubmit, payload)
 	switch {
+	case errors.Is(err, transport.ErrTooLarge): // no later try would do better
+		return g.refusal(cmd, err), nil
 	case errors.Is(err, transport.ErrNotSent):
 		return fsm.Result{}, ErrNotLeader
 	case err != nil:
