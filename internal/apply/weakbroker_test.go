@@ -83,16 +83,21 @@ type weakSession struct {
 }
 
 func (s weakSession) Append(a broker.Append, done func(broker.Result)) {
-	s.w.mu.Lock()
-	drop := s.w.drop
-	s.w.mu.Unlock()
-	if drop != nil {
-		if r := drop(a); r != nil {
-			go done(*r)
-			return
-		}
+	if r := s.w.dropped(a); r != nil {
+		go done(*r)
+		return
 	}
 	s.Session.Append(a, done)
+}
+
+// dropped calls drop under the lock, because drop may remove itself while other lanes append.
+func (w *weakBroker) dropped(a broker.Append) *broker.Result {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.drop == nil {
+		return nil
+	}
+	return w.drop(a)
 }
 
 // seal gives a batch the checksum of what it holds.
