@@ -255,10 +255,10 @@ func (s *Session) pop(corr int32) (*request, error) {
 	if len(s.inflight) == 0 || s.inflight[0].corr != corr || !s.inflight[0].written {
 		return nil, fmt.Errorf("%w: unexpected response with correlation id %d", ErrMalformed, corr)
 	}
-	r := s.inflight[0]
+	r, wasBusy := s.inflight[0], s.busy()
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
-	if awaited := s.laggards.noteAnswer(r, time.Now()); awaited || s.busy() && len(s.order) > 0 {
+	if awaited := s.laggards.noteAnswer(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
 		watch.Signal(s.wake)
 	}
 	s.inflightBytes -= r.bytes

@@ -55,7 +55,7 @@ func requestsOf(s *Session, appends ...Append) (requests []string) {
 		for _, p := range r.batch {
 			partitions = append(partitions, p.tp.partition)
 		}
-		requests = append(requests, fmt.Sprint(partitions))
+		requests, s.inflight = append(requests, fmt.Sprint(partitions)), nil
 	}
 	return requests
 }
@@ -91,8 +91,24 @@ func TestWhatSharesARequest(t *testing.T) {
 	}
 }
 
-// Requests of several transactions do not wait for each other's answers, and a partition's markers stay
-// between its batches.
+// Behind two requests of transactions, what one transaction has for several partitions gathers.
+func TestTransactionsGatherBehindABusyBroker(t *testing.T) {
+	s := stillSession(t)
+	for i, a := range []Append{inTransaction(0, 1, 0), markerFor(1, 2, 0), inTransaction(2, 3, 0), inTransaction(3, 3, 0)} {
+		s.Append(a, nil)
+		r, _ := s.take(false)
+		if sent := r != nil; sent != (i < busyRequests) {
+			t.Fatalf("append %d is sent at once: %v", i, sent)
+		}
+	}
+	s.inflight = s.inflight[1:]
+	if r, _ := s.take(false); r == nil || len(r.batch) != 2 {
+		t.Errorf("after an answer the request is %+v, want one with both batches", r)
+	}
+}
+
+// A request of a transaction does not wait for the answer to the one before, and a partition's markers
+// stay between its batches.
 func TestTransactionsArePipelined(t *testing.T) {
 	_, addr := newTransactionsBroker(t)
 	r := newRelay(t, addr)
@@ -101,12 +117,14 @@ func TestTransactionsArePipelined(t *testing.T) {
 	for i, a := range []Append{inTransaction(0, 1, 0), inTransaction(0, 2, 0), markerFor(0, 1, 0), inTransaction(0, 1, 8), markerFor(0, 1, 0)} {
 		s.Append(a, c.done(i))
 	}
-	for _, key := range []kmsg.Key{kmsg.Produce, kmsg.Produce, kmsg.WriteTxnMarkers, kmsg.Produce, kmsg.WriteTxnMarkers} {
+	for i, key := range []kmsg.Key{kmsg.Produce, kmsg.Produce, kmsg.WriteTxnMarkers, kmsg.Produce, kmsg.WriteTxnMarkers} {
+		if i == busyRequests {
+			r.release()
+		}
 		if version := binary.BigEndian.Uint16(r.nextFrame(t, key)[2:]); version != map[kmsg.Key]uint16{kmsg.Produce: 11, kmsg.WriteTxnMarkers: 1}[key] {
 			t.Errorf("%s in version %d", key.Name(), version)
 		}
 	}
-	r.release()
 	for i, want := range []Result{{BaseOffset: 0}, {BaseOffset: 1}, {BaseOffset: -1}, {BaseOffset: 3}, {BaseOffset: -1, Code: kerr.InvalidProducerEpoch.Code}} {
 		if got := c.next(t); got.tag != i || got.Result != want {
 			t.Errorf("result %d is %+v, want %+v", i, got, want)

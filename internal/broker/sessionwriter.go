@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +19,16 @@ const keptBuffer = 4 << 20
 // only delay batches that are queued later.
 const busyRequests = 2
 
-// busy reports whether enough is in flight. The caller holds mu.
-func (s *Session) busy() bool { return s.inflightBytes >= busyRequests*s.cfg.MaxRequestBytes }
+// busy reports whether enough is in flight. A transaction's request counts as full, because no other
+// transaction could join it. The batches and markers that a transaction has in other Raft groups
+// arrive meanwhile, and share a request. The caller holds mu.
+func (s *Session) busy() bool {
+	if s.inflightBytes >= busyRequests*s.cfg.MaxRequestBytes {
+		return true
+	}
+	n := len(s.inflight)
+	return n >= busyRequests && !slices.ContainsFunc(s.inflight[n-busyRequests:], func(r *request) bool { return r.id.role == ordinary })
+}
 
 // writeLoop combines queued batches into requests. It first waits for a free slot and
 // then reads the queue, so that all batches that arrived in the meantime share a request.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/gather"
 )
 
@@ -16,6 +17,9 @@ import (
 //     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
 //
 // While CPU is short, the requests that arrive in that time are not even read (package gather).
+//
+// Transactions merge nothing, and each needs several small entries to begin and to end. While they
+// bring much data, every entry is followed by the second wait, so that they share entries.
 
 const (
 	// busyParts is how many batches an entry must have saved by merging for that.
@@ -26,6 +30,9 @@ const (
 	// The second wait takes at most yieldFactor times as long as the entry did, and longestYield.
 	yieldFactor  = 5
 	longestYield = 30 * time.Millisecond
+	// After an entry with heavyBytes of transactional batches, the group counts as busy for heavyFor.
+	heavyBytes = 64 << 10
+	heavyFor   = 250 * time.Millisecond
 )
 
 // step is the bundles of an entry that the broker lacks. The batcher's mu guards left.
@@ -39,9 +46,12 @@ type step struct {
 
 // rounds decides when a group's producers are read in rounds.
 type rounds struct {
-	gate  gather.Gate
-	cpu   gather.CPU
-	steps int // in flight; owned by the batcher's run
+	gate gather.Gate
+	cpu  gather.CPU
+
+	// owned by the batcher's run
+	steps   int       // in flight
+	heavyAt time.Time // of the last entry with heavyBytes
 }
 
 // Gate returns where the group's producers wait for their round.
@@ -62,10 +72,10 @@ func (b *batcher) beginStep(proposals []*proposal) *step {
 			bundles, parts = bundles+1, parts+len(p.bundle.batches)
 		}
 	}
-	if parts-bundles < busyParts {
-		return nil
-	}
 	r := &b.pacing.rounds
+	if parts-bundles < busyParts {
+		return r.transactionStep(proposals, time.Now())
+	}
 	s := &step{left: bundles, done: make(chan struct{}), began: time.Now(), timeout: b.pacing.stepTimeout, rounds: r}
 	r.steps++
 	if r.cpu.Short() {
@@ -79,6 +89,24 @@ func (b *batcher) beginStep(proposals []*proposal) *step {
 		}
 	}
 	return s
+}
+
+// transactionStep returns a step that waits for no broker, nil unless transactions keep the group busy.
+func (r *rounds) transactionStep(proposals []*proposal, now time.Time) *step {
+	bytes := 0
+	for _, p := range proposals {
+		if p.cmd.Kind == fsm.KindAppendInTransaction {
+			bytes += p.size()
+		}
+	}
+	if bytes >= heavyBytes {
+		r.heavyAt = now
+	}
+	if now.Sub(r.heavyAt) > heavyFor {
+		return nil
+	}
+	r.steps++
+	return &step{began: now, rounds: r}
 }
 
 func (s *step) noteStored() {

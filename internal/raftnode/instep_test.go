@@ -3,6 +3,8 @@ package raftnode
 import (
 	"testing"
 	"time"
+
+	"lockstep/fsm"
 )
 
 // After an entry with many small batches, other partitions wait for the broker, but not for long.
@@ -21,5 +23,36 @@ func TestBusyGroupKeepsInStep(t *testing.T) {
 			stored()
 		}
 		r.commit(0)
+	}
+}
+
+// Only much data in transactions makes a group's entries wait for the CPU, and not for long after it.
+func TestHeavyTransactionsTakeSteps(t *testing.T) {
+	t.Parallel()
+	entry := func(kind fsm.Kind, bytes int) []*proposal {
+		return []*proposal{{cmd: fsm.Command{Kind: kind, Body: make([]byte, bytes)}}}
+	}
+	var r rounds
+	begin := time.Now()
+	for _, c := range []struct {
+		what  string
+		entry []*proposal
+		after time.Duration
+		want  bool
+	}{
+		{"a small transaction", entry(fsm.KindAppendInTransaction, 1000), 0, false},
+		{"a large plain batch", entry(fsm.KindAppend, heavyBytes), 0, false},
+		{"a large transaction", entry(fsm.KindAppendInTransaction, heavyBytes), 0, true},
+		{"a small entry behind it", entry(fsm.KindAppendInTransaction, 1000), heavyFor / 2, true},
+		{"a small entry much later", entry(fsm.KindAppendInTransaction, 1000), 2 * heavyFor, false},
+	} {
+		s := r.transactionStep(c.entry, begin.Add(c.after))
+		if (s != nil) != c.want {
+			t.Errorf("%s takes a step: %v", c.what, s != nil)
+		}
+		s.await(t.Context())
+		if s.end(); r.steps != 0 {
+			t.Errorf("after %s, %d steps keep the gate closed", c.what, r.steps)
+		}
 	}
 }

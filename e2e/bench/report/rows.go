@@ -132,7 +132,7 @@ func transactionRows() []Row {
 	heavy.Transaction = 100 * time.Millisecond
 	light := Load{Partitions: 6, Producers: 4, Record: 1024, Window: 64, Rate: 20, Transaction: time.Nanosecond}
 	return []Row{
-		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bc", Lines: []Line{
+		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bcd", Lines: []Line{
 			{Title: "8 producers, 1 KiB, transactions of 100 ms", Short: "transactions of 100 ms", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
 		{ID: "commit", Kind: Transactions, Load: light, Sides: "bc", Lines: []Line{
 			{Title: "20 transactions a second: p50 of the commit", Short: "a commit, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
