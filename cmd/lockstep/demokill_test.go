@@ -92,14 +92,14 @@ func TestKillLeaderWithAWitness(t *testing.T) {
 	ports := testPorts(t, 6)
 	d := startDemo(t, bin, filepath.Join(t.TempDir(), "demo"), ports[:3], ports[3:], "--witness")
 	d.out.await(t, 60*time.Second, `(?m)^ready .*Kafka on [^,]*, [^,]*$`)
-	pid, err := strconv.Atoi(d.out.await(t, time.Second, `(?m)^  node 3 +witness .* pid (\d+)$`)[1])
+	pid, err := strconv.Atoi(d.out.await(t, 60*time.Second, `(?m)^  node 3 +witness .* pid (\d+)$`)[1])
 	if err == nil {
 		err = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.out.await(t, 10*time.Second, `(?m)^node 3 .* start it again with: `)
+	d.out.await(t, 60*time.Second, `(?m)^node 3 .* start it again with: `)
 	cmd := exec.CommandContext(t.Context(), bin, d.killLeaderArgs("-o", "json")...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -2,6 +2,7 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,8 +53,11 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	if got := c.request(1, req).(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != 0 || got.ReplicationFactor != 3 {
 		t.Fatalf("a topic with three replicas: %+v", got)
 	}
-	if got := c.request(2, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse); len(got.Brokers) != 2 {
-		t.Errorf("clients see %+v", got.Brokers)
+	for seen := 0; seen < 2; { // a node is not listed while its announcement is late
+		got := c.request(2, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).Brokers
+		if seen = len(got); slices.ContainsFunc(got, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 3 }) || seen < 2 && !watch.Pause(c.ctx, 50*time.Millisecond) {
+			t.Fatalf("clients see %+v", got)
+		}
 	}
 	c.produce(c.client(c.kafka(1)), "t", "all", 3, 2)
 	c.identical()

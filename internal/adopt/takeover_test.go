@@ -54,7 +54,12 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 	m := r.Members[2]
 	refused := func(name string, want *kerr.Error) {
 		t.Helper()
-		if got := proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1})); got == nil || got.Code != want.Code {
+		var got *proxy.KafkaError
+		r.Poll(func() bool { // "not yet" also comes while an announcement is late
+			got = proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}))
+			return got == nil || got.Code == want.Code || got.Code != kerr.NotController.Code
+		})
+		if got == nil || got.Code != want.Code {
 			t.Fatalf("create %s: %v, want %v", name, got, want)
 		}
 	}
@@ -141,7 +146,12 @@ func TestTakeOver(t *testing.T) {
 	}
 	for _, name := range []string{"orders", "halfway"} {
 		topic := v.Topics[name]
-		if a := r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again")); a.Code != 0 || a.BaseOffset != 4 {
+		var a proxy.AppendResult
+		r.Poll(func() bool {
+			a = r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again"))
+			return !kerr.IsRetriable(kerr.ErrorForCode(a.Code))
+		})
+		if a.Code != 0 || a.BaseOffset != 4 {
 			t.Errorf("a batch that the broker has in %s: %+v", name, a)
 		}
 	}

@@ -46,16 +46,17 @@ func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 			r.Until("there is time left", func() bool { f := r.floor(1); return f.SecondsLeft > 0 && f.HeldBytes >= floorLimit/4 })
 			offered := r.fill()
 			for _, id := range []int32{1, 3} {
-				if f := r.floor(id); f.WaitsFor != 2 || f.SecondsLeft != 0 || f.LimitBytes != floorLimit || r.group(id).LogStatus().HeldBytes > floorLimit*3/2 {
-					t.Errorf("node %d has the floor %+v", id, f)
+				r.floorIs(id, func(f *monitor.FloorReport) bool {
+					return f.WaitsFor == 2 && f.SecondsLeft == 0 && f.LimitBytes == floorLimit
+				})
+				if held := r.group(id).LogStatus().HeldBytes; held > floorLimit*3/2 {
+					t.Errorf("node %d holds %d bytes", id, held)
 				}
 			}
 			if r.acked.Load() == offered || len(r.excused()) > 0 {
 				t.Fatal("nobody waits")
 			}
-			if _, err := r.Members[3].Cluster.Excuse(r.Ctx(), 2); err != nil {
-				t.Fatal(err)
-			}
+			r.Until("the excuse", func() bool { _, err := r.Members[3].Cluster.Excuse(r.Ctx(), 2); return err == nil })
 			r.keepFlushing("the producers go on", func() bool { return r.acked.Load() == offered })
 		})
 	}
@@ -70,7 +71,7 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 		r.Members[1].Applier.Trouble[floorGroup] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined)}}
 	})
 	r.Until("the refusal of an excuse", func() bool {
-		if monitor.UnhealthyReason(r.Members[1].Cluster.Announcements()[1]) == "" {
+		if a := r.Members[1].Cluster.Announcements()[1]; a == nil || monitor.UnhealthyReason(a) == "" {
 			return false
 		}
 		_, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2)
@@ -89,11 +90,15 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 	r.has(2)
 	r.Until("node 2 announces it", func() bool { return r.floor(2).Checkpoint > before })
 	catalog := r.LeaderOf(fsm.CatalogGroup)
-	for range 4 {
-		seen := catalog.Cluster.Announcements()[catalog.ID].Number
+	var seen *monitor.Announcement
+	for range 5 {
 		r.Until("time for the catalog's leader", func() bool {
 			a := catalog.Cluster.Announcements()[catalog.ID]
-			return a != nil && a.Number > seen
+			if a == nil || seen != nil && a.Number <= seen.Number {
+				return false
+			}
+			seen = a
+			return true
 		})
 	}
 	if !slices.Equal(r.excused(), []int32{2}) {

@@ -54,6 +54,14 @@ func (r *floorRig) floor(id int32) *monitor.FloorReport {
 	return &monitor.FloorReport{}
 }
 
+// floorIs waits until ok accepts the floor that a node announces.
+func (r *floorRig) floorIs(id int32, ok func(*monitor.FloorReport) bool) {
+	r.T.Helper()
+	if !r.Poll(func() bool { return ok(r.floor(id)) }) {
+		r.T.Fatalf("node %d has the floor %+v", id, r.floor(id))
+	}
+}
+
 // offer proposes records, each until it is acknowledged. It returns how many will be then. No node may
 // start or stop until they are.
 func (r *floorRig) offer(bytes int) int64 {
@@ -165,9 +173,9 @@ func TestWitnessFillsTheNodeThatWasAway(t *testing.T) {
 			r.flush(1)
 			r.trim()
 			between(r)
-			if f := r.floor(3); f.Index != checkpoint || f.WaitsFor != 2 || f.HeldBytes < 512<<10 {
-				t.Errorf("node 2's checkpoint is %d, and the witness has the floor %+v", checkpoint, f)
-			}
+			r.floorIs(3, func(f *monitor.FloorReport) bool {
+				return f.Index == checkpoint && f.WaitsFor == 2 && f.HeldBytes >= 512<<10
+			})
 			r.Stop(1)
 			if r.Members[2] == nil {
 				r.Start(2)

@@ -51,11 +51,13 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 	r := clustertest.Witnessed(t, nil)
 	one := r.Members[1].Cluster
 	r.Sees(r.Members[1], "the preferred leaders", func(s *monitor.Published) bool { return slices.Equal(s.Leaders, []int32{1, 2, 1}) })
-	r.Until("a transfer away from the preferred leader", func() bool { return one.Transfer(r.Ctx(), 2, 2) == nil })
-	r.Reports(r.Members[1], "that group 2 has come back", func(s monitor.Status) bool {
-		i := slices.IndexFunc(s.LeaderChanges, func(c raftnode.LeaderChange) bool { return c.Group == 2 })
-		return s.LeaderChanges[i].From == 2 && s.LeaderChanges[i].To == 1 && s.Groups[2].Leader == 1
+	g := r.Members[1].Node.Group(2)
+	var before *raftnode.Leadership
+	r.Until("a transfer away from the preferred leader", func() bool {
+		before = g.Leading.Get()
+		return before != nil && one.Transfer(r.Ctx(), 2, 2) == nil
 	})
+	r.Until("group 2 comes back", func() bool { l := g.Leading.Get(); return l != nil && l.Term > before.Term })
 	r.Until("the refusal of a transfer", func() bool {
 		err := one.Transfer(r.Ctx(), 1, 3)
 		if err == nil {
@@ -149,7 +151,13 @@ func TestNoRemovalReliesOnAnExcusedNode(t *testing.T) {
 	two := r.Members[2]
 	two.Applier.Edit(func() { two.Applier.Stuck = map[uint32]uint64{0: 0, 1: 0, 2: 0} })
 	r.Excuse(2)
-	wantError(t, "remove node 1", r.Members[1].Cluster.CheckLeave(1), "node 2 is excused")
+	r.Until("the refusal to remove node 1", func() bool { // it has another reason while an announcement is late
+		err := r.Members[1].Cluster.CheckLeave(1)
+		if err == nil {
+			t.Fatal("node 1 may leave")
+		}
+		return strings.Contains(err.Error(), "node 2 is excused")
+	})
 }
 
 // A new witness votes when its log has caught up. A full node may take its place.

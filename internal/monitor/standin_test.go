@@ -61,7 +61,10 @@ func TestLaggingNodeCannotStandIn(t *testing.T) {
 	m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{group: 0} })
 	awaitShortfall(r, m, "its broker lags") // by a few entries, for long
 	for range monitor.FarBehind + 1 {
-		r.Submit(r.LeaderOf(group).Node, group, fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1})
+		r.Until("an entry", func() bool {
+			_, err := lead.Node.Submit(r.Ctx(), group, fsm.Control(fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1}))
+			return err == nil
+		})
 	}
 	awaitShortfall(r, m, "its broker lacks")
 	m.Applier.Edit(func() { m.Applier.Stuck = nil })

@@ -76,8 +76,11 @@ func TestWitnessInEveryOrderOfFirstStarts(t *testing.T) {
 			c.start(order[2])
 			if order[2] == 3 {
 				c.waitProblem(c.nodes[3], "a witness needs feature level 8")
-			} else if got := c.nodes[3].Catalog().Voters(); len(got) != 3 {
-				t.Errorf("a founding witness has the voters %v", got)
+			} else {
+				c.eventually("a founding witness has three voters", func() (bool, string) {
+					got := c.nodes[3].Catalog().Voters()
+					return len(got) == 3, fmt.Sprint(got)
+				})
 			}
 			lead := c.leader(fsm.CatalogGroup).Catalog()
 			c.waitState(lead, "the nodes with a broker register", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) >= 2 })

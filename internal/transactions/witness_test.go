@@ -21,7 +21,8 @@ func TestTransactionsWithAWitness(t *testing.T) {
 	r.Sees(r.Members[2], "transactions and the topic", func(s *monitor.Published) bool { return s.View.Transactions && s.View.Topics["orders"] != nil })
 	c := r.producer("a", time.Hour)
 	c.write(0, 1, 2)
-	waiting := r.hold(r.Members[1])
+	slow := r.LeaderOf(1)
+	waiting := r.hold(slow)
 	r.is("EndTxn", c.end(true), nil)
 	waiting(1)
 	r.LetWitnessLead()
@@ -30,8 +31,8 @@ func TestTransactionsWithAWitness(t *testing.T) {
 	if problems, _ := witness.Cluster.Transactions.Findings(); problems != nil {
 		t.Errorf("the witness coordinates: %q", problems)
 	}
-	r.Stop(1)
-	r.Start(1)
+	r.Stop(slow.ID)
+	r.Start(slow.ID)
 	c.becomes("CompleteCommit")
 	r.ends(2, 2, 2)
 }

@@ -231,11 +231,17 @@ func (r *Rig) LeaderOf(group uint32) *Member {
 	for _, any = range r.Members {
 		break
 	}
-	var id int32
-	r.Sees(any, "a leader", func(s *monitor.Published) bool { id = s.Leaders[group]; return id > 0 && r.Members[id] != nil })
-	// The leader itself may see it later than others.
-	r.Sees(r.Members[id], "itself as the leader", func(s *monitor.Published) bool { return s.Leaders[group] == id })
-	return r.Members[id]
+	seenBy := func(m *Member) *Member {
+		s, _ := m.Cluster.Published()
+		return r.Members[s.Leaders[group]]
+	}
+	// The leader itself may see it later than others, or have lost the group by then.
+	var leader *Member
+	r.Until(fmt.Sprint("a leader of group ", group), func() bool {
+		leader = seenBy(any)
+		return leader != nil && seenBy(leader) == leader
+	})
+	return leader
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
