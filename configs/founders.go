@@ -1,6 +1,18 @@
 package configs
 
-import "slices"
+import (
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// NewClusterFile returns the file by which an operator says that no older cluster is left, and whether
+// it exists. It is no setting, because it must be lost with data_dir.
+func (c Config) NewClusterFile() (path string, exists bool) {
+	path = filepath.Join(c.DataDir, "new-cluster")
+	_, err := os.Stat(path)
+	return path, err == nil
+}
 
 // validateFounders checks raft.founders. A node that only joins need not list the founders among its
 // peers: they may have left long ago.

@@ -144,7 +144,10 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 	m := &doctor.Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]doctor.MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
 		MaxBatchBytes: int64(min(cfg.Raft.MaxEntryBytes, cfg.Limits.MaxFrameBytes)), Transactions: cfg.Transactions.Enabled,
-		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
+		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1}
+	if file, exists := cfg.NewClusterFile(); !exists {
+		m.NewClusterFile = file
+	}
 	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
 	surveyor, began, bar := foreigntopics.New(cfg.Node.ID, b, b), time.Now(), progress.Start(bars, "doctor")
 	var all errgroup.Group

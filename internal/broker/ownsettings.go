@@ -9,6 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// HasPermissive reports whether the settings of a topic itself are those that a node gives it, and that
+// SetOwnTopicConfig takes away. The limits of timestamps do not count: older brokers lack them.
+func HasPermissive(own map[string]string) bool {
+	return !slices.ContainsFunc(permissive, func(s setting) bool {
+		return s.values[0] != forever && !slices.Contains(s.values, own[s.name])
+	})
+}
+
 // SetOwnTopicConfig gives a topic these settings, and none of Lockstep's. The broker may then refuse or
 // rewrite a committed batch. It returns the settings that the broker does not take.
 func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[string]string) (refused []string, err error) {

@@ -73,7 +73,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	if err != nil {
 		return nil, err
 	}
-	nodeCfg.Broker = brokerCheck{n.broker}
+	nodeCfg.Broker = brokerCheck{n.broker, cfg}
 	n.raft = raftnode.New(nodeCfg)
 	if err := n.raft.Init(); err != nil {
 		return nil, err
@@ -180,7 +180,10 @@ func adminCluster(p *parts.Parts) *admin.Cluster {
 }
 
 // brokerCheck implements raftnode.LocalBroker.
-type brokerCheck struct{ *localBroker }
+type brokerCheck struct {
+	*localBroker
+	cfg configs.Config
+}
 
 // Ahead implements raftnode.LocalBroker.
 func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {

@@ -45,7 +45,7 @@ type Config struct {
 	// is its role.
 	Self fsm.CatalogNode
 
-	// Broker detects an old data_dir; nil turns that off. See setback.go.
+	// Broker detects an old or lost data_dir; nil turns that off. See setback.go.
 	Broker LocalBroker
 
 	Logger hclog.Logger
@@ -59,6 +59,9 @@ type LocalBroker interface {
 	// empty if there are none.
 	// copied says that data_dir was copied or moved since the last start.
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
+	// Objection returns why this node must not found a cluster while it cannot rule out an older
+	// one by asking, empty if it may. hasPeers says that it has peers, and some are silent.
+	Objection(ctx context.Context, hasPeers bool) string
 }
 
 // Timing of a node. All are required unless a default is named.

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -28,6 +29,15 @@ func (n *Node) onlyJoins() string {
 		return fmt.Sprintf("with raft.founders %v", n.founders())
 	}
 	return ""
+}
+
+// brokerObjection asks the broker, unless there are peers and all have said that they have no state.
+// To a node that lost its data_dir, a silent cluster looks like none.
+func (n *Node) brokerObjection(ctx context.Context, silent int) string {
+	if n.cfg.Broker == nil || silent == 0 && len(n.cfg.Peers) > 1 {
+		return ""
+	}
+	return n.cfg.Broker.Objection(ctx, silent > 0)
 }
 
 // outsider reports whether raft.peers lists a node that is no founder, and that this member's

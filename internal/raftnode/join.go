@@ -147,6 +147,10 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
 		return false, nil
 	}
+	if why := n.brokerObjection(ctx, silent); why != "" {
+		n.setJoinProblem(why)
+		return false, nil
+	}
 	return n.foundCluster(ctx, answers)
 }
 

@@ -47,6 +47,8 @@ func (w *keepingBroker) WaitUp(ctx context.Context) error {
 	}
 }
 
+func (w *keepingBroker) Objection(context.Context, bool) string { return "" }
+
 func (w *keepingBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	if !w.up.Get() {
 		return "", errors.New("the broker is down")
@@ -167,6 +169,8 @@ func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 type slowBroker struct{}
 
 func (slowBroker) WaitUp(context.Context) error { return nil }
+
+func (slowBroker) Objection(context.Context, bool) string { return "" }
 
 func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
 	if end, ok := ctx.Deadline(); ok && time.Until(end) <= brokerTimeout {

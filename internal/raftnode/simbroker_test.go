@@ -163,6 +163,9 @@ func (b *simBroker) copyUpTo(ctx context.Context, state *fsm.Group) error {
 // WaitUp implements LocalBroker.
 func (b *simBroker) WaitUp(context.Context) error { return nil }
 
+// Objection implements LocalBroker.
+func (b *simBroker) Objection(context.Context, bool) string { return "" }
+
 // Ahead implements LocalBroker.
 func (b *simBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	known := int64(0)

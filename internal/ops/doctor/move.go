@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
@@ -25,6 +26,10 @@ type Move struct {
 	// Transactions is transactions.enabled, and KeyFile says that scram.key_file is set.
 	Transactions, KeyFile bool
 	User                  string // by which the node will log in
+
+	// NewClusterFile lets the node found a cluster whatever its broker has; empty if it exists.
+	NewClusterFile string
+	HasPeers       bool
 }
 
 // MovedBroker are the questions to that broker.
@@ -54,6 +59,7 @@ const longPause = 20 * time.Second
 func MoveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
+		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
 		{"transactions", func(context.Context) []Finding { return m.transactions() }},
 		{"cluster id", m.clusterID},
 		{"consumer groups", m.groups},
@@ -101,6 +107,21 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 			"producers of larger ones would be refused", "raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
 	}
 	return out
+}
+
+func (m *Move) earlierCluster() []Finding {
+	const why = "the node cannot tell that from a lost data_dir, and clients would wait"
+	switch i := slices.IndexFunc(m.Topics, func(t MovedTopic) bool { return broker.HasPermissive(t.Config) }); {
+	case m.NewClusterFile == "":
+		return ok("the node is told that there is none")
+	case i >= 0:
+		return []Finding{{Severity: Error, What: "topic " + m.Topics[i].Name + " has the configs that Lockstep gives its topics", Why: why,
+			Next: "if no node of that cluster has state any more, create the empty file " + m.NewClusterFile}}
+	case len(m.Topics) == 0 && m.HasPeers:
+		return []Finding{{Severity: Warning, What: "the broker has no topics", Why: why + " until all nodes run",
+			Next: "start the other nodes too, or create the empty file " + m.NewClusterFile}}
+	}
+	return ok("no topic has the configs of one")
 }
 
 func (m *Move) transactions() []Finding {

@@ -35,15 +35,19 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"holes":                 {topic(MovedTopic{Problem: "has holes, though it is not compacted"}), Error},
 		"tiered":                {topic(MovedTopic{Config: map[string]string{"remote.storage.enable": "true"}}), Error},
 		"cannot keep x":         {topic(MovedTopic{Dropped: []string{"x"}}), Warning},
-		"max.message.bytes":     {topic(MovedTopic{Config: map[string]string{"max.message.bytes": "101"}}), Warning},
+		"max.message.bytes":     {topic(MovedTopic{Config: map[string]string{"max.message.bytes": "2147483648"}}), Warning},
 		"a transaction is open": {topic(MovedTopic{Open: true}), Warning},
 		"transactions.enabled":  {topic(MovedTopic{Transactions: true}), Error},
 		"read in 1m0s":          {func(m *Move) { m.Reading = time.Minute }, Warning},
-		"cluster.id":            {func(m *Move) { m.ClusterID = "new" }, Warning},
-		"share groups":          {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"share": {"q"}}} }, Error},
-		"alice":                 {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
+		"Lockstep gives": {topic(MovedTopic{Config: map[string]string{"compression.type": "producer", "max.message.bytes": "2147483647",
+			"message.timestamp.type": "CreateTime", "min.insync.replicas": "1", "segment.jitter.ms": "0"}}), Error},
+		"has no topics": {func(m *Move) { m.HasPeers = true }, Warning},
+		"told that":     {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
+		"cluster.id":    {func(m *Move) { m.ClusterID = "new" }, Warning},
+		"share groups":  {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"share": {"q"}}} }, Error},
+		"alice":         {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
 	} {
-		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 100}
+		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
 		c.edit(m)
 		found := slices.DeleteFunc(Examine(t.Context(), MoveChecks(m)), func(f Finding) bool { return f.Severity == OK && !strings.Contains(f.What, words) })
 		if len(found) != 1 || found[0].Severity != c.want || !strings.Contains(found[0].What, words) || (found[0].Next == "") != (c.want == OK) {

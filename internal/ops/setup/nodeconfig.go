@@ -177,7 +177,7 @@ func (p *Plan) setRaft(d *document, n Node) {
 	d.set("raft.peers", peers)
 	founders := list(p.Founders...)
 	founders.Style = yaml.FlowStyle
-	d.set("raft.founders", founders).HeadComment = "Every other node only joins. After the loss of data_dir, set join: true here."
+	d.set("raft.founders", founders).HeadComment = "Every other node only joins."
 	d.set("raft.tls.cert_file", p.installed(n, nodeCert))
 	d.set("raft.tls.key_file", p.installed(n, nodeKey))
 	d.set("raft.tls.ca_file", p.installed(n, caFile))

@@ -167,6 +167,9 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	w.start(n, someBrokerFile)
 	w.head("Then, on a machine of the cluster:")
 	w.command("%s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
+	if len(p.Nodes) == 2 {
+		notes = append(notes, fmt.Sprintf("Add this node to raft.peers of node %d. If that one loses its data_dir, it finds the cluster only there.", p.Nodes[0].ID))
+	}
 	w.notes(notes)
 	return w.String()
 }

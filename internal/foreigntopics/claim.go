@@ -1,0 +1,44 @@
+package foreigntopics
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"lockstep/internal/broker"
+)
+
+// Claimed returns a topic that shows the broker to be part of a cluster, "" if there is none. empty says
+// that the broker has no topics.
+//
+// Every topic of a cluster has the permissive settings until lockstep leave, also one that was adopted
+// and never written. If the broker does not keep settings, the last batches must do, which stay.
+func (s *Surveyor) Claimed(ctx context.Context) (topic string, empty bool, err error) {
+	infos, err := s.b.Topics(ctx)
+	if err != nil {
+		return "", false, err
+	}
+	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
+	slices.SortFunc(infos, func(a, b broker.TopicInfo) int { return strings.Compare(a.Name, b.Name) })
+	scratch, _ := s.b.OwnTopicConfig(ctx, broker.ScratchTopic) // without it both signs count
+	for _, info := range infos {
+		if claimed, err := s.claimed(ctx, info, broker.HasPermissive(scratch)); err != nil {
+			return "", false, err
+		} else if claimed {
+			return info.Name, false, nil
+		}
+	}
+	return "", len(infos) == 0, nil
+}
+
+func (s *Surveyor) claimed(ctx context.Context, info broker.TopicInfo, keepsSettings bool) (bool, error) {
+	own, err := s.b.OwnTopicConfig(ctx, info.Name)
+	if marked := broker.HasPermissive(own); err != nil || marked || keepsSettings {
+		return marked, err
+	}
+	t, err := bounds(ctx, s.b, s.self, info)
+	if err != nil {
+		return false, err
+	}
+	return s.Former(ctx, t)
+}
