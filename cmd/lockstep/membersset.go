@@ -32,8 +32,8 @@ func membersSetCommand() *cobra.Command {
 		Use:   "set [LIST]",
 		Short: "Add and remove nodes until the members are a list",
 		Long: `Add and remove nodes until the members are a list, written as ID=HOST:PORT,... with the nodes'
-internode ports. The default is raft.peers of this machine's node. The command can be repeated,
-and goes on where an earlier one ended.
+internode ports. The default is raft.peers of this machine's node, and only for its cluster. The
+command can be repeated, and goes on where an earlier one ended.
 
 It adds one node at a time, and waits until that one has all data. Then, with --remove, it
 removes the nodes that are not listed, and waits until they are gone. It also waits for nodes
@@ -76,10 +76,11 @@ func (f *membersSet) goal(args []string) (roster.Goal, error) {
 	if len(args) == 0 && goal.Remove {
 		return goal, errors.New("to remove nodes, write the list: raft.peers may lack nodes that were added later")
 	}
-	peers, err := listedPeers(args)
+	peers, clusterID, err := listedPeers(args)
 	if err != nil {
 		return goal, err
 	}
+	goal.ClusterID = clusterID
 	for _, p := range peers {
 		if err := checkHostPort(p.Address); err != nil || p.ID < 1 {
 			return goal, fmt.Errorf("%q: write an id from 1 up and the node's raft.advertise, such as 2=kafka-2.example:7400", p)
@@ -98,24 +99,28 @@ func (f *membersSet) goal(args []string) (roster.Goal, error) {
 	return goal, nil
 }
 
-// listedPeers reads a list with commas or spaces. Without one it returns raft.peers.
-func listedPeers(args []string) (peers []configs.Peer, _ error) {
+// listedPeers reads a list with commas or spaces. Without one it returns raft.peers, and the
+// cluster that they belong to.
+func listedPeers(args []string) (peers []configs.Peer, clusterID string, _ error) {
 	if len(args) == 0 {
 		cfg, err := ownConfig()
-		return cfg.Raft.Peers, err
+		if err == nil && len(cfg.Raft.Peers) > 0 && cfg.Cluster.ID == "" {
+			err = errors.New("this machine's configuration has no cluster.id, so its raft.peers may be of another cluster: write the list")
+		}
+		return cfg.Raft.Peers, cfg.Cluster.ID, err
 	}
 	for _, entry := range strings.Fields(strings.ReplaceAll(strings.Join(args, " "), ",", " ")) {
 		p, err := configs.ParsePeer(entry)
 		if err != nil {
-			return nil, err
+			return nil, "", err
 		}
 		peers = append(peers, p)
 	}
-	return peers, nil
+	return peers, "", nil
 }
 
 func (f *membersSet) printOrders(ctx context.Context, cmd *cobra.Command, client *admin.Client, goal roster.Goal) error {
-	_, members, err := roster.Members(ctx, client, f.addrs)
+	_, members, err := goal.Members(ctx, client, f.addrs)
 	if err != nil {
 		return err
 	}

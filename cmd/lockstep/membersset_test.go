@@ -1,8 +1,15 @@
 package main
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"lockstep/internal/monitor"
 )
 
 func TestMembersSetRefusesBadLists(t *testing.T) {
@@ -16,5 +23,39 @@ func TestMembersSetRefusesBadLists(t *testing.T) {
 	}
 	if _, err := (&membersSet{wait: 1, remove: true}).goal(nil); err == nil || !strings.Contains(err.Error(), "write the list") {
 		t.Errorf("--remove without a list: %v", err)
+	}
+}
+
+// Both clusters have node 1 at the same address, as on two machines that each run a whole cluster.
+func TestMembersSetKeepsTheOwnPeersFromAnotherCluster(t *testing.T) {
+	var orders atomic.Int32
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = []monitor.MemberReport{{ID: 1, State: "member", Raft: "127.0.0.1:7400", Incarnation: "i", Leads: []uint32{0}}}
+		if r.URL.Path == "/status" {
+			answer = monitor.Status{ClusterID: "theirs", Healthy: true}
+		} else if r.Method == http.MethodPost {
+			orders.Add(1)
+			w.WriteHeader(http.StatusForbidden) // ends the command
+			answer = map[string]string{"error": "refused"}
+		}
+		_ = json.NewEncoder(w).Encode(answer) // the client reports it
+	}))
+	defer s.Close()
+	file := filepath.Join(t.TempDir(), "lockstep.yaml")
+	t.Setenv(configVariable, file)
+	for _, tt := range []struct{ id, flag, want string }{
+		{"ours", "--no-wait", `belongs to the cluster "theirs"`},
+		{"ours", "--dry-run", `belongs to the cluster "theirs"`},
+		{"", "--no-wait", "has no cluster.id"},
+		{"theirs", "--dry-run", "add node 2"},
+	} {
+		writeFile(t, file, []byte("{node: {id: 1}, cluster: {id: '"+tt.id+"'}, raft: {peers: '1=127.0.0.1:7400,2=127.0.0.2:7400'}}"))
+		out, _, err := runCommand(membersSetCommand(), "--admin", s.URL, tt.flag)
+		if err != nil {
+			out = err.Error()
+		}
+		if !strings.Contains(out, tt.want) || orders.Load() > 0 {
+			t.Errorf("%+v: %d orders, %s", tt, orders.Load(), out)
+		}
 	}
 }

@@ -23,6 +23,8 @@ type Node struct {
 // Goal says what the members shall be.
 type Goal struct {
 	Nodes []Node
+	// ClusterID, unless it is empty, is the only cluster that the list is for.
+	ClusterID string
 	// Add and Remove say which orders may be given.
 	Add, Remove bool
 	// NoWait orders all additions at once, and does not wait for the new nodes.
@@ -107,7 +109,7 @@ func (g Goal) check(members []monitor.MemberReport) error {
 		if m == nil || m.State == stateAwaited {
 			continue
 		}
-		stays = true
+		stays = stays || m.Raft == n.Address // every cluster has a node 1
 		switch {
 		case m.Incarnation == "" || m.Witness == n.Witness:
 		case m.Witness:
@@ -117,7 +119,7 @@ func (g Goal) check(members []monitor.MemberReport) error {
 		}
 	}
 	if !stays {
-		return errors.New("no node of the list is in this cluster: check the list and --admin; to exchange all nodes, keep one of them in a first run")
+		return errors.New("no node of the list is in this cluster with its id and address: check the list and --admin; to exchange all nodes, keep one of them in a first run")
 	}
 	return nil
 }

@@ -79,6 +79,17 @@ func TestNext(t *testing.T) {
 	}
 }
 
+// Ids alone would make the list fit any cluster.
+func TestListOfAnotherCluster(t *testing.T) {
+	for _, flags := range []string{"", "no-wait", "only-remove"} {
+		g := goal("1 4", flags)
+		g.Nodes[0].Address = "elsewhere:7400"
+		if step, err := g.Next(cluster("1 2 3")); err == nil {
+			t.Errorf("%q: %s", flags, step)
+		}
+	}
+}
+
 func TestOrders(t *testing.T) {
 	orders, err := goal("1 4 5", "remove").Orders(cluster("1 2 3"))
 	if got := fmt.Sprint(orders, err); got != "[add node 4 at n4:7400 add node 5 at n5:7400 remove node 3 remove node 2] <nil>" {

@@ -53,7 +53,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) ([]monitor.Membe
 	}
 }
 
-// goalError is an error of Goal.Next.
+// goalError says that the goal does not fit the cluster.
 type goalError struct{ error }
 
 // final reports whether waiting cannot mend an error.
@@ -67,7 +67,7 @@ func final(err error) bool {
 }
 
 func (cfg Config) round(ctx context.Context, client *admin.Client) ([]monitor.MemberReport, Step, error) {
-	addr, members, err := Members(ctx, client, cfg.Addrs)
+	addr, members, err := cfg.Goal.Members(ctx, client, cfg.Addrs)
 	if err != nil {
 		return nil, Step{}, err
 	}
@@ -109,9 +109,15 @@ func order(ctx context.Context, client *admin.Client, addr string, s Step) (warn
 
 // Members returns the members as the first node sees them that is in touch with the catalog's
 // leader. A node that waits to join, was removed or is cut off has another list.
-func Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []monitor.MemberReport, _ error) {
+func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []monitor.MemberReport, _ error) {
 	var errs []error
 	for _, addr := range addrs {
+		if err := g.checkCluster(ctx, client, addr); errors.As(err, new(goalError)) {
+			return "", nil, err
+		} else if err != nil {
+			errs = append(errs, err)
+			continue
+		}
 		members, _, err := client.Members(ctx, addr)
 		if err == nil && !slices.ContainsFunc(members, leadsCatalog) {
 			err = fmt.Errorf("the node at %s knows no leader of the catalog", addr)
@@ -126,6 +132,18 @@ func Members(ctx context.Context, client *admin.Client, addrs []string) (addr st
 		return "", nil, errs[i]
 	}
 	return "", nil, errors.Join(errs...)
+}
+
+// checkCluster is for every round, because each may be answered by another node.
+func (g Goal) checkCluster(ctx context.Context, client *admin.Client, addr string) error {
+	if g.ClusterID == "" {
+		return nil
+	}
+	st, _, err := client.Status(ctx, addr)
+	if err == nil && st.ClusterID != g.ClusterID {
+		return goalError{fmt.Errorf("the node at %s belongs to the cluster %q, and the list is raft.peers of %q: correct --admin, or write the list", addr, st.ClusterID, g.ClusterID)}
+	}
+	return err
 }
 
 func leadsCatalog(m monitor.MemberReport) bool {
