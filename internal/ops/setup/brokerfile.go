@@ -22,14 +22,35 @@ const (
 const backupSuffix = ".before-lockstep"
 
 var (
-	oldBlock  = regexp.MustCompile(`(?s)(\r?\n)?` + regexp.QuoteMeta(blockBegin) + `.*?` + regexp.QuoteMeta(blockEnd) + `(\r?\n)?`)
+	blockMark = regexp.MustCompile(`(?m)^(` + regexp.QuoteMeta(blockBegin) + `|` + regexp.QuoteMeta(blockEnd) + `)[ \t]*(\r?\n|\z)`)
+	emptyLast = regexp.MustCompile(`(\n)\r?\n\z`)
 	lineStart = regexp.MustCompile(`[^\r\n]+`)
 )
+
+// withoutBlock returns a broker's file without the lines of an earlier Install.
+func withoutBlock(raw []byte) ([]byte, error) {
+	marks := blockMark.FindAllSubmatchIndex(raw, -1)
+	if marks == nil {
+		return raw, nil
+	}
+	is := func(i int, text string) bool { return string(raw[marks[i][2]:marks[i][3]]) == text }
+	if len(marks) != 2 || !is(0, blockBegin) || !is(1, blockEnd) {
+		return nil, fmt.Errorf("it must have the comments %q and %q once each, or its own lines cannot be told from Lockstep's: delete those, with both comments", blockBegin, blockEnd)
+	}
+	before, after := raw[:marks[0][0]], raw[marks[1][1]:]
+	if len(after) == 0 { // else the empty line may be needed, to end a line that has a backslash
+		return emptyLast.ReplaceAll(before, []byte("$1")), nil
+	}
+	return slices.Concat(before, after), nil
+}
 
 // editBrokerFile returns a broker's file with the lines at its end. Settings that would keep the
 // broker from starting beside them become comments. All else stays, byte for byte.
 func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config) ([]byte, error) {
-	raw = oldBlock.ReplaceAll(raw, nil)
+	raw, err := withoutBlock(raw)
+	if err != nil {
+		return nil, err
+	}
 	entries, err := kafkaconf.Parse(raw)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package setup
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/tlsfiles"
 )
 
 // InstallOptions are the choices of lockstep init install.
@@ -114,6 +116,10 @@ func (in *installer) checkPairs(files tree) error {
 		if err != nil {
 			return fmt.Errorf("%s and %s in %s are not a certificate and its key, as PEM: %w", cert, key, in.Folder, err)
 		}
+		if in.Certificates && cert == nodeCert && !in.trusts(pair.Leaf) {
+			return fmt.Errorf("no CA in %s has signed the certificate in %s, so nothing is changed: the folder is from another lockstep init, "+
+				`or the first step of "A new CA" in docs/security.md is missing`, filepath.Join(in.dir, caFile), in.Folder)
+		}
 		for _, l := range in.cfg.AdvertisedListeners {
 			if cert == listenerCert && l.Encrypted() && !covers(pair.Leaf, []string{l.Host}) {
 				in.notes = append(in.notes, fmt.Sprintf("%s is not valid for %q, which the node advertises. Clients that check names may refuse it.", cert, l.Host))
@@ -128,6 +134,13 @@ func (in *installer) checkPairs(files tree) error {
 		}
 	}
 	return nil
+}
+
+// trusts reports whether an installed CA has signed a certificate. Two runs of init for one broker have
+// the same cluster id, and the other's certificate would cut the node off.
+func (in *installer) trusts(cert *x509.Certificate) bool {
+	cas, err := tlsfiles.ReadCertificates(filepath.Join(in.dir, caFile))
+	return errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
 }
 
 // place plans the copy of a file. Certificates and the configuration are public, so that every
@@ -145,9 +158,19 @@ func (in *installer) place(name string, data []byte) error {
 		return nil
 	}
 	replace, err := replacing(c.path, data)
-	switch {
-	case err != nil || replace == nil:
+	if err != nil {
 		return err
+	}
+	info, err := os.Stat(c.path)
+	switch {
+	case err != nil:
+		return err
+	case (replace == nil || in.Certificates) && c.mode&0o007 == 0 && info.Mode()&0o007 != 0:
+		// A secret that was copied by hand, or a certificate that now comes with its key.
+		c.path, err = filepath.EvalSymlinks(c.path)
+		in.changes = append(in.changes, c)
+		return err
+	case replace == nil:
 	case in.Certificates:
 		in.changes = append(in.changes, replace[1]) // an old key is not worth a copy
 	case in.Force || name == configFile && unfilled(c.path):
@@ -173,12 +196,16 @@ func (in *installer) editBroker() error {
 	if err != nil {
 		return err
 	}
-	raw, _, err := readBrokerFile(in.BrokerFile)
+	old, settings, err := readBrokerFile(in.BrokerFile)
 	if err != nil {
 		return err
 	}
-	if raw, err = editBrokerFile(raw, lines, in.cfg); err != nil {
+	raw, err := editBrokerFile(old, lines, in.cfg)
+	if err != nil {
 		return fmt.Errorf("nothing is changed: %s: %w", in.BrokerFile, err)
+	}
+	if key := firstChange(settings, raw); key != "" && blockMark.Match(old) && !in.Force {
+		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines, and keeps a copy", in.BrokerFile, key)
 	}
 	replace, err := replacing(in.BrokerFile, raw)
 	in.changes = append(in.changes, replace...)
@@ -187,4 +214,16 @@ func (in *installer) editBroker() error {
 		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))
 	}
 	return err
+}
+
+// firstChange returns a setting that differs in an edited file, "" if none does.
+func firstChange(old kafkaconf.Properties, edited []byte) string {
+	entries, _ := kafkaconf.Parse(edited) // it was just written
+	now := kafkaconf.Collect(entries)
+	for _, key := range slices.Concat(slices.Sorted(maps.Keys(now)), slices.Sorted(maps.Keys(old))) {
+		if now[key] != old[key] {
+			return key
+		}
+	}
+	return ""
 }

@@ -94,7 +94,11 @@ func (p *Plan) config(n Node) ([]byte, error) {
 	for _, entry := range p.Settings {
 		key, value, _ := strings.Cut(entry, "=")
 		// Without a tag a number or a boolean gets no quotes. Load reads all of them as text.
-		d.set(key, &yaml.Node{Kind: yaml.ScalarNode, Value: value})
+		plain := &yaml.Node{Kind: yaml.ScalarNode, Value: value}
+		if plain.ShortTag() == "!!null" { // it would mean the default
+			plain = scalar(value)
+		}
+		d.set(key, plain)
 	}
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "# Node %d on %s, written by lockstep init. You may edit it:\n# /usr/share/doc/lockstep/configs/reference.yaml explains every key.\n", n.ID, n.Name)
