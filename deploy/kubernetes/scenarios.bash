@@ -158,6 +158,7 @@ scenario_grow() {
 scenario_witness() {
   local before
   use small replicas=2,witness.enabled=true,config.recovery.replace=auto
+  await 60 "the witness is ready" ready witness-0 # Helm does not wait for a StatefulSet with OnDelete
   expect "members" "$(members 1)" "1 2 100"
   says " 2 brokers" kcat -L -b "$(address 1):9092" >/dev/null || fail "clients do not see two brokers"
   start_load
