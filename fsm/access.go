@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"errors"
-	"iter"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -69,14 +68,3 @@ func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
 	r.Revision = a.Revision
 	return r, true
 }
-
-// accessReader implements access.Reader.
-type accessReader struct{ *stateReader }
-
-func (r accessReader) Fail(format string, args ...any)          { r.fail(format, args...) }
-func (r accessReader) Number(what string, limit uint64) uint64  { return r.number(what, limit) }
-func (r accessReader) Each(what string, size int) iter.Seq[int] { return r.each(what, size) }
-func (r accessReader) Bytes(what string, n int) []byte          { return r.bytes(what, n) }
-func (r accessReader) String(what string) string                { return r.string(what) }
-func (r accessReader) Uint64(what string) uint64                { return r.uint64(what) }
-func (r accessReader) Flag(what string) bool                    { return r.flag(what) }

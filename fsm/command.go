@@ -10,6 +10,7 @@ import (
 	"io"
 	"math"
 
+	"lockstep/fsm/codec"
 	"lockstep/kafkawire"
 )
 
@@ -81,12 +82,12 @@ func appendTP(b []byte, tp TP) []byte {
 }
 
 func decodeTP(body []byte) (tp TP, rest []byte, err error) {
-	topic, n := uvarint(body)
+	topic, n := codec.Uvarint(body)
 	if n <= 0 {
 		return tp, nil, fmt.Errorf("topic: %w", ErrCorruptEntry)
 	}
 	body = body[n:]
-	partition, n := uvarint(body)
+	partition, n := codec.Uvarint(body)
 	if n <= 0 || partition > math.MaxInt32 {
 		return tp, nil, fmt.Errorf("partition: %w", ErrCorruptEntry)
 	}
@@ -131,16 +132,6 @@ func decodeControl(body []byte, into any) error {
 	return nil
 }
 
-// uvarint is binary.Uvarint for canonical encodings only, so that an entry has one
-// encoding. It treats an unnecessary last byte like a missing one.
-func uvarint(b []byte) (v uint64, n int) {
-	v, n = binary.Uvarint(b)
-	if n > 1 && b[n-1] == 0 {
-		return 0, 0
-	}
-	return v, n
-}
-
 // EncodeEntry encodes commands as one Raft entry. The result must never be modified: Raft,
 // its cache and the state machine share it.
 func EncodeEntry(elapsedMs uint32, cmds []Command) []byte {
@@ -169,14 +160,14 @@ func DecodeEntry(data []byte) (elapsedMs uint32, cmds []Command, err error) {
 		return 0, nil, fmt.Errorf("format version %d: %w", data[0], ErrUnknownCommand)
 	}
 	rest := data[1:]
-	e, n := uvarint(rest)
+	e, n := codec.Uvarint(rest)
 	if n <= 0 || e > 1<<32-1 {
 		return 0, nil, fmt.Errorf("clock step: %w", ErrCorruptEntry)
 	}
 	rest = rest[n:]
 	for len(rest) > 0 {
 		kind := Kind(rest[0])
-		size, n := uvarint(rest[1:])
+		size, n := codec.Uvarint(rest[1:])
 		if n <= 0 || size > uint64(len(rest)-1-n) {
 			return 0, nil, fmt.Errorf("command %d: %w", len(cmds), ErrCorruptEntry)
 		}

@@ -76,26 +76,26 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 // decodeUpdateMembers reads the body of KindUpdateMembers. The result's encoded members
 // alias it.
 func decodeUpdateMembers(body []byte) (any, error) {
-	r, a := &stateReader{rest: body}, new(UpdateMembers)
-	a.Term = r.number("term", math.MaxUint64)
-	a.Group = r.string("consumer group")
+	r, a := newReader(body), new(UpdateMembers)
+	a.Term = r.Number("term", math.MaxUint64)
+	a.Group = r.String("consumer group")
 	a.Epochs = r.epochs()
-	for range r.each("members", minEpochMemberSize) {
-		raw := r.sized("member")
+	for range r.Each("members", minEpochMemberSize) {
+		raw := r.Sized("member")
 		a.Changed, a.encoded = append(a.Changed, r.epochMemberIn(raw)), append(a.encoded, raw)
 	}
-	a.Removed = r.strings("removed member")
+	a.Removed = r.Strings("removed member")
 	return r.command(a)
 }
 
 func (r *stateReader) epochs() (e Epochs) {
-	if e.Group = r.int31("epoch"); e.Group == 0 {
-		r.fail("members without an epoch")
+	if e.Group = r.Int31("epoch"); e.Group == 0 {
+		r.Fail("members without an epoch")
 	}
-	if e.Target = r.int31("target epoch"); e.Target > e.Group {
-		r.fail("targets of epoch %d, the consumer group is in %d", e.Target, e.Group)
+	if e.Target = r.Int31("target epoch"); e.Target > e.Group {
+		r.Fail("targets of epoch %d, the consumer group is in %d", e.Target, e.Group)
 	}
-	e.Topics = r.uint64("hash of topics")
+	e.Topics = r.Uint64("hash of topics")
 	return e
 }
 
@@ -103,36 +103,36 @@ func (r *stateReader) epochs() (e Epochs) {
 func (r *stateReader) epochMemberIn(raw []byte) EpochMember {
 	m, err := readWhole(raw, (*stateReader).epochMember)
 	if err != nil {
-		r.fail("%v", err)
+		r.Fail("%v", err)
 	}
 	return m
 }
 
 func (r *stateReader) epochMember() (m EpochMember) {
 	for _, s := range []*string{&m.ID, &m.Instance, &m.Rack, &m.ClientID, &m.ClientHost, &m.Assignor, &m.Pattern} {
-		*s = r.string("member")
+		*s = r.String("member")
 	}
-	m.RebalanceMs = r.int31("rebalance timeout")
-	m.Topics, m.Matches = r.strings("topic"), r.strings("match")
-	m.Epoch, m.Previous = r.int31("epoch"), r.int31("previous epoch")
-	flags := r.number("flags", memberAway|memberWaits)
+	m.RebalanceMs = r.Int31("rebalance timeout")
+	m.Topics, m.Matches = r.Strings("topic"), r.Strings("match")
+	m.Epoch, m.Previous = r.Int31("epoch"), r.Int31("previous epoch")
+	flags := r.Number("flags", memberAway|memberWaits)
 	m.Away, m.Waits = flags&memberAway != 0, flags&memberWaits != 0
 	m.Assigned, m.Revoking, m.Target = r.partitions(), r.partitions(), r.partitions()
 	for range len(m.Assigned) + len(m.Revoking) {
-		m.SinceEpoch = append(m.SinceEpoch, r.int31("epoch of a partition"))
+		m.SinceEpoch = append(m.SinceEpoch, r.Int31("epoch of a partition"))
 	}
 	if m.ID == "" {
-		r.fail("a member without an id")
+		r.Fail("a member without an id")
 	}
 	return m
 }
 
 // partitions reads partitions, which must be sorted: a state has one encoding.
 func (r *stateReader) partitions() (all []TP) {
-	for i := range r.each("partitions", minEpochPartitionSize) {
-		tp := TP{Topic: r.number("topic", math.MaxUint64), Partition: r.int31("partition")}
+	for i := range r.Each("partitions", minEpochPartitionSize) {
+		tp := TP{Topic: r.Number("topic", math.MaxUint64), Partition: r.Int31("partition")}
 		if i > 0 && tp.Compare(all[i-1]) <= 0 {
-			r.fail("%s follows %s: not sorted", tp, all[i-1])
+			r.Fail("%s follows %s: not sorted", tp, all[i-1])
 		}
 		all = append(all, tp)
 	}
@@ -155,16 +155,16 @@ func (m *EpochMembers) appendTo(b []byte) []byte {
 
 // epochMembers reads what appendTo wrote. The result does not alias the input.
 func (r *stateReader) epochMembers() *EpochMembers {
-	if !r.flag("members") {
+	if !r.Flag("members") {
 		return nil
 	}
 	m := &EpochMembers{Epochs: r.epochs(), members: make(map[string][]byte)}
 	last := ""
-	for range r.each("members", minEpochMemberSize) {
-		raw := r.owned("member")
+	for range r.Each("members", minEpochMemberSize) {
+		raw := r.Owned("member")
 		id := r.epochMemberIn(raw).ID
 		if id <= last {
-			r.fail("member %q follows %q: not sorted", id, last)
+			r.Fail("member %q follows %q: not sorted", id, last)
 		}
 		m.members[id], last = raw, id
 	}

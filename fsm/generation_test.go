@@ -34,11 +34,11 @@ func (m *machine) in(term uint64, cmd Command) Result {
 func (m *machine) reread() {
 	m.t.Helper()
 	b := m.Catalog.appendConsumers(nil)
-	r := &stateReader{rest: b}
+	r := newReader(b)
 	c := newCatalog()
 	c.FeatureLevel, c.Topics = m.Catalog.FeatureLevel, m.Catalog.Topics
-	if r.consumers(c, m.ClockMs); r.end() != nil {
-		m.t.Fatal(r.err)
+	if r.consumers(c, m.ClockMs); r.End() != nil {
+		m.t.Fatal(r.Err)
 	}
 	if !reflect.DeepEqual(c.ConsumerGroups, m.Catalog.ConsumerGroups) {
 		m.t.Fatalf("read %+v, want %+v", c.ConsumerGroups, m.Catalog.ConsumerGroups)

@@ -91,67 +91,67 @@ func appendAssignments(b []byte, assignments [][]byte) []byte {
 // The decoders' results alias body in their encoded fields, which apply copies.
 
 func decodeBeginGeneration(body []byte) (any, error) {
-	r, a := &stateReader{rest: body}, new(BeginGeneration)
+	r, a := newReader(body), new(BeginGeneration)
 	a.Term, a.Group, a.Number = r.fence()
-	a.encoded = r.rest
+	a.encoded = r.Rest
 	a.Roster = r.roster()
 	return r.command(a)
 }
 
 func decodeAssignGeneration(body []byte) (any, error) {
-	r, a := &stateReader{rest: body}, new(AssignGeneration)
+	r, a := newReader(body), new(AssignGeneration)
 	a.Term, a.Group, a.Number = r.fence()
-	a.encoded = r.rest
+	a.encoded = r.Rest
 	a.Assignments = r.assignments()
 	return r.command(a)
 }
 
 func decodeReplaceMember(body []byte) (any, error) {
-	r, a := &stateReader{rest: body}, new(ReplaceMember)
+	r, a := newReader(body), new(ReplaceMember)
 	a.Term, a.Group, a.Number = r.fence()
-	a.Old = r.string("member id")
+	a.Old = r.String("member id")
 	a.Member = r.member()
 	return r.command(a)
 }
 
 func (r *stateReader) fence() (term uint64, group string, generation int32) {
-	term = r.number("term", math.MaxUint64)
-	group = r.string("consumer group")
-	if generation = r.int31("generation"); generation == 0 {
-		r.fail("a generation without a number")
+	term = r.Number("term", math.MaxUint64)
+	group = r.String("consumer group")
+	if generation = r.Int31("generation"); generation == 0 {
+		r.Fail("a generation without a number")
 	}
 	return term, group, generation
 }
 
 func (r *stateReader) roster() (roster Roster) {
-	if kind := r.number("kind of roster", math.MaxUint8); kind != classicRoster {
-		r.fail("a roster of kind %d", kind)
+	if kind := r.Number("kind of roster", math.MaxUint8); kind != classicRoster {
+		r.Fail("a roster of kind %d", kind)
 	}
-	roster.ProtocolType = r.string("protocol type")
-	roster.Protocol = r.string("protocol")
-	roster.Leader = r.string("leader")
-	for range r.each("members", minMemberSize) {
+	roster.ProtocolType = r.String("protocol type")
+	roster.Protocol = r.String("protocol")
+	roster.Leader = r.String("leader")
+	for range r.Each("members", minMemberSize) {
 		roster.Members = append(roster.Members, r.member())
 	}
 	return roster
 }
 
 func (r *stateReader) member() (m GroupMember) {
-	m.ID = r.string("member id")
-	m.Instance = r.string("instance")
-	m.ClientID = r.string("client id")
-	m.ClientHost = r.string("client host")
-	m.SessionMs = r.int31("session timeout")
-	m.RebalanceMs = r.int31("rebalance timeout")
-	for range r.each("protocols", minOfferedSize) {
-		m.Protocols = append(m.Protocols, OfferedProtocol{Name: r.string("protocol"), Metadata: r.owned("metadata")})
+	m.ID = r.String("member id")
+	m.Instance = r.String("instance")
+	m.ClientID = r.String("client id")
+	m.ClientHost = r.String("client host")
+	m.SessionMs = r.Int31("session timeout")
+	m.RebalanceMs = r.Int31("rebalance timeout")
+	for range r.Each("protocols", minOfferedSize) {
+		m.Protocols = append(m.Protocols, OfferedProtocol{Name: r.String("protocol"), Metadata: r.Owned("metadata")})
 	}
 	return m
 }
 
 func (r *stateReader) assignments() (all [][]byte) {
-	for range r.each("assignments", 1) {
-		all = append(all, r.owned("assignment"))
+	for range r.Each("assignments", 1) {
+		all = append(all, r.Owned("assignment"))
 	}
 	return all
 }
@@ -171,26 +171,26 @@ func (g *Generation) appendTo(b []byte) []byte {
 
 // generation reads what appendTo wrote. The result does not alias the input.
 func (r *stateReader) generation() *Generation {
-	g := &Generation{Number: r.int31("generation")}
+	g := &Generation{Number: r.Int31("generation")}
 	if g.Number == 0 {
 		return nil
 	}
-	g.Assigned = r.flag("assigned")
-	g.roster = r.owned("roster")
+	g.Assigned = r.Flag("assigned")
+	g.roster = r.Owned("roster")
 	if g.Assigned {
-		g.assignments = r.owned("assignments")
+		g.assignments = r.Owned("assignments")
 	}
-	if r.err != nil {
+	if r.Err != nil {
 		return nil
 	}
 	roster, err := g.Roster()
 	if err != nil {
-		r.fail("roster of generation %d: %v", g.Number, err)
+		r.Fail("roster of generation %d: %v", g.Number, err)
 		return nil
 	}
 	g.Size = len(roster.Members)
 	if all, err := g.Assignments(); err != nil || g.Assigned && (g.Size == 0 || g.Size != len(all)) {
-		r.fail("assignments of generation %d do not fit its members", g.Number)
+		r.Fail("assignments of generation %d do not fit its members", g.Number)
 	}
 	return g
 }

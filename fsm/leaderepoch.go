@@ -43,7 +43,7 @@ func (r *stateReader) keptEpoch(c *Catalog) LeaderEpoch {
 }
 
 func (r *stateReader) leaderEpoch() LeaderEpoch {
-	return LeaderEpoch(r.number("leader epoch", math.MaxInt32+1))
+	return LeaderEpoch(r.Number("leader epoch", math.MaxInt32+1))
 }
 
 // appendEpochs ends a command with the leader epochs of all its offsets. If none has one it adds
@@ -63,7 +63,7 @@ func appendEpochs(b []byte, lists ...[]OffsetToCommit) []byte {
 
 // leaderEpochs reads what appendEpochs wrote into the offsets.
 func (r *stateReader) leaderEpochs(lists ...[]OffsetToCommit) {
-	if len(r.rest) == 0 {
+	if len(r.Rest) == 0 {
 		return
 	}
 	some := false
@@ -74,7 +74,7 @@ func (r *stateReader) leaderEpochs(lists ...[]OffsetToCommit) {
 		}
 	}
 	if !some {
-		r.fail("bytes follow the offsets, and are no leader epochs")
+		r.Fail("bytes follow the offsets, and are no leader epochs")
 	}
 }
 

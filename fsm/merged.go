@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/codec"
 	"lockstep/kafkawire"
 )
 
@@ -60,7 +61,7 @@ func decodeMerged(body []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("merged append: %w", err)
 	}
-	parts, n := uvarint(body)
+	parts, n := codec.Uvarint(body)
 	if n <= 0 || parts > uint64(len(body)-n)/kafkawire.SenderLen {
 		return nil, fmt.Errorf("merged append to %s: number of parts: %w", tp, ErrCorruptEntry)
 	}

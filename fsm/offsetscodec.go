@@ -63,30 +63,30 @@ func appendCommitted(b []byte, tp TP, offset int64, metadata string) []byte {
 
 // committed reads what appendCommitted wrote.
 func (r *stateReader) committed() (tp TP, offset int64, metadata string) {
-	tp.Topic = r.number("topic", math.MaxUint64)
-	tp.Partition = r.int31("partition")
-	offset = int64(r.uint64("offset"))
-	return tp, offset, r.string("metadata")
+	tp.Topic = r.Number("topic", math.MaxUint64)
+	tp.Partition = r.Int31("partition")
+	offset = int64(r.Uint64("offset"))
+	return tp, offset, r.String("metadata")
 }
 
 // decodeCommit is the inverse of CommitCommand. The result does not alias body.
 func decodeCommit(body []byte) (any, error) {
-	r := &stateReader{rest: body}
-	a := &CommitOffsets{Commits: make([]OffsetCommit, r.count("commits", minCommitSize))}
+	r := newReader(body)
+	a := &CommitOffsets{Commits: make([]OffsetCommit, r.Count("commits", minCommitSize))}
 	for i := range a.Commits {
 		c := &a.Commits[i]
-		c.Group = r.string("group")
-		c.Slot = int(r.int31("slot"))
-		c.Epoch = r.int63("epoch")
-		c.ProposalNumber = r.int63("turn")
-		c.Member = r.flag("member")
-		c.RetentionMs = int64(r.number("retention", math.MaxInt64+1) - 1)
-		c.Offsets = make([]OffsetToCommit, r.count("partitions", minCommittedSize))
+		c.Group = r.String("group")
+		c.Slot = int(r.Int31("slot"))
+		c.Epoch = r.Int63("epoch")
+		c.ProposalNumber = r.Int63("turn")
+		c.Member = r.Flag("member")
+		c.RetentionMs = int64(r.Number("retention", math.MaxInt64+1) - 1)
+		c.Offsets = make([]OffsetToCommit, r.Count("partitions", minCommittedSize))
 		for j := range c.Offsets {
 			o := &c.Offsets[j]
 			o.TP, o.Offset, o.Metadata = r.committed()
 		}
-		if r.err != nil {
+		if r.Err != nil {
 			break
 		}
 	}
@@ -121,14 +121,14 @@ func (c *Catalog) appendConsumers(b []byte) []byte {
 // consumers reads what appendConsumers wrote into c. clockMs is the state's clock.
 func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 	last := ""
-	for i := range r.each("consumer groups", minConsumersSize) {
-		name := r.string("consumer group")
+	for i := range r.Each("consumer groups", minConsumersSize) {
+		name := r.String("consumer group")
 		if i > 0 && name <= last {
-			r.fail("consumer group %q follows %q: not sorted", name, last)
+			r.Fail("consumer group %q follows %q: not sorted", name, last)
 		}
 		g := &ConsumerGroup{LastMemberMs: r.clock("consumer group", clockMs), Offsets: make(map[TP]CommittedOffset)}
 		if len(name) > MaxGroupID {
-			r.fail("a consumer group's name has %d bytes", len(name))
+			r.Fail("a consumer group's name has %d bytes", len(name))
 		}
 		r.committedOffsets(c, g, clockMs)
 		if c.FeatureLevel >= CoordinatorLevel {
@@ -138,10 +138,10 @@ func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 			g.Members = r.epochMembers()
 		}
 		if g.Generation != nil && g.Members != nil {
-			r.fail("a consumer group with members of both protocols")
+			r.Fail("a consumer group with members of both protocols")
 		}
 		if len(g.Offsets) == 0 && g.Generation == nil && g.Members == nil {
-			r.fail("a consumer group without offsets")
+			r.Fail("a consumer group without offsets")
 		}
 		last, c.ConsumerGroups[name] = name, g
 	}
@@ -149,19 +149,19 @@ func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 
 func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int64) {
 	var last TP
-	for i := range r.each("committed offsets", minCommittedSize+2) {
+	for i := range r.Each("committed offsets", minCommittedSize+2) {
 		var o CommittedOffset
 		var tp TP
 		tp, o.Offset, o.Metadata = r.committed()
 		o.CommitMs = r.clock("commit", clockMs)
-		o.ExpireMs, o.LeaderEpoch = r.int63("end of an offset"), r.keptEpoch(c)
+		o.ExpireMs, o.LeaderEpoch = r.Int63("end of an offset"), r.keptEpoch(c)
 		switch {
 		case i > 0 && last.Compare(tp) >= 0:
-			r.fail("the offset of %s follows that of %s: not sorted", tp, last)
+			r.Fail("the offset of %s follows that of %s: not sorted", tp, last)
 		case !c.hasPartition(tp):
-			r.fail("an offset of %s, which the catalog does not have", tp)
+			r.Fail("an offset of %s, which the catalog does not have", tp)
 		case metadataTooLarge(o.Metadata):
-			r.fail("an offset with %d bytes of metadata", len(o.Metadata))
+			r.Fail("an offset with %d bytes of metadata", len(o.Metadata))
 		}
 		g.Offsets[tp], last = o, tp
 	}
@@ -169,5 +169,5 @@ func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int
 
 // clock reads a time of the replicated clock that is not after now.
 func (r *stateReader) clock(what string, now int64) int64 {
-	return int64(r.number("clock of a "+what, uint64(now)))
+	return int64(r.Number("clock of a "+what, uint64(now)))
 }

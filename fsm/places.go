@@ -147,7 +147,7 @@ func (c *Catalog) decodePlacements(r *stateReader, placements []Placement) {
 	for i := range placements {
 		p := &placements[i]
 		if p.Group == CatalogGroup || p.Factor < 1 || p.Factor > MaxFactor || !slices.IsSorted(p.Nodes) {
-			r.fail("group %d has the placement %v with factor %d", p.Group, p.Nodes, p.Factor)
+			r.Fail("group %d has the placement %v with factor %d", p.Group, p.Nodes, p.Factor)
 			return
 		}
 		if c.Placements == nil {

@@ -82,11 +82,11 @@ func (p *Partition) appendLateStarts(b []byte) []byte {
 }
 
 func (r *stateReader) lateStarts(p *Partition) {
-	n := r.number("late starts", maxLateStarts)
+	n := r.Number("late starts", maxLateStarts)
 	if n == 0 {
-		r.fail("%s has late starts without a producer", p.TP)
+		r.Fail("%s has late starts without a producer", p.TP)
 	}
 	for range n {
-		p.lateStarts = append(p.lateStarts, lateStart{r.int63("producer id"), r.int15("producer epoch"), r.int31("late start")})
+		p.lateStarts = append(p.lateStarts, lateStart{r.Int63("producer id"), r.Int15("producer epoch"), r.Int31("late start")})
 	}
 }

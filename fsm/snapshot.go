@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"lockstep/fsm/access"
+	"lockstep/fsm/codec"
 )
 
 // The encoding of a group's whole state. Numbers are uvarints. Strings and documents have
@@ -50,7 +51,7 @@ const stateMagic = "LSG"
 // Errors of the state's codec.
 var (
 	// ErrCorruptState is returned when the bytes are not a complete state.
-	ErrCorruptState = errors.New("corrupt group state")
+	ErrCorruptState = codec.ErrCorrupt
 	// ErrUnknownState is returned when a newer build wrote the state.
 	ErrUnknownState = errors.New("group state has a format that this build does not know: upgrade this node")
 )
@@ -159,18 +160,18 @@ func decodeGroup(data []byte) (*Group, error) {
 	if binary.LittleEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
 		return nil, fmt.Errorf("checksum: %w", ErrCorruptState)
 	}
-	r := &stateReader{rest: data[head:end]}
-	g := NewGroup(uint32(r.number("group", 1<<32-1)))
-	g.Index = r.number("index", 1<<64-1)
-	g.ClockMs = r.int62("clock")
-	g.CatalogIndex = r.number("level", 1<<64-1)
-	g.PartitionsVersion = r.number("shape", 1<<64-1)
-	g.Recovery = int16(r.number("recovery number", 1<<15-1))
-	g.KeepsSpans = version >= spansStateVersion && r.number("keeps spans", 1) == 1
+	r := newReader(data[head:end])
+	g := NewGroup(uint32(r.Number("group", 1<<32-1)))
+	g.Index = r.Number("index", 1<<64-1)
+	g.ClockMs = r.Int62("clock")
+	g.CatalogIndex = r.Number("level", 1<<64-1)
+	g.PartitionsVersion = r.Number("shape", 1<<64-1)
+	g.Recovery = int16(r.Number("recovery number", 1<<15-1))
+	g.KeepsSpans = version >= spansStateVersion && r.Number("keeps spans", 1) == 1
 	g.decodeTopics(r)
 	g.decodePartitions(r)
 	g.decodeCatalog(r, version)
-	if err := r.end(); err != nil {
+	if err := r.End(); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -178,11 +179,11 @@ func decodeGroup(data []byte) (*Group, error) {
 
 func (g *Group) decodeTopics(r *stateReader) {
 	last := uint64(0)
-	for i := range r.each("topics", 1) {
+	for i := range r.Each("topics", 1) {
 		o := new(Open)
 		r.document("topic", o)
 		if i > 0 && o.Topic <= last {
-			r.fail("topic %d follows topic %d: not sorted", o.Topic, last)
+			r.Fail("topic %d follows topic %d: not sorted", o.Topic, last)
 		}
 		last = o.Topic
 		g.Topics[last] = o
@@ -192,44 +193,44 @@ func (g *Group) decodeTopics(r *stateReader) {
 func (g *Group) decodePartitions(r *stateReader) {
 	var last *Partition
 	held := make(map[uint64]struct{})
-	for range r.each("partitions", minPartitionSize) {
+	for range r.Each("partitions", minPartitionSize) {
 		p := r.partition(g.ClockMs)
 		if g.KeepsSpans {
 			r.spans(p, g.ClockMs)
 		}
 		switch {
 		case last != nil && last.TP.Compare(p.TP) >= 0:
-			r.fail("partition %s follows %s: not sorted", p.TP, last.TP)
+			r.Fail("partition %s follows %s: not sorted", p.TP, last.TP)
 		case g.Topics[p.TP.Topic] == nil:
-			r.fail("partition %s belongs to no open topic", p.TP)
+			r.Fail("partition %s belongs to no open topic", p.TP)
 		}
 		last = p
 		held[p.TP.Topic] = struct{}{}
 		g.Partitions[p.TP] = p
 	}
 	if len(held) != len(g.Topics) {
-		r.fail("%d open topics, but partitions of %d", len(g.Topics), len(held))
+		r.Fail("%d open topics, but partitions of %d", len(g.Topics), len(held))
 	}
 }
 
 func (g *Group) decodeCatalog(r *stateReader, version byte) {
-	switch has := r.number("catalog", 1) == 1; {
-	case r.err != nil:
+	switch has := r.Number("catalog", 1) == 1; {
+	case r.Err != nil:
 	case has != (g.Catalog != nil):
-		r.fail("group %d and a catalog: %t", g.ID, has)
+		r.Fail("group %d and a catalog: %t", g.ID, has)
 	case has:
 		s := new(catalogState)
 		r.document("catalog", s)
-		if r.err == nil {
+		if r.Err == nil {
 			g.Catalog = s.catalog(r)
 		}
-		if r.err == nil && version >= offsetsStateVersion {
+		if r.Err == nil && version >= offsetsStateVersion {
 			r.consumers(g.Catalog, g.ClockMs)
 		}
-		if r.err == nil && version >= accessStateVersion {
-			g.Catalog.Access = access.Read(accessReader{r}, g.Catalog.FeatureLevel >= IdentityLevel)
+		if r.Err == nil && version >= accessStateVersion {
+			g.Catalog.Access = access.Read(&r.Reader, g.Catalog.FeatureLevel >= IdentityLevel)
 		}
-		if r.err == nil && g.Catalog.FeatureLevel >= TransactionLevel {
+		if r.Err == nil && g.Catalog.FeatureLevel >= TransactionLevel {
 			r.catalogTransactions(g)
 		}
 	}
@@ -295,7 +296,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c.Coordinators, c.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
 	for slot, number := range s.ProposalNumbers {
 		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
-			r.fail("proposal number %d of coordinator slot %d", number, slot)
+			r.Fail("proposal number %d of coordinator slot %d", number, slot)
 			continue
 		}
 		c.proposalNumbers[slot] = number
@@ -306,7 +307,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	for i := range s.Topics {
 		t := &s.Topics[i]
 		if t.ID >= c.nextTopic {
-			r.fail("topic %d, but the next one is %d", t.ID, c.nextTopic)
+			r.Fail("topic %d, but the next one is %d", t.ID, c.nextTopic)
 		}
 		c.Topics[t.ID], c.byName[t.Name] = t, t.ID
 	}
@@ -315,25 +316,25 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	}
 	c.decodePlacements(r, s.Placements)
 	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > maxDeletedNames {
-		r.fail("%d names of deleted topics", len(c.deletedNames))
+		r.Fail("%d names of deleted topics", len(c.deletedNames))
 	}
 	c.FeatureLevel, c.TopicSeed, c.Survey = s.FeatureLevel, s.TopicSeed, s.Survey
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
-		r.fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
+		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
 	for id, name := range s.Reserved {
 		if id >= c.nextTopic || c.Topics[id] != nil {
-			r.fail("topic id %d is reserved", id)
+			r.Fail("topic id %d is reserved", id)
 		}
 		c.reserved[id] = name
 	}
 	// An entry in the wrong place, or a second one with its key, would be encoded in
 	// another order or only once.
 	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.byName) != len(c.Topics) {
-		r.fail("the catalog is not sorted")
+		r.Fail("the catalog is not sorted")
 	}
 	if n := len(c.Coordinators); n != 0 && n != CoordinatorSlots {
-		r.fail("%d coordinator slots", n)
+		r.Fail("%d coordinator slots", n)
 	}
 	return c
 }

@@ -152,19 +152,19 @@ func (p *Partition) appendSpans(b []byte, nowMs int64) []byte {
 }
 
 func (r *stateReader) spans(p *Partition, nowMs int64) {
-	n, from := r.count("spans", minSpanSize), p.LogStart
-	for i := 0; i < min(n, maxSpans) && r.err == nil; i++ {
-		s := Span{End: from + int64(r.number("offsets of a span", uint64(p.NextOffset-from))), Unread: r.number("unread span", 1) == 1}
-		s.Bytes, s.FirstMs = int64(r.number("bytes of a span", math.MaxInt64/(2*maxSpans))), r.int63("first timestamp of a span")
-		s.NewestMs = s.FirstMs + int64(r.number("newest timestamp of a span", uint64(math.MaxInt64-s.FirstMs)))
-		s.BeganMs = nowMs - int64(r.number("age of a span", uint64(nowMs)))
-		s.UntimedMs = int64(r.number("untimed batch of a span", uint64(nowMs)+1))
+	n, from := r.Count("spans", minSpanSize), p.LogStart
+	for i := 0; i < min(n, maxSpans) && r.Err == nil; i++ {
+		s := Span{End: from + int64(r.Number("offsets of a span", uint64(p.NextOffset-from))), Unread: r.Number("unread span", 1) == 1}
+		s.Bytes, s.FirstMs = int64(r.Number("bytes of a span", math.MaxInt64/(2*maxSpans))), r.Int63("first timestamp of a span")
+		s.NewestMs = s.FirstMs + int64(r.Number("newest timestamp of a span", uint64(math.MaxInt64-s.FirstMs)))
+		s.BeganMs = nowMs - int64(r.Number("age of a span", uint64(nowMs)))
+		s.UntimedMs = int64(r.Number("untimed batch of a span", uint64(nowMs)+1))
 		if s.End == from || s.Unread && i > 0 {
-			r.fail("span %d of %s is empty, or unread and not the first", i, p.TP)
+			r.Fail("span %d of %s is empty, or unread and not the first", i, p.TP)
 		}
 		p.Spans, from = append(p.Spans, s), s.End
 	}
 	if n > maxSpans || from != p.NextOffset {
-		r.fail("the %d spans of %s end at %d, the log at %d", n, p.TP, from, p.NextOffset)
+		r.Fail("the %d spans of %s end at %d, the log at %d", n, p.TP, from, p.NextOffset)
 	}
 }

@@ -85,30 +85,30 @@ func appendNumbers(b []byte, vs ...int64) []byte {
 
 // partition reads what Partition.appendTo wrote.
 func (r *stateReader) partition(nowMs int64) *Partition {
-	tp := TP{Topic: r.number("topic id", math.MaxUint64), Partition: int32(uint32(r.number("partition", math.MaxUint32)))}
-	p := newPartition(tp, r.string("topic name"), 0)
-	p.NextOffset = r.int62("next offset")
-	p.Sequence = r.int31("sequence")
-	p.Hash = r.uint64("hash")
-	p.LogStart = int64(r.number("log start", uint64(p.NextOffset)))
-	p.Epoch = r.int15("epoch")
-	p.EpochStart = int64(r.number("epoch start", uint64(p.NextOffset)))
-	p.spacing.doublings = byte(r.number("doublings", maxDoublings))
-	p.spacing.bytesSince = r.int62("bytes since the last hash point")
-	p.truncateIndex = r.number("last truncation", math.MaxUint64)
+	tp := TP{Topic: r.Number("topic id", math.MaxUint64), Partition: int32(uint32(r.Number("partition", math.MaxUint32)))}
+	p := newPartition(tp, r.String("topic name"), 0)
+	p.NextOffset = r.Int62("next offset")
+	p.Sequence = r.Int31("sequence")
+	p.Hash = r.Uint64("hash")
+	p.LogStart = int64(r.Number("log start", uint64(p.NextOffset)))
+	p.Epoch = r.Int15("epoch")
+	p.EpochStart = int64(r.Number("epoch start", uint64(p.NextOffset)))
+	p.spacing.doublings = byte(r.Number("doublings", maxDoublings))
+	p.spacing.bytesSince = r.Int62("bytes since the last hash point")
+	p.truncateIndex = r.Number("last truncation", math.MaxUint64)
 	if l := &p.LastBatch; r.lastBatch(l) && l.End() != p.NextOffset {
-		r.fail("last batch of %s ends at %d, the log at %d", tp, l.End(), p.NextOffset)
+		r.Fail("last batch of %s ends at %d, the log at %d", tp, l.End(), p.NextOffset)
 	}
 	before := int64(0)
-	n := r.count("hash points", minHashPointSize)
+	n := r.Count("hash points", minHashPointSize)
 	if n > MaxHashPoints {
-		r.fail("%s has %d hash points", tp, n)
+		r.Fail("%s has %d hash points", tp, n)
 	}
-	for i := 0; i < n && r.err == nil; i++ {
-		before += int64(r.number("hash point", uint64(p.NextOffset-before)))
-		c := partlog.HashPoint{Offset: before, Hash: r.uint64("hash of a hash point"), Sequence: r.int31("sequence of a hash point")}
+	for i := 0; i < n && r.Err == nil; i++ {
+		before += int64(r.Number("hash point", uint64(p.NextOffset-before)))
+		c := partlog.HashPoint{Offset: before, Hash: r.Uint64("hash of a hash point"), Sequence: r.Int31("sequence of a hash point")}
 		if i > 0 && p.HashPoints[i-1].Offset == before {
-			r.fail("%s has two hash points at %d", tp, before)
+			r.Fail("%s has two hash points at %d", tp, before)
 		}
 		p.HashPoints = append(p.HashPoints, c)
 	}
@@ -117,24 +117,24 @@ func (r *stateReader) partition(nowMs int64) *Partition {
 }
 
 func (r *stateReader) lastBatch(l *partlog.Header) bool {
-	if l.Count = r.int31("last batch"); l.Count == 0 {
+	if l.Count = r.Int31("last batch"); l.Count == 0 {
 		return false
 	}
-	l.Base = r.int62("base of the last batch")
-	l.CRC = r.uint32("CRC of the last batch")
-	l.Sequence = r.int31("sequence of the last batch")
-	l.Epoch = r.int15("epoch of the last batch")
-	return r.err == nil
+	l.Base = r.Int62("base of the last batch")
+	l.CRC = r.Uint32("CRC of the last batch")
+	l.Sequence = r.Int31("sequence of the last batch")
+	l.Epoch = r.Int15("epoch of the last batch")
+	return r.Err == nil
 }
 
 func (r *stateReader) producers(p *Partition, nowMs int64) {
-	flags := r.number("forgotten producers", 3|lateStartsFlag|transactionsFlag)
+	flags := r.Number("forgotten producers", 3|lateStartsFlag|transactionsFlag)
 	if flags&4 != 0 {
-		r.fail("%s has unknown flags", p.TP)
+		r.Fail("%s has unknown flags", p.TP)
 	}
 	if p.forgotProducers = flags&1 != 0; flags&2 != 0 {
-		if p.expiredBelow = r.number("expired producers", 1<<63); p.expiredBelow == 0 {
-			r.fail("%s has expired producers without an id", p.TP)
+		if p.expiredBelow = r.Number("expired producers", 1<<63); p.expiredBelow == 0 {
+			r.Fail("%s has expired producers without an id", p.TP)
 		}
 	}
 	if flags&lateStartsFlag != 0 {
@@ -143,17 +143,17 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 	if flags&transactionsFlag != 0 {
 		r.transactions(p)
 	}
-	n := r.count("producers", minProducerSize)
+	n := r.Count("producers", minProducerSize)
 	if n > MaxProducers {
-		r.fail("%s has %d producers", p.TP, n)
+		r.Fail("%s has %d producers", p.TP, n)
 	}
-	for i := 0; i < n && r.err == nil; i++ {
-		pr := &producer{id: r.int63("producer id"), epoch: r.int15("producer epoch"), lastSeq: r.int31("last sequence")}
-		pr.usedMs = nowMs - int64(r.number("age of a producer", uint64(nowMs)))
-		pr.maxDropped = int64(r.number("batches of a producer", uint64(p.NextOffset))) - 1
+	for i := 0; i < n && r.Err == nil; i++ {
+		pr := &producer{id: r.Int63("producer id"), epoch: r.Int15("producer epoch"), lastSeq: r.Int31("last sequence")}
+		pr.usedMs = nowMs - int64(r.Number("age of a producer", uint64(nowMs)))
+		pr.maxDropped = int64(r.Number("batches of a producer", uint64(p.NextOffset))) - 1
 		r.kept(pr, p.NextOffset)
 		if _, ok := p.producers[pr.id]; ok {
-			r.fail("%s has producer %d twice", p.TP, pr.id)
+			r.Fail("%s has producer %d twice", p.TP, pr.id)
 			return
 		}
 		p.producers[pr.id] = p.recent.PushBack(pr)
@@ -162,18 +162,18 @@ func (r *stateReader) producers(p *Partition, nowMs int64) {
 
 // kept reads a producer's batches, the newest first, from the log end down.
 func (r *stateReader) kept(pr *producer, end int64) {
-	n := int(r.number("kept batches", keptBatches))
-	if n == 0 || r.err != nil {
+	n := int(r.Number("kept batches", keptBatches))
+	if n == 0 || r.Err != nil {
 		return
 	}
 	pr.kept = make([]keptBatch, n)
 	last := pr.lastSeq
 	for i := n - 1; i >= 0; i-- {
 		k := &pr.kept[i]
-		end -= int64(r.number("place of a kept batch", uint64(end)))
-		k.count = int32(r.number("size of a kept batch", min(uint64(end), math.MaxInt32)))
+		end -= int64(r.Number("place of a kept batch", uint64(end)))
+		k.count = int32(r.Number("size of a kept batch", min(uint64(end), math.MaxInt32)))
 		if k.count == 0 {
-			r.fail("a kept batch of producer %d is empty", pr.id)
+			r.Fail("a kept batch of producer %d is empty", pr.id)
 			return
 		}
 		end -= int64(k.count)
@@ -182,6 +182,6 @@ func (r *stateReader) kept(pr *producer, end int64) {
 		last = addSequence(k.first, -1)
 	}
 	if pr.maxDropped >= end {
-		r.fail("producer %d has kept batches below %d", pr.id, pr.maxDropped)
+		r.Fail("producer %d has kept batches below %d", pr.id, pr.maxDropped)
 	}
 }

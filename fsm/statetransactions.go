@@ -51,25 +51,25 @@ func (p *Partition) appendTransactions(b []byte) []byte {
 
 func (r *stateReader) transactions(p *Partition) {
 	ts, end := &p.transactions, uint64(p.NextOffset)
-	ts.floor, ts.written = uint64(r.int63("floor of transactions")), r.number("written transactions", 1) == 1
-	p.LastBatch.Producer, p.LastBatch.Outcome = r.int63("producer of the last batch"), r.outcome()
+	ts.floor, ts.written = uint64(r.Int63("floor of transactions")), r.Number("written transactions", 1) == 1
+	p.LastBatch.Producer, p.LastBatch.Outcome = r.Int63("producer of the last batch"), r.outcome()
 	last := int64(0)
-	for range r.each("transactions", minTransactionSize) {
-		t := &partitionTransaction{Transaction: r.transaction(), outcome: r.outcome(), client: r.int63("producer id")}
-		t.first = int64(r.number("first offset of a transaction", end))
-		t.end = t.first + int64(r.number("offsets of a transaction", end-uint64(t.first)))
-		t.records, t.marker, t.spoiled = r.int31("records of a transaction"), int64(r.number("marker", end))-1, r.number("spoiled", 1) == 1
+	for range r.Each("transactions", minTransactionSize) {
+		t := &partitionTransaction{Transaction: r.transaction(), outcome: r.outcome(), client: r.Int63("producer id")}
+		t.first = int64(r.Number("first offset of a transaction", end))
+		t.end = t.first + int64(r.Number("offsets of a transaction", end-uint64(t.first)))
+		t.records, t.marker, t.spoiled = r.Int31("records of a transaction"), int64(r.Number("marker", end))-1, r.Number("spoiled", 1) == 1
 		if t.Producer <= last {
-			r.fail("the transactions of %s are not sorted", p.TP)
+			r.Fail("the transactions of %s are not sorted", p.TP)
 		}
 		last = t.Producer
 		ts.put(t)
 	}
 	if ts.findOpen(); !ts.any() || len(ts.open) > MaxProducers-1 {
-		r.fail("%s has no transactions behind their flag, or too many", p.TP)
+		r.Fail("%s has no transactions behind their flag, or too many", p.TP)
 	}
 }
 
 func (r *stateReader) outcome() partlog.Outcome {
-	return partlog.Outcome(r.number("outcome", uint64(partlog.Abort)))
+	return partlog.Outcome(r.Number("outcome", uint64(partlog.Abort)))
 }

@@ -170,9 +170,9 @@ func (s consumers) machine() *Group {
 	c.FeatureLevel = CoordinatorLevel
 	c.Topics[1] = &CatalogTopic{ID: 1, Name: "orders", State: TopicLive, Groups: []uint32{0}, Opened: 1}
 	if s != "" {
-		r := &stateReader{rest: []byte(s)}
-		if r.consumers(c, 0); r.end() != nil {
-			panic(r.err)
+		r := newReader([]byte(s))
+		if r.consumers(c, 0); r.End() != nil {
+			panic(r.Err)
 		}
 	}
 	return g

@@ -76,9 +76,9 @@ func (t Transaction) appendTo(b []byte) []byte {
 }
 
 func (r *stateReader) transaction() Transaction {
-	t := Transaction{uint64(r.int63("transaction")), partlog.Writer{Producer: r.int63("broker producer"), Turn: r.int15("turn")}}
+	t := Transaction{uint64(r.Int63("transaction")), partlog.Writer{Producer: r.Int63("broker producer"), Turn: r.Int15("turn")}}
 	if !t.valid() {
-		r.fail("no catalog gives out transaction %+v", t)
+		r.Fail("no catalog gives out transaction %+v", t)
 	}
 	return t
 }
@@ -93,10 +93,10 @@ func decodeAppendInTransaction(body []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("append in a transaction: %w", err)
 	}
-	r := &stateReader{rest: body}
+	r := newReader(body)
 	t := r.transaction()
-	batch, rest, err := kafkawire.ParseBatch(r.rest)
-	if r.err != nil || err != nil || len(rest) != 0 {
+	batch, rest, err := kafkawire.ParseBatch(r.Rest)
+	if r.Err != nil || err != nil || len(rest) != 0 {
 		return nil, fmt.Errorf("append to %s in a transaction: %d bytes: %w", tp, len(body), ErrCorruptEntry)
 	}
 	return &appendInTransactionArgs{appendArgs{tp, batch}, t}, nil

@@ -36,8 +36,8 @@ func (by *Requester) appendTo(b []byte) []byte {
 }
 
 func (r *stateReader) requester() Requester {
-	return Requester{r.string("transactional id"), ProducerEpoch{int64(r.uint64("producer id")), int16(r.number("epoch", math.MaxUint16))},
-		r.uint64("connection"), r.number("accepted index", math.MaxUint64)}
+	return Requester{r.String("transactional id"), ProducerEpoch{int64(r.Uint64("producer id")), int16(r.Number("epoch", math.MaxUint16))},
+		r.Uint64("connection"), r.Number("accepted index", math.MaxUint64)}
 }
 
 func appendTransactionPartitions(b []byte, all []TP) []byte {
@@ -49,8 +49,8 @@ func appendTransactionPartitions(b []byte, all []TP) []byte {
 }
 
 func (r *stateReader) transactionPartitions() (all []TP) {
-	for range r.each("partitions", minTPSize) {
-		all = append(all, TP{r.number("topic", math.MaxUint64), r.int31("partition")})
+	for range r.Each("partitions", minTPSize) {
+		all = append(all, TP{r.Number("topic", math.MaxUint64), r.Int31("partition")})
 	}
 	return all
 }
@@ -61,8 +61,8 @@ func (a *InitProducer) Command() Command {
 }
 
 func decodeInitProducer(body []byte) (any, error) {
-	r := &stateReader{rest: body}
-	return r.command(&InitProducer{r.requester(), r.int31("timeout"), r.int63("unused producer id"), r.int31("limit of ids")})
+	r := newReader(body)
+	return r.command(&InitProducer{r.requester(), r.Int31("timeout"), r.Int63("unused producer id"), r.Int31("limit of ids")})
 }
 
 // Command encodes the command.
@@ -72,8 +72,8 @@ func (a *AddToTransaction) Command() Command {
 }
 
 func decodeAddToTransaction(body []byte) (any, error) {
-	r := &stateReader{rest: body}
-	return r.command(&AddToTransaction{r.requester(), r.int63("time"), r.transactionPartitions(), r.strings("consumer groups")})
+	r := newReader(body)
+	return r.command(&AddToTransaction{r.requester(), r.Int63("time"), r.transactionPartitions(), r.Strings("consumer groups")})
 }
 
 // Command encodes the command.
@@ -82,8 +82,8 @@ func (a *DecideTransaction) Command() Command {
 }
 
 func decodeDecideTransaction(body []byte) (any, error) {
-	r := &stateReader{rest: body}
-	return r.command(&DecideTransaction{r.requester(), r.flag("commit")})
+	r := newReader(body)
+	return r.command(&DecideTransaction{r.requester(), r.Flag("commit")})
 }
 
 // Command encodes the command.
@@ -97,9 +97,9 @@ func (a *StageOffsets) Command() Command {
 }
 
 func decodeStageOffsets(body []byte) (any, error) {
-	r := &stateReader{rest: body}
-	a := &StageOffsets{Requester: r.requester(), Term: r.number("term", math.MaxUint64), Group: r.string("consumer group")}
-	for range r.each("offsets", minCommittedSize) {
+	r := newReader(body)
+	a := &StageOffsets{Requester: r.requester(), Term: r.Number("term", math.MaxUint64), Group: r.String("consumer group")}
+	for range r.Each("offsets", minCommittedSize) {
 		var o OffsetToCommit
 		o.TP, o.Offset, o.Metadata = r.committed()
 		a.Offsets = append(a.Offsets, o)
@@ -152,80 +152,80 @@ func (t *TransactionalID) appendUnended(b []byte, c *Catalog) []byte {
 // catalogTransactions reads what appendTransactions wrote into the group's catalog.
 func (r *stateReader) catalogTransactions(g *Group) {
 	ts := g.Catalog.Transactions
-	ts.On, ts.WhyOff, ts.Settled = r.flag("switch"), r.string("reason"), int16(r.number("settled recovery", uint64(g.Recovery)))
-	ts.lastNumber = r.number("last transaction", uint64(g.Recovery)<<counterBits|1<<(counterBits-1))
-	ts.lastStaged = uint64(r.int62("last staged offset"))
-	ts.Differences, ts.differencesMs = r.strings("differences"), r.clock("difference", g.ClockMs)
+	ts.On, ts.WhyOff, ts.Settled = r.Flag("switch"), r.String("reason"), int16(r.Number("settled recovery", uint64(g.Recovery)))
+	ts.lastNumber = r.Number("last transaction", uint64(g.Recovery)<<counterBits|1<<(counterBits-1))
+	ts.lastStaged = uint64(r.Int62("last staged offset"))
+	ts.Differences, ts.differencesMs = r.Strings("differences"), r.clock("difference", g.ClockMs)
 	var staged []*stagedOffset
 	last := uint64(0)
-	for range r.each("transactional ids", minTransactionalIDSize) {
+	for range r.Each("transactional ids", minTransactionalIDSize) {
 		t := r.transactionalID(g)
 		if t.Unended() {
 			if t.Current.Number <= last || ts.idle.Len() > 0 {
-				r.fail("transaction %d is out of order", t.Current.Number)
+				r.Fail("transaction %d is out of order", t.Current.Number)
 			}
 			last, staged = t.Current.Number, r.unended(g.Catalog, t, staged)
 		}
 		if ts.byName[t.Name] != nil {
-			r.fail("a transactional id is there twice")
+			r.Fail("a transactional id is there twice")
 		}
 		ts.add(t)
 	}
 	slices.SortFunc(staged, func(a, b *stagedOffset) int { return cmp.Compare(a.order, b.order) })
 	for i, o := range staged {
 		if i > 0 && o.order == staged[i-1].order {
-			r.fail("two offsets were staged at once")
+			r.Fail("two offsets were staged at once")
 		}
 		ts.stage(o)
 	}
 }
 
 func (r *stateReader) transactionalID(g *Group) *TransactionalID {
-	t := &TransactionalID{Name: r.string("transactional id"), ProducerEpoch: ProducerEpoch{r.int63("producer id"), r.int15("epoch")}}
-	t.before = ProducerEpoch{int64(r.number("producer id before", math.MaxInt64+1) - 1), int16(r.number("epoch before", math.MaxInt16+1) - 1)}
-	t.recovery, t.TimeoutMs, t.usedMs = r.int15("recovery number"), r.int31("timeout"), r.clock("transactional id", g.ClockMs)
+	t := &TransactionalID{Name: r.String("transactional id"), ProducerEpoch: ProducerEpoch{r.Int63("producer id"), r.Int15("epoch")}}
+	t.before = ProducerEpoch{int64(r.Number("producer id before", math.MaxInt64+1) - 1), int16(r.Number("epoch before", math.MaxInt16+1) - 1)}
+	t.recovery, t.TimeoutMs, t.usedMs = r.Int15("recovery number"), r.Int31("timeout"), r.clock("transactional id", g.ClockMs)
 	for _, last := range []*lastRequest{&t.requests, &t.staging} {
-		if last.index = r.number("index of a request", g.Index); last.index > 0 {
-			last.connection = r.uint64("connection")
+		if last.index = r.Number("index of a request", g.Index); last.index > 0 {
+			last.connection = r.Uint64("connection")
 		}
 	}
-	t.State = TransactionState(r.number("state of a transaction", uint64(TransactionEnded)))
-	flags := r.number("flags of a transactional id", uint64(allHandovers)<<1|1)
+	t.State = TransactionState(r.Number("state of a transaction", uint64(TransactionEnded)))
+	flags := r.Number("flags of a transactional id", uint64(allHandovers)<<1|1)
 	if t.Handover = Handover(flags >> 1); flags&1 != 0 {
 		t.Current, t.Outcome = r.transaction(), r.outcome()
 	}
 	open := t.State == TransactionOpen
 	switch {
 	case t.Current.Number > g.Catalog.Transactions.lastNumber, t.Current.Number == 0 && t.State != TransactionEmpty:
-		r.fail("transaction %d was not given out", t.Current.Number)
+		r.Fail("transaction %d was not given out", t.Current.Number)
 	case t.Current.Number > 0 && open != (t.Outcome == partlog.Undecided), open && t.Epoch == lastEpoch:
-		r.fail("transaction %d has state %d, outcome %d and epoch %d", t.Current.Number, t.State, t.Outcome, t.Epoch)
+		r.Fail("transaction %d has state %d, outcome %d and epoch %d", t.Current.Number, t.State, t.Outcome, t.Epoch)
 	}
 	return t
 }
 
 // unended reads what appendUnended wrote. It appends the offsets to staged.
 func (r *stateReader) unended(c *Catalog, t *TransactionalID, staged []*stagedOffset) []*stagedOffset {
-	t.BeganMs, t.Partitions = r.int63("begin of a transaction"), r.transactionPartitions()
+	t.BeganMs, t.Partitions = r.Int63("begin of a transaction"), r.transactionPartitions()
 	for i := 1; i < len(t.Partitions); i++ {
 		if t.Partitions[i-1].Compare(t.Partitions[i]) >= 0 {
-			r.fail("the partitions of transaction %d are not sorted", t.Current.Number)
+			r.Fail("the partitions of transaction %d are not sorted", t.Current.Number)
 		}
 	}
 	last := ""
-	for i := range r.each("consumer groups of a transaction", 2) {
-		group := r.string("consumer group")
+	for i := range r.Each("consumer groups of a transaction", 2) {
+		group := r.String("consumer group")
 		if i > 0 && group <= last || len(group) > MaxGroupID {
-			r.fail("the consumer groups of transaction %d are not sorted, or a name is too long", t.Current.Number)
+			r.Fail("the consumer groups of transaction %d are not sorted, or a name is too long", t.Current.Number)
 		}
 		last = group
 		t.addGroup(group)
-		for j := range r.each("staged offsets", minCommittedSize+1) {
+		for j := range r.Each("staged offsets", minCommittedSize+1) {
 			o := &stagedOffset{group: group, owner: t}
 			o.TP, o.Offset, o.Metadata = r.committed()
-			o.order, o.LeaderEpoch = r.number("order of a staged offset", c.Transactions.lastStaged), r.keptEpoch(c)
+			o.order, o.LeaderEpoch = r.Number("order of a staged offset", c.Transactions.lastStaged), r.keptEpoch(c)
 			if c.checkOffset(&o.OffsetToCommit) != 0 || j > 0 && staged[len(staged)-1].TP.Compare(o.TP) >= 0 {
-				r.fail("the staged offset of %s cannot be committed, or is out of order", o.TP)
+				r.Fail("the staged offset of %s cannot be committed, or is out of order", o.TP)
 			}
 			staged = append(staged, o)
 		}

@@ -2,11 +2,11 @@ package access
 
 import (
 	"encoding/binary"
-	"iter"
 	"maps"
 	"math"
 	"slices"
 
+	"lockstep/fsm/codec"
 	"lockstep/kafkawire"
 )
 
@@ -65,19 +65,8 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// Reader reads an encoded state. It keeps the first error, and returns zero values after it.
-type Reader interface {
-	Fail(format string, args ...any)
-	Number(what string, limit uint64) uint64
-	Each(what string, size int) iter.Seq[int]
-	Bytes(what string, n int) []byte
-	String(what string) string
-	Uint64(what string) uint64
-	Flag(what string) bool
-}
-
 // Read reads what AppendTo wrote.
-func Read(r Reader, withUsers bool) *Access {
+func Read(r *codec.Reader, withUsers bool) *Access {
 	a := New()
 	a.Revision = r.Number("revision of the ACLs", math.MaxUint64)
 	seen := make(map[uint64]bool)
@@ -92,7 +81,7 @@ func Read(r Reader, withUsers bool) *Access {
 	return a
 }
 
-func readACLs(r Reader, a *Access, seen map[uint64]bool) {
+func readACLs(r *codec.Reader, a *Access, seen map[uint64]bool) {
 	var last kafkawire.ACL
 	for i := range r.Each("ACLs", minACLSize) {
 		codes := r.Bytes("ACL", 4)
@@ -109,7 +98,7 @@ func readACLs(r Reader, a *Access, seen map[uint64]bool) {
 	}
 }
 
-func readQuotas(r Reader, a *Access, seen map[uint64]bool) {
+func readQuotas(r *codec.Reader, a *Access, seen map[uint64]bool) {
 	var last kafkawire.Quota
 	for i := range r.Each("quotas", minQuotaSize) {
 		var q kafkawire.Quota
@@ -130,7 +119,7 @@ func readQuotas(r Reader, a *Access, seen map[uint64]bool) {
 	}
 }
 
-func readName(r Reader, what string) (kafkawire.NameKind, string) {
+func readName(r *codec.Reader, what string) (kafkawire.NameKind, string) {
 	kind := kafkawire.NameAbsent
 	if b := r.Bytes("kind of a "+what, 1); b != nil {
 		kind = kafkawire.NameKind(b[0])
@@ -138,7 +127,7 @@ func readName(r Reader, what string) (kafkawire.NameKind, string) {
 	return kind, r.String(what)
 }
 
-func readRule(r Reader, a *Access, seen map[uint64]bool) Rule {
+func readRule(r *codec.Reader, a *Access, seen map[uint64]bool) Rule {
 	rule := Rule{Revision: r.Number("revision of a rule", a.Revision), Deleted: r.Flag("end of a rule")}
 	if seen[rule.Revision] || rule.Revision == 0 {
 		r.Fail("revision %d of a rule is 0 or used twice", rule.Revision)
@@ -164,7 +153,7 @@ func (a *Access) appendUsers(b []byte) []byte {
 	return b
 }
 
-func readUsers(r Reader, a *Access, seen map[uint64]bool) {
+func readUsers(r *codec.Reader, a *Access, seen map[uint64]bool) {
 	var last kafkawire.User
 	for i := range r.Each("users", minUserSize) {
 		u := kafkawire.User{Name: r.String("user")}
