@@ -58,7 +58,7 @@ type Handover uint8
 
 const (
 	// AddsNothing says that it may write without adding partitions first. That is Kafka's second
-	// protocol, and a running client may never leave it.
+	// protocol, and a running client may never leave it. There the end of each transaction raises the epoch.
 	AddsNothing Handover = 1 << iota
 	// Interrupted says that it believes in a transaction that was aborted. It learns that from its
 	// commit: that is the one place where every client takes an error without giving up.
@@ -67,12 +67,14 @@ const (
 	Committed
 	// EpochAhead says that the end of its last transaction raised the epoch, and it may not know.
 	EpochAhead
+	// Aborted says that it has aborted in the first protocol. It may ask for that again.
+	Aborted
 
-	allHandovers = EpochAhead<<1 - 1
+	allHandovers = Aborted<<1 - 1
 )
 
-// Unasked is the connection of an AddToTransaction that the coordinator makes for a batch of a producer
-// that adds nothing. No client has it.
+// Unasked is the connection of an AddToTransaction that the coordinator makes for a batch or offsets of
+// a producer that adds nothing. No client has it.
 const Unasked = 1<<64 - 1
 
 // AdoptTransactionalIDs adds the ids of a broker's coordinator. Known ones stay as they are.
@@ -142,13 +144,36 @@ func (t *TransactionalID) beginAgain(named ProducerEpoch) {
 }
 
 // decideHandedOver answers an EndTxn that means something else for such a producer.
-func (t *TransactionalID) decideHandedOver(commit bool) (r TransactionResult, answered bool) {
-	if commit && t.Handover&Interrupted != 0 {
+func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r TransactionResult, answered bool) {
+	switch {
+	case a.Commit && t.Handover&Interrupted != 0:
 		return refusal(kerr.UnknownProducerID), true // abortable for every client
-	}
-	t.Handover &^= Interrupted
-	if commit {
+	case a.Commit:
 		return r, t.Handover&Committed != 0
+	case a.Raises:
+		return r, t.State != TransactionOpen // none of its batches has arrived
+	case t.Handover == 0 || t.Handover&Committed != 0:
+		return r, false
 	}
-	return r, t.Handover&AddsNothing != 0 && t.State != TransactionOpen // none of its batches has arrived
+	// It keeps its epoch, so a late batch must not begin a transaction. It speaks the first protocol.
+	t.Handover = Aborted
+	return r, t.State == TransactionEmpty
+}
+
+// raise gives the producer its next epoch, which fences all that is late of the transaction that it ends.
+func (t *TransactionalID) raise(a *DecideTransaction) {
+	if t.before, t.Handover = t.ProducerEpoch, AddsNothing; a.Commit {
+		t.Handover |= Committed
+	}
+	if t.Exhausted() {
+		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
+	} else {
+		t.Epoch++
+	}
+}
+
+// hasRaised reports whether the transaction has ended as the request says, and the epoch is raised.
+func (t *TransactionalID) hasRaised(a *DecideTransaction, recovery int16) bool {
+	return t != nil && t.before != NoProducer && t.before == a.ProducerEpoch && t.Epoch < lastEpoch && t.recovery == recovery &&
+		a.Commit == (t.Handover&Committed != 0)
 }

@@ -1,10 +1,13 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
 )
 
 func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
@@ -59,6 +62,22 @@ func (c caller) unasked(tp TP) int16 {
 	return c.add(tp)
 }
 
+// unaskedStage is what the coordinator does for offsets.
+func (c caller) unaskedStage(group string, tp TP, offset int64) int16 {
+	adder := c
+	adder.Connection = Unasked
+	return cmp.Or(adder.addGroup(group), c.stage(group, tp, offset))
+}
+
+// end is EndTxn in the second protocol.
+func (c *caller) end(commit bool) int16 {
+	r := c.l.step((&DecideTransaction{c.Requester, commit, true, 77}).Command()).Transaction
+	if r.Code == 0 {
+		c.ProducerEpoch = r.ProducerEpoch
+	}
+	return r.Code
+}
+
 var movedTP = TP{Topic: 1}
 
 func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
@@ -67,11 +86,12 @@ func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
 			l, c := moved(t, start, 5-int16(start&EpochAhead/EpochAhead))
 			l.is("another partition", c.add(TP{Topic: 2}), nil)
 			l.is("a batch for one that it added before", c.unasked(movedTP), nil)
-			l.is("offsets", c.stage("g", movedTP, 9), nil)
+			l.is("offsets", c.unaskedStage("g", movedTP, 9), nil)
 			l.is("the commit of half a transaction", c.decide(true), kerr.UnknownProducerID)
 			l.is("that commit again", c.decide(true), kerr.UnknownProducerID)
 			l.is("the abort", c.decide(false), nil)
 			c.complete()
+			l.is("a late batch", c.unasked(movedTP), kerr.InvalidTxnState)
 			l.is("the next transaction", c.add(movedTP), nil)
 			l.is("a batch that nobody added", c.unasked(TP{Topic: 2}), kerr.InvalidTxnState)
 			l.is("its commit", c.decide(true), nil)
@@ -81,6 +101,12 @@ func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
 		})
 	}
 	l, c := moved(t, Interrupted, 5)
+	for range 2 {
+		l.is("an abort without another request", c.decide(false), nil)
+	}
+	l.is("a late batch", c.unasked(movedTP), kerr.InvalidTxnState)
+	l, c = moved(t, Interrupted, 5)
+	l.is("a commit in the second protocol", c.end(true), kerr.UnknownProducerID)
 	l.is("a commit without another request", c.decide(true), kerr.UnknownProducerID)
 	l.is("a new epoch in place of an abort", c.init(), nil)
 	l.is("a batch", c.unasked(movedTP), nil)
@@ -91,19 +117,81 @@ func TestMovedProducerThatAddsNothing(t *testing.T) {
 	l, c := moved(t, 0, 5)
 	for range 2 {
 		l.is("a batch", c.unasked(movedTP), nil)
-		l.is("offsets", c.stage("g", movedTP, 9), nil)
-		l.is("the commit", c.decide(true), nil)
+		l.is("offsets", c.unaskedStage("g", movedTP, 9), nil)
+		l.is("the commit", c.end(true), nil)
 		l.is("a batch before the markers", c.unasked(movedTP), kerr.ConcurrentTransactions)
+		l.is("the abort of a transaction without a batch", c.end(false), nil)
+		if known := c.known(); known.Outcome != partlog.Commit {
+			t.Fatalf("the outcome is %s", known.Outcome)
+		}
 		c.complete()
-		l.is("the abort of a transaction without a batch", c.decide(false), nil)
 	}
 	next := l.producer("a")
 	l.is("a batch of its successor", next.unasked(movedTP), kerr.InvalidTxnState)
 	l.is("its own", c.decide(true), kerr.ProducerFenced)
 }
 
+func TestEndFencesWhatIsLateOfAMovedProducer(t *testing.T) {
+	for _, commit := range []bool{false, true} {
+		for first, next := range map[int16]ProducerEpoch{5: {3, 6}, lastEpoch - 1: {77, 0}} {
+			l, c := moved(t, 0, first)
+			c.known().Epoch = first
+			fenced := map[int64]*kerr.Error{3: kerr.ProducerFenced, 77: kerr.InvalidProducerIDMapping}[next.Producer]
+			l.is("a batch", c.unasked(movedTP), nil)
+			late, again, anew := c, c.reconnected(), c
+			l.is("the end", c.end(commit), nil)
+			l.is("the other outcome", again.end(!commit), fenced)
+			l.is("the end again", again.end(commit), nil)
+			c.complete()
+			l.is("a late batch", late.unasked(movedTP), fenced)
+			l.is("InitProducerId in place of the answer", anew.init(), nil)
+			if c.ProducerEpoch != next || again.ProducerEpoch != next || anew.ProducerEpoch != next {
+				t.Fatalf("after epoch %d: %v, %v and %v, want %v", first, c.ProducerEpoch, again.ProducerEpoch, anew.ProducerEpoch, next)
+			}
+			l.is("the next transaction", c.unasked(movedTP), nil)
+			l.is("late offsets", late.stage("g", movedTP, 9), fenced)
+			if late.end(commit); c.known().State != TransactionOpen {
+				t.Error("a late EndTxn has ended the next transaction")
+			}
+			if _, code := l.ids().Verify("a", late.ProducerEpoch, movedTP); code == 0 {
+				t.Error("a late batch gets into the next transaction")
+			}
+		}
+	}
+}
+
+func TestWhoGetsARaisedEpoch(t *testing.T) {
+	l, c := moved(t, 0, 5)
+	nobody := l.caller("a")
+	l.is("an abort without a producer", nobody.end(false), kerr.InvalidProducerIDMapping)
+	l.is("a batch", c.unasked(movedTP), nil)
+	c.timeOut()
+	c.complete()
+	l.is("a commit after the timeout", c.end(true), kerr.ProducerFenced)
+	l.is("an abort after it", c.end(false), nil)
+	l.is("a batch", c.unasked(movedTP), nil)
+	zombie := c
+	l.is("its commit", c.end(true), nil)
+	c.complete()
+	// This client saw the broker's features, but began no transaction there.
+	c = l.producer("a")
+	l.is("the commit again, beside a successor", zombie.end(true), kerr.ProducerFenced)
+	l.is("the successor's batch", c.unasked(movedTP), kerr.InvalidTxnState)
+	l.is("its abort", c.end(false), nil)
+	l.is("its next batch", c.unasked(movedTP), nil)
+
+	l = newLedger(t)
+	c = l.producer("a")
+	l.is("without a takeover", c.end(false), kerr.InvalidRequest)
+}
+
 func TestMovedProducerRepeatsItsCommit(t *testing.T) {
-	l, c := moved(t, Committed, 5)
+	l, c := moved(t, Committed|EpochAhead, 4)
+	if l.is("the commit in the second protocol", c.end(true), nil); c.Epoch != 5 {
+		t.Errorf("it gets epoch %d", c.Epoch)
+	}
+	l, c = moved(t, Committed, 5)
+	l.is("an abort of what is committed", c.decide(false), kerr.InvalidTxnState)
 	l.is("the commit", c.decide(true), nil)
 	l, c = moved(t, Committed, 4)
 	l.is("the commit of a fenced producer", c.decide(true), kerr.ProducerFenced)

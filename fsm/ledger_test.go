@@ -94,7 +94,7 @@ func (c caller) stage(group string, tp TP, offset int64) int16 {
 }
 
 func (c caller) decide(commit bool) int16 {
-	return c.l.step((&DecideTransaction{c.Requester, commit}).Command()).Transaction.Code
+	return c.l.step((&DecideTransaction{Requester: c.Requester, Commit: commit}).Command()).Transaction.Code
 }
 
 func (c caller) known() *TransactionalID { return c.l.ids().Named(c.ID) }

@@ -40,15 +40,9 @@ func (a *StageOffsets) applyTo(g *Group, ts *Transactions) (r TransactionResult)
 	if !g.Catalog.isCurrentTerm(a.Term) {
 		return refusal(kerr.NotCoordinator)
 	}
-	ts.byName[a.ID].recognize(a.ProducerEpoch, false)
 	t, e := g.admit(&a.Requester, true)
 	if e != nil {
 		return refusal(e)
-	}
-	if t.Handover&AddsNothing != 0 {
-		if r := (&AddToTransaction{Groups: []string{a.Group}}).add(g, t); r.Code != 0 {
-			return r
-		}
 	}
 	if t.State != TransactionOpen || t.offsets[a.Group] == nil {
 		return refusal(kerr.InvalidTxnState)

@@ -226,7 +226,7 @@ func FuzzTransactionalIDs(f *testing.F) {
 	f.Add(raw[4:len(raw)-4], []byte{})
 	by := Requester{ID: "empty", ProducerEpoch: ProducerEpoch{ClientProducerBase + 4, 1}, Connection: 9, Accepted: 99}
 	for _, cmd := range []Command{(&InitProducer{by, 5, 6, 7}).Command(), (&AddToTransaction{by, 5, []TP{inOrders}, []string{"g"}}).Command(),
-		(&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{inOrders, 1, "m", 0}}}).Command(), (&DecideTransaction{by, true}).Command()} {
+		(&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{inOrders, 1, "m", 0}}}).Command(), (&DecideTransaction{Requester: by, Commit: true}).Command()} {
 		f.Add(raw[4:len(raw)-4], append([]byte{byte(cmd.Kind - KindInitProducer)}, cmd.Body...))
 	}
 	f.Fuzz(func(t *testing.T, state, command []byte) {
@@ -261,7 +261,7 @@ func BenchmarkTransactionalIDs(b *testing.B) {
 				by := Requester{ID: fmt.Sprint(n), ProducerEpoch: ProducerEpoch{Producer: n}}
 				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{(&InitProducer{by, 1, n, ids}).Command(),
 					(&AddToTransaction{by, 1, []TP{inOrders}, []string{"g"}}).Command(), (&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{TP: inOrders}}}).Command(),
-					(&DecideTransaction{by, true}).Command(), Control(KindCompleteTransaction, CompleteTransaction{Number: uint64(n)})}))
+					(&DecideTransaction{Requester: by, Commit: true}).Command(), Control(KindCompleteTransaction, CompleteTransaction{Number: uint64(n)})}))
 				if err != nil || g.TransactionFloor() != uint64(n)+1 {
 					b.Fatal(err, g.TransactionFloor())
 				}

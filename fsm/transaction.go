@@ -51,7 +51,7 @@ type TransactionResult struct {
 	// Of the catalog's commands.
 	Code          int16   // Kafka's, for the client
 	Codes         []int16 // KindStageOffsets: for each offset, if Code is 0
-	ProducerEpoch         // KindInitProducer
+	ProducerEpoch         // KindInitProducer, and a KindDecideTransaction that raises
 	Forgotten     int     // transactional ids
 	Changed       bool    // a decision, or a step of the coordinator, was no repeat
 }

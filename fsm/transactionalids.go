@@ -43,6 +43,9 @@ type ProducerEpoch struct {
 	Epoch    int16
 }
 
+// Exhausted reports whether the producer needs another id in place of its next epoch.
+func (p ProducerEpoch) Exhausted() bool { return p.Epoch >= lastEpoch-1 }
+
 // NoProducer is what a client names that has no producer id yet.
 var NoProducer = ProducerEpoch{-1, -1}
 
@@ -197,7 +200,7 @@ func (g *Group) beginTransaction(t *TransactionalID, nowMs int64) {
 		next.Writer = partlog.NewWriter(uint64(g.Catalog.TopicSeed) + next.Number)
 	}
 	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
-	t.Handover &^= Committed
+	t.Handover &^= Committed | Aborted
 	ts.idle.Remove(t.place)
 	ts.lastNumber, ts.byNumber[next.Number], t.place = next.Number, t, ts.unended.PushBack(t)
 }

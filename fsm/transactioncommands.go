@@ -47,6 +47,10 @@ type AddToTransaction struct {
 type DecideTransaction struct {
 	Requester
 	Commit bool
+	// Raises says that the producer takes its next epoch from the answer, as in Kafka's second protocol. It
+	// needs Survey.Transactional, and so WitnessLevel.
+	Raises bool
+	Unused int64 // a producer id, if it raises an epoch that is exhausted
 }
 
 // AbortTransaction aborts a transaction if it is still open, and fences its producer.
@@ -168,7 +172,7 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 		return refusal(kerr.ConcurrentTransactions)
 	}
 	// After a recovery partitions may know epochs that the catalog has lost.
-	if t.Epoch >= lastEpoch-1 || t.recovery != g.Recovery {
+	if t.Exhausted() || t.recovery != g.Recovery {
 		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
 	} else {
 		t.Epoch++
@@ -221,14 +225,6 @@ func (a *AddToTransaction) applyTo(g *Group, ts *Transactions) TransactionResult
 	if e != nil {
 		return refusal(e)
 	}
-	r := a.add(g, t)
-	if r.Code == 0 && a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
-		t.Handover = 0 // it speaks the first protocol
-	}
-	return r
-}
-
-func (a *AddToTransaction) add(g *Group, t *TransactionalID) TransactionResult {
 	if e := a.check(g, t); e != nil {
 		return refusal(e)
 	}
@@ -242,6 +238,9 @@ func (a *AddToTransaction) add(g *Group, t *TransactionalID) TransactionResult {
 	}
 	for _, group := range a.Groups {
 		t.addGroup(group)
+	}
+	if a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
+		t.Handover = 0 // it speaks the first protocol
 	}
 	return TransactionResult{}
 }
@@ -272,16 +271,31 @@ func (a *AddToTransaction) check(g *Group, t *TransactionalID) *kerr.Error {
 }
 
 func (a *DecideTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
-	outcome := partlog.Abort
-	if a.Commit {
-		outcome = partlog.Commit
+	if a.Raises && !g.Catalog.Survey.Transactional {
+		return refusal(kerr.InvalidRequest)
 	}
-	ts.byName[a.ID].recognize(a.ProducerEpoch, true)
+	t := ts.byName[a.ID]
+	if t.recognize(a.ProducerEpoch, true); a.Raises && t.hasRaised(a, g.Recovery) {
+		return TransactionResult{ProducerEpoch: t.ProducerEpoch}
+	}
 	t, e := g.admit(&a.Requester, false)
 	if e != nil {
 		return refusal(e)
 	}
-	switch r, answered := t.decideHandedOver(a.Commit); {
+	r := a.decide(g, t)
+	if a.Raises && r.Code == 0 {
+		t.raise(a)
+		r.ProducerEpoch = t.ProducerEpoch
+	}
+	return r
+}
+
+func (a *DecideTransaction) decide(g *Group, t *TransactionalID) TransactionResult {
+	outcome := partlog.Abort
+	if a.Commit {
+		outcome = partlog.Commit
+	}
+	switch r, answered := t.decideHandedOver(a); {
 	case answered:
 		return r
 	case t.State == TransactionOpen:

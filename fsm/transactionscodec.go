@@ -78,12 +78,20 @@ func decodeAddToTransaction(body []byte) (any, error) {
 
 // Command encodes the command.
 func (a *DecideTransaction) Command() Command {
-	return Command{Kind: KindDecideTransaction, Body: append(a.appendTo(nil), flag(a.Commit))}
+	b := append(a.appendTo(nil), flag(a.Commit))
+	if a.Raises {
+		b = appendNumbers(b, a.Unused)
+	}
+	return Command{Kind: KindDecideTransaction, Body: b}
 }
 
 func decodeDecideTransaction(body []byte) (any, error) {
 	r := newReader(body)
-	return r.command(&DecideTransaction{r.requester(), r.Flag("commit")})
+	a := &DecideTransaction{Requester: r.requester(), Commit: r.Flag("commit")}
+	if a.Raises = len(r.Rest) > 0; a.Raises {
+		a.Unused = r.Int63("unused producer id")
+	}
+	return r.command(a)
 }
 
 // Command encodes the command.

@@ -113,14 +113,23 @@ func Lookup(key int16) (API, bool) {
 	return API{}, false
 }
 
-// UnaddedProduce is the version of Produce in which a transactional producer need not add its
-// partitions first. It has the fields of the one before. It is always accepted, and offered only where
-// such producers may have come with a broker.
-const UnaddedProduce = 12
+// SecondProtocol returns the version of an API that a producer of the second transaction protocol cannot
+// do without, 0 if there is none. In that of Produce it need not add its partitions first, and from that
+// of EndTxn it takes its next epoch. Each request has the fields of the version before. They are always
+// accepted, and offered only where such producers may have come with a broker.
+func SecondProtocol(key int16) int16 {
+	switch kmsg.Key(key) {
+	case kmsg.Produce:
+		return 12
+	case kmsg.EndTxn:
+		return 5
+	}
+	return 0
+}
 
 // Accepts reports whether a request of this version is served.
 func (a API) Accepts(version int16) bool {
-	return version >= a.Min && version <= a.Max || a.Key == keyProduce && version == UnaddedProduce
+	return version >= a.Min && version <= a.Max || version > 0 && version == SecondProtocol(a.Key)
 }
 
 // Intersect reduces served to the versions that the brokers support. It removes an API that

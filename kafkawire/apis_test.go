@@ -36,7 +36,7 @@ func TestServed(t *testing.T) {
 		if !ok || got != api {
 			t.Errorf("lookup %s: %+v", api.Name, got)
 		}
-		if got.Accepts(api.Min-1) || !got.Accepts(api.Min) || !got.Accepts(api.Max) || got.Accepts(api.Max+1) != (api.Key == keyProduce) || got.Accepts(api.Max+2) {
+		if got.Accepts(api.Min-1) || !got.Accepts(api.Min) || !got.Accepts(api.Max) || got.Accepts(api.Max+1) != (api.Key == keyProduce || api.Key == int16(kmsg.EndTxn)) || got.Accepts(api.Max+2) {
 			t.Errorf("%s accepts the wrong versions", api.Name)
 		}
 	}

@@ -38,7 +38,7 @@ var responseShapes = map[kmsg.Key]string{
 	kmsg.DeleteACLs:              "4 [2 s [2 s 1 s 1@1 s s 1 1]]",
 	kmsg.AlterClientQuotas:       "4 [2 s [s s]]",
 	kmsg.DescribeTransactions:    "4 [2 s s 4 8 8 2 [s (4)]]",
-	kmsg.EndTxn:                  "4 2",
+	kmsg.EndTxn:                  "4 2 8@5 2@5",
 	kmsg.CreateDelegationToken:   "2 s s 8 8 8 s b 4",
 
 	kmsg.DescribeUserSCRAMCredentials: "4 2 s [s 2 s [1 4]]",

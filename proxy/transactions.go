@@ -26,6 +26,9 @@ type Transactions interface {
 	AddPartitions(p TransactionalProducer, partitions []TopicPartition, done func(code int16))
 	AddConsumerGroup(p TransactionalProducer, group string, done func(code int16))
 	EndTransaction(p TransactionalProducer, commit bool, done func(code int16))
+	// EndAndRaise is EndTransaction in the second protocol. It answers with the producer of the next
+	// transaction, or with -1 twice if that stays. When its epochs are used up, it may block as InitProducer.
+	EndAndRaise(ctx context.Context, p TransactionalProducer, commit bool, done func(producer int64, epoch int16, code int16))
 	// StageOffsets is TxnOffsetCommit. It answers with a code for the whole, or with one for each offset.
 	StageOffsets(p TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []OffsetToCommit, done func(code int16, each []int16))
 

@@ -174,8 +174,7 @@ func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a veri
 		if t, a.Code = ts.Verify(id, p, tp); t != nil {
 			a.Transaction, a.Partitions = t.Current, t.Partitions
 		}
-		t = ts.Named(id)
-		a.Once = t != nil && t.Handover&fsm.AddsNothing != 0
+		a.Once = addsNothing(ts, id)
 	})
 	return a
 }
@@ -199,16 +198,32 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verify
 // verifyUnasked adds the partition for a producer that adds nothing. Such a producer does not wait until
 // its last transaction has ended, so an old yes could put a batch into that one.
 func (c *Transactions) verifyUnasked(ctx context.Context, id string, p fsm.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
-	add := fsm.AddToTransaction{Requester: fsm.Requester{ID: id, ProducerEpoch: p, Connection: fsm.Unasked}, NowMs: time.Now().UnixMilli(), Partitions: []fsm.TP{tp}}
 	added := make(chan int16, 1)
-	c.enqueue(id, add.Command(), func(r fsm.TransactionResult) { added <- r.Code })
+	c.addUnasked(fsm.AddToTransaction{Requester: fsm.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
 	select {
-	case code := <-added:
-		if kerr.IsRetriable(kerr.ErrorForCode(code)) || code == kerr.ConcurrentTransactions.Code {
+	case again := <-added:
+		if again != 0 {
 			return verifyAnswer{Code: kerr.NotEnoughReplicas.Code}, nil
 		}
 		return c.lookUp(id, p, tp), nil
 	case <-ctx.Done():
 		return verifyAnswer{}, context.Cause(ctx)
 	}
+}
+
+func addsNothing(ts *fsm.Transactions, id string) bool {
+	t := ts.Named(id)
+	return t != nil && t.Handover&fsm.AddsNothing != 0
+}
+
+// addUnasked adds what such a producer writes to. done gets a code only if the producer must try again.
+// Any other refusal shows when its batch or its offsets are judged.
+func (c *Transactions) addUnasked(add fsm.AddToTransaction, done func(again int16)) {
+	add.Connection, add.NowMs = fsm.Unasked, time.Now().UnixMilli()
+	c.enqueue(add.ID, add.Command(), func(r fsm.TransactionResult) {
+		if !kerr.IsRetriable(kerr.ErrorForCode(r.Code)) && r.Code != kerr.ConcurrentTransactions.Code {
+			r.Code = 0
+		}
+		done(r.Code)
+	})
 }

@@ -48,9 +48,7 @@ func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalPr
 		go done(-1, -1, code)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
-	defer cancel()
-	unused, err := c.requests.ProducerID(ctx)
+	unused, err := c.unusedProducer(ctx)
 	if err != nil {
 		go done(-1, -1, kerr.NotCoordinator.Code)
 		return
@@ -58,11 +56,21 @@ func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalPr
 	init := fsm.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: int32(c.cfg.MaxIDs)}
 	c.enqueue(p.ID, init.Command(), func(r fsm.TransactionResult) {
 		c.noteForgotten(r)
-		if r.Code != 0 {
-			r.ProducerEpoch = fsm.NoProducer
-		}
-		done(r.Producer, r.Epoch, r.Code)
+		giveProducer(r, done)
 	})
+}
+
+func (c *Transactions) unusedProducer(ctx context.Context) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	return c.requests.ProducerID(ctx)
+}
+
+func giveProducer(r fsm.TransactionResult, done func(int64, int16, int16)) {
+	if r.Code != 0 {
+		r.ProducerEpoch = fsm.NoProducer
+	}
+	done(r.Producer, r.Epoch, r.Code)
 }
 
 // AddPartitions implements proxy.Transactions.
@@ -87,6 +95,29 @@ func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool
 	c.enqueue(p.ID, decide.Command(), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
+// EndAndRaise implements proxy.Transactions. Without a takeover no producer speaks the second protocol.
+func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
+	decide := fsm.DecideTransaction{Requester: requester(p), Commit: commit}
+	code := c.unavailable() // first: only the leader's catalog is sure to have the takeover
+	c.read(func(g *fsm.Group, _ *fsm.Transactions) { decide.Raises = g.Catalog.Survey.Transactional })
+	if code == 0 && decide.Raises && decide.Exhausted() {
+		var err error
+		if decide.Unused, err = c.unusedProducer(ctx); err != nil {
+			code = kerr.NotCoordinator.Code
+		}
+	}
+	if code != 0 {
+		go done(-1, -1, code)
+		return
+	}
+	c.enqueue(p.ID, decide.Command(), func(r fsm.TransactionResult) {
+		if !decide.Raises {
+			r.ProducerEpoch = fsm.NoProducer
+		}
+		giveProducer(r, done)
+	})
+}
+
 // StageOffsets implements proxy.Transactions.
 func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
 	groups, code := c.requests.GroupCoordinator(), c.unavailable()
@@ -105,5 +136,17 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 	if req.Version >= 3 {
 		by = coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation}
 	}
-	groups.Stage(by, stage, done)
+	unasked := false
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { unasked = addsNothing(ts, p.ID) })
+	if !unasked {
+		groups.Stage(by, stage, done)
+		return
+	}
+	c.addUnasked(fsm.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}, func(again int16) {
+		if again != 0 {
+			done(again, nil)
+			return
+		}
+		groups.Stage(by, stage, done)
+	})
 }

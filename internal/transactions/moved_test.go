@@ -1,29 +1,85 @@
 package transactions_test
 
 import (
+	"math"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
-// A producer of Kafka's second protocol adds no partition, and does not wait until its transaction has
-// ended. No batch may get into the transaction before its own.
-func TestMovedProducerAddsNothing(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
+// moved returns a producer that came with a broker.
+func (r *rig) moved(epoch int16) *client {
 	r.producer("another", clustertest.Wait) // transactions are on
 	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, fsm.AdoptTransactionalIDs{MaxIDs: 10,
-		IDs: []fsm.AdoptedTransactionalID{{Name: []byte("moved"), Producer: 3, Epoch: 5, TimeoutMs: 600_000}}})
-	c := &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: "moved", Producer: 3, Epoch: 5}}
+		IDs: []fsm.AdoptedTransactionalID{{Name: []byte("moved"), Producer: 3, Epoch: epoch, TimeoutMs: 600_000}}})
+	return &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: "moved", Producer: 3, Epoch: epoch}}
+}
+
+// endAndRaise is EndTxn in the second protocol.
+func (c *client) endAndRaise(commit bool) int16 {
+	return c.call(func(t proxy.Transactions, done func(int16)) {
+		t.EndAndRaise(c.r.Ctx(), c.TransactionalProducer, commit, func(producer int64, epoch, code int16) {
+			if producer >= 0 {
+				c.Producer, c.Epoch, c.sequences = producer, epoch, [clustertest.Groups]int32{}
+			}
+			done(code)
+		})
+	})
+}
+
+// A producer of Kafka's second protocol adds no partition, and does not wait until its transaction has
+// ended. No batch may get into the transaction before its own, or into the one after it.
+func TestMovedProducerAddsNothing(t *testing.T) {
+	r := start(t, clustertest.Running, nil)
 	const rounds = 10
+	c := r.moved(math.MaxInt16 - rounds/2)
 	for i := range rounds {
 		r.is("a batch", c.send(1), nil)
 		if state := c.state(); state != "Ongoing" {
 			t.Fatalf("the batch of transaction %d got into one that is %s", i, state)
 		}
-		r.is("the end", c.end(i%2 == 1), nil)
+		late := *c
+		r.is("the end", c.endAndRaise(i%2 == 1), nil)
+		for _, partition := range []int32{0, 1} {
+			if late.send(partition) == 0 {
+				t.Fatalf("partition %d takes a late batch of transaction %d", partition, i)
+			}
+		}
 	}
 	r.ends(0, 2*rounds)
 	r.lastIs(1, "commit")
+	if c.Producer < fsm.ClientProducerBase {
+		t.Errorf("after its last epoch it is producer %d", c.Producer)
+	}
+}
+
+func TestOffsetsBeginTheTransactionOfAMovedProducer(t *testing.T) {
+	r := start(t, clustertest.Running, nil)
+	c, before := r.moved(5), time.Now().Add(-time.Hour)
+	for offset := range int64(2) { // the second waits for the end of the first
+		r.is("TxnOffsetCommit", c.stageUnadded(offset), nil)
+		if got := c.describe(); got.State != "Ongoing" || got.Began.Before(before) {
+			t.Fatalf("the transaction is %s since %s", got.State, got.Began)
+		}
+		late := *c
+		r.is("the commit", c.endAndRaise(true), nil)
+		r.is("late offsets", late.stageUnadded(9), kerr.ProducerFenced)
+	}
+}
+
+func TestNoEpochIsRaisedWithoutATakeover(t *testing.T) {
+	r := start(t, clustertest.Running, nil)
+	c := r.producer("tx", time.Hour)
+	for range 2 {
+		c.write(1)
+		r.is("the commit", c.endAndRaise(true), nil)
+	}
+	if r.ends(0, 4); c.sequences[1] != 2 {
+		t.Error("the producer was told to begin its sequence again")
+	}
 }

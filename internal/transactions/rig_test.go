@@ -179,6 +179,10 @@ func (c *client) end(commit bool) int16 {
 
 func (c *client) stage(offset int64) int16 {
 	c.r.is("AddOffsetsToTxn", c.call(func(t proxy.Transactions, done func(int16)) { t.AddConsumerGroup(c.TransactionalProducer, "g", done) }), nil)
+	return c.stageUnadded(offset)
+}
+
+func (c *client) stageUnadded(offset int64) int16 {
 	return c.call(func(t proxy.Transactions, done func(int16)) {
 		t.StageOffsets(c.TransactionalProducer, &kmsg.TxnOffsetCommitRequest{Group: "g"}, []proxy.OffsetToCommit{{Partition: c.r.topic.At(0), Offset: offset}},
 			func(code int16, each []int16) { done(slices.Max(append(each, code))) })
@@ -222,7 +226,9 @@ func (c *client) write(partitions ...int32) {
 	}
 }
 
-func (c *client) state() string {
+func (c *client) state() string { c.r.T.Helper(); return c.describe().State }
+
+func (c *client) describe() proxy.TransactionState {
 	c.r.T.Helper()
 	var found map[string]proxy.TransactionState
 	c.r.Until("DescribeTransactions", func() bool {
@@ -230,7 +236,7 @@ func (c *client) state() string {
 		found, err = c.r.leader(fsm.CatalogGroup).Cluster.Transactions.DescribeTransactions(c.r.Ctx(), []string{c.ID})
 		return err == nil
 	})
-	return found[c.ID].State
+	return found[c.ID]
 }
 
 func (c *client) becomes(state string) {

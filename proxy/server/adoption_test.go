@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -71,5 +72,9 @@ func TestRunningClientsSeeWhatTheyKnow(t *testing.T) {
 	produced := do[*kmsg.ProduceResponse](c, versions.ApiKeys[0].MaxVersion, produceTo("orders", 0, batchOf("a")))
 	if code := produced.Topics[0].Partitions[0].ErrorCode; produced.Version != 12 || code != 0 {
 		t.Errorf("Produce in version %d: code %d", produced.Version, code)
+	}
+	i := slices.IndexFunc(versions.ApiKeys, func(a kmsg.ApiVersionsResponseApiKey) bool { return a.ApiKey == int16(kmsg.EndTxn) })
+	if ended := do[*kmsg.EndTxnResponse](c, versions.ApiKeys[i].MaxVersion, endOf("tx")); ended.ErrorCode != 0 || ended.ProducerID != 7 || ended.ProducerEpoch != 4 {
+		t.Errorf("EndTxn gives no next epoch: %+v", ended)
 	}
 }

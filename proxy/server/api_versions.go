@@ -25,11 +25,13 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	}
 	r.c.habits.noteSoftware(req)
 	v, offered := r.Cluster.View(), r.c.srv.offered()
-	// Once franz-go speaks the second protocol, a batch counts for it only in this version. After an older
-	// one it takes its transaction for empty, aborts it and reports success. So a node that does not know
-	// yet offers it too.
-	if i := slices.IndexFunc(offered, isProduce); i >= 0 && (v.Adoption.Transactional || !v.CatalogReady) {
-		offered[i].Max = kafkawire.UnaddedProduce
+	// Once franz-go speaks the second protocol, a batch counts for it only in that version of Produce. After
+	// an older one it takes its transaction for empty, aborts it and reports success. So a node that does not
+	// know yet offers the versions too.
+	if v.Adoption.Transactional || !v.CatalogReady {
+		for i := range offered {
+			offered[i].Max = max(offered[i].Max, kafkawire.SecondProtocol(offered[i].Key))
+		}
 	}
 	resp := kafkawire.ApiVersionsResponse(r.Version, offered)
 	if v.Adoption.Transactional {
@@ -37,8 +39,6 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 	}
 	return resp, nil
 }
-
-func isProduce(a kafkawire.API) bool { return a.Key == int16(kmsg.Produce) }
 
 // newestFeatures is above the epoch of any broker's features. Java keeps those with the highest epoch
 // that it has seen. So a producer that came with a broker leaves the second transaction protocol.

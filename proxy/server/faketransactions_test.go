@@ -103,6 +103,10 @@ func (f *fakeTransactions) EndTransaction(p proxy.TransactionalProducer, commit 
 	f.call(transactionCall{what: fmt.Sprint("commit ", commit), by: p}, done)
 }
 
+func (f *fakeTransactions) EndAndRaise(_ context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
+	f.call(transactionCall{what: fmt.Sprint("commit and raise ", commit), by: p}, func(code int16) { done(p.Producer, p.Epoch+1, code) })
+}
+
 func (f *fakeTransactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.TxnOffsetCommitRequest, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
 	var each []int16
 	f.behave(func() { each = f.each })

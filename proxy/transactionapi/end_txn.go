@@ -2,18 +2,32 @@ package transactionapi
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 )
 
-// EndTxn 0 to 4 (5 is the second transaction protocol). Deviation from Kafka: one that comes late, on
-// a connection that its client has left, does not end the next transaction (proxy.Origin).
+// EndTxn 0 to 4, and 5 for producers that came with a broker and keep its second transaction protocol.
+// Deviation from Kafka: one that comes late, on a connection that its client has left, does not end the
+// next transaction (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r.Cluster.View())); code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
-	r.Transactions.EndTransaction(producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch), req.Commit, replyCode(r, req))
+	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
+	if r.Version < kafkawire.SecondProtocol(req.Key()) {
+		r.Transactions.EndTransaction(p, req.Commit, replyCode(r, req))
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context, catalogTimeout)
+	r.Transactions.EndAndRaise(ctx, p, req.Commit, func(producerID int64, epoch, code int16) {
+		cancel()
+		reply(r, code, func() kmsg.Response {
+			return &kmsg.EndTxnResponse{ErrorCode: code, ProducerID: producerID, ProducerEpoch: epoch}
+		})
+	})
 	return nil, nil
 }
