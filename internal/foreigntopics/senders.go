@@ -65,6 +65,15 @@ func (s *senders) trim() {
 
 func byOffset(a, b fsm.AdoptedBatch) int { return cmp.Compare(a.Offset, b.Offset) }
 
+// inTheLog returns the producers as the log shows them, for a broker that does not say which it remembers.
+func (s *senders) inTheLog(partition int32) (all []broker.Producer) {
+	for id, kept := range s.last {
+		last := kept[len(kept)-1]
+		all = append(all, broker.Producer{Partition: partition, ID: id, Epoch: last.Epoch, LastSequence: last.LastSequence()})
+	}
+	return all
+}
+
 // batches returns the last batches of the producers that the broker remembers at the same sequence. The
 // cleaner may have removed newer ones of the others, and they would be refused for a gap.
 func (s *senders) batches(partition int32, remembered []broker.Producer) (all []fsm.AdoptedBatch) {

@@ -74,3 +74,27 @@ func TestWhatTransactionalProducersBelieve(t *testing.T) {
 		t.Errorf("%v, %v; want %v", got, err, want)
 	}
 }
+
+// untold is a broker that does not describe its producers.
+type untold struct{ Broker }
+
+func (untold) Producers(context.Context, string, int32) ([]broker.Producer, error) {
+	return nil, broker.ErrUnsupported
+}
+
+func (untold) CoordinatedTransactions(context.Context, string) ([]broker.Coordinated, error) {
+	return nil, broker.ErrUnsupported
+}
+
+func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
+	raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: []byte("\x02k\x02v\x00")}}, 7, 1, 40)
+	if err != nil {
+		t.Fatal(err)
+	}
+	read, out := []*partitionSurvey{{}, {}}, &Content{Partitions: make([]fsm.AdoptedPartition, 2)}
+	read[1].senders.note(raw)
+	err = New(1, nil, untold{}).noteProducers(t.Context(), "t", 1, out, read)
+	if want := []fsm.AdoptedBatch{{Producer: 7, Epoch: 1, Sequence: 40, Count: 1}}; err != nil || !slices.Equal(out.Senders[1], want) {
+		t.Errorf("%+v, %v", out.Senders, err)
+	}
+}

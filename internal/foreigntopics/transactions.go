@@ -15,7 +15,11 @@ func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64,
 		return err
 	}
 	for n, r := range read {
-		out.Senders = append(out.Senders, r.senders.batches(int32(n), producers))
+		remembered := producers
+		if err != nil { // without them, a batch that comes again would be appended twice
+			remembered = r.senders.inTheLog(int32(n))
+		}
+		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))
 	}
 	for _, p := range producers {
 		if p.Partition < 0 || int(p.Partition) >= len(out.Partitions) {
