@@ -229,7 +229,7 @@ func TestSurveyAndWhatClientsKnow(t *testing.T) {
 	if got := adopt("a", &KnownAs{}); got.KafkaID(seedA) != TopicSeed(seedA).ID(got.ID) {
 		t.Errorf("the id of a topic that had none: %x", got.KafkaID(seedA))
 	}
-	if l.Catalog.Unsurveyed() || !slices.Equal(l.Catalog.Survey.Waiting, []string{"b"}) {
+	if l.Catalog.Unsurveyed() || l.Catalog.Upgraded() || !slices.Equal(l.Catalog.Survey.Waiting, []string{"b"}) {
 		t.Errorf("the survey: %+v", l.Catalog.Survey)
 	}
 	if first := l.step(Control(KindAllocateProducers, AllocateProducers{Count: 1})).FirstProducerID; first != ClientProducerBase+78 {
@@ -246,7 +246,7 @@ func TestAnUpgradedClusterOfAdoptedTopicsIsNotNew(t *testing.T) {
 	id := l.step(Control(KindReserveTopic, ReserveTopic{Name: "a"})).Topic
 	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
-	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsSurvey() {
-		t.Errorf("with %d topics it waits for a survey", len(l.Catalog.Topics))
+	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsSurvey() || !l.Catalog.Upgraded() {
+		t.Errorf("with %d topics its survey is %+v", len(l.Catalog.Topics), l.Catalog.Survey)
 	}
 }

@@ -83,6 +83,7 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 		return rejected(kerr.InvalidRequest.Code, "feature level %d needs a seed of 63 bits for topic ids", a.Level), false
 	}
 	c.Survey.Done = c.Survey.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // an upgrade must not stop clients
+	c.Survey.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
 	c.FeatureLevel, c.TopicSeed = a.Level, seed
 	if a.Level >= CoordinatorLevel && c.term == 0 {
 		clear(c.ConsumerGroups) // state machines that follow only the partitions do not need them any longer

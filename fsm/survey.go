@@ -15,6 +15,7 @@ type Survey struct {
 	Waiting []string `json:"waiting,omitempty"` // the topics that wait for adoption, sorted
 	// Transactional says that transactional producers came with a broker.
 	Transactional bool `json:"transactional,omitempty"`
+	Upgraded      bool `json:"upgraded,omitempty"` // see Catalog.Upgraded
 }
 
 // NoteSurvey says that every broker has been asked, and which topics wait for adoption now.
@@ -54,6 +55,12 @@ func (c *Catalog) Unsurveyed() bool {
 // AwaitsSurvey is Unsurveyed where a NoteSurvey will come. A new cluster begins at level 0.
 func (c *Catalog) AwaitsSurvey() bool {
 	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.Unsurveyed()
+}
+
+// Upgraded reports whether the cluster has run a build without surveys. Its clients may count on creating
+// a topic although a broker has an empty one of that name. A new cluster may pause at CoordinatorLevel.
+func (c *Catalog) Upgraded() bool {
+	return c.Survey.Upgraded || c.FeatureLevel > CoordinatorLevel && c.FeatureLevel < WitnessLevel
 }
 
 func belowSurveys() Result {

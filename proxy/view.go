@@ -137,6 +137,7 @@ type TopicSpec struct {
 	Partitions int32
 	Replicas   int32 // that clients are shown; 0: all
 	Config     map[string]string
+	Auto       bool // a client has only named it: all else is the defaults
 }
 
 // Leads reports whether clients may take this node for a partition's leader: it leads the Raft

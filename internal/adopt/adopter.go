@@ -93,7 +93,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 	c := &Adopter{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, view: v, requests: requests, transactions: transactions, brokers: brokers}
 	c.takenOver = make(chan struct{})
 	if brokers != nil {
-		brokers.awaitAll = cfg.AutoAdopt
+		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, c.Adopt
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodLeave, c.handleLeave)

@@ -140,9 +140,14 @@ func (p *adoptPlan) choose() error {
 		return fmt.Errorf("adopt topic %s: %w%s", p.order.Topic, ErrNothingForeign, p.silence())
 	case p.order.From == 0:
 		p.source = nodes[0]
-		if first := p.copies[p.source]; first.Empty() { // a reader may have made the others, with the defaults
-			p.source = slices.MaxFunc(nodes, func(a, b int32) int { return len(p.copies[a].Partitions) - len(p.copies[b].Partitions) })
+		if first := p.copies[p.source]; !first.Empty() {
+			break
 		}
+		if len(p.silent) > 0 {
+			return fmt.Errorf("%w: it is empty where it was found, and another broker may have its records%s; start that one, or choose an empty copy with --from NODE",
+				ErrNotAdoptable, p.silence())
+		}
+		p.source = withMostPartitions(p.copies)
 	default:
 		if _, ok := p.copies[p.order.From]; !ok {
 			return fmt.Errorf("adopt topic %s from node %d: %w there%s", p.order.Topic, p.order.From, ErrNothingForeign, p.silence())
@@ -153,6 +158,11 @@ func (p *adoptPlan) choose() error {
 		return fmt.Errorf("adopt topic %s: node %d cannot be both the source and discarded", p.order.Topic, p.source)
 	}
 	return nil
+}
+
+// withMostPartitions chooses among empty copies. A reader may have made the others, with the defaults.
+func withMostPartitions(copies map[int32]foreigntopics.ForeignTopic) int32 {
+	return slices.MaxFunc(slices.Sorted(maps.Keys(copies)), func(a, b int32) int { return len(copies[a].Partitions) - len(copies[b].Partitions) })
 }
 
 func (p *adoptPlan) silence() string {

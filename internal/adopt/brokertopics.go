@@ -36,7 +36,8 @@ type BrokerTopics struct {
 	node    *raftnode.Node
 	view    View
 
-	awaitAll bool // see unsurveyed
+	awaitAll bool                                                    // see unsurveyed
+	adopt    func(context.Context, AdoptOrder) (*AdoptResult, error) // Adopter.Adopt
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this

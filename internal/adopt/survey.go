@@ -65,7 +65,8 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 		waiting = slices.Clone(known.Waiting)
 	}
 	for _, t := range r.Topics {
-		if t.State != CopyAside && t.State != CopyDeleted && !wasDeleted(s.c.node, t.Name) {
+		free := t.State == CopyEmpty && upgraded(s.c.node)
+		if !free && t.State != CopyAside && t.State != CopyDeleted && !wasDeleted(s.c.node, t.Name) {
 			waiting = append(waiting, t.Name)
 		}
 	}
@@ -92,7 +93,7 @@ func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
 // does only if the survey has it: some such brokers create a topic when they are asked about it.
 func (c *BrokerTopics) inTheWay(t *foreigntopics.ForeignTopic) bool {
 	known, awaited := surveyOf(c.node)
-	return !t.Empty() || !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
+	return !t.Empty() || !upgraded(c.node) && !wasDeleted(c.node, t.Name) && (t.CopyID != "" || awaited || slices.Contains(known.Waiting, t.Name))
 }
 
 // unsurveyed names the silent nodes for which a new cluster waits, "" if there is none. A founder that

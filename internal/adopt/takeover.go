@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -131,10 +132,11 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 	} else if !lasts(err) { // else each topic says what it lacks
 		return err
 	}
-	if err := c.resumeProducers(ctx); err != nil {
+	var whole sync.Map // the names of the topics that are adopted with their producers
+	if err := c.takeTopics(ctx, &whole); err != nil {
 		return err
 	}
-	if err := c.takeTopics(ctx); err != nil {
+	if err := c.resumeProducers(ctx, &whole); err != nil {
 		return err
 	}
 	left, err := c.brokers.foreign.Foreign(ctx) // the brokers of nodes that join are surveyed later
@@ -150,6 +152,7 @@ func (c *Adopter) takeEverything(ctx context.Context) error {
 // lasts reports whether another attempt would fail in the same way.
 func lasts(err error) bool {
 	refusal, refused := errors.AsType[*proxy.KafkaError](err)
+	refused = refused && refusal.Code != fsm.CodeNotReserved // another adoption of the name came between
 	return broker.IsPermanent(err) || errors.Is(err, ErrNotAdoptable) || errors.Is(err, ErrConflict) || refused && !kerr.IsRetriable(kerr.ErrorForCode(refusal.Code))
 }
 
@@ -168,7 +171,7 @@ func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
 }
 
 // takeTopics adopts all that can be adopted. It fails if the broker goes down.
-func (c *Adopter) takeTopics(ctx context.Context) error {
+func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 	topics, err := c.brokers.foreign.Foreign(ctx)
 	if err != nil {
 		return fmt.Errorf("list the broker's topics: %w", err)
@@ -179,7 +182,7 @@ func (c *Adopter) takeTopics(ctx context.Context) error {
 	c.progress.Set(fmt.Sprintf("it reads %d topics", len(topics)))
 	for _, t := range topics {
 		all.Go(func() error {
-			err := c.takeTopic(ctx, t.Name)
+			err := c.takeTopic(ctx, t.Name, whole)
 			c.progress.Set(fmt.Sprintf("it has read %d of %d topics", adopted.Add(1), len(topics)))
 			return err
 		})
@@ -187,11 +190,12 @@ func (c *Adopter) takeTopics(ctx context.Context) error {
 	return all.Wait()
 }
 
-func (c *Adopter) takeTopic(ctx context.Context, name string) error {
+func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
 	for attempt := 1; monitor.TopicNamed(c.node, name) == nil; attempt++ {
 		_, err := c.Adopt(ctx, AdoptOrder{Topic: name, From: c.cfg.Self, AbortOpen: true})
 		switch {
 		case err == nil:
+			whole.Store(name, true)
 			return nil
 		case ctx.Err() != nil || !c.cfg.Broker().Up || monitor.TopicNamed(c.node, name) != nil:
 			return err // the next round goes on with its producers
@@ -204,12 +208,18 @@ func (c *Adopter) takeTopic(ctx context.Context, name string) error {
 	return nil
 }
 
-// resumeProducers adopts the producers of the topics that an earlier attempt has entered in the catalog.
-func (c *Adopter) resumeProducers(ctx context.Context) error {
+// resumeProducers adopts the producers of the topics that a failed attempt has entered in the catalog.
+// It comes last, because such an entry may be committed after its attempt has ended.
+func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
 	var entered []*fsm.CatalogTopic
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		for _, t := range g.Catalog.Topics {
-			entered = append(entered, t)
+			if _, done := whole.Load(t.Name); !done {
+				entered = append(entered, t)
+			}
 		}
 	})
 	for _, t := range entered {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 
@@ -89,6 +91,12 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 type formerBroker struct {
 	*clustertest.ForeignBroker
 	settle chan struct{}
+	listed func() // is called when its topics are listed
+}
+
+func (b formerBroker) Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error) {
+	b.listed()
+	return b.ForeignBroker.Foreign(ctx)
 }
 
 func (b formerBroker) TransactionalIDs(context.Context) ([]fsm.AdoptedTransactionalID, error) {
@@ -118,8 +126,15 @@ func (b formerBroker) Survey(ctx context.Context, name string, topic uint64) (*f
 
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
-	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{})}
-	for _, name := range []string{"orders", "halfway", "damaged"} {
+	listing, entered := make(chan struct{}), make(chan struct{})
+	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), sync.OnceFunc(func() {
+		close(listing)
+		select {
+		case <-entered:
+		case <-t.Context().Done():
+		}
+	})}
+	for _, name := range []string{"orders", "halfway", "late", "damaged"} {
 		former.Put(name, 5, 1)
 	}
 	var access atomic.Bool
@@ -131,11 +146,16 @@ func TestTakeOver(t *testing.T) {
 	})
 	m := r.Members[1]
 	r.Reports(m, "that clients wait", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
-	// As after a crash between the entry in the catalog and the producers.
-	id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: "halfway"}).Topic
-	r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: "halfway", Groups: clustertest.Groups,
-		Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
+	enter := func(name string) {
+		id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
+		r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
+			Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
+	}
+	enter("halfway") // as after a crash between the entry in the catalog and the producers
 	close(former.settle)
+	r.Until("the list of topics", func() bool { return watch.Closed(listing) })
+	enter("late") // as when an entry is committed after its attempt has timed out
+	close(entered)
 	r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unsurveyed })
 	v := m.Cluster.View()
 	if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
@@ -144,7 +164,7 @@ func TestTakeOver(t *testing.T) {
 	if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {
 		t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
 	}
-	for _, name := range []string{"orders", "halfway"} {
+	for _, name := range []string{"orders", "halfway", "late"} {
 		topic := v.Topics[name]
 		var a proxy.AppendResult
 		r.Poll(func() bool {

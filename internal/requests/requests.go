@@ -67,6 +67,8 @@ type View interface {
 type TopicChecker interface {
 	// CheckName refuses a name under which a broker holds a topic, or may hold one.
 	CheckName(ctx context.Context, name string) *proxy.KafkaError
+	// AdoptEmpty adopts a broker's empty topic whose name CheckName leaves free, and reports whether it did.
+	AdoptEmpty(ctx context.Context, name string) (bool, error)
 	// Obstacle returns why a broker permanently refuses a topic, nil if none does.
 	Obstacle(ctx context.Context, spec proxy.TopicSpec) *proxy.KafkaError
 }

@@ -81,6 +81,11 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 	if err := c.checkBrokersTake(ctx, spec); err != nil {
 		return err
 	}
+	if spec.Auto && c.topics != nil {
+		if adopted, err := c.topics.AdoptEmpty(ctx, spec.Name); adopted || err != nil {
+			return err
+		}
+	}
 	if err := c.CheckSettingsKnown(ctx, nil, spec.Config); err != nil {
 		return err
 	}

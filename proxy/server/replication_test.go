@@ -80,7 +80,7 @@ func TestReplicasOfAutoCreatedTopics(t *testing.T) {
 		t.Fatalf("created by request: code %d", got.ErrorCode)
 	}
 	used, asked := made["used"], made["asked"]
-	if used.Replicas != 2 || used.Replicas != asked.Replicas || used.Partitions != asked.Partitions {
+	if used.Replicas != 2 || used.Replicas != asked.Replicas || used.Partitions != asked.Partitions || !used.Auto || asked.Auto {
 		t.Errorf("created on first use: %+v, by request: %+v", used, asked)
 	}
 }

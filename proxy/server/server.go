@@ -247,9 +247,13 @@ func (s *Server) autoCreate(ctx context.Context, name string) error {
 	if wrong != nil {
 		return wrong
 	}
+	spec.Auto = true
 	if err := s.cluster.CreateTopic(ctx, spec); err != nil {
 		s.notices.warn("", "auto-create", "auto-creating a topic failed", "topic", name, "error", err)
 		return err
+	}
+	if made := s.cluster.View().Topics[name]; made != nil { // it may be a broker's empty topic
+		spec.Partitions = int32(len(made.Partitions))
 	}
 	s.cfg.Logger.Info("auto-created topic", "topic", name, "partitions", spec.Partitions)
 	return nil

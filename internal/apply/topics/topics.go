@@ -262,9 +262,23 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 	if foreigntopics.HasRecords(ends) {
 		return repair.CauseForeign.Errorf("the broker already has a topic %q that lockstep did not create, and it holds records: move it away or delete it on that broker, then restart this node", want.Name)
 	}
-	k.log.Info("replacing an empty topic that lockstep did not create", "topic", want.Name)
+	k.logReplaced(ctx, info)
 	if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
 		return fmt.Errorf("delete the empty topic: %w", err)
 	}
 	return k.create(ctx, id, want)
+}
+
+// logReplaced names what an empty topic has, so that an operator can set it again. One partition without
+// settings is what a reader leaves behind.
+func (k *Keeper) logReplaced(ctx context.Context, info broker.TopicInfo) {
+	level, args := hclog.Info, []any{"topic", info.Name, "partitions", info.Partitions}
+	own, err := k.broker.OwnTopicConfig(ctx, info.Name)
+	if args = append(args, "settings", own); err != nil {
+		args = append(args, "error", err)
+	}
+	if info.Partitions > 1 || len(own) > 0 || err != nil {
+		level = hclog.Warn
+	}
+	k.log.Log(level, "replacing an empty topic that lockstep did not create", args...)
 }

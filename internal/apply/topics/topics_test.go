@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -138,6 +139,31 @@ func TestSettingsThatChangeWhileTheTopicIsCreated(t *testing.T) {
 			t.Error("the broker did not get the newer settings")
 		}
 	})
+}
+
+// operatorsBroker has topics that are empty and compacted.
+type operatorsBroker struct{ *memoryBroker }
+
+func (operatorsBroker) LogEnd(context.Context, string, int32) (start, end int64, err error) {
+	return 0, 0, nil
+}
+
+func (operatorsBroker) OwnTopicConfig(context.Context, string) (map[string]string, error) {
+	return map[string]string{"cleanup.policy": "compact"}, nil
+}
+
+func TestEmptyTopicIsNotReplacedInSilence(t *testing.T) {
+	k, b, _ := newKeeper(t)
+	var warnings strings.Builder
+	k.broker, k.log = operatorsBroker{b}, hclog.New(&hclog.LoggerOptions{Output: &warnings, Level: hclog.Warn})
+	b.topics["a"] = broker.TopicInfo{Name: "a", UUID: [16]byte{9}, Partitions: 12}
+	k.NoteOpened(&fsm.Open{Topic: 1, Name: "a", Total: 1})
+	if err := <-ensure(t, k, 1); err != nil {
+		t.Fatal(err)
+	}
+	if got := warnings.String(); !strings.Contains(got, "partitions=12") || !strings.Contains(got, "cleanup.policy:compact") {
+		t.Errorf("the warnings are %q", got)
+	}
 }
 
 // The newest revision wins, whichever group brings it.

@@ -1,0 +1,52 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm"
+	"lockstep/internal/foreigntopics"
+	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// In an upgraded cluster a broker's empty topic leaves its name free, because clients count on that. A
+// client that only names it gets that topic, with its partitions and settings. One that creates it gets what
+// it asks for, and the node of that broker logs what it replaces.
+
+// emptyTimeout bounds the question for an empty topic, for which a client waits.
+const emptyTimeout = 2 * time.Second
+
+func upgraded(n *raftnode.Node) (is bool) {
+	n.Catalog().Read(func(g *fsm.Group) { is = g.Catalog.Upgraded() })
+	return is
+}
+
+// AdoptEmpty implements requests.TopicChecker. A topic that can never be adopted is left to be replaced.
+func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error) {
+	if !upgraded(c.node) || wasDeleted(c.node, name) || monitor.TopicNamed(c.node, name) != nil {
+		return false, nil
+	}
+	ask, cancel := context.WithTimeout(ctx, emptyTimeout)
+	held, _ := c.held(ask, name)
+	cancel()
+	copies := worthAdopting(held)
+	// Without an id, the question itself may have created it.
+	maps.DeleteFunc(copies, func(_ int32, t foreigntopics.ForeignTopic) bool { return !t.Empty() || t.CopyID == "" })
+	if len(copies) == 0 {
+		return false, nil
+	}
+	_, err := c.adopt(ctx, AdoptOrder{Topic: name, From: withMostPartitions(copies)})
+	switch {
+	case err == nil:
+		return true, nil
+	case lasts(err) && !errors.Is(err, ErrConflict): // that ends when enough brokers are up
+		return false, nil
+	}
+	return false, proxy.Errorf(kerr.NotController, "a broker has an empty topic %q, which is not adopted yet: %v", name, err)
+}
