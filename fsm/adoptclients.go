@@ -175,5 +175,5 @@ func (t *TransactionalID) raise(a *DecideTransaction) {
 // hasRaised reports whether the transaction has ended as the request says, and the epoch is raised.
 func (t *TransactionalID) hasRaised(a *DecideTransaction, recovery int16) bool {
 	return t != nil && t.before != NoProducer && t.before == a.ProducerEpoch && t.Epoch < lastEpoch && t.recovery == recovery &&
-		a.Commit == (t.Handover&Committed != 0)
+		t.State != TransactionOpen && a.Commit == (t.Handover&Committed != 0)
 }

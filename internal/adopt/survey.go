@@ -41,23 +41,24 @@ type surveyor struct {
 	c      *Adopter
 	at     time.Time // of the last survey
 	silent []int32   // at that time
+	level  int       // the feature level then
 }
 
 // due reports whether the brokers must be asked.
 func (s *surveyor) due() bool {
 	known, _ := surveyOf(s.c.node)
-	announced := s.c.view.Announcements()
-	return !known.Done && monitor.FeatureLevel(s.c.node) >= fsm.WitnessLevel || len(known.Waiting) > 0 || time.Since(s.at) > quietSurveyEvery ||
+	announced, level := s.c.view.Announcements(), monitor.FeatureLevel(s.c.node)
+	return level >= fsm.WitnessLevel && (!known.Done || s.level != level) || len(known.Waiting) > 0 || time.Since(s.at) > quietSurveyEvery ||
 		slices.ContainsFunc(s.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
 }
 
 // note proposes what the brokers have answered, if it is news.
 func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
-	s.at, s.silent = time.Now(), slices.Collect(maps.Keys(r.Silent))
+	s.at, s.silent, s.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), monitor.FeatureLevel(s.c.node)
 	known, _ := surveyOf(s.c.node)
 	missing := s.c.brokers.unsurveyed(r.Silent)
 	s.c.unsurveyed.Set(missing)
-	if monitor.FeatureLevel(s.c.node) < fsm.WitnessLevel || !known.Done && missing != "" {
+	if s.level < fsm.WitnessLevel || !known.Done && missing != "" {
 		return nil
 	}
 	var waiting []string
@@ -81,6 +82,9 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 		return nil
 	}
 	_, err := s.c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteSurvey, fsm.NoteSurvey{Waiting: waiting})
+	if err != nil {
+		s.at = time.Time{} // it is due again
+	}
 	return err
 }
 
