@@ -37,6 +37,11 @@ func (w *world) foreignRecords(name string, records int) {
 		w.t.Fatal(err)
 	}
 	defer cl.Close()
+	// The embedded broker's producer ids are random. A copier's would make the log pass for a flat copy.
+	if id, _, err := cl.ProducerID(w.t.Context()); err == nil && (partlog.Header{Producer: id}).ByCopier() {
+		w.foreignRecords(name, records)
+		return
+	}
 	for i := range records {
 		if err := cl.ProduceSync(w.t.Context(), kgo.StringRecord(fmt.Sprintf("%s %d", name, i))).FirstErr(); err != nil {
 			w.t.Fatal(err)
