@@ -37,7 +37,7 @@ pod_ids() { kubectl get pods --selector "app.kubernetes.io/instance=$release,loc
 expect() { [[ $2 == "$3" ]] || fail "$1: $2, and not $3"; }
 
 # members POD prints the ids of the members, as one node sees them.
-members() { kubectl exec "$release-$1" -- lockstep members list | awk '$2 == "member" { print $1 }' | xargs; }
+members() { kubectl exec "$release-$1" -- lockstep members list | awk '$2 ~ /^member(,witness)?$/ { print $1 }' | xargs; }
 
 # The load is the next numbers, about 50 a second, from a producer that is never restarted.
 start_load() {
