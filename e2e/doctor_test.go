@@ -4,8 +4,10 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,6 +106,12 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 		}
 	})
 	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, n.Ready)
+	harness.WaitFor(t, "the survey of the broker", harness.HealthyWithin, func(ctx context.Context) error {
+		if out, err := n.CLI(ctx, "status"); strings.Contains(fmt.Sprintf("%s %v", out, err), "before every broker has been asked") {
+			return errors.New("status says that it is not done")
+		}
+		return nil
+	})
 	harness.Says(t, n.Findings(ctx, t, 0), "warning", "the broker of node 1 holds 3 topics from before lockstep")
 	if outcomes, err := adopt(ctx, t, n, "--all"); err != nil {
 		t.Fatalf("%+v: %v", outcomes, err)
