@@ -73,6 +73,12 @@ func TestRewriteReservesTheCompressorsMemory(t *testing.T) {
 		if _, rejection := CheckProduce(buildBatch(codecNone, 3, src), lim); rejection != nil {
 			t.Fatalf("%+v: %v", to, rejection)
 		}
+		measured := src
+		if to.Codec == codecLZ4 {
+			// Each block takes its tables from a sync.Pool, which the race detector empties at random.
+			// Many blocks would count them many times.
+			measured = src[:128<<10]
+		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		w, err := newDeflater(deflaterKey{to.Codec, writerLevel(to.Codec, to.Level)})
@@ -80,7 +86,7 @@ func TestRewriteReservesTheCompressorsMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Reset(io.Discard)
-		_, err = w.Write(src)
+		_, err = w.Write(measured)
 		if err := errors.Join(err, w.Close()); err != nil {
 			t.Fatal(err)
 		}
