@@ -64,6 +64,8 @@ type AdoptedPartition struct {
 	Hash       uint64              `json:"hash"` // of [Start, End), with the applier's identity
 	Last       partlog.Header      `json:"last"` // Count is 0 if the last batch is not known
 	HashPoints []partlog.HashPoint `json:"checkpoints,omitempty"`
+	// Senders are batches that may come again as soon as the partition is open. They need WitnessLevel.
+	Senders []AdoptedBatch `json:"senders,omitempty"`
 }
 
 // ReserveTopic reserves the id of a topic before its adoption. The hash of the topic's logs

@@ -38,18 +38,22 @@ func (g *Group) adoptProducers(a *AdoptProducers) Result {
 	if !ok {
 		return g.notOpen(a.TP)
 	}
-	if p.NextOffset != a.End || len(p.producers) > 0 {
-		return Result{TP: a.TP}
-	}
-	next := int64(0)
-	for _, b := range a.Batches {
-		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > a.End-int64(b.Count) {
-			continue
-		}
-		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, g.ClockMs)
-		next = b.Offset + int64(b.Count)
+	if p.NextOffset == a.End && len(p.producers) == 0 {
+		p.remember(a.Batches, g.ClockMs)
 	}
 	return Result{TP: a.TP}
+}
+
+// remember notes batches that the log had when it was adopted.
+func (p *Partition) remember(batches []AdoptedBatch, clockMs int64) {
+	next := int64(0)
+	for _, b := range batches {
+		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > p.NextOffset-int64(b.Count) {
+			continue
+		}
+		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, clockMs)
+		next = b.Offset + int64(b.Count)
+	}
 }
 
 // Handover is what is special about a transactional producer that began with a broker's own

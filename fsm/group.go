@@ -287,6 +287,9 @@ func (g *Group) open(a *Open) Result {
 		}
 		if _, ok := g.Partitions[tp]; !ok {
 			g.Partitions[tp] = openPartition(a, tp, g.Recovery)
+			if log := a.Adopted.partition(n); log != nil {
+				g.Partitions[tp].remember(log.Senders, g.ClockMs)
+			}
 			if g.KeepsSpans {
 				g.Partitions[tp].beginSpans(g.ClockMs)
 			}

@@ -94,6 +94,7 @@ func New(cfg Config, n *raftnode.Node, v View, requests Requests, transactions T
 	c.takenOver = make(chan struct{})
 	if brokers != nil {
 		brokers.awaitAll, brokers.adopt = cfg.AutoAdopt, c.Adopt
+		brokers.tookOver = cfg.TakeOver != nil && cfg.TakeOver.Founder
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodLeave, c.handleLeave)

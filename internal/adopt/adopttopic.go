@@ -52,7 +52,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	held, silent := c.brokers.held(ask, o.Topic)
 	cancel()
-	p := &adoptPlan{order: o, copies: worthAdopting(held), silent: silent}
+	p := &adoptPlan{order: o, copies: worthAdopting(held), silent: silent, served: c.served()}
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
@@ -95,8 +95,8 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 		c.log.Warn("an adopted topic has settings that the cluster cannot keep", "topic", r.Topic, "settings", r.Dropped)
 	}
 	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
-	// Only the producers of one broker can go on: those of several have the same ids.
-	if err == nil && c.cfg.TakeOver != nil && c.cfg.TakeOver.Founder && order.KnownAs != nil {
+	// While clients wait, there is time to enter more producers than the catalog should keep.
+	if err == nil && c.brokers.tookOver && order.KnownAs != nil && !p.served {
 		err = c.adoptProducers(ctx, r.Topic, p.survey)
 	}
 	return r, err
@@ -124,6 +124,7 @@ type adoptPlan struct {
 	order  AdoptOrder
 	copies map[int32]foreigntopics.ForeignTopic // by node; see worthAdopting
 	silent map[int32]string
+	served bool // see Adopter.served
 
 	source  int32
 	survey  *foreigntopics.Content           // of the source
@@ -187,7 +188,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
 		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true,
-			AbortOpen: slices.Contains(abort, id)})
+			AbortOpen: slices.Contains(abort, id), Senders: p.served})
 	})
 	p.survey = contents[p.source]
 	switch err := errs[p.source]; {

@@ -37,6 +37,7 @@ type BrokerTopics struct {
 	view    View
 
 	awaitAll bool                                                    // see unsurveyed
+	tookOver bool                                                    // the cluster's clients were those of the local broker
 	adopt    func(context.Context, AdoptOrder) (*AdoptResult, error) // Adopter.Adopt
 }
 
@@ -58,6 +59,8 @@ type surveyQuery struct {
 	// Transactions says that it knows logs with transactions.
 	Transactions bool `json:"transactions,omitempty"`
 	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
+	// Senders says that clients are served, so the partitions must know their producers when they open.
+	Senders bool `json:"senders,omitempty"`
 }
 
 // handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
@@ -75,6 +78,8 @@ func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*foreig
 		content.Problem = "has no topic id: run the command against an upgraded node"
 	case !q.Transactions && (content.Transactions || content.Open != ""):
 		content.Problem = "has records of transactions: upgrade all nodes first"
+	case q.Senders && c.tookOver: // only one broker's producers can go on: those of several have the same ids
+		content.KeepSenders()
 	}
 	return content, err
 }

@@ -69,6 +69,14 @@ func (c *Adopter) mustTakeOver() bool {
 	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || monitor.FeatureLevel(c.node) > 0)
 }
 
+// served reports whether clients may be there, so that a topic gets batches as soon as it is adopted.
+func (c *Adopter) served() (yes bool) {
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Survey.Done || watch.Closed(c.takenOver))
+	})
+	return yes
+}
+
 // takeOver returns when the catalog has its first survey.
 func (c *Adopter) takeOver(ctx context.Context) {
 	if t := c.cfg.TakeOver; t == nil || !t.Founder {

@@ -165,17 +165,51 @@ func TestTakeOver(t *testing.T) {
 		t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
 	}
 	for _, name := range []string{"orders", "halfway", "late"} {
-		topic := v.Topics[name]
-		var a proxy.AppendResult
-		r.Poll(func() bool {
-			a = r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again"))
-			return !kerr.IsRetriable(kerr.ErrorForCode(a.Code))
-		})
-		if a.Code != 0 || a.BaseOffset != 4 {
+		if a := repeat(r, v.Topics[name]); a.Code != 0 || a.BaseOffset != 4 {
 			t.Errorf("a batch that the broker has in %s: %+v", name, a)
 		}
 	}
 	r.Reports(m, "what is left", func(s monitor.Status) bool {
 		return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
 	})
+}
+
+// repeat sends the batch of formerBroker's producer again.
+func repeat(r *clustertest.Rig, topic *proxy.Topic) (a proxy.AppendResult) {
+	r.Poll(func() bool {
+		a = r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again"))
+		return !kerr.IsRetriable(kerr.ErrorForCode(a.Code))
+	})
+	return a
+}
+
+// Another node than the founder adopts, so the partition can have its producers only from its first entry.
+func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
+	t.Parallel()
+	brokers := make(map[int32]formerBroker)
+	for id := range int32(3) {
+		brokers[id+1] = formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
+		close(brokers[id+1].settle)
+	}
+	brokers[1].Put("first", 5, 1)
+	r := clustertest.Running(t, func(c *clustertest.Config) {
+		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: brokers[c.Self], MaxIDs: 10, Access: func(context.Context) error { return nil }}
+		c.Auto.Foreign, c.Auto.AdoptEvery = brokers[c.Self], time.Hour
+	})
+	m := r.Members[2]
+	r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
+	// Producer 7 of another broker is not the client that has this id now.
+	for name, want := range map[string]struct {
+		on     int32
+		offset int64
+	}{"founders": {1, 4}, "joiners": {2, 5}} {
+		brokers[want.on].Put(name, 5, 1)
+		r.Poll(func() bool {
+			_, _ = m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}) // fails while leaders change
+			return m.Cluster.View().Topics[name] != nil
+		})
+		if a := repeat(r, m.Cluster.View().Topics[name]); a.Code != 0 || a.BaseOffset != want.offset {
+			t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
+		}
+	}
 }

@@ -14,6 +14,8 @@ const (
 	repeatable = 5
 	// maxSenders bounds the producers of a partition that are adopted. They are those that wrote last.
 	maxSenders = 1000
+	// sendersOfTopic is about how many batches KeepSenders leaves to a topic. The catalog has them for ever.
+	sendersOfTopic = 2000
 )
 
 // senders collects the last batches of a log's idempotent producers. The zero value is ready.
@@ -86,4 +88,13 @@ func (s *senders) batches(partition int32, remembered []broker.Producer) (all []
 	}
 	slices.SortFunc(all, byOffset)
 	return all
+}
+
+// KeepSenders puts the newest of the senders into the partitions' descriptions. A batch without an answer
+// is among the last of its log.
+func (c *Content) KeepSenders() {
+	for n, batches := range c.Senders {
+		share := max(repeatable, sendersOfTopic/len(c.Senders))
+		c.Partitions[n].Senders = batches[max(0, len(batches)-share):]
+	}
 }

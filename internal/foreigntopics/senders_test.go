@@ -98,3 +98,17 @@ func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
 		t.Errorf("%+v, %v", out.Senders, err)
 	}
 }
+
+func TestCatalogKeepsOnlyTheNewestSenders(t *testing.T) {
+	batches := make([]fsm.AdoptedBatch, sendersOfTopic+1)
+	for i := range batches {
+		batches[i].Offset = int64(i)
+	}
+	for partitions, want := range map[int]int{1: sendersOfTopic, 4: sendersOfTopic / 4, sendersOfTopic: repeatable} {
+		c := Content{Partitions: make([]fsm.AdoptedPartition, partitions), Senders: slices.Repeat([][]fsm.AdoptedBatch{batches}, partitions)}
+		c.KeepSenders()
+		if got := c.Partitions[partitions-1].Senders; !slices.Equal(got, batches[len(batches)-want:]) {
+			t.Errorf("each of %d partitions keeps %d batches, want the last %d", partitions, len(got), want)
+		}
+	}
+}
