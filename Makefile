@@ -119,7 +119,7 @@ simulate: ## clusters in one process and simulated time: make simulate SEED=7 RO
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
 	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
 
-nightly: ## everything that .ci/run leaves out: some hours
+nightly: ## everything that .ci/run leaves out, in some hours: make nightly STEPS='fuzz|chaos'
 	.ci/nightly
 
 e2e: ## against real Kafka brokers

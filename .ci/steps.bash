@@ -4,6 +4,7 @@ exec </dev/null
 
 summary=()
 keep_going=0 # 1: a step that fails does not end the run
+only=''      # a regular expression: steps with other names are left out
 failed=0
 no_services=(true) # how to let Debian start services again
 log=$(mktemp)
@@ -23,6 +24,10 @@ failures() {
 step() {
   local name=$1 limit=$2 started=$SECONDS
   shift 2
+  if [[ -n $only && ! $name =~ $only ]]; then
+    summary+=("$name: not run")
+    return
+  fi
   echo "=== $name"
   if ! timeout --kill-after=30s "$limit" "$@" 2>&1 | tee "$log"; then
     summary+=("$name: FAILED after $((SECONDS - started)) s")
