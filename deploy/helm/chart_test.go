@@ -127,9 +127,10 @@ func TestMembersChange(t *testing.T) {
 	equal(t, "the founder joins", r.pods(t)[1].Raft.Join, "false")
 	pod := r["StatefulSet/kafka"].at("spec", "template").String()
 	for _, c := range []struct{ values, steps string }{
-		{"replicas: 3", "remove add"},
+		{"replicas: 3", "remove ready-1 add"},
 		{"replicas: 3", "remove healthy add"},
-		{"replicas: 3\nwitness: {enabled: true}", "remove add"},
+		{"replicas: 3\nwitness: {enabled: true}", "remove ready-1 ready-2 ready-3 add"},
+		{"replicas: 4\nwitness: {enabled: true}", "remove ready-1 ready-100 ready-2 ready-3 add"},
 		{"replicas: 1\nupgrade: {requireHealthy: false}", "remove add"},
 	} {
 		r = render(t, after(t, r), withSecret+c.values)

@@ -10,8 +10,12 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- $add := dict "name" "add" "args" (append $set "--no-wait") }}
 {{- $upgrade := list }}
 {{- if $members.join }}{{ $upgrade = append $upgrade $remove }}{{ end }}
-{{- /* Nodes that an earlier attempt has let in count as missing. */}}
-{{- if and .Values.upgrade.requireHealthy (or $members.installed $members.join) (not $members.adds) }}
+{{- if and .Values.upgrade.requireHealthy $members.adds }}
+{{- /* Nodes that an earlier attempt has let in count as missing, so each of the others is asked by itself. */}}
+{{- range $id, $admin := $members.staying }}
+{{- $upgrade = append $upgrade (dict "name" (print "ready-" $id) "args" (list "status" "--ready" "--strict" "--admin" $admin)) }}
+{{- end }}
+{{- else if and .Values.upgrade.requireHealthy (or $members.installed $members.join) }}
 {{- $upgrade = append $upgrade (dict "name" "healthy" "args" (prepend $ask "status")) }}
 {{- end }}
 {{- if $members.join }}{{ $upgrade = append $upgrade $add }}{{ end }}
