@@ -115,21 +115,11 @@ func (b *bench) warmUp(rows []report.Row) {
 	const turn, restingCores, patience = 4 * time.Second, 0.1, 6 * time.Minute
 	fixed := time.Duration(harness.EnvInt(b.t, "BENCH_WARM", 0)) * time.Second
 	keys := b.sidesOf(rows...)
-	var loads []report.Load
-	for _, row := range rows {
-		load := report.FirstLoad
-		if row.Kind == report.Throughput || row.Kind == report.Transactions {
-			load = row.Load
-		}
-		if !slices.Contains(loads, load) {
-			loads = append(loads, load)
-		}
-	}
 	for _, key := range keys {
 		if key == report.Flushed && slices.Contains(keys, report.Native) {
 			continue // the same brokers
 		}
-		s, begin := b.wake(key), time.Now()
+		s, loads, begin := b.wake(key), warmingLoads(rows, key), time.Now()
 		for {
 			cores := b.warmOnce(s, loads, cmp.Or(fixed/time.Duration(len(loads)), turn))
 			b.logf("%s warms up: its compilers take %.2f cores", s.What, cores)
@@ -138,6 +128,20 @@ func (b *bench) warmUp(rows []report.Row) {
 			}
 		}
 	}
+}
+
+// warmingLoads leaves out the rows that a side has no part in: an older build may lack their features.
+func warmingLoads(rows []report.Row, key string) (loads []report.Load) {
+	for _, row := range rows {
+		load := report.FirstLoad
+		if row.Kind == report.Throughput || row.Kind == report.Transactions {
+			load = row.Load
+		}
+		if strings.Contains(row.Sides, key) && !slices.Contains(loads, load) {
+			loads = append(loads, load)
+		}
+	}
+	return loads
 }
 
 // warmOnce runs each load for a turn, and returns the cores that the JVMs' compilers took.
