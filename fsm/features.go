@@ -24,7 +24,7 @@ import (
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 //	6  small batches are merged
 //	7  transactions
-//	8  a witness, and nodes that are excused
+//	8  a witness, and nodes that are excused; the survey of the brokers, a takeover, committed leader epochs
 const FeatureLevel = 8
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.

@@ -13,10 +13,11 @@ func backupCommand() *cobra.Command {
 		Short: "Prepare the brokers for a backup of their directories, while the cluster keeps serving",
 		Long: `Prepare the brokers for a backup of their directories, while the cluster keeps serving.
 
-Each broker has every record. This command adds what only lockstep stores: the committed
+The brokers have the records. This command adds what only lockstep stores: the committed
 offsets of all consumer groups, and the retention of the topics. Clients may keep running.
 Within ten minutes, stop one node and its broker, copy the broker's directories, and start
-both again.
+both again. One broker has every record, unless lockstep rebalance has placed Raft groups
+on a subset of the nodes.
 
 The command copies no file itself, and no node leaves the cluster.`,
 		Args: cobra.NoArgs,

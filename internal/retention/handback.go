@@ -14,7 +14,7 @@ import (
 // also run lockstep leave before a backup, which takes the topics' settings from a broker.
 const takeBackAfter = 10 * time.Minute
 
-// handBack is the state after lockstep leave. A restart ends it, too.
+// handBack is the state after lockstep backup or leave. A restart ends it, too.
 type handBack struct {
 	mu      sync.Mutex
 	since   time.Time // zero: the leaders apply retention
@@ -51,7 +51,7 @@ func (e *Enforcer) tellBroker(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.end(now, e.sumOfEnds) {
-		e.log.Info("the cluster is still in use after lockstep leave, so the leaders apply retention again",
+		e.log.Info("the cluster is still in use after lockstep backup or leave, so the leaders apply retention again",
 			"next", "if you stop using lockstep, stop the clients and run lockstep leave again")
 	}
 	e.cfg.Applier.SetBrokerDeletes(!h.since.IsZero() || broker.KeepsDeletedRecords(e.cfg.Limitations()))
