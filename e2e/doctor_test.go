@@ -63,10 +63,22 @@ func TestDoctor(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, well.Ready)
+	awaitSurvey(t, well)
 	if found := well.Doctor(ctx, t, 0); !found["ok node"] {
 		t.Errorf("a node that is well, running: %v", found)
 	}
+}
+
+// awaitSurvey waits for a new node. It is ready a moment before it has asked its broker for older topics.
+func awaitSurvey(t *testing.T, n *harness.Node) {
+	t.Helper()
+	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, n.Ready)
+	harness.WaitFor(t, "the survey of the broker", harness.HealthyWithin, func(ctx context.Context) error {
+		if out, err := n.CLI(ctx, "status"); strings.Contains(fmt.Sprintf("%s %v", out, err), "before every broker has been asked") {
+			return errors.New("status says that it is not done")
+		}
+		return nil
+	})
 }
 
 // TestDoctorBeforeTheFirstStart asks about brokers that hold topics already: what
@@ -105,13 +117,7 @@ func TestDoctorBeforeTheFirstStart(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	harness.WaitFor(t, "the node to be ready", harness.HealthyWithin, n.Ready)
-	harness.WaitFor(t, "the survey of the broker", harness.HealthyWithin, func(ctx context.Context) error {
-		if out, err := n.CLI(ctx, "status"); strings.Contains(fmt.Sprintf("%s %v", out, err), "before every broker has been asked") {
-			return errors.New("status says that it is not done")
-		}
-		return nil
-	})
+	awaitSurvey(t, n)
 	harness.Says(t, n.Findings(ctx, t, 0), "warning", "the broker of node 1 holds 3 topics from before lockstep")
 	if outcomes, err := adopt(ctx, t, n, "--all"); err != nil {
 		t.Fatalf("%+v: %v", outcomes, err)
