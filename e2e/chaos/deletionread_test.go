@@ -53,7 +53,9 @@ func (d *deletion) readersOf(n *harness.Node, when string, direct bool) []*copyR
 func (d *deletion) keepReading(n *harness.Node) {
 	r := d.readersOf(n, "scan", false)[0]
 	defer r.conn.Close()
-	for i := 0; pause(d.reading, 600*time.Millisecond/time.Duration(len(d.topics))); i++ {
+	// A Fetch may be expensive for the broker. But records leave within seconds, and some must be seen.
+	round := max(600*time.Millisecond, d.l.pollPause/10)
+	for i := 0; pause(d.reading, round/time.Duration(len(d.topics))); i++ {
 		_ = r.scan(d.reading, d.topics[i%len(d.topics)]) // a node may be down, or not serve
 	}
 }
