@@ -17,7 +17,7 @@ const copierDistance = int64(1) << 60
 func copierID(topic uint64) int64 { return ProducerID(topic) + copierDistance }
 
 func isCopier(producer int64) bool {
-	return producer >= producerBase+copierDistance && producer < brokerProducerBase
+	return producer >= copierID(0) && producer <= copierID(maxTopic)
 }
 
 // ByCopier reports whether the item is in the flat part of a copy.

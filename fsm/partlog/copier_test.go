@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"math/rand/v2"
 	"testing"
 
 	"lockstep/kafkawire"
@@ -40,6 +41,23 @@ func TestFlattenedItemIsTheCopiers(t *testing.T) {
 	}
 	if next, err := flat.After().NewFiller(7, 3); err != nil || !next.ByCopier() || next.Sequence != 42 {
 		t.Errorf("the next filler: %+v, %v", next.Header, err)
+	}
+}
+
+// Some brokers give their clients random producer ids, and a quarter of those lie among the appliers'.
+func TestRandomProducerIsNotLockstep(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 1000 {
+		producer := rng.Int64()
+		b := kafkawire.Batch(kafkawire.AppendFiller(nil, 1, producer, 0, 0))
+		if _, ours := TopicOf(b); ours || NeedsFlatCopy(b) || Of(b).ByCopier() {
+			t.Fatalf("producer %d is taken for an applier or a copier", producer)
+		}
+	}
+	for _, producer := range []int64{ProducerID(maxTopic), copierID(maxTopic)} {
+		if topic, ours := TopicOf(kafkawire.AppendFiller(nil, 1, producer, 0, 0)); !ours || topic != maxTopic {
+			t.Errorf("producer %d is of topic %d: %t", producer, topic, ours)
+		}
 	}
 }
 

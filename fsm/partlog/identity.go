@@ -11,6 +11,11 @@ import (
 // producerBase is the lowest producer id of appliers. Clients' ids never reach it.
 const producerBase = int64(1) << 61
 
+// maxTopic bounds the topic ids that are recognised in a producer id. The catalog counts them from 1, and
+// a thousand new topics a second would reach it in 34 years. Some brokers give their clients random
+// producer ids, and the bound keeps those from passing for Lockstep's.
+const maxTopic = 1 << 40
+
 // ProducerID returns the producer id that every node's applier uses for a topic. A topic that is
 // created again gets another one. Outside this package only tests may ask for it.
 func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
@@ -18,10 +23,10 @@ func ProducerID(topic uint64) int64 { return producerBase + int64(topic) }
 // TopicOf returns the topic for which an applier wrote a batch, false if it was no applier, or one
 // that wrote for a transaction.
 func TopicOf(b kafkawire.Batch) (topic uint64, ours bool) {
-	if b.ProducerID() < producerBase || b.ProducerID() >= brokerProducerBase {
-		return 0, false
+	if id := b.ProducerID(); isCopier(id) || id >= ProducerID(0) && id <= ProducerID(maxTopic) {
+		return uint64((id - producerBase) % copierDistance), true
 	}
-	return uint64((b.ProducerID() - producerBase) % copierDistance), true
+	return 0, false
 }
 
 // Foreign describes who wrote a batch, "" if it was an applier of this cluster for this topic, as its
