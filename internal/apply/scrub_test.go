@@ -55,17 +55,6 @@ func (w *world) scrubbed() {
 	}
 }
 
-// concluding reports a leader's applied index again and again, until partition 0 of topic 1 is
-// not served.
-func (w *world) concluding() {
-	t := time.NewTicker(time.Millisecond)
-	defer t.Stop()
-	for w.t.Context().Err() == nil && w.applier.Ready(tpA, 0) {
-		w.applier.NoteLeaderApplied(1, w.logs[1].applied.Get())
-		<-t.C
-	}
-}
-
 // The scrub finds every fault of an idle log, reports what and where, and the other partitions
 // continue.
 func TestScrubFinds(t *testing.T) {
@@ -101,11 +90,9 @@ func TestScrubFinds(t *testing.T) {
 			"foreign-write: offset 15: the batch there was written by producer -1"},
 		"more than was committed": {func(w *world, _ *weakBroker) {
 			w.local.rawAppend(w.t, "a", 0, kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 15))
-			go w.concluding()
 		}, "too-long: offset 15: the broker's log ends at offset 16, but only 15 offsets were ever committed"},
 		"offsets that hold nothing": {func(w *world, weak *weakBroker) {
 			weak.set(func() { weak.ends = func(start, end int64) (int64, int64) { return start, end + 2 } })
-			go w.concluding()
 		}, "too-long: offset 15: the broker's log ends at offset 17"},
 	}
 	for name, c := range cases {

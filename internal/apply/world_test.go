@@ -317,6 +317,7 @@ func (w *world) quarantined(tp fsm.TP) string {
 	w.t.Helper()
 	var reason string
 	w.await(tp.String()+" is quarantined", func() bool {
+		w.applier.NoteLeaderApplied(w.groups[tp], w.logs[w.groups[tp]].applied.Get()) // some findings wait for it
 		for _, p := range w.applier.Status(w.groups[tp]).Troubled {
 			if p.TopicID == tp.Topic && p.Partition == tp.Partition && p.State == string(StateQuarantined) {
 				reason = p.Reason

@@ -57,6 +57,7 @@ type memPartition struct {
 	adopted   int64 // the end of a part that was adopted with transactions
 	flatEnd   int64
 	findings  []string // reasons of quarantines
+	replaying bool     // the node has not read its Raft log to the end
 }
 
 func (p *memPartition) TP() fsm.TP      { return copyTP }
@@ -76,7 +77,7 @@ func (p *memPartition) NoteHole() error              { p.holes++; return nil }
 func (p *memPartition) ServedEnd() (int64, bool)     { return p.w.local.end, true }
 func (p *memPartition) AwaitAppends(context.Context) {}
 func (p *memPartition) Now() Moment                  { return Moment{At: time.Now()} }
-func (p *memPartition) ReadUpTo(Moment) bool         { return true }
+func (p *memPartition) ReadUpTo(Moment) bool         { return !p.replaying }
 func (p *memPartition) WhyNotServing() string        { return "" }
 func (p *memPartition) AttachAgain(string)           {}
 func (p *memPartition) Quarantine(reason string)     { p.findings = append(p.findings, reason) }

@@ -16,7 +16,8 @@ type finding struct {
 	cause         Cause
 	offset        int64
 	text          string
-	confirmations int // how often it must be found in a row to count
+	confirmations int  // how often it must be found in a row to count
+	lateStart     bool // the log lacks its beginning, which a deletion would explain
 }
 
 func (f *finding) reason() string { return f.cause.Reasonf("offset %d: %s", f.offset, f.text) }
@@ -66,6 +67,13 @@ func (r *reading) proved() int64 {
 	return r.Offset
 }
 
+// missing returns the finding that the log has no batch at the position.
+func (r *reading) missing(format string, args ...any) *finding {
+	f := newFinding(CauseDivergent, r.Offset, format, args...)
+	f.lateStart = r.first
+	return f
+}
+
 // checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
 // offset to are not checked yet.
 func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, compacted bool) *finding {
@@ -78,7 +86,7 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	case partlog.Foreign(tp.Topic, b) != "":
 		return newFinding(CauseForeign, base, "the batch there %s", partlog.Foreign(tp.Topic, b))
 	case base > r.Offset && !compacted:
-		return newFinding(CauseDivergent, r.Offset, "there is no batch: the next one is at offset %d", base)
+		return r.missing("there is no batch: the next one is at offset %d", base)
 	case base < r.Offset && !r.first && !compacted:
 		return newFinding(CauseDivergent, r.Offset, "it lies inside a batch that begins at offset %d, behind one that ends there", base)
 	case next > to:

@@ -145,6 +145,7 @@ type scrubbedLog struct {
 	suspicion  *finding
 	timesFound int       // how often suspicion was found in a row
 	excess     Moment    // when the log end was first found above the committed log; zero: it is not
+	lateStart  Moment    // when the log was first found to lack its beginning; zero: it does not
 	stability  Stability // what the broker must reach; zero: not noted yet
 	begun      time.Time // start of the newest read
 	pause      time.Time // no next read before it

@@ -40,6 +40,38 @@ func TestScrubWhileRetentionPasses(t *testing.T) {
 	}
 }
 
+// forgetStart deletes a broker's records below an offset, but leaves its log start offset at 0, as a
+// restart of Chronik does.
+func forgetStart(t *testing.T, p *partLog, offset int64) {
+	if _, err := p.DeleteRecords(t.Context(), "", 0, offset); err != nil {
+		t.Fatal(err)
+	}
+	p.start = 0
+}
+
+// What lies below the committed log start may be missing, whatever log start the broker reports. A node
+// that replays its Raft log may not have read that entry yet.
+func TestScrubOfABrokerThatForgotItsLogStart(t *testing.T) {
+	for committed, wantFindings := range map[int64]bool{0: true, 9: true, 10: false, 15: false} {
+		w, s, sl := newScrubWorld(t)
+		scrub := func() {
+			for range 2 * unreadable {
+				_, _ = s.step(t.Context(), sl, scrubBytes) // the findings tell
+			}
+		}
+		forgetStart(t, w.local, 10)
+		w.p.replaying = true
+		if scrub(); len(w.p.findings) > 0 {
+			t.Fatalf("while the node replays its log: %v", w.p.findings)
+		}
+		w.want().LogStart, w.p.replaying = committed, false
+		scrub()
+		if to, _ := s.Proved(w.p); len(w.p.findings) > 0 != wantFindings || to == 24 == wantFindings {
+			t.Errorf("the committed log starts at %d: proved up to %d, findings %v", committed, to, w.p.findings)
+		}
+	}
+}
+
 // A fault quarantines the partition only after it was read twice.
 func TestScrubConfirmsAFinding(t *testing.T) {
 	w, s, sl := newScrubWorld(t)

@@ -17,6 +17,9 @@ import (
 // errNotServed means that this node does not serve the partition, so nothing can be compared.
 var errNotServed = errors.New("the partition is not served at the moment")
 
+// errMayBeDeleted means that the log lacks its beginning, and it is not known yet whether it should.
+var errMayBeDeleted = errors.New("the node has not read whether the first records were deleted")
+
 // step checks a log's ends and reads about budget bytes of it. With budget 0 it reads only new
 // batches of a log that was read completely. It reports whether there is more. After an error
 // nothing is known about the log.
@@ -53,7 +56,8 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return false, err
 	}
 	if f == nil && (budget > 0 || sl.complete) {
-		f, err = s.readOn(ctx, sl, want, start, to, max(budget, scrubBytes))
+		// A broker may have deleted records, and report its old log start after a restart.
+		f, err = s.readOn(ctx, sl, want, max(start, min(want.LogStart, to)), to, max(budget, scrubBytes))
 	}
 	if err != nil {
 		return false, err
@@ -63,17 +67,33 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return false, errNotServed
 	}
 	p.NoteLogStart(start)
-	if f != nil {
+	switch {
+	case f != nil && f.lateStart && sl.mayBeDeleted(f.offset):
+		return false, errMayBeDeleted
+	case f != nil:
 		return true, s.countFinding(sl, f)
 	}
 	s.noteProgress(sl, to)
 	return sl.read != nil && sl.read.Offset < to, nil
 }
 
+// mayBeDeleted reports whether the committed log may start above an offset. A node that replays its Raft
+// log knows less than its broker has done.
+func (sl *scrubbedLog) mayBeDeleted(offset int64) bool {
+	if sl.lateStart.At.IsZero() {
+		sl.lateStart = sl.p.Now()
+	}
+	if !sl.p.ReadUpTo(sl.lateStart) {
+		return true
+	}
+	now := sl.p.Committed()
+	return now == nil || now.LogStart > offset
+}
+
 // reset starts over with a log whose view changed.
 func (s *Scrubber) reset(sl *scrubbedLog, view View) {
 	sl.view, sl.read, sl.suspicion, sl.excess, sl.complete, sl.begun = view, nil, nil, Moment{}, false, time.Time{}
-	sl.stability = Stability{}
+	sl.stability, sl.lateStart = Stability{}, Moment{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sl.proof = proof{}
@@ -84,7 +104,7 @@ func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
 	if sl.read == nil || sl.read.Offset < to {
 		return
 	}
-	sl.suspicion, sl.timesFound = nil, 0
+	sl.suspicion, sl.timesFound, sl.lateStart = nil, 0, Moment{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !sl.complete {
@@ -142,11 +162,11 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		case errors.Is(err, broker.ErrNoBatch) && logStart > r.Offset:
 			// Retention deleted the batches, and the next step begins at the new log start. But
 			// a broker that keeps reporting the old one is at fault.
-			f := newFinding(CauseDivergent, r.Offset, "there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
+			f := r.missing("there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
 			f.confirmations = unreadable
 			return f, nil
 		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Compacted():
-			return newFinding(CauseDivergent, r.Offset, "there is no batch, though the broker's log starts at %d and ends above", logStart), nil
+			return r.missing("there is no batch, though the broker's log starts at %d and ends above", logStart), nil
 		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code:
 			return newFinding(CauseCorrupt, r.Offset, "the batch there cannot be read: %v", err), nil
 		case code != nil && !code.Retriable() && !errors.Is(err, broker.ErrNoTopic):
