@@ -224,6 +224,18 @@ func poisonedBatch(t *testing.T, witness bool, oneDown func(*poisonRun)) {
 // poisoned one itself waits longer where the broker says UNKNOWN_SERVER_ERROR.
 const poisonLimit = time.Second
 
+// send repeats a poison as a producer would. If it meets other batches in the leader's queue, they cannot
+// be merged, and all are to be sent again.
+func (r *poisonRun) send(lead *harness.Node, name string) (code int16, msg string, err error) {
+	for range 20 {
+		_, code, msg, err = harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, poisoned(name), 25*time.Second)
+		if err != nil || code != kerr.NotLeaderForPartition.Code {
+			break
+		}
+	}
+	return code, msg, err
+}
+
 func (r *poisonRun) poison(name string) {
 	t, want := r.t, poisons[name].code
 	t.Helper()
@@ -234,7 +246,7 @@ func (r *poisonRun) poison(name string) {
 		counted[n.ID] = harness.Metric(t, n, `lockstep_recoveries_total{path="cut"}`)
 	}
 	begin := time.Now()
-	_, code, msg, err := harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, poisoned(name), 25*time.Second)
+	code, msg, err := r.send(lead, name)
 	if err != nil || code != want {
 		t.Fatalf("%s: answered %v %q, %v; want %v", name, kerr.ErrorForCode(code), msg, err, kerr.ErrorForCode(want))
 	}
@@ -277,7 +289,7 @@ func (r *poisonRun) killed() {
 	lead, other := r.leaderAmong(lead, awake)
 	gone := make(chan error, 1)
 	go func() {
-		_, code, _, err := harness.RawProduceBytes(r.ctx, lead.KafkaAddr(), poisonTopic, 0, poisoned("garbage"), 25*time.Second)
+		code, _, err := r.send(lead, "garbage")
 		if err == nil {
 			err = fmt.Errorf("answered %w", kerr.ErrorForCode(code))
 		}
