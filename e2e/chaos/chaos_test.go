@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/pprof"
@@ -121,7 +122,7 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed,
 		Transactions: cfg.transactionsNeed()})
 	x.log = check.NewLog(file, checker)
-	x.start(max(cfg.Load, 1), cfg.Poll)
+	x.start(cmp.Or(cfg.Load, 1), cfg.Poll)
 	x.startTransactions()
 	x.startDeletion()
 	x.began = time.Now()
@@ -178,10 +179,11 @@ func chaosSettings(n *harness.Node) []string {
 }
 
 // start begins all producers and consumers. They send 600 batches a second, or times as many
-// small ones to as many partitions.
-func (x *chaos) start(times int, poll time.Duration) {
-	const tick = 54 * time.Millisecond // for each partition
-	many := int32(times)
+// small ones to as many partitions. For a fraction they send less often.
+func (x *chaos) start(times float64, poll time.Duration) {
+	many := int32(math.Ceil(times))
+	paced := func(d time.Duration) time.Duration { return time.Duration(float64(d) * float64(many) / times) }
+	tick := paced(54 * time.Millisecond) // for each partition
 	a, b, p := loadTopic{"chaos-a", 4 * many}, loadTopic{"chaos-b", 3 * many}, loadTopic{"chaos-plain", 3 * many}
 	x.l = newLoad(x.t, x.c, x.log, a, b, p)
 	x.l.onlySmall, x.l.pollPause = times > 1, poll
@@ -194,8 +196,8 @@ func (x *chaos) start(times int, poll time.Duration) {
 	}
 	x.l.plain("plain-0", p, tick, 300*time.Millisecond)
 	x.l.plain("plain-1", p, tick, time.Second)
-	x.l.plain("plain-2", b, 100*time.Millisecond, 500*time.Millisecond)
-	x.l.crowd(b, 150*time.Millisecond)
+	x.l.plain("plain-2", b, paced(100*time.Millisecond), 500*time.Millisecond)
+	x.l.crowd(b, paced(150*time.Millisecond))
 	x.l.watchMerges(time.Second)
 	for i, n := range x.c.Serving() {
 		x.l.assigned(fmt.Sprintf("assigned-%d", n.ID), n)

@@ -22,7 +22,7 @@ type chaosConfig struct {
 	Seed     uint64        `json:"seed"`
 	Duration time.Duration `json:"duration"`
 	Broker   string        `json:"broker"`            // embedded, weak, kafka, or a command
-	Load     int           `json:"load"`              // times the usual 400 batches a second
+	Load     float64       `json:"load"`              // times the usual 400 batches a second
 	Faults   string        `json:"faults"`            // a regular expression; the others are left out
 	Every    time.Duration `json:"every"`             // from one fault to the next; 0: at random
 	Poll     time.Duration `json:"poll"`              // a consumer's pause between fetches
@@ -58,7 +58,11 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 	if cfg.Poll, err = time.ParseDuration(harness.EnvOr("CHAOS_POLL", "0s")); err != nil {
 		t.Fatalf("CHAOS_POLL: %v", err)
 	}
-	cfg.Load, cfg.Faults = harness.EnvInt(t, "CHAOS_LOAD", 1), os.Getenv("CHAOS_FAULTS")
+	load := harness.EnvOr("CHAOS_LOAD", "1")
+	if cfg.Load, err = strconv.ParseFloat(load, 64); err != nil || !(cfg.Load >= 0.1 && cfg.Load <= 1000) {
+		t.Fatalf("CHAOS_LOAD=%q: want a number from 0.1 to 1000", load)
+	}
+	cfg.Faults = os.Getenv("CHAOS_FAULTS")
 	if cfg.Witness, err = strconv.ParseBool(harness.EnvOr("CHAOS_WITNESS", "0")); err != nil {
 		t.Fatalf("CHAOS_WITNESS: want 1 or 0: %v", err)
 	}
