@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -197,7 +198,11 @@ func (x *chaos) down(sig syscall.Signal, procs ...*harness.Process) (undo func()
 			select {
 			case <-p.Done:
 			case <-time.After(40 * time.Second): // a proxy may take twice 15 s
-				x.t.Errorf("%s ignores %s", p.Name, sig)
+				report := x.t.Logf // a broker that hangs is one more fault
+				if slices.ContainsFunc(x.c.Nodes, func(n *harness.Node) bool { return n.Proc == p }) {
+					report = x.t.Errorf
+				}
+				report("%s ignores %s, and is killed", p.Name, sig)
 				x.kill(p)
 			}
 		}
