@@ -189,13 +189,13 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 	brokers := make(map[int32]formerBroker)
 	for id := range int32(3) {
 		brokers[id+1] = formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
-		close(brokers[id+1].settle)
 	}
 	brokers[1].Put("first", 5, 1)
 	r := clustertest.Running(t, func(c *clustertest.Config) {
 		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: brokers[c.Self], MaxIDs: 10, Access: func(context.Context) error { return nil }}
 		c.Auto.Foreign, c.Auto.AdoptEvery = brokers[c.Self], time.Hour
 	})
+	close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
 	m := r.Members[2]
 	r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
 	// Producer 7 of another broker is not the client that has this id now.

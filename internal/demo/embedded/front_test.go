@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
@@ -88,9 +89,11 @@ func (u *user) client(opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// consumer reads with read_committed. Only a wake-up ends the wait of its Fetch in time.
+// consumer reads partition 0 with read_committed. Only a wake-up ends the wait of its Fetch in time.
+// With two partitions its first Fetch may lack one, and would wait the whole hour.
 func (u *user) consumer() *kgo.Client {
-	return u.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Hour))
+	return u.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Hour))
 }
 
 func (u *user) wantRead(c *kgo.Client, want ...string) {
@@ -174,12 +177,32 @@ func TestBatchesComeBackAsTheyWereSent(t *testing.T) {
 func TestFetchWaitsBesideAnOpenTransaction(t *testing.T) {
 	_, u := openWithTopic(t, nil)
 	u.send(record(1, 0, 0, "open"), 0, 0)
-	c := u.consumer()
+	c := u.client(kgo.MaxVersions(kversion.V3_0_0())) // its Fetch names topics
 	for i := range int64(3) {
+		req := kmsg.NewPtrFetchRequest()
+		req.IsolationLevel, req.MinBytes, req.MaxWaitMillis = readCommitted, 1, int32(time.Hour.Milliseconds())
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{
+			{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, PartitionMaxBytes: 1 << 20},
+			{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, PartitionMaxBytes: 1 << 20, Partition: 1, FetchOffset: i}}}}
+		var resp *kmsg.FetchResponse
+		fetched := make(chan error, 1)
+		go func() {
+			var err error
+			resp, err = req.RequestWith(testContext(t), c.SeedBrokers()[0])
+			fetched <- err
+		}()
+		select {
+		case err := <-fetched:
+			t.Fatalf("the Fetch does not wait: %+v, %v", resp, err)
+		case <-time.After(2 * fetchAgain):
+		}
 		other := record(-1, -1, -1, "other")
 		other.Partition = 1
 		u.send(other, 0, i)
-		u.wantRead(c, "other")
+		u.must(<-fetched)
+		if got := resp.Topics[0].Partitions; len(got[0].RecordBatches) > 0 || len(got[1].RecordBatches) == 0 {
+			t.Fatalf("the partitions have %+v", got)
+		}
 	}
 }
 
