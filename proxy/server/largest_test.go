@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"reflect"
@@ -130,7 +131,8 @@ func (n *stubNode) exchange(frame []byte) (int, error) {
 	if _, err := c.Write(frame); err != nil {
 		return 0, err
 	}
-	size, err := kafkawire.ReadFrameSize(c, 1<<30)
+	var size uint32 // an error for each of a million names may exceed kafkawire.MaxFrameSize
+	err := binary.Read(c, binary.BigEndian, &size)
 	if err == nil {
 		_, err = io.CopyN(io.Discard, c, int64(size))
 	}

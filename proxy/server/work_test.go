@@ -36,17 +36,17 @@ func (c counts) total() (n int64) {
 	return n
 }
 
-func countingBuild(t *testing.T) func(elements int, only string) counts {
-	dir := t.TempDir()
+func countingBuild(t *testing.T) func(t *testing.T, elements int, only string) counts {
+	dir, test := t.TempDir(), t.Name()
 	bin, profile := filepath.Join(dir, "counting.test"), filepath.Join(dir, "profile")
-	run := func(name string, args ...string) {
+	run := func(t *testing.T, name string, args ...string) {
 		if out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
 	}
-	run("go", "test", "-c", "-o", bin, "-covermode=atomic", "-coverpkg=lockstep/...,slices")
-	return func(elements int, only string) counts {
-		run(bin, "-test.run=^"+t.Name()+"$", "-test.coverprofile="+profile, "-send-elements="+strconv.Itoa(elements), "-send-only="+only)
+	run(t, "go", "test", "-c", "-o", bin, "-covermode=atomic", "-coverpkg=lockstep/...,slices")
+	return func(t *testing.T, elements int, only string) counts {
+		run(t, bin, "-test.run=^"+test+"$", "-test.coverprofile="+profile, "-send-elements="+strconv.Itoa(elements), "-send-only="+only)
 		text, err := os.ReadFile(profile)
 		if err != nil {
 			t.Fatal(err)
@@ -74,17 +74,19 @@ func TestWorkGrowsWithTheRequest(t *testing.T) {
 	count := countingBuild(t)
 	if *workOfLargest {
 		for _, s := range swollenRequests(t) {
-			n := s.largest() / 10
-			small, large := count(n, s.name).total(), count(10*n, s.name).total()
-			t.Logf("%-70s %7d elements %10d statements, %.2f times a tenth's", s.name, 10*n, large, float64(large)/float64(small))
-			if large > 12*small {
-				t.Errorf("%s costs more than twelve times as much", s.name)
-			}
+			t.Run(s.name, func(t *testing.T) {
+				n := s.largest() / 10
+				small, large := count(t, n, s.name).total(), count(t, 10*n, s.name).total()
+				t.Logf("%7d elements %10d statements, %.2f times a tenth's", 10*n, large, float64(large)/float64(small))
+				if large > 12*small {
+					t.Error("it costs more than twelve times as much")
+				}
+			})
 		}
 		return
 	}
 	const elements = 300
-	small, large := count(elements, ""), count(10*elements, "")
+	small, large := count(t, elements, ""), count(t, 10*elements, "")
 	if large.total() < 3*small.total() {
 		t.Fatalf("%d statements, then %d: the requests are not served", small.total(), large.total())
 	}
