@@ -70,6 +70,10 @@ type Cluster interface {
 	// before the call.
 	Confirmed(ctx context.Context, partitions []TopicPartition) []bool
 
+	// Leads is Confirmed without a question: it relies on the leader's lease. View may still name
+	// this node while it hands the partition over.
+	Leads(partition TopicPartition) bool
+
 	// ReadReplicas returns, for each partition, another node of that rack from which consumers
 	// may read it, or 0. The node is alive, and its copy was complete a moment ago.
 	ReadReplicas(rack string, partitions []TopicPartition) []int32

@@ -125,6 +125,10 @@ func awaitRaft(ctx context.Context, request func() raft.Future) error {
 // barrierPause is the pause before another barrier is proposed.
 const barrierPause = 20 * time.Millisecond
 
+// HoldsLease reports whether this node leads, and no other can yet. A transfer ends the lease: its
+// target does not wait for the election timeout, and may commit before this node hears of it.
+func (g *Group) HoldsLease() bool { return g.transfers.Load() == 0 && g.Leading.Get() != nil }
+
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
 // 6.4, without the log entry).
 func (g *Group) VerifyLeader(ctx context.Context) error {
@@ -136,7 +140,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	go func() { answered <- r.VerifyLeader().Error() }()
 	select {
 	case err := <-answered:
-		if err != nil {
+		if err != nil || !g.HoldsLease() { // Raft also counts answers to heartbeats from before the call
 			return ErrNotLeader
 		}
 		return nil

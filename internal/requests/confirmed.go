@@ -40,6 +40,12 @@ func (c *Requests) Confirmed(ctx context.Context, partitions []proxy.TopicPartit
 	return out
 }
 
+// Leads implements proxy.Cluster.
+func (c *Requests) Leads(p proxy.TopicPartition) bool {
+	g := c.view.GroupOf(p.Topic, p.Partition)
+	return g != nil && g.HoldsLease()
+}
+
 // confirmLeader asks a majority whether this node leads a group. After a suspension Raft may
 // count answers from before it, so leadership must also count as confirmed.
 func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {

@@ -3,8 +3,10 @@ package requests_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 
@@ -43,5 +45,43 @@ func TestConfirmed(t *testing.T) {
 	}
 	if ctx.Err() != nil {
 		t.Fatal("who asks a leader that is cut off is not answered")
+	}
+}
+
+// The target of a transfer leads before the old leader hears of it, here because its connections to
+// that one are cut. No moment has two nodes that tell where the log ends.
+func TestTransferEndsTheLease(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Linked(t, nil)
+	topic := r.Create(r.Members[1], "t", 1)
+	group, here := clustertest.TopicGroup(topic, 0), proxy.TopicPartition{Topic: topic.ID}
+	for moved, tries := 0, 0; moved < 3; tries++ {
+		if tries == 100 {
+			t.Fatalf("%d of %d transfers succeeded", moved, tries)
+		}
+		old := r.LeaderOf(group)
+		next := r.Members[old.ID%3+1]
+		r.Until("a lease", func() bool { return r.LeaderOf(group).Cluster.Leads(here) })
+		r.CutFrom(next.ID, old.ID)
+		_, changed := next.Node.Group(group).Leading.Changed()
+		ended := make(chan error, 1)
+		go func() { ended <- old.Node.Group(group).Transfer(r.Ctx(), next.ID, "a test wants it") }()
+		select {
+		case <-changed:
+			if next.Cluster.Leads(here) && old.Cluster.Leads(here) {
+				t.Errorf("nodes %d and %d both hold the lease", old.ID, next.ID)
+			}
+			<-ended
+			moved++
+		case err := <-ended:
+			if err == nil {
+				moved++
+			} else { // the healed connections may not be back yet
+				watch.Pause(r.Ctx(), 100*time.Millisecond)
+			}
+		case <-r.Ctx().Done():
+			t.Fatal("the transfer does not end")
+		}
+		r.Heal()
 	}
 }

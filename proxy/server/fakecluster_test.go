@@ -231,6 +231,12 @@ func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicParti
 	return out
 }
 
+func (c *fakeCluster) Leads(p proxy.TopicPartition) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.reads.deposed[p.Topic]
+}
+
 func (c *fakeCluster) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
