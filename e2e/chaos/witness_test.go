@@ -86,7 +86,10 @@ func (x *chaos) lose(lost, away *harness.Node) error {
 		return fmt.Errorf("with node %d away: %w", away.ID, err)
 	}
 	x.c.Lose(lost)
-	x.loss.outdated = x.loss.outdated || !lost.Witness
+	if !lost.Witness {
+		// The new node never had the backup's topics, so it would leave them to `lockstep rebuild --force`.
+		x.loss.backup = ""
+	}
 	x.c.RestartNode(away.ID)
 	if err := x.l.waitAcks(ctx, 10); err != nil {
 		return fmt.Errorf("with node %d back and node %d lost: %w", away.ID, lost.ID, err)
