@@ -39,8 +39,6 @@ type Group struct {
 	changes    atomic.Int64 // of the leader, since this node started
 	leaderless atomic.Int64 // nanoseconds without a leader before these changes
 
-	transfers atomic.Int32 // under way; see HoldsLease
-
 	running atomic.Pointer[instance] // nil before start
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down

@@ -153,8 +153,6 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)
-	g.transfers.Add(1)
-	defer g.transfers.Add(-1)
 	err := awaitRaft(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
 	})

@@ -127,7 +127,7 @@ const barrierPause = 20 * time.Millisecond
 
 // HoldsLease reports whether this node leads, and no other can yet. A transfer ends the lease: its
 // target does not wait for the election timeout, and may commit before this node hears of it.
-func (g *Group) HoldsLease() bool { return g.transfers.Load() == 0 && g.Leading.Get() != nil }
+func (g *Group) HoldsLease() bool { return !g.batcher.handsOver() && g.Leading.Get() != nil }
 
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
 // 6.4, without the log entry).

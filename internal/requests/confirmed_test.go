@@ -71,8 +71,9 @@ func TestTransferEndsTheLease(t *testing.T) {
 			if next.Cluster.Leads(here) && old.Cluster.Leads(here) {
 				t.Errorf("nodes %d and %d both hold the lease", old.ID, next.ID)
 			}
-			<-ended
-			moved++
+			if <-ended == nil {
+				moved++
+			}
 		case err := <-ended:
 			if err == nil {
 				moved++
