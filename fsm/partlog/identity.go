@@ -8,7 +8,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// producerBase is the lowest producer id of appliers. Clients' ids never reach it.
+// producerBase is the lowest producer id of appliers. The ids that a cluster gives out never reach it.
 const producerBase = int64(1) << 61
 
 // maxTopic bounds the topic ids that are recognised in a producer id. The catalog counts them from 1, and
