@@ -70,8 +70,8 @@ type Cluster interface {
 	// before the call.
 	Confirmed(ctx context.Context, partitions []TopicPartition) []bool
 
-	// Leads is Confirmed without a question: it relies on the leader's lease. View may still name
-	// this node while it hands the partition over.
+	// Leads is Confirmed without a question: it relies on the leader's lease. A leader that has
+	// tried to hand the partition over has none, and must ask.
 	Leads(partition TopicPartition) bool
 
 	// ReadReplicas returns, for each partition, another node of that rack from which consumers

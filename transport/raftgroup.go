@@ -39,6 +39,7 @@ type GroupTransport struct {
 	installing      chan struct{} // full while a snapshot is received
 	stored          StoredFunc    // nil before ReportStored
 	absences        absences
+	confirmed       confirmations
 
 	mu      sync.Mutex // guards what follows
 	pool    map[raftTarget][]*raftPeer
@@ -185,8 +186,10 @@ func (g *GroupTransport) callWith(id raft.ServerID, target raft.ServerAddress, t
 
 // AppendEntries implements raft.Transport.
 func (g *GroupTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	asked := time.Now()
 	err := g.call(id, target, args, resp)
 	if err == nil {
+		g.confirmed.note(NodeOf(id), asked, args, resp)
 		g.stored.note(NodeOf(id), args, resp)
 	} else if !isHeartbeat(args) {
 		g.absences.awaitReturn(NodeOf(id), g.ctx.Done())
@@ -346,7 +349,8 @@ func (g *GroupTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Ser
 	if err != nil {
 		return nil, fmt.Errorf("open an append pipeline: %w", err)
 	}
-	pl := &raftPipeline{peer: p, stored: g.stored, sent: make(chan *raftFuture), answered: make(chan raft.AppendFuture), done: make(chan struct{})}
+	pl := &raftPipeline{peer: p, stored: g.stored, confirmed: &g.confirmed,
+		sent: make(chan *raftFuture), answered: make(chan raft.AppendFuture), done: make(chan struct{})}
 	go pl.read() // ends when the pipeline is closed
 	return pl, nil
 }

@@ -17,12 +17,13 @@ import (
 // the sender may wait for room in the pipeline. So the pipeline closes itself at a bad answer:
 // otherwise the sender would wait for ever, and the follower would get no more entries.
 type raftPipeline struct {
-	peer     *raftPeer
-	stored   StoredFunc
-	sent     chan *raftFuture
-	answered chan raft.AppendFuture
-	done     chan struct{}
-	once     sync.Once
+	peer      *raftPeer
+	stored    StoredFunc
+	confirmed *confirmations
+	sent      chan *raftFuture
+	answered  chan raft.AppendFuture
+	done      chan struct{}
+	once      sync.Once
 }
 
 // AppendEntries implements raft.AppendPipeline. One goroutine calls it.
@@ -66,6 +67,7 @@ func (p *raftPipeline) read() {
 		if f.err != nil {
 			return
 		}
+		p.confirmed.note(p.peer.target.node, f.start, f.req, f.resp)
 		p.stored.note(p.peer.target.node, f.req, f.resp)
 		select {
 		case p.answered <- f:

@@ -244,13 +244,6 @@ func (b *batcher) handOver(ctx context.Context) (resume func()) {
 	}
 }
 
-// handsOver reports whether a transfer is under way.
-func (b *batcher) handsOver() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.pacing.handOvers > 0
-}
-
 // noteSent ends the wait of handOver if Raft has all that was queued. Only run calls it.
 func (b *batcher) noteSent() {
 	b.mu.Lock()

@@ -45,9 +45,9 @@ type Group struct {
 
 	hastening sync.Mutex // held by hastenElection
 
-	mu           sync.Mutex // guards what follows, and changes of Leading
-	mayNotLead   bool       // this node failed
-	lastTransfer transferNote
+	mu         sync.Mutex // guards what follows, and changes of Leading
+	mayNotLead bool       // this node failed
+	transfers  transfers
 }
 
 // instance is what runs between start and stop. It does not change.

@@ -23,6 +23,12 @@ type transferNote struct {
 	at    time.Time // when this node had it
 }
 
+// transfers is what a group remembers of leadership transfers.
+type transfers struct {
+	last    transferNote // of any node
+	ownTerm uint64       // in which this node last began one; see HoldsLease
+}
+
 // noteTimeout is how long a transfer or a peer's death explains a change of leader.
 const noteTimeout = 5 * time.Second
 
@@ -117,7 +123,7 @@ func (g *Group) lostSince(r *raft.Raft, old int32) time.Time {
 
 func (g *Group) changeReason(first bool, old, leader int32) string {
 	g.mu.Lock()
-	note := g.lastTransfer
+	note := g.transfers.last
 	g.mu.Unlock()
 	switch {
 	case note.From == old && note.To == leader && time.Since(note.at) < noteTimeout:
@@ -153,6 +159,9 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)
+	g.mu.Lock()
+	g.transfers.ownTerm = r.CurrentTerm()
+	g.mu.Unlock()
 	err := awaitRaft(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(server.ID), raft.ServerAddress(server.Address))
 	})
@@ -166,7 +175,7 @@ func (g *Group) setTransferNote(n transferNote) {
 	n.at = time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.lastTransfer = n
+	g.transfers.last = n
 }
 
 // handleTransferNote answers transport.MethodTransferNote.

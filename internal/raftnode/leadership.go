@@ -126,32 +126,50 @@ func awaitRaft(ctx context.Context, request func() raft.Future) error {
 const barrierPause = 20 * time.Millisecond
 
 // HoldsLease reports whether this node leads, and no other can yet. A transfer ends the lease: its
-// target does not wait for the election timeout, and may commit before this node hears of it.
-func (g *Group) HoldsLease() bool { return !g.batcher.handsOver() && g.Leading.Get() != nil }
+// target does not wait for the election timeout, and may commit before this node hears of it. That
+// holds for the rest of the term, because the order may arrive after the transfer has failed.
+func (g *Group) HoldsLease() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	l := g.Leading.Get()
+	return l != nil && l.Term > g.transfers.ownTerm
+}
 
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
-// 6.4, without the log entry).
+// 6.4, without the log entry). Raft also counts answers to requests from before the call, so it
+// is asked again until a majority has answered later ones.
 func (g *Group) VerifyLeader(ctx context.Context) error {
-	r := g.Raft()
-	if r == nil || g.Leading.Get() == nil {
+	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
+	if r == nil || l == nil {
 		return ErrNotLeader
 	}
-	answered := make(chan error, 1) // not awaitRaft: it would cost a Fetch another allocation
-	go func() { answered <- r.VerifyLeader().Error() }()
-	select {
-	case err := <-answered:
-		if err != nil || !g.HoldsLease() { // Raft also counts answers to heartbeats from before the call
+	for {
+		err := awaitRaft(ctx, r.VerifyLeader)
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil || g.Leading.Get() != l:
 			return ErrNotLeader
+		case g.majorityFollowed(l.Term, since):
+			return nil
 		}
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 
+// majorityFollowed reports whether most voters were in this leader's term at since or later.
+func (g *Group) majorityFollowed(term uint64, since time.Time) bool {
+	i, voters, followed := g.running.Load(), g.Voters(), 0
+	for _, id := range voters {
+		if id == g.n.cfg.NodeID || i.trans.Followed(id, term, since) {
+			followed++
+		}
+	}
+	return followed > len(voters)/2 && i.raft.CurrentTerm() == term
+}
+
 // Confirm returns nil when a majority has confirmed this node's leadership after the
-// call, or when Leading is nil. It commits an entry of Raft's own. A heartbeat's answer
-// would not do: it may have waited in a socket while this process was suspended.
+// call, or when Leading is nil. It commits an entry of Raft's own, so unlike
+// VerifyLeader it also serves a leader whose term has only begun.
 func (g *Group) Confirm(ctx context.Context) error {
 	r := g.Raft()
 	if r == nil {

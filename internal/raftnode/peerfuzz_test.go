@@ -51,7 +51,7 @@ func FuzzPeerCalls(f *testing.F) {
 		}
 		for _, g := range n.Groups() {
 			g.mu.Lock()
-			note := g.lastTransfer
+			note := g.transfers.last
 			g.mu.Unlock()
 			if note.From != 0 && (note.From != 2 || note.Group != g.ID) {
 				t.Errorf("took the note %+v for group %d from node 2", note, g.ID)

@@ -46,8 +46,8 @@ func (c *Requests) Leads(p proxy.TopicPartition) bool {
 	return g != nil && g.HoldsLease()
 }
 
-// confirmLeader asks a majority whether this node leads a group. After a suspension Raft may
-// count answers from before it, so leadership must also count as confirmed.
+// confirmLeader asks a majority whether this node leads a group. After a suspension the node
+// serves nothing until all its leaderships count as confirmed.
 func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 	ctx, cancel := context.WithTimeout(ctx, readIndexTimeout)
 	defer cancel()

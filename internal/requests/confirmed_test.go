@@ -2,6 +2,7 @@ package requests_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -61,7 +62,6 @@ func TestTransferEndsTheLease(t *testing.T) {
 		}
 		old := r.LeaderOf(group)
 		next := r.Members[old.ID%3+1]
-		r.Until("a lease", func() bool { return r.LeaderOf(group).Cluster.Leads(here) })
 		r.CutFrom(next.ID, old.ID)
 		_, changed := next.Node.Group(group).Leading.Changed()
 		ended := make(chan error, 1)
@@ -70,6 +70,9 @@ func TestTransferEndsTheLease(t *testing.T) {
 		case <-changed:
 			if next.Cluster.Leads(here) && old.Cluster.Leads(here) {
 				t.Errorf("nodes %d and %d both hold the lease", old.ID, next.ID)
+			}
+			if next.Cluster.Leads(here) && old.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{here})[0] {
+				t.Errorf("node %d is confirmed while node %d leads", old.ID, next.ID)
 			}
 			if <-ended == nil {
 				moved++
@@ -85,4 +88,45 @@ func TestTransferEndsTheLease(t *testing.T) {
 		}
 		r.Heal()
 	}
+	r.Until("a lease in a later term", func() bool { return r.LeaderOf(group).Cluster.Leads(here) })
+}
+
+// A follower may vote for another leader while its answer is on the way. So only answers to later
+// requests confirm a leader, and here no later request arrives.
+func TestAnswersOnTheirWayConfirmNoLeader(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Linked(t, nil)
+	topic := r.Create(r.Members[1], "t", 1)
+	leader := r.LeaderOf(clustertest.TopicGroup(topic, 0))
+	r.DelayAnswers(leader.ID, 250*time.Millisecond)
+	watch.Pause(r.Ctx(), 125*time.Millisecond) // a heartbeat leaves at least every 100 ms
+	r.Cut(leader.ID, leader.ID%3+1, (leader.ID+1)%3+1)
+	if leader.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{{Topic: topic.ID}})[0] {
+		t.Error("answers from before the question confirm the leader")
+	}
+}
+
+// The order to take over may reach its target after the transfer has failed. So the leader has no
+// lease for the rest of its term, but a majority still confirms it.
+func TestFailedTransferGivesNoLeaseBack(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Linked(t, nil)
+	topic := r.Create(r.Members[1], "t", 1)
+	group, here := clustertest.TopicGroup(topic, 0), proxy.TopicPartition{Topic: topic.ID}
+	r.Until("a leader that is confirmed after a failed transfer", func() bool {
+		old := r.LeaderOf(group)
+		g, target := old.Node.Group(group), old.ID%3+1
+		term := g.Leading.Get()
+		r.Cut(old.ID, target)
+		defer r.Heal()
+		ctx, cancel := context.WithTimeout(r.Ctx(), 50*time.Millisecond)
+		defer cancel()
+		if err := g.Transfer(ctx, target, "a test wants it"); !errors.Is(err, context.DeadlineExceeded) {
+			return false
+		}
+		if old.Cluster.Leads(here) && g.Leading.Get() == term {
+			t.Fatal("the leader has its lease again")
+		}
+		return old.Cluster.Confirmed(r.Ctx(), []proxy.TopicPartition{here})[0] && g.Leading.Get() == term
+	})
 }

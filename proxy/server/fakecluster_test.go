@@ -39,7 +39,8 @@ type fakeCluster struct {
 // fakeReads decides who may serve reads.
 type fakeReads struct {
 	lag     fakeLag
-	deposed map[uint64]bool                                              // topics whose leadership no majority confirms
+	deposed map[uint64]bool // topics whose leadership no majority confirms
+	noLease bool
 	asked   []proxy.TopicPartition                                       // of Confirmed
 	nearest func(rack string, partitions []proxy.TopicPartition) []int32 // ReadReplicas; nil: none
 	starts  map[proxy.TopicPartition]int64                               // committed log starts
@@ -234,7 +235,7 @@ func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicParti
 func (c *fakeCluster) Leads(p proxy.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.reads.deposed[p.Topic]
+	return !c.reads.noLease && !c.reads.deposed[p.Topic]
 }
 
 func (c *fakeCluster) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {

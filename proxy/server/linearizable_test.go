@@ -82,16 +82,18 @@ func TestLinearizableReads(t *testing.T) {
 	}
 }
 
-// Without a question to a majority, a leader whose lease has ended still tells only where the log starts.
-func TestLeaderWithoutALeaseTellsNoLogEnd(t *testing.T) {
+// A leader without a lease tells where the log ends only if a majority confirms it.
+func TestLeaderWithoutALeaseAsks(t *testing.T) {
 	f := newFixture(t, nil)
 	f.createTopic("orders", 1, nil)
-	f.cluster.behave(func() { f.cluster.reads.deposed = map[uint64]bool{1: true} })
-	for timestamp, want := range map[int64]int16{latestTimestamp: kerr.NotLeaderForPartition.Code, 0: kerr.NotLeaderForPartition.Code, earliestTimestamp: 0} {
-		req := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "orders",
-			Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}}}}
-		if got := do[*kmsg.ListOffsetsResponse](f.dial(), 5, req).Topics[0].Partitions[0].ErrorCode; got != want {
-			t.Errorf("timestamp %d: code %d, want %d", timestamp, got, want)
+	for deposed, code := range map[bool]int16{true: kerr.NotLeaderForPartition.Code, false: 0} {
+		f.cluster.behave(func() { f.cluster.reads.noLease, f.cluster.reads.deposed = true, map[uint64]bool{1: deposed} })
+		for timestamp, want := range map[int64]int16{latestTimestamp: code, 0: code, earliestTimestamp: 0} {
+			req := &kmsg.ListOffsetsRequest{ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: "orders",
+				Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: timestamp}}}}}
+			if got := do[*kmsg.ListOffsetsResponse](f.dial(), 5, req).Topics[0].Partitions[0].ErrorCode; got != want {
+				t.Errorf("deposed %v, timestamp %d: code %d, want %d", deposed, timestamp, got, want)
+			}
 		}
 	}
 }

@@ -121,10 +121,8 @@ func (s *Server) refusedOffsets(r *client.Request, req *kmsg.ListOffsetsRequest)
 			case (p.Timestamp >= 0 || p.Timestamp == maxTimestamp) && s.cfg.BrokerDefects().NoTimeSearch:
 				refused[key] = kerr.UnsupportedForMessageFormat.Code // as Kafka answers for a log without timestamps
 			case p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp:
-			case s.cfg.LinearizableReads:
+			case s.cfg.LinearizableReads || !r.Cluster.Leads(topic.At(p.Partition)):
 				led, ids = append(led, key), append(ids, topic.At(p.Partition))
-			case !r.Cluster.Leads(topic.At(p.Partition)):
-				refused[key] = kerr.NotLeaderForPartition.Code
 			}
 		}
 	}

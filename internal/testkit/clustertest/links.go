@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 )
 
 // link passes on the connections that one node makes to another.
@@ -14,6 +15,7 @@ type link struct {
 
 	mu    sync.Mutex
 	cut   bool
+	delay time.Duration // of answers
 	ended bool
 	conns []net.Conn
 }
@@ -51,6 +53,18 @@ func (r *Rig) CutFrom(from int32, to ...int32) {
 		l.mu.Lock()
 		l.cut = true
 		l.mu.Unlock()
+	}
+}
+
+// DelayAnswers holds up what comes back on the connections that a node makes. What is held up
+// arrives even after a cut.
+func (r *Rig) DelayAnswers(from int32, d time.Duration) {
+	for way, l := range r.links {
+		if way[0] == from {
+			l.mu.Lock()
+			l.delay = d
+			l.mu.Unlock()
+		}
 	}
 }
 
@@ -111,8 +125,8 @@ func (l *link) connect(in net.Conn, target string) {
 	if l.conns = append(l.conns, in, out); l.ended {
 		l.closeConns()
 	}
-	l.wg.Go(func() { l.pump(out, in) })
-	l.wg.Go(func() { l.pump(in, out) })
+	l.wg.Go(func() { l.pump(out, in, false) })
+	l.wg.Go(func() { l.pump(in, out, true) })
 }
 
 // closeConns is called with l.mu held.
@@ -123,13 +137,16 @@ func (l *link) closeConns() {
 	l.conns = nil
 }
 
-func (l *link) pump(to, from net.Conn) {
+func (l *link) pump(to, from net.Conn, answers bool) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
 		l.mu.Lock()
-		cut := l.cut
+		cut, delay := l.cut, l.delay
 		l.mu.Unlock()
+		if answers && delay > 0 {
+			<-time.After(delay)
+		}
 		if err == nil && !cut {
 			_, err = to.Write(buf[:n])
 		}

@@ -1,0 +1,44 @@
+package transport
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// confirmations remembers the newest AppendEntries that each follower accepted. hashicorp/raft
+// knows only when an answer arrived, and by then the follower may have voted for another leader.
+type confirmations struct {
+	mu     sync.Mutex
+	newest map[int32]confirmation
+}
+
+type confirmation struct {
+	term  uint64
+	asked time.Time // before the request was sent
+}
+
+// note must be called before Raft gets the answer.
+func (c *confirmations) note(node int32, asked time.Time, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if !resp.Success {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.newest == nil {
+		c.newest = make(map[int32]confirmation)
+	}
+	if !asked.Before(c.newest[node].asked) { // answers on different connections overtake each other
+		c.newest[node] = confirmation{req.Term, asked}
+	}
+}
+
+// Followed reports whether a node has accepted a request of a term that was sent at since or later.
+func (g *GroupTransport) Followed(node int32, term uint64, since time.Time) bool {
+	c := &g.confirmed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	newest := c.newest[node]
+	return newest.term == term && !newest.asked.Before(since)
+}
