@@ -321,8 +321,8 @@ func verifiableProducerTool(ctx context.Context, r *compatRun) error {
 	if err != nil {
 		return err
 	}
-	if len(acks) != 2000 || failed > 0 {
-		return fmt.Errorf("%d acknowledged and %d failed, want 2000 acknowledged", len(acks), failed)
+	if len(acks) != 2000 || len(failed) > 0 {
+		return fmt.Errorf("%d acknowledged and %d failed, want 2000 acknowledged", len(acks), len(failed))
 	}
 	if _, err := onEveryBroker(ctx, r.c.Nodes, topic, 3, 2000); err != nil {
 		return err

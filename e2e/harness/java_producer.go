@@ -74,9 +74,9 @@ func (j *JavaProducer) Stop(t *testing.T) []ToolAck {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("verifiable producer: %d records acknowledged, %d failed", len(acks), failed)
-	if failed > 0 {
-		t.Errorf("verifiable producer: %d records failed in spite of retries\n%s", failed, LastBytes(j.Stderr.Text(), 2000))
+	t.Logf("verifiable producer: %d records acknowledged, %d failed", len(acks), len(failed))
+	if len(failed) > 0 {
+		t.Errorf("verifiable producer: %d records failed in spite of retries, the first with %q\n%s", len(failed), failed[0], LastBytes(j.Stderr.Text(), 2000))
 	}
 	return acks
 }

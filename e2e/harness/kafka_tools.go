@@ -19,24 +19,28 @@ type ToolAck struct {
 	Value     string `json:"value"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
+	Message   string `json:"message"` // of a failure
 }
 
 // ParseAcks takes the acknowledgements out of the producer's output, one JSON
-// object a line, and counts the failures it reports.
-func ParseAcks(out string) (acks []ToolAck, failed int, err error) {
+// object a line, and the messages of the failures it reports. The record that the
+// producer's own shutdown interrupts was never sent, and is no failure.
+func ParseAcks(out string) (acks []ToolAck, failed []string, err error) {
 	for line := range strings.Lines(out) {
 		var a ToolAck
 		if !strings.HasPrefix(line, "{") {
 			continue
 		}
 		if err := json.Unmarshal([]byte(line), &a); err != nil {
-			return nil, 0, fmt.Errorf("read producer output %q: %w", line, err)
+			return nil, nil, fmt.Errorf("read producer output %q: %w", line, err)
 		}
 		switch a.Name {
 		case "producer_send_success":
 			acks = append(acks, a)
 		case "producer_send_error":
-			failed++
+			if a.Message != "Producer closed while send in progress" && a.Message != "Cannot perform operation after producer has been closed" {
+				failed = append(failed, a.Message)
+			}
 		}
 	}
 	return acks, failed, nil
@@ -56,9 +60,9 @@ func VerifiableProducer(t *testing.T, ctx context.Context, dir, addr, topic stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(acks) != count || failed > 0 {
+	if len(acks) != count || len(failed) > 0 {
 		t.Fatalf("verifiable producer: %d acknowledged and %d failed, want all %d acknowledged\n%s",
-			len(acks), failed, count, LastBytes(out, 2000))
+			len(acks), len(failed), count, LastBytes(out, 2000))
 	}
 	return acks
 }
