@@ -82,6 +82,8 @@ type Adopter struct {
 	rulesLeft  watch.Value[string] // why it did not adopt ACLs or quotas
 	unsurveyed watch.Value[string] // the nodes that the first survey waits for
 
+	rejoinUntil watch.Value[time.Time] // see InitialRebalanceDelay
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup

@@ -103,6 +103,7 @@ func (c *Adopter) takeOver(ctx context.Context) {
 	}
 	if !began.IsZero() {
 		c.awaitLeaders(ctx)
+		c.rejoinUntil.Set(time.Now().Add(rejoinWithin))
 		c.log.Info("took over from the broker; clients are served", "took", time.Since(began).Round(time.Millisecond).String())
 	}
 }

@@ -174,6 +174,30 @@ func TestTakeOver(t *testing.T) {
 	})
 }
 
+func TestConsumerGroupsRejoinQuicklyAfterATakeOver(t *testing.T) {
+	t.Parallel()
+	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
+	r := clustertest.Running(t, func(c *clustertest.Config) {
+		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { return nil }}
+		c.Auto.Foreign, c.Auto.AdoptEvery = former, time.Hour
+	})
+	close(former.settle)
+	r.Members[1].Cluster.AwaitTakeOver(r.Ctx())
+	for name, tc := range map[string]struct {
+		node                    int32
+		after, configured, want time.Duration
+	}{
+		"at once":            {1, 0, 3 * time.Second, 300 * time.Millisecond},
+		"without a delay":    {1, 0, 0, 0},
+		"later":              {1, time.Minute, 3 * time.Second, 3 * time.Second},
+		"without a takeover": {2, 0, 3 * time.Second, 3 * time.Second},
+	} {
+		if got := r.Members[tc.node].Cluster.InitialRebalanceDelay(tc.configured, time.Now().Add(tc.after)); got != tc.want {
+			t.Errorf("%s: a delay of %v, want %v", name, got, tc.want)
+		}
+	}
+}
+
 // repeat sends the batch of formerBroker's producer again.
 func repeat(r *clustertest.Rig, topic *proxy.Topic) (a proxy.AppendResult) {
 	r.Poll(func() bool {

@@ -12,7 +12,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
 	"lockstep/internal/controller"
-	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
@@ -136,7 +135,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),
-			GroupSettings:    func() coordinator.Settings { return groupSettings(n.topics.State().Own, int(cfg.Raft.MaxEntryBytes)) },
+			GroupSettings:    n.coordinatorSettings,
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
 		Controller:   control,
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},

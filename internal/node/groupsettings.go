@@ -9,6 +9,13 @@ import (
 	"lockstep/internal/coordinator"
 )
 
+// coordinatorSettings returns the settings for consumer groups that hold now.
+func (n *Node) coordinatorSettings() coordinator.Settings {
+	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
+	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())
+	return s
+}
+
 // groupSettings returns the broker's limits for consumer groups. A missing setting has
 // Kafka's default.
 func groupSettings(own map[string]string, maxEntryBytes int) coordinator.Settings {
