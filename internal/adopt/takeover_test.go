@@ -182,7 +182,8 @@ func TestConsumerGroupsRejoinQuicklyAfterATakeOver(t *testing.T) {
 		c.Auto.Foreign, c.Auto.AdoptEvery = former, time.Hour
 	})
 	close(former.settle)
-	r.Members[1].Cluster.AwaitTakeOver(r.Ctx())
+	// Not AwaitTakeOver: with three founders it may return before the takeover has begun.
+	r.Until("a shorter delay", func() bool { return r.Members[1].Cluster.InitialRebalanceDelay(time.Hour, time.Now()) < time.Hour })
 	for name, tc := range map[string]struct {
 		node                    int32
 		after, configured, want time.Duration
