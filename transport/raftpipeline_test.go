@@ -195,13 +195,13 @@ func TestRaftSnapshotIsStreamed(t *testing.T) {
 func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 	from, to, at := raftPair(t)
 	to.AnswerHeartbeats(func(leader raft.ServerID, term uint64) bool { return leader == "1" && term == 9 })
-	beat := func(term uint64) <-chan error {
+	beat := func(term, lastLog uint64) <-chan error {
 		answered := make(chan error, 1)
 		go func() {
 			var resp raft.AppendEntriesResponse
 			req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a"), ID: []byte("1")}, Term: term}
 			err := from.AppendEntries("2", at, req, &resp)
-			if err == nil && (resp.Term != term || !resp.Success) {
+			if err == nil && (resp.Term != term || resp.LastLog != lastLog || !resp.Success) {
 				err = fmt.Errorf("another answer: %+v", resp)
 			}
 			answered <- err
@@ -209,27 +209,20 @@ func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 		return answered
 	}
 	for range 3 {
-		if err := within(t, beat(9), "the answer to a heartbeat"); err != nil {
+		if err := within(t, beat(9, 0), "the answer to a heartbeat"); err != nil {
 			t.Error(err)
 		}
 	}
-	newer := beat(10)
-	seen := map[uint64]bool{}
-	for !seen[9] || !seen[10] {
+	const ofMainLoop = 77 // an immediate answer names no last entry
+	newer := beat(10, ofMainLoop)
+	for seen := map[uint64]bool{}; !seen[9] || !seen[10]; { // in either order
 		rpc := within(t, to.Consumer(), "a heartbeat in the main loop")
 		term := rpc.Command.(*raft.AppendEntriesRequest).Term
 		if seen[term] {
 			t.Errorf("a second heartbeat of term %d", term)
 		}
 		seen[term] = true
-		select {
-		case err := <-newer:
-			t.Errorf("the heartbeat of a new term was answered past the main loop: %v", err)
-		default:
-		}
-		if term == 10 {
-			rpc.Respond(&raft.AppendEntriesResponse{Term: 10, Success: true}, nil)
-		}
+		rpc.Respond(&raft.AppendEntriesResponse{Term: term, LastLog: ofMainLoop, Success: true}, nil)
 	}
 	if err := within(t, newer, "the answer to a heartbeat of a new term"); err != nil {
 		t.Error(err)
