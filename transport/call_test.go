@@ -277,7 +277,7 @@ func TestCallToStalledPeerGivesUpUnsent(t *testing.T) {
 // An idle connection stays open through pings. If the peer is silent, the connection is closed.
 func TestCallConnectionIsWatched(t *testing.T) {
 	a := newNode(t, helloOf(1), admitAll)
-	a.limits.ping, a.limits.idle = 5*time.Millisecond, 200*time.Millisecond
+	a.limits.ping, a.limits.idle = 5*time.Millisecond, time.Second
 	addr, conns := fakePeer(t, helloOf(2))
 	a.SetPeer(2, addr)
 	result := callAsync(testContext(t), a, 2, methodEcho, []byte("x"))

@@ -79,7 +79,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 	refused("orders", kerr.NotController)
 	r.Create(m, "new", 1)
 	slow.started.Store(true)
-	if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "empty"}); err != nil || !slices.Equal(got.Holders, []int32{3}) {
+	if got, err := adopted(r, m, "empty"); err != nil || !slices.Equal(got.Holders, []int32{3}) {
 		t.Fatalf("a topic without records: %+v, %v", got, err)
 	}
 	if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {

@@ -11,8 +11,9 @@ import (
 func TestWitnessHasNoLogStart(t *testing.T) {
 	r := clustertest.Witnessed(t, nil)
 	topic := r.Create(r.Members[1], "t", 1)
-	m, tp := r.LeaderOf(clustertest.TopicGroup(topic, 0)), fsm.TP{Topic: topic.ID}
-	found := (&Enforcer{node: m.Node}).unsettledOf(m.Cluster.GroupOf(topic.ID, 0), map[fsm.TP]int64{tp: 5})
+	group := clustertest.TopicGroup(topic, 0)
+	m, tp := r.LeaderOf(group), fsm.TP{Topic: topic.ID}
+	found := (&Enforcer{node: m.Node}).unsettledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
 	if len(found) != 1 {
 		t.Fatalf("unsettled: %+v", found)
 	}
