@@ -49,7 +49,11 @@ func TestDefaults(t *testing.T) {
 	equal(t, "join, rack, wait, replace", []any{pods[2].Raft.Join, pods[2].Node.Rack, pods[2].Broker.WaitAtStart, pods[2].Recovery.Replace}, "[false a 2m0s manual]")
 	// Tools that only render run such a hook before the first installation, too.
 	equal(t, "before an upgrade", r.steps("pre-upgrade"), "")
-	equal(t, "before a rollback", r.steps("pre-rollback"), "remove add")
+	// Its pods may found a cluster, so a rollback to it must add none.
+	equal(t, "before a rollback", r.steps("pre-rollback"), "remove")
+	if args := r["Job/kafka-pre-rollback"].at("spec", "template", "spec", "containers", 0, "args").String(); !strings.Contains(args, "--no-new") {
+		t.Errorf("a rollback may add members: %s", args)
+	}
 	equal(t, "readiness", r["StatefulSet/kafka"].at("spec", "template", "spec", "containers", 0, "readinessProbe", "httpGet", "path"), "/readyz?strict=true")
 	equal(t, "budget", r["PodDisruptionBudget/kafka"].at("spec", "maxUnavailable"), "1")
 	checkCertificate(t, r, r, "lockstep-node-15", "lockstep-node-100", "kafka-3."+domain, "kafka.prod.svc.cluster.local")
@@ -132,6 +136,8 @@ func TestMembersChange(t *testing.T) {
 		{"replicas: 3\nwitness: {enabled: true}", "remove ready-1 ready-2 ready-3 add"},
 		{"replicas: 4\nwitness: {enabled: true}", "remove ready-1 ready-100 ready-2 ready-3 add"},
 		{"replicas: 1\nupgrade: {requireHealthy: false}", "remove add"},
+		{"replicas: 1\nupgrade: {requireHealthy: false}", ""}, // it needs no majority
+		{"replicas: 2\nupgrade: {requireHealthy: false}", "remove add"},
 	} {
 		r = render(t, after(t, r), withSecret+c.values)
 		for id, cfg := range r.pods(t) {
@@ -140,10 +146,13 @@ func TestMembersChange(t *testing.T) {
 			}
 		}
 		equal(t, c.values, r.steps("pre-upgrade"), c.steps)
+		equal(t, "before a rollback", r.steps("pre-rollback"), "remove add")
 		equal(t, "the pod", r["StatefulSet/kafka"].at("spec", "template"), pod)
 	}
 	rendered := render(t, chart, withSecret+"join: true")
 	equal(t, "with join", []any{rendered.pods(t)[3].Raft.Join, rendered.steps("pre-upgrade")}, "[true remove healthy add]")
+	unknown := render(t, chart, withSecret+"join: true\nupgrade: {requireHealthy: false}")
+	equal(t, "if the members before are not known", unknown.steps("pre-upgrade"), "remove add")
 	if changed := render(t, chart, withSecret+"config: {log: {level: debug}}"); changed["StatefulSet/kafka"].at("spec", "template").String() == pod {
 		t.Error("a new setting restarts no pod")
 	}

@@ -1,6 +1,6 @@
 # For deploy/kubernetes-check: what it shows. Each scenario can run alone.
 
-scenarios=(install replace upgrade grow witness login)
+scenarios=(install replace upgrade repair grow witness login)
 release=  # the one that is installed
 written=0 # its topic has the numbers from 1 to this one
 
@@ -133,6 +133,23 @@ scenario_upgrade() {
   change --set-string image.tag=2
   kubectl rollout status --timeout 5m statefulset/three >/dev/null
   expect "pods that were not restarted" "$(pod_ids | grep -cFx "$before" || true)" 0
+  stop_load
+}
+
+scenario_repair() {
+  three
+  start_load
+  change --set replicas=2
+  says "pre-rollback" helm rollback three 1 --timeout 2m >/dev/null || fail "a rollback added a pod that may start a cluster"
+  says "use helm upgrade" kubectl logs job/three-pre-rollback || fail "the Job does not say what to do"
+  expect "members" "$(members 1)" "1 2"
+  step "an image that is missing takes the majority"
+  helm upgrade three deploy/helm/lockstep --reuse-values --set-string image.tag=missing >/dev/null
+  await 180 "the second pod has that image" says lockstep:missing kubectl get pod three-2 -o 'jsonpath={.spec.containers[0].image}'
+  helm upgrade three deploy/helm/lockstep --reuse-values --timeout 1m --set-string image.tag=1 --set upgrade.requireHealthy=false >/dev/null
+  kubectl delete pod three-2 >/dev/null
+  await 300 "the second pod is ready" ready 2
+  kubectl rollout status --timeout 5m statefulset/three >/dev/null
   stop_load
 }
 

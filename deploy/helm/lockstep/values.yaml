@@ -94,6 +94,7 @@ keys:
 
 upgrade:
   # Change nothing unless the cluster is healthy: a rollout stops a pod even if another is down.
+  # Helm may carry false over to later upgrades, so set it back.
   requireHealthy: true
   # How long each step before an upgrade may take. Keep helm's --timeout above it.
   timeout: 4m

@@ -29,6 +29,8 @@ type Goal struct {
 	Add, Remove bool
 	// NoWait orders all additions at once, and does not wait for the new nodes.
 	NoWait bool
+	// NoNew refuses a list with a node that is not in the cluster, before any order.
+	NoNew bool
 }
 
 // Step is what to do next. The zero Step means that the goal is reached.
@@ -106,7 +108,11 @@ func (g Goal) check(members []monitor.MemberReport) error {
 	stays := false
 	for _, n := range g.Nodes {
 		m := find(members, n.ID)
-		if m == nil || m.State == stateAwaited {
+		absent := m == nil || m.State == stateAwaited
+		if g.NoNew && (absent || m.State == stateLeaving) {
+			return fmt.Errorf("node %d is not in the cluster, or is leaving it: add it without --no-new; after a helm rollback, use helm upgrade instead", n.ID)
+		}
+		if absent {
 			continue
 		}
 		stays = stays || m.Raft == n.Address // every cluster has a node 1

@@ -31,7 +31,7 @@ func cluster(text string) (members []monitor.MemberReport) {
 }
 
 func goal(list, flags string) Goal {
-	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait"}
+	g := Goal{Add: flags != "only-remove", Remove: strings.HasSuffix(flags, "remove"), NoWait: flags == "no-wait", NoNew: strings.HasPrefix(flags, "no-new")}
 	for _, m := range cluster(list) {
 		g.Nodes = append(g.Nodes, Node{ID: m.ID, Address: m.Raft, Witness: m.Witness})
 	}
@@ -65,6 +65,11 @@ func TestNext(t *testing.T) {
 		{"1 2 3w", "1 2 3", "", "node 3 is the witness"},
 		{"1 2 3", "1 2 3w", "", "node 3 has a broker"},
 		{"1 2 3", "4 5 6", "only-remove", "no node of the list"},
+		{"1 2 3", "1 2", "no-new remove", "remove node 3"},
+		{"1 2 3:joining", "1 2 4", "no-new remove", "node 4 is not in the cluster"},
+		{"1 2:gone 3:gone", "1 2 3", "no-new remove", "node 2 is not in the cluster"},
+		{"1 2:awaited", "1 2", "no-new remove", "node 2 is not in the cluster"},
+		{"1 2:leaving", "1 2", "no-new remove", "node 2 is not in the cluster, or is leaving"},
 	} {
 		step, err := goal(tt.list, tt.flags).Next(cluster(tt.members))
 		got := step.String()
@@ -100,6 +105,7 @@ func TestOrders(t *testing.T) {
 // fakeNode is an admin port. It takes the order for node 2 unless refuse is set.
 type fakeNode struct {
 	members []monitor.MemberReport
+	others  []monitor.NodeStatus
 	sick    atomic.Int32 // for so many more questions
 	refuse  int
 	orders  atomic.Int32
@@ -109,7 +115,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any = n.members
 	switch {
 	case r.URL.Path == "/status":
-		answer = monitor.Status{NodeID: 1, Nodes: []monitor.NodeStatus{{ID: 1}}, Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
+		answer = monitor.Status{NodeID: 1, Nodes: append([]monitor.NodeStatus{{ID: 1}}, n.others...), Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
 	case r.Method == http.MethodPost && n.refuse != 0:
 		w.WriteHeader(n.refuse)
 		answer = map[string]string{"error": "refused"}
@@ -156,5 +162,18 @@ func TestRun(t *testing.T) {
 		if waits, err := run(t, &fakeNode{members: cluster("1"), refuse: status}); len(waits) != rounds || err == nil || !strings.Contains(err.Error(), "refused") {
 			t.Errorf("HTTP %d: %q, %v", status, waits, err)
 		}
+	}
+}
+
+func TestBarShowsTheCopy(t *testing.T) {
+	s := httptest.NewServer(&fakeNode{members: cluster("1 2:joining"),
+		others: []monitor.NodeStatus{{ID: 2, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60}}}}})
+	defer s.Close()
+	client := admin.NewClient(nil)
+	defer client.Close()
+	shown := -1
+	cfg := Config{Goal: goal("1 2 3", ""), Addrs: []string{s.URL}, filled: filling{}, Waiting: func(_ string, percent int) { shown = percent }}
+	if _, _, err := cfg.round(t.Context(), client); err != nil || shown != 30 {
+		t.Errorf("one of two new nodes has 60 %%, and the bar shows %d: %v", shown, err)
 	}
 }

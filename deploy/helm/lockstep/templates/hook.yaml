@@ -8,8 +8,10 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- if .Values.witness.enabled }}{{ $set = concat $set (list "--witness" (include "lockstep.witnessID" .)) }}{{ end }}
 {{- $remove := dict "name" "remove" "args" (append $set "--only-remove") }}
 {{- $add := dict "name" "add" "args" (append $set "--no-wait") }}
+{{- /* Both need a majority, which an upgrade that repairs the cluster may lack. They stay if the members may change. */}}
+{{- $sets := and $members.join (or .Values.upgrade.requireHealthy $members.adds $members.removes (not $members.installed)) }}
 {{- $upgrade := list }}
-{{- if $members.join }}{{ $upgrade = append $upgrade $remove }}{{ end }}
+{{- if $sets }}{{ $upgrade = append $upgrade $remove }}{{ end }}
 {{- if and .Values.upgrade.requireHealthy $members.adds }}
 {{- /* Nodes that an earlier attempt has let in count as missing, so each of the others is asked by itself. */}}
 {{- range $id, $admin := $members.staying }}
@@ -18,8 +20,11 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- else if and .Values.upgrade.requireHealthy (or $members.installed $members.join) }}
 {{- $upgrade = append $upgrade (dict "name" "healthy" "args" (prepend $ask "status")) }}
 {{- end }}
-{{- if $members.join }}{{ $upgrade = append $upgrade $add }}{{ end }}
-{{- range $event, $steps := dict "upgrade" $upgrade "rollback" (list $remove $add) }}
+{{- if $sets }}{{ $upgrade = append $upgrade $add }}{{ end }}
+{{- $rollback := list $remove $add }}
+{{- /* A rollback brings this revision's raft.join back. Without it, new pods could start a second cluster. */}}
+{{- if not $members.join }}{{ $rollback = list (dict "name" "remove" "args" (append $remove.args "--no-new")) }}{{ end }}
+{{- range $event, $steps := dict "upgrade" $upgrade "rollback" $rollback }}
 {{- if $steps }}
 {{- $containers := list }}
 {{- range $steps }}
