@@ -187,6 +187,9 @@ func (j Judge) read(code int16, message *string, granted []*kerr.Error) Verdict 
 // unclear is the cause when a code says nothing of rights. An authorizer that throws is
 // UNKNOWN_SERVER_ERROR, a login that is not finished ILLEGAL_SASL_STATE.
 func unclear(code int16) error {
+	if code == 0 {
+		return errLeftOut
+	}
 	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
 
