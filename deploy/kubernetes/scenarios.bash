@@ -141,7 +141,8 @@ scenario_repair() {
   start_load
   change --set replicas=2
   says "pre-rollback" helm rollback three 1 --timeout 2m >/dev/null || fail "a rollback added a pod that may start a cluster"
-  says "use helm upgrade" kubectl logs job/three-pre-rollback || fail "the Job does not say what to do"
+  says "Rolling back" kubectl logs job/three-pre-rollback || fail "the Job does not say what to do"
+  kubectl delete secret --selector owner=helm,name=three,status=pending-rollback >/dev/null # as the manual says
   expect "members" "$(members 1)" "1 2"
   step "an image that is missing takes the majority"
   helm upgrade three deploy/helm/lockstep --reuse-values --set-string image.tag=missing >/dev/null
