@@ -144,10 +144,10 @@ scenario_repair() {
   says "Rolling back" kubectl logs job/three-pre-rollback || fail "the Job does not say what to do"
   kubectl delete secret --selector owner=helm,name=three,status=pending-rollback >/dev/null # as the manual says
   expect "members" "$(members 1)" "1 2"
-  step "an image that is missing takes the majority"
-  helm upgrade three deploy/helm/lockstep --reuse-values --set-string image.tag=missing >/dev/null
-  await 180 "the second pod has that image" says lockstep:missing kubectl get pod three-2 -o 'jsonpath={.spec.containers[0].image}'
-  helm upgrade three deploy/helm/lockstep --reuse-values --timeout 1m --set-string image.tag=1 --set upgrade.requireHealthy=false >/dev/null
+  step "a broker image that is missing takes the majority"
+  helm upgrade three deploy/helm/lockstep --reuse-values --timeout 2m --set broker.image=check.invalid/kafka:missing >/dev/null
+  await 180 "the second pod has that image" says kafka:missing kubectl get pod three-2 -o 'jsonpath={.spec.initContainers[*].image}'
+  helm upgrade three deploy/helm/lockstep --reuse-values --timeout 1m --set broker.image=check.invalid/kafka:1,upgrade.requireHealthy=false >/dev/null
   kubectl delete pod three-2 >/dev/null
   await 300 "the second pod is ready" ready 2
   kubectl rollout status --timeout 5m statefulset/three >/dev/null
