@@ -95,6 +95,7 @@ func (r *witnessRun) brokerAway(away, stays *harness.Node) {
 // awayAndLost: what A has acknowledged alone is on W. With restarts, A and W must know the floor from
 // their disks, for B cannot tell them.
 func (r *witnessRun) awayAndLost(restarts bool) {
+	r.freeLogs()
 	r.c.TakeAway(r.b)
 	r.outrun(r.a)
 	if restarts {
@@ -182,6 +183,7 @@ func (r *witnessRun) hasBulk(n *harness.Node, above int64) (sum int64) {
 
 // catchesUpAndLost loses A while B gets the log over slow links.
 func (r *witnessRun) catchesUpAndLost() {
+	r.freeLogs()
 	r.c.TakeAway(r.b)
 	r.bulk(witnessLimit / witnessParts / 2)
 	r.outrun(r.a)
@@ -230,6 +232,7 @@ func (r *witnessRun) cutApart() {
 // toTheLimit takes B away, and writes to one partition until producers wait. The limit that counts is W's.
 func (r *witnessRun) toTheLimit() {
 	r.t.Helper()
+	r.freeLogs()
 	r.c.TakeAway(r.b)
 	r.write()
 	acked := 0

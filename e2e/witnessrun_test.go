@@ -72,6 +72,29 @@ func (r *witnessRun) end() {
 	r.c.Trusted(r.t.Context())
 }
 
+// freeLogs returns when the floors have passed all earlier records, as far as the witness knows. A node
+// that was restarted often has had no time for a checkpoint, and its floor takes a part of the limit.
+func (r *witnessRun) freeLogs() {
+	r.t.Helper()
+	var want map[int]uint64
+	r.await("the witness's indexes", func(ctx context.Context) (err error) {
+		want, _, err = indexes(ctx, r.w, r.w)
+		return err
+	})
+	r.write() // a checkpoint needs a command after them
+	for _, n := range r.c.Serving() {
+		r.await("the earlier records to be on disk", func(ctx context.Context) error {
+			_, durable, err := indexes(ctx, r.w, n)
+			for g, index := range want {
+				if err == nil && durable[g] < index {
+					err = fmt.Errorf("node %d is durable up to %v, want %v", n.ID, durable, want)
+				}
+			}
+			return err
+		})
+	}
+}
+
 // await is harness.WaitFor. Each probe also checks that no node shows the witness to clients.
 func (r *witnessRun) await(what string, probe func(ctx context.Context) error) {
 	r.t.Helper()
@@ -147,9 +170,9 @@ func (r *witnessRun) bulk(bytes int) {
 	}
 }
 
-// indexes returns a node's commit and durable index of each Raft group.
-func indexes(ctx context.Context, n *harness.Node) (commit, durable map[int]uint64, err error) {
-	s, err := n.Status(ctx)
+// indexes returns a node's commit and durable index of each Raft group, from the status of asked.
+func indexes(ctx context.Context, asked, n *harness.Node) (commit, durable map[int]uint64, err error) {
+	s, err := asked.Status(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -173,7 +196,7 @@ func (r *witnessRun) outrun(n *harness.Node) {
 		r.bulk(3 * bulkBatch)
 		var want map[int]uint64
 		r.await("the broker to have everything on disk", func(ctx context.Context) error {
-			commit, durable, err := indexes(ctx, n)
+			commit, durable, err := indexes(ctx, n, n)
 			if want == nil {
 				want = commit
 			}
