@@ -25,7 +25,11 @@ import (
 //	6  small batches are merged
 //	7  transactions
 //	8  a witness, and nodes that are excused; the survey of the brokers, a takeover, committed leader epochs
-const FeatureLevel = 8
+//	9  what cannot be undone rests on replicated state
+const FeatureLevel = 9
+
+// MajorityLevel is the feature level from which nothing is destroyed on one node's word.
+const MajorityLevel = 9
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {
