@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/snapstore"
 )
 
 // crashedLog makes a log of ten batches of five entries. It returns the directory as after a
@@ -223,17 +224,17 @@ func TestDamagedLog(t *testing.T) {
 }
 
 // putSnapshot stores a snapshot in a group's directory.
-func putSnapshot(t *testing.T, s *stores, term uint64, snap snapshot) {
+func putSnapshot(t *testing.T, s *stores, term uint64, snap snapstore.Snapshot) {
 	t.Helper()
 	_, inmem := raft.NewInmemTransport("a")
-	k, err := s.snaps.Create(1, snap.index, term, raft.Configuration{}, 1, inmem)
+	k, err := s.snaps.Create(1, snap.Index, term, raft.Configuration{}, 1, inmem)
 	if err != nil {
 		t.Fatal(err)
 	}
 	state := fsm.NewGroup(1)
-	state.Index = snap.index
-	snap.state, snap.checkpoint = state.Encode(), fsm.NewGroup(1).Encode()
-	if _, err = k.Write(snap.encode()); err == nil {
+	state.Index = snap.Index
+	snap.State, snap.Checkpoint = state.Encode(), fsm.NewGroup(1).Encode()
+	if _, err = k.Write(snap.Encode()); err == nil {
 		err = k.Close()
 	}
 	if err != nil {
@@ -246,19 +247,19 @@ func TestLogContinuesItsSnapshot(t *testing.T) {
 	for _, tc := range []struct {
 		name        string
 		term        uint64
-		snap        snapshotHeader
+		snap        snapstore.Header
 		cutTo       uint64 // the store itself is trimmed up to here
 		first, last uint64 // 0 and 0: the log is empty
 		damaged     bool
 	}{
-		{"own snapshot inside the log", 1, snapshotHeader{40, 20, "me"}, 10, 11, 50, false},
-		{"own snapshot at the end", 1, snapshotHeader{50, 20, "me"}, 0, 1, 50, false},
-		{"own snapshot beyond the log", 1, snapshotHeader{60, 20, "me"}, 0, 0, 0, true},
-		{"log begins after the snapshot", 1, snapshotHeader{20, 20, "me"}, 30, 0, 0, true},
+		{"own snapshot inside the log", 1, snapstore.Header{Index: 40, CheckpointIndex: 20, Incarnation: "me"}, 10, 11, 50, false},
+		{"own snapshot at the end", 1, snapstore.Header{Index: 50, CheckpointIndex: 20, Incarnation: "me"}, 0, 1, 50, false},
+		{"own snapshot beyond the log", 1, snapstore.Header{Index: 60, CheckpointIndex: 20, Incarnation: "me"}, 0, 0, 0, true},
+		{"log begins after the snapshot", 1, snapstore.Header{Index: 20, CheckpointIndex: 20, Incarnation: "me"}, 30, 0, 0, true},
 		// The process ended between the snapshot and the deletion.
-		{"leader's snapshot beyond the log", 1, snapshotHeader{60, 20, "you"}, 0, 0, 0, false},
-		{"leader's snapshot inside a log of another term", 2, snapshotHeader{40, 20, "you"}, 0, 0, 0, false},
-		{"leader's snapshot inside the log", 1, snapshotHeader{40, 20, "you"}, 0, 1, 50, false},
+		{"leader's snapshot beyond the log", 1, snapstore.Header{Index: 60, CheckpointIndex: 20, Incarnation: "you"}, 0, 0, 0, false},
+		{"leader's snapshot inside a log of another term", 2, snapstore.Header{Index: 40, CheckpointIndex: 20, Incarnation: "you"}, 0, 0, 0, false},
+		{"leader's snapshot inside the log", 1, snapstore.Header{Index: 40, CheckpointIndex: 20, Incarnation: "you"}, 0, 1, 50, false},
 	} {
 		for _, kind := range []string{StoreWAL, StoreBoltDB} {
 			t.Run(kind+"/"+tc.name, func(t *testing.T) {
@@ -270,7 +271,7 @@ func TestLogContinuesItsSnapshot(t *testing.T) {
 				if err := s.openSnapshots("me", cfg.logger, nil); err != nil {
 					t.Fatal(err)
 				}
-				putSnapshot(t, s, tc.term, snapshot{snapshotHeader: tc.snap})
+				putSnapshot(t, s, tc.term, snapstore.Snapshot{Header: tc.snap})
 				if tc.cutTo > 0 {
 					if err := s.disk.LogStore.DeleteRange(1, tc.cutTo); err != nil {
 						t.Fatal(err)

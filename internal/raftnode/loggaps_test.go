@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/snapstore"
 )
 
 func (s *stores) gaps() []gap { return s.disk.marks.knownGaps() }
@@ -21,8 +22,8 @@ func (s *stores) installed(t *testing.T, index uint64) {
 		t.Fatal(err)
 	}
 	state := fsm.NewGroup(1).Encode()
-	snap := snapshot{snapshotHeader{index: index, checkpointIndex: index, incarnation: "leader"}, state, state}
-	if _, err := sink.Write(snap.encode()); err != nil {
+	snap := snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: index, Incarnation: "leader"}, State: state, Checkpoint: state}
+	if _, err := sink.Write(snap.Encode()); err != nil {
 		t.Fatal(err)
 	}
 	if err := sink.Close(); err != nil {

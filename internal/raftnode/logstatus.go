@@ -73,7 +73,7 @@ func (g *Group) LogStatus() LogStatus {
 		DiskBytes: g.disk.of(s.dir)}
 	st.HeldBytes, st.LimitBytes = g.machine.held()
 	st.FirstIndex, st.LastIndex = s.disk.sizes.Span()
-	st.SnapshotIndex = s.snaps.last().index
+	st.SnapshotIndex = s.snaps.Last().Index
 	return st
 }
 

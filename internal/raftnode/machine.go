@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raftnode/logsize"
+	"lockstep/internal/raftnode/snapstore"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 )
@@ -133,7 +134,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if checkpoint == nil {
 		checkpoint = fsm.NewGroup(m.group).Encode()
 	}
-	return &snapshot{snapshotHeader{index, checkpointIndex, m.incarnation}, state, checkpoint}, nil
+	return &snapstore.Snapshot{Header: snapstore.Header{Index: index, CheckpointIndex: checkpointIndex, Incarnation: m.incarnation}, State: state, Checkpoint: checkpoint}, nil
 }
 
 // Restore implements raft.FSM. Raft calls it at the start, and when a leader sent a
@@ -141,16 +142,16 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 // broker. The snapshot's own state becomes the checkpoint then, and the applier copies
 // what the broker lacks from a peer.
 func (m *machine) Restore(r io.ReadCloser) error {
-	snap, err := readSnapshot(r)
+	snap, err := snapstore.Read(r)
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
-	state, err := fsm.DecodeGroup(snap.state)
+	state, err := fsm.DecodeGroup(snap.State)
 	if err != nil {
 		return fmt.Errorf("restore the state machine: %w", err)
 	}
 	if state.ID != m.group {
-		return fmt.Errorf("restore Raft group %d: the snapshot is of Raft group %d: %w", m.group, state.ID, errBadSnapshot)
+		return fmt.Errorf("restore Raft group %d: the snapshot is of Raft group %d: %w", m.group, state.ID, snapstore.ErrDamaged)
 	}
 	installed := m.incoming.Swap(0)
 	if installed != 0 {
@@ -158,13 +159,13 @@ func (m *machine) Restore(r io.ReadCloser) error {
 			return err
 		}
 	}
-	index, checkpoint := snap.checkpointIndex, snap.checkpoint
+	index, checkpoint := snap.CheckpointIndex, snap.Checkpoint
 	switch {
-	case snap.incarnation != m.incarnation || installed != 0:
-		index, checkpoint = snap.index, snap.state
-	case !m.logReaches(index, snap.index):
-		m.log.Warn("the raft log does not reach back to the checkpoint: the broker is compared with its peers", "tail", index, "snapshot", snap.index)
-		index, checkpoint = snap.index, snap.state
+	case snap.Incarnation != m.incarnation || installed != 0:
+		index, checkpoint = snap.Index, snap.State
+	case !m.logReaches(index, snap.Index):
+		m.log.Warn("the raft log does not reach back to the checkpoint: the broker is compared with its peers", "tail", index, "snapshot", snap.Index)
+		index, checkpoint = snap.Index, snap.State
 	default:
 		if _, err := fsm.DecodeGroup(checkpoint); err != nil {
 			return fmt.Errorf("restore the checkpoint: %w", err)
@@ -178,8 +179,8 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if installed != 0 {
 		m.installs.Set(m.installs.Get() + 1)
 	}
-	m.outcomes.noteRestored(snap.index)
-	m.publish(snap.index)
+	m.outcomes.noteRestored(snap.Index)
+	m.publish(snap.Index)
 	m.onProgress(0)
 	return nil
 }

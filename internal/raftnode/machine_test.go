@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/snapstore"
 )
 
 // storedMachine returns a state machine with a log of entries 1 to last in memory.
@@ -38,9 +39,9 @@ func stateAt(index uint64) []byte {
 	return g.Encode()
 }
 
-func (m *machine) restore(t *testing.T, s snapshot) error {
+func (m *machine) restore(t *testing.T, s snapstore.Snapshot) error {
 	t.Helper()
-	return m.Restore(io.NopCloser(bytes.NewReader(s.encode())))
+	return m.Restore(io.NopCloser(bytes.NewReader(s.Encode())))
 }
 
 func wantCheckpoint(t *testing.T, m *machine, index uint64, clock int64) {
@@ -57,7 +58,7 @@ func wantCheckpoint(t *testing.T, m *machine, index uint64, clock int64) {
 // A node uses the checkpoint in its own snapshot. It does not use another node's, nor one that
 // the log does not reach.
 func TestRestoreChoosesCheckpoint(t *testing.T) {
-	own := snapshot{snapshotHeader{index: 90, checkpointIndex: 40, incarnation: "me"}, stateAt(88), stateAt(39)}
+	own := snapstore.Snapshot{Header: snapstore.Header{Index: 90, CheckpointIndex: 40, Incarnation: "me"}, State: stateAt(88), Checkpoint: stateAt(39)}
 	t.Run("own", func(t *testing.T) {
 		m := storedMachine(t, "me", 100)
 		if err := m.restore(t, own); err != nil {
@@ -76,7 +77,7 @@ func TestRestoreChoosesCheckpoint(t *testing.T) {
 		wantCheckpoint(t, m, 40, 39)
 		m.SetCheckpoint(50, stateAt(50))
 		wantCheckpoint(t, m, 50, 50)
-		if got, err := m.nextSnapshot(); err != nil || got.checkpointIndex != 50 || got.incarnation != "me" || !bytes.Equal(got.checkpoint, stateAt(50)) || !bytes.Equal(got.state, stateAt(88)) {
+		if got, err := m.nextSnapshot(); err != nil || got.CheckpointIndex != 50 || got.Incarnation != "me" || !bytes.Equal(got.Checkpoint, stateAt(50)) || !bytes.Equal(got.State, stateAt(88)) {
 			t.Errorf("the next snapshot is %+v, %v", got, err)
 		}
 	})
@@ -108,14 +109,14 @@ func TestRestoreChoosesCheckpoint(t *testing.T) {
 	t.Run("another group's", func(t *testing.T) {
 		m := storedMachine(t, "me", 100)
 		m.group = 2
-		if err := m.restore(t, own); !errors.Is(err, errBadSnapshot) {
+		if err := m.restore(t, own); !errors.Is(err, snapstore.ErrDamaged) {
 			t.Errorf("taken: %v", err)
 		}
 	})
 }
 
 // nextSnapshot returns the snapshot that Raft would write now.
-func (m *machine) nextSnapshot() (*snapshot, error) {
+func (m *machine) nextSnapshot() (*snapstore.Snapshot, error) {
 	pending, err := m.Snapshot()
 	if err != nil {
 		return nil, err
@@ -124,7 +125,7 @@ func (m *machine) nextSnapshot() (*snapshot, error) {
 	if err := pending.Persist(&sink); err != nil {
 		return nil, err
 	}
-	return decodeSnapshot(sink.Bytes())
+	return snapstore.Read(bytes.NewReader(sink.Bytes()))
 }
 
 type memorySink struct{ bytes.Buffer }
@@ -157,17 +158,17 @@ func storesForSnapshots(t *testing.T) (*stores, storeConfig) {
 func TestTrimLimitIsOlderCheckpoint(t *testing.T) {
 	s, _ := storesForSnapshots(t)
 	for _, step := range []struct {
-		snap  snapshotHeader
+		snap  snapstore.Header
 		limit uint64
 	}{
-		{snapshotHeader{10, 5, "me"}, 0},
-		{snapshotHeader{20, 15, "me"}, 5},
-		{snapshotHeader{30, 15, "me"}, 15},
-		{snapshotHeader{40, 16, "you"}, 15},
-		{snapshotHeader{50, 42, "me"}, 40},
+		{snapstore.Header{Index: 10, CheckpointIndex: 5, Incarnation: "me"}, 0},
+		{snapstore.Header{Index: 20, CheckpointIndex: 15, Incarnation: "me"}, 5},
+		{snapstore.Header{Index: 30, CheckpointIndex: 15, Incarnation: "me"}, 15},
+		{snapstore.Header{Index: 40, CheckpointIndex: 16, Incarnation: "you"}, 15},
+		{snapstore.Header{Index: 50, CheckpointIndex: 42, Incarnation: "me"}, 40},
 	} {
-		putSnapshot(t, s, 1, snapshot{snapshotHeader: step.snap})
-		if got := s.snaps.trimLimit(); got != step.limit {
+		putSnapshot(t, s, 1, snapstore.Snapshot{Header: step.snap})
+		if got := s.snaps.TrimLimit(); got != step.limit {
 			t.Errorf("with %+v the limit is %d, want %d", step.snap, got, step.limit)
 		}
 	}
@@ -185,16 +186,16 @@ func (s failingSnaps) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) { 
 // incomplete snapshots are moved away.
 func TestSnapshotsThatCannotBeUsed(t *testing.T) {
 	s, cfg := storesForSnapshots(t)
-	putSnapshot(t, s, 1, snapshot{snapshotHeader: snapshotHeader{10, 5, "me"}})
-	putSnapshot(t, s, 1, snapshot{snapshotHeader: snapshotHeader{20, 5, "me"}})
-	newest := s.snaps.last().id
+	putSnapshot(t, s, 1, snapstore.Snapshot{Header: snapstore.Header{Index: 10, CheckpointIndex: 5, Incarnation: "me"}})
+	putSnapshot(t, s, 1, snapstore.Snapshot{Header: snapstore.Header{Index: 20, CheckpointIndex: 5, Incarnation: "me"}})
+	newest := s.snaps.Last().ID
 	wrap := func(inner raft.SnapshotStore) raft.SnapshotStore {
 		return failingSnaps{inner, &fs.PathError{Op: "read", Path: "state.bin", Err: syscall.EIO}}
 	}
 	if err := s.openSnapshots("me", cfg.logger, wrap); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("a disk that does not read: %v", err)
 	}
-	dir := filepath.Join(cfg.dir, snapshotsDir)
+	dir := filepath.Join(cfg.dir, snapstore.Dir)
 	if err := os.Mkdir(filepath.Join(dir, "1-30-1.tmp"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +203,7 @@ func TestSnapshotsThatCannotBeUsed(t *testing.T) {
 	if err := s.openSnapshots("me", cfg.logger, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := s.snaps.last().index; got != 10 {
+	if got := s.snaps.Last().Index; got != 10 {
 		t.Errorf("the newest snapshot is at %d, want 10", got)
 	}
 	left, err := os.ReadDir(dir)

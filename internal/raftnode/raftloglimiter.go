@@ -43,10 +43,10 @@ func newRaftLogLimiter(log hclog.Logger, snapshotBytes, retain int64) *raftLogLi
 // attach connects the stores with the state machine. Call it before Raft starts.
 func (l *raftLogLimiter) attach(m *machine, s *stores) {
 	l.machine, l.disk = m, s.disk
-	m.logs, m.incarnation = s.logs, s.snaps.incarnation
+	m.logs, m.incarnation = s.logs, s.snaps.Incarnation
 	m.disk.Store(s.disk)
 	m.onProgress = l.noteProgress
-	s.snaps.onInstalled = m.incoming.Store
+	s.snaps.OnInstalled = m.incoming.Store
 	s.disk.onResize = l.updateFull
 }
 

@@ -108,7 +108,7 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 		return r, fmt.Errorf("list the snapshots: %w", err)
 	}
 	for _, m := range metas {
-		if m.Index == s.snaps.last().index {
+		if m.Index == s.snaps.Last().Index {
 			r.SnapshotIndex, r.LastIndex, r.LastTerm = m.Index, m.Index, m.Term
 			r.Servers, in = len(m.Configuration.Servers), g.isIn(m.Configuration)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/raftnode/logsize"
+	"lockstep/internal/raftnode/snapstore"
 )
 
 func bothStores(t *testing.T, f func(*testing.T, string)) {
@@ -170,13 +171,13 @@ func TestDamagedSnapshot(t *testing.T) {
 		stop()
 		want := encoded(g)
 		c.stop(1)
-		newest := g.running.Load().stores.snaps.last()
-		flip(t, filepath.Join(groupDir(c.dataDir(1), 1), snapshotsDir, newest.id, "state.bin"), 60)
+		newest := g.running.Load().stores.snaps.Last()
+		flip(t, filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, newest.ID, "state.bin"), 60)
 		c.start(1)
 		c.leader(1)
 		g = c.nodes[1].Group(1)
-		if now := g.running.Load().stores.snaps.last(); now.index >= newest.index {
-			t.Fatalf("the damaged snapshot at %d counts: %+v", newest.index, now)
+		if now := g.running.Load().stores.snaps.Last(); now.Index >= newest.Index {
+			t.Fatalf("the damaged snapshot at %d counts: %+v", newest.Index, now)
 		}
 		if !bytes.Equal(withIndex(t, encoded(g)), withIndex(t, want)) {
 			t.Error("the state from the older snapshot is another one")
@@ -188,7 +189,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		c.stop(1)
 
 		// The log alone is not enough.
-		snaps, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapshotsDir, "*", "state.bin"))
+		snaps, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, "*", "state.bin"))
 		if err != nil || len(snaps) == 0 {
 			t.Fatal(snaps, err)
 		}

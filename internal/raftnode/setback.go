@@ -123,15 +123,15 @@ func (n *Node) savePlace() error {
 // committed. The broker cannot have more than that.
 func (s *stores) lastState(group uint32) (*fsm.Group, error) {
 	state, from := fsm.NewGroup(group), uint64(0)
-	if last := s.snaps.last(); last.id != "" {
-		snap, err := s.snaps.read(last.id)
+	if last := s.snaps.Last(); last.ID != "" {
+		snap, err := s.snaps.Read(last.ID)
 		if err != nil {
 			return nil, fmt.Errorf("open the newest snapshot: %w", err)
 		}
-		if state, err = fsm.DecodeGroup(snap.state); err != nil {
+		if state, err = fsm.DecodeGroup(snap.State); err != nil {
 			return nil, fmt.Errorf("read the newest snapshot: %w", err)
 		}
-		from = last.index
+		from = last.Index
 	}
 	end, err := s.disk.LastIndex()
 	if err != nil {

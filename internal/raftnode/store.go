@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"lockstep/internal/raftnode/logcache"
+	"lockstep/internal/raftnode/snapstore"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/walstore"
 )
@@ -45,7 +46,7 @@ type stores struct {
 	logs    *logcache.Log // disk with a cache
 	disk    *guardedLog
 	stable  raft.StableStore
-	snaps   *snapshotStore // nil before openSnapshots
+	snaps   *snapstore.Store // nil before openSnapshots
 	guard   *guard
 	dir     string
 	closers []func() error
@@ -116,13 +117,16 @@ func openStores(c storeConfig) (*stores, error) {
 
 // openSnapshots opens the snapshots. Only then may the log be trimmed.
 func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) error {
-	snaps, err := openSnapshots(s.dir, incarnation, s.guard, log, wrap)
+	snaps, err := snapstore.Open(s.dir, incarnation, s.guard.write, log, wrap)
+	if snapstore.IsDiskError(err) {
+		return fmt.Errorf("%w; %s", err, adviceDisk)
+	}
 	if err != nil {
 		return err
 	}
 	s.snaps = snaps
-	s.disk.rules.covered, s.disk.rules.limit = snaps.covered, snaps.trimLimit
-	snaps.beforeInstall = s.disk.floor.NoteInstalled
+	s.disk.rules.covered, s.disk.rules.limit = snaps.Covered, snaps.TrimLimit
+	snaps.BeforeInstall = s.disk.floor.NoteInstalled
 	return nil
 }
 

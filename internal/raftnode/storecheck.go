@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/raftnode/snapstore"
 )
 
 // check compares what is on disk with what a member must have. A node whose stores were lost or
@@ -41,30 +43,30 @@ func (s *stores) checkLog(last uint64) (err error) {
 	if err := s.disk.scan(first, last); err != nil {
 		return err
 	}
-	switch snap := s.snaps.last(); {
-	case snap.index < replacedUpTo:
+	switch snap := s.snaps.Last(); {
+	case snap.Index < replacedUpTo:
 		return fmt.Errorf("it was removed up to the snapshot at %d, which is gone: %w", replacedUpTo, errDamaged)
-	case last == 0 && snap.index > replacedUpTo && snap.incarnation != s.snaps.incarnation:
-		return s.disk.recordGap(replacedUpTo, snap.index) // the process ended before it recorded the gap
+	case last == 0 && snap.Index > replacedUpTo && snap.Incarnation != s.snaps.Incarnation:
+		return s.disk.recordGap(replacedUpTo, snap.Index) // the process ended before it recorded the gap
 	case last == 0:
 		return nil
-	case first > snap.index+1:
-		return fmt.Errorf("it begins at entry %d, and the newest snapshot that can be read ends at %d: %w", first, snap.index, errDamaged)
-	case last < snap.index && snap.incarnation == s.snaps.incarnation:
-		return fmt.Errorf("it ends at entry %d, and a snapshot was taken at %d: %w", last, snap.index, errDamaged)
-	case last < snap.index || first <= snap.index && s.termDiffers(snap):
+	case first > snap.Index+1:
+		return fmt.Errorf("it begins at entry %d, and the newest snapshot that can be read ends at %d: %w", first, snap.Index, errDamaged)
+	case last < snap.Index && snap.Incarnation == s.snaps.Incarnation:
+		return fmt.Errorf("it ends at entry %d, and a snapshot was taken at %d: %w", last, snap.Index, errDamaged)
+	case last < snap.Index || first <= snap.Index && s.termDiffers(snap):
 		// A leader's snapshot was installed, and the process ended before the log was deleted.
-		s.disk.replacedUpTo.Store(snap.index)
-		return s.disk.replaceBySnapshot(snap.index, first, last)
+		s.disk.replacedUpTo.Store(snap.Index)
+		return s.disk.replaceBySnapshot(snap.Index, first, last)
 	}
 	return nil
 }
 
 // termDiffers reports whether the log has another entry at a snapshot's index than the
 // snapshot.
-func (s *stores) termDiffers(snap storedSnapshot) bool {
+func (s *stores) termDiffers(snap snapstore.Stored) bool {
 	var l raft.Log
-	return s.disk.read(snap.index, &l) == nil && l.Term != snap.term
+	return s.disk.read(snap.Index, &l) == nil && l.Term != snap.Term
 }
 
 // scan reads the entries from first to last.

@@ -1,4 +1,4 @@
-package raftnode
+package snapstore
 
 import (
 	"encoding/binary"
@@ -32,119 +32,125 @@ const (
 )
 
 var (
-	errBadSnapshot     = errors.New("the snapshot is damaged")
+	// ErrDamaged is wrapped by all errors about a snapshot that is not what was written.
+	ErrDamaged         = errors.New("the snapshot is damaged")
 	errSnapshotVersion = errors.New("the snapshot was written by another version of lockstep")
 )
 
-// snapshotHeader is the beginning of a snapshot, without its states.
-type snapshotHeader struct {
-	index, checkpointIndex uint64
-	incarnation            string
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Header is the beginning of a snapshot, without its states.
+type Header struct {
+	Index, CheckpointIndex uint64
+	Incarnation            string
 }
 
 // logNeededAfter returns the index after which a node needs the log to use the snapshot. A
 // checkpoint of another node does not count.
-func (h snapshotHeader) logNeededAfter(incarnation string) uint64 {
-	if h.incarnation == incarnation {
-		return h.checkpointIndex
+func (h Header) logNeededAfter(incarnation string) uint64 {
+	if h.Incarnation == incarnation {
+		return h.CheckpointIndex
 	}
-	return h.index
+	return h.Index
 }
 
-type snapshot struct {
-	snapshotHeader
-	state, checkpoint []byte
+// Snapshot is the contents of a snapshot. It implements raft.FSMSnapshot.
+type Snapshot struct {
+	Header
+	State, Checkpoint []byte
 }
 
-func (s *snapshot) encode() []byte {
-	out := make([]byte, 0, snapshotFixed+len(s.incarnation)+16+len(s.state)+len(s.checkpoint)+4)
+// Encode returns the bytes of the snapshot.
+func (s *Snapshot) Encode() []byte {
+	out := make([]byte, 0, snapshotFixed+len(s.Incarnation)+16+len(s.State)+len(s.Checkpoint)+4)
 	out = append(out, snapshotMagic...)
 	out = append(out, snapshotVersion)
-	out = binary.BigEndian.AppendUint64(out, s.index)
-	out = binary.BigEndian.AppendUint64(out, s.checkpointIndex)
-	out = append(out, byte(len(s.incarnation)))
-	out = append(out, s.incarnation...)
-	out = binary.BigEndian.AppendUint64(out, uint64(len(s.state)))
-	out = append(out, s.state...)
-	out = binary.BigEndian.AppendUint64(out, uint64(len(s.checkpoint)))
-	out = append(out, s.checkpoint...)
+	out = binary.BigEndian.AppendUint64(out, s.Index)
+	out = binary.BigEndian.AppendUint64(out, s.CheckpointIndex)
+	out = append(out, byte(len(s.Incarnation)))
+	out = append(out, s.Incarnation...)
+	out = binary.BigEndian.AppendUint64(out, uint64(len(s.State)))
+	out = append(out, s.State...)
+	out = binary.BigEndian.AppendUint64(out, uint64(len(s.Checkpoint)))
+	out = append(out, s.Checkpoint...)
 	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
 
 // parseSnapshotHeader decodes the header and returns the bytes after it.
-func parseSnapshotHeader(b []byte) (snapshotHeader, []byte, error) {
-	var h snapshotHeader
+func parseSnapshotHeader(b []byte) (Header, []byte, error) {
+	var h Header
 	if len(b) < snapshotFixed || string(b[:4]) != snapshotMagic {
-		return h, nil, fmt.Errorf("no header: %w", errBadSnapshot)
+		return h, nil, fmt.Errorf("no header: %w", ErrDamaged)
 	}
 	if b[4] != snapshotVersion {
 		return h, nil, fmt.Errorf("version %d: %w", b[4], errSnapshotVersion)
 	}
-	h.index, h.checkpointIndex = binary.BigEndian.Uint64(b[5:]), binary.BigEndian.Uint64(b[13:])
+	h.Index, h.CheckpointIndex = binary.BigEndian.Uint64(b[5:]), binary.BigEndian.Uint64(b[13:])
 	n := int(b[21])
 	if len(b) < snapshotFixed+n {
-		return h, nil, fmt.Errorf("short header: %w", errBadSnapshot)
+		return h, nil, fmt.Errorf("short header: %w", ErrDamaged)
 	}
-	h.incarnation = string(b[snapshotFixed : snapshotFixed+n])
+	h.Incarnation = string(b[snapshotFixed : snapshotFixed+n])
 	return h, b[snapshotFixed+n:], nil
 }
 
 // decodeSnapshot decodes a whole snapshot. The states share memory with b.
-func decodeSnapshot(b []byte) (*snapshot, error) {
+func decodeSnapshot(b []byte) (*Snapshot, error) {
 	h, rest, err := parseSnapshotHeader(b)
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) < 4 || crc32.Checksum(b[:len(b)-4], castagnoli) != binary.BigEndian.Uint32(b[len(b)-4:]) {
-		return nil, fmt.Errorf("checksum: %w", errBadSnapshot)
+		return nil, fmt.Errorf("checksum: %w", ErrDamaged)
 	}
-	s := &snapshot{snapshotHeader: h}
+	s := &Snapshot{Header: h}
 	rest = rest[:len(rest)-4]
-	for _, part := range []*[]byte{&s.state, &s.checkpoint} {
+	for _, part := range []*[]byte{&s.State, &s.Checkpoint} {
 		if len(rest) < 8 || binary.BigEndian.Uint64(rest) > uint64(len(rest)-8) {
-			return nil, fmt.Errorf("short state: %w", errBadSnapshot)
+			return nil, fmt.Errorf("short state: %w", ErrDamaged)
 		}
 		n := binary.BigEndian.Uint64(rest)
 		*part, rest = rest[8:8+n:8+n], rest[8+n:]
 	}
-	if len(rest) != 0 || s.checkpointIndex > s.index {
-		return nil, fmt.Errorf("contents: %w", errBadSnapshot)
+	if len(rest) != 0 || s.CheckpointIndex > s.Index {
+		return nil, fmt.Errorf("contents: %w", ErrDamaged)
 	}
 	return s, nil
 }
 
 // check returns an error unless both states can be decoded.
-func (s *snapshot) check() error {
-	for _, raw := range [][]byte{s.state, s.checkpoint} {
+func (s *Snapshot) check() error {
+	for _, raw := range [][]byte{s.State, s.Checkpoint} {
 		if _, err := fsm.DecodeGroup(raw); err != nil {
 			if errors.Is(err, fsm.ErrUnknownState) {
 				return fmt.Errorf("%w: %w", errSnapshotVersion, err)
 			}
-			return fmt.Errorf("%w: %w", errBadSnapshot, err)
+			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 	}
 	return nil
 }
 
-func readSnapshot(r io.Reader) (*snapshot, error) {
+// Read reads and decodes a snapshot.
+func Read(r io.Reader) (*Snapshot, error) {
 	raw, err := io.ReadAll(io.LimitReader(r, maxSnapshotBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read a snapshot: %w", err)
 	}
 	if len(raw) > maxSnapshotBytes {
-		return nil, fmt.Errorf("more than %d bytes: %w", maxSnapshotBytes, errBadSnapshot)
+		return nil, fmt.Errorf("more than %d bytes: %w", maxSnapshotBytes, ErrDamaged)
 	}
 	return decodeSnapshot(raw)
 }
 
 // Persist implements raft.FSMSnapshot. The sink has the snapshot's index, which may be above the
-// last entry with commands.
-func (s *snapshot) Persist(to raft.SnapshotSink) error {
+// Last entry with commands.
+func (s *Snapshot) Persist(to raft.SnapshotSink) error {
 	if sink, ok := to.(*snapshotSink); ok {
-		s.index = max(s.index, sink.index)
+		s.Index = max(s.Index, sink.index)
 		sink.own = true
 	}
-	raw := s.encode()
+	raw := s.Encode()
 	if len(raw) > maxSnapshotBytes {
 		return errors.Join(fmt.Errorf("the Raft group's state takes %d bytes, a snapshot at most %d: delete topics", len(raw), maxSnapshotBytes), to.Cancel())
 	}
@@ -158,4 +164,4 @@ func (s *snapshot) Persist(to raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (s *snapshot) Release() {}
+func (s *Snapshot) Release() {}

@@ -1,4 +1,4 @@
-package raftnode
+package snapstore
 
 import (
 	"testing"
@@ -9,16 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+func unguarded(_ string, write func() error) error { return write() }
+
 // This node and a leader create a snapshot of the same term and index at the same time. Both
 // are kept, although the file store could give them the same name.
 func TestTwoSnapshotsOfOneIndex(t *testing.T) {
-	g := &guard{limit: time.Minute, fatal: func(err error) { t.Errorf("taken for a broken disk: %v", err) }}
-	s, err := openSnapshots(t.TempDir(), "me", g, hclog.NewNullLogger(), nil)
+	s, err := Open(t.TempDir(), "me", unguarded, hclog.NewNullLogger(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	snap := snapshot{snapshotHeader{7, 3, "me"}, []byte("head"), []byte("tail")}
-	content := snap.encode()
+	snap := Snapshot{Header{7, 3, "me"}, []byte("head"), []byte("tail")}
+	content := snap.Encode()
 	ended := make(chan error, 20)
 	for range cap(ended) {
 		go func() {
@@ -44,8 +45,7 @@ func TestTwoSnapshotsOfOneIndex(t *testing.T) {
 
 // A snapshot does not wait for a wall clock that was put back since the last one.
 func TestSnapshotAfterTheClockWasPutBack(t *testing.T) {
-	g := &guard{limit: time.Minute, fatal: func(err error) { t.Errorf("taken for a broken disk: %v", err) }}
-	s, err := openSnapshots(t.TempDir(), "me", g, hclog.NewNullLogger(), nil)
+	s, err := Open(t.TempDir(), "me", unguarded, hclog.NewNullLogger(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestSnapshotAfterTheClockWasPutBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		snap := snapshot{snapshotHeader: snapshotHeader{index, index, "me"}}
+		snap := Snapshot{Header: Header{index, index, "me"}}
 		if err := snap.Persist(sink); err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestSnapshotAfterTheClockWasPutBack(t *testing.T) {
 			t.Errorf("two snapshots took %s", took)
 		}
 	})
-	if last, limit := s.last().index, s.trimLimit(); last != 9 || limit != 8 {
+	if last, limit := s.Last().Index, s.TrimLimit(); last != 9 || limit != 8 {
 		t.Errorf("the newest snapshot is at %d and the log may be trimmed to %d, want 9 and 8", last, limit)
 	}
 }

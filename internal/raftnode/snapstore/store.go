@@ -1,4 +1,5 @@
-package raftnode
+// Package snapstore keeps the snapshots of a Raft group on disk.
+package snapstore
 
 import (
 	"cmp"
@@ -18,47 +19,50 @@ import (
 
 const (
 	snapshotsKept = 2
-	snapshotsDir  = "snapshots" // in the group's directory; the name is that of raft.FileSnapshotStore
+	Dir           = "snapshots" // in the group's directory; the name is that of raft.FileSnapshotStore
 )
 
-// storedSnapshot is a usable snapshot on disk.
-type storedSnapshot struct {
-	snapshotHeader
-	term uint64
-	id   string
+// Guard runs a write to the disk, and reports its failure.
+type Guard func(what string, write func() error) error
+
+// Stored is a usable snapshot on disk.
+type Stored struct {
+	Header
+	Term uint64
+	ID   string
 }
 
-// snapshotStore holds a group's snapshots on disk, behind the guard. It knows how much of the
+// Store holds a group's snapshots on disk, behind the guard. It knows how much of the
 // log they need.
-type snapshotStore struct {
+type Store struct {
 	raft.SnapshotStore
 	dir         string
-	incarnation string
-	guard       *guard
+	Incarnation string
+	write       Guard
 	log         hclog.Logger
-	onInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
+	OnInstalled func(index uint64) // called when a leader's snapshot is on disk, before it is restored
 
-	beforeInstall func(index, term uint64) error // called before it is on disk
+	BeforeInstall func(index, term uint64) error // called before it is on disk
 
 	creating chan struct{} // full while a snapshot is being created
 
-	mu     sync.Mutex       // guards what follows
-	stored []storedSnapshot // newest first
-	newest uint64           // index of the newest, even if it is damaged
+	mu     sync.Mutex // guards what follows
+	stored []Stored   // newest first
+	newest uint64     // index of the newest, even if it is damaged
 }
 
-// openSnapshots opens the snapshots on disk. It moves damaged ones away, so that Raft does not
+// Open opens the snapshots on disk. It moves damaged ones away, so that Raft does not
 // delete a good one in their place.
-func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) (*snapshotStore, error) {
-	if err := clearUnfinished(filepath.Join(dir, snapshotsDir)); err != nil {
+func Open(dir, incarnation string, write Guard, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) (*Store, error) {
+	if err := clearUnfinished(filepath.Join(dir, Dir)); err != nil {
 		return nil, fmt.Errorf("clear unfinished snapshots: %w", err)
 	}
 	inner, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, log)
 	if err != nil {
 		return nil, fmt.Errorf("open the snapshots in %s: %w", dir, err)
 	}
-	s := &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotsDir), incarnation: incarnation, guard: g, log: log,
-		onInstalled: func(uint64) {}, beforeInstall: func(_, _ uint64) error { return nil }, creating: make(chan struct{}, 1)}
+	s := &Store{SnapshotStore: inner, dir: filepath.Join(dir, Dir), Incarnation: incarnation, write: write, log: log,
+		OnInstalled: func(uint64) {}, BeforeInstall: func(_, _ uint64) error { return nil }, creating: make(chan struct{}, 1)}
 	if wrap != nil {
 		s.SnapshotStore = wrap(inner)
 	}
@@ -68,15 +72,15 @@ func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap fun
 	}
 	for _, m := range metas {
 		s.newest = max(s.newest, m.Index)
-		snap, err := s.read(m.ID)
+		snap, err := s.Read(m.ID)
 		if err == nil {
 			err = snap.check()
 		}
 		switch {
 		case errors.Is(err, errSnapshotVersion):
 			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
-		case isDiskError(err):
-			return nil, fmt.Errorf("open the snapshot %s in %s: %w; %s", m.ID, dir, err, adviceDisk)
+		case IsDiskError(err):
+			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
 		case err != nil:
 			aside := filepath.Join(dir, "damaged-"+m.ID)
 			log.Warn("a damaged snapshot is set aside", "id", m.ID, "index", m.Index, "moved-to", aside, "error", err)
@@ -84,14 +88,14 @@ func openSnapshots(dir, incarnation string, g *guard, log hclog.Logger, wrap fun
 				return nil, fmt.Errorf("set a damaged snapshot aside: %w", err)
 			}
 		default:
-			s.stored = append(s.stored, storedSnapshot{snapshotHeader: snap.snapshotHeader, term: m.Term, id: m.ID})
+			s.stored = append(s.stored, Stored{Header: snap.Header, Term: m.Term, ID: m.ID})
 		}
 	}
 	return s, nil
 }
 
-// isDiskError reports whether reading failed, as opposed to reading damaged data.
-func isDiskError(err error) bool {
+// IsDiskError reports whether reading failed, as opposed to reading damaged data.
+func IsDiskError(err error) bool {
 	var path *fs.PathError
 	return errors.As(err, &path) && !errors.Is(err, fs.ErrNotExist)
 }
@@ -115,50 +119,50 @@ func clearUnfinished(dir string) error {
 	return nil
 }
 
-// read reads and decodes a snapshot.
-func (s *snapshotStore) read(id string) (*snapshot, error) {
+// Read reads and decodes a snapshot.
+func (s *Store) Read(id string) (*Snapshot, error) {
 	_, r, err := s.Open(id)
 	if err != nil {
 		return nil, err
 	}
-	snap, err := readSnapshot(r)
+	snap, err := Read(r)
 	return snap, errors.Join(err, r.Close())
 }
 
-// last returns the newest usable snapshot, the zero value if there is none.
-func (s *snapshotStore) last() storedSnapshot {
+// Last returns the newest usable snapshot, the zero value if there is none.
+func (s *Store) Last() Stored {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.stored) == 0 {
-		return storedSnapshot{}
+		return Stored{}
 	}
 	return s.stored[0]
 }
 
-// covered returns the index of the newest snapshot, usable or not.
-func (s *snapshotStore) covered() uint64 {
+// Covered returns the index of the newest snapshot, usable or not.
+func (s *Store) Covered() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest
 }
 
-// trimLimit returns the highest index that no snapshot needs the log for. It is 0 until there
+// TrimLimit returns the highest index that no snapshot needs the log for. It is 0 until there
 // are two snapshots: if one is damaged, the other one and the log must suffice.
-func (s *snapshotStore) trimLimit() uint64 {
+func (s *Store) TrimLimit() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.stored) < snapshotsKept {
 		return 0
 	}
-	low := s.stored[0].logNeededAfter(s.incarnation)
+	low := s.stored[0].logNeededAfter(s.Incarnation)
 	for _, k := range s.stored[1:] {
-		low = min(low, k.logNeededAfter(s.incarnation))
+		low = min(low, k.logNeededAfter(s.Incarnation))
 	}
 	return low
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	s.creating <- struct{}{}
 	// The file store names a snapshot by term, index and millisecond. This node and a leader
 	// may create one of the same index at the same time. So two creations are at least 2 ms
@@ -168,7 +172,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 		<-s.creating
 	}()
 	var inner raft.SnapshotSink
-	err := s.guard.write("write a snapshot", func() (err error) {
+	err := s.write("write a snapshot", func() (err error) {
 		inner, err = s.SnapshotStore.Create(v, index, term, conf, confIndex, trans)
 		return err
 	})
@@ -181,7 +185,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 // snapshotSink is a snapshot that is being written.
 type snapshotSink struct {
 	raft.SnapshotSink
-	store  *snapshotStore
+	store  *Store
 	index  uint64
 	term   uint64
 	own    bool   // taken by this node, not sent by a leader
@@ -196,7 +200,7 @@ func (k *snapshotSink) Write(p []byte) (n int, err error) {
 	if room := maxSnapshotHeader - len(k.header); room > 0 {
 		k.header = append(k.header, p[:min(room, len(p))]...)
 	}
-	err = k.store.guard.write("write a snapshot", func() (err error) {
+	err = k.store.write("write a snapshot", func() (err error) {
 		n, err = k.SnapshotSink.Write(p)
 		return err
 	})
@@ -210,22 +214,22 @@ func (k *snapshotSink) Close() error {
 	}
 	k.done = true
 	if !k.own {
-		if err := k.store.beforeInstall(k.index, k.term); err != nil {
+		if err := k.store.BeforeInstall(k.index, k.term); err != nil {
 			return errors.Join(err, k.Cancel())
 		}
 	}
-	if err := k.store.guard.write("write a snapshot", k.SnapshotSink.Close); err != nil {
+	if err := k.store.write("write a snapshot", k.SnapshotSink.Close); err != nil {
 		return err
 	}
 	k.store.add(k)
 	if !k.own {
-		k.store.onInstalled(k.index)
+		k.store.OnInstalled(k.index)
 	}
 	return nil
 }
 
 // add lists a snapshot that is on disk, in place of the oldest.
-func (s *snapshotStore) add(k *snapshotSink) {
+func (s *Store) add(k *snapshotSink) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.newest = max(s.newest, k.index)
@@ -233,8 +237,8 @@ func (s *snapshotStore) add(k *snapshotSink) {
 	if err != nil {
 		return // a leader sent it: Raft reports the damage when it restores it
 	}
-	h.index = k.index
-	s.stored = append([]storedSnapshot{{snapshotHeader: h, term: k.term, id: k.ID()}}, s.stored...)
-	slices.SortStableFunc(s.stored, func(a, b storedSnapshot) int { return cmp.Compare(b.index, a.index) })
+	h.Index = k.index
+	s.stored = append([]Stored{{Header: h, Term: k.term, ID: k.ID()}}, s.stored...)
+	slices.SortStableFunc(s.stored, func(a, b Stored) int { return cmp.Compare(b.Index, a.Index) })
 	s.stored = s.stored[:min(len(s.stored), snapshotsKept)]
 }
