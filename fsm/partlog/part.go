@@ -25,6 +25,29 @@ func (it Item) FillerAt(topic uint64, offset int64, count int32) (Item, error) {
 	return madeInTransaction(offset, kafkawire.AppendFiller(nil, count, it.Producer, it.Epoch, it.sequenceAt(offset)))
 }
 
+// From returns the rest of the item, from an offset inside it on.
+func (it Item) From(topic uint64, offset int64) (Item, error) {
+	var records []kafkawire.Record
+	err := kafkawire.VisitRecords(it.Batch, MaxRecordBytes, func(r kafkawire.Record) bool {
+		if it.Base+int64(r.OffsetDelta) >= offset {
+			records = append(records, r)
+		}
+		return true
+	})
+	if err != nil {
+		return Item{}, err
+	}
+	return it.RecordsAt(topic, offset, it.Batch.Codec(), records)
+}
+
+// IsRestOf reports whether the header is that of a part which From makes of another. A log that is not
+// compacted has such a part only at its start: a broker that lost all above its log start begins anew
+// there, also inside a batch.
+func (h Header) IsRestOf(whole Header) bool {
+	return h.Base > whole.Base && h.End() == whole.End() && h.Outcome == Undecided &&
+		h.Producer == whole.Producer && h.Epoch == whole.Epoch && h.Sequence == whole.sequenceAt(h.Base)
+}
+
 // Continues reports whether the rest of the item may follow a broker's item that ends inside it. Behind
 // a flat part the broker takes any sequence.
 func (it Item) Continues(last Item) bool {

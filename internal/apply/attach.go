@@ -191,9 +191,9 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 }
 
 // compareLast compares the broker's last batch with the committed batch that ends at the same
-// offset. If the broker removed that batch, there is nothing to compare.
+// offset. If the broker removed that batch, or begins with its rest, there is nothing to compare.
 func (at *attachment) compareLast(topic uint64, want *committedBatch, compacted bool) error {
-	if at.last == nil {
+	if at.last == nil || at.last.BaseOffset() <= at.start && partlog.Of(at.last).IsRestOf(want.Header) {
 		return nil
 	}
 	if diff := want.compare(topic, at.last, compacted); diff != "" {
@@ -240,7 +240,7 @@ func (at *attachment) skipPresent() error {
 			p.drop(at.end)
 			at.noteAgreed()
 			return nil
-		case it.Base < at.end && p.l.compacted.Load() && it.mayContinue(at):
+		case it.Base < at.end && it.mayContinue(at):
 			return at.appendRest()
 		case it.Base < at.end:
 			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.Base, it.Count)

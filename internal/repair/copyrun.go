@@ -178,6 +178,9 @@ func (r *copyRun) compareLast(ctx context.Context, node int32) error {
 	if a.Header == b.Header && a.Length == b.Length || a.ByCopier() { // a flat part has nothing to compare
 		return nil
 	}
+	if a.IsRestOf(b.Header) || b.IsRestOf(a.Header) { // one of the logs starts inside the batch
+		return nil
+	}
 	for _, cp := range r.want.HashPoints {
 		if cp.Offset >= r.at.Offset {
 			return r.findFault(ctx, node, cp)

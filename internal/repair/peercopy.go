@@ -99,6 +99,8 @@ func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 	switch base := it.Base; {
 	case !partlog.IsComplete(b) || it.End() > s.r.want.NextOffset:
 		return badPeerLogf("the batch at offset %d+%d has missing records, or passes the end at offset %d", base, b.LastOffsetDelta(), s.r.want.NextOffset)
+	case base < s.at.Offset && s.r.last == nil && s.at.Offset == s.r.shown.From:
+		return s.takeRest(ctx, it)
 	case base < s.at.Offset:
 		return badPeerLogf("the batch at offset %d should be at offset %d", base, s.at.Offset)
 	}
@@ -124,6 +126,16 @@ func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 		return s.flush()
 	}
 	return nil
+}
+
+// takeRest continues an empty local log that starts inside the peer's batch.
+func (s *peerCopy) takeRest(ctx context.Context, it partlog.Item) error {
+	rest, err := it.From(s.r.p.TP().Topic, s.at.Offset)
+	if err != nil {
+		return badPeerLogf("the records at offset %d: %v", it.Base, err)
+	}
+	s.at.anchored = false
+	return s.take(ctx, rest)
 }
 
 // advanceTo prepares for an item that begins at a position. It fills the gap before it, and
@@ -191,7 +203,7 @@ func (s *peerCopy) finish(ctx context.Context) error {
 		return s.r.findFault(ctx, s.node, w.End().Point())
 	}
 	if n := len(s.held); n > 0 && w.LastBatch.Count > 0 && s.held[n-1].Kind.Committed() {
-		if got := s.held[n-1].Header; got != w.LastBatch {
+		if got := s.held[n-1].Header; got != w.LastBatch && (s.at.anchored || !got.IsRestOf(w.LastBatch)) {
 			return badPeerLogf("its last batch, at offset %d+%d, is not the one committed at %d+%d", got.Base, got.Count, w.LastBatch.Base, w.LastBatch.Count)
 		}
 	}

@@ -115,7 +115,7 @@ func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition) *finding {
 	}
 	after := r.Advance(it)
 	r.Next, r.Hash = after.Next, after.Hash // the offset moves only if nothing is found
-	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w {
+	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w && !(r.first && it.IsRestOf(w)) {
 		return newFinding(CauseDivergent, it.Base, "the last batch there holds %d offsets with CRC %08x, committed are %d with CRC %08x at offset %d",
 			it.Count, it.CRC, w.Count, w.CRC, w.Base)
 	}

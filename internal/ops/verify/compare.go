@@ -71,7 +71,10 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 		if p.run.byRecords() {
 			compare = p.survivors
 		}
-		if err := compare(logs); err != nil {
+		if err := compare(logs); errors.Is(err, errStartInsideBatch) {
+			p.run.flat, p.Nodes = true, nil
+			return r.compare(ctx, p)
+		} else if err != nil {
 			p.run.problem("%v", err)
 			unreadable = true
 		}
@@ -117,6 +120,9 @@ func (p *Partition) overlap(logs []*log) error {
 			}
 		}
 	}
+	if startsInsideBatch(logs, p.Start) {
+		return errStartInsideBatch
+	}
 	var chain partlog.Position
 	defer func() { p.Digest = fmt.Sprintf("%016x", chain.Hash) }()
 	for before := p.run.differences; ; {
@@ -138,6 +144,18 @@ func (p *Partition) overlap(logs []*log) error {
 		}
 	}
 	return p.complete(logs)
+}
+
+// errStartInsideBatch means that the logs must be compared record by record.
+var errStartInsideBatch = errors.New("a log begins with the rest of a batch")
+
+// startsInsideBatch reports whether a log has only the rest of the batch around the log start, and
+// another one has more of it. A power cut after DeleteRecords leaves that.
+func startsInsideBatch(logs []*log, start int64) bool {
+	first := logs[0].cur
+	return first != nil && first.Base <= start && slices.ContainsFunc(logs, func(l *log) bool {
+		return l.cur != nil && l.cur.Base <= start && l.cur.Base != first.Base && l.cur.Last == first.Last
+	})
 }
 
 // lowest returns the next batch of any log, or nil after the overlap.
