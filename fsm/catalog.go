@@ -83,28 +83,34 @@ type CoordinatorSlot struct {
 // Catalog is the cluster-wide part of group 0. Topics and nodes are never modified in
 // place, so readers may keep pointers to them. Consumer groups are modified in place.
 type Catalog struct {
-	Version          uint64 // index of the last change, for readers' caches
-	Nodes            map[int32]*CatalogNode
-	Topics           map[uint64]*CatalogTopic
-	byName           map[string]uint64
-	nextTopic        uint64
-	nextProducer     int64
-	Coordinators     []CoordinatorSlot // empty until first assigned
-	coordinatorEpoch int64
-	proposalNumbers  [CoordinatorSlots]int64   // the newest of each slot's coordinator
-	ConsumerGroups   map[string]*ConsumerGroup // modified in place
-	Rebuilds         map[uint64]int32          // the node that rebuilds its copy of a topic, by topic; replaced, never modified
-	Access           *Access                   // never nil; modified in place
-	Transactions     *Transactions             // never nil; modified in place
-	Placements       map[uint32]*Placement     // the nodes of each group; nil: every node has every group; replaced, never modified
-	reserved         map[uint64]string         // topic names by reserved id; see ReserveTopic
-	deletedNames     []string                  // of deleted topics, the newest last
+	Version         uint64 // index of the last change, for readers' caches
+	Nodes           map[int32]*CatalogNode
+	Topics          map[uint64]*CatalogTopic
+	byName          map[string]uint64
+	nextTopic       uint64
+	counters        counters
+	Coordinators    []CoordinatorSlot         // empty until first assigned
+	proposalNumbers [CoordinatorSlots]int64   // the newest of each slot's coordinator
+	ConsumerGroups  map[string]*ConsumerGroup // modified in place
+	Rebuilds        map[uint64]int32          // the node that rebuilds its copy of a topic, by topic; replaced, never modified
+	Access          *Access                   // never nil; modified in place
+	Transactions    *Transactions             // never nil; modified in place
+	Placements      map[uint32]*Placement     // the nodes of each group; nil: every node has every group; replaced, never modified
+	reserved        map[uint64]string         // topic names by reserved id; see ReserveTopic
+	deletedNames    []string                  // of deleted topics, the newest last
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
 	Survey       Survey
+	Defaults     Defaults
 
 	term uint64 // Raft's term of the entry that is being applied
+}
+
+// counters give out numbers that must never repeat.
+type counters struct {
+	nextProducer     int64
+	coordinatorEpoch int64
 }
 
 func newCatalog() *Catalog {
@@ -113,7 +119,7 @@ func newCatalog() *Catalog {
 		Topics:         make(map[uint64]*CatalogTopic),
 		byName:         make(map[string]uint64),
 		nextTopic:      1,
-		nextProducer:   ClientProducerBase,
+		counters:       counters{nextProducer: ClientProducerBase},
 		ConsumerGroups: make(map[string]*ConsumerGroup),
 		Rebuilds:       make(map[uint64]int32),
 		Access:         access.New(),
@@ -219,8 +225,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		if a.Count < 1 || a.Count > 1_000_000 {
 			return rejected(kerr.InvalidRequest.Code, "a block has 1 to 1000000 producer ids")
 		}
-		r.FirstProducerID = c.nextProducer
-		c.nextProducer += a.Count
+		r.FirstProducerID = c.counters.nextProducer
+		c.counters.nextProducer += a.Count
 		changed = false
 	case *AssignCoordinators:
 		changed = c.assignCoordinators(a)
@@ -232,6 +238,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.alterTopicConfig(a)
 	case *TopicConfigured:
 		r, changed = c.topicConfigured(a)
+	case *ReplaceDefaults:
+		r = c.replaceDefaults(a.Defaults)
 	case *ReserveTopic:
 		r, changed = c.reserveTopic(a), false
 	case *AdoptTopic:
@@ -360,8 +368,8 @@ func (c *Catalog) assignCoordinators(a *AssignCoordinators) bool {
 		if s.Slot < 0 || s.Slot >= len(slots) || slots[s.Slot].Epoch != s.Epoch {
 			continue
 		}
-		c.coordinatorEpoch++
-		slots[s.Slot] = CoordinatorSlot{Node: s.Node, Epoch: c.coordinatorEpoch}
+		c.counters.coordinatorEpoch++
+		slots[s.Slot] = CoordinatorSlot{Node: s.Node, Epoch: c.counters.coordinatorEpoch}
 		c.proposalNumbers[s.Slot] = 0 // each coordinator starts at a number of its own
 		changed = true
 	}

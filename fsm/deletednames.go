@@ -7,8 +7,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// maxDeletedNames is how many names of deleted topics the catalog remembers.
-const maxDeletedNames = 1000
+// MaxDeletedNames is how many names of deleted topics the catalog remembers.
+const MaxDeletedNames = 1000
 
 // noteDeletedName remembers the name of a deleted topic. If a new topic gets that name,
 // producers of the deleted one may still be running. They continue with the new topic, in
@@ -18,9 +18,21 @@ func (c *Catalog) noteDeletedName(name string) {
 		return
 	}
 	c.deletedNames = slices.DeleteFunc(c.deletedNames, func(n string) bool { return n == name })
-	if c.deletedNames = append(c.deletedNames, name); len(c.deletedNames) > maxDeletedNames {
-		c.deletedNames = slices.Delete(c.deletedNames, 0, len(c.deletedNames)-maxDeletedNames)
+	if c.deletedNames = append(c.deletedNames, name); len(c.deletedNames) > MaxDeletedNames {
+		c.deletedNames = slices.Delete(c.deletedNames, 0, len(c.deletedNames)-MaxDeletedNames)
 	}
+}
+
+// DeletedNames returns how many names of deleted topics the catalog has.
+func (c *Catalog) DeletedNames() int { return len(c.deletedNames) }
+
+// MayBeDeleted says whether a broker's topic of that name may be one that was deleted. Once names
+// may have been forgotten, that holds for every name but those that already waited for adoption.
+func (c *Catalog) MayBeDeleted(name string) bool {
+	if t := c.TopicByName(name); t != nil && t.State == TopicDeleting || c.DeletedName(name) {
+		return true
+	}
+	return len(c.deletedNames) >= MaxDeletedNames && !slices.Contains(c.Survey.Waiting, name)
 }
 
 // collidingTopic returns a topic whose name Kafka treats as equal to a new topic's name, or

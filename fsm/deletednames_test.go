@@ -31,10 +31,10 @@ func TestRecreatedTopic(t *testing.T) {
 	if dump(reload(t, m.Group)) != dump(m.Group) {
 		t.Error("the state does not come back")
 	}
-	for i := range maxDeletedNames {
+	for i := range MaxDeletedNames {
 		m.Catalog.noteDeletedName(fmt.Sprint(i))
 	}
-	if n := len(m.Catalog.deletedNames); n != maxDeletedNames || m.Catalog.deletedNames[0] != "0" {
+	if n := len(m.Catalog.deletedNames); n != MaxDeletedNames || m.Catalog.deletedNames[0] != "0" {
 		t.Errorf("%d names, the first is %q", n, m.Catalog.deletedNames[0])
 	}
 }
@@ -68,4 +68,26 @@ func TestCollidingNames(t *testing.T) {
 	}
 	m.want("another", create("a-b-c"), Done, 0)
 	m.want("a longer one", create("a_b_c_"), Done, 0)
+}
+
+// No number of later deletions makes a deleted topic look like one from before Lockstep.
+func TestForgottenNameMayBeDeleted(t *testing.T) {
+	m := newMachine(t, CatalogGroup)
+	expect(t, applyOne(t, m.Group, KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel, Seed: seedA}), "")
+	m.want("survey", Control(KindNoteSurvey, NoteSurvey{Waiting: []string{"waits"}}), Done, 0)
+	for i := range MaxDeletedNames + 1 {
+		if i < MaxDeletedNames && m.Catalog.MayBeDeleted("other") {
+			t.Fatalf("an unknown name, after %d deletions", i)
+		}
+		id := m.want("create", Control(KindCreateTopic, CreateTopic{Name: fmt.Sprint(i), Partitions: 1, Groups: 1}), Done, 0).Topic
+		for _, step := range []Command{Control(KindDeleteTopic, DeleteTopic{Topic: id}), Control(KindTopicClosed, TopicClosed{Topic: id})} {
+			m.want("delete", step, Done, 0)
+			if first, waits := m.Catalog.MayBeDeleted("0"), m.Catalog.MayBeDeleted("waits"); !first || waits {
+				t.Fatalf("at deletion %d: the first %t, the one that waits %t", i, first, waits)
+			}
+		}
+	}
+	if m.Catalog.DeletedName("0") {
+		t.Error("no name was forgotten")
+	}
 }

@@ -52,6 +52,7 @@ const (
 	KindTopicConfigured    Kind = 49
 	KindNoteSurvey         Kind = 37
 	KindRaiseFeatureLevel  Kind = 50
+	KindReplaceDefaults    Kind = 84
 
 	// Consumer groups.
 	KindCommitOffsets    Kind = 40
@@ -142,6 +143,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindTopicConfigured:    decodeJSON[TopicConfigured],
 	KindNoteSurvey:         decodeJSON[NoteSurvey],
 	KindRaiseFeatureLevel:  decodeRaise,
+	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 
 	KindCommitOffsets:    decodeCommit,
 	KindDeleteGroup:      decodeJSON[DeleteGroup],

@@ -254,21 +254,23 @@ type catalogState struct {
 	FeatureLevel     int               `json:"feature_level,omitempty"`
 	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
 	Survey           Survey            `json:"survey,omitzero"`
+	Defaults         Defaults          `json:"defaults,omitzero"`
 }
 
 func (c *Catalog) state() *catalogState {
 	s := &catalogState{
 		Version:          c.Version,
 		NextTopic:        c.nextTopic,
-		NextProducer:     c.nextProducer,
+		NextProducer:     c.counters.nextProducer,
 		Coordinators:     c.Coordinators,
-		CoordinatorEpoch: c.coordinatorEpoch,
+		CoordinatorEpoch: c.counters.coordinatorEpoch,
 		ProposalNumbers:  make(map[int]int64),
 		Reserved:         c.reserved,
 		DeletedNames:     c.deletedNames,
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
 		Survey:           c.Survey,
+		Defaults:         c.Defaults,
 	}
 	for slot, number := range c.proposalNumbers {
 		if number != 0 {
@@ -292,8 +294,8 @@ func (c *Catalog) state() *catalogState {
 
 func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c := newCatalog()
-	c.Version, c.nextTopic, c.nextProducer = s.Version, s.NextTopic, s.NextProducer
-	c.Coordinators, c.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
+	c.Version, c.nextTopic, c.counters.nextProducer = s.Version, s.NextTopic, s.NextProducer
+	c.Coordinators, c.counters.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
 	for slot, number := range s.ProposalNumbers {
 		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
 			r.Fail("proposal number %d of coordinator slot %d", number, slot)
@@ -315,10 +317,10 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		c.Rebuilds[l.Topic] = l.Node
 	}
 	c.decodePlacements(r, s.Placements)
-	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > maxDeletedNames {
+	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > MaxDeletedNames {
 		r.Fail("%d names of deleted topics", len(c.deletedNames))
 	}
-	c.FeatureLevel, c.TopicSeed, c.Survey = s.FeatureLevel, s.TopicSeed, s.Survey
+	c.FeatureLevel, c.TopicSeed, c.Survey, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Survey, s.Defaults
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}

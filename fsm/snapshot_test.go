@@ -341,7 +341,7 @@ func canGrow(g *Group) bool {
 		ok = ok && p.NextOffset < 1<<60 && p.spacing.bytesSince < 1<<60
 	}
 	if c := g.Catalog; c != nil {
-		ok = ok && c.nextTopic < 1<<60 && c.nextProducer < 1<<60
+		ok = ok && c.nextTopic < 1<<60 && c.counters.nextProducer < 1<<60
 	}
 	return ok
 }

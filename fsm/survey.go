@@ -89,7 +89,7 @@ func (c *Catalog) setWaiting(names []string) {
 // avoidProducer keeps an id that a running client has from being given out. Only an earlier cluster's
 // ids come near those of the catalog.
 func (c *Catalog) avoidProducer(id int64) {
-	if id >= c.nextProducer && id < 1<<60 {
-		c.nextProducer = id + 1
+	if id >= c.counters.nextProducer && id < 1<<60 {
+		c.counters.nextProducer = id + 1
 	}
 }

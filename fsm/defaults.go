@@ -1,0 +1,47 @@
+package fsm
+
+import "github.com/twmb/franz-go/pkg/kerr"
+
+// maxDefaultsBytes bounds the names and values in Defaults.
+const maxDefaultsBytes = 64 << 10
+
+// Defaults are the settings of the whole cluster. A broker loses its own with its disk. They are
+// replaced, never modified, and need MajorityLevel.
+type Defaults struct {
+	Revision uint64 `json:"revision,omitempty"` // counts the changes
+	// Set are the dynamic defaults that every broker shall have, by the name of the broker's setting.
+	Set map[string]string `json:"set,omitempty"`
+	// InForce are the defaults that decide what is deleted, by the name of the topic's setting.
+	// No node goes by a value that deletes more.
+	InForce map[string]string `json:"in_force,omitempty"`
+	// TakenOver says that Set has got what the brokers had before.
+	TakenOver bool `json:"taken_over,omitempty"`
+}
+
+// ReplaceDefaults replaces the catalog's defaults, if they still have the revision of these.
+type ReplaceDefaults struct {
+	Defaults Defaults `json:"defaults"`
+}
+
+func (d *Defaults) size() (n int) {
+	for _, settings := range []map[string]string{d.Set, d.InForce} {
+		for name, value := range settings {
+			n += len(name) + len(value)
+		}
+	}
+	return n
+}
+
+func (c *Catalog) replaceDefaults(d Defaults) Result {
+	switch {
+	case c.FeatureLevel < MajorityLevel:
+		return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", MajorityLevel)
+	case d.Revision != c.Defaults.Revision:
+		return rejected(CodeStaleRevision, "the cluster's defaults are at revision %d, not %d", c.Defaults.Revision, d.Revision)
+	case d.size() > maxDefaultsBytes:
+		return rejected(kerr.InvalidConfig.Code, "the cluster's defaults have at most %d bytes: delete some", maxDefaultsBytes)
+	}
+	d.Revision++
+	c.Defaults = d
+	return Result{}
+}
