@@ -1,21 +1,22 @@
 package controller
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 )
 
-// A leader hands over when its broker is down or slow, when its node stops, and when the group's
-// preferred leader is healthy and current again. The preferred leader of group g is the g-th node
-// with a broker, so that leaders are spread.
+// A leader hands over when its broker is down or slow, when its clock is off, when its node stops, and
+// when the group's preferred leader is healthy and current again. The preferred leader of group g is
+// the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
@@ -68,11 +69,11 @@ func (c *balancer) handOver(ctx context.Context, g *raftnode.Group, to int32, wh
 	return g.Transfer(ctx, to, why)
 }
 
-// noteHealthy keeps the time since which each node has been healthy.
+// noteHealthy keeps the time since which each node has had its broker.
 func (c *balancer) noteHealthy(since map[int32]time.Time) {
 	announced := c.view.Announcements()
 	for _, id := range c.node.Peers() {
-		if !monitor.Healthy(announced[id]) {
+		if !monitor.HasBroker(announced[id]) {
 			delete(since, id)
 		} else if _, ok := since[id]; !ok {
 			since[id] = time.Now()
@@ -84,25 +85,30 @@ func (c *balancer) noteHealthy(since map[int32]time.Time) {
 // there is none.
 func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, healthySince map[int32]time.Time) (int32, string) {
 	announced := c.view.Announcements()
+	s, self := c.succession(g, announced, healthySince), "node "+itoa(c.cfg.Self)
 	if c.leaving() {
-		return c.bestFollower(g, announced), "node " + itoa(c.cfg.Self) + " leaves the cluster"
+		return s.best(fitness.Leave), self + " leaves the cluster"
 	}
-	own := c.cfg.Broker()
+	own, mine := c.cfg.Broker(), announced[c.cfg.Self]
 	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
-		return c.bestFollower(g, announced), "the broker of node " + itoa(c.cfg.Self) + " is unreachable"
+		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
 	}
-	if to, why := c.fasterFollower(g, announced, healthySince); to != 0 {
-		return to, why
+	if mine != nil && mine.Clock.Wrong {
+		if to := s.best(fitness.RightClock); to != 0 {
+			return to, "the clock of " + self + " is " + fitness.AheadOrBehind(mine.Clock.Off())
+		}
 	}
-	if mine := announced[c.cfg.Self]; mine != nil && own.Up && mine.Groups[g.ID].Unsound > 0 {
-		return c.sounderFollower(g, &mine.Groups[g.ID], announced, healthySince)
+	if to := s.best(fitness.Faster); to != 0 {
+		return to, fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, s.own.Lag.Seconds())
+	}
+	if own.Up && s.own.Unsound > 0 {
+		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
+			return s.best(fitness.Sounder), self + " quarantines " + quarantined[0]
+		}
+		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Unsound)
 	}
 	if place := monitor.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
-		to := c.bestFollower(g, announced)
-		if to != 0 && place.Includes(to) && monitor.CaughtUp(g, announced[to]) {
-			return to, "node " + itoa(c.cfg.Self) + " is leaving the Raft group"
-		}
-		return 0, ""
+		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"
 	}
 	if to := c.betterConnected(g); to != 0 {
 		return to, "node " + itoa(to) + " reaches more nodes than node " + itoa(c.cfg.Self)
@@ -118,7 +124,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		return 0, ""
 	}
 	since, ok := healthySince[preferred]
-	if !ok || time.Since(since) < delay || !current(g, announced[preferred], announced[c.cfg.Self]) {
+	if !ok || time.Since(since) < delay || s.among(func(id int32) bool { return id == preferred }).best(fitness.Preferred) == 0 {
 		return 0, ""
 	}
 	return preferred, "node " + itoa(preferred) + " is the preferred leader and is healthy"
@@ -139,43 +145,6 @@ func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
 		return 0
 	}
 	return ids[int(g.ID)%len(ids)]
-}
-
-// sounderFollower returns a node with sound copies of more of the group's partitions than this
-// one, 0 if there is none. Leadership only goes to a node with strictly fewer unsound copies,
-// and back to the preferred leader only when that has none. So a group is not handed around
-// among nodes that each lack another partition.
-func (c *balancer) sounderFollower(g *raftnode.Group, mine *monitor.GroupReport, announced map[int32]*monitor.Announcement, healthySince map[int32]time.Time) (int32, string) {
-	to := c.bestFollower(g, announced)
-	if to == 0 || !monitor.CaughtUp(g, announced[to]) || announced[to].Groups[g.ID].Unsound >= mine.Unsound {
-		return 0, ""
-	}
-	if since, ok := healthySince[to]; !ok || time.Since(since) < monitor.HealthyFor {
-		return 0, ""
-	}
-	why := "node " + itoa(c.cfg.Self) + " has no healthy replica of " + itoa(int32(mine.Unsound)) + " partitions of it"
-	if len(mine.Quarantined) > 0 {
-		why = "node " + itoa(c.cfg.Self) + " quarantines " + mine.Quarantined[0]
-	}
-	return to, why
-}
-
-// bestFollower returns the healthy follower with the fewest unsound copies; among equals, the
-// one whose broker has the most entries.
-func (c *balancer) bestFollower(g *raftnode.Group, announced map[int32]*monitor.Announcement) int32 {
-	var best int32
-	var its *monitor.GroupReport
-	for _, id := range c.onlyPlaced(g.ID, monitor.Without(monitor.Remaining(c.node, g.Voters()), c.cfg.Self)) {
-		a := announced[id]
-		if !monitor.Healthy(a) || a.Groups[g.ID].Role != "follower" {
-			continue
-		}
-		rep := &a.Groups[g.ID]
-		if its == nil || cmp.Or(cmp.Compare(its.Unsound, rep.Unsound), cmp.Compare(rep.BrokerIndex, its.BrokerIndex)) > 0 {
-			best, its = id, rep
-		}
-	}
-	return best
 }
 
 // HandOver transfers every group that this node leads to a healthy node, before the node stops.

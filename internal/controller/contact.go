@@ -2,9 +2,9 @@ package controller
 
 import (
 	"maps"
-	"slices"
 	"time"
 
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 )
@@ -13,10 +13,6 @@ import (
 // neither gets the other's entries, and no topic can be opened in the groups of both. So leaders
 // hand over to a node that is in contact with more nodes, and never to a preferred leader that is
 // in contact with fewer.
-
-// betterFor is how long a node must have had more contacts. Nodes notice a death or a start at
-// different times, within two announcements' lifetime.
-const betterFor = 3 * time.Second
 
 // contacts compares the other nodes' contacts with this node's. It belongs to balanceLoop.
 type contacts struct {
@@ -49,18 +45,15 @@ func (k *contacts) worse(id, self int32, delay time.Duration) bool {
 
 // betterConnected returns the follower with the most contacts among those that have long had
 // more than this node and can serve the group at once, 0 if there is none.
-func (c *balancer) betterConnected(g *raftnode.Group) (best int32) {
+func (c *balancer) betterConnected(g *raftnode.Group) int32 {
 	k := &c.contacts
 	if len(k.betterSince) == 0 {
 		return 0
 	}
-	known, candidates := c.view.Known(), c.onlyPlaced(g.ID, monitor.Remaining(c.node, g.Voters()))
-	for _, id := range slices.Sorted(maps.Keys(k.betterSince)) {
-		a := known[id]
-		able := slices.Contains(candidates, id) && monitor.Healthy(a) && current(g, a, known[c.cfg.Self])
-		if able && time.Since(k.betterSince[id]) >= betterFor && k.count[id] > k.count[best] {
-			best = id
-		}
+	s := c.succession(g, c.view.Known(), nil)
+	for i := range s.candidates {
+		it := &s.candidates[i]
+		it.Contacts, it.MoreContactsSince = k.count[it.ID], k.betterSince[it.ID]
 	}
-	return best
+	return s.best(fitness.BetterConnected)
 }

@@ -136,12 +136,11 @@ func (e *excuses) noteApplied(groups int, known map[int32]*monitor.Announcement)
 // hasEverything says whether an excused node's broker has what was applied, and has on disk what its
 // log no longer holds. An announcement from before the excuse does not count.
 func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64) bool {
-	if monitor.UnhealthyReason(a) != "" || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
+	if !monitor.HasBroker(a) || a.Incarnation != n.Incarnation || a.Groups[fsm.CatalogGroup].AppliedIndex < n.ExcuseIndex {
 		return false
 	}
 	for g := range a.Groups {
-		rep := &a.Groups[g]
-		if len(rep.Troubled) > 0 || rep.BrokerIndex < applied[g] || rep.Pace.Floor != nil && rep.DurableIndex < rep.Pace.Floor.Checkpoint {
+		if !a.Replica(uint32(g)).HasDurably(applied[g]) {
 			return false
 		}
 	}
@@ -176,7 +175,7 @@ func holdsProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 		}
 		f := leader.Pace.Floor
 		for _, other := range f.Checkpoints {
-			if a := known[f.WaitsFor]; other > f.Index && (!monitor.Healthy(a) || a.Groups[g].BrokerIndex < other) {
+			if a := known[f.WaitsFor]; other > f.Index && (!monitor.HasBroker(a) || a.Groups[g].BrokerIndex < other) {
 				return f.WaitsFor
 			}
 		}

@@ -92,7 +92,7 @@ func TestNoVoteBeforeTheBrokerHasAll(t *testing.T) {
 		waiting := func() bool {
 			next, check = leader.Cluster.NextChange(g)
 			a := leader.Cluster.Announcements()[3]
-			return next == "let node 3 vote" && monitor.Healthy(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
+			return next == "let node 3 vote" && monitor.HasBroker(a) && a.Incarnation == m.Node.Incarnation() && a.Groups[g].Role == "follower" && a.Groups[g].CommitIndex > 0
 		}
 		for deadline := time.Now().Add(clustertest.Wait); !waiting(); {
 			if time.Now().After(deadline) {

@@ -179,11 +179,11 @@ func (c *Controller) onlyCopy(r *reaper, dead int32, nodes map[int32]*fsm.Catalo
 		for _, g := range groups {
 			rep := &announced[id].Groups[g.ID]
 			switch {
-			case rep.Role == monitor.RoleAway:
+			case rep.Role == monitor.RoleAway, announced[id].Replica(g.ID).Has(r.requiredIndexes[g.ID]):
 			case len(rep.Troubled) > 0:
 				p := &rep.Troubled[0]
 				return partitionIs(p.Topic, p.Partition, p.State, id)
-			case rep.BrokerIndex < r.requiredIndexes[g.ID]:
+			default:
 				return fmt.Sprintf("the broker of node %d does not have everything of Raft group %d yet", id, g.ID)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 )
@@ -23,11 +24,8 @@ type voteMark struct {
 	index       uint64
 }
 
-// hasCaughtUp says whether a learner's broker is nearly up to date, and has everything that was
-// applied when this leader first considered it. Either condition alone is not enough: under
-// constant load no broker has every entry, and in a quiet group an empty broker is only a few
-// entries behind.
-func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, near bool, broker, applied uint64) bool {
+// hasCaughtUp says whether a learner may vote, by what was applied when this leader first considered it.
+func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, r fitness.Replica, applied uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, ok := s.marks[group]
@@ -35,7 +33,7 @@ func (s *reconciledIndexes) hasCaughtUp(group uint32, incarnation string, near b
 		m = voteMark{incarnation, applied}
 		s.marks[group] = m
 	}
-	if !near || broker < m.index {
+	if !r.MayVote(m.index, applied) {
 		return false
 	}
 	delete(s.marks, group)
@@ -81,7 +79,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 			continue
 		}
 		voters++
-		if s.Node == c.cfg.Self || monitor.IsFollower(g, announced[s.Node]) {
+		if s.Node == c.cfg.Self || announced[s.Node].Replica(g.ID).Follows() {
 			here++
 		}
 	}
@@ -121,15 +119,13 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 	id := n.ID
 	announced := c.view.Announcements()
 	a := announced[id]
-	if !monitor.CanVote(a) || !n.Witness && !monitor.Healthy(a) || a.Incarnation != n.Incarnation {
+	if !monitor.CanVote(a) || !n.Witness && !monitor.HasBroker(a) || a.Incarnation != n.Incarnation {
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
 	}
-	rep := &a.Groups[g.ID]
-	near := monitor.CaughtUp(g, a)
-	switch {
-	case rep.Unsound > 0 || len(rep.Troubled) > 0:
+	switch r := a.Replica(g.ID); {
+	case r.Unsound > 0 || r.Troubled > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
-	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, near, rep.BrokerIndex, g.Log().Applied().Get()):
+	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, g.Log().Applied().Get()):
 		return nil
 	case n.Witness:
 		return fmt.Errorf("let node %d vote: its Raft log does not have everything yet", id)

@@ -1,12 +1,12 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
@@ -45,32 +45,14 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 	}
 }
 
-// successor returns the one of ids that is best able to serve a group, 0 if none can lead it. Any
-// node with a broker is better than the witness: it coordinates even while its broker is down.
+// successor returns the one of ids that a witness hands a group to, 0 if none can lead it.
 func successor(group uint32, ids, remaining []int32, announced map[int32]*monitor.Announcement) int32 {
-	ids = slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
-		// The announcement may be from before the election. The node that led then may be dead.
+	var s succession
+	for _, id := range ids {
 		a := announced[id]
-		return !monitor.CanVote(a) || a.Groups[group].Role != "follower" && a.Groups[group].Role != "candidate"
-	})
-	if len(ids) == 0 {
-		return 0
+		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(group), Leaving: !slices.Contains(remaining, id)})
 	}
-	return slices.MaxFunc(ids, func(x, y int32) int {
-		a, b := announced[x], announced[y]
-		return cmp.Or(compareBools(a.Broker.Up, b.Broker.Up), compareBools(slices.Contains(remaining, x), slices.Contains(remaining, y)),
-			cmp.Compare(b.Groups[group].Unsound, a.Groups[group].Unsound), cmp.Compare(a.Groups[group].BrokerIndex, b.Groups[group].BrokerIndex))
-	})
-}
-
-func compareBools(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
+	return s.best(fitness.Yield)
 }
 
 // unfit returns an error for each of the nodes that the cluster cannot rely on. A witness only has

@@ -11,7 +11,6 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
-	"lockstep/internal/raftnode"
 )
 
 // BrokerReport is a node's report on its broker.
@@ -137,6 +136,9 @@ type Announcement struct {
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
 	FeatureLevel int      `json:"feature_level,omitempty"`
 	Findings     Findings `json:"findings,omitzero"`
+	// Damaged says which of its files the node is replacing from its peers.
+	Damaged string      `json:"damaged,omitempty"`
+	Clock   ClockReport `json:"clock,omitzero"`
 
 	receivedAt time.Time // owned by the roster
 	noted      receipt   // owned by the roster
@@ -207,44 +209,4 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 // troubled says whether the report lists a partition as in trouble.
 func (rep *GroupReport) troubled(tp fsm.TP) bool {
 	return slices.ContainsFunc(rep.Troubled, func(p apply.PartitionStatus) bool { return p.TopicID == tp.Topic && p.Partition == tp.Partition })
-}
-
-// CanVote says whether a node is heard of, does not stop, and has no problem. Majorities count
-// these nodes.
-func CanVote(a *Announcement) bool { return a != nil && !a.Stopping && a.Problem == "" }
-
-// Healthy says whether a node can vote, and has its broker. Copies count these nodes, so never a
-// witness.
-func Healthy(a *Announcement) bool { return CanVote(a) && a.Broker.Up }
-
-// UnhealthyReason returns why a node cannot take over anything, empty if it can.
-func UnhealthyReason(a *Announcement) string {
-	switch {
-	case a == nil:
-		return "is unreachable"
-	case !a.Broker.Up && !a.IsWitness():
-		return "has no broker"
-	case a.Stopping:
-		return "is stopping"
-	case a.Problem != "":
-		return a.Problem
-	case a.IsWitness():
-		return "is a witness: it has no broker, and serves no client"
-	}
-	for i := range a.Groups {
-		if a.Groups[i].Unsound > 0 {
-			return fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", a.Groups[i].Unsound, i)
-		}
-	}
-	return ""
-}
-
-// CaughtUp says whether a follower's broker has everything that is applied here, or nearly.
-func CaughtUp(g *raftnode.Group, a *Announcement) bool {
-	return IsFollower(g, a) && a.Groups[g.ID].BrokerIndex+FarBehind >= g.Log().Applied().Get()
-}
-
-// IsFollower says whether a node announces that it follows a group.
-func IsFollower(g *raftnode.Group, a *Announcement) bool {
-	return a != nil && int(g.ID) < len(a.Groups) && a.Groups[g.ID].Role == "follower"
 }

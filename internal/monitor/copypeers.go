@@ -21,7 +21,7 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 	var followers, leaders []int32
 	for _, id := range Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
 		switch rep := &announced[id].Groups[g.ID]; {
-		case !Healthy(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
 		case rep.Leading:
 			leaders = append(leaders, id)
 		default:
@@ -35,7 +35,7 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 func (c *Monitor) BeingCopied(tp fsm.TP) bool {
 	g := c.GroupOf(tp.Topic, tp.Partition)
 	for _, a := range c.Announcements() {
-		if g != nil && Healthy(a) && a.Groups[g.ID].mayCopy(tp) {
+		if g != nil && HasBroker(a) && a.Groups[g.ID].mayCopy(tp) {
 			return true
 		}
 	}

@@ -81,7 +81,7 @@ func (c *Monitor) ownFloor(g *raftnode.Group) *FloorReport {
 	announced := c.Known()
 	for _, id := range slices.Sorted(maps.Keys(f.Checkpoints)) {
 		// Of two nodes at the floor, the one that is away will stay there.
-		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || Healthy(announced[rep.WaitsFor]) && !Healthy(announced[id])) {
+		if f.Checkpoints[id] == rep.Index && (rep.WaitsFor == 0 || HasBroker(announced[rep.WaitsFor]) && !HasBroker(announced[id])) {
 			rep.WaitsFor = id
 		}
 	}

@@ -5,20 +5,15 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/fitness"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
 
-// maxFollowerLag is how long ago a follower may last have had everything and still serve
-// consumers (Kafka: replica.lag.time.max.ms).
-const maxFollowerLag = announcementTTL
-
 // replicaProgress is how closely another node's broker follows this node's state machines.
-// Under constant load a broker never has everything. It keeps up if it soon has what was
-// applied a moment ago (Kafka: Replica.lastCaughtUpTimeMs).
 type replicaProgress struct {
-	applied  []uint64    // by group: this node's applied index when the announcement arrived
-	caughtUp []time.Time // by group: when that broker last had everything applied here
+	applied  []uint64           // by group: this node's applied index when the announcement arrived
+	progress []fitness.Progress // by group
 }
 
 // noteProgress compares an announcement with the previous one of the node, nil if there was
@@ -27,24 +22,18 @@ func (a *Announcement) noteProgress(old *Announcement) {
 	if len(a.noted.applied) != len(a.Groups) {
 		return // this node's own
 	}
-	a.noted.caughtUp = make([]time.Time, len(a.Groups))
-	same := old != nil && old.Process == a.Process && len(old.noted.caughtUp) == len(a.Groups)
-	for g := range a.Groups {
-		broker := a.Groups[g].BrokerIndex
-		switch {
-		case broker >= a.noted.applied[g]:
-			a.noted.caughtUp[g] = a.receivedAt
-		case same && broker >= old.noted.applied[g]:
-			a.noted.caughtUp[g] = old.receivedAt
-		case same:
-			a.noted.caughtUp[g] = old.noted.caughtUp[g]
-		}
+	a.noted.progress = make([]fitness.Progress, len(a.Groups))
+	if old != nil && old.Process == a.Process {
+		copy(a.noted.progress, old.noted.progress)
+	}
+	for g, p := range a.noted.progress {
+		a.noted.progress[g] = p.Next(a.Groups[g].BrokerIndex, a.noted.applied[g], a.receivedAt)
 	}
 }
 
 // canServe says whether consumers can read a partition from that node's broker.
 func (a *Announcement) canServe(group uint32, p proxy.TopicPartition) bool {
-	if int(group) >= len(a.noted.caughtUp) || time.Since(a.noted.caughtUp[group]) > maxFollowerLag {
+	if int(group) >= len(a.noted.progress) || !a.noted.progress[group].Serves(time.Now()) {
 		return false
 	}
 	rep := &a.Groups[group]
@@ -109,7 +98,7 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 	others, durable := Without(voters, c.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
-		if !Healthy(a) || int(group) >= len(a.Groups) {
+		if !HasBroker(a) || int(group) >= len(a.Groups) {
 			continue
 		}
 		if rep := &a.Groups[group]; rep.Unsound == 0 && rep.DurableIndex >= index {

@@ -34,8 +34,8 @@ func TestReplicaProgress(t *testing.T) {
 		if tc.caughtUp < 0 {
 			want = time.Time{}
 		}
-		if !a.noted.caughtUp[0].Equal(want) {
-			t.Errorf("step %d: caught up at %v, want %v", i, a.noted.caughtUp[0], want)
+		if p, until := a.noted.progress[0], want.Add(announcementTTL); !p.Serves(until) || p.Serves(until.Add(time.Millisecond)) {
+			t.Errorf("step %d: %+v, want it to have caught up at %v", i, p, want)
 		}
 		old = a
 	}

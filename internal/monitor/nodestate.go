@@ -16,10 +16,6 @@ const (
 	NodeDown     NodeState = "down"     // its process is gone, or it has been silent for downAfter
 )
 
-// FarBehind is the lag, in entries, above which a broker counts as behind. Up to there it gets the rest
-// within the time that a transfer of leadership takes.
-const FarBehind = 64
-
 // downAfter is when silence alone counts as down.
 const downAfter = 10 * time.Second
 

@@ -7,12 +7,17 @@ import (
 	"time"
 
 	"lockstep/internal/apply"
+	"lockstep/internal/fitness"
 	"lockstep/internal/raftnode"
 )
 
+// The limits that status shares with package fitness.
 const (
-	// Late is the lag from which a broker does not count as current.
-	Late = 500 * time.Millisecond
+	Late      = fitness.Late
+	FarBehind = fitness.FarBehind
+)
+
+const (
 	// slowAfter: a broker is slow if it is late again and again for so long, and until it has not
 	// been late for as long. One pause does not make it slow.
 	slowAfter = 3 * time.Second
@@ -27,9 +32,6 @@ const (
 	firstRest   = 5 * time.Second
 	longestRest = 5 * time.Minute
 	forgetRests = 15 * time.Minute // after the end of the last one
-
-	// maxRaftLag is how long after the leader a follower may apply an entry, and still keep up.
-	maxRaftLag = time.Second
 )
 
 // PaceReport says how well a node keeps up with a group: its broker in time, and its Raft log in
@@ -46,19 +48,13 @@ type PaceReport struct {
 	// Floor is nil unless the cluster has a witness.
 	Floor *FloorReport `json:"floor,omitempty"`
 
-	// AppliedBefore is the node's applied index of maxRaftLag ago. A node knows only its own.
+	// AppliedBefore is the node's applied index of fitness.MaxRaftLag ago. A node knows only its own.
 	AppliedBefore uint64 `json:"-"`
 }
 
 // RecentLag is the lag of the node's broker, now or a moment ago.
 func (rep *GroupReport) RecentLag() time.Duration {
-	return time.Duration(min(max(rep.LagSeconds, rep.Pace.Peak), 1e9) * float64(time.Second))
-}
-
-// KeepsUpWith says whether a follower's state machine keeps up with that of this node, whose
-// report is own. The lag that a follower reports does not count entries that it has not received.
-func (rep *GroupReport) KeepsUpWith(own *GroupReport) bool {
-	return rep.Role == "follower" && rep.AppliedIndex >= own.Pace.AppliedBefore
+	return seconds(max(rep.LagSeconds, rep.Pace.Peak))
 }
 
 // pace judges the lags of the local broker in one group. The goroutine that announces owns it.
@@ -105,7 +101,7 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 func (c *Monitor) ownPace(rep *GroupReport, leading bool) PaceReport {
 	now := time.Now()
 	out := c.own.paces[rep.Group].note(now, rep.LagSeconds, c.cfg.Broker().Up && !rep.waitsForAPartition(), leading)
-	out.AppliedBefore = c.own.commitMarks[rep.Group].appliedAt(now.Add(-maxRaftLag))
+	out.AppliedBefore = c.own.commitMarks[rep.Group].appliedAt(now.Add(-fitness.MaxRaftLag))
 	return out
 }
 

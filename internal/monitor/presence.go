@@ -3,11 +3,9 @@ package monitor
 import (
 	"time"
 
+	"lockstep/internal/fitness"
 	"lockstep/proxy"
 )
-
-// HealthyFor is how long a node must have been healthy after a failure before it counts as healthy again.
-const HealthyFor = time.Second
 
 // presence decides which nodes clients see, as far as that depends on the nodes' brokers. A
 // node whose broker is down cannot serve clients, so they do not see it, as with a dead broker
@@ -37,7 +35,7 @@ func (p *presence) update(id int32, up bool, now time.Time) bool {
 	switch {
 	case !n.wasUp: // a broker that was never up gets no grace period
 		n.hidden = !up
-	case up && now.Sub(n.since) >= HealthyFor:
+	case up && now.Sub(n.since) >= fitness.HealthyFor:
 		n.hidden = false
 	case !up && now.Sub(n.since) >= p.hideAfter:
 		n.hidden = true

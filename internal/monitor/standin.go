@@ -4,17 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
 )
 
 // A rolling restart stops the next node when the last one is back. Back must mean that this node can
 // stand in for the next: otherwise the cluster is left with one voter, or with one complete broker.
-
-// maxStandInLag is how old an entry may be that the broker of such a node lacks.
-const maxStandInLag = 3 * time.Second
 
 // Shortfalls are what keeps a node from standing in for another. Each is nil, or the first reason.
 type Shortfalls struct {
@@ -54,7 +49,7 @@ func (c *Monitor) Shortfalls() (s Shortfalls) {
 		case !lead.Servers[c.cfg.Self]:
 			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
 		default:
-			note(&s.Lag, lagShortfall(g, rep, lead))
+			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
 		}
 		if len(rep.Troubled) > 0 {
 			p := &rep.Troubled[0]
@@ -71,6 +66,8 @@ func (c *Monitor) membershipShortfall(own *Announcement) error {
 		return fmt.Errorf("node %d is stopping", c.cfg.Self)
 	case own.Problem != "":
 		return fmt.Errorf("node %d: %s", c.cfg.Self, own.Problem)
+	case own.Damaged != "":
+		return fmt.Errorf("node %d %s", c.cfg.Self, UnhealthyReason(own))
 	case n == nil || n.Incarnation != own.Incarnation:
 		return fmt.Errorf("node %d is not in the catalog yet", c.cfg.Self)
 	case n.State != fsm.NodeMember:
@@ -90,18 +87,6 @@ func (c *Monitor) peersShortfall(announced map[int32]*Announcement) error {
 				return fmt.Errorf("node %d is up, and does not reach this node", heard)
 			}
 		}
-	}
-	return nil
-}
-
-func lagShortfall(g *raftnode.Group, own, lead *GroupReport) error {
-	switch applied := g.Log().Applied().Get(); {
-	case applied+FarBehind < lead.AppliedIndex:
-		return fmt.Errorf("its log lacks %d entries of Raft group %d", lead.AppliedIndex-applied, g.ID)
-	case own.BrokerIndex+FarBehind < own.AppliedIndex:
-		return fmt.Errorf("its broker lacks %d entries of Raft group %d", own.AppliedIndex-own.BrokerIndex, g.ID)
-	case own.LagSeconds > maxStandInLag.Seconds():
-		return fmt.Errorf("its broker lags in Raft group %d by %.1f s", g.ID, own.LagSeconds)
 	}
 	return nil
 }

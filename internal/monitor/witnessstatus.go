@@ -139,7 +139,7 @@ func tightestWait(announced map[int32]*Announcement) *LogWait {
 			case f.Full:
 				w.Seconds = 0
 			// Not by entries: two announcements are made at different times.
-			case Healthy(a) && a.Groups[g].LagSeconds < slowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
+			case HasBroker(a) && a.Groups[g].LagSeconds < slowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
 				continue
 			case f.SecondsLeft >= 0:
 				w.Seconds = max(f.SecondsLeft, 1)

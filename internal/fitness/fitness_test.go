@@ -1,0 +1,125 @@
+package fitness
+
+import (
+	"testing"
+	"time"
+)
+
+const year = 365 * 24 * time.Hour
+
+var start = time.Unix(1_800_000_000, 0)
+
+func TestJudge(t *testing.T) {
+	for _, c := range []struct {
+		node  *Node
+		level Level
+		why   string
+	}{
+		{nil, Unfit, "is unreachable"},
+		{&Node{BrokerUp: true, Stopping: true}, Unfit, "is stopping"},
+		{&Node{BrokerUp: true, Problem: "was replaced"}, Unfit, "was replaced"},
+		{&Node{BrokerUp: true, Damaged: "meta.json"}, Unfit, "has damaged files: meta.json"},
+		{&Node{Witness: true, Damaged: "meta.json"}, Unfit, "has damaged files: meta.json"},
+		{&Node{Witness: true}, Votes, "is a witness: it has no broker, and serves no client"},
+		{&Node{}, Votes, "has no broker"},
+		{&Node{BrokerUp: true, ClockOff: year}, HasBroker, "has a clock that is 365 days ahead"},
+		{&Node{BrokerUp: true, ClockOff: -time.Hour, Unsound: 1}, HasBroker, "has a clock that is 1h0m0s behind"},
+		{&Node{BrokerUp: true, Unsound: 2, UnsoundGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
+		{&Node{BrokerUp: true, Unsteady: true}, Healthy, ""},
+	} {
+		if level, why := Judge(c.node); level != c.level || why != c.why || c.node.Is(Healthy) != (why == "") {
+			t.Errorf("%+v: level %d, %q; want %d, %q", c.node, level, why, c.level, c.why)
+		}
+	}
+}
+
+// The leader has applied 1000 entries, and had 990 a moment ago. The mark and the index are 950.
+func TestHowCloseABrokerMustBe(t *testing.T) {
+	l := Leader{Replica{Applied: 1000}, 990}
+	for name, c := range map[string]struct {
+		spoil func(*Replica)
+		want  string // CaughtUp, Current (u), StandIn, MayVote, Has, HasDurably
+	}{
+		"it has everything":        {func(*Replica) {}, "cusvhd"},
+		"just within the entries":  {func(r *Replica) { r.Broker = 1000 - FarBehind }, "cus---"},
+		"one entry further":        {func(r *Replica) { r.Broker = 999 - FarBehind }, "------"},
+		"at the mark":              {func(r *Replica) { r.Broker = 950 }, "cusvhd"},
+		"its log is a little late": {func(r *Replica) { r.Applied, r.Broker = 989, 989 }, "c-svhd"},
+		"its log is far behind":    {func(r *Replica) { r.Applied, r.Broker = 900, 900 }, "------"},
+		"late a moment ago":        {func(r *Replica) { r.RecentLag = Late }, "c-svhd"},
+		"seconds behind":           {func(r *Replica) { r.Lag, r.RecentLag = 4*time.Second, 4*time.Second }, "c--vhd"},
+		"slow":                     {func(r *Replica) { r.Slow = true }, "c-svhd"},
+		"resting":                  {func(r *Replica) { r.Resting = true }, "c-svhd"},
+		"a partition attaches":     {func(r *Replica) { r.Troubled = 1 }, "cus---"},
+		"one is quarantined":       {func(r *Replica) { r.Troubled, r.Unsound = 1, 1 }, "c-s---"},
+		"not on disk":              {func(r *Replica) { r.Checkpoint = 1 }, "cusvh-"},
+		"no follower":              {func(r *Replica) { r.Role = "candidate" }, "--s-hd"},
+	} {
+		r := Replica{Role: "follower", Applied: 1000, Broker: 1000}
+		c.spoil(&r)
+		got := []byte("cusvhd")
+		for i, yes := range []bool{r.CaughtUp(1000), r.Current(l), r.StandIn(r.Applied, 1000) == nil, r.MayVote(950, 1000), r.Has(950), r.HasDurably(950)} {
+			if !yes {
+				got[i] = '-'
+			}
+		}
+		if string(got) != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestProgress(t *testing.T) {
+	var p Progress
+	for i, step := range []struct {
+		broker, applied uint64
+		serves          bool
+	}{{5, 10, false}, {10, 20, true}, {15, 30, false}, {30, 30, true}, {30, 40, true}, {35, 50, false}} {
+		now := start.Add(time.Duration(i) * time.Second)
+		if p = p.Next(step.broker, step.applied, now); p.Serves(now) != step.serves {
+			t.Errorf("second %d: %+v", i, step)
+		}
+	}
+}
+
+// Node 2 would win each motive, with the fullest broker, the least lag and the most contacts.
+func TestSuccessor(t *testing.T) {
+	motives := []Motive{Yield, Leave, Move, Sounder, RightClock, Faster, BetterConnected, Preferred}
+	l := Leader{Replica{Applied: 1000, Unsound: 1, Slow: true, Lag: 2 * time.Second}, 990}
+	for name, c := range map[string]struct {
+		spoil       func(*Candidate)
+		want, alone string // by motive: who leads, with node 3 and without it
+	}{
+		"nothing":             {func(*Candidate) {}, "22222222", "22222222"},
+		"unreachable":         {func(c *Candidate) { c.Node = nil }, "33333333", "00000000"},
+		"stopping":            {func(c *Candidate) { c.Stopping = true }, "33333333", "00000000"},
+		"damaged files":       {func(c *Candidate) { c.Damaged = "x" }, "33333333", "00000000"},
+		"no broker":           {func(c *Candidate) { c.BrokerUp = false }, "33333333", "20000000"},
+		"its clock is off":    {func(c *Candidate) { c.ClockOff = -year }, "33333333", "22220000"},
+		"leaving":             {func(c *Candidate) { c.Leaving = true }, "33333333", "22222222"},
+		"a candidate":         {func(c *Candidate) { c.Replica.Role = "candidate" }, "23333333", "20000000"},
+		"the former leader":   {func(c *Candidate) { c.Replica.Role = "leader" }, "33333333", "00000000"},
+		"far behind":          {func(c *Candidate) { c.Replica.Applied, c.Replica.Broker = 9, 9 }, "33333333", "22000000"},
+		"as unsound":          {func(c *Candidate) { c.Replica.Unsound = 1 }, "33333233", "22202200"},
+		"more unsound":        {func(c *Candidate) { c.Replica.Unsound = 2 }, "33333333", "22200000"},
+		"only just up":        {func(c *Candidate) { c.UpSince = start }, "22232322", "22202022"},
+		"unsteady":            {func(c *Candidate) { c.Unsteady = true }, "22222322", "22222022"},
+		"resting":             {func(c *Candidate) { c.Replica.Resting = true }, "22222333", "22222000"},
+		"late":                {func(c *Candidate) { c.Replica.RecentLag = Late }, "22222333", "22222000"},
+		"contacts, only just": {func(c *Candidate) { c.MoreContactsSince = start }, "22222232", "22222202"},
+		"fewer contacts":      {func(c *Candidate) { c.Contacts = 3 }, "22222232", "22222222"},
+	} {
+		long := start.Add(-time.Hour)
+		two := Candidate{2, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 1000}, false, long, 5, long}
+		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, long, 4, long}
+		c.spoil(&two)
+		var got, alone []byte
+		for _, m := range motives {
+			got = append(got, '0'+byte(Successor(m, l, []Candidate{three, two}, start)))
+			alone = append(alone, '0'+byte(Successor(m, l, []Candidate{two}, start)))
+		}
+		if string(got) != c.want || string(alone) != c.alone {
+			t.Errorf("%s: %s and %s, want %s and %s", name, got, alone, c.want, c.alone)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+// Package fitness says what a node is fit for, whether its broker has caught up, who leads next, and
+// which time a majority vouches for. It is pure: it judges what nodes have announced, at a time that the
+// caller gives.
+package fitness
+
+import (
+	"fmt"
+	"time"
+)
+
+// Node is what a node announces of itself as a whole. A nil Node is one that is not heard of.
+type Node struct {
+	Stopping bool
+	Problem  string
+	Damaged  string // which of its files it is replacing from its peers
+	Witness  bool
+	BrokerUp bool
+	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
+	ClockOff time.Duration
+	// Unsound counts the partitions without a sound copy in UnsoundGroup, the first group that has any.
+	Unsound      int
+	UnsoundGroup uint32
+	Unsteady     bool // its broker was late a moment ago, in any group
+}
+
+// Level is what a node is fit for. Each level includes those before it.
+type Level int
+
+const (
+	Unfit     Level = iota
+	Votes           // majorities count it
+	HasBroker       // copies count it
+	Leads           // it may be given a group
+	Healthy         // it can take over anything
+)
+
+// Judge returns a node's level, and why it has no higher one. The reason is empty for Healthy alone.
+func Judge(n *Node) (Level, string) {
+	switch {
+	case n == nil:
+		return Unfit, "is unreachable"
+	case n.Stopping:
+		return Unfit, "is stopping"
+	case n.Problem != "":
+		return Unfit, n.Problem
+	case n.Damaged != "":
+		return Unfit, "has damaged files: " + n.Damaged
+	case n.Witness:
+		return Votes, "is a witness: it has no broker, and serves no client"
+	case !n.BrokerUp:
+		return Votes, "has no broker"
+	case n.ClockOff != 0:
+		return HasBroker, "has a clock that is " + AheadOrBehind(n.ClockOff)
+	case n.Unsound > 0:
+		return Leads, fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", n.Unsound, n.UnsoundGroup)
+	}
+	return Healthy, ""
+}
+
+// Is says whether a node has at least that level.
+func (n *Node) Is(least Level) bool {
+	level, _ := Judge(n)
+	return level >= least
+}
+
+// AheadOrBehind words the offset of a clock.
+func AheadOrBehind(off time.Duration) string {
+	const day = 24 * time.Hour
+	amount := off.Abs().Round(time.Second).String()
+	if off.Abs() >= 2*day {
+		amount = fmt.Sprintf("%.0f days", off.Abs().Hours()/24)
+	}
+	if off < 0 {
+		return amount + " behind"
+	}
+	return amount + " ahead"
+}

@@ -1,0 +1,123 @@
+package fitness
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Motive is why a leader looks for a successor. The more urgent it is, the less it asks of one.
+type Motive int
+
+const (
+	// Yield: the leader is a witness. Any other node is better: it coordinates even without its broker.
+	Yield Motive = iota
+	// Leave: the leader stops, leaves the cluster or has no broker, or an operator asks.
+	Leave
+	// Move: the group is placed on other nodes.
+	Move
+	// Sounder: the leader lacks sound copies of some partitions.
+	Sounder
+	// RightClock: the leader's clock is off.
+	RightClock
+	// Faster: the leader's broker is slow. Producers wait for that broker, and for no other.
+	Faster
+	// BetterConnected: another node is in contact with more nodes.
+	BetterConnected
+	// Preferred: the group goes back to its preferred leader.
+	Preferred
+)
+
+const (
+	// HealthyFor is how long a broker must have been up after a failure before it counts again.
+	HealthyFor = time.Second
+	// betterFor is how long a node must have had more contacts. Nodes notice a death or a start at
+	// different times, within two announcements' lifetime.
+	betterFor = 3 * time.Second
+	// fasterBy is how many times less lag a node must have to take over from a slow one. So a group
+	// stays where it is while all brokers are about as slow.
+	fasterBy = 4
+	// unbearableLag is the leader's lag from which a node takes over although it is resting, or has been
+	// late itself.
+	unbearableLag = 10 * time.Second
+)
+
+// Candidate is a node that might lead a group.
+type Candidate struct {
+	ID int32
+	*Node
+	Replica Replica
+	Leaving bool      // it is leaving the cluster
+	UpSince time.Time // since when it has had its broker; zero if it has none
+
+	Contacts          int
+	MoreContactsSince time.Time // than the leader; zero if it has not
+}
+
+// Successor returns the best of the candidates that the motive admits, 0 if there is none. Of equals it
+// returns the first.
+func Successor(m Motive, l Leader, candidates []Candidate, now time.Time) int32 {
+	candidates = slices.DeleteFunc(slices.Clone(candidates), func(c Candidate) bool { return !m.admits(c, l, now) })
+	if len(candidates) == 0 {
+		return 0
+	}
+	return slices.MaxFunc(candidates, func(a, b Candidate) int {
+		return cmp.Or(prefer(a.BrokerUp, b.BrokerUp), prefer(!a.Leaving, !b.Leaving), m.compare(a, b),
+			cmp.Compare(b.Replica.Unsound, a.Replica.Unsound), prefer(a.ClockOff == 0, b.ClockOff == 0),
+			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
+	}).ID
+}
+
+// admits lets a node whose clock is off lead only where partitions would otherwise not be served. No two
+// motives hand a group back and forth: none but the urgent ones goes to a node with more unsound copies.
+func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
+	r := c.Replica
+	switch m {
+	case Yield:
+		// The announcement may be from before the election. The node that led then may be dead.
+		return c.Is(Votes) && (r.Follows() || r.Role == "candidate")
+	case Leave:
+		return c.Is(HasBroker) && r.Follows()
+	case Move:
+		return c.Is(HasBroker) && r.CaughtUp(l.Applied)
+	case Sounder:
+		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Unsound < l.Unsound
+	case RightClock:
+		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Unsound <= l.Unsound
+	case Faster:
+		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.
+		worthIt := !r.Resting && c.Node != nil && !c.Unsteady || l.Lag >= unbearableLag
+		return l.Slow && l.Lag >= Late && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
+			r.keepsUpWith(l) && r.Unsound <= l.Unsound && r.RecentLag < l.Lag/fasterBy && worthIt
+	case BetterConnected:
+		return c.Is(Leads) && r.Current(l) && lasted(c.MoreContactsSince, betterFor, now)
+	case Preferred:
+		return c.Is(Leads) && r.Current(l)
+	}
+	return false
+}
+
+// compare ranks by what the motive is about.
+func (m Motive) compare(a, b Candidate) int {
+	switch m {
+	case Faster:
+		return cmp.Compare(b.Replica.RecentLag, a.Replica.RecentLag)
+	case BetterConnected:
+		return cmp.Compare(a.Contacts, b.Contacts)
+	}
+	return 0
+}
+
+func lasted(since time.Time, least time.Duration, now time.Time) bool {
+	return !since.IsZero() && now.Sub(since) >= least
+}
+
+func prefer(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
