@@ -62,7 +62,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // equal bytes on every node. Other goroutines may read the group meanwhile. Do not encode
 // the result of OnlyPartition: the encoding does not say that it follows one partition.
 func (g *Group) Encode() []byte {
-	b := make([]byte, 0, g.encodedSize())
+	size, _ := g.Size()
+	b := make([]byte, 0, size)
 	b = append(b, stateMagic...)
 	version := g.stateVersion()
 	b = append(b, version)
@@ -116,25 +117,6 @@ func (g *Group) stateVersion() byte {
 		return placesStateVersion
 	}
 	return accessStateVersion
-}
-
-// encodedSize estimates the size, so that Encode seldom copies.
-func (g *Group) encodedSize() int {
-	n := 256
-	if g.Catalog != nil {
-		n += 100 * (len(g.Catalog.Access.ACLs) + len(g.Catalog.Access.Quotas))
-		n += g.Catalog.Transactions.nameBytes + 64*len(g.Catalog.Transactions.byName)
-		for _, c := range g.Catalog.ConsumerGroups {
-			n += 64 + 48*len(c.Offsets)
-			if c.Generation != nil {
-				n += len(c.Generation.roster) + len(c.Generation.assignments)
-			}
-		}
-	}
-	for _, p := range g.Partitions {
-		n += 128 + 16*len(p.HashPoints) + 24*len(p.Spans) + 48*len(p.producers)
-	}
-	return n
 }
 
 // DecodeGroup builds the group that Encode wrote. The result does not alias data.

@@ -29,6 +29,10 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 		return
 	}
 	c.withGroup(commit.Group, func(g *group) {
+		if c.hasNoRoom(g, commit.Group) {
+			done(kerr.InvalidCommitOffsetSize.Code, nil)
+			return
+		}
 		if m := g.olderEpoch(by); m != nil {
 			c.commitSome(g, commit, func(o *fsm.OffsetToCommit) (bool, int16) {
 				if since, ok := m.Holds(o.TP); !ok || since > by.Generation {

@@ -32,7 +32,8 @@ type Settings struct {
 	ConsumerInterval  time.Duration // group.consumer.assignment.interval.ms
 	ConsumerMaxSize   int           // group.consumer.max.size
 
-	MaxBytes int // raft.max_entry_bytes; see limits.go
+	MaxBytes int  // raft.max_entry_bytes; see limits.go
+	Full     bool // consumer groups have reached their limit in the catalog
 
 	LeaderEpochs bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
 }

@@ -106,6 +106,8 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 		return refused(kerr.GroupIDNotFound, "Group %s has members of the classic protocol: stop them first.", h.Group)
 	case h.MemberEpoch != epochJoins && (g == nil || g.epochs == nil):
 		return refused(kerr.UnknownMemberID, "Group %s has no member %s.", h.Group, h.MemberID)
+	case c.hasNoRoom(g, h.Group):
+		return refused(kerr.GroupMaxSizeReached, "The cluster has no room for another consumer group: delete unused ones.")
 	case g == nil:
 		g = c.newGroup(h.Group)
 		c.groups[h.Group] = g

@@ -63,6 +63,10 @@ func (c *Coordinator) Join(req *kmsg.JoinGroupRequest, client Client, answer fun
 }
 
 func (c *Coordinator) join(g *group, j *joinRequest) {
+	if c.hasNoRoom(g, j.Group) {
+		j.refuse(kerr.GroupMaxSizeReached.Code, "")
+		return
+	}
 	if g == nil {
 		if j.MemberID != "" {
 			j.refuse(kerr.UnknownMemberID.Code, j.MemberID)

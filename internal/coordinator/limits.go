@@ -23,6 +23,11 @@ func newMemberID(prefix string) string {
 // fits says whether a command may be proposed.
 func (c *Coordinator) fits(cmd fsm.Command) bool { return cmd.Size() <= c.settings().MaxBytes }
 
+// hasNoRoom says whether a consumer group is new, and the catalog takes no more. g may be nil.
+func (c *Coordinator) hasNoRoom(g *group, name string) bool {
+	return g == nil && c.settings().Full && !c.log.HasGroup(name)
+}
+
 // lastEpoch is the generation or epoch in which a consumer group begins to refuse its members.
 // The state machine rejects a counter that has wrapped, and that would end the coordinator of
 // all consumer groups. The numbers above are for removing the members, so that the consumer

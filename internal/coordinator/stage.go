@@ -17,6 +17,10 @@ func (c *Coordinator) Stage(by Committer, stage fsm.StageOffsets, done func(code
 		return
 	}
 	c.withGroup(stage.Group, func(g *group) {
+		if c.hasNoRoom(g, stage.Group) {
+			done(kerr.InvalidCommitOffsetSize.Code, nil)
+			return
+		}
 		if code := g.mayStage(by, stage.Offsets); code != codeNone {
 			done(code, nil)
 			return

@@ -1,0 +1,38 @@
+package coordinator
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// A full catalog takes no new consumer group, in any of the four ways. One that it has goes on.
+func TestFullCatalogTakesNoNewGroup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		full, stage, tool := testSettings, w.stager(), w.consumer("")
+		full.Full, tool.generation = true, -1
+		w.settings.Store(&full)
+		a := w.consumer("")
+		a.join()
+		if code := a.joined(); code != kerr.GroupMaxSizeReached.Code {
+			t.Errorf("JoinGroup: code %d", code)
+		}
+		if r := (&epochClient{w: w, id: "b", topics: []string{"orders"}}).beat(true); r.ErrorCode != kerr.GroupMaxSizeReached.Code {
+			t.Errorf("ConsumerGroupHeartbeat: code %d", r.ErrorCode)
+		}
+		if code := tool.commit(1); code != kerr.InvalidCommitOffsetSize.Code {
+			t.Errorf("OffsetCommit: code %d", code)
+		}
+		stage("TxnOffsetCommit", Committer{Generation: -1}, 0, kerr.InvalidCommitOffsetSize, 0)
+
+		w.settings.Store(&testSettings)
+		if code := tool.commit(1); code != codeNone {
+			t.Fatalf("with room: code %d", code)
+		}
+		w.settings.Store(&full)
+		if code := tool.commit(2); code != codeNone {
+			t.Errorf("a consumer group that has offsets: code %d", code)
+		}
+		w.settle(a)
+	})
+}

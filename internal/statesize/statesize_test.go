@@ -1,0 +1,58 @@
+package statesize
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/fsm"
+)
+
+type catalog struct {
+	mu    sync.Mutex
+	state *fsm.Group
+}
+
+func (c *catalog) Read(f func(*fsm.Group)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f(c.state)
+}
+
+// hold gives the catalog so many consumer groups, each with the longest metadata, and lets the meter see that.
+func (c *catalog) hold(groups int) {
+	c.Read(func(s *fsm.Group) {
+		clear(s.Catalog.ConsumerGroups)
+		for i := range groups {
+			s.Catalog.ConsumerGroups[fmt.Sprint("g", i)] = &fsm.ConsumerGroup{
+				Offsets: map[fsm.TP]fsm.CommittedOffset{{Topic: 1}: {Offset: 1 << 40, Metadata: strings.Repeat("m", fsm.MaxOffsetMetadata)}}}
+		}
+	})
+	<-time.After(2 * time.Second)
+}
+
+func TestWarnsAtHalfAndFillsAtTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, m := &catalog{state: fsm.NewGroup(fsm.CatalogGroup)}, New(Limits{State: 4 << 20, ConsumerGroups: 3 << 20})
+		m.Open([]Group{c})
+		defer m.Close()
+		for _, want := range []struct {
+			groups, problems, warnings int
+			full                       bool
+		}{{300, 0, 0, false}, {400, 0, 1, false}, {600, 0, 2, false}, {800, 1, 1, true}, {1100, 2, 0, true}, {1, 0, 0, false}} {
+			c.hold(want.groups)
+			problems, warnings := m.Findings()
+			if len(problems) != want.problems || len(warnings) != want.warnings || m.ConsumerGroupsFull() != want.full {
+				t.Errorf("want %+v: problems %q, warnings %q, full %t", want, problems, warnings, m.ConsumerGroupsFull())
+			}
+			c.Read(func(s *fsm.Group) {
+				if estimate, _ := s.Size(); estimate < len(s.Encode()) {
+					t.Errorf("%d consumer groups: the estimate is %d bytes, the state has %d", want.groups, estimate, len(s.Encode()))
+				}
+			})
+		}
+	})
+}
