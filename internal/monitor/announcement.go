@@ -136,6 +136,7 @@ type Announcement struct {
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
 	FeatureLevel int      `json:"feature_level,omitempty"`
 	Findings     Findings `json:"findings,omitzero"`
+	Keeping      Keeping  `json:"keeping,omitzero"`
 	// Damaged says which of its files the node is replacing from its peers.
 	Damaged string      `json:"damaged,omitempty"`
 	Clock   ClockReport `json:"clock,omitzero"`

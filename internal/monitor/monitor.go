@@ -37,6 +37,9 @@ type Config struct {
 	// Findings are called as often, and must not wait.
 	Findings []func() (problems, warnings []string)
 
+	// Keeping is announced to the others.
+	Keeping Keeping
+
 	// Surveys says that the nodes ask their brokers for topics from before Lockstep.
 	Surveys bool
 
