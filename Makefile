@@ -69,7 +69,7 @@ FROM     ?= data/bench
 LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # core: each of these covers a promise that the fast tests cannot see whole.
-CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
+CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestRollingUpgradeKeepsEverything|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
 
 # lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
 # nodes; RUN is a command that runs once for each node, with NODE, BROKER, ALL,

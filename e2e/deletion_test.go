@@ -216,7 +216,7 @@ func (d deleting) freed(topic string) {
 // TestUpgradeWithOtherLogStarts upgrades a cluster whose brokers have each deleted by their own
 // clocks and settings. Consumers see no record return, and none vanish that has not expired.
 func TestUpgradeWithOtherLogStarts(t *testing.T) {
-	d := newDeleting(t, harness.OlderBinary(t, harness.LastRelease))
+	d := newDeleting(t, harness.OlderBinary(t, harness.SecondRelease))
 	d.fill("aged", 0, "retention.ms", "3600000", "message.timestamp.before.max.ms", "86400000")
 	d.fill("purged", 20)
 	d.fill("raised", 20)

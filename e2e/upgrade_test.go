@@ -18,7 +18,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestRollingUpgrade begins with three nodes of an older build (harness.LastRelease, or
+// TestRollingUpgrade begins with three nodes of an older build (harness.SecondRelease, or
 // UPGRADE_FROM) and puts this one in their place, one after the other, by planned
 // stops and under load. In between, when builds are mixed, the leader of a partition
 // is killed, broker and proxy. Nothing is lost, repeated or refused for good. The members
@@ -26,7 +26,7 @@ import (
 // stay in one generation. Batches of small producers are merged, and transactions are offered,
 // once no older node is left.
 func TestRollingUpgrade(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.LastRelease))})
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.EnvOr("UPGRADE_FROM", harness.SecondRelease))})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	const topic, partitions = "upgrade", 6

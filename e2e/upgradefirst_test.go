@@ -37,7 +37,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 		c.isUpgraded(t)
 	})
 	t.Run("through the last release", func(t *testing.T) {
-		last := harness.OlderBinary(t, harness.LastRelease)
+		last := harness.OlderBinary(t, harness.SecondRelease)
 		c := newFirstCluster(t, first)
 		for _, bin := range []string{last.Get(t), harness.LockstepBinary(t)} {
 			for _, n := range c.Nodes {
@@ -46,7 +46,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 				c.hasOffset(t)
 			}
 			if bin == last.Get(t) {
-				waitLevel(c.Node(1), t, harness.LastReleaseLevel)
+				waitLevel(c.Node(1), t, harness.SecondReleaseLevel)
 			}
 		}
 		c.isUpgraded(t)

@@ -11,10 +11,13 @@ import (
 
 // The released builds.
 const (
-	FirstRelease = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
-	LastRelease  = "5ecf3f428813275e8d307509ee8613b300963afd"
+	FirstRelease  = "17789a795de204cfb78330a8d5be76b9fd1b7347" // it knows no feature level
+	SecondRelease = "5ecf3f428813275e8d307509ee8613b300963afd"
+	ThirdRelease  = "296306fe618f506f59f2883bd2744f0bcd5e396e"
 
-	LastReleaseLevel = 3 // the newest feature level that it knows
+	// The newest feature levels that they know.
+	SecondReleaseLevel = 3
+	ThirdReleaseLevel  = 8
 )
 
 // OlderBinary builds lockstep as it was at a commit of this repository.

@@ -14,7 +14,7 @@ func (n *Node) NamesBothWays(ctx context.Context) error {
 		return err
 	}
 	for where, lines := range map[string][]string{"log": n.LogLines("too old"), "status": s.Problems} {
-		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, LastRelease[:7]) {
+		if said := strings.Join(lines, "\n"); !strings.Contains(said, "stop all nodes") || !strings.Contains(said, SecondRelease[:7]) {
 			return fmt.Errorf("its %s says %q", where, said)
 		}
 	}

@@ -1,0 +1,77 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/harness"
+)
+
+// TestRollingUpgradeKeepsEverything upgrades a cluster of harness.ThirdRelease node by node, while small
+// producers' batches are merged and a transaction stays open. Only the cluster-wide retention keeps a
+// topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
+// brokers that have forgotten that setting with their disks.
+func TestRollingUpgradeKeepsEverything(t *testing.T) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.ThirdRelease),
+		Settings: func(*harness.Node) []string { return []string{"topics.retention_check_interval=1s"} }})
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
+	defer cancel()
+	const ledger, pending, partitions = "ledger", "pending", 3
+	alterBrokers(ctx, t, c.Node(1).KafkaAddr(), map[string]string{"log.retention.ms": "-1"})
+	c.CreateTopic(c.Node(1), ledger, partitions)
+	c.CreateTopic(c.Node(1), pending, partitions)
+	keepsForEver(t, c, ledger)
+	for p := range int32(partitions) {
+		if err := sendOne(ctx, c.Bootstrap(), kgo.Record{Topic: ledger, Partition: p, Value: []byte("old"), Timestamp: time.Now().Add(-30 * 24 * time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	small := startSmallProducers(t, c, time.Second)
+	small.waitMerged()
+	open := newTransactor(t, c, "across", kgo.TransactionTimeout(10*time.Minute))
+	open.write(pending, partitions, "before")
+	want := []string{"before"}
+	for _, n := range c.Nodes {
+		waitLevel(n, t, harness.ThirdReleaseLevel)
+		restartWith(n, t, harness.LockstepBinary(t))
+		c.WaitHealthy()
+		if err := small.w.H.WaitAcks(ctx, smallPartitions, time.Now(), 100); err != nil {
+			t.Fatalf("after the upgrade of node %d: %v", n.ID, err)
+		}
+		want = append(want, fmt.Sprint("after node ", n.ID))
+		open.produce(pending, partitions, want[len(want)-1])
+	}
+	waitLevel(c.Node(1), t, harness.ThirdReleaseLevel+1)
+	open.commit()
+	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)
+	small.finish(ctx)
+	for _, n := range c.Nodes {
+		c.WipeBrokerOf(ctx, n)
+		c.WaitBrokersHold(c.Nodes, ledger, map[int32]int64{0: 1, 1: 1, 2: 1})
+		c.WaitHealthy()
+	}
+	keepsForEver(t, c, ledger)
+	readsCommitted(t, c.Bootstrap(), ledger, partitions, "old")
+	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)
+	c.Verify()
+}
+
+// keepsForEver returns when every node describes the topic with no limit of time.
+func keepsForEver(t *testing.T, c *harness.Cluster, topic string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		harness.WaitFor(t, fmt.Sprint("retention.ms=-1 on node ", n.ID), time.Minute, func(ctx context.Context) error {
+			if got := describeTopic(ctx, t, n.KafkaAddr(), topic)["retention.ms"]; !strings.HasPrefix(got, "-1") {
+				return fmt.Errorf("it is %s", got)
+			}
+			return nil
+		})
+	}
+}
