@@ -131,6 +131,8 @@ func TestBackupWithTransactions(t *testing.T) {
 			c.WipeBrokerOf(ctx, n)
 		}
 	}
+	restored := c.Node(1).DataDir()
+	succeeds(t, errors.Join(os.Mkdir(restored, 0o700), os.WriteFile(restored+"/new-cluster", nil, 0o600)))
 	for _, n := range c.Nodes {
 		n.StartProxy(t)
 	}

@@ -73,13 +73,18 @@ func (c founderCluster) loseDataDir() {
 // waits requires that node 1 founds no cluster, and says why.
 func (c founderCluster) waits(why string) {
 	c.t.Helper()
-	for m := c.nodes[1].app.Monitor(); ; {
+	c.waitsAt(1, why)
+}
+
+func (c founderCluster) waitsAt(id int32, why string) {
+	c.t.Helper()
+	for m := c.nodes[id].app.Monitor(); ; {
 		problems := m.Status().Problems
 		if slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, why) }) {
 			return
 		}
 		if v, _ := m.Changed(); v.CatalogReady || !watch.Pause(c.ctx, 20*time.Millisecond) {
-			c.t.Fatalf("node 1 does not wait with %q: %q", why, problems)
+			c.t.Fatalf("node %d does not wait with %q: %q", id, why, problems)
 		}
 	}
 }
@@ -108,13 +113,13 @@ func (c founderCluster) allowFounding() {
 	writeFile(c.t, file, nil)
 }
 
-// The topic was only adopted, so no batch of it is Lockstep's. Node 2 could be a member until it says otherwise.
+// The topic was only adopted, so no batch of it is Lockstep's.
 func TestLoneFounderWaitsAfterTheLossOfItsDataDir(t *testing.T) {
 	c := newFounderCluster(t, 2, moveSettings)
 	c.move()
 	c.loseDataDir()
 	c.waits(`topic "orders" on its broker belongs to a Lockstep cluster`)
-	c.start(2)
+	c.allowFounding()
 	c.led(1, "orders")
 }
 
@@ -186,12 +191,38 @@ func TestLoneFounderWaitsBeforeAnEmptyOrSilentBroker(t *testing.T) {
 	c.founds()
 }
 
-func TestSingleNodeWithoutFoundersBeginsAgain(t *testing.T) {
-	c := newFounderCluster(t, 1, nil)
-	c.start(1)
-	c.founds()
-	c.createTopic(1, "orders", 1)
-	c.produce(c.client(c.kafka(1)), "orders", "in the cluster", 1, 1)
-	c.loseDataDir()
-	c.founds()
+// Every node has lost its data_dir, and all respond. Only the broker of node 1 has the old topic, as
+// after the restore of a backup: the two others are a majority, and wait too.
+func TestFoundersWaitAfterTheLossOfAllDataDirs(t *testing.T) {
+	for _, nodes := range []int32{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			c := newFounderCluster(t, nodes, nil)
+			for id := int32(1); id <= nodes; id++ {
+				if id > 1 {
+					c.startBroker(id, c.nodes[id].cfg.DataDir+"-broker")
+				}
+				c.start(id)
+			}
+			c.founds()
+			c.createTopic(1, "orders", 1)
+			c.produce(c.client(c.kafka(1)), "orders", "in the cluster", 1, 1)
+			c.read(c.nodes[1].cfg.Broker.BootstrapServer, "orders", 0, 1)
+			for id := int32(2); id <= nodes; id++ {
+				c.stop(id)
+				c.nodes[id].stopBroker()
+				c.startBroker(id, c.nodes[id].cfg.DataDir+"-new-broker")
+				if err := os.RemoveAll(c.nodes[id].cfg.DataDir); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.loseDataDir()
+			c.waits("belongs to a Lockstep cluster")
+			for id := int32(2); id <= nodes; id++ {
+				c.start(id)
+				c.waitsAt(id, `node 1 says: this node has no state, and topic "orders"`)
+			}
+			c.allowFounding()
+			c.founds()
+		})
+	}
 }

@@ -26,7 +26,7 @@ func recoverCommand() *cobra.Command {
 		Long: `Turn this node into a cluster of its own, after the majority is permanently lost.
 
 Use it only if the disks of most nodes are lost. If a majority can still be started, start
-it instead.
+it instead. The command first asks the other nodes, and refuses while a majority responds.
 
 Risk: acknowledged records that had not reached this node are lost. So choose the node with
 the longest log. This command and each node's log at its start print the last index and
@@ -35,7 +35,8 @@ term. Entries of this node that were never acknowledged become part of the log.
 Effect: in every Raft group this node becomes the only member, and the cluster gets a new
 recovery number. Everything that is written later carries this number and cannot be confused
 with the old cluster. If other nodes come back, they are refused and stop. Empty their
-data_dir and their brokers, and add them with lockstep members add.
+data_dir and their brokers, and add them with lockstep members add. A majority that is still
+running does not stop: it refuses this node, and there are two clusters.
 
 The node must be stopped. Start it afterwards with the same configuration.`,
 		Args: cobra.NoArgs,

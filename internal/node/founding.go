@@ -2,42 +2,40 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"lockstep/configs"
 	"lockstep/internal/foreigntopics"
 )
 
-// Objection implements raftnode.LocalBroker. A lone founder is a majority by itself, also after its
-// cluster has grown. So only its broker can tell its first start from one after the loss of data_dir.
-// A node that merely has no peers was not meant to grow, and founds without asking.
-func (w brokerCheck) Objection(ctx context.Context, hasPeers bool) string {
-	takesOver := w.cfg.Topics.Adopt == configs.AdoptAll
+var errAsksBroker = errors.New("waiting for the broker, which shows whether this node had a cluster before")
+
+// Objection implements raftnode.LocalBroker. Only the broker can tell a node's first start from one
+// after the loss of data_dir. A new cluster would know none of the old one's offsets and rights.
+func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, error) {
 	file, allowed := w.cfg.NewClusterFile()
-	if allowed || !w.cfg.FoundsAlone() || !takesOver && len(w.cfg.Raft.Founders) == 0 {
-		return ""
+	if allowed {
+		return "", nil
 	}
-	const asks = "waiting for the broker, which shows whether this node had a cluster before"
 	if !w.health.State().Up {
-		return asks
+		return "", errAsksBroker
 	}
 	topic, empty, err := foreigntopics.New(w.cfg.Node.ID, nil, surveyedBroker{w.localBroker}).Claimed(ctx)
 	var sign string
 	switch {
 	case err != nil:
-		return fmt.Sprintf("%s: %v", asks, err)
+		return "", fmt.Errorf("%w: %w", errAsksBroker, err)
 	case topic != "":
 		sign = fmt.Sprintf("topic %q on its broker belongs to a Lockstep cluster", topic)
-	case empty && takesOver && hasPeers: // as after the loss of the whole machine
+	case empty && silentPeers && w.cfg.FoundsAlone() && w.cfg.Topics.Adopt == configs.AdoptAll:
+		// A lone founder is a majority by itself, also after the loss of its whole machine.
 		sign = "its broker has no topic to take over"
 	default:
-		return ""
+		return "", nil
 	}
-	next := "list one of them in raft.peers and restart this one"
-	if hasPeers {
-		next = "start all nodes of raft.peers"
-	}
-	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and founds no second cluster. "+
-		"If other nodes have its cluster, %s, and run `lockstep members replace %d` there. "+
-		"If no other node has state, create the empty file %s", sign, next, w.cfg.Node.ID, file)
+	return fmt.Sprintf("this node has no state, and %s: it may have lost its data_dir, and no second cluster is founded. "+
+		"If data_dir is wrong or not mounted, correct that. "+
+		"If other nodes have its cluster, list them in raft.peers, start them, and run `lockstep members replace %d` there. "+
+		"If no node has state, create the empty file %s on this node", sign, w.cfg.Node.ID, file), nil
 }

@@ -17,7 +17,7 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 		if why := n.removalReason(peer.NodeID, peer.Incarnation); why != "" {
 			return errors.New(why) // the removed node was recovered into a cluster of its own
 		}
-		return n.stopAfterRecovery(peer)
+		return n.strangers.recovered.Refuse(peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
 	}
 	if !raftStream {
 		return n.strangers.message(peer.NodeID) // only handleJoin and those of HandleStrangers answer strangers
@@ -43,15 +43,6 @@ func (n *Node) checkRecovery(peer transport.Hello) error {
 		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): empty its data_dir and its broker, then run `lockstep members add %[1]d --address HOST:PORT`", peer.NodeID, own, peer.Recovery)
 	}
 	return nil
-}
-
-// stopAfterRecovery stops this node, because the cluster was recovered without it. With
-// other such nodes it could form a majority of the old cluster.
-func (n *Node) stopAfterRecovery(peer transport.Hello) error {
-	err := fmt.Errorf("the cluster was recovered without this node: node %d has recovery number %d, this node has %d; empty data_dir and the broker, then run `lockstep members add NODE --address HOST:PORT`",
-		peer.NodeID, peer.Recovery, n.identity.Load().Recovery)
-	n.fail(err)
-	return err
 }
 
 // checkIdentity returns an error unless the cluster knows this incarnation of the node.

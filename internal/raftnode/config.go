@@ -59,9 +59,9 @@ type LocalBroker interface {
 	// empty if there are none.
 	// copied says that data_dir was copied or moved since the last start.
 	Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error)
-	// Objection returns why this node must not found a cluster while it cannot rule out an older
-	// one by asking, empty if it may. hasPeers says that it has peers, and some are silent.
-	Objection(ctx context.Context, hasPeers bool) string
+	// Objection returns why no cluster must be founded with this node, empty if one may. An error
+	// says that the broker cannot show it yet. silentPeers says that some peers do not respond.
+	Objection(ctx context.Context, silentPeers bool) (string, error)
 }
 
 // Timing of a node. All are required unless a default is named.

@@ -31,13 +31,16 @@ func (n *Node) onlyJoins() string {
 	return ""
 }
 
-// brokerObjection asks the broker, unless there are peers and all have said that they have no state.
-// To a node that lost its data_dir, a silent cluster looks like none.
-func (n *Node) brokerObjection(ctx context.Context, silent int) string {
-	if n.cfg.Broker == nil || silent == 0 && len(n.cfg.Peers) > 1 {
-		return ""
+// brokerObjection asks the broker, and keeps its response for the peers. If all nodes have lost their
+// data_dir, only the brokers know that there was a cluster.
+func (n *Node) brokerObjection(ctx context.Context, silent int) (why string, err error) {
+	if n.cfg.Broker == nil {
+		return "", nil
 	}
-	return n.cfg.Broker.Objection(ctx, silent > 0)
+	if why, err = n.cfg.Broker.Objection(ctx, silent > 0); err == nil {
+		n.founding.objection.Store(&why)
+	}
+	return why, err
 }
 
 // outsider reports whether raft.peers lists a node that is no founder, and that this member's
@@ -65,8 +68,8 @@ type obstacle struct {
 	passing bool // it ends if the peer falls silent
 }
 
-// noteOutcome notes how a question to a peer ended. A peer that refused, or was a member, is an
-// obstacle until it answers that it has no state: if it falls silent, it may only be restarting.
+// noteOutcome notes how a question to a peer ended. A peer that refused, objected or was a member
+// is an obstacle until it answers that it has no state: if it falls silent, it may only be restarting.
 func (n *Node) noteOutcome(id int32, a joinAnswer, err error) {
 	f := &n.founding
 	f.mu.Lock()
@@ -78,6 +81,8 @@ func (n *Node) noteOutcome(id int32, a joinAnswer, err error) {
 	switch {
 	case err == nil && a.Member:
 		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d is a member of a cluster, and no longer responds: start it again; this node does not found another cluster", id)}
+	case err == nil && a.Objection != "":
+		f.obstacles[id] = obstacle{why: fmt.Sprintf("node %d says: %s", id, a.Objection)}
 	case isRefusal(err):
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			err = refused

@@ -1,9 +1,12 @@
 package raftnode
 
 import (
+	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -139,4 +142,32 @@ func TestTLSThatDoesNotFitStopsAFounding(t *testing.T) {
 		c.start(1, 2, 3)
 		c.foundsNothing(reason, 2, 3)
 	}
+}
+
+// slowlyKnownBroker cannot say whether it has an old cluster's topics until up is set.
+type slowlyKnownBroker struct {
+	LocalBroker
+	up *atomic.Bool
+}
+
+func (slowlyKnownBroker) Ahead(context.Context, []*fsm.Group, bool) (string, error) { return "", nil }
+
+func (b slowlyKnownBroker) Objection(context.Context, bool) (string, error) {
+	if !b.up.Load() {
+		return "", errors.New("the broker is down")
+	}
+	return "", nil
+}
+
+// Brokers start later than their nodes. A founder counts only when its broker has responded.
+func TestFoundersWaitForAMajorityOfBrokers(t *testing.T) {
+	t.Parallel()
+	var up [4]atomic.Bool
+	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Broker = slowlyKnownBroker{up: &up[cfg.NodeID]} })
+	up[1].Store(true)
+	c.start(1, 2, 3)
+	c.foundsNothing("the broker is down", 2, 3)
+	c.foundsNothing("1 of 3 are reached", 1)
+	up[2].Store(true)
+	c.waitReady()
 }

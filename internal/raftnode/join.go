@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,7 +20,7 @@ import (
 )
 
 // A node without state asks every peer. If a majority of the founders answers, no peer
-// has state and none refuses to talk, they found a cluster of the founders. If a peer
+// has state, none refuses to talk and no broker objects, they found a cluster of the founders. If a peer
 // answers that it is a member, this node waits until the cluster knows its incarnation:
 // from the founding, or from a committed registration.
 //
@@ -67,6 +68,12 @@ type joinAnswer struct {
 	Recovery int16 `json:"recovery,omitempty"`
 	// Server is the caller's id in the groups' configurations.
 	Server string `json:"server,omitempty"`
+	// HasMajority: the member has been in contact with a majority lately.
+	HasMajority bool `json:"has_majority,omitempty"`
+	// Objection is why the broker of a node without state forbids a new cluster. Unsure: it has not
+	// shown yet whether it does.
+	Objection string `json:"objection,omitempty"`
+	Unsure    bool   `json:"unsure,omitempty"`
 }
 
 // founding is what a node without state knows of the others without state.
@@ -77,6 +84,8 @@ type founding struct {
 	obstacles map[int32]obstacle // by peer
 
 	introduced map[int32]string // incarnations; see introduced.go
+
+	objection atomic.Pointer[string] // of this node's broker, nil until it has responded
 }
 
 // sighting is what was seen of a node before the cluster was founded.
@@ -124,7 +133,9 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 			return n.enterExisting(ctx, answers)
 		}
 	}
-	if why := n.founding.firstObstacle(); why != "" {
+	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(answers)
+	objection, unsure := n.brokerObjection(ctx, silent)
+	if why := cmp.Or(objection, n.founding.firstObstacle()); why != "" {
 		*majoritySince = time.Time{}
 		n.setJoinProblem(why)
 		return false, nil
@@ -133,22 +144,23 @@ func (n *Node) joinRound(ctx context.Context, majoritySince *time.Time) (done bo
 		n.setJoinProblem("waiting for a member of the cluster: " + setting + " this node does not start a new cluster")
 		return false, nil
 	}
-	founders, silent := n.founders(), len(n.cfg.Peers)-1-len(answers)
+	if unsure != nil {
+		n.setJoinProblem(unsure.Error())
+		return false, nil
+	}
+	maps.DeleteFunc(answers, func(_ int32, a joinAnswer) bool { return a.Unsure })
+	silent = len(n.cfg.Peers) - 1 - len(answers)
 	maps.DeleteFunc(answers, func(id int32, _ joinAnswer) bool { return !slices.Contains(founders, id) })
 	reached := len(answers) + 1
 	if 2*reached <= len(founders) {
 		*majoritySince = time.Time{}
-		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached", reached, len(founders)))
+		n.setJoinProblem(fmt.Sprintf("waiting for a majority of the peers that found the cluster: %d of %d are reached, with their brokers", reached, len(founders)))
 		return false, nil
 	}
 	if majoritySince.IsZero() {
 		*majoritySince = time.Now()
 	}
 	if silent > 0 && time.Since(*majoritySince) < n.cfg.Timing.JoinGrace {
-		return false, nil
-	}
-	if why := n.brokerObjection(ctx, silent); why != "" {
-		n.setJoinProblem(why)
 		return false, nil
 	}
 	return n.foundCluster(ctx, answers)

@@ -32,10 +32,14 @@ func (n *Node) handleJoin(ctx context.Context, from transport.Hello, payload []b
 		if err != nil {
 			return nil, err
 		}
-		answer.Changed = s.changed
+		objection := n.founding.objection.Load()
+		if answer.Changed, answer.Unsure = s.changed, objection == nil && n.cfg.Broker != nil; objection != nil {
+			answer.Objection = *objection
+		}
 		return json.Marshal(answer)
 	}
 	answer.Member, answer.Recovery, answer.Catalog = true, n.identity.Load().Recovery, n.catalogVersion()
+	answer.HasMajority = n.hasMajority()
 	err := n.checkIdentity(from.NodeID, from.Incarnation)
 	if errors.Is(err, errNotRegistered) && req.Enter {
 		err = n.registerPeer(ctx, from, req)

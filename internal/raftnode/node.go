@@ -87,16 +87,20 @@ func (n *Node) Init() error {
 		n.setMemberProblem("")
 	}
 	n.cfg.Self.ID, n.cfg.Self.Incarnation = n.cfg.NodeID, id.Incarnation
-	n.transport = transport.New(transport.Config{
-		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation,
-			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery},
-		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.hooks.network, Logger: n.log.Named("transport"),
-	}, n)
+	n.transport = transport.New(n.transportConfig(id), n)
 	n.transport.Handle(transport.MethodJoin, n.handleJoin)
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
 	n.Handle(transport.MethodTransferNote, n.handleTransferNote)
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	return nil
+}
+
+func (n *Node) transportConfig(id *identity) transport.Config {
+	return transport.Config{
+		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation,
+			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery},
+		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.hooks.network, Logger: n.log.Named("transport"),
+	}
 }
 
 // Handle registers a handler of peer calls that only members reach. Call it between

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/raftnode/recovery"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -59,6 +60,9 @@ func (n *Node) watchPeer(ctx context.Context, peer int32) {
 		var refusal *transport.RemoteError
 		if errors.As(err, &refusal) {
 			n.noteRemovalClaim(peer, refusal)
+		}
+		if recovered, ok := errors.AsType[*recovery.Error](err); ok {
+			n.meetRecovered(ctx, recovered)
 		}
 		if errors.Is(err, transport.ErrConnLost) && n.portClosed(ctx, peer) {
 			n.notePeerDeath(ctx, peer)

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/recovery"
 	"lockstep/transport"
 )
 
@@ -40,8 +42,11 @@ type RecoveredGroup struct {
 // because it deletes the log that the broker may still need.
 //
 // The recovery number is saved first. Nodes of the old cluster are strangers from then on, and
-// stop when they learn of it. After a crash Recover may be repeated.
-func Recover(cfg Config) (*Recovered, error) {
+// stop unless they still are a majority. After a crash Recover may be repeated.
+func Recover(cfg Config) (*Recovered, error) { return New(cfg).recover() }
+
+func (n *Node) recover() (*Recovered, error) {
+	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
 		return nil, fmt.Errorf("recover from %s: this node has never been a member of the cluster: %w", cfg.DataDir, err)
 	}
@@ -55,15 +60,21 @@ func Recover(cfg Config) (*Recovered, error) {
 	if id.Witness {
 		return nil, fmt.Errorf("recover from %s: this node is a witness, which keeps no history; recover on a node with a broker", cfg.DataDir)
 	}
-	n := New(cfg)
 	n.identity.Store(id)
 	var whole error // find all problems before anything changes
+	voters := 0
 	for _, g := range n.groups {
-		_, err := g.recover(0)
-		whole = errors.Join(whole, err)
+		r, err := g.recover(0)
+		whole, voters = errors.Join(whole, err), max(voters, r.Servers)
 	}
 	if whole != nil {
 		return nil, whole
+	}
+	peers := n.transportConfig(id)
+	peers.Peers[cfg.NodeID] = cmp.Or(id.Peers[cfg.NodeID], n.ownAddress()) // where the original of a copy runs
+	peers.Logger = nil                                                     // silent peers are expected
+	if err := recovery.CheckPeers(peers, cmp.Or(voters, len(peers.Peers))); err != nil {
+		return nil, err
 	}
 	next := *id
 	next.Recovery++

@@ -47,7 +47,7 @@ func (w *keepingBroker) WaitUp(ctx context.Context) error {
 	}
 }
 
-func (w *keepingBroker) Objection(context.Context, bool) string { return "" }
+func (w *keepingBroker) Objection(context.Context, bool) (string, error) { return "", nil }
 
 func (w *keepingBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {
 	if !w.up.Get() {
@@ -170,7 +170,7 @@ type slowBroker struct{}
 
 func (slowBroker) WaitUp(context.Context) error { return nil }
 
-func (slowBroker) Objection(context.Context, bool) string { return "" }
+func (slowBroker) Objection(context.Context, bool) (string, error) { return "", nil }
 
 func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, error) {
 	if end, ok := ctx.Deadline(); ok && time.Until(end) <= brokerTimeout {

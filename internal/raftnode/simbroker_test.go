@@ -164,7 +164,7 @@ func (b *simBroker) copyUpTo(ctx context.Context, state *fsm.Group) error {
 func (b *simBroker) WaitUp(context.Context) error { return nil }
 
 // Objection implements LocalBroker.
-func (b *simBroker) Objection(context.Context, bool) string { return "" }
+func (b *simBroker) Objection(context.Context, bool) (string, error) { return "", nil }
 
 // Ahead implements LocalBroker.
 func (b *simBroker) Ahead(_ context.Context, groups []*fsm.Group, _ bool) (string, error) {

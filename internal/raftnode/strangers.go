@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"lockstep/internal/raftnode/recovery"
 )
 
 // strangerTimeout is how long a peer counts as a stranger after it was last seen. A
@@ -16,6 +18,8 @@ type strangers struct {
 	seen    map[int32]stranger // all of them
 	keptOut map[int32]stranger // only those that KeepOut names
 	told    map[int32]stranger // those that Tell names
+
+	recovered recovery.Refusals // not in seen: the member with that id may be well
 }
 
 type stranger struct {

@@ -44,7 +44,7 @@ type Applier interface {
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
 	p := new(Parts)
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() })
+		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings)
 	cfg.Monitor.Surveys = foreign != nil
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	var brokers *adopt.BrokerTopics

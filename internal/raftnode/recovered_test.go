@@ -1,0 +1,148 @@
+package raftnode
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+
+	"lockstep/internal/testkit/testaddr"
+)
+
+// backUp copies a node's data_dir, and returns the configuration of the copy on another port.
+func (c *testCluster) backUp(id int32) Config {
+	c.t.Helper()
+	cfg := c.config(id)
+	cfg.DataDir, cfg.Listen = c.t.TempDir(), testaddr.New().Free(c.t)
+	c.stop(id)
+	if err := os.CopyFS(cfg.DataDir, os.DirFS(c.dataDir(id))); err != nil {
+		c.t.Fatal(err)
+	}
+	c.start(id)
+	return cfg
+}
+
+// recoverUnheard recovers a node that reaches no peer.
+func (c *testCluster) recoverUnheard(cfg Config) {
+	c.t.Helper()
+	n := New(cfg)
+	n.hooks.network = simPort{newSimNet(1), cfg.NodeID}
+	if _, err := n.recover(); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// refusesRecovered waits until the nodes show a recovered node 1, and requires that they go on.
+func (c *testCluster) refusesRecovered(ids ...int32) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.eventually("the recovered node is shown", func() (bool, string) {
+			_, warnings := c.nodes[id].Findings()
+			return len(warnings) == 1 && strings.Contains(warnings[0], "refused a recovered node 1"), fmt.Sprint(warnings)
+		})
+	}
+	c.load(64<<10, 8<<10)
+	for id, n := range c.nodes {
+		if err := n.Err(); err != nil || n.Problem() != "" {
+			c.t.Fatalf("node %d: error %v, problem %q", id, err, n.Problem())
+		}
+	}
+}
+
+func TestRecoverRefusesBesideAMajority(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.start(1, 2, 3)
+	c.waitReady()
+	backup := c.backUp(1)
+	refused := func(want string) {
+		t.Helper()
+		if _, err := Recover(backup); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("want a refusal with %q, got %v", want, err)
+		}
+		if id, err := loadIdentity(backup.DataDir, "test", 1, 2); err != nil || id.Recovery != 0 {
+			t.Fatalf("the identity is %+v, %v", id, err)
+		}
+	}
+	refused("nodes [1 2 3] of this cluster respond")
+	c.stop(3)
+	refused("nodes [1 2] of this cluster respond") // the original counts
+	c.stop(1)
+	if _, err := Recover(c.config(3)); err != nil {
+		t.Fatalf("one node of three responds: %v", err)
+	}
+	c.start(3)
+	refused("node 3 at " + c.peers[3] + " belongs to a cluster that was recovered")
+}
+
+// The copy runs at another address. It stops no node, not even one without a majority.
+func TestRecoveredCopyIsRefused(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.start(1, 2, 3)
+	c.waitReady()
+	c.openLoad()
+	backup := c.backUp(1)
+	c.recoverUnheard(backup)
+	c.stop(1, 2, 3)
+	c.start(2)
+	drill := &testCluster{t: t, nodes: map[int32]*Node{}}
+	if _, err := drill.openAs(1, backup); err != nil {
+		t.Fatal(err)
+	}
+	defer drill.stop(1)
+	c.eventually("the copy knocks", func() (bool, string) { _, w := c.nodes[2].Findings(); return len(w) > 0, "" })
+	c.start(1, 3)
+	c.refusesRecovered(2)
+	if strangers := c.nodes[2].Strangers(); len(strangers) > 0 {
+		t.Errorf("the real node 1 is blamed: %v", strangers)
+	}
+}
+
+// Node 1 was recovered while it was cut off. The two others go on, also when they restart in turn.
+func TestMajorityOutvotesARecoveredMember(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.start(1, 2, 3)
+	c.waitReady()
+	c.openLoad()
+	c.stop(1)
+	c.recoverUnheard(c.config(1))
+	c.leader(0)
+	alone := &testCluster{t: t, dir: c.dir, peers: maps.Clone(c.peers), nodes: map[int32]*Node{}}
+	alone.start(1)
+	defer alone.stop(1)
+	c.refusesRecovered(2, 3)
+	for _, id := range []int32{2, 3} {
+		c.stop(id)
+		c.start(id)
+		c.refusesRecovered(2, 3)
+	}
+}
+
+// Both lost nodes come back after a real recovery. They must not become a second cluster.
+func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, nil)
+	c.start(1, 2, 3)
+	c.waitReady()
+	c.stop(1, 2, 3)
+	if _, err := Recover(c.config(1)); err != nil {
+		t.Fatal(err)
+	}
+	c.start(1)
+	// No election before they have met node 1, however slow the machine is.
+	c.edit = func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = testWait, testWait }
+	c.start(2, 3)
+	for _, id := range []int32{2, 3} {
+		select {
+		case <-c.nodes[id].Failed():
+		case <-c.ctx().Done():
+			t.Fatalf("node %d goes on", id)
+		}
+		if n := c.nodes[id]; !strings.Contains(n.Err().Error(), "recovered without this node") {
+			t.Errorf("node %d: %v", id, n.Err())
+		}
+	}
+}
