@@ -20,6 +20,15 @@ import (
 //	a batch without a producer, with the records of all parts in their order
 const MergeLevel = 6
 
+// MergeLevelOf returns the feature level from which a batch may be merged. Older builds would write
+// the merged batch of sized parts again in another framing, and their brokers would differ.
+func MergeLevelOf(b kafkawire.Batch) int {
+	if b.Sized() {
+		return MajorityLevel
+	}
+	return MergeLevel
+}
+
 // PartResult is the answer to one producer's batch.
 type PartResult struct {
 	BaseOffset int64 // Appended, Duplicate

@@ -295,3 +295,28 @@ func FuzzMergedCommand(f *testing.F) {
 		}
 	})
 }
+
+// Sized parts keep their framing, in bytes that are part of the log's format. Builds of level 8 would
+// compute others.
+func TestMergedFormatOfSizedParts(t *testing.T) {
+	for codec, want := range map[int8]string{2: "79d5bdc2318ea0d0b3e6bfd5", 4: "9e620d977942cddbb836da24"} {
+		var parts []*kafkawire.Part
+		for id := range int64(9) { // for more than one block
+			record := testRecord(mergeTestMs, nil, make([]byte, 5000))
+			record.Sized = true
+			parts = append(parts, checkedPart(t, codec, kafkawire.Sender{ID: id}, []kafkawire.Record{record}))
+		}
+		if sized, stream := MergeLevelOf(parts[0].Batch), MergeLevelOf(fixedParts(t, codec, 300)[0].Batch); sized != MajorityLevel || stream != MergeLevel {
+			t.Errorf("codec %d merges from level %d on, and as a stream from %d", codec, sized, stream)
+		}
+		m := openMachine(t)
+		m.applyOne(AppendCommand(testTP, parts[0].Batch))
+		a, err := m.Apply(m.Index+1, EncodeEntry(0, []Command{mergedCommand(t, parts...)}))
+		if err != nil || len(consumed(t, a.Items)) != 8 || !a.Items[0].Batch.Sized() {
+			t.Fatalf("codec %d: %+v, %v", codec, a.Answers, err)
+		}
+		if got := fmt.Sprintf("%.12x", sha256.Sum256(a.Items[0].Batch)); got != want {
+			t.Errorf("codec %d: the batch without its first part has the digest %s", codec, got)
+		}
+	}
+}

@@ -68,15 +68,18 @@ func (p *Part) Size() int { return max(len(p.Batch), int(p.size)) }
 type Plan struct {
 	size   int32
 	codec  int8
+	sized  bool // of the compressed parts
 	baseMs int64
 }
 
 // Suits reports whether a part is of the same kind as those so far. Uncompressed parts suit any
-// codec: clients send them where compression does not help.
+// codec: clients send them where compression does not help. Snappy's two framings do not suit
+// each other. Those of zstd do, because every reader takes a sized frame.
 func (m *Plan) Suits(p *Part) bool {
 	codec, apart := p.Batch.Codec(), p.Batch.BaseTimestamp()-m.baseMs
+	same := codec == m.codec && (codec != codecSnappy || p.Batch.Sized() == m.sized)
 	return p.Merges() && (m.size == 0 ||
-		(codec == m.codec || codec == codecNone || m.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
+		(same || codec == codecNone || m.codec == codecNone) && max(apart, -apart) <= maxMergeSpanMs)
 }
 
 // Fits reports whether the merged batch, with a part, is within the topic's limits and most bytes.
@@ -90,19 +93,19 @@ func (m *Plan) Add(p *Part) {
 		m.baseMs = p.Batch.BaseTimestamp()
 	}
 	m.size += p.size
-	m.codec = max(m.codec, p.Batch.Codec())
+	m.codec, m.sized = max(m.codec, p.Batch.Codec()), m.sized || p.Batch.Sized()
 }
 
 // scratch holds records while they are merged. An idle node keeps none.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // AppendMerged appends one batch without a producer to dst. It has the records of parts that one
-// Plan took, in their order, and their codec. Its level is the default: a high one would hold up
-// the group's other commands. After an error dst is returned unchanged.
+// Plan took, in their order, and their codec and framing. Its level is the default: a high one would
+// hold up the group's other commands. After an error dst is returned unchanged.
 func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
-	codec := int8(codecNone)
+	codec, sized := int8(codecNone), false
 	for _, p := range parts {
-		codec = max(codec, p.Batch.Codec())
+		codec, sized = max(codec, p.Batch.Codec()), sized || p.Batch.Sized()
 	}
 	w := newRecordWriter(append(dst, make([]byte, BatchHeaderLen)...), parts[0].Batch.BaseTimestamp())
 	out := w.out
@@ -118,7 +121,7 @@ func AppendMerged(dst []byte, parts []*Part) ([]byte, error) {
 		out = w.out
 	} else {
 		var err error
-		if out, err = appendDeflated(out, codec, w.out); err != nil {
+		if out, err = appendFramed(out, codec, sized, w.out); err != nil {
 			return dst, fmt.Errorf("compress merged records: %w", err)
 		}
 	}
@@ -153,6 +156,7 @@ type Stretch struct {
 // Keep returns a merged batch again with only some of its records, at least one. Every node
 // computes it, so its bytes are part of the Raft log's format. No library compresses it, because
 // the next release of one may give other bytes: the records are in stored blocks of the codec.
+// The framing stays.
 func Keep(b Batch, stretches []Stretch) (Batch, error) {
 	if !b.ChecksumOK() {
 		return nil, fmt.Errorf("%w: the checksum of a merged batch does not match", ErrMalformed)
@@ -169,6 +173,9 @@ func Keep(b Batch, stretches []Stretch) (Batch, error) {
 		return nil, fmt.Errorf("take parts out of a merged batch: %w: %w", ErrMalformed, err)
 	}
 	out := appendStored(make([]byte, BatchHeaderLen, mergedOverhead+len(w.out)+len(w.out)/256), b.Codec(), w.out)
+	if b.Sized() {
+		out = makeSized(out, BatchHeaderLen, b.Codec(), len(w.out))
+	}
 	w.writeHeader(out, b.Codec())
 	return out, nil
 }
@@ -210,35 +217,23 @@ func newRecordWriter(out []byte, baseMs int64) recordWriter {
 // lengths and deltas.
 func (w *recordWriter) copy(records []byte, n int32, baseMs int64, keep bool) (rest []byte, err error) {
 	for range n {
-		size, k := binary.Varint(records)
-		if k <= 0 || size < minRecordLen-1 || size > int64(len(records)-k) {
-			return nil, errRecordCut
+		var record []byte
+		if record, records, err = nextRecord(records); err != nil {
+			return nil, err
 		}
-		record := records[k : k+int(size)]
-		if records = records[k+int(size):]; !keep {
+		if !keep {
 			continue
 		}
-		delta, timeLen := binary.Varint(record[1:])
-		if timeLen <= 0 {
-			return nil, errRecordLength
+		r, err := readRecordHead(record)
+		if err != nil {
+			return nil, err
 		}
-		_, offsetLen := binary.Varint(record[1+timeLen:])
-		if offsetLen <= 0 {
-			return nil, errRecordLength
-		}
-		w.write(record[0], baseMs+delta, record[1+timeLen+offsetLen:])
+		timestampMs := baseMs + r.timeDelta
+		r.timeDelta, r.offsetDelta = timestampMs-w.baseMs, w.count
+		w.out, w.maxMs = r.appendTo(w.out), max(w.maxMs, timestampMs)
+		w.count++
 	}
 	return records, nil
-}
-
-func (w *recordWriter) write(attributes byte, timestampMs int64, payload []byte) {
-	var mem [recordHead]byte
-	head := binary.AppendVarint(append(mem[:0], attributes), timestampMs-w.baseMs)
-	head = binary.AppendVarint(head, w.count)
-	w.out = binary.AppendVarint(w.out, int64(len(head)+len(payload)))
-	w.out = append(append(w.out, head...), payload...)
-	w.maxMs = max(w.maxMs, timestampMs)
-	w.count++
 }
 
 // writeHeader fills in the header of b, which is zero and is followed by the records.

@@ -11,8 +11,8 @@ import (
 )
 
 // AppendBatch appends one batch with the records to dst, compressed with codec (0 to 4),
-// with base offset 0 as from a producer. Offset deltas count from 0; timestamps, their type
-// and payloads stay. It is for consecutive records that compaction left.
+// with base offset 0 as from a producer. Offset deltas count from 0; timestamps, their type,
+// the framing and payloads stay. It is for consecutive records that compaction left.
 func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epoch int16, baseSequence int32) ([]byte, error) {
 	if len(records) == 0 {
 		return dst, fmt.Errorf("make a record batch: %w: no records", ErrMalformed)
@@ -28,7 +28,7 @@ func AppendBatch(dst []byte, codec int8, records []Record, producerID int64, epo
 		body = binary.AppendVarint(body, int64(len(record)))
 		body = append(body, record...)
 	}
-	body, err := deflate(codec, body)
+	body, err := appendFramed(nil, codec, records[0].Sized, body)
 	if err != nil {
 		return dst, fmt.Errorf("compress %d records: %w", len(records), err)
 	}
@@ -54,14 +54,7 @@ func appendNewBatch(dst []byte, b kmsg.RecordBatch) []byte {
 	return dst
 }
 
-// deflate compresses records in the form that brokers and clients read.
-func deflate(codec int8, body []byte) ([]byte, error) {
-	if codec == codecNone {
-		return body, nil
-	}
-	return appendDeflated(nil, codec, body)
-}
-
+// appendDeflated compresses records in the form that brokers and clients read.
 func appendDeflated(dst []byte, codec int8, body []byte) ([]byte, error) {
 	out := batchBuffer{b: dst, most: math.MaxInt32}
 	w, release, err := openDeflater(codec, DefaultLevel, &out)

@@ -21,13 +21,26 @@ type Compression struct {
 // rewrite is a batch that is rewritten while its records are checked.
 type rewrite struct {
 	out     batchBuffer
-	records io.WriteCloser // compresses into out
+	records io.Writer // compresses into out
 	codec   int8
 	head    [2 * recordHead]byte // a record's head, and its length
 }
 
+// countingWriter counts the bytes that pass it.
+type countingWriter struct {
+	io.Writer
+	n int
+}
+
+// Write implements io.Writer.
+func (w *countingWriter) Write(p []byte) (int, error) {
+	w.n += len(p)
+	return w.Writer.Write(p)
+}
+
 // rewriteBatch returns b as it is to be stored, in new memory: in the topic's codec, with
-// offset deltas from 0 and, if the leader sets the timestamps, with those.
+// offset deltas from 0 and, if the leader sets the timestamps, with those. If the codec stays,
+// so does the framing.
 func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 	codec, level := lim.storedCodec(b)
 	to := rewrite{codec: codec, out: batchBuffer{most: lim.maxStoredBytes()}}
@@ -39,7 +52,8 @@ func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 		return Part{}, to.rejection(err)
 	}
 	defer release()
-	to.records = w
+	counted := countingWriter{Writer: w}
+	to.records = &counted
 	found, rejection := checkRecords(b, lim, &to)
 	if rejection != nil {
 		return Part{}, rejection
@@ -48,6 +62,9 @@ func rewriteBatch(b Batch, lim *Limits) (Part, *Rejection) {
 		return Part{}, to.rejection(err)
 	}
 	made := Batch(to.out.b)
+	if to.codec == b.Codec() && b.Sized() {
+		made = makeSized(made, BatchHeaderLen, to.codec, counted.n)
+	}
 	if spare := cap(made) - len(made); spare > len(made)/4 {
 		made = bytes.Clone(made) // its length is what is reserved until it is committed
 	}

@@ -16,6 +16,8 @@ type Record struct {
 	// Stamped says that the leader or a broker set the timestamp (message.timestamp.type
 	// LogAppendTime).
 	Stamped bool
+	// Sized is Batch.Sized of its batch.
+	Sized bool
 }
 
 // VisitRecords calls visit for each record of a broker's batch, in order, until visit
@@ -99,7 +101,7 @@ func (v *recordVisit) record() (Record, error) {
 		return Record{}, errRecordOrder
 	}
 	v.last = delta
-	r := Record{OffsetDelta: int32(delta), TimestampMs: v.batch.BaseTimestamp() + timestamp, Payload: raw[in.pos:]}
+	r := Record{OffsetDelta: int32(delta), TimestampMs: v.batch.BaseTimestamp() + timestamp, Payload: raw[in.pos:], Sized: v.batch.Sized()}
 	if r.Key, ok = in.field(); ok {
 		r.Value, ok = in.field()
 	}

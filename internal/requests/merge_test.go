@@ -33,7 +33,11 @@ func newMerging(t *testing.T, r *clustertest.Rig, name string) *merging {
 
 // send appends the first batch of a producer.
 func (m *merging) send(producer int, within time.Duration) <-chan proxy.AppendResult {
-	part, rejection := kafkawire.CheckPart(clustertest.Batch(fsm.ClientProducerBase+int64(producer), 0, "v"), &kafkawire.Limits{MaxMergedBytes: 1 << 20})
+	return m.sendBatch(clustertest.Batch(fsm.ClientProducerBase+int64(producer), 0, "v"), within)
+}
+
+func (m *merging) sendBatch(batch []byte, within time.Duration) <-chan proxy.AppendResult {
+	part, rejection := kafkawire.CheckPart(batch, &kafkawire.Limits{MaxMergedBytes: 1 << 20})
 	if rejection != nil {
 		m.t.Fatal(rejection)
 	}
@@ -151,4 +155,28 @@ func TestNothingMergesBelowItsLevel(t *testing.T) {
 		m.send(producer, time.Hour)
 	}
 	m.waiters(3)
+}
+
+// A build of level 8 would take a repeated part out of a bare snappy block in another way.
+func TestBareSnappyMergesOnlyFromItsLevel(t *testing.T) {
+	t.Parallel()
+	for level, commands := range map[int]int{fsm.MajorityLevel - 1: 2, fsm.FeatureLevel: 1} {
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
+		r.LevelIs(r.Members[1], level)
+		m := newMerging(t, r, "t")
+		m.send(0, time.Hour)
+		stored := m.waiters(1)[0]
+		for range 2 {
+			bare, err := kafkawire.AppendBatch(nil, 2, []kafkawire.Record{{TimestampMs: 1000, Payload: []byte{1, 1, 0}, Sized: true}}, -1, -1, -1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.sendBatch(bare, time.Hour)
+		}
+		stored(nil)
+		m.waiters(commands)
+		if p, _ := m.partition(); p.NextOffset != 3 || int(p.LastBatch.Count) != 2/commands {
+			t.Errorf("level %d: %d records, the last batch is %+v", level, p.NextOffset, p.LastBatch)
+		}
+	}
 }

@@ -108,7 +108,7 @@ func (c *Requests) append(in *fsm.Transaction, topic *proxy.Topic, partition int
 	case size > c.cfg.MaxBatchBytes:
 		refuse(kerr.MessageTooLarge.Code, fmt.Sprintf("a batch of %d bytes is larger than raft.max_entry_bytes, %d", size, c.cfg.MaxBatchBytes))
 		return nil
-	case !c.mayMerge():
+	case batch.Merges() && !c.mayMerge(batch.Batch):
 		batch = kafkawire.Part{Batch: batch.Batch}
 	}
 	a := &pendingAppend{of: c.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
@@ -126,12 +126,14 @@ func (c *Requests) append(in *fsm.Transaction, topic *proxy.Topic, partition int
 	return g.Gate()
 }
 
-// mayMerge reports whether every member reads merged commands. The level is never lowered.
-func (c *Requests) mayMerge() bool {
-	if !c.merges.Load() && monitor.FeatureLevel(c.node) >= fsm.MergeLevel {
-		c.merges.Store(true)
+// mayMerge reports whether every member reads a merged command with this batch. The level is never
+// lowered.
+func (c *Requests) mayMerge(b kafkawire.Batch) bool {
+	need := int32(fsm.MergeLevelOf(b))
+	if c.levelSeen.Load() < need {
+		c.levelSeen.Store(int32(monitor.FeatureLevel(c.node)))
 	}
-	return c.merges.Load()
+	return c.levelSeen.Load() >= need
 }
 
 // idempotentTimeout is how long an idempotent batch waits for its outcome on a node that lost

@@ -90,7 +90,7 @@ type Requests struct {
 	stages       stages
 	producerIDs  producerIDs
 	appends      map[uint32]*groupAppends // by group
-	merges       atomic.Bool              // see mayMerge
+	levelSeen    atomic.Int32             // see mayMerge
 	catalogCheck *sharedCheck
 	leaderChecks map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator  groupCoordinator

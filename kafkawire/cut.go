@@ -1,0 +1,185 @@
+package kafkawire
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"sort"
+)
+
+// maxCutBytes is the most decompressed bytes of a batch that Cut reads. Compaction can make a merged
+// batch's records a little longer.
+const maxCutBytes = 4 * MaxMergedBytes
+
+// Oversized returns the first batch of records, as in a Fetch response, if it has more than limit
+// bytes and may be a merged one. A broker's log does not tell that from a batch of one producer.
+func Oversized(records []byte, limit int) (Batch, bool) {
+	if len(records) <= limit {
+		return nil, false
+	}
+	b, _, err := ParseBatch(records)
+	return b, err == nil && len(b) > limit && b.MayBeMerged()
+}
+
+// MayBeMerged reports whether a batch in a broker's log can have come of several.
+func (b Batch) MayBeMerged() bool {
+	return len(b) <= MaxMergedBytes && b.Count() > 1 &&
+		b.Attributes()&(attrLogAppendTime|attrLeaderTime|attrTransactional|attrControl) == 0
+}
+
+// Cut returns a new batch with b's records from offset from up to offset to, which is left out. It has
+// as many as fit into limit bytes, but at least one if there is any. It begins at its first record,
+// and ends before the first one that is left out, so a consumer goes on there. Codec, framing,
+// producer, timestamps and the records' own bytes stay.
+//
+// Cut returns ErrMalformed if b is damaged, or has more than 1 MiB when it is decompressed. Such a
+// batch must be passed on as it is.
+func Cut(b Batch, from, to int64, limit int) (Batch, error) {
+	if !b.ChecksumOK() {
+		return nil, fmt.Errorf("cut the batch at offset %d: %w: its checksum does not match", b.BaseOffset(), ErrMalformed)
+	}
+	inflated, written := scratch.Get().(*[]byte), scratch.Get().(*[]byte)
+	defer scratch.Put(inflated)
+	defer scratch.Put(written)
+	c := cutting{of: b, plain: (*written)[:0], last: b.BaseOffset() + int64(b.LastOffsetDelta())}
+	records, err := plainRecords(b, maxCutBytes, inflated)
+	if err == nil {
+		err = c.take(records, from, to)
+	}
+	if *written = c.plain; err != nil {
+		return nil, fmt.Errorf("cut the batch at offset %d: %w: %w", b.BaseOffset(), ErrMalformed, err)
+	}
+	if len(c.ends) == 0 {
+		e := AppendEmptied(nil, b)
+		Batch(e).patch(offLastOffsetDelta, binary.BigEndian.AppendUint32(nil, uint32(max(c.last-b.BaseOffset(), 0))))
+		return e, nil
+	}
+	// How well the records compress is first guessed from the whole batch, then from the last try.
+	room := int64(min(max(limit, 0), math.MaxInt32) - BatchHeaderLen)
+	plain, packed, n := len(records), len(b)-BatchHeaderLen, len(c.ends)
+	for {
+		guess := room * int64(plain) / int64(packed)
+		if b.Codec() != codecNone {
+			guess -= guess / 8
+		}
+		n = max(1, sort.Search(n, func(i int) bool { return int64(c.ends[i].at) > guess }))
+		out, err := c.batch(n)
+		if err != nil || len(out) <= limit || n == 1 {
+			return out, err
+		}
+		plain, packed, n = c.ends[n-1].at, len(out)-BatchHeaderLen, n-1
+	}
+}
+
+// cutting has the records of which Cut takes the first few.
+type cutting struct {
+	of    Batch
+	plain []byte // with offset deltas from the first
+	ends  []recordEnd
+	last  int64 // the last offset of a batch with all of them
+}
+
+type recordEnd struct {
+	at       int // in plain
+	offset   int64
+	newestMs int64 // of this record and those before it
+}
+
+// take keeps the records between two offsets.
+func (c *cutting) take(records []byte, from, to int64) error {
+	previous, newestMs := int64(-1), int64(-1)
+	for range c.of.Count() {
+		record, rest, err := nextRecord(records)
+		if err != nil {
+			return err
+		}
+		r, err := readRecordHead(record)
+		if err != nil {
+			return err
+		}
+		if r.offsetDelta <= previous || r.offsetDelta > int64(c.of.LastOffsetDelta()) {
+			return errRecordOrder
+		}
+		records, previous = rest, r.offsetDelta
+		offset, first := c.of.BaseOffset()+r.offsetDelta, c.of.BaseOffset()+r.offsetDelta
+		if offset >= to {
+			c.last = offset - 1
+			return nil
+		}
+		if offset < from {
+			continue
+		}
+		if len(c.ends) > 0 {
+			first = c.ends[0].offset
+		}
+		r.offsetDelta, newestMs = offset-first, max(newestMs, c.of.BaseTimestamp()+r.timeDelta)
+		c.plain = r.appendTo(c.plain)
+		c.ends = append(c.ends, recordEnd{len(c.plain), offset, newestMs})
+	}
+	if len(records) > 0 {
+		return errRecordLength
+	}
+	return nil
+}
+
+// batch returns a batch of the first n records.
+func (c *cutting) batch(n int) (Batch, error) {
+	b, be := c.of, binary.BigEndian
+	first, end, last := c.ends[0].offset, c.ends[n-1], c.last
+	if n < len(c.ends) {
+		last = c.ends[n].offset - 1
+	}
+	out, err := appendFramed(append([]byte(nil), b[:BatchHeaderLen]...), b.Codec(), b.Sized(), c.plain[:end.at])
+	if err != nil {
+		return nil, fmt.Errorf("compress %d records of the batch at offset %d: %w", n, b.BaseOffset(), err)
+	}
+	be.PutUint64(out[offBaseOffset:], uint64(first))
+	be.PutUint32(out[offLength:], uint32(len(out)-batchPrefixLen))
+	be.PutUint32(out[offLastOffsetDelta:], uint32(last-first))
+	if b.Attributes()&(attrLogAppendTime|attrLeaderTime) == 0 {
+		be.PutUint64(out[offMaxTimestamp:], uint64(end.newestMs))
+	}
+	if sequence := int64(b.BaseSequence()); sequence >= 0 {
+		be.PutUint32(out[offBaseSequence:], uint32((sequence+first-b.BaseOffset())&math.MaxInt32))
+	}
+	be.PutUint32(out[offCount:], uint32(n))
+	be.PutUint32(out[offCRC:], crc32.Checksum(out[offAttributes:], castagnoli))
+	return out, nil
+}
+
+// rawRecord is a record of which only the head was read.
+type rawRecord struct {
+	attributes             byte
+	timeDelta, offsetDelta int64
+	payload                []byte
+}
+
+// nextRecord returns the first of some decompressed records, without its length.
+func nextRecord(records []byte) (record, rest []byte, err error) {
+	size, k := binary.Varint(records)
+	if k <= 0 || size < minRecordLen-1 || size > int64(len(records)-k) {
+		return nil, nil, errRecordCut
+	}
+	return records[k : k+int(size)], records[k+int(size):], nil
+}
+
+func readRecordHead(record []byte) (rawRecord, error) {
+	timeDelta, timeLen := binary.Varint(record[1:])
+	if timeLen <= 0 {
+		return rawRecord{}, errRecordLength
+	}
+	offsetDelta, offsetLen := binary.Varint(record[1+timeLen:])
+	if offsetLen <= 0 {
+		return rawRecord{}, errRecordLength
+	}
+	return rawRecord{record[0], timeDelta, offsetDelta, record[1+timeLen+offsetLen:]}, nil
+}
+
+func (r *rawRecord) appendTo(dst []byte) []byte {
+	var mem [recordHead]byte
+	head := binary.AppendVarint(append(mem[:0], r.attributes), r.timeDelta)
+	head = binary.AppendVarint(head, r.offsetDelta)
+	dst = binary.AppendVarint(dst, int64(len(head)+len(r.payload)))
+	return append(append(dst, head...), r.payload...)
+}
