@@ -232,10 +232,10 @@ func (c *fakeCluster) Confirmed(_ context.Context, partitions []proxy.TopicParti
 	return out
 }
 
-func (c *fakeCluster) Leads(p proxy.TopicPartition) bool {
+func (c *fakeCluster) Leads(proxy.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.reads.noLease && !c.reads.deposed[p.Topic]
+	return !c.reads.noLease
 }
 
 func (c *fakeCluster) ReadReplicas(rack string, partitions []proxy.TopicPartition) []int32 {

@@ -117,32 +117,38 @@ func (f *fetching) stillServes(v *proxy.View, p *fetchPart) bool {
 	return now != nil && now.ID == p.topic.ID && f.follows(p)
 }
 
-// confirmEnds has a majority confirm, with LinearizableReads, that this node leads the
-// partitions whose end the client is about to be told (ReadIndex, Raft section 6.4). Records
-// need no confirmation, because brokers have only committed ones.
+// confirmEnds has a majority confirm that this node leads (ReadIndex, Raft section 6.4), where
+// the answer could show a high watermark that another leader has passed. A leader without a
+// lease always asks. With LinearizableReads every leader asks before it tells a client that it has
+// reached the end. Records need no confirmation, because brokers have only committed ones.
 func (f *fetching) confirmEnds() {
-	if !f.r.c.srv.cfg.LinearizableReads {
+	var doubted []*fetchPart
+	var keys []proxy.TopicPartition
+	for i := range f.parts {
+		p := &f.parts[i]
+		if p.code != 0 || p.followed {
+			continue
+		}
+		if key := p.topic.At(p.partition); !f.r.Cluster.Leads(key) || f.r.c.srv.cfg.LinearizableReads && f.atEnd(p) {
+			doubted, keys = append(doubted, p), append(keys, key)
+		}
+	}
+	if len(keys) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
-	var atEnd []*fetchPart
-	var keys []proxy.TopicPartition
-	for i := range f.parts {
-		p := &f.parts[i]
-		if p.code != 0 {
-			continue
-		}
-		if e, known := f.endsOf(ctx, p); known && p.offset < f.readable(e) {
-			continue // it gets records
-		}
-		atEnd, keys = append(atEnd, p), append(keys, p.topic.At(p.partition))
-	}
 	for i, ok := range confirmed(ctx, &f.r.Request, keys) {
 		if !ok {
-			atEnd[i].code = kerr.NotLeaderForPartition.Code
+			doubted[i].code = kerr.NotLeaderForPartition.Code
 		}
 	}
+}
+
+// atEnd reports whether the client may get no records of a partition.
+func (f *fetching) atEnd(p *fetchPart) bool {
+	e, known := f.endsOf(f.r.Context, p)
+	return !known || p.offset >= f.readable(e)
 }
 
 // confirmed reports for each partition whether a majority confirms that this node leads it.

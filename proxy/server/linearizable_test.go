@@ -97,3 +97,31 @@ func TestLeaderWithoutALeaseAsks(t *testing.T) {
 		}
 	}
 }
+
+// During a hand-over the successor may have acknowledged more. A consumer that is given the last
+// records would take the old high watermark for the end, too.
+func TestFetchWithoutALeaseAsks(t *testing.T) {
+	for _, linearizable := range []bool{false, true} {
+		f := newFixture(t, func(c *Config) { c.LinearizableReads = linearizable })
+		f.createTopic("orders", 1, nil)
+		f.fill("orders", 0, "a")
+		c := f.dial()
+		fetch := func(offset int64) kmsg.FetchResponseTopicPartition {
+			return do[*kmsg.FetchResponse](c, 12, fetchOf(0, fetchPart{name: "orders", offset: offset})).Topics[0].Partitions[0]
+		}
+		p := fetch(0)
+		f.cluster.behave(func() {
+			if p.HighWatermark != 1 || len(f.cluster.reads.asked) > 0 {
+				t.Errorf("with a lease: high watermark %d, asked about %v", p.HighWatermark, f.cluster.reads.asked)
+			}
+		})
+		for deposed, want := range map[bool]int64{true: -1, false: 1} {
+			f.cluster.behave(func() { f.cluster.reads.noLease, f.cluster.reads.deposed = true, map[uint64]bool{1: deposed} })
+			for offset := range int64(2) {
+				if p := fetch(offset); p.HighWatermark != want || deposed != (p.ErrorCode == kerr.NotLeaderForPartition.Code) {
+					t.Errorf("linearizable %v, deposed %v, offset %d: code %d, high watermark %d", linearizable, deposed, offset, p.ErrorCode, p.HighWatermark)
+				}
+			}
+		}
+	}
+}
