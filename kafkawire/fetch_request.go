@@ -28,6 +28,7 @@ type FetchPartition struct {
 	Topic       []byte
 	Partition   int32
 	FetchOffset int64
+	MaxBytes    int32
 }
 
 // The smallest encodings in bytes, over all served versions, by which array lengths are
@@ -138,7 +139,7 @@ func (w *fetchWalk) requestPartition(topic []byte) FetchPartition {
 	if w.version >= 5 {
 		w.int64() // log start offset, from followers only
 	}
-	w.int32() // max bytes
+	p.MaxBytes = w.int32()
 	w.skipTags()
 	return p
 }

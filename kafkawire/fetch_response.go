@@ -34,6 +34,7 @@ type FetchResponsePartition struct {
 // Offsets of fields from a response partition's start.
 const (
 	respErrorCode      = 4
+	respHighWatermark  = 6
 	respStableOffset   = 14
 	respLogStartOffset = 22
 )
@@ -41,6 +42,11 @@ const (
 // ErrorCode is the partition's Kafka error.
 func (p *FetchResponsePartition) ErrorCode() int16 {
 	return int16(binary.BigEndian.Uint16(p.head[respErrorCode:]))
+}
+
+// Ends returns the partition's last stable offset and its high watermark.
+func (p *FetchResponsePartition) Ends() (stable, end int64) {
+	return int64(binary.BigEndian.Uint64(p.head[respStableOffset:])), int64(binary.BigEndian.Uint64(p.head[respHighWatermark:]))
 }
 
 // SetErrorCode replaces the partition's error. Kafka sends no records with an

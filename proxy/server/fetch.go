@@ -27,6 +27,7 @@ import (
 //
 //   - A fetch session (KIP-227) belongs to its connection. The broker sees none (fetch_session.go).
 //   - Leader epochs are not checked.
+//   - A first batch above the request's limits is cut, if it may be a merged one (fetch_cut.go).
 //   - A poll ends when leadership of one of its partitions is lost.
 //   - If the broker would wait once for each partition, it does not wait at all. The node holds
 //     an empty answer back for a moment, and the client asks again.
@@ -49,6 +50,7 @@ type fetching struct {
 	compacted bool                 // a topic may hold fillers
 	deleted   bool                 // a partition's log starts above 0
 	adopted   bool                 // a partition has the leader epoch of its broker
+	small     bool                 // a partition's limit is below the size of a merged batch
 	noEpochs  bool                 // see hidesEpochs
 	next      int                  // index in parts at which find looks first
 	places    map[partitionKey]int // indexes in parts; nil until find needs them
@@ -64,6 +66,7 @@ type fetchPart struct {
 	topic     *proxy.Topic // as the View had it; nil if it did not
 	partition int32
 	offset    int64
+	limit     int   // bytes of records, by the partition's limit and the request's
 	start     int64 // committed log start offset, if it is served here
 	code      int16 // why this node does not serve it, 0 if it does
 
@@ -139,7 +142,7 @@ func (f *fetching) readParts() error {
 		if string(p.Topic) != name {
 			name = string(p.Topic)
 		}
-		f.parts = append(f.parts, fetchPart{name: name, partition: p.Partition, offset: p.FetchOffset})
+		f.parts = append(f.parts, fetchPart{name: name, partition: p.Partition, offset: p.FetchOffset, limit: int(p.MaxBytes)})
 		f.judge(&f.parts[len(f.parts)-1])
 	})
 	switch {
@@ -149,7 +152,13 @@ func (f *fetching) readParts() error {
 		return &client.Violation{Reason: "request is malformed", Err: err}
 	}
 	f.req = req
+	for i := range f.parts {
+		p := &f.parts[i]
+		p.limit = min(p.limit, int(req.MaxBytes))
+		f.small = f.small || p.limit < kafkawire.MaxMergedBytes
+	}
 	if most := f.r.c.srv.responses.Claim(&f.r.c.habits.claim, f.r.slot, int64(req.MaxBytes)); int64(req.MaxBytes) > most {
+		f.req.MaxBytes = int32(most)
 		// In all versions served, max_bytes follows replica id, max wait and min bytes.
 		binary.BigEndian.PutUint32(f.r.Body[12:], uint32(most))
 	}
@@ -172,8 +181,8 @@ func (f *fetching) forward() {
 		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
 	}
 	c := &upstream.Call{Frame: f.r.frame, Timeout: wait + f.r.BrokerTimeout, LostBy: f.lostBy, Done: f.answerWhole}
-	// Fillers, topic ids, hidden epochs and LogAppendTime are patched in a whole answer, so those are not streamed.
-	if len(f.parts) == 1 && !f.compacted && f.ids == nil && !f.noEpochs && !f.r.Settings.LeaderStamps(f.parts[0].topic) {
+	// Fillers, cuts, topic ids, hidden epochs and LogAppendTime need a whole answer, so those are not streamed.
+	if len(f.parts) == 1 && !f.compacted && !f.small && f.ids == nil && !f.noEpochs && !f.r.Settings.LeaderStamps(f.parts[0].topic) {
 		c.Offer = f.answerStream
 	}
 	f.r.Forward(c)
@@ -256,7 +265,7 @@ func (f *fetching) fetchServed(served int) error {
 		f.reply(f.failed(err))
 		return nil
 	}
-	f.reply(f.completed(resp))
+	f.reply(f.withPassedOver(f.completed(resp)))
 	return nil
 }
 

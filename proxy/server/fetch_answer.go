@@ -76,11 +76,11 @@ func (f *fetching) passOn(a patchedAnswer, raw []byte, held *memory.Hold) {
 		}
 		return
 	}
-	if a.outOfRange {
-		// completed asks the broker, whose answers this goroutine reads. They may come after a
+	if a.outOfRange || a.passedOver {
+		// Both ask the broker, whose answers this goroutine reads. They may come after a
 		// large one that needs the room.
 		held.Release()
-		f.r.Go(f.r.API, func() { f.reply(f.completed(a.decoded)) })
+		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.completed(a.decoded))) })
 		return
 	}
 	f.r.Held = held
@@ -92,6 +92,7 @@ type patchedAnswer struct {
 	first      int16               // the first error in it
 	records    bool                // a partition has records
 	outOfRange bool                // an offset is out of range
+	passedOver bool                // see fetching.passedOver
 	decoded    *kmsg.FetchResponse // nil if it can be passed on as it is
 }
 
@@ -102,14 +103,18 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 	if err != nil {
 		return a, err
 	}
-	decode := f.ids != nil
+	decode, room := f.ids != nil, int(f.req.MaxBytes)-len(body)
 	resp, err := kafkawire.WalkFetchResponse(f.r.Version, body, func(p *kafkawire.FetchResponsePartition) {
 		var asked *fetchPart
-		if f.compacted || f.deleted || f.adopted {
+		if f.compacted || f.deleted || f.adopted || f.small {
 			asked = f.find(string(p.Topic), p.Partition)
 			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
 			if asked != nil {
 				p.RaiseLogStart(asked.start)
+				_, oversized := kafkawire.Oversized(p.Records, asked.limit)
+				decode = decode || oversized
+				stable, end := p.Ends()
+				a.passedOver = a.passedOver || p.ErrorCode() == 0 && f.passedOver(asked, p.Records, ends{stable, end}, room)
 			}
 		}
 		f.showEpochs(asked, p.Records)
@@ -129,7 +134,7 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 			p.SetPreferredReadReplica(-1)
 		}
 	})
-	if err != nil || !decode && !a.outOfRange && resp.ErrorCode == 0 && resp.SessionID == 0 && !resp.Tagged {
+	if err != nil || !decode && !a.outOfRange && !a.passedOver && resp.ErrorCode == 0 && resp.SessionID == 0 && !resp.Tagged {
 		return a, err
 	}
 	a.decoded = kmsg.NewPtrFetchResponse()
@@ -178,13 +183,19 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
-			kafkawire.ShowBatches(p.RecordBatches)
-			f.showEpochs(asked, p.RecordBatches)
+			p.RecordBatches = f.shown(asked, asked.withinLimit(p.RecordBatches))
 			p.PreferredReadReplica = -1
 			p.DivergingEpoch, p.CurrentLeader, p.SnapshotID, p.UnknownTags = clean.DivergingEpoch, clean.CurrentLeader, clean.SnapshotID, kmsg.Tags{}
 		}
 	}
 	return f.addOthers(resp)
+}
+
+// shown changes a partition's batches, in place, to what its consumers see.
+func (f *fetching) shown(p *fetchPart, records []byte) []byte {
+	kafkawire.ShowBatches(records)
+	f.showEpochs(p, records)
+	return records
 }
 
 // find returns the requested partition, nil if the broker answers what was not asked.
