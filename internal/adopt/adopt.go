@@ -38,7 +38,7 @@ const (
 	CopySame     = "same"     // several logs of the same extent; whether the records are equal is only checked when they are adopted
 	CopyConflict = "conflict" // several logs of different extent
 	CopyEmpty    = "empty"    // nothing was ever written
-	CopyDeleted  = "deleted"  // it may be a deleted topic, back from a backup; only an order with its name adopts it
+	CopyDeleted  = "deleted"  // it may be a topic that was deleted; only an order with its name adopts it
 	CopyAside    = "aside"    // the catalog has a topic of that name; the broker's own is kept aside
 )
 
@@ -81,6 +81,8 @@ func (c *Adopter) report(held map[int32][]foreigntopics.ForeignTopic, silent map
 	for i := range out.Topics {
 		if f := &out.Topics[i]; monitor.TopicNamed(c.node, f.Name) != nil {
 			f.State = CopyAside
+		} else if mayBeDeleted(c.node, f.Name) {
+			f.State = CopyDeleted
 		}
 	}
 	return out

@@ -25,6 +25,8 @@ type AdoptOrder struct {
 	Discard []int32
 	// AbortOpen aborts the transactions that are open in the copies that are adopted.
 	AbortOpen bool
+
+	automatic bool // no operator has named the topic
 }
 
 // AdoptResult is the outcome of an AdoptOrder.
@@ -58,6 +60,9 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	}
 	topic, err := c.readCopies(ctx, p)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.refuseDeleted(ctx, o); err != nil {
 		return nil, err
 	}
 	if err := p.decide(c.node.WithBroker(c.node.Catalog().Voters())); err != nil {

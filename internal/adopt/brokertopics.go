@@ -159,6 +159,10 @@ func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 	if len(nodes) == 0 {
 		return c.notYet(name, silent)
 	}
+	if wasDeleted(c.node, name) {
+		return proxy.Errorf(kerr.TopicAlreadyExists, "the broker of node %s still holds a topic %q, and one of that name was deleted: "+
+			"delete it directly on that broker, or bring it back with `lockstep adopt %s`", strings.Join(nodes, ", "), name, name)
+	}
 	return &proxy.KafkaError{Code: kerr.TopicAlreadyExists.Code, Message: fmt.Sprintf(
 		"the broker of node %s holds a topic %q from before lockstep: `lockstep adopt %s` adopts it", strings.Join(nodes, ", "), name, name)}
 }

@@ -29,7 +29,7 @@ func upgraded(n *raftnode.Node) (is bool) {
 
 // AdoptEmpty implements requests.TopicChecker. A topic that can never be adopted is left to be replaced.
 func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error) {
-	if !upgraded(c.node) || wasDeleted(c.node, name) || monitor.TopicNamed(c.node, name) != nil {
+	if !upgraded(c.node) || mayBeDeleted(c.node, name) || monitor.TopicNamed(c.node, name) != nil {
 		return false, nil
 	}
 	ask, cancel := context.WithTimeout(ctx, emptyTimeout)
@@ -41,7 +41,7 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 	if len(copies) == 0 {
 		return false, nil
 	}
-	_, err := c.adopt(ctx, AdoptOrder{Topic: name, From: withMostPartitions(copies)})
+	_, err := c.adopt(ctx, AdoptOrder{Topic: name, From: withMostPartitions(copies), automatic: true})
 	switch {
 	case err == nil:
 		return true, nil

@@ -11,3 +11,6 @@ import (
 func (c *Adopter) CheckTopicKnown(ctx context.Context, s *foreigntopics.Content, config map[string]string) error {
 	return c.checkTopicKnown(ctx, s, config)
 }
+
+// Automatic returns the order of an adoption that no operator has asked for.
+func Automatic(topic string) AdoptOrder { return AdoptOrder{Topic: topic, automatic: true} }

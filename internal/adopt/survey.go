@@ -61,16 +61,19 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 	if s.level < fsm.WitnessLevel || !known.Done && missing != "" {
 		return nil
 	}
-	var waiting []string
+	var waiting, deleted []string
 	if len(r.Silent) > 0 { // they may hold them
 		waiting = slices.Clone(known.Waiting)
 	}
 	for _, t := range r.Topics {
 		free := t.State == CopyEmpty && upgraded(s.c.node)
-		if !free && t.State != CopyAside && t.State != CopyDeleted && !wasDeleted(s.c.node, t.Name) {
+		if t.State == CopyDeleted {
+			deleted = append(deleted, t.Name)
+		} else if !free && t.State != CopyAside {
 			waiting = append(waiting, t.Name)
 		}
 	}
+	s.c.deleted.Set(deleted)
 	slices.Sort(waiting)
 	waiting = slices.Compact(waiting)
 	for i, size := 0, 0; i < len(waiting); i++ {
@@ -146,10 +149,10 @@ func (c *Adopter) Findings() (problems, warnings []string) {
 	case awaited:
 		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unsurveyed.Get(), ": ")}, nil
 	case len(known.Waiting) == 0:
-		return nil, nil
+		return nil, c.deletedWarnings()
 	case c.cfg.TakeOver != nil:
-		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, nil
+		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, c.deletedWarnings()
 	default:
-		return nil, []string{fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0])}
+		return nil, append(c.deletedWarnings(), fmt.Sprintf("%d topics from before lockstep wait for adoption, such as %s: `lockstep adopt` lists them", len(known.Waiting), known.Waiting[0]))
 	}
 }

@@ -1,0 +1,53 @@
+package adopt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/raftnode"
+)
+
+// A broker keeps a deleted topic if its node lost data_dir before it learned of the deletion. That node
+// then calls the topic foreign. Only the catalog knows better.
+
+// warnAtDeletedNames is from how many names of deleted topics on status warns of their limit.
+const warnAtDeletedNames = fsm.MaxDeletedNames * 4 / 5
+
+var errMayBeDeleted = errors.New("a topic of that name may have been deleted, so only `lockstep adopt NAME` adopts it")
+
+func mayBeDeleted(n *raftnode.Node, name string) (may bool) {
+	n.Catalog().Read(func(g *fsm.Group) { may = g.Catalog.MayBeDeleted(name) })
+	return may
+}
+
+// refuseDeleted ends an adoption that no operator has ordered, if it could bring a deleted topic back.
+// It is called after the reservation: a topic that is created later makes that void.
+func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptOrder) error {
+	if !o.automatic {
+		return nil
+	}
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	if mayBeDeleted(c.node, o.Topic) {
+		return fmt.Errorf("%w: %w", ErrNotAdoptable, errMayBeDeleted)
+	}
+	return nil
+}
+
+// deletedWarnings says what deleted topics have left behind.
+func (c *Adopter) deletedWarnings() (warnings []string) {
+	if held := c.deleted.Get(); len(held) > 0 {
+		warnings = append(warnings, fmt.Sprintf("brokers hold %d topics that may have been deleted, such as %s: `lockstep adopt` lists them; "+
+			"delete each directly on its broker, or bring it back with `lockstep adopt NAME`", len(held), held[0]))
+	}
+	var names int
+	c.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })
+	if c.cfg.AutoAdopt && names >= warnAtDeletedNames {
+		warnings = append(warnings, fmt.Sprintf("the catalog has %d of at most %d names of deleted topics; from that limit on, "+
+			"topics on the brokers are adopted only by `lockstep adopt NAME`: set topics.adopt to ask", names, fsm.MaxDeletedNames))
+	}
+	return warnings
+}
