@@ -30,6 +30,7 @@ type Group interface{ Read(func(*fsm.Group)) }
 // Meter has the sizes as last measured. Any goroutine may use it.
 type Meter struct {
 	limits Limits
+	read   func(func(*fsm.Group)) // visits the Raft groups in order
 	stop   func()
 
 	mu             sync.Mutex // guards what follows
@@ -38,18 +39,24 @@ type Meter struct {
 }
 
 // New returns a meter that has measured nothing yet.
-func New(limits Limits) *Meter { return &Meter{limits: limits, stop: func() {}} }
+func New[G Group](limits Limits, groups func() []G) *Meter {
+	return &Meter{limits: limits, stop: func() {}, read: func(f func(*fsm.Group)) {
+		for _, g := range groups() {
+			g.Read(f)
+		}
+	}}
+}
 
 // Open measures the groups every second, until Close. A state machine waits while it is measured, so a
 // large one is measured less often.
-func (m *Meter) Open(groups []Group) {
+func (m *Meter) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	m.stop = func() { cancel(); running.Wait() }
 	running.Go(func() {
 		for took := time.Duration(0); watch.Pause(ctx, min(max(time.Second, 200*took), time.Minute)); {
 			began := time.Now()
-			m.measure(groups)
+			m.measure()
 			took = time.Since(began)
 		}
 	})
@@ -58,14 +65,13 @@ func (m *Meter) Open(groups []Group) {
 // Close stops the measuring.
 func (m *Meter) Close() { m.stop() }
 
-func (m *Meter) measure(groups []Group) {
-	states, consumerGroups := make([]int, len(groups)), 0
-	for i, g := range groups {
-		g.Read(func(s *fsm.Group) {
-			all, consumers := s.Size()
-			states[i], consumerGroups = all, consumerGroups+consumers
-		})
-	}
+func (m *Meter) measure() {
+	var states []int
+	consumerGroups := 0
+	m.read(func(s *fsm.Group) {
+		all, consumers := s.Size()
+		states, consumerGroups = append(states, all), consumerGroups+consumers
+	})
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.states, m.consumerGroups = states, consumerGroups

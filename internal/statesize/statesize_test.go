@@ -36,8 +36,9 @@ func (c *catalog) hold(groups int) {
 
 func TestWarnsAtHalfAndFillsAtTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, m := &catalog{state: fsm.NewGroup(fsm.CatalogGroup)}, New(Limits{State: 4 << 20, ConsumerGroups: 3 << 20})
-		m.Open([]Group{c})
+		c := &catalog{state: fsm.NewGroup(fsm.CatalogGroup)}
+		m := New(Limits{State: 4 << 20, ConsumerGroups: 3 << 20}, func() []*catalog { return []*catalog{c} })
+		m.Open()
 		defer m.Close()
 		for _, want := range []struct {
 			groups, problems, warnings int

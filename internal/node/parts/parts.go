@@ -2,13 +2,16 @@
 package parts
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/controller"
+	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/statesize"
 	"lockstep/internal/transactions"
 )
 
@@ -20,6 +23,7 @@ type Parts struct {
 	*adopt.Adopter         // takes over topics from before Lockstep
 
 	Transactions *transactions.Transactions
+	StateSize    *statesize.Meter
 }
 
 // Config has the settings of each part.
@@ -30,6 +34,7 @@ type Config struct {
 	Adopter    adopt.Config
 
 	Transactions transactions.Config
+	StateLimits  statesize.Limits // lower in tests; zero: statesize.Default
 }
 
 // Applier is what the parts ask of the applier.
@@ -42,9 +47,16 @@ type Applier interface {
 // Connect creates the parts of a node that is not open yet. If foreign is nil, the broker has no
 // topics of its own.
 func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopics) *Parts {
-	p := new(Parts)
+	p := &Parts{StateSize: statesize.New(cmp.Or(cfg.StateLimits, statesize.Default), n.Groups)}
+	ofBroker := cfg.Requests.GroupSettings
+	cfg.Requests.GroupSettings = func() coordinator.Settings {
+		s := ofBroker()
+		s.Full = p.StateSize.ConsumerGroupsFull()
+		return s
+	}
+	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings)
+		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings)
 	cfg.Monitor.Surveys = foreign != nil
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	var brokers *adopt.BrokerTopics
@@ -67,10 +79,12 @@ func (p *Parts) Open() {
 	p.Transactions.Open()
 	p.Controller.Open()
 	p.Adopter.Open()
+	p.StateSize.Open()
 }
 
 // Close stops all parts.
 func (p *Parts) Close() {
+	p.StateSize.Close()
 	p.Adopter.Close()
 	p.Controller.Close()
 	p.Transactions.Close()

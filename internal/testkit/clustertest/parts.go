@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/node/parts"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/statesize"
 	"lockstep/internal/transactions"
 	"lockstep/internal/watch"
 )
@@ -43,6 +44,7 @@ type Config struct {
 	OffsetsRetention time.Duration
 	IdleAfter        time.Duration
 	AccessApplied    *watch.Index
+	StateLimits      statesize.Limits
 
 	Transactions transactions.Config // without Self and Logger
 }
@@ -75,7 +77,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	}
 	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
 	return parts.Connect(parts.Config{
-		Transactions: cfg.Transactions,
+		Transactions: cfg.Transactions, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
