@@ -99,10 +99,10 @@ type Catalog struct {
 	reserved        map[uint64]string         // topic names by reserved id; see ReserveTopic
 	deletedNames    []string                  // of deleted topics, the newest last
 
-	FeatureLevel int       // known to every member
-	TopicSeed    TopicSeed // 0 at feature level 0
-	Survey       Survey
-	Defaults     Defaults
+	FeatureLevel int // known to every member
+	Seeds
+	Survey   Survey
+	Defaults Defaults
 
 	term uint64 // Raft's term of the entry that is being applied
 }

@@ -36,6 +36,16 @@ type RaiseFeatureLevel struct {
 	Level int `json:"level"`
 	// Seed becomes the catalog's seed if it has none yet.
 	Seed TopicSeed `json:"seed,omitempty"`
+	// HashKey becomes the catalog's key if it has none yet. From MajorityLevel on.
+	HashKey string `json:"hash_key,omitempty"`
+}
+
+// Seeds are the random values of a cluster. They are set once.
+type Seeds struct {
+	TopicSeed TopicSeed // 0 at feature level 0
+	// HashKey is a secret. It keys the hashes of records that nodes show, so that these can be
+	// compared and tell nothing else.
+	HashKey string
 }
 
 // TopicSeed is part of the topic ids that clients see. It is random, so that a cluster that
@@ -89,6 +99,9 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 	c.Survey.Done = c.Survey.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // an upgrade must not stop clients
 	c.Survey.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
 	c.FeatureLevel, c.TopicSeed = a.Level, seed
+	if a.Level >= MajorityLevel && c.HashKey == "" {
+		c.HashKey = a.HashKey
+	}
 	if a.Level >= CoordinatorLevel && c.term == 0 {
 		clear(c.ConsumerGroups) // state machines that follow only the partitions do not need them any longer
 	}

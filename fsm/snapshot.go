@@ -235,6 +235,7 @@ type catalogState struct {
 	DeletedNames     []string          `json:"former,omitempty"`
 	FeatureLevel     int               `json:"feature_level,omitempty"`
 	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
+	HashKey          string            `json:"hash_key,omitempty"`
 	Survey           Survey            `json:"survey,omitzero"`
 	Defaults         Defaults          `json:"defaults,omitzero"`
 }
@@ -251,6 +252,7 @@ func (c *Catalog) state() *catalogState {
 		DeletedNames:     c.deletedNames,
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
+		HashKey:          c.HashKey,
 		Survey:           c.Survey,
 		Defaults:         c.Defaults,
 	}
@@ -303,6 +305,9 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("%d names of deleted topics", len(c.deletedNames))
 	}
 	c.FeatureLevel, c.TopicSeed, c.Survey, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Survey, s.Defaults
+	if c.HashKey = s.HashKey; c.HashKey != "" && c.FeatureLevel < MajorityLevel {
+		r.Fail("a key for hashes at feature level %d", c.FeatureLevel)
+	}
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}

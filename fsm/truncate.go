@@ -141,7 +141,7 @@ func (p *Partition) checkTruncate(a *Truncate, index uint64) Result {
 		return rejected(kerr.InvalidRequest.Code, "sequence %d at offset %d, not %d", seq, a.Offset, a.Sequence)
 	}
 	if i, ok := slices.BinarySearchFunc(p.HashPoints, a.Offset, compareOffset); ok && p.HashPoints[i].Hash != a.Hash {
-		return rejected(kerr.InvalidRequest.Code, "hash %016x at offset %d, not %016x", p.HashPoints[i].Hash, a.Offset, a.Hash)
+		return rejected(kerr.InvalidRequest.Code, "the log has another hash at offset %d", a.Offset)
 	}
 	return Result{}
 }

@@ -184,8 +184,8 @@ func (it Item) differsInHeader(got Item) string {
 		return fmt.Sprintf("holds offsets %d+%d, committed are %d+%d", got.Base, got.Count, it.Base, it.Count)
 	case got.Sequence != it.Sequence:
 		return fmt.Sprintf("has sequence %d, committed is %d", got.Sequence, it.Sequence)
-	case got.CRC != it.CRC:
-		return fmt.Sprintf("has CRC %08x, committed is %08x", got.CRC, it.CRC)
+	case got.CRC != it.CRC: // not shown: a CRC lets a reader of the log test guesses at the records
+		return "has another CRC than the committed one"
 	}
 	return ""
 }

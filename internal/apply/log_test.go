@@ -159,7 +159,7 @@ func TestForeignRecords(t *testing.T) {
 		w.commit(1, fsm.AppendCommand(tpA, makeBatch(1, 9, 100)))
 		w.local.rawAppend(t, "a", 0, stamped(1, 1)) // its place, its writer, its number, other bytes
 		w.start()
-		w.wantQuarantine(tpA, "has CRC")
+		w.wantQuarantine(tpA, "has another CRC")
 	})
 	t.Run("the end inside a batch", func(t *testing.T) {
 		w := newWorld(t, 1, nil)

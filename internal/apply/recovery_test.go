@@ -199,7 +199,7 @@ func TestOtherBatchAtTheCheckpoint(t *testing.T) {
 			w.broker.start()
 			w.local.rawAppend(t, "a", 0, kafkawire.Stamp(nil, makeBatch(1, 9, 200), partlog.ProducerID(1), 0, 1))
 			w.start()
-			w.wantQuarantine(tpA, "has CRC")
+			w.wantQuarantine(tpA, "has another CRC")
 			w.paths(map[Path]uint64{PathQuarantine: 1})
 		})
 	}

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	secret "crypto/rand"
 	"math/rand/v2"
 	"time"
 
@@ -46,6 +47,9 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 		return
 	}
 	order := fsm.RaiseFeatureLevel{Level: level, Seed: fsm.TopicSeed(rand.Uint64()>>1 | 1)}
+	if level >= fsm.MajorityLevel {
+		order.HashKey = secret.Text()
+	}
 	if err := c.submit(ctx, fsm.KindRaiseFeatureLevel, order); err != nil {
 		c.log.Debug("cannot raise the feature level yet", "level", level, "error", err)
 		return

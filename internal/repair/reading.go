@@ -82,7 +82,7 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
 		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
 	case !b.ChecksumOK():
-		return newFinding(CauseCorrupt, base, "the batch there does not have its checksum, %08x", b.CRC())
+		return newFinding(CauseCorrupt, base, "the batch there does not have its checksum")
 	case partlog.Foreign(tp.Topic, b) != "":
 		return newFinding(CauseForeign, base, "the batch there %s", partlog.Foreign(tp.Topic, b))
 	case base > r.Offset && !compacted:
@@ -116,8 +116,8 @@ func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition) *finding {
 	after := r.Advance(it)
 	r.Next, r.Hash = after.Next, after.Hash // the offset moves only if nothing is found
 	if w := want.LastBatch; it.End() == want.NextOffset && w.Count > 0 && it.Header != w && !(r.first && it.IsRestOf(w)) {
-		return newFinding(CauseDivergent, it.Base, "the last batch there holds %d offsets with CRC %08x, committed are %d with CRC %08x at offset %d",
-			it.Count, it.CRC, w.Count, w.CRC, w.Base)
+		return newFinding(CauseDivergent, it.Base, "the last batch there is not the committed one: it holds %d offsets, committed are %d at offset %d",
+			it.Count, w.Count, w.Base)
 	}
 	return r.compareHash(want, it.Base, it.End())
 }
@@ -136,7 +136,7 @@ func (r *reading) compareHash(want *fsm.Partition, base, next int64) *finding {
 	case !ok:
 		return nil
 	case r.chained && r.Hash != hash:
-		return newFinding(CauseDivergent, r.anchor, "something between there and offset %d is not what was committed: its hash is %016x, not %016x", next, r.Hash, hash)
+		return newFinding(CauseDivergent, r.anchor, "something between there and offset %d is not what was committed: its hash differs", next)
 	}
 	r.chained, r.Hash, r.anchor = true, hash, next
 	return nil

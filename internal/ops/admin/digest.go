@@ -25,6 +25,8 @@ type PartitionInfo struct {
 	Start     int64  `json:"start"` // committed log start offset
 	End       int64  `json:"end"`   // log end offset
 	Hash      string `json:"hash"`  // of the log below End
+	// HashKey identifies the key of this node's hashes: empty if they are plain, UnknownKey if Hash is withheld.
+	HashKey string `json:"hash_key,omitempty"`
 	// Compacted is true if brokers may have removed records of the topic, each at its own
 	// time.
 	Compacted bool `json:"compacted,omitempty"`
@@ -39,7 +41,8 @@ type PartitionInfo struct {
 }
 
 // BatchDigest is one batch of a broker's log, without its leader epoch, which differs
-// between brokers. A marker has the length and the CRC of its canonical form.
+// between brokers. A marker has the length and the CRC of its canonical form. CRC and hashes
+// are keyed; see hashkey.go.
 type BatchDigest struct {
 	Base   int64  `json:"base"`
 	Last   int64  `json:"last"`  // offset of the last record
@@ -75,15 +78,25 @@ type LogDigest struct {
 // partitions lists the partitions of this node's state machines.
 func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	out, keeps := []PartitionInfo{}, s.cfg.KeepsDeletedRecords()
+	key, unknown := s.hashKey()
+	var hashes []uint64
 	for _, g := range s.node.Groups() {
 		g.Read(func(st *fsm.Group) {
 			for tp, p := range st.Partitions {
 				compacted := s.cfg.Compacted(tp.Topic)
 				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition, Group: st.ID,
-					Start: p.LogStart, End: p.NextOffset, Hash: hashText(p.Hash), Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps,
+					Start: p.LogStart, End: p.NextOffset, Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps,
 					Unstable: p.NextOffset - p.StableOffset(), Unhashed: st.Topics[tp.Topic].Adopted.Unhashed(tp.Partition)})
+				hashes = append(hashes, p.Hash)
 			}
 		})
+	}
+	id := key.id()
+	for i := range out { // not while the state machines wait
+		p := &out[i]
+		if p.HashKey = UnknownKey; unknown == nil {
+			p.HashKey, p.Hash = id, key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])
+		}
 	}
 	slices.SortFunc(out, func(a, b PartitionInfo) int {
 		return cmp.Or(cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition))
@@ -104,6 +117,12 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	ctx, log := r.Context(), s.digestedLog(topic, int32(partition))
+	key, err := s.hashKey()
+	onlyEnds := r.URL.Query().Get("ends") == "true"
+	if err != nil && !onlyEnds {
+		writeError(w, http.StatusServiceUnavailable, err)
+		return
+	}
 	head, err := log.ends(ctx, s.cfg.Transactions)
 	if err != nil {
 		writeError(w, http.StatusBadGateway, fmt.Errorf("read the log end offset: %w", err))
@@ -115,8 +134,8 @@ func (s *Server) digest(w http.ResponseWriter, r *http.Request) {
 	if err := lines.Encode(head); err != nil {
 		return // the client is gone
 	}
-	if head.Start < head.End && r.URL.Query().Get("ends") != "true" {
-		err = log.batches(ctx, head, r.URL.Query().Get("records") == "true", func(d BatchDigest) error { return lines.Encode(d) })
+	if head.Start < head.End && !onlyEnds {
+		err = log.batches(ctx, head, key.of(log.tp), r.URL.Query().Get("records") == "true", func(d BatchDigest) error { return lines.Encode(d) })
 	}
 	if err != nil {
 		_ = lines.Encode(map[string]string{"error": err.Error()}) // the header is already sent
@@ -158,7 +177,7 @@ func (l *digestedLog) ends(ctx context.Context, transactions func(fsm.TP) (bool,
 }
 
 // batches emits the other lines.
-func (l *digestedLog) batches(ctx context.Context, head LogDigest, records bool, emit func(BatchDigest) error) error {
+func (l *digestedLog) batches(ctx context.Context, head LogDigest, h *hasher, records bool, emit func(BatchDigest) error) error {
 	var at partlog.Position
 	one := func(raw []byte, fate broker.Fate) error {
 		b, rest, err := kafkawire.ParseBatch(partlog.AsCommitted(l.tp.Topic, l.adoptedEnd, raw))
@@ -170,13 +189,13 @@ func (l *digestedLog) batches(ctx context.Context, head LogDigest, records bool,
 		}
 		it := partlog.Of(b)
 		at = at.Advance(it)
-		d := BatchDigest{Base: it.Base, Last: partlog.LastOffset(b), Count: b.Count(), Length: it.Length, CRC: it.CRC,
+		d := BatchDigest{Base: it.Base, Last: partlog.LastOffset(b), Count: b.Count(), Length: it.Length, CRC: h.batch(it.Base, it.CRC),
 			OK: b.ChecksumOK(), Horizon: b.Attributes()&attrDeleteHorizon != 0, Fate: fate}
 		if head.Start == 0 {
-			d.Hash = hashText(at.Hash)
+			d.Hash = h.chain(at.Hash)
 		}
 		if records {
-			return survivors(b, d, emit)
+			return survivors(b, d, h, emit)
 		}
 		return emit(d)
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/fnv"
 
 	"lockstep/kafkawire"
 )
@@ -38,7 +37,7 @@ func (b *BatchDigest) EachRecord(fn func(offset int64, hash uint64)) error {
 
 // survivors writes the records of a batch in one or more lines. All but the last line
 // have More set.
-func survivors(b kafkawire.Batch, d BatchDigest, emit func(BatchDigest) error) error {
+func survivors(b kafkawire.Batch, d BatchDigest, h *hasher, emit func(BatchDigest) error) error {
 	if b.IsFiller() || b.IsControl() {
 		return emit(d)
 	}
@@ -53,13 +52,8 @@ func survivors(b kafkawire.Batch, d BatchDigest, emit func(BatchDigest) error) e
 			}
 			line, held = line[:0], 0
 		}
-		h := fnv.New64a()
-		var at [8]byte
-		binary.BigEndian.PutUint64(at[:], uint64(r.TimestampMs))
-		h.Write(at[:])
-		h.Write(r.Payload)
 		line = binary.AppendUvarint(line, uint64(r.OffsetDelta))
-		line = binary.BigEndian.AppendUint64(line, h.Sum64())
+		line = binary.BigEndian.AppendUint64(line, h.record(d.Base+int64(r.OffsetDelta), r.TimestampMs, r.Payload))
 		held++
 		return true
 	})

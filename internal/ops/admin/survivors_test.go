@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"lockstep/fsm"
 	"lockstep/kafkawire"
 )
 
@@ -28,7 +29,7 @@ func TestSurvivorsNameEveryRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 		more := true
-		err = survivors(b, BatchDigest{Base: 1 << 40, Last: 1<<40 + int64(to-from) - 1}, func(d BatchDigest) error {
+		err = survivors(b, BatchDigest{Base: 1<<40 + int64(from), Last: 1<<40 + int64(to) - 1}, hashKey("secret").of(fsm.TP{}), func(d BatchDigest) error {
 			line, err := json.Marshal(d)
 			if err != nil || len(line) > maxLine || !more {
 				t.Fatalf("a line of %d bytes, %v", len(line), err)
@@ -60,11 +61,11 @@ func TestSurvivorsNameEveryRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := 0
-	if err := survivors(filler, BatchDigest{Last: 19}, func(d BatchDigest) error { lines += 1 + len(d.Records); return nil }); err != nil || lines != 1 {
+	if err := survivors(filler, BatchDigest{Last: 19}, &hasher{}, func(d BatchDigest) error { lines += 1 + len(d.Records); return nil }); err != nil || lines != 1 {
 		t.Errorf("a filler: %d, %v", lines, err)
 	}
 	stop := errors.New("stop")
-	if err := survivors(filler, BatchDigest{Last: 19}, func(BatchDigest) error { return stop }); !errors.Is(err, stop) {
+	if err := survivors(filler, BatchDigest{Last: 19}, &hasher{}, func(BatchDigest) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("%v", err)
 	}
 }

@@ -36,7 +36,7 @@ func (l *log) step(p *Partition) error {
 		return fmt.Errorf("node %d: batch %d-%d comes after offset %d", l.node, b.Base, b.Last, l.next)
 	}
 	if !b.OK {
-		p.differ(b.Base, "the batch on node %d is damaged: its body does not have the checksum %08x", l.node, b.CRC)
+		p.differ(b.Base, "the batch on node %d is damaged: its body does not have the checksum that it names", l.node)
 	}
 	l.cur, l.next = &b, b.Last+1
 	return nil
@@ -124,7 +124,8 @@ func (p *Partition) overlap(logs []*log) error {
 		return errStartInsideBatch
 	}
 	var chain partlog.Position
-	defer func() { p.Digest = fmt.Sprintf("%016x", chain.Hash) }()
+	whole := "" // the hash that the state machines show, if the logs begin at 0
+	defer func() { p.Digest = cmp.Or(whole, fmt.Sprintf("%016x", chain.Hash)) }()
 	for before := p.run.differences; ; {
 		at := lowest(logs, p.End)
 		if at == nil {
@@ -135,7 +136,9 @@ func (p *Partition) overlap(logs []*log) error {
 			return nil
 		}
 		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.Base, CRC: at.CRC}, Length: at.Length})
-		p.Batches++
+		if p.Batches++; p.Start == 0 {
+			whole = at.Hash
+		}
 		p.run.reached(at.Last + 1)
 		for _, l := range here {
 			if err := l.step(p); err != nil {

@@ -129,6 +129,7 @@ type run struct {
 	parts  map[key]*Partition
 	placed map[uint32][]int32 // the nodes of each group that is not on every node
 	report Report
+	key    string // id of the key of the newest hashes
 
 	passed, total int64 // offsets: of compared partitions, and of all
 	waitedForKeys time.Duration
@@ -147,6 +148,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 	if err != nil {
 		return nil, err
 	}
+	firstKey := r.key
 	r.begin(fsms)
 	if len(r.parts) == 0 && cfg.Topic != "" {
 		return nil, fmt.Errorf("%w %q", ErrNoTopic, cfg.Topic)
@@ -165,7 +167,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 		return nil, err
 	}
 	r.dropDeleted(fsms)
-	if r.compactedSince(fsms) {
+	if r.compactedSince(fsms) || r.key != firstKey {
 		return Run(ctx, client, cfg)
 	}
 	r.checkCommitted(fsms)
@@ -206,7 +208,7 @@ func (r *run) sorted() []*Partition {
 // state holds the partitions of one node's state machines.
 type state map[key]admin.PartitionInfo
 
-func (r *run) readPartitions(ctx context.Context) (map[int32]state, error) {
+func (r *run) askPartitions(ctx context.Context) (map[int32]state, error) {
 	out := make(map[int32]state, len(r.nodes))
 	for _, n := range r.nodes {
 		infos, err := r.client.Partitions(ctx, n.addr)

@@ -1,0 +1,105 @@
+package admin
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"hash"
+	"hash/fnv"
+
+	"lockstep/fsm"
+)
+
+// Anyone may read hashes here. A plain hash or CRC would let them test guesses at a record. So each
+// is keyed with a secret of the catalog, and with its place, or it would show which records are equal.
+// While a node may have an older build, which has no key, the hashes are plain and so comparable.
+
+// UnknownKey is the key id of a node that cannot tell yet whether its cluster has a key.
+const UnknownKey = "unknown"
+
+var errUnknownKey = errors.New("this node has not read the catalog yet, which has the key of the hashes: see lockstep status")
+
+// What a keyed hash is of.
+const (
+	ofKey byte = iota
+	ofChain
+	ofBatch
+	ofRecord
+)
+
+// hashKey is the catalog's key. The zero value leaves hashes plain.
+type hashKey string
+
+// hashKey returns the key, or errUnknownKey. A catalog without a key may just be an old one.
+func (s *Server) hashKey() (key hashKey, err error) {
+	current, level := s.cluster.View().CatalogReady, 0
+	s.node.Catalog().Read(func(g *fsm.Group) { key, level = hashKey(g.Catalog.HashKey), g.Catalog.FeatureLevel })
+	if key == "" && (!current || level >= fsm.MajorityLevel) {
+		return "", errUnknownKey
+	}
+	return key, nil
+}
+
+// id tells keys apart. It is empty for plain hashes.
+func (k hashKey) id() string {
+	if k == "" {
+		return ""
+	}
+	return hashText(k.of(fsm.TP{}).sum(ofKey, 0, 0, nil))
+}
+
+// of returns the hasher of a partition.
+func (k hashKey) of(tp fsm.TP) *hasher {
+	if k == "" {
+		return &hasher{}
+	}
+	return &hasher{mac: hmac.New(sha256.New, []byte(k)), tp: tp}
+}
+
+// hasher makes the hashes of one partition. One goroutine uses it.
+type hasher struct {
+	mac hash.Hash // nil: plain
+	tp  fsm.TP
+	buf []byte
+}
+
+func (h *hasher) sum(what byte, offset int64, value uint64, data []byte) uint64 {
+	h.buf = append(h.buf[:0], what)
+	for _, v := range [...]uint64{h.tp.Topic, uint64(h.tp.Partition), uint64(offset), value} {
+		h.buf = binary.BigEndian.AppendUint64(h.buf, v)
+	}
+	h.mac.Reset()
+	h.mac.Write(h.buf)
+	h.mac.Write(data)
+	h.buf = h.mac.Sum(h.buf[:0])
+	return binary.BigEndian.Uint64(h.buf)
+}
+
+// chain shows the hash of a log.
+func (h *hasher) chain(plain uint64) string {
+	if h.mac == nil {
+		return hashText(plain)
+	}
+	return hashText(h.sum(ofChain, 0, plain, nil))
+}
+
+// batch shows the CRC of a batch.
+func (h *hasher) batch(base int64, crc uint32) uint32 {
+	if h.mac == nil {
+		return crc
+	}
+	return uint32(h.sum(ofBatch, base, uint64(crc), nil))
+}
+
+// record hashes the timestamp, key, value and headers of a record.
+func (h *hasher) record(offset, timestampMs int64, payload []byte) uint64 {
+	if h.mac != nil {
+		return h.sum(ofRecord, offset, uint64(timestampMs), payload)
+	}
+	plain := fnv.New64a()
+	h.buf = binary.BigEndian.AppendUint64(h.buf[:0], uint64(timestampMs))
+	plain.Write(h.buf)
+	plain.Write(payload)
+	return plain.Sum64()
+}
