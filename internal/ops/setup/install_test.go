@@ -67,7 +67,7 @@ func TestInstallOverwritesOnlyIfAsked(t *testing.T) {
 
 // A new broker keeps the controller's listener with which it was formatted.
 func TestInstallFitsTheBrokersController(t *testing.T) {
-	s := newSite(t, mixedBroker+keystore(t, testcert.NewCA(t, "company"), "*.example")).create()
+	s := newMixedSite(t, keystore(t, testcert.NewCA(t, "company"), "*.example")).create()
 	own := "listeners=PLAINTEXT://:9092,QUORUM://:9099\ncontroller.listener.names=QUORUM\ncontroller.quorum.voters=7@127.0.0.1:9099\nearly.start.listeners=PLAINTEXT\n"
 	o := InstallOptions{Folder: s.file(2, ""), Group: -1, BrokerFile: write(t, filepath.Join(t.TempDir(), "server.properties"), strings.ReplaceAll(own, "9099", "9094"))}
 	_, err := Install(o)
@@ -98,7 +98,7 @@ func TestFailedChangesAreTakenBack(t *testing.T) {
 }
 
 func TestAdd(t *testing.T) {
-	s := newSite(t, mixedBroker+keystore(t, testcert.NewCA(t, "company"), "*.example")).create()
+	s := newMixedSite(t, keystore(t, testcert.NewCA(t, "company"), "*.example")).create()
 	before := contents(s.Dir)
 	_, err := Add(s.Dir, "kafka-2.example", false, s.Certificates)
 	wantError(t, err, "node 2 already")

@@ -51,7 +51,33 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	if err := p.chooseSecurity(b); err != nil {
 		return nil, err
 	}
-	return notes, p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
+	moved, err := p.movedInterfaces(b, len(o.Listeners) > 0)
+	if err != nil {
+		return nil, err
+	}
+	return append(notes, moved...), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
+}
+
+// movedInterfaces names the listeners that are bound to another interface than that of the first
+// node's name. New nodes know only their names, and bind these listeners there. If the broker has
+// users and such a listener has no login, its network was its only protection: the operator must
+// have chosen it.
+func (p *Plan) movedInterfaces(b *Broker, chosen bool) (notes []string, err error) {
+	first := p.Nodes[0].Name
+	for _, l := range p.Listeners {
+		host, _ := cleanHost(l.Bound.Host)
+		if kafkaconf.IsLoopback(first) || l.Bound.Everywhere() || kafkaconf.IsLoopback(l.Bound.Host) || host == first {
+			continue
+		}
+		what := fmt.Sprintf("is bound to the interface of %s. New nodes bind it to their own names, and it is open to all who reach those", l.Bound.Host)
+		login := configs.Authenticated(l.Protocol) || configs.Encrypted(l.Protocol) && b.Settings.ClientAuth(l.Listener) == configs.ClientAuthRequired
+		if !login && p.User != "" && !chosen {
+			return nil, fmt.Errorf("the listener %q needs no login, and %s: if it is private, name the machines by their addresses in its network, "+
+				"or leave it out of --listeners, which closes it; to open it, name it in --listeners", l.Name, what)
+		}
+		notes = append(notes, fmt.Sprintf("The listener %q %s. If it is private, correct listeners and advertised_listeners in their %s before you start them.", l.Name, what, configFile))
+	}
+	return notes, nil
 }
 
 func names(listeners []kafkaconf.Listener) string {

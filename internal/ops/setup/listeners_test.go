@@ -58,9 +58,36 @@ sasl.enabled.mechanisms=PLAIN
 listener.name.out-side.plain.sasl.jaas.config=PlainLoginModule required user_admin="admin-secret";
 `
 
+func newMixedSite(t *testing.T, more string) *site {
+	s := newSite(t, mixedBroker+more)
+	s.Listeners = []string{"INTERNAL", "OUT-SIDE"}
+	return s
+}
+
+// INTERNAL has no login, and only its address protects it.
+func TestPrivateListenerIsNotOpenedUnasked(t *testing.T) {
+	keys := keystore(t, testcert.NewCA(t, "company"), "*.example")
+	const note = `"INTERNAL" is bound to the interface of 192.0.2.1`
+	wantError(t, newSite(t, mixedBroker+keys).try(), `"INTERNAL" needs no login`)
+	if s := newMixedSite(t, keys).create(); !strings.Contains(s.steps, note) {
+		t.Errorf("it is opened without a word:\n%s", s.steps)
+	}
+	if s := newSite(t, "listeners=INTERNAL://192.0.2.1:9092\nlistener.security.protocol.map=INTERNAL:PLAINTEXT").create(); !strings.Contains(s.steps, note) {
+		t.Errorf("the only listener moves without a word:\n%s", s.steps)
+	}
+
+	closed := newSite(t, mixedBroker+keys)
+	closed.Listeners = []string{"OUT-SIDE"}
+	wantText(t, "[OUT_SIDE://0.0.0.0:9094]", closed.create().config(2).Listeners)
+
+	private := newSite(t, mixedBroker+keys)
+	private.Names = []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"}
+	wantText(t, "INTERNAL://192.0.2.2:9092 false", private.create().config(2).Listeners[0], strings.Contains(private.steps, note))
+}
+
 func TestListenersKeepTheirSecurity(t *testing.T) {
 	ca := testcert.NewCA(t, "company")
-	s := newSite(t, mixedBroker+keystore(t, ca, "public.example", "kafka-2.example")).create()
+	s := newMixedSite(t, keystore(t, ca, "public.example", "kafka-2.example")).create()
 	one, two := s.config(1), s.config(2)
 	wantText(t, "[INTERNAL://192.0.2.1:9092 OUT_SIDE://0.0.0.0:9094] [INTERNAL://192.0.2.1:9092 OUT_SIDE://public.example:443]", one.Listeners, one.AdvertisedListeners)
 	wantText(t, "[INTERNAL://kafka-2.example:9092 OUT_SIDE://0.0.0.0:9094] [INTERNAL://kafka-2.example:9092 OUT_SIDE://kafka-2.example:9094]", two.Listeners, two.AdvertisedListeners)
