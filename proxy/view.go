@@ -108,6 +108,9 @@ type Partition struct {
 	// A witness is in neither list, but its disk has every record until the brokers do.
 	WitnessIsReplica bool // the creator asked for more replicas than Replicas has
 	WitnessInSync    bool
+
+	// Replacing: the second replica's node is being replaced. That does not lower min.insync.replicas.
+	Replacing bool
 }
 
 // Copies counts the in-sync replicas and all replicas, a witness included.
@@ -118,6 +121,9 @@ func (p *Partition) Copies() (inSync, all int) {
 	}
 	if p.WitnessIsReplica {
 		all++
+	}
+	if p.Replacing {
+		all = max(all, 2)
 	}
 	return inSync, all
 }

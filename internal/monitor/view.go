@@ -61,13 +61,17 @@ type topicInputs struct {
 	notReady      []fsm.TP  // sorted
 	witness       bool      // the cluster has one
 	witnessed     []bool    // by group: the witness counts as an in-sync replica
+	members       []int32   // the nodes with a broker that stay
+	replacing     bool      // a node's successor is no member yet
+	lacks         []lack
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
 	return f.version == old.version && slices.Equal(f.leaders, old.leaders) && slices.Equal(f.replicas, old.replicas) &&
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
 		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
-		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed)
+		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed) && slices.Equal(f.members, old.members) &&
+		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -121,6 +125,8 @@ func (c *Monitor) buildView() *Published {
 	c.views.presence.hideNodes(v.Nodes, announced)
 	c.addGroups(s, &from, places, last, announced)
 	c.addWitness(s, &from, nodes)
+	from.noteMembers(nodes)
+	from.noteLacks(last)
 	v.Controller = controllerNode(v.Nodes, from.leaders[fsm.CatalogGroup])
 	if coordinates {
 		v.Coordinator = s.Leaders[fsm.CatalogGroup]
@@ -268,14 +274,17 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		if len(p.Replicas) < len(f.replicas) {
 			p.ISR = intersect(p.ISR, p.Replicas)
 		}
-		if _, bad := slices.BinarySearchFunc(f.notReady, fsm.TP{Topic: t.ID, Partition: int32(n)}, fsm.TP.Compare); bad {
+		tp := fsm.TP{Topic: t.ID, Partition: int32(n)}
+		if _, bad := slices.BinarySearchFunc(f.notReady, tp, fsm.TP.Compare); bad {
 			p.Leader = -1
 		}
+		p.ISR = f.keeping(p.ISR, g, tp, p.Leader)
 		if few := limitReplicas(p.Replicas, int(t.Replicas), p.Leader); len(few) < len(p.Replicas) {
 			p.Replicas, p.ISR = few, intersect(p.ISR, few)
 		}
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
-		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g]
+		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.keeping(f.members, g, tp, p.Leader)) >= 2
+		p.Replacing = f.replacing && t.Replicas != 1
 		out.Partitions[n] = p
 	}
 	return out

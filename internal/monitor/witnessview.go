@@ -8,7 +8,7 @@ import (
 
 // Clients never see a witness. A group that it leads has no leader for them. But it counts for
 // min.insync.replicas: what a leader acknowledges is on its disk until every broker has it. That
-// ends while a node is excused.
+// ends while a node is excused, or no second broker gets the partition's records.
 
 // addWitness corrects a view under construction, whose groups are complete.
 func (c *Monitor) addWitness(s *Published, from *topicInputs, nodes []*fsm.CatalogNode) {
