@@ -8,21 +8,22 @@ const (
 	MethodTransferNote uint8 = 3 // a leader says why it hands over
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
 
-	MethodAnnounce      uint8 = 16 // what a node leads, and its state
-	MethodCopyBatches   uint8 = 17 // batches from a peer's broker
-	MethodBatchStatus   uint8 = 18 // whether a node's broker has, or refuses, a batch
-	MethodVerified      uint8 = 19 // whether a node has read its copy of a topic through
-	MethodReadIndex     uint8 = 24 // the catalog index that a reader must have applied
-	MethodForeignTopics uint8 = 36 // topics on a node's broker that are not in the catalog
-	MethodSurveyTopic   uint8 = 37 // one of these topics, read through
-	MethodCheckTopic    uint8 = 38 // whether a node's broker would create a topic
-	MethodTransfer      uint8 = 40 // hand over the leadership of a group
-	MethodReplace       uint8 = 41 // an empty node asks for the place of the member with its id; strangers may call it
-	MethodVisible       uint8 = 45 // which committed batches a node's broker has
-	MethodReach         uint8 = 56 // whether a node can connect to the caller
-	MethodLeave         uint8 = 57 // write committed offsets to the broker before the proxies stop for good
-	MethodTopicDefaults uint8 = 76 // the settings that a node's broker gives to topics
-	MethodHoldings      uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
+	MethodAnnounce       uint8 = 16 // what a node leads, and its state
+	MethodCopyBatches    uint8 = 17 // batches from a peer's broker
+	MethodBatchStatus    uint8 = 18 // whether a node's broker has, or refuses, a batch
+	MethodVerified       uint8 = 19 // whether a node has read its copy of a topic through
+	MethodReadIndex      uint8 = 24 // the catalog index that a reader must have applied
+	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
+	MethodSurveyTopic    uint8 = 37 // one of these topics, read through
+	MethodCheckTopic     uint8 = 38 // whether a node's broker would create a topic
+	MethodTransfer       uint8 = 40 // hand over the leadership of a group
+	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; strangers may call it
+	MethodVisible        uint8 = 45 // which committed batches a node's broker has
+	MethodReach          uint8 = 56 // whether a node can connect to the caller
+	MethodLeave          uint8 = 57 // write committed offsets to the broker before the proxies stop for good
+	MethodTopicDefaults  uint8 = 76 // the settings that a node's broker gives to topics
+	MethodHoldings       uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
+	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
 
 	// From feature level 7 on.
 	MethodEndTransaction    uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers

@@ -66,9 +66,8 @@ type Config struct {
 	Authorizes func() bool
 	// NoACLs says that the broker's authorizer has no ACLs, and cannot be asked for them.
 	NoACLs bool
-	// Current returns when this node's catalog has every change that was acknowledged before
-	// the call. It is called at the start: an older catalog could restore rights that were
-	// revoked.
+	// Current returns nil if this node's catalog has every change of ACLs, quotas and users that was
+	// acknowledged before the call. An older catalog could restore or keep rights that were revoked.
 	Current func(ctx context.Context) error
 	// User is the name by which this node authenticates to its broker, if it does.
 	User string
@@ -82,8 +81,9 @@ type Config struct {
 	Peers func() []int32
 	Call  func(ctx context.Context, node int32, payload []byte) ([]byte, error)
 
-	Interval time.Duration // 0: compareAgain; shorter in tests
-	Logger   hclog.Logger
+	Interval   time.Duration // 0: compareAgain; shorter in tests
+	CurrentFor time.Duration // 0: currentFor; shorter in tests
+	Logger     hclog.Logger
 }
 
 // Enforcer gives the local broker the catalog's ACLs, quotas and users, and removes those that the
@@ -99,6 +99,10 @@ type Enforcer struct {
 	acls   watch.Value[*knownACLs] // nil before the first comparison
 	quotas atomic.Pointer[quota.Table]
 
+	made                  time.Time
+	confirmed             watch.Value[*confirmation] // the newest; nil before the first
+	aclsLease, usersLease lease
+
 	surveyed atomic.Pointer[survey]
 	peers    watch.Value[map[int32]*Holdings]
 	lacking  atomic.Pointer[findings]
@@ -111,8 +115,8 @@ type Enforcer struct {
 
 // New returns an Enforcer that does nothing until Open.
 func New(cfg Config) *Enforcer {
-	cfg.Interval = cmp.Or(cfg.Interval, compareAgain)
-	return &Enforcer{cfg: cfg, log: cfg.Logger.Named("access"), said: make(map[string]bool), hostACLs: make(hostACLs)}
+	cfg.Interval, cfg.CurrentFor = cmp.Or(cfg.Interval, compareAgain), cmp.Or(cfg.CurrentFor, currentFor)
+	return &Enforcer{cfg: cfg, made: time.Now(), log: cfg.Logger.Named("access"), said: make(map[string]bool), hostACLs: make(hostACLs)}
 }
 
 // Open starts to follow the catalog. It is called once.
@@ -120,6 +124,9 @@ func (a *Enforcer) Open() {
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
 	a.wg.Go(func() { a.run(ctx) })
+	a.wg.Go(func() { a.confirm(ctx) })
+	a.wg.Go(func() { a.renew(ctx, &a.aclsLease) })
+	a.wg.Go(func() { a.renew(ctx, &a.usersLease) })
 	a.wg.Go(func() { a.compareWithPeers(ctx) })
 }
 
@@ -136,15 +143,8 @@ func (a *Enforcer) Close() error {
 func (a *Enforcer) Applied() *watch.Index { return &a.applied }
 
 func (a *Enforcer) run(ctx context.Context) {
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		err := a.cfg.Current(ctx)
-		if err == nil {
-			break
-		}
-		a.log.Debug("the broker's ACLs and quotas stay as they are: the catalog may be stale", "error", err)
-		if !watch.Pause(ctx, backoff) {
-			return
-		}
+	if !a.awaitConfirmation(ctx) {
+		return
 	}
 	timer := time.NewTimer(a.cfg.Interval)
 	defer timer.Stop()
@@ -189,11 +189,17 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	var want *fsm.Access
 	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
 	err := a.enforceUsers(ctx, want, s)
-	if err != nil && !a.acls.Get().valid() { // clients are let in once the ACLs are known
+	if err == nil {
+		a.usersLease.applied.Set(want.Revision)
+	} else if !a.acls.Get().valid() { // clients are let in once the ACLs are known
 		return err
 	}
+	ofACLs := a.enforceACLs(ctx, want, s)
+	if ofACLs == nil {
+		a.aclsLease.applied.Set(want.Revision)
+	}
 	// None of the three depends on another that cannot be set.
-	err = errors.Join(err, a.enforceACLs(ctx, want, s), a.enforceQuotas(ctx, want, s))
+	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
 	a.surveyed.Store(s)
 	if err == nil {
 		a.applied.Set(want.Revision)

@@ -32,24 +32,26 @@ func (k *knownACLs) valid() bool {
 	return k != nil && !watch.Closed(k.run) && time.Since(k.read) < aclsValid
 }
 
-// HostRules returns the broker's ACLs once it has those of the catalog, and nil otherwise. Until
-// then its yes may rest on an ACL that was deleted, or on the lack of one.
+// HostRules returns the broker's ACLs while it is known to have those of the catalog's leader, and nil
+// otherwise. Then its yes may rest on an ACL that was deleted, or on the lack of one.
 func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
-	if k := a.acls.Get(); k.valid() {
+	if k := a.acls.Get(); k.valid() && a.holds(&a.aclsLease) {
 		return k.hosts
 	}
 	ctx, cancel := context.WithTimeout(ctx, aclsWait)
 	defer cancel()
 	for {
 		k, changed := a.acls.Changed()
+		_, renewed := a.aclsLease.until.Changed()
 		switch {
-		case k.valid():
+		case k.valid() && a.holds(&a.aclsLease):
 			return k.hosts
 		case !a.cfg.BrokerUp():
 			return nil
 		}
 		select {
 		case <-changed:
+		case <-renewed:
 		case <-ctx.Done():
 			return nil
 		}

@@ -39,7 +39,7 @@ func (a *Enforcer) Findings() (problems, warnings []string) {
 		return nil, nil
 	}
 	lacking := cmp.Or(a.lacking.Load(), new(findings))
-	return slices.Concat(s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
+	return slices.Concat(a.unconfirmed(), s.problems, lacking.problems), slices.Concat(s.warnings, lacking.warnings)
 }
 
 // some lists the first of names.

@@ -26,7 +26,7 @@ func (n *Node) newAccess() (*aclsync.Enforcer, error) {
 		Call: func(ctx context.Context, node int32, payload []byte) ([]byte, error) {
 			return n.raft.Call(ctx, node, transport.MethodHoldings, payload)
 		},
-		Current: func(ctx context.Context) error { return n.parts.Requests.CatalogCurrent(ctx) }, Logger: n.log})
+		Current: func(ctx context.Context) error { return n.parts.Requests.AccessCurrent(ctx) }, Logger: n.log})
 	n.raft.Handle(transport.MethodHoldings, func(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return a.HandleCall(payload)
 	})

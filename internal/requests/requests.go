@@ -116,6 +116,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	c.appends = newGroupAppends(c)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
+	n.Handle(transport.MethodAccessRevision, c.handleAccessRevision)
 	n.Handle(transport.MethodVisible, c.handleVisible)
 	return c
 }

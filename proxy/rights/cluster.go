@@ -22,7 +22,7 @@ var errNotLoggedIn = errors.New("authentication is not finished")
 
 // Admitted returns why the broker does not answer this client at all, or nil.
 func (j Judge) Admitted(ctx context.Context) error {
-	resp, err := ask[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
+	resp, err := askAnyway[*kmsg.MetadataResponse](ctx, j, metadataVersion, noTopics())
 	if err == nil && resp.ClusterID == nil && len(resp.Brokers) == 0 {
 		// An empty answer is Kafka's ILLEGAL_SASL_STATE, for which Metadata has no place.
 		return errNotLoggedIn

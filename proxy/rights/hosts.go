@@ -16,7 +16,7 @@ const ClusterName = "kafka-cluster"
 
 // errACLsUnknown is the cause while the broker may lack ACLs of the cluster, or have some that name
 // hosts.
-var errACLsUnknown = fmt.Errorf("%w: the node has not compared the broker's ACLs with the cluster's yet", upstream.ErrLost)
+var errACLsUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's ACLs", upstream.ErrLost)
 
 // Hosts judges a client by its address, which the broker does not see. The questions of a Judge
 // include it. It is enough by itself for requests that the broker is sent and answers.
@@ -63,7 +63,7 @@ func (j Judge) Principal(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	req := kafkawire.WhoAmI()
-	resp, err := ask[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
+	resp, err := askAnyway[*kmsg.CreateDelegationTokenResponse](ctx, j, req.Version, req)
 	if err != nil {
 		return "", err
 	}

@@ -8,6 +8,7 @@
 package rights
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -198,7 +199,15 @@ func (j Judge) unknown(cause error) Verdict {
 	return Verdict{cause: cause}
 }
 
+// ask asks about a right. What a broker with outdated ACLs says is neither used nor remembered.
 func ask[T kmsg.Response](ctx context.Context, j Judge, version int16, req kmsg.Request) (T, error) {
+	outdated := j.Ready(ctx)
+	resp, err := askAnyway[T](ctx, j, version, req) // if the broker is down, that is the cause
+	return resp, cmp.Or(err, outdated)
+}
+
+// askAnyway is for questions whose answer depends on no ACL.
+func askAnyway[T kmsg.Response](ctx context.Context, j Judge, version int16, req kmsg.Request) (T, error) {
 	req.SetVersion(version)
 	got, err := j.Broker.AskRights(ctx, req)
 	resp, ok := got.(T)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/hostrules"
 )
 
 // silentBroker answers Metadata with this error code, and without operations.
@@ -20,7 +22,7 @@ func (silentBroker) NoteBroker(error) {}
 
 func TestUnknownRightsNameTheirCause(t *testing.T) {
 	for code, want := range map[int16]string{0: "does not report the client's permissions", kerr.UnknownServerError.Code: "error code -1"} {
-		j := Judge{Client: new(Client), Broker: silentBroker(code), Authorizes: true}
+		j := Judge{Client: &Client{HostRules: func(context.Context) *hostrules.Rules { return new(hostrules.Rules) }}, Broker: silentBroker(code), Authorizes: true}
 		if err := j.learnTopics(t.Context(), []string{"t"}, map[string]Operations{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("code %d: %v, want %q", code, err, want)
 		}

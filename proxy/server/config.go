@@ -51,6 +51,10 @@ type Config struct {
 	// HostRules returns the broker's ACLs, nil if they are not known before ctx ends.
 	HostRules func(ctx context.Context) *hostrules.Rules
 
+	// KnowsUsers reports whether the broker is known to have the cluster's SCRAM users before ctx
+	// ends. nil: the cluster has none.
+	KnowsUsers func(ctx context.Context) bool
+
 	// Quotas returns the producers' quotas. It is called for every Produce.
 	Quotas func() *quota.Table
 

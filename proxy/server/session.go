@@ -114,10 +114,8 @@ func (s *session) allows(api kafkawire.API) error {
 // The broker authenticates the client on the client's own connection. That connection is
 // never replaced afterwards, because another one would not know who the client is.
 func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, error) {
-	// A broker that was replaced or restored may lack users, or have deleted ones. Clients take a
-	// refused login as final, and try another node after a closed connection.
-	if err := r.May().Ready(r.Context); err != nil {
-		return nil, r.Unanswered(err)
+	if err := r.mayLogIn(req.Mechanism); err != nil {
+		return nil, err
 	}
 	if r.Version == 0 {
 		return nil, r.bareHandshake(req)
@@ -130,9 +128,26 @@ func saslHandshake(r *request, req *kmsg.SASLHandshakeRequest) (kmsg.Response, e
 	return resp, nil
 }
 
+var errUsersUnknown = fmt.Errorf("%w: the node does not know that its broker has the cluster's SCRAM users", upstream.ErrLost)
+
+// mayLogIn returns the error that closes the connection while the broker may lack users, or have
+// deleted ones. Clients take a refused login as final, and try another node after a closed connection.
+func (r *request) mayLogIn(mechanism string) error {
+	if err := r.May().Ready(r.Context); err != nil {
+		return r.Unanswered(err)
+	}
+	if knows := r.c.srv.cfg.KnowsUsers; knows != nil && strings.HasPrefix(mechanism, "SCRAM-") && !knows(r.Context) {
+		return r.Unanswered(errUsersUnknown)
+	}
+	return nil
+}
+
 // saslAuthenticate asks the broker in version 1 even if the client asks in version 0: its
 // session ends, though it is not told when.
 func saslAuthenticate(r *request, req *kmsg.SASLAuthenticateRequest) (kmsg.Response, error) {
+	if err := r.mayLogIn(r.c.session.mechanism); err != nil {
+		return nil, err
+	}
 	if r.Version == 0 {
 		req.SetVersion(r.BrokerVersion(r.Key, 1))
 	}

@@ -23,6 +23,12 @@ type link struct {
 // Linked is Running, with links between the nodes that the test can cut.
 func Linked(t *testing.T, edit func(*Config)) *Rig {
 	t.Helper()
+	return NewLinked(t, edit).run()
+}
+
+// NewLinked is NewRig with such links.
+func NewLinked(t *testing.T, edit func(*Config)) *Rig {
+	t.Helper()
 	r := NewRig(t, edit)
 	r.links = make(map[[2]int32]*link)
 	for from := range r.Peers {
@@ -32,7 +38,7 @@ func Linked(t *testing.T, edit func(*Config)) *Rig {
 			}
 		}
 	}
-	return r.run()
+	return r
 }
 
 // peersOf returns the addresses at which a node looks for the others.

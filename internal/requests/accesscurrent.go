@@ -1,0 +1,73 @@
+package requests
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/watch"
+	"lockstep/transport"
+)
+
+// askAccessFor bounds each of the two ways of AccessCurrent.
+const askAccessFor = 2 * time.Second
+
+// AccessCurrent returns nil if this node's catalog has every change of ACLs, quotas and users that was
+// acknowledged before the call. A node that cannot reach the catalog's leader asks through the others.
+// So it keeps serving across a cut link for as long as nothing of that changes. Any goroutine.
+func (c *Requests) AccessCurrent(ctx context.Context) error {
+	direct, cancel := context.WithTimeout(ctx, askAccessFor)
+	defer cancel()
+	err := c.CatalogCurrent(direct)
+	if err == nil {
+		return nil
+	}
+	ctx, enough := context.WithTimeout(ctx, askAccessFor)
+	defer enough()
+	answers := watch.Gather(monitor.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
+		err := c.compareAccess(ctx, id)
+		if err == nil {
+			enough()
+		}
+		return err
+	})
+	for _, why := range answers {
+		if why == nil {
+			return nil
+		}
+		err = errors.Join(err, why)
+	}
+	return err
+}
+
+// compareAccess returns nil if this node has the revision that a majority confirms to another one.
+func (c *Requests) compareAccess(ctx context.Context, id int32) error {
+	answer, err := c.node.Call(ctx, id, transport.MethodAccessRevision, nil)
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask node %d: %w", id, err)
+	case len(answer) != 8:
+		return fmt.Errorf("node %d responds with %d bytes in place of a revision", id, len(answer))
+	}
+	if theirs, own := binary.BigEndian.Uint64(answer), c.accessRevision(); own < theirs {
+		return fmt.Errorf("node %d has revision %d of ACLs, quotas and users, and this node has %d", id, theirs, own)
+	}
+	return nil
+}
+
+func (c *Requests) accessRevision() (revision uint64) {
+	c.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
+	return revision
+}
+
+// handleAccessRevision answers transport.MethodAccessRevision.
+func (c *Requests) handleAccessRevision(ctx context.Context, _ transport.Hello, _ []byte) ([]byte, error) {
+	if err := c.CatalogCurrent(ctx); err != nil {
+		return nil, err
+	}
+	return binary.BigEndian.AppendUint64(nil, c.accessRevision()), nil
+}
