@@ -30,6 +30,38 @@ func ShowAppendTime(records []byte) {
 	}
 }
 
+// LostAppendTime reports whether a batch of a topic with LogAppendTime had the leader's mark before
+// compaction. Kafka's cleaner drops the mark when it writes a batch again, to remove a record or to
+// note when its tombstones expire. What remains is that all records have the same timestamp. So a
+// batch from before the topic had LogAppendTime may pass too, but none whose timestamps would change.
+func (b Batch) LostAppendTime() bool {
+	attributes := b.Attributes()
+	rewritten := attributes&attrDeleteHorizon != 0 || b.Count() <= b.LastOffsetDelta() && b.BaseTimestamp() == b.MaxTimestamp()
+	if !rewritten || attributes&(attrLeaderTime|attrLogAppendTime|attrControl) != 0 || b.Count() < 1 || b.MaxTimestamp() <= fillerTimestampMs {
+		return false
+	}
+	same := true
+	err := visitSent(b, DefaultMaxDecompressedBytes, func(r Record) bool {
+		same = r.TimestampMs == b.MaxTimestamp()
+		return same
+	})
+	return err == nil && same
+}
+
+// ShowLostAppendTime is ShowAppendTime for the batches of LostAppendTime.
+func ShowLostAppendTime(records []byte) {
+	for len(records) > 0 {
+		b, rest, err := ParseBatch(records)
+		if err != nil {
+			return
+		}
+		if b.LostAppendTime() {
+			b.patch(offAttributes, binary.BigEndian.AppendUint16(nil, uint16(b.Attributes())|attrLogAppendTime))
+		}
+		records = rest
+	}
+}
+
 // MarkAppendTime converts a batch with its broker's timestamp, in place, so that other
 // brokers accept it: as if the leader had set the timestamp. The records keep the
 // producers' timestamps, which consumers do not see. But a broker that gets the batch

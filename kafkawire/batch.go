@@ -44,6 +44,7 @@ const (
 	attrLogAppendTime = 0x08
 	attrTransactional = 0x10
 	attrControl       = 0x20
+	attrDeleteHorizon = 0x40 // set by the cleaner, which puts that time in place of the base timestamp
 
 	// attrLeaderTime is Lockstep's own mark, in a bit that Kafka stores but does not use:
 	// the leader set the timestamps (message.timestamp.type LogAppendTime). Brokers refuse

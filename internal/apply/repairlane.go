@@ -45,6 +45,10 @@ func (r repairLane) AllowHoles() error {
 	return r.l.a.topics.NoteCompacted(open)
 }
 
+func (r repairLane) LeaderStamps() bool {
+	return r.l.a.topics.Setting(r.l.tp.Topic, "message.timestamp.type") == "LogAppendTime"
+}
+
 func (r repairLane) SettingsAllowHoles() bool {
 	open := r.settings()
 	return open == nil || broker.NamesCompact(open.Config)

@@ -247,3 +247,33 @@ func TestCopyContinuesAfterABatchWithoutOffset(t *testing.T) {
 	}
 	w.sameBatches()
 }
+
+// The batches that a copy makes show no sign of compaction, so they need the leader's mark again.
+func TestCopyKeepsTheAppendTimeThatCompactionTook(t *testing.T) {
+	for _, stamps := range []bool{true, false} {
+		w := newCopyWorld(t, true)
+		w.p.stamps = stamps
+		for range 5 {
+			w.commit(4, 10)
+		}
+		p := w.peer(2)
+		p.compact(t, w.rng, func(offset int64) bool { return offset%4 != 1 })
+		if err := w.fill(copyContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		stamped := 0
+		for _, b := range w.local.batches {
+			if err := kafkawire.VisitRecords(b, 1<<20, func(r kafkawire.Record) bool {
+				if r.Stamped {
+					stamped++
+				}
+				return true
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := map[bool]int{true: 15}[stamps]; stamped != want {
+			t.Errorf("LogAppendTime %v: %d records have the leader's mark, want %d", stamps, stamped, want)
+		}
+	}
+}

@@ -53,6 +53,7 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 type memPartition struct {
 	w         *copyWorld
 	compacted atomic.Bool
+	stamps    bool // it has LogAppendTime
 	holes     int
 	adopted   int64 // the end of a part that was adopted with transactions
 	flatEnd   int64
@@ -67,6 +68,7 @@ func (p *memPartition) AsCommitted(raw []byte) []byte {
 	return partlog.AsCommitted(copyTP.Topic, p.adopted, raw)
 }
 func (p *memPartition) AllowHoles() error    { p.compacted.Store(true); return nil }
+func (p *memPartition) LeaderStamps() bool   { return p.stamps }
 func (p *memPartition) ShowCopyError(string) {}
 func (p *memPartition) View() (View, int64, bool) {
 	return View{Since: time.Unix(1, 0)}, p.w.want().NextOffset, true

@@ -88,9 +88,11 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
 	b, end := it.Batch, s.r.want.NextOffset
 	run := survivors{s: s, of: it}
+	stamped := s.r.p.LeaderStamps() && b.LostAppendTime() // the new batches show no sign of compaction
 	err := kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(rec kafkawire.Record) bool {
 		offset := b.BaseOffset() + int64(rec.OffsetDelta)
 		if offset >= s.at.Offset+int64(len(run.records)) && offset < end {
+			rec.Stamped = rec.Stamped || stamped
 			run.err = run.add(ctx, offset, rec)
 		}
 		return run.err == nil

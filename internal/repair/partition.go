@@ -26,6 +26,8 @@ type CopyTarget interface {
 	NoteHole() error
 	// AllowHoles notes that the partition is copied from a log that may have holes.
 	AllowHoles() error
+	// LeaderStamps reports whether the topic has LogAppendTime.
+	LeaderStamps() bool
 	// ShowCopyError notes why copying waits, empty if it does not.
 	ShowCopyError(reason string)
 }

@@ -154,7 +154,7 @@ func (f *fetching) readParts() error {
 	f.req = req
 	for i := range f.parts {
 		p := &f.parts[i]
-		p.limit = min(p.limit, int(req.MaxBytes))
+		p.limit = min(asLimit(p.limit), asLimit(int(req.MaxBytes)))
 		f.small = f.small || p.limit < kafkawire.MaxMergedBytes
 	}
 	if most := f.r.c.srv.responses.Claim(&f.r.c.habits.claim, f.r.slot, int64(req.MaxBytes)); int64(req.MaxBytes) > most {

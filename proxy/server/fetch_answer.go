@@ -111,6 +111,7 @@ func (f *fetching) patchAnswer(raw []byte) (a patchedAnswer, err error) {
 			decode = decode || len(p.Records) > 0 && f.mayHaveFillers(asked) && kafkawire.HasFiller(p.Records)
 			if asked != nil {
 				p.RaiseLogStart(asked.start)
+				f.showCleaned(asked, p.Records)
 				_, oversized := kafkawire.Oversized(p.Records, asked.limit)
 				decode = decode || oversized
 				stable, end := p.Ends()
@@ -180,6 +181,7 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 			if asked != nil && p.ErrorCode == 0 && p.LastStableOffset >= 0 {
 				p.LastStableOffset = max(p.LastStableOffset, asked.start)
 			}
+			f.showCleaned(asked, p.RecordBatches)
 			if f.mayHaveFillers(asked) {
 				p.RecordBatches = kafkawire.HideFillers(p.RecordBatches)
 			}
@@ -189,6 +191,13 @@ func (f *fetching) completed(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 		}
 	}
 	return f.addOthers(resp)
+}
+
+// showCleaned gives batches their timestamp type back, in place, if compaction has taken it.
+func (f *fetching) showCleaned(p *fetchPart, records []byte) {
+	if len(records) > 0 && f.mayHaveFillers(p) && f.r.Settings.LeaderStamps(p.topic) {
+		kafkawire.ShowLostAppendTime(records)
+	}
 }
 
 // shown changes a partition's batches, in place, to what its consumers see.

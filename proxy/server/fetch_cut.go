@@ -21,6 +21,14 @@ import (
 // cuts bounds how many batches are cut at once: each takes a compressor's memory.
 var cuts = make(chan struct{}, runtime.GOMAXPROCS(0))
 
+// asLimit returns a request's limit in bytes. One that no batch can meet asks for one whole batch.
+func asLimit(n int) int {
+	if n <= kafkawire.BatchHeaderLen {
+		return math.MaxInt
+	}
+	return n
+}
+
 // withinLimit returns a partition's records as they are, or the piece of the first batch at which the
 // client reads. p may be nil.
 func (p *fetchPart) withinLimit(records []byte) []byte {
@@ -43,7 +51,7 @@ func (p *fetchPart) withinLimit(records []byte) []byte {
 // passedOver reports whether a partition may have got no batch because its next one is merged. room is
 // what the answer leaves of the request's limit.
 func (f *fetching) passedOver(p *fetchPart, records []byte, e ends, room int) bool {
-	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes || p.limit <= kafkawire.BatchHeaderLen ||
+	if len(f.parts) == 1 || p == nil || !p.served() || p.limit >= kafkawire.MaxMergedBytes ||
 		p.limit > room || p.offset >= f.readable(e) {
 		return false
 	}
@@ -72,6 +80,7 @@ func (f *fetching) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchResponse 
 		for _, p := range t.Partitions {
 			asked := f.find(t.Topic, p.Partition)
 			b, _, err := kafkawire.ParseBatch(p.RecordBatches)
+			f.showCleaned(asked, b)
 			if empty[asked] == nil || p.ErrorCode != 0 || err != nil || !b.MayBeMerged() || b.MayBeFiller() {
 				continue
 			}

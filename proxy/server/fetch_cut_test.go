@@ -32,7 +32,7 @@ func TestMergedBatchIsCutForASmallConsumer(t *testing.T) {
 	c := f.dial()
 	for version := int16(4); version <= 12; version++ {
 		for _, others := range [][]fetchPart{nil, {{name: "unknown"}}} {
-			for _, limits := range [][2]int32{{20_000, 1 << 20}, {1 << 20, 20_000}} {
+			for _, limits := range [][2]int32{{20_000, 1 << 20}, {1 << 20, 20_000}, {20_000, 1}} {
 				for at := int64(0); at < 200; {
 					req := withLimits(fetchOf(0, append([]fetchPart{{name: "orders", offset: at}}, others...)...), limits[0], limits[1])
 					p := fetched(do[*kmsg.FetchResponse](c, version, req))[partitionKey{"orders", 0}]
@@ -45,6 +45,17 @@ func TestMergedBatchIsCutForASmallConsumer(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// Tools read one batch at a time with a limit of one byte.
+func TestLimitThatNoBatchMeetsCutsNothing(t *testing.T) {
+	f := newFixture(t, nil)
+	f.createTopic("orders", 1, nil)
+	f.appendBehind("orders", manyRecords())
+	p := do[*kmsg.FetchResponse](f.dial(), 12, withLimits(fetchOf(0, fetchPart{name: "orders"}), 1<<20, 1)).Topics[0].Partitions[0]
+	if all := spans(t, p.RecordBatches); !slices.Equal(all, [][3]int64{{0, 99, 100}}) {
+		t.Errorf("batches %v", all)
 	}
 }
 
