@@ -76,6 +76,25 @@ type TransactionalID struct {
 // lastRequest is the connection of the last request that counted, and the index of its entry.
 type lastRequest struct{ connection, index uint64 }
 
+func (l lastRequest) admits(connection, accepted uint64) bool {
+	return connection == l.connection || accepted >= l.index
+}
+
+// Counts reports whether a request other than TxnOffsetCommit would count on a connection: see admit.
+func (t *TransactionalID) Counts(connection, accepted uint64) bool {
+	return t.requests.admits(connection, accepted)
+}
+
+// LacksOffsets reports whether the transaction is open, and has a consumer group without staged offsets.
+func (t *TransactionalID) LacksOffsets() bool {
+	for _, staged := range t.offsets {
+		if len(staged) == 0 {
+			return t.State == TransactionOpen
+		}
+	}
+	return false
+}
+
 // Unended reports whether the transaction is open or ending.
 func (t *TransactionalID) Unended() bool {
 	return t.State == TransactionOpen || t.State == TransactionEnding

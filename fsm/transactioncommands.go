@@ -208,7 +208,7 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	if stages {
 		last = &t.staging
 	}
-	if by.Connection != last.connection && by.Accepted < last.index && !NoRuleOfConnections {
+	if !last.admits(by.Connection, by.Accepted) && !NoRuleOfConnections {
 		return nil, kerr.NotCoordinator
 	}
 	*last = lastRequest{by.Connection, g.Index}

@@ -9,6 +9,9 @@ type ConsumerGroups interface {
 	// Coordinator returns what manages the members of all consumer groups, if this node
 	// leads the catalog; nil if it does not, or not yet.
 	Coordinator() Coordinator
+	// AwaitCoordinator reports whether this node has a Coordinator. It waits as long as one may be
+	// about to begin: while the catalog has no leader, or this node leads it.
+	AwaitCoordinator(ctx context.Context) bool
 
 	// Gone reports whether this node has seen that another node's process ended. The View may
 	// show that node for a moment longer.

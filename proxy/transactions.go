@@ -19,6 +19,11 @@ type Transactions interface {
 	CatalogIndex() uint64
 	// HasID reports whether this node's catalog has a transactional id.
 	HasID(id string) bool
+	// Counts reports whether, by this node's catalog, a connection's requests about a transactional id count.
+	Counts(id string, from Origin) bool
+	// LacksOffsets reports whether, by this node's catalog, a transactional id's open transaction has a
+	// consumer group without offsets. The number tells its transactions apart.
+	LacksOffsets(id string) (transaction uint64, lacks bool)
 
 	// InitProducer is InitProducerId. The producer and epoch are -1 unless the client names them. It may
 	// block while it gets a producer id. The caller has checked the timeout.

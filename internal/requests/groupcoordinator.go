@@ -18,7 +18,7 @@ import (
 
 // groupCoordinator holds this node's coordinator of consumer groups, if it has one.
 type groupCoordinator struct {
-	now  atomic.Pointer[coordinator.Coordinator]
+	now  watch.Value[*coordinator.Coordinator]
 	term uint64 // of the last coordinator; owned by manageGroups
 }
 
@@ -26,7 +26,27 @@ type groupCoordinator struct {
 func (c *Requests) Coordinator() proxy.Coordinator { return ForClients(c.GroupCoordinator()) }
 
 // GroupCoordinator returns this node's coordinator, nil if it has none.
-func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Load() }
+func (c *Requests) GroupCoordinator() *coordinator.Coordinator { return c.coordinator.now.Get() }
+
+// AwaitCoordinator implements proxy.ConsumerGroups.
+func (c *Requests) AwaitCoordinator(ctx context.Context) bool {
+	for {
+		now, replaced := c.coordinator.now.Changed()
+		leader, elected := c.node.Catalog().Leader.Changed()
+		switch {
+		case leader != 0 && leader != c.cfg.Self:
+			return false
+		case now != nil && !watch.Closed(now.Ended()):
+			return true
+		}
+		select {
+		case <-replaced:
+		case <-elected:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
 
 // manageGroups starts and ends coordinators until the context ends. A witness has none: no member
 // reaches it, so it would remove them all.
@@ -49,7 +69,7 @@ func (c *Requests) manageGroups(ctx context.Context) {
 			again = time.After(retryEvery)
 		}
 		var ended <-chan struct{}
-		if now := c.coordinator.now.Load(); now != nil {
+		if now := c.coordinator.now.Get(); now != nil {
 			ended = now.Ended()
 		}
 		select {
@@ -64,7 +84,8 @@ func (c *Requests) manageGroups(ctx context.Context) {
 }
 
 func (c *Requests) endCoordinator() {
-	if old := c.coordinator.now.Swap(nil); old != nil {
+	if old := c.coordinator.now.Get(); old != nil {
+		c.coordinator.now.Set(nil)
 		old.Close()
 	}
 }
@@ -85,7 +106,7 @@ func (c *Requests) groupSettings() func() coordinator.Settings {
 
 // coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
 func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading *raftnode.Leadership) error {
-	if now := c.coordinator.now.Load(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
+	if now := c.coordinator.now.Get(); now != nil && leading != nil && c.coordinator.term == leading.Term && !watch.Closed(now.Ended()) {
 		return nil
 	}
 	c.endCoordinator()
@@ -114,7 +135,7 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 		return err
 	}
 	c.coordinator.term = leading.Term
-	c.coordinator.now.Store(next)
+	c.coordinator.now.Set(next)
 	return nil
 }
 

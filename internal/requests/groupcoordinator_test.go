@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/testkit/clustertest"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 
@@ -92,5 +93,25 @@ func TestGroupCoordinatorFollowsTheCatalog(t *testing.T) {
 	}
 	if code := m.commit(next, topic.ID, 8); code != 0 {
 		t.Errorf("a commit at the next one: code %d", code)
+	}
+}
+
+// A node that is asked before the election is over waits for its coordinator. One that follows another does not.
+func TestAwaitCoordinator(t *testing.T) {
+	t.Parallel()
+	r := clustertest.Running(t, nil)
+	first, _ := awaitCoordinator(r)
+	if other := r.Members[first.ID%3+1]; other.Cluster.AwaitCoordinator(r.Ctx()) {
+		t.Errorf("node %d coordinates beside node %d", other.ID, first.ID)
+	}
+	r.Stop(first.ID)
+	var left []int32
+	for id, m := range r.Members {
+		left = append(left, id)
+		r.Until("the loss of the leader", func() bool { return m.Node.Catalog().Leader.Get() != first.ID })
+	}
+	has := watch.Gather(left, func(id int32) bool { return r.Members[id].Cluster.AwaitCoordinator(r.Ctx()) })
+	if !has[left[0]] && !has[left[1]] {
+		t.Error("no node has waited for its coordinator")
 	}
 }

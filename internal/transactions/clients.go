@@ -26,6 +26,25 @@ func (c *Transactions) HasID(id string) (has bool) {
 	return has
 }
 
+// Counts implements proxy.Transactions.
+func (c *Transactions) Counts(id string, from proxy.Origin) (counts bool) {
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		t := ts.Named(id)
+		counts = t == nil || t.Counts(from.Connection, from.Accepted)
+	})
+	return counts
+}
+
+// LacksOffsets implements proxy.Transactions.
+func (c *Transactions) LacksOffsets(id string) (transaction uint64, lacks bool) {
+	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		if t := ts.Named(id); t != nil && t.LacksOffsets() {
+			transaction, lacks = t.Current.Number, true
+		}
+	})
+	return transaction, lacks
+}
+
 func requester(p proxy.TransactionalProducer) fsm.Requester {
 	return fsm.Requester{ID: p.ID, ProducerEpoch: fsm.ProducerEpoch{Producer: p.Producer, Epoch: p.Epoch},
 		Connection: p.From.Connection, Accepted: p.From.Accepted}

@@ -26,7 +26,8 @@ type Conn struct {
 	Remote   string          // the client's address
 	Host     string          // the same without the port
 
-	Origin proxy.Origin
+	Origin   proxy.Origin
+	Producer Producer
 
 	Cluster      proxy.Cluster
 	Transactions proxy.Transactions

@@ -49,7 +49,7 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 // coordinatorHere returns the coordinator, if this node is the catalog's leader, or else
 // the error after which clients look for it again.
 func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
-	v := r.Cluster.View()
+	v := r.CoordinatorView()
 	switch id := v.Coordinator; {
 	case id == -1, !v.CatalogReady:
 		return nil, kerr.CoordinatorNotAvailable.Code

@@ -3,7 +3,6 @@ package groupapi
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,13 +66,10 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	return resp, nil
 }
 
-// electionWait is longer than an election takes, and shorter than clients' timeouts.
-const electionWait = 1500 * time.Millisecond
-
 // awaitCoordinator waits until an election is over. If franz-go tries the dead node and then
 // hears that there is no coordinator, it gives its partitions up.
 func awaitCoordinator(r *client.Request, find finder, key string) {
-	r.AwaitView(electionWait, func(v *proxy.View) bool {
+	r.AwaitView(client.ElectionWait, func(v *proxy.View) bool {
 		_, p := find(r, v, reachableNodes(r, v), key)
 		return p != errNoCoordinator || v.Contact == proxy.CutOff
 	})
@@ -101,6 +97,7 @@ func ofGroup(_ *client.Request, v *proxy.View, nodes map[int32]proxy.Endpoint, _
 
 // ofTransaction refuses new ids while transactions are off (client.Request.TransactionsFor).
 func ofTransaction(r *client.Request, v *proxy.View, nodes map[int32]proxy.Endpoint, id string) (int32, *proxy.KafkaError) {
+	r.Producer.NoteID(id)
 	switch offered, why := r.TransactionsFor(v, id); {
 	case offered:
 		return reachable(v, nodes, v.Coordinator)

@@ -42,10 +42,10 @@ func TestFindCoordinatorWaitsForAnElection(t *testing.T) {
 			}
 		}
 		c.elect(1)
-		find(-1, kerr.CoordinatorNotAvailable.Code, electionWait)
-		time.AfterFunc(electionWait/3, func() { c.elect(-1) })
-		time.AfterFunc(electionWait/2, func() { c.elect(2) })
-		find(2, 0, electionWait/2)
+		find(-1, kerr.CoordinatorNotAvailable.Code, client.ElectionWait)
+		time.AfterFunc(client.ElectionWait/3, func() { c.elect(-1) })
+		time.AfterFunc(client.ElectionWait/2, func() { c.elect(2) })
+		find(2, 0, client.ElectionWait/2)
 		find(2, 0, 0)
 	})
 }

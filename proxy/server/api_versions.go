@@ -24,6 +24,7 @@ func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error
 		return client.AnswerCode(req, kerr.InvalidRequest.Code), nil
 	}
 	r.c.habits.noteSoftware(req)
+	r.Producer.NoteLibrary(req)
 	v, offered := r.Cluster.View(), r.c.srv.offered()
 	// Once franz-go speaks the second protocol, a batch counts for it only in that version of Produce. After
 	// an older one it takes its transaction for empty, aborts it and reports success. So a node that does not

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,7 +24,8 @@ import (
 // everything at once.
 type fakeCatalog struct {
 	*coordinator.Coordinator
-	tb testing.TB
+	tb      testing.TB
+	elected atomic.Bool // the View shows that when a request waits for it
 
 	mu     sync.Mutex // guards what follows
 	state  *fsm.Group
@@ -111,6 +113,15 @@ func (c *fakeCluster) Coordinator() proxy.Coordinator {
 		return requests.ForClients(catalog.Coordinator)
 	}
 	return nil
+}
+
+func (c *fakeCluster) AwaitCoordinator(context.Context) bool {
+	catalog := c.coordinated()
+	elected := catalog != nil && catalog.elected.Load()
+	if elected {
+		c.update(func(v *proxy.View) { v.Coordinator = v.Self })
+	}
+	return elected
 }
 
 func (c *fakeCluster) Gone(node int32) bool {

@@ -23,7 +23,8 @@ type fakeTransactions struct {
 	ids       map[string]proxy.TransactionState
 	stable    map[proxy.TopicPartition]int64 // what is left out has no open transaction; -1: unknown
 	producers []proxy.ProducerState
-	err       error // of what reads
+	lacking   uint64 // the transaction of the id "tx" that lacks offsets; 0: none
+	err       error  // of what reads
 
 	code    int16
 	each    []int16       // of StageOffsets
@@ -85,6 +86,14 @@ func (f *fakeTransactions) HasID(id string) bool {
 	defer f.mu.Unlock()
 	_, has := f.ids[id]
 	return has
+}
+
+func (f *fakeTransactions) Counts(string, proxy.Origin) bool { return true }
+
+func (f *fakeTransactions) LacksOffsets(id string) (uint64, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.lacking, id == "tx" && f.lacking != 0
 }
 
 func (f *fakeTransactions) InitProducer(_ context.Context, p proxy.TransactionalProducer, timeout time.Duration, done func(int64, int16, int16)) {

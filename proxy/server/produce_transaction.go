@@ -32,6 +32,7 @@ func (p *producing) judgeTransaction(req *kmsg.ProduceRequest) error {
 		p.refuseAll(proxy.Errorf(kerr.InvalidProducerIDMapping, "the transactional batches have more than one producer id or epoch"))
 	default:
 		p.transaction = req.TransactionID
+		r.Producer.NoteID(*req.TransactionID)
 		r.c.earlier.batches.add(r.slot)
 		return r.c.await(r.c.earlier.transactions)
 	}

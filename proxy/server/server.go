@@ -18,10 +18,12 @@ import (
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/proxy/adminapi"
+	"lockstep/proxy/client"
 	"lockstep/proxy/fetchsession"
 	"lockstep/proxy/groupapi"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/topicsettings"
+	"lockstep/proxy/transactionapi"
 )
 
 // Server is the client side of a node. Call New, Listen and Serve, once each and in this order.
@@ -125,6 +127,7 @@ func (s *Server) Serve() error {
 		}
 		s.wg.Go(s.recheckCalls)
 		s.wg.Go(s.releaseProducers)
+		s.wg.Go(func() { transactionapi.Reconnect(s.stopCtx, s.cluster, s.clients) })
 	}
 	s.mu.Unlock()
 	<-s.stopCtx.Done()
@@ -197,6 +200,13 @@ func (s *Server) snapshot() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.conns))
+}
+
+func (s *Server) clients() (all []*client.Conn) {
+	for _, c := range s.snapshot() {
+		all = append(all, &c.Conn)
+	}
+	return all
 }
 
 // Shutdown ends the server: it takes no new connection and no new request, ends long polls at

@@ -21,6 +21,7 @@ func addPartitionsToTxn(r *client.Request, req *kmsg.AddPartitionsToTxnRequest) 
 	if allowed.Unknown() != nil {
 		return client.AnswerCode(req, kerr.CoordinatorNotAvailable.Code), nil
 	}
+	r.CoordinatorView()
 	v := r.ViewWith(client.PartitionsOf(req))
 	if slices.ContainsFunc(client.TopicNames(req), func(name string) bool { return v.Awaits(name) && allowed.May(rights.Write, name).Yes() }) {
 		return client.AnswerCode(req, kerr.CoordinatorLoadInProgress.Code), nil

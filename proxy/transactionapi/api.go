@@ -51,6 +51,9 @@ func mayWrite(r *client.Request, id string) int16 {
 	if code == 0 && !client.ValidTransactionalID(id) {
 		return kerr.InvalidRequest.Code
 	}
+	if code == 0 {
+		r.Producer.NoteID(id)
+	}
 	return code
 }
 

@@ -14,7 +14,7 @@ import (
 // Deviation from Kafka: one that comes late, on a connection that its client has left, does not end the
 // next transaction (proxy.Origin).
 func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
-	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r.Cluster.View())); code != 0 {
+	if code := cmp.Or(mayWrite(r, req.TransactionalID), coordinates(r.CoordinatorView())); code != 0 {
 		return client.AnswerCode(req, code), nil
 	}
 	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)

@@ -53,7 +53,7 @@ func halfIdentity(req *kmsg.InitProducerIDRequest) bool {
 // mayBegin returns 0 if the coordinator is to be asked for a transactional producer. The answer has no
 // room for words, so the node logs them.
 func mayBegin(r *client.Request, req *kmsg.InitProducerIDRequest, timeout time.Duration) int16 {
-	v := r.Cluster.View()
+	v := r.CoordinatorView()
 	offered, why := r.TransactionsFor(v, *req.TransactionalID)
 	most, known := r.Settings.MaxTransactionTimeout()
 	switch {

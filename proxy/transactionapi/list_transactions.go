@@ -27,7 +27,7 @@ func listTransactions(r *client.Request, req *kmsg.ListTransactionsRequest) (kms
 		return client.AnswerCode(req, kerr.InvalidRegularExpression.Code), nil
 	}
 	resp := &kmsg.ListTransactionsResponse{UnknownStateFilters: unknownStates}
-	code := coordinates(r.Cluster.View())
+	code := coordinates(r.CoordinatorView())
 	if code == kerr.NotCoordinator.Code { // such a node has none
 		return resp, nil
 	}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Library is what ApiVersions tells of a client's library, as far as transactions depend on it.
+type Library int32
+
+// The libraries.
+const (
+	OtherLibrary Library = iota
+	Unnamed              // its version of ApiVersions has no room for a name, as with KafkaJS
+	Librdkafka           // or a binding of it
+)
+
+// Producer is what a connection has shown of a transactional producer. Any goroutine may use it.
+type Producer struct {
+	id      atomic.Pointer[string]
+	library atomic.Int32
+}
+
+// NoteLibrary takes the client's ApiVersions.
+func (p *Producer) NoteLibrary(req *kmsg.ApiVersionsRequest) {
+	library := OtherLibrary
+	switch name := req.ClientSoftwareName; {
+	case req.Version < 3:
+		library = Unnamed
+	case strings.Contains(name, "rdkafka"), strings.Contains(req.ClientSoftwareVersion, "rdkafka"), strings.HasPrefix(name, "confluent-kafka"):
+		library = Librdkafka
+	}
+	p.library.Store(int32(library))
+}
+
+// NoteID takes a transactional id that the client has named, and may use or describe.
+func (p *Producer) NoteID(id string) {
+	if known := p.id.Load(); known == nil || *known != id {
+		p.id.Store(new(strings.Clone(id)))
+	}
+}
+
+// Get returns the last transactional id, empty if there was none, and the library.
+func (p *Producer) Get() (id string, library Library) {
+	if known := p.id.Load(); known != nil {
+		id = *known
+	}
+	return id, Library(p.library.Load())
+}
