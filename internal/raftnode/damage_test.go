@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/logend"
 	"lockstep/internal/raftnode/snapstore"
 )
 
@@ -107,6 +108,14 @@ func overwrite(t *testing.T, path string, at int64, with []byte) {
 	}
 }
 
+// unacknowledged puts the note of the log's end back to where it was before the last batch.
+func unacknowledged(t *testing.T, dir string) {
+	t.Helper()
+	note, err := logend.Open(dir, nil)
+	must(t, err)
+	must(t, errors.Join(note.Lower(45), note.Close()))
+}
+
 // The damage that a crash can do to the end of a log is repaired. After any other damage the
 // node does not start.
 func TestDamagedLog(t *testing.T) {
@@ -123,17 +132,24 @@ func TestDamagedLog(t *testing.T) {
 		{"last batch is half written", StoreWAL, false, func(t *testing.T, dir string) {
 			path, at := logFile(t, dir, 48, 1)
 			overwrite(t, path, at+100, zeros)
+			unacknowledged(t, dir)
 		}, 45},
+		{"last batch is half gone, though it was acknowledged", StoreWAL, false, func(t *testing.T, dir string) {
+			path, at := logFile(t, dir, 48, 1)
+			overwrite(t, path, at+100, zeros)
+		}, 0},
 		{"last batch has a hole", StoreWAL, false, func(t *testing.T, dir string) {
 			path, at := logFile(t, dir, 48, 1)
 			overwrite(t, path, (at/512+1)*512, zeros[:512])
+			unacknowledged(t, dir)
 		}, 45},
 		{"file ends early", StoreWAL, false, func(t *testing.T, dir string) {
 			path, at := logFile(t, dir, 48, 1)
 			if err := os.Truncate(path, at+100); err != nil {
 				t.Fatal(err)
 			}
-		}, 45},
+			unacknowledged(t, dir)
+		}, 0},
 		{"last batch is half written, though the node had stopped", StoreWAL, true, func(t *testing.T, dir string) {
 			path, at := logFile(t, dir, 48, 1)
 			overwrite(t, path, at+100, zeros)

@@ -1,15 +1,19 @@
 package raftnode
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"lockstep/internal/testkit/mutant"
 )
 
 // identity makes a node the same node after a restart. It is in data_dir/identity.json, and it
@@ -60,9 +64,19 @@ type identity struct {
 
 	// Place identifies the directory in which this node last ran; see dataDirMoved.
 	Place string `json:"place,omitempty"`
+
+	unchecked bool // it was read from an older build's file, which has no checksum
 }
 
 const identityFile = "identity.json"
+
+// checksumField begins the file. It covers all bytes after it. An older build ignores the field, and
+// drops it when it writes the file.
+const checksumField = "{\n  \"checksum\": \""
+
+func withChecksum(rest []byte) []byte {
+	return fmt.Appendf(nil, `%s%08x",%s`, checksumField, crc32.Checksum(rest, castagnoli), rest)
+}
 
 // maxFormer is how many removed incarnations of one node are remembered.
 const maxFormer = 16
@@ -119,6 +133,8 @@ func identityFor(cfg Config) (*identity, error) {
 		return newIdentity(cfg)
 	case err == nil && id.Witness != cfg.Self.Witness:
 		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness, or empty data_dir and, if this node was a member, run `lockstep members replace %d`", cfg.DataDir, id.Witness, id.NodeID)
+	case err == nil && id.unchecked:
+		return id, id.save(cfg.DataDir)
 	}
 	return id, err
 }
@@ -128,8 +144,12 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 	if err != nil {
 		return nil, fmt.Errorf("read the node's identity: %w", err)
 	}
-	id := new(identity)
-	if err := json.Unmarshal(raw, id); err != nil {
+	id := &identity{unchecked: !bytes.HasPrefix(raw, []byte(checksumField))}
+	_, rest, _ := bytes.Cut(raw, []byte(","))
+	if err = json.Unmarshal(raw, id); err == nil && !id.unchecked && !bytes.Equal(raw, withChecksum(rest)) && !mutant.On(mutant.SkipChecksum) {
+		err = errors.New("its checksum is wrong")
+	}
+	if err != nil {
 		return nil, fmt.Errorf("the identity in %s is damaged: %w; %s", filepath.Join(dir, identityFile), err, adviceIdentity)
 	}
 	switch {
@@ -170,7 +190,7 @@ func (id *identity) save(dir string) error {
 		return fmt.Errorf("encode the node's identity: %w", err)
 	}
 	path := filepath.Join(dir, identityFile)
-	if err := writeSynced(path+".tmp", raw); err != nil {
+	if err := writeSynced(path+".tmp", withChecksum(raw[1:])); err != nil {
 		return fmt.Errorf("write the node's identity: %w", err)
 	}
 	if err := os.Rename(path+".tmp", path); err != nil {

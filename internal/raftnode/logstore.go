@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/raftnode/logcache"
 	"lockstep/internal/raftnode/logsize"
 	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/walstore"
 )
 
@@ -141,7 +142,7 @@ func sealed(ls []*raft.Log) []*raft.Log {
 
 func unseal(index uint64, l *raft.Log) error {
 	n := len(l.Extensions) - sealLen
-	if n < 0 || l.Index != index || sealOf(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) {
+	if n < 0 || l.Index != index || sealOf(l, l.Extensions[:n]) != binary.BigEndian.Uint32(l.Extensions[n:]) && !mutant.On(mutant.SkipChecksum) {
 		return fmt.Errorf("entry %d is not what was written: %w", index, errDamaged)
 	}
 	if l.Extensions = l.Extensions[:n]; n == 0 {

@@ -1,12 +1,10 @@
 package raftnode
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,7 +12,9 @@ import (
 	boltstore "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"lockstep/internal/boltfile"
 	"lockstep/internal/raftnode/logcache"
+	"lockstep/internal/raftnode/logend"
 	"lockstep/internal/raftnode/snapstore"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/walstore"
@@ -49,6 +49,8 @@ type stores struct {
 	snaps   *snapstore.Store // nil before openSnapshots
 	guard   *guard
 	dir     string
+	end     *logend.Log
+	fileOf  func(index uint64) string // names the file of a log entry
 	closers []func() error
 }
 
@@ -79,20 +81,21 @@ func openStores(c storeConfig) (*stores, error) {
 		return nil, fmt.Errorf("make %s: %w", c.dir, err)
 	}
 	s := &stores{guard: &guard{limit: c.timeout, fatal: c.fatal}, dir: c.dir}
-	stable, err := openBolt(filepath.Join(c.dir, stableFile), &bbolt.Options{Timeout: time.Second})
+	file, err := boltfile.Open(filepath.Join(c.dir, stableFile))
 	if err != nil {
-		return nil, fmt.Errorf("open the stable store in %s (does another lockstep use this data_dir?): %w", c.dir, err)
+		return nil, fmt.Errorf("open the stable store: %w", adviseDamaged(err))
 	}
+	stable := stableStore{file}
 	s.closers = append(s.closers, stable.Close)
 	var votes raft.StableStore = stable
 	if c.hooks.stable != nil {
 		votes = c.hooks.stable(c.group, stable)
 	}
 	s.stable = &guardedStable{votes, s.guard}
-	inner, err := s.openLog(c)
-	if err != nil {
-		return nil, errors.Join(err, s.close())
+	if err := s.openLog(c, file.Migrated); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the raft log in %s: %w", c.dir, adviseDamaged(err)), s.close())
 	}
+	var inner raft.LogStore = s.end
 	if c.hooks.log != nil {
 		inner = c.hooks.log(c.group, inner)
 	}
@@ -130,67 +133,50 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 	return nil
 }
 
-// openBolt opens a bbolt file. bbolt panics at a damaged page, and faults if the file is too
-// short.
-func openBolt(path string, options *bbolt.Options) (b *boltstore.BoltStore, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%s: %v: %w; %s", path, p, errDamaged, adviceLost)
-		}
-	}()
-	if options.NoFreelistSync {
-		if err := walkBolt(path); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
+// adviseDamaged adds the next step to an error about a damaged file.
+func adviseDamaged(err error) error {
+	if errors.Is(err, errDamaged) || errors.Is(err, boltfile.ErrDamaged) {
+		return fmt.Errorf("%w; %s", err, adviceLost)
 	}
-	return boltstore.New(boltstore.Options{Path: path, BoltOptions: options})
+	return err
 }
 
-// walkBolt reads every page of a bbolt file and checks the order of the keys. bbolt does the
-// same when it opens the file, but it panics in a goroutine of its own, which ends the process.
-func walkBolt(path string) error {
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+// openLog opens the log and the note of its end. migrated says that an older build ran last: it may
+// have shortened the log without the note.
+func (s *stores) openLog(c storeConfig, migrated bool) error {
+	log, err := s.openLogStore(c)
 	if err != nil {
 		return err
 	}
-	err = db.View(func(tx *bbolt.Tx) error {
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
-			var before []byte
-			return b.ForEach(func(k, _ []byte) error {
-				if before != nil && bytes.Compare(before, k) >= 0 || b.Get(k) == nil {
-					return fmt.Errorf("key %x after %x: %w; %s", k, before, errDamaged, adviceLost)
-				}
-				before = k
-				return nil
-			})
-		})
-	})
-	return errors.Join(err, db.Close())
+	if s.end, err = logend.Open(c.dir, log); err != nil {
+		return err
+	}
+	s.closers = append(s.closers, s.end.Close)
+	if migrated {
+		return s.end.Lower(0)
+	}
+	return nil
 }
 
-func (s *stores) openLog(c storeConfig) (raft.LogStore, error) {
+func (s *stores) openLogStore(c storeConfig) (raft.LogStore, error) {
 	if c.kind == StoreBoltDB {
-		b, err := openBolt(filepath.Join(c.dir, "log.db"),
-			&bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
-		if err != nil {
-			return nil, fmt.Errorf("open the raft log in %s: %w", c.dir, err)
+		path := filepath.Join(c.dir, "log.db")
+		if err := boltfile.CheckPages(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return nil, err
 		}
-		s.closers = append(s.closers, b.Close)
+		b, err := boltstore.New(boltstore.Options{Path: path,
+			BoltOptions: &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}})
+		if err != nil {
+			return nil, err
+		}
+		s.closers, s.fileOf = append(s.closers, b.Close), func(uint64) string { return path }
 		return b, nil
 	}
-	dir := filepath.Join(c.dir, "wal")
-	w, err := walstore.Open(walstore.Config{Dir: dir, SegmentBytes: c.segmentBytes, Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
-	if errors.Is(err, errDamaged) {
-		err = fmt.Errorf("%w; %s", err, adviceLost)
-	}
+	w, err := walstore.Open(walstore.Config{Dir: filepath.Join(c.dir, "wal"), SegmentBytes: c.segmentBytes, Logger: c.logger, Files: c.hooks.files, Meta: c.hooks.meta})
 	if err != nil {
-		return nil, fmt.Errorf("open the raft log in %s: %w", dir, err)
+		return nil, err
 	}
-	s.closers = append(s.closers, w.Close)
+	s.closers, s.fileOf = append(s.closers, w.Close), w.FileOf
 	return w, nil
 }
 

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"fmt"
+	"path/filepath"
 	"runtime/debug"
 
 	"github.com/hashicorp/raft"
@@ -14,14 +15,14 @@ import (
 func (s *stores) check(incarnation string) error {
 	v, err := s.stable.Get([]byte(incarnationKey))
 	if err != nil || string(v) != incarnation {
-		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and the broker, and run `lockstep members replace NODE`", s.dir)
+		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and the broker, and run `lockstep members replace NODE`", filepath.Join(s.dir, stableFile))
 	}
 	last, err := s.disk.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the last index in %s: %w", s.dir, err)
 	}
 	if last == 0 && s.hasMark(logBeganKey) {
-		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and the broker, and run `lockstep members replace NODE`", s.dir)
+		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and the broker, and run `lockstep members replace NODE`", s.fileOf(0))
 	}
 	if err := s.checkLog(last); err != nil {
 		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, adviceLost)
@@ -32,28 +33,28 @@ func (s *stores) check(incarnation string) error {
 // checkLog reads the whole log. Each entry must be intact, and the log must continue the newest
 // usable snapshot.
 func (s *stores) checkLog(last uint64) (err error) {
-	end, replacedUpTo := s.readMark(logEndKey), s.readMark(logCutKey)
+	end, replacedUpTo := max(s.readMark(logEndKey), s.end.End()), s.readMark(logCutKey)
 	if last < end {
-		return fmt.Errorf("it ends at entry %d, and ended at %d when this node stopped: %w", last, end, errDamaged)
+		return fmt.Errorf("%s ends at entry %d, and ended at %d when this node stopped: %w", s.fileOf(last+1), last, end, errDamaged)
 	}
 	first, err := s.disk.FirstIndex()
 	if err != nil {
 		return fmt.Errorf("read the first index: %w", err)
 	}
-	if err := s.disk.scan(first, last); err != nil {
+	if err := s.scan(first, last); err != nil {
 		return err
 	}
 	switch snap := s.snaps.Last(); {
 	case snap.Index < replacedUpTo:
-		return fmt.Errorf("it was removed up to the snapshot at %d, which is gone: %w", replacedUpTo, errDamaged)
+		return fmt.Errorf("it was removed up to the snapshot at %d, which is gone (%s): %w", replacedUpTo, s.snaps.Missing(), errDamaged)
 	case last == 0 && snap.Index > replacedUpTo && snap.Incarnation != s.snaps.Incarnation:
 		return s.disk.recordGap(replacedUpTo, snap.Index) // the process ended before it recorded the gap
 	case last == 0:
 		return nil
 	case first > snap.Index+1:
-		return fmt.Errorf("it begins at entry %d, and the newest snapshot that can be read ends at %d: %w", first, snap.Index, errDamaged)
+		return fmt.Errorf("%s begins at entry %d, and the newest snapshot that can be read ends at %d (%s): %w", s.fileOf(first), first, snap.Index, s.snaps.Missing(), errDamaged)
 	case last < snap.Index && snap.Incarnation == s.snaps.Incarnation:
-		return fmt.Errorf("it ends at entry %d, and a snapshot was taken at %d: %w", last, snap.Index, errDamaged)
+		return fmt.Errorf("%s ends at entry %d, and a snapshot was taken at %d: %w", s.fileOf(last+1), last, snap.Index, errDamaged)
 	case last < snap.Index || first <= snap.Index && s.termDiffers(snap):
 		// A leader's snapshot was installed, and the process ended before the log was deleted.
 		s.disk.replacedUpTo.Store(snap.Index)
@@ -70,14 +71,14 @@ func (s *stores) termDiffers(snap snapstore.Stored) bool {
 }
 
 // scan reads the entries from first to last.
-func (s *guardedLog) scan(first, last uint64) error {
+func (s *stores) scan(first, last uint64) error {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	for i := max(first, 1); i <= last; i++ {
 		var l raft.Log
-		if err := s.read(i, &l); err != nil {
-			return fmt.Errorf("entry %d of %d to %d: %w: %w", i, first, last, err, errDamaged)
+		if err := s.disk.read(i, &l); err != nil {
+			return fmt.Errorf("%s: entry %d of %d to %d: %w: %w", s.fileOf(i), i, first, last, err, errDamaged)
 		}
-		s.sizes.Add(i, len(l.Data))
+		s.disk.sizes.Add(i, len(l.Data))
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 		w.frame(frameIndex, index)
 		offsets = nil
 	}
-	w.header(frameCommit, w.crc)
+	w.commit()
 	if err := w.sync(); err != nil {
 		return err
 	}
@@ -153,6 +153,7 @@ func (a *appender) commit(entries []*raft.Log, lengths []byteCount, size int) er
 func (a *appender) begin(size int) *blockWriter {
 	w := &blockWriter{file: a.file, buf: a.buffer.take(size, a.file.Block()), at: a.settled}
 	w.n = copy(w.buf, a.tail)
+	w.began = w.n
 	return w
 }
 
@@ -176,6 +177,8 @@ type blockWriter struct {
 	at      int64  // position of buf in the file
 	n       int    // bytes in buf
 	crc     uint32 // of all that was given to write
+	began   int    // where in buf the new bytes begin
+	zeroed  uint32 // sectors of zeros among the new bytes before buf
 	err     error
 	scratch [frameHeaderLen]byte
 }
@@ -187,7 +190,8 @@ func (w *blockWriter) write(p []byte) {
 	for len(p) > 0 {
 		if w.n == len(w.buf) {
 			w.flush(w.buf)
-			w.at, w.n = w.position(), 0
+			w.zeroed += zeroSectors(w.buf, w.began)
+			w.at, w.n, w.began = w.position(), 0, 0
 		}
 		n := copy(w.buf[w.n:], p)
 		w.n, p = w.n+n, p[n:]
@@ -196,6 +200,13 @@ func (w *blockWriter) write(p []byte) {
 
 func (w *blockWriter) header(kind byte, value uint32) {
 	binary.LittleEndian.PutUint64(w.scratch[:], uint64(kind)|uint64(value)<<32)
+	w.write(w.scratch[:])
+}
+
+// commit ends a batch. The count of zero sectors is in three bytes that raft-wal does not read.
+func (w *blockWriter) commit() {
+	zeroed := w.zeroed + zeroSectors(w.buf[:w.n], w.began)
+	binary.LittleEndian.PutUint64(w.scratch[:], frameCommit|uint64(zeroed<<8)|uint64(w.crc)<<32)
 	w.write(w.scratch[:])
 }
 

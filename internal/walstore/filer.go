@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
@@ -16,6 +17,7 @@ import (
 type filer struct {
 	dir      string
 	files    Files
+	list     segmentList
 	buffer   writeBuffer
 	rotation rotation
 	incoming []*raft.Log // what Log.StoreLogs is storing
@@ -35,6 +37,12 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	if err != nil {
 		return nil, f.rotation.remember(err)
 	}
+	if err = file.Sync(); err == nil {
+		err = f.list.noteNewest(f.dir, info)
+	}
+	if err != nil {
+		return nil, f.rotation.remember(errors.Join(err, file.Close()))
+	}
 	return &appender{segmentFile: &segmentFile{info: info, file: file}, buffer: &f.buffer, incoming: &f.incoming}, nil
 }
 
@@ -43,13 +51,20 @@ func (f *filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 // from now on, and a full segment is not written again. A power cut would otherwise leave a
 // hole in the log.
 func (f *filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	noted, err := f.list.checkNewest(f.dir, info)
+	if err != nil {
+		return nil, err
+	}
 	a := &appender{buffer: &f.buffer, incoming: &f.incoming}
-	err := f.open(info, func(s *segmentFile, path string) error {
+	err = f.open(info, func(s *segmentFile, path string) error {
 		a.segmentFile = s
 		if err := viewFile(path, a.recover); err != nil {
 			return fmt.Errorf("after entry %d: %w", s.LastIndex(), err)
 		}
-		return s.file.Sync()
+		if err := s.file.Sync(); err != nil || noted {
+			return err
+		}
+		return f.list.noteNewest(f.dir, info)
 	})
 	if err != nil {
 		return nil, err
@@ -82,6 +97,9 @@ func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
 			return nil
 		})
 	})
+	if errors.Is(err, os.ErrNotExist) {
+		err = fmt.Errorf("%w: %w", err, ErrDamaged)
+	}
 	if err != nil {
 		return nil, err
 	}

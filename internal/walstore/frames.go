@@ -88,6 +88,9 @@ func checkTorn(raw []byte) (end int, err error) {
 	for {
 		commit, ok := findCommit(raw, at)
 		if !ok {
+			if oneBitOff(raw[from:], at-from) {
+				return from, fmt.Errorf("a frame's header after byte %d: %w", from, ErrDamaged)
+			}
 			break
 		}
 		if !checksumOK(raw, from, commit) {
@@ -101,7 +104,7 @@ func checkTorn(raw []byte) (end int, err error) {
 	}
 	// is there a complete batch after the damage?
 	for i := from; i+frameHeaderLen <= len(raw); i += 8 {
-		if binary.LittleEndian.Uint32(raw[i:]) != frameCommit {
+		if raw[i] != frameCommit {
 			continue
 		}
 		begin := i + frameHeaderLen
@@ -112,15 +115,39 @@ func checkTorn(raw []byte) (end int, err error) {
 	return from, nil
 }
 
-// fullyWritten reports whether every sector of a batch was written; the file held zeros before.
-// A batch that was fully written and has a wrong checksum is damaged, not torn.
-func fullyWritten(raw []byte, from, to int) bool {
-	for from < to {
-		end := min(to, (from/sector+1)*sector)
-		if len(bytes.TrimLeft(raw[from:end], "\x00")) == 0 {
-			return false
+// oneBitOff reports whether a batch whose frames lead to no commit is complete with another bit in
+// one of their headers. No crash does that. The first frame is at first.
+func oneBitOff(raw []byte, first int) bool {
+	// The checksum in the commit may end with zeros.
+	batch := bytes.Clone(raw[:min(len(raw), len(bytes.TrimRight(raw, "\x00"))+frameHeaderLen)])
+	for at := first; at+frameHeaderLen <= len(batch); at += frameLen(int(binary.LittleEndian.Uint32(batch[at+4:]))) {
+		for bit := range 8 * frameHeaderLen {
+			batch[at+bit/8] ^= 1 << (bit % 8)
+			if commit, ok := findCommit(batch, at); ok && commit > first && checksumOK(batch, 0, commit) {
+				return true
+			}
+			batch[at+bit/8] ^= 1 << (bit % 8)
 		}
-		from = end
+		if batch[at] != frameEntry && batch[at] != frameIndex {
+			break
+		}
 	}
-	return true
+	return false
+}
+
+// fullyWritten reports whether every sector of a batch was written; the file held zeros before.
+// A batch that was fully written and has a wrong checksum is damaged, not torn. Its first and last
+// sector have a header, and its commit says how many of the others are zeros by right.
+func fullyWritten(raw []byte, from, commit int) bool {
+	return zeroSectors(raw[:commit], from) <= binary.LittleEndian.Uint32(raw[commit:])>>8
+}
+
+// zeroSectors counts the whole sectors after from that hold only zeros. raw begins with a sector.
+func zeroSectors(raw []byte, from int) (n uint32) {
+	for at := roundUp(from, sector); at+sector <= len(raw); at += sector {
+		if bytes.Equal(raw[at:at+sector], zeros[:sector]) {
+			n++
+		}
+	}
+	return n
 }

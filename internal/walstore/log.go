@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/internal/testkit/mutant"
@@ -49,15 +48,15 @@ func Open(c Config) (*Log, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := checkMetaUnlocked(c.Dir); err != nil {
+	f := &filer{dir: c.Dir, files: cmp.Or[Files](c.Files, NewDisk(c.Logger))}
+	var err error
+	if f.list, err = openList(f); err != nil {
 		return nil, err
 	}
-	f := &filer{dir: c.Dir, files: cmp.Or[Files](c.Files, NewDisk(c.Logger))}
-	l := &Log{filer: f, meta: segmentList{&metadb.BoltMetaDB{}, &f.rotation}}
+	l := &Log{filer: f, meta: f.list}
 	if c.Meta != nil {
 		l.meta = c.Meta(l.meta)
 	}
-	var err error
 	if !mutant.On(mutant.SealedTailStays) {
 		err = finishRotation(l.meta, f, c.SegmentBytes)
 	}

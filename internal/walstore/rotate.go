@@ -4,15 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
-	"go.etcd.io/bbolt"
-	bbolterrors "go.etcd.io/bbolt/errors"
 )
 
 // raft-wal 0.4.0 begins a new segment in two steps. The write that fills a segment seals it.
@@ -36,34 +32,6 @@ func (r *rotation) cause(err error) error {
 		return fmt.Errorf("begin the next segment: %w", *failed)
 	}
 	return err
-}
-
-// segmentList is raft-wal's list of segments.
-type segmentList struct {
-	*metadb.BoltMetaDB
-	rotation *rotation
-}
-
-// CommitState implements types.MetaStore.
-func (m segmentList) CommitState(s types.PersistentState) error {
-	return m.rotation.remember(m.BoltMetaDB.CommitState(s))
-}
-
-// checkMetaUnlocked returns an error if another process has the list of segments open. raft-wal
-// would wait for it without a limit.
-func checkMetaUnlocked(dir string) error {
-	path := filepath.Join(dir, metadb.FileName)
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	db, err := bbolt.Open(path, 0o644, &bbolt.Options{Timeout: time.Second})
-	if errors.Is(err, bbolterrors.ErrTimeout) {
-		return fmt.Errorf("another process has %s open: stop it, then start the node again", path)
-	}
-	if err != nil {
-		return fmt.Errorf("open %s: %w", path, err)
-	}
-	return db.Close()
 }
 
 // finishRotation does the second step if the process was killed before it. Otherwise raft-wal

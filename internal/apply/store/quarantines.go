@@ -6,9 +6,8 @@ import (
 	"sync"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-
 	"lockstep/fsm"
+	"lockstep/internal/boltfile"
 	"lockstep/internal/repair"
 )
 
@@ -127,7 +126,7 @@ func (q *Quarantines) EndTopic(topic uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	parts := q.ofTopic(topic)
-	err := q.parts.db.Update(func(tx *bolt.Tx) error {
+	err := q.parts.db.Update(func(tx *boltfile.Tx) error {
 		if err := q.parts.deleteIn(tx, parts...); err != nil {
 			return err
 		}

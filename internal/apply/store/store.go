@@ -5,25 +5,41 @@ package store
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
+	"os"
 	"slices"
 	"sync"
-	"time"
-
-	bolt "go.etcd.io/bbolt"
 
 	"lockstep/fsm"
+	"lockstep/internal/boltfile"
 )
 
+// FileName is the name of the file in data_dir.
+const FileName = "bindings.db"
+
+const adviceLost = "without it this node could serve a replica that it knew to be wrong: restore data_dir as it was, or empty it and the broker, and run `lockstep members replace NODE`"
+
+// CheckExists returns an error if a node that has had the file lost it. Open would create it.
+func CheckExists(path string) error {
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("%s is missing; %s", path, adviceLost)
+	}
+	return nil
+}
+
 // File has the tables.
-type File struct{ db *bolt.DB }
+type File struct{ db *boltfile.File }
 
 // Open opens or creates the file. Only one process may have it open.
 func Open(path string) (*File, error) {
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: time.Second})
+	db, err := boltfile.Open(path)
+	if errors.Is(err, boltfile.ErrDamaged) {
+		return nil, fmt.Errorf("%w; %s", err, adviceLost)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s (does another lockstep use this data_dir?): %w", path, err)
+		return nil, err
 	}
 	return &File{db: db}, nil
 }
@@ -65,8 +81,8 @@ type Key interface{ uint64 | fsm.TP }
 // Table has a value for some topics or partitions. Put shows a value only when that is on disk, and
 // a read never waits for the disk. Values are never modified. Any goroutine may call its methods.
 type Table[K Key, V any] struct {
-	db     *bolt.DB
-	bucket []byte
+	db     *boltfile.File
+	bucket string
 	form   Form[V]
 
 	writing sync.Mutex // orders the writes
@@ -75,26 +91,20 @@ type Table[K Key, V any] struct {
 	by map[K]V
 }
 
-// OpenTable reads a table. It creates the table if needed.
+// OpenTable reads a table.
 func OpenTable[K Key, V any](f *File, name string, form Form[V]) (*Table[K, V], error) {
-	t := &Table[K, V]{db: f.db, bucket: []byte(name), form: form, by: make(map[K]V)}
-	err := f.db.Update(func(tx *bolt.Tx) error {
-		all, err := tx.CreateBucketIfNotExists(t.bucket)
-		if err != nil {
-			return err
+	t := &Table[K, V]{db: f.db, bucket: name, form: form, by: make(map[K]V)}
+	err := f.db.Each(name, func(rawKey, raw []byte) error {
+		var k K
+		var v V
+		if err := Binary[K]().decode(rawKey, &k); err != nil {
+			return fmt.Errorf("a key: %w", err)
 		}
-		return all.ForEach(func(rawKey, raw []byte) error {
-			var k K
-			var v V
-			if err := Binary[K]().decode(rawKey, &k); err != nil {
-				return fmt.Errorf("a key: %w", err)
-			}
-			if err := form.decode(raw, &v); err != nil {
-				return fmt.Errorf("the value of %v: %w", k, err)
-			}
-			t.by[k] = v
-			return nil
-		})
+		if err := form.decode(raw, &v); err != nil {
+			return fmt.Errorf("the value of %v: %w", k, err)
+		}
+		t.by[k] = v
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the table %q of %s: %w", name, f.db.Path(), err)
@@ -140,10 +150,10 @@ func (t *Table[K, V]) Put(k K, v V) error {
 // each other and share one write.
 func (t *Table[K, V]) PutTogether(k K, v V) error { return t.put(t.db.Batch, k, v) }
 
-func (t *Table[K, V]) put(write func(func(*bolt.Tx) error) error, k K, v V) error {
+func (t *Table[K, V]) put(write func(func(*boltfile.Tx) error) error, k K, v V) error {
 	raw, err := t.form.encode(v)
 	if err == nil {
-		err = write(func(tx *bolt.Tx) error { return tx.Bucket(t.bucket).Put(encodeKey(k), raw) })
+		err = write(func(tx *boltfile.Tx) error { return tx.Put(t.bucket, encodeKey(k), raw) })
 	}
 	if err != nil {
 		return fmt.Errorf("write %v to the table %q of %s: %w", k, t.bucket, t.db.Path(), err)
@@ -160,16 +170,16 @@ func (t *Table[K, V]) Delete(keys ...K) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	if err := t.db.Update(func(tx *bolt.Tx) error { return t.deleteIn(tx, keys...) }); err != nil {
+	if err := t.db.Update(func(tx *boltfile.Tx) error { return t.deleteIn(tx, keys...) }); err != nil {
 		return fmt.Errorf("delete from the table %q: %w", t.bucket, err)
 	}
 	t.hide(keys...)
 	return nil
 }
 
-func (t *Table[K, V]) deleteIn(tx *bolt.Tx, keys ...K) error {
+func (t *Table[K, V]) deleteIn(tx *boltfile.Tx, keys ...K) error {
 	for _, k := range keys {
-		if err := tx.Bucket(t.bucket).Delete(encodeKey(k)); err != nil {
+		if err := tx.Delete(t.bucket, encodeKey(k)); err != nil {
 			return err
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	bolt "go.etcd.io/bbolt"
-
 	"lockstep/fsm"
 )
 
@@ -25,9 +23,7 @@ func openFile(t *testing.T) *File {
 func contents(t *testing.T, f *File, name string) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	must(t, f.db.View(func(tx *bolt.Tx) error {
-		return tx.Bucket([]byte(name)).ForEach(func(k, v []byte) error { all[string(k)] = string(v); return nil })
-	}))
+	must(t, f.db.Each(name, func(k, v []byte) error { all[string(k)] = string(v); return nil }))
 	return all
 }
 

@@ -19,6 +19,7 @@ import (
 
 const (
 	snapshotsKept = 2
+	asidePrefix   = "damaged-"
 	Dir           = "snapshots" // in the group's directory; the name is that of raft.FileSnapshotStore
 )
 
@@ -45,6 +46,7 @@ type Store struct {
 	BeforeInstall func(index, term uint64) error // called before it is on disk
 
 	creating chan struct{} // full while a snapshot is being created
+	damage   []string      // why Open set snapshots aside
 
 	mu     sync.Mutex // guards what follows
 	stored []Stored   // newest first
@@ -66,32 +68,58 @@ func Open(dir, incarnation string, write Guard, log hclog.Logger, wrap func(raft
 	if wrap != nil {
 		s.SnapshotStore = wrap(inner)
 	}
-	metas, err := s.List()
+	// List would leave out a snapshot whose metaFile cannot be decoded.
+	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("list the snapshots in %s: %w", dir, err)
 	}
-	for _, m := range metas {
-		s.newest = max(s.newest, m.Index)
-		snap, err := s.Read(m.ID)
-		if err == nil {
-			err = snap.check()
+	for _, e := range entries {
+		if indexOf(e.Name()) == 0 || !e.IsDir() {
+			continue
 		}
-		switch {
-		case errors.Is(err, errSnapshotVersion):
-			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
-		case IsDiskError(err):
-			return nil, fmt.Errorf("open the snapshot %s in %s: %w", m.ID, dir, err)
-		case err != nil:
-			aside := filepath.Join(dir, "damaged-"+m.ID)
-			log.Warn("a damaged snapshot is set aside", "id", m.ID, "index", m.Index, "moved-to", aside, "error", err)
-			if err := os.Rename(filepath.Join(s.dir, m.ID), aside); err != nil {
-				return nil, fmt.Errorf("set a damaged snapshot aside: %w", err)
-			}
-		default:
-			s.stored = append(s.stored, Stored{Header: snap.Header, Term: m.Term, ID: m.ID})
+		s.newest = max(s.newest, indexOf(e.Name()))
+		if err := s.load(e.Name()); err != nil {
+			return nil, fmt.Errorf("open the snapshot %s in %s: %w", e.Name(), dir, err)
 		}
 	}
 	return s, nil
+}
+
+// load lists a snapshot as usable, or sets it aside.
+func (s *Store) load(id string) error {
+	m, r, err := s.Open(id)
+	var snap *Snapshot
+	if err == nil {
+		snap, err = Read(r)
+		err = errors.Join(err, r.Close())
+	}
+	if err == nil {
+		err = snap.check()
+	}
+	switch {
+	case errors.Is(err, errSnapshotVersion) || IsDiskError(err):
+		return err
+	case err != nil:
+		aside := filepath.Join(filepath.Dir(s.dir), asidePrefix+id)
+		s.log.Warn("a damaged snapshot is set aside", "id", id, "index", indexOf(id), "moved-to", aside, "error", err)
+		s.damage = append(s.damage, err.Error())
+		return os.Rename(filepath.Join(s.dir, id), aside)
+	}
+	s.keep(Stored{Header: snap.Header, Term: m.Term, ID: id})
+	return s.migrate(m)
+}
+
+// indexOf returns the index in the name of a snapshot, 0 if it is no such name.
+func indexOf(id string) (index uint64) {
+	var term uint64
+	_, _ = fmt.Sscanf(id, "%d-%d-", &term, &index)
+	return index
+}
+
+// Missing says which files to look for if the log needs a snapshot that is not there.
+func (s *Store) Missing() string {
+	aside := filepath.Join(filepath.Dir(s.dir), asidePrefix+"*")
+	return strings.Join(append([]string{fmt.Sprintf("snapshots are in %s, damaged ones in %s", s.dir, aside)}, s.damage...), "; ")
 }
 
 // IsDiskError reports whether reading failed, as opposed to reading damaged data.
@@ -179,7 +207,8 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Con
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotSink{SnapshotSink: inner, store: s, index: index, term: term}, nil
+	return &snapshotSink{SnapshotSink: inner, store: s, index: index, term: term,
+		meta: raft.SnapshotMeta{Version: v, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex}}, nil
 }
 
 // snapshotSink is a snapshot that is being written.
@@ -188,6 +217,7 @@ type snapshotSink struct {
 	store  *Store
 	index  uint64
 	term   uint64
+	meta   raft.SnapshotMeta
 	own    bool   // taken by this node, not sent by a leader
 	header []byte // at least the header, as far as it was written
 	done   bool
@@ -218,7 +248,7 @@ func (k *snapshotSink) Close() error {
 			return errors.Join(err, k.Cancel())
 		}
 	}
-	if err := k.store.write("write a snapshot", k.SnapshotSink.Close); err != nil {
+	if err := k.store.write("write a snapshot", k.finish); err != nil {
 		return err
 	}
 	k.store.add(k)
@@ -226,6 +256,14 @@ func (k *snapshotSink) Close() error {
 		k.store.OnInstalled(k.index)
 	}
 	return nil
+}
+
+// finish adds the checksum before the file store gives the directory its name.
+func (k *snapshotSink) finish() error {
+	if err := writeSum(filepath.Join(k.store.dir, k.ID()+".tmp"), &k.meta); err != nil {
+		return errors.Join(err, k.Cancel())
+	}
+	return k.SnapshotSink.Close()
 }
 
 // add lists a snapshot that is on disk, in place of the oldest.
@@ -238,7 +276,12 @@ func (s *Store) add(k *snapshotSink) {
 		return // a leader sent it: Raft reports the damage when it restores it
 	}
 	h.Index = k.index
-	s.stored = append([]Stored{{Header: h, Term: k.term, ID: k.ID()}}, s.stored...)
+	s.keep(Stored{Header: h, Term: k.term, ID: k.ID()})
+}
+
+// keep is called with s.mu held, or before the store is shared.
+func (s *Store) keep(snap Stored) {
+	s.stored = append([]Stored{snap}, s.stored...)
 	slices.SortStableFunc(s.stored, func(a, b Stored) int { return cmp.Compare(b.Index, a.Index) })
 	s.stored = s.stored[:min(len(s.stored), snapshotsKept)]
 }

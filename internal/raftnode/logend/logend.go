@@ -1,0 +1,117 @@
+// Package logend notes beside a Raft log where it must at least end.
+//
+// A log that lost its end looks like one whose last write a crash tore. The note tells them apart.
+// It is written after the entries are durable and before they are acknowledged, and is not synced:
+// whichever note a power cut leaves is true. Only a note that falls is synced, before the entries go.
+package logend
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// File has the note: index 8 | CRC-32 4, big-endian.
+const File = "log-end"
+
+const noteLen = 12
+
+// Log is a raft.LogStore that keeps the note.
+type Log struct {
+	raft.LogStore
+	file *os.File
+
+	mu  sync.Mutex // guards what follows, and orders the writes
+	end uint64
+}
+
+// Open reads the note in dir. One that is missing or damaged says nothing, and the next entry
+// replaces it.
+func Open(dir string, log raft.LogStore) (*Log, error) {
+	file, err := os.OpenFile(filepath.Join(dir, File), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	var raw [noteLen]byte
+	if _, err := file.ReadAt(raw[:], 0); err != nil && !errors.Is(err, io.EOF) {
+		return nil, errors.Join(err, file.Close())
+	}
+	l := &Log{LogStore: log, file: file}
+	if end := binary.BigEndian.Uint64(raw[:]); raw == encode(end) {
+		l.end = end
+	}
+	return l, nil
+}
+
+func encode(end uint64) (raw [noteLen]byte) {
+	binary.BigEndian.PutUint64(raw[:], end)
+	binary.BigEndian.PutUint32(raw[8:], crc32.ChecksumIEEE(raw[:8]))
+	return raw
+}
+
+// Close closes the note, not the log.
+func (l *Log) Close() error { return l.file.Close() }
+
+// End returns an index that the log has reached.
+func (l *Log) End() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.end
+}
+
+// Lower durably notes that the log may end as early as at end.
+func (l *Log) Lower(end uint64) error {
+	if err := l.note(end); err != nil {
+		return err
+	}
+	return l.file.Sync()
+}
+
+func (l *Log) note(end uint64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	raw := encode(end)
+	if _, err := l.file.WriteAt(raw[:], 0); err != nil {
+		return fmt.Errorf("note the end of the raft log: %w", err)
+	}
+	l.end = end
+	return nil
+}
+
+// StoreLog implements raft.LogStore.
+func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+
+// StoreLogs implements raft.LogStore.
+func (l *Log) StoreLogs(es []*raft.Log) error {
+	if err := l.LogStore.StoreLogs(es); err != nil || len(es) == 0 {
+		return err
+	}
+	return l.note(es[len(es)-1].Index)
+}
+
+// DeleteRange implements raft.LogStore.
+func (l *Log) DeleteRange(from, to uint64) error {
+	first, err := l.FirstIndex()
+	if err != nil {
+		return err
+	}
+	last, err := l.LastIndex()
+	switch {
+	case err != nil || to < last || from > last:
+	case from <= first:
+		err = l.Lower(0)
+	default:
+		err = l.Lower(from - 1)
+	}
+	if err != nil {
+		return err
+	}
+	return l.LogStore.DeleteRange(from, to)
+}
