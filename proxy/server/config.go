@@ -65,6 +65,9 @@ type Config struct {
 	// BrokerDefects returns what the local broker does wrong for consumers.
 	BrokerDefects func() ReadDefects
 
+	// SearchByTime, if not nil, searches logs in which deleted records may mislead the broker.
+	SearchByTime TimeSearch
+
 	// Brokers are the brokers' own settings.
 	Brokers proxy.BrokerSettings
 

@@ -32,7 +32,7 @@ const (
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
 	resp := &offsetsAnswer{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
 	refused := s.refusedOffsets(r, req)
-	starts := committedStarts(r, req)
+	kept := keptLogs(r, req)
 	question := *req
 	question.Topics = nil
 	question.SetVersion(min(r.Version, 9)) // 10 and 11 are about tiered storage
@@ -69,8 +69,12 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	for _, t := range got.Topics {
 		for _, p := range t.Partitions {
 			p.LeaderEpoch, p.ErrorCode, p.UnknownTags = -1, brokerCode(p.ErrorCode), kmsg.Tags{}
+			log, deleted := kept[partitionKey{t.Topic, p.Partition}]
+			if deleted && p.ErrorCode == 0 && log.timestamp >= 0 && p.Offset < log.start && s.cfg.SearchByTime != nil {
+				s.searchAgain(r, req, log, &p)
+			}
 			if p.ErrorCode == 0 && p.Offset >= 0 { // the broker may still have deleted records
-				p.Offset = max(p.Offset, starts[partitionKey{t.Topic, p.Partition}])
+				p.Offset = max(p.Offset, log.start)
 			}
 			resp.add(t.Topic, p)
 		}
@@ -78,11 +82,18 @@ func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (k
 	return resp.ListOffsetsResponse, nil
 }
 
-// committedStarts returns the log start offsets above 0 of the partitions in which a request looks for
-// the earliest offset, for a time or for the stable offset.
-func committedStarts(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]int64 {
+// keptLog is a log whose beginning is deleted, and what a request looks for in it.
+type keptLog struct {
+	topic     *proxy.Topic
+	start     int64 // committed
+	timestamp int64
+}
+
+// keptLogs returns the logs that start above 0, and in which a request looks for the earliest offset,
+// for a time or for the stable offset.
+func keptLogs(r *client.Request, req *kmsg.ListOffsetsRequest) map[partitionKey]keptLog {
 	v := r.Cluster.View()
-	starts := make(map[partitionKey]int64)
+	kept := make(map[partitionKey]keptLog)
 	for _, t := range req.Topics {
 		topic := v.Topics[t.Topic]
 		for _, p := range t.Partitions {
@@ -91,11 +102,11 @@ func committedStarts(r *client.Request, req *kmsg.ListOffsetsRequest) map[partit
 				continue
 			}
 			if start := r.Cluster.LogStart(topic.At(p.Partition)); start > 0 {
-				starts[partitionKey{t.Topic, p.Partition}] = start
+				kept[partitionKey{t.Topic, p.Partition}] = keptLog{topic, start, p.Timestamp}
 			}
 		}
 	}
-	return starts
+	return kept
 }
 
 // refusedOffsets returns the errors of the partitions for which the broker is not asked. A

@@ -1,0 +1,30 @@
+package node
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/fsm"
+	"lockstep/internal/monitor"
+	"lockstep/internal/timesearch"
+	"lockstep/proxy"
+	"lockstep/proxy/server"
+)
+
+// searchByTime reads the broker as the node: a client may search without the right to read.
+func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
+	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (timesearch.Found, error) {
+		var log *timesearch.Log
+		if g := v.GroupOf(topic.ID, partition); g != nil {
+			g.Read(func(s *fsm.Group) {
+				if p := s.Partitions[fsm.TP{Topic: topic.ID, Partition: partition}]; p != nil {
+					log = new(timesearch.LogOf(topic.Name, p, committed))
+				}
+			})
+		}
+		if log == nil {
+			return timesearch.Found{}, fmt.Errorf("search %s/%d by time: the partition is closed", topic.Name, partition)
+		}
+		return log.First(ctx, b, ms)
+	}
+}

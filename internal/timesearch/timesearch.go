@@ -1,0 +1,129 @@
+// Package timesearch finds the first record at or after a time, in a log whose beginning is deleted.
+//
+// Kafka searches only the first segment that has such a record, deleted or not. If all of those lie
+// below the log start offset, it answers that there is none. A broker frees deleted segments minutes
+// later, and a segment with the log start in it stays. Spans say where to read instead.
+package timesearch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+const (
+	firstBytes = 16 << 10 // mostly the first batch has the record
+	readBytes  = 1 << 20
+
+	// A search for a time after the last record is common, and must not read much. So there is a limit
+	// to what is read of a span that may well have no such record: one whose times are unknown, and
+	// one that reaches beyond what the client may see.
+	unreadBytes = 256 << 10
+	lastBytes   = 4 << 20
+)
+
+// Broker reads the local broker's log.
+type Broker interface {
+	Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error)
+}
+
+// Log is a partition as a client may see it.
+type Log struct {
+	Topic      string
+	Partition  int32
+	Start, End int64
+	Spans      []fsm.Span
+}
+
+// LogOf copies what a search needs of a partition. With committed the log ends at the stable offset.
+func LogOf(topic string, p *fsm.Partition, committed bool) Log {
+	l := Log{Topic: topic, Partition: p.TP.Partition, Start: p.LogStart, End: p.NextOffset, Spans: slices.Clone(p.Spans)}
+	if committed {
+		l.End = p.StableOffset()
+	}
+	if len(l.Spans) == 0 { // below fsm.RetentionLevel
+		l.Spans = []fsm.Span{{End: p.NextOffset, Unread: true}}
+	}
+	return l
+}
+
+// Found is the result of a search.
+type Found struct {
+	Offset, TimestampMs int64 // -1 if no record was found
+	// Partial says that a part of the log before Offset, or anywhere without one, was not read.
+	Partial bool
+}
+
+// First returns the first record whose timestamp is at least ms.
+func (l Log) First(ctx context.Context, b Broker, ms int64) (Found, error) {
+	s := search{Log: l, broker: b, ms: ms, found: Found{Offset: -1, TimestampMs: -1}}
+	from := l.Start
+	for _, span := range l.Spans {
+		budget := int64(math.MaxInt64)
+		switch {
+		case span.Unread:
+			budget = unreadBytes
+		case span.End >= l.End:
+			budget = lastBytes
+		}
+		if span.Unread || span.NewestMs >= ms {
+			if err := s.read(ctx, from, min(span.End, l.End), budget); err != nil {
+				return Found{}, fmt.Errorf("search %s/%d by time: %w", l.Topic, l.Partition, err)
+			}
+		}
+		if from = max(from, span.End); s.found.Offset >= 0 {
+			break
+		}
+	}
+	return s.found, nil
+}
+
+type search struct {
+	Log
+	broker Broker
+	ms     int64
+	found  Found
+}
+
+// read looks for the record between two offsets, in about budget bytes.
+func (s *search) read(ctx context.Context, from, to, budget int64) error {
+	for most := int64(firstBytes); from < to; most = readBytes {
+		if budget <= 0 {
+			s.found.Partial = true
+			return nil
+		}
+		raw, _, err := s.broker.Range(ctx, s.Topic, s.Partition, from, to, int32(min(most, budget)))
+		if err != nil || len(raw) == 0 { // compaction removed the rest, or it is not acknowledged yet
+			return err
+		}
+		for budget -= int64(len(raw)); len(raw) > 0; {
+			b, rest, err := kafkawire.ParseBatch(raw)
+			if err == nil && partlog.LastOffset(b) < from {
+				err = errors.New("the broker returned an earlier batch")
+			}
+			if err == nil && b.MaxTimestamp() >= s.ms {
+				err = s.lookInto(b, from, to)
+			}
+			if err != nil || s.found.Offset >= 0 {
+				return err
+			}
+			from, raw = partlog.LastOffset(b)+1, rest
+		}
+	}
+	return nil
+}
+
+func (s *search) lookInto(b kafkawire.Batch, from, to int64) error {
+	return kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+		if offset := b.BaseOffset() + int64(r.OffsetDelta); offset >= from && offset < to && r.TimestampMs >= s.ms {
+			s.found.Offset, s.found.TimestampMs = offset, r.TimestampMs
+		}
+		return s.found.Offset < 0
+	})
+}

@@ -1,0 +1,35 @@
+package server
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/timesearch"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+)
+
+// TimeSearch returns the first record at or after a time, from the committed log start on. With
+// committed it looks no further than the stable offset.
+type TimeSearch func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (timesearch.Found, error)
+
+// searchAgain replaces the broker's answer to a search by time, which names a deleted record or none.
+// Deleted records can hide the others from the broker's search. The broker has already judged the
+// client's rights.
+func (s *Server) searchAgain(r *client.Request, req *kmsg.ListOffsetsRequest, log keptLog, p *kmsg.ListOffsetsResponseTopicPartition) {
+	ctx, cancel := context.WithTimeout(r.Context, endOffsetTimeout)
+	defer cancel()
+	found, err := s.cfg.SearchByTime(ctx, log.topic, p.Partition, log.timestamp, req.IsolationLevel == kafkawire.ReadCommitted)
+	switch {
+	case err != nil: // "none" would make a consumer skip the log
+		r.Warn("", "time search", "cannot search a log by time; the client gets a retriable error", "error", err)
+		*p = unknownOffset(p.Partition, kerr.NotLeaderForPartition.Code)
+	case found.Partial && p.Offset >= 0:
+		// The record may be in what was not read. From the log start on the consumer misses nothing.
+	default:
+		p.Offset, p.Timestamp = found.Offset, found.TimestampMs
+	}
+}
