@@ -23,6 +23,8 @@ type simOrder struct {
 	kind string        // simStop, simKill, simPower or simSetBack
 	down time.Duration // until the next start
 	done chan struct{} // closed after the next start; may be nil
+
+	copyTo string // gets a copy of data_dir; may be empty
 }
 
 const (
@@ -210,6 +212,11 @@ func (m *simMachine) between(o simOrder) error {
 	if m.aside.Swap(false) { // the operator follows the node's advice
 		m.disk.replaced()
 		if err := replaceDir(m.dataDir(), m.asideDir()); err != nil {
+			return err
+		}
+	}
+	if o.copyTo != "" {
+		if err := replaceDir(o.copyTo, m.dataDir()); err != nil {
 			return err
 		}
 	}

@@ -106,6 +106,8 @@ type simCounts struct {
 	LateBatches, Floors           int
 	Truncations, MarkersTruncated int
 	ResumedOpen                   int // replays from a checkpoint with an open transaction
+
+	RefusedCopies int // by nodes, after drills
 }
 
 // simAttempt is one proposal of a batch.

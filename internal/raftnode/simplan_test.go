@@ -97,6 +97,7 @@ func newSimPlan(seed uint64) *simPlan {
 	if seed%4 == 3 {
 		p.Witness = int32(1 + rnd.IntN(p.Nodes))
 	}
+	p.addKnock()
 	return p
 }
 
@@ -169,6 +170,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.overthrow(ctx, e)
 	case simUnheard:
 		w.unheard(ctx, e)
+	case simKnocks:
+		w.knock(ctx, m, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:
