@@ -401,8 +401,8 @@ topics:
 
 groups:
   # How long a consumer group's committed offsets are kept after its last member
-  # left (Kafka: offsets.retention.minutes). The leader of Raft group 0 uses its
-  # own setting for all, so set the same on all nodes.
+  # left (Kafka: offsets.retention.minutes). Offsets expire only when the leader
+  # of Raft group 0 and a majority of the nodes allow it, so set the same on all.
   offsets_retention: 168h
 
 transactions:
@@ -412,8 +412,8 @@ transactions:
   enabled: true
 
   # How many transactional ids the cluster remembers. Above that it forgets the
-  # longest unused, but none with an open transaction. The leader of Raft group 0
-  # uses its own setting for all, so set the same on all nodes.
+  # longest unused, but none with an open transaction. It does so only when the
+  # leader of Raft group 0 and a majority of the nodes allow it, so set the same on all.
   max_ids: 100000
 
 # How the end of a log is determined for consumers. leader: the partition's leader

@@ -50,10 +50,11 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	c.expireUnread(co, c.cfg.OffsetsRetention)
+	retention := c.view.Keeping().Offsets
+	c.expireUnread(co, retention)
 	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
-		fsm.ExpireOffsets{RetentionMs: (c.cfg.OffsetsRetention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
+		fsm.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
 	if err == nil {
 		co.DropDeleted(c.HasCommitted)
 	}

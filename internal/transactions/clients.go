@@ -72,7 +72,7 @@ func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalPr
 		go done(-1, -1, kerr.NotCoordinator.Code)
 		return
 	}
-	init := fsm.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: int32(c.cfg.MaxIDs)}
+	init := fsm.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: c.view.Keeping().TransactionalIDs}
 	c.enqueue(p.ID, init.Command(), func(r fsm.TransactionResult) {
 		c.noteForgotten(r)
 		giveProducer(r, done)

@@ -40,6 +40,7 @@ type Applier interface {
 type View interface {
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	TransactionSupport() (able, known bool, why string)
+	Keeping() monitor.Keeping
 }
 
 // Requests is the part of requests.Requests that transactions build on.
