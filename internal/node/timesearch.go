@@ -13,7 +13,7 @@ import (
 
 // searchByTime reads the broker as the node: a client may search without the right to read.
 func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
-	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (timesearch.Found, error) {
+	return func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (server.Found, error) {
 		var log *timesearch.Log
 		if g := v.GroupOf(topic.ID, partition); g != nil {
 			g.Read(func(s *fsm.Group) {
@@ -23,8 +23,9 @@ func searchByTime(v *monitor.Monitor, b *localBroker) server.TimeSearch {
 			})
 		}
 		if log == nil {
-			return timesearch.Found{}, fmt.Errorf("search %s/%d by time: the partition is closed", topic.Name, partition)
+			return server.Found{}, fmt.Errorf("search %s/%d by time: the partition is closed", topic.Name, partition)
 		}
-		return log.First(ctx, b, ms)
+		found, err := log.First(ctx, b, ms)
+		return server.Found(found), err
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/timesearch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
@@ -14,7 +13,13 @@ import (
 
 // TimeSearch returns the first record at or after a time, from the committed log start on. With
 // committed it looks no further than the stable offset.
-type TimeSearch func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (timesearch.Found, error)
+type TimeSearch func(ctx context.Context, topic *proxy.Topic, partition int32, ms int64, committed bool) (Found, error)
+
+// Found is the result of a TimeSearch.
+type Found struct {
+	Offset, TimestampMs int64 // -1 if no record was found
+	Partial             bool  // a part of the log before it was not read
+}
 
 // searchAgain replaces the broker's answer to a search by time, which names a deleted record or none.
 // Deleted records can hide the others from the broker's search. The broker has already judged the

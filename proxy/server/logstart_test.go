@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/internal/timesearch"
 	"lockstep/proxy"
 )
 
@@ -55,12 +54,12 @@ func TestSearchByTimeAfterDeletion(t *testing.T) {
 	type state struct {
 		start, brokers int64
 		refusal        int16
-		found          timesearch.Found
+		found          Found
 		err            error
 	}
 	var now atomic.Pointer[state]
 	f := newFixture(t, func(c *Config) {
-		c.SearchByTime = func(_ context.Context, topic *proxy.Topic, _ int32, ms int64, committed bool) (timesearch.Found, error) {
+		c.SearchByTime = func(_ context.Context, topic *proxy.Topic, _ int32, ms int64, committed bool) (Found, error) {
 			if topic.Name != "orders" || ms != 500 || committed {
 				t.Errorf("a search in %s for %d, committed %v", topic.Name, ms, committed)
 			}
@@ -73,7 +72,7 @@ func TestSearchByTimeAfterDeletion(t *testing.T) {
 			Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: now.Load().refusal, Offset: now.Load().brokers}}}}}
 	})
 	orders, c := f.cluster.View().Topics["orders"], f.dial()
-	at12, none, denied := timesearch.Found{Offset: 12, TimestampMs: 600}, timesearch.Found{Offset: -1, TimestampMs: -1}, kerr.TopicAuthorizationFailed.Code
+	at12, none, denied := Found{Offset: 12, TimestampMs: 600}, Found{Offset: -1, TimestampMs: -1}, kerr.TopicAuthorizationFailed.Code
 	for name, tc := range map[string]struct {
 		state
 		code   int16
@@ -82,7 +81,7 @@ func TestSearchByTimeAfterDeletion(t *testing.T) {
 		"the broker finds none":     {state{start: 10, brokers: -1, found: at12}, 0, 12},
 		"it finds a deleted one":    {state{start: 10, brokers: 3, found: at12}, 0, 12},
 		"only deleted ones match":   {state{start: 10, brokers: 3, found: none}, 0, -1},
-		"not all was read":          {state{start: 10, brokers: 3, found: timesearch.Found{Offset: 90, Partial: true}}, 0, 10},
+		"not all was read":          {state{start: 10, brokers: 3, found: Found{Offset: 90, Partial: true}}, 0, 10},
 		"it finds one that is kept": {state{start: 10, brokers: 11, found: at12}, 0, 11},
 		"nothing is deleted":        {state{brokers: -1, found: at12}, 0, -1},
 		"the search fails":          {state{start: 10, brokers: -1, err: errors.New("down")}, kerr.NotLeaderForPartition.Code, -1},
