@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/failpoint"
+	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
 
@@ -90,6 +91,7 @@ type sentEntry struct {
 // fill an entry.
 type batcher struct {
 	apply       func(data []byte) (f raft.ApplyFuture, term uint64)
+	leadership  func() *Leadership // of Raft's present term, else nil
 	outcomes    *outcomeTracker
 	entryBytes  int
 	maxInFlight int
@@ -121,7 +123,7 @@ func newBatcher(entryBytes, maxInFlight int, apply func([]byte) (raft.ApplyFutur
 	return &batcher{apply: apply, outcomes: new(outcomeTracker), entryBytes: entryBytes, maxInFlight: maxInFlight,
 		wake: make(chan struct{}, 1), finished: make(chan sentEntry, maxInFlight),
 		pacing:      pacing{flows: make(map[fsm.TP]*flow), alone: make(map[fsm.TP]time.Time), stepTimeout: stepTimeout},
-		observeWait: func(time.Duration) {}, log: hclog.NewNullLogger(),
+		observeWait: func(time.Duration) {}, log: hclog.NewNullLogger(), leadership: func() *Leadership { return nil },
 		recordsHeld: func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil }}
 }
 
@@ -233,12 +235,17 @@ func (b *batcher) next(held bool) []*proposal {
 	return b.takeBundles(b.queue.next(b.entryBytes, b.largeInFlight))
 }
 
-// advanceClock returns the next step of the replicated clock, at most fsm.MaxElapsedMs.
+// advanceClock returns the next step of the replicated clock, at most fsm.MaxElapsedMs. It counts only
+// time of this leadership: other leaders may have counted what came before.
 func (b *batcher) advanceClock(now time.Time) time.Duration {
 	const longest = fsm.MaxElapsedMs * time.Millisecond
+	l := b.leadership()
+	if l != nil && l.Since.After(b.clockAt) && (b.clockAt.IsZero() || !mutant.On(mutant.CountTimeTwice)) {
+		b.clockAt = l.Since
+	}
 	passed := now.Sub(b.clockAt)
 	switch {
-	case b.clockAt.IsZero():
+	case l == nil:
 		b.clockAt = now
 		return 0
 	case passed > longest:
@@ -302,6 +309,14 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 			b.resolve(ctx, future.Index(), term, proposals)
 		}
 	})
+}
+
+// presentLeadership is Leading, unless that is of an earlier term: Raft tells of a change a moment later.
+func (g *Group) presentLeadership() *Leadership {
+	if l := g.Leading.Get(); l != nil && l.Term == g.Raft().CurrentTerm() {
+		return l
+	}
+	return nil
 }
 
 // raftQueueTimeout bounds how long an entry may wait until Raft takes it.

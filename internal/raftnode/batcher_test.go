@@ -135,9 +135,9 @@ func TestProposalErrors(t *testing.T) {
 
 // A step of the replicated clock is capped, never negative, and rounding loses no time.
 func TestBatcherClock(t *testing.T) {
+	start := time.Now()
 	r := newBatcherRig(t, 100, 1)
 	var sum time.Duration
-	start := time.Now()
 	for range 20 {
 		r.propose("x", 1)
 		f := r.entry()
@@ -157,7 +157,7 @@ func TestBatcherClock(t *testing.T) {
 		f.fail(raft.ErrNotLeader)
 		return f, 7
 	})
-	b.clockAt = time.Now().Add(-time.Hour)
+	b.leadership = func() *Leadership { return &Leadership{Since: time.Now().Add(-time.Hour)} }
 	b.send(context.Background(), nil)
 	b.wg.Wait()
 }

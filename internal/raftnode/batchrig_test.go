@@ -75,6 +75,8 @@ func newHeldBatcherRig(t *testing.T, entryBytes, inFlight int, hold func() (bool
 		r.entries <- f
 		return f, 7
 	})
+	leads := &Leadership{Since: time.Now()}
+	r.b.leadership = func() *Leadership { return leads }
 	if hold != nil {
 		r.b.recordsHeld = hold
 	}

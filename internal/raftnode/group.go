@@ -66,7 +66,7 @@ func newGroup(n *Node, id uint32) *Group {
 	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
 	g.batcher.outcomes, g.batcher.log = &g.machine.outcomes, g.log
 	g.machine.onRefused = g.batcher.startOver
-	g.batcher.recordsHeld = g.recordsHeld
+	g.batcher.recordsHeld, g.batcher.leadership = g.recordsHeld, g.presentLeadership
 	g.batcher.observeWait = func(d time.Duration) { n.queued.Observe(d.Seconds()) }
 	return g
 }

@@ -36,15 +36,16 @@ type simWorld struct {
 	catalog  *simCatalog
 	storing  sync.WaitGroup // see Committed
 
-	mu      sync.Mutex // guards what follows
-	rnd     *rand.Rand
-	rules   []*simRule
-	leaders map[[2]uint64]int32 // the leader, by group and term
-	acked   map[int64]uint64    // number of the acknowledged record, by offset
-	never   map[uint64]bool     // numbers of records that were certainly rejected
-	own     uint64              // number of the last record that sendOne sent
-	counts  simCounts
-	faults  []string
+	mu        sync.Mutex // guards what follows
+	rnd       *rand.Rand
+	rules     []*simRule
+	leaders   map[[2]uint64]int32 // the leader, by group and term
+	acked     map[int64]uint64    // number of the acknowledged record, by offset
+	never     map[uint64]bool     // numbers of records that were certainly rejected
+	own       uint64              // number of the last record that sendOne sent
+	clockZero time.Time           // see checkClock
+	counts    simCounts
+	faults    []string
 }
 
 func newSimWorld(plan *simPlan, dir string) *simWorld {
@@ -127,7 +128,9 @@ func (w *simWorld) produce(ctx context.Context, client uint64) {
 			_ = simPause(ctx, 20)
 			continue
 		}
-		w.send(n, number)
+		if sent := time.Now(); w.send(n, number) {
+			w.checkClock(n, sent)
+		}
 		_ = simPause(ctx, w.plan.Pause)
 	}
 }

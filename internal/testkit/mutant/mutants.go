@@ -43,6 +43,8 @@ const (
 	// IgnoreFloor trims the Raft logs of a cluster with a witness as if there were no floor. The
 	// simulator must find it too.
 	IgnoreFloor Mutant = "ignore-floor"
+	// TrustOwnClock takes this node's wall clock for the time of all, so the leader's clock deletes.
+	TrustOwnClock Mutant = "trust-own-clock"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
@@ -56,16 +58,18 @@ const (
 	VoteByAddress Mutant = "vote-by-address"
 	// OldLogVotes lets a node vote although its data_dir was restored from a backup.
 	OldLogVotes Mutant = "old-log-votes"
+	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
+	CountTimeTwice Mutant = "count-time-twice"
 )
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, CountTimeTwice}
 }
 
 // List returns every other mutant.
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
 		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart,
-		MarkerTwice, NoRuleOfConnections, IgnoreFloor}
+		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock}
 }

@@ -1,0 +1,42 @@
+package raftnode
+
+import (
+	"testing"
+	"time"
+
+	"lockstep/fsm"
+)
+
+// checkClock holds the replicated clock to real time, when a record that was sent at sent is acknowledged.
+// The clock counts from a moment that may only move forward, when time is lost. A record's entry brings
+// the clock at least to the time of sending, so that moment is not before sent minus the clock.
+func (w *simWorld) checkClock(n *Node, sent time.Time) {
+	var clock time.Duration
+	n.Group(1).Read(func(g *fsm.Group) { clock = time.Duration(g.ClockMs) * time.Millisecond })
+	w.mu.Lock()
+	gained := w.clockZero.Add(clock).Sub(time.Now())
+	if zero := sent.Add(-clock); zero.After(w.clockZero) {
+		w.clockZero = zero
+	}
+	w.mu.Unlock()
+	if gained > time.Millisecond { // steps are whole milliseconds
+		w.faultf("the replicated clock of node %d has gained %s on real time", n.cfg.NodeID, gained)
+	}
+}
+
+// A node leads, follows for a while, and leads again.
+func TestALeaderCountsOnlyItsOwnTime(t *testing.T) {
+	t.Parallel()
+	begin := time.Now()
+	first, second := &Leadership{Since: begin}, &Leadership{Since: begin.Add(20 * time.Second)}
+	b := newBatcher(100, 1, nil)
+	for _, step := range []struct {
+		leads    *Leadership
+		at, want time.Duration // in seconds
+	}{{first, 1, 1}, {first, 3, 2}, {second, 21, 1}, {second, 25, 4}, {nil, 30, 0}} {
+		b.leadership = func() *Leadership { return step.leads }
+		if got := b.advanceClock(begin.Add(step.at * time.Second)); got != step.want*time.Second {
+			t.Errorf("at second %d the clock advances by %s, want %d s", step.at, got, step.want)
+		}
+	}
+}
