@@ -32,7 +32,7 @@ import (
 // witness are left to TestMetricsWithAWitness.
 func TestMetrics(t *testing.T) {
 	ca, certs := testcert.NewCA(t, "nodes"), map[*harness.Node]*testcert.Cert{}
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Groups: 3, Settings: func(n *harness.Node) []string {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Groups: 3, Program: &harness.Sabotaged, Settings: func(n *harness.Node) []string {
 		certs[n] = n.CertificateOf(t, ca)
 		return append(harness.RaftTLS(certs[n], ca.CertFile), "broker.log_dirs="+logDirs(n), "raft.snapshot_bytes=2MiB", "raft.log_retain_bytes=4MiB", "raft.log_limit_bytes=16MiB",
 			"recovery.scrub_interval=5s", "recovery.scrub_bytes_per_second=64MiB", "recovery.copy_bytes_per_second=16MiB",
@@ -60,6 +60,7 @@ func TestMetrics(t *testing.T) {
 	s.fetchSessions()
 	s.repeatedInAMerge()
 	s.transactions()
+	s.wrongClock()
 	s.deadNode()
 	s.damage()
 	s.flapping()

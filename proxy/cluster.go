@@ -91,6 +91,10 @@ type Cluster interface {
 	// client.
 	EndOffset(ctx context.Context, topic *Topic, partition int32, verify bool) (int64, error)
 
+	// NowMs returns the time that records get and are checked against, in Unix milliseconds: this node's
+	// wall clock, or the cluster's time if that clock is off.
+	NowMs() int64
+
 	// Quorum returns what this node knows of the catalog's Raft group.
 	Quorum() Quorum
 }

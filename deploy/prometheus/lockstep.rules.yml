@@ -106,6 +106,13 @@ groups:
         annotations:
           summary: "flushing the broker's log directories fails on {{ $labels.instance }}"
           description: "Check broker.log_dirs and that disk. Until it works, entries count as durable by age (broker.trust_after)."
+      - alert: LockstepClockOff
+        expr: abs(lockstep_clock_offset_seconds) > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: "Nothing is deleted by that clock, and the node leads only what no other can. Set the clock, and keep it synchronized with chrony or ntpd."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -18,6 +18,7 @@ tests:
       - {series: 'lockstep_raft_groups_throttled{instance="a"}', values: '0x80'}
       - {series: 'lockstep_log_wait_seconds_left{instance="a"}', values: '-1x80'}
       - {series: 'lockstep_one_copy{instance="a"}', values: '0x80'}
+      - {series: 'lockstep_clock_offset_seconds{instance="a"}', values: '2x80'}
       - {series: 'lockstep_raft_term{instance="a",group="0"}', values: '3x40 4x40'}
       - {series: 'lockstep_copy_partitions{instance="a"}', values: '0x80'}
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
@@ -46,6 +47,7 @@ tests:
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '0x20 1x60'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '0x20 3x60'}
+      - {series: 'lockstep_clock_offset_seconds{instance="a"}', values: '-3600x80'}
       - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2505600x80'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -64,6 +66,7 @@ tests:
           - {labels: '{alertname="LockstepCopyStandsStill"}', value: 1}
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
           - {labels: '{alertname="LockstepBrokerFlushFails"}', value: 1}
+          - {labels: '{alertname="LockstepClockOff"}', value: 1}
           - {labels: '{alertname="LockstepCertificateExpires"}', value: 1}
   - interval: 15s
     name: one transaction stays open, and others follow each other every ten minutes

@@ -378,7 +378,7 @@ func TestShippedBinaryCannotBeSabotaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []string{failpointVariable, mutantVariable} {
+	for _, s := range []string{failpointVariable, mutantVariable, harness.ClockVariable} {
 		if strings.Contains(string(raw), s) {
 			t.Errorf("the binary under test looks at %s", s)
 		}

@@ -237,7 +237,7 @@ func (n *Node) StartProxy(t *testing.T) {
 		args = append(args, "--set", set)
 	}
 	cmd := n.machine().Command(n.Bin, args...)
-	cmd.Env = append(os.Environ(), n.Env...)
+	cmd.Env = append(append(os.Environ(), ClockVariable+"="+n.clockFile()), n.Env...)
 	cmd.Stdout, cmd.Stderr = out, out
 	if n.Proc, err = StartProcess(fmt.Sprintf("lockstep-%d", n.ID), cmd); err != nil {
 		t.Fatal(err)

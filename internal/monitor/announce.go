@@ -50,6 +50,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		problems, warnings := find()
 		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
 	}
+	c.addClock(a)
 	a.Host, a.Keeping = c.own.host, c.cfg.Keeping
 	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]

@@ -14,7 +14,9 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
+	"lockstep/internal/fitness"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -53,7 +55,7 @@ type Config struct {
 
 	Logger hclog.Logger
 
-	Clock         func() time.Time // nil: time.Now; tests suspend the process with it, or set its clock wrong
+	Clock         func() time.Time // nil: the wall clock; tests suspend the process with it, or set its clock wrong
 	UnknownLevels int              // tests of mixed builds: how many of the newest feature levels this node does not announce
 }
 
@@ -93,6 +95,7 @@ type Monitor struct {
 	readiness  readiness
 	suspension suspendGuard
 	outdated   outdatedNodes
+	clocks     clocks
 }
 
 // announcer is what this node's own announcements are made from.
@@ -131,10 +134,12 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 		views:     publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
 		roster:    newRoster(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
-	c.suspension.limit, c.suspension.now = cfg.Lease/2, cfg.Clock
 	if cfg.Clock == nil {
-		c.suspension.now = time.Now
+		c.cfg.Clock = failpoint.Now
 	}
+	c.suspension.limit, c.suspension.now = cfg.Lease/2, c.cfg.Clock
+	c.clocks.asked = make(map[int32]askedClock)
+	c.clocks.judged.Store(new(fitness.Clock))
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.views.published.Set(c.buildView())
 	n.Handle(transport.MethodAnnounce, c.handleAnnouncement)
@@ -155,6 +160,7 @@ func (c *Monitor) Open(changes Changes) {
 	c.wg.Go(func() { c.announceChanges(c.ctx, c.applierChanged) })
 	c.wg.Go(func() { c.announceLoop(c.ctx) })
 	c.wg.Go(func() { c.publishLoop(c.ctx) })
+	c.wg.Go(func() { c.askClocks(c.ctx) })
 }
 
 // Close returns when all goroutines have ended.

@@ -41,8 +41,6 @@ type PeerReach struct {
 // Reach asks the live nodes whether they reach the addresses that this node advertises, and
 // compares their clocks with its own. Any goroutine.
 func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
 	announced := c.Announcements()
 	// The status shows the nodes that are down.
 	live := slices.DeleteFunc(c.node.Peers(), func(id int32) bool { return id == c.cfg.Self || announced[id] == nil })
@@ -51,12 +49,8 @@ func (c *Monitor) Reach(ctx context.Context) map[int32]PeerReach {
 
 func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	begin := c.suspension.now()
-	raw, err := c.node.Call(ctx, id, transport.MethodReach, nil)
+	a, err := c.askReach(ctx, id)
 	end := c.suspension.now()
-	var a reachAnswer
-	if err == nil {
-		err = json.Unmarshal(raw, &a)
-	}
 	if err != nil {
 		return PeerReach{Error: err.Error()}
 	}
@@ -64,6 +58,16 @@ func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 	// trip.
 	came, went := time.Unix(0, a.Received).Sub(begin), time.Unix(0, a.Sent).Sub(end)
 	return PeerReach{Dialed: a.Dialed, Clock: (came + went) / 2, Within: ((came - went) / 2).Abs()}
+}
+
+func (c *Monitor) askReach(ctx context.Context, id int32) (a reachAnswer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	raw, err := c.node.Call(ctx, id, transport.MethodReach, nil)
+	if err == nil {
+		err = json.Unmarshal(raw, &a)
+	}
+	return a, err
 }
 
 // handleReach answers transport.MethodReach.

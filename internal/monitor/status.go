@@ -62,6 +62,8 @@ type NodeStatus struct {
 	State       NodeState         `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
 	Silent time.Duration `json:"silent_ns"`
+	// ClockOffset is how far its clock is ahead of the cluster's time, in seconds; nil if it does not tell.
+	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 	// Coordinators is fsm.CoordinatorSlots for the node that coordinates the consumer groups, else 0.
 	Coordinators int `json:"coordinator_slots"`
 	// Rebuilds are topics that the node rebuilds, or has to. If there are many, some are
@@ -196,6 +198,9 @@ func (c *Monitor) nodeStatus(id int32, a *Announcement, reg *fsm.CatalogNode) No
 		return n
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
+	if a.Clock.WallMs != 0 {
+		n.ClockOffset = new(a.Clock.OffsetSeconds)
+	}
 	if reg == nil && n.Problem == "" {
 		n.Problem = "not in the catalog yet: clients are not told of it"
 	}

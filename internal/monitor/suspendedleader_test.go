@@ -27,7 +27,7 @@ func TestSuspendedLeaderIsConfirmedFirst(t *testing.T) {
 		t.Fatal("the leader does not name itself")
 	}
 	index := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex()
-	slept[lead.ID].Add(int64(time.Hour))
+	slept[lead.ID].Add(int64(20 * time.Second)) // with more its clock would count as off
 	if ours() {
 		t.Error("it names itself right after it was suspended")
 	}

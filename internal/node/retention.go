@@ -14,6 +14,7 @@ func (n *Node) newRetention() *retention.Enforcer {
 			s := n.topics.State()
 			return s.Merged, s.Complete
 		},
+		DeleteByMs:  n.parts.Monitor.DeleteByMs,
 		Limitations: n.broker.limitations.Get, Away: n.parts.Monitor.Away, BeingCopied: n.parts.Monitor.BeingCopied,
 		Broker: n.broker, Applier: n.applier, Proposer: n.parts.Requests, Logger: n.log}, n.raft)
 }

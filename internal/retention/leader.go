@@ -65,7 +65,7 @@ func (l *leader) check(ctx context.Context, defaults map[string]string) {
 	l.needsClock.Store(false)
 	var logs []*partitionLog
 	var fenced bool
-	now := moment{wallMs: l.checked.UnixMilli()}
+	now := l.e.now()
 	l.g.Read(func(s *fsm.Group) { logs, now.clockMs, fenced = limitedLogs(s, defaults), s.ClockMs, s.KeepsSpans })
 	before := l.readings
 	l.readings = make(map[fsm.TP]*readings, len(logs))

@@ -53,6 +53,8 @@ type Config struct {
 	CheckInterval time.Duration
 	// Defaults returns the settings of topics that do not set them; known is false at first.
 	Defaults func() (all map[string]string, known bool)
+	// DeleteByMs returns the time that a majority vouches for. No record expires by this node's own clock.
+	DeleteByMs func() (ms int64, known bool)
 	// Limitations are those of the local broker, nil until they are known.
 	Limitations func() []broker.Limitation
 	// Away reports whether a group is placed on other nodes.
@@ -124,6 +126,14 @@ func (e *Enforcer) Findings() (problems, warnings []string) {
 func (e *Enforcer) Close() {
 	e.cancel()
 	e.wg.Wait()
+}
+
+// now returns the time of a check, without a group's clock.
+func (e *Enforcer) now() moment {
+	if ms, known := e.cfg.DeleteByMs(); known {
+		return moment{wallMs: ms}
+	}
+	return moment{}
 }
 
 // checkInterval is the time between two looks for expired records.

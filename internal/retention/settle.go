@@ -126,7 +126,11 @@ func (e *Enforcer) settle(ctx context.Context, u *unsettled, defaults map[string
 		return false, err
 	}
 	u.limits = limitsOf(t.Config, defaults)
-	start, err := s.rightStart(ctx, moment{wallMs: time.Now().UnixMilli()})
+	now := e.now()
+	if now.wallMs == 0 { // what has expired would be taken for lost
+		return false, nil
+	}
+	start, err := s.rightStart(ctx, now)
 	if err == nil && start > u.start {
 		if err = e.submit(ctx, u.group, fsm.KindLogStart, fsm.LogStart{TP: u.tp, Offset: start}); err == nil {
 			e.log.Info("committed a deletion that brokers made by themselves", "topic", u.topic, "partition", u.tp.Partition, "from", u.start, "to", start)

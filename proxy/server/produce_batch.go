@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -41,7 +40,7 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 		p.held = 0
 	}()
 	lim := &p.limits
-	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, time.Now().UnixMilli())
+	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, p.r.Cluster.NowMs())
 	lim.ProduceVersion, lim.Reserve, lim.InTransaction = p.r.Version, p.reserve, p.transaction != nil
 	batch, rejection := kafkawire.CheckPart(records, lim)
 	if rejection != nil && poison.Accepts(records) {

@@ -32,6 +32,7 @@ var metrics = []struct {
 	{"follower_lag_entries", "On the leader: entries that it applied and the other node, at its last report, did not.", []string{"group", "node"}},
 	{"broker_up", "1 if this node's broker responds.", nil},
 	{"partitions_not_ready", "Partitions that no client can use now.", nil},
+	{"clock_offset_seconds", "How far this node's clock is ahead of the time that a majority has reached; negative if it is behind.", nil},
 	{"node_alive", "1 if the node was reachable within the lease.", []string{"node"}},
 
 	{"raft_log_bytes", "Entries in this node's Raft logs, all Raft groups.", nil},
@@ -108,6 +109,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		emit("node_alive", flag(n.Alive), strconv.Itoa(int(n.ID)))
 		if n.ID == c.self {
 			collectRecovery(emit, n.Recovery)
+		}
+		if n.ID == c.self && n.ClockOffset != nil {
+			emit("clock_offset_seconds", *n.ClockOffset)
 		}
 		if n.ID == c.self && !n.Witness {
 			emit("broker_up", flag(n.Broker.State == "up"))

@@ -179,8 +179,8 @@ func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 			}
 		}
 		if v.Clock.Abs() > clockWarn+v.Within {
-			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off", id, v.Clock.Round(10*time.Millisecond)),
-				Why: "records are refused whose time lies outside a topic's limits, retention deletes at different times, and logs cannot be compared", Next: "synchronize the clocks with chrony or ntpd"})
+			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the clock of node %d is %s off, compared with this node's", id, v.Clock.Round(10*time.Millisecond)),
+				Why: "a node whose clock is far from the majority's does not lead, each broker compacts by its own clock, and logs cannot be compared", Next: "synchronize the clocks with chrony or ntpd"})
 		}
 	}
 	return out

@@ -1,0 +1,116 @@
+package fitness
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxClockOff is how far two clocks may differ and still agree. It is far more than an announcement is
+// under way, and far less than a retention that anyone relies on.
+const MaxClockOff = 30 * time.Second
+
+// latestMs is in the year 2248. Below it every difference of two clocks fits a time.Duration.
+const latestMs = 1 << 43
+
+// Reading is what a voter's wall clock shows now.
+type Reading struct {
+	WallMs int64
+	// Confirmed: a majority has agreed with that clock, and it has not jumped since.
+	Confirmed bool
+}
+
+// Clock is a node's judgement of its own wall clock. The zero value stands before the first one.
+//
+// The cluster's time is the latest that a majority of the voters has reached, if their clocks agree.
+// Without such a majority the node goes on counting with its monotonic clock, and follows no jump.
+type Clock struct {
+	// Offset is how far the wall clock is ahead of the cluster's time.
+	Offset time.Duration
+	// Agreed: the clocks of a majority agree now. One clock is no majority of opinions.
+	Agreed bool
+	// Confirmed is what this node's Reading says.
+	Confirmed bool
+	// Spread is the difference between the voters' earliest and latest clock.
+	Spread time.Duration
+
+	at         time.Time // of the judgement, on the monotonic clock
+	wallMs     int64     // then
+	believedMs int64     // the cluster's time then
+	deleteByMs int64     // 0: too few clocks are known
+	stampMs    int64
+	everAgreed bool
+}
+
+// Next judges a wall clock by the readings of the voters that are heard of, the node's own included if it
+// votes. now is on the monotonic clock.
+func (c Clock) Next(wallMs int64, readings []Reading, voters int, now time.Time) Clock {
+	wallMs = bounded(wallMs)
+	next := Clock{at: now, wallMs: wallMs, believedMs: wallMs, everAgreed: c.everAgreed}
+	if !c.at.IsZero() {
+		next.believedMs = c.believedMs + now.Sub(c.at).Milliseconds()
+	}
+	times := make([]int64, len(readings))
+	for i, r := range readings {
+		times[i] = bounded(r.WallMs)
+	}
+	slices.Sort(times)
+	majority := voters/2 + 1
+	for i := 0; majority > 1 && i+majority <= len(times); i++ {
+		next.Agreed = next.Agreed || agree(times[i], times[i+majority-1])
+	}
+	if next.Agreed {
+		next.believedMs, next.everAgreed = times[len(times)-majority], true
+	} else if i := slices.IndexFunc(readings, func(r Reading) bool { return r.Confirmed }); i >= 0 && !c.everAgreed {
+		next.believedMs = bounded(readings[i].WallMs) // this process has nothing better
+	}
+	next.Offset = milliseconds(wallMs - next.believedMs)
+	next.deleteByMs = next.believedMs
+	if !next.Wrong() {
+		next.believedMs, next.Confirmed = wallMs, next.everAgreed
+	}
+	next.stampMs = next.believedMs
+	if len(times) > 0 {
+		next.Spread = milliseconds(times[len(times)-1] - times[0])
+	}
+	if !next.Agreed {
+		next.doubt(times, majority)
+	}
+	return next
+}
+
+// doubt settles the times that no majority vouches for. A record is deleted early if it is stamped early
+// or judged late. So the earliest time deletes, and the latest one stamps.
+func (c *Clock) doubt(times []int64, majority int) {
+	if !c.Wrong() {
+		c.Offset = 0 // it has drifted since the last judgement, and is followed
+	}
+	c.deleteByMs, c.stampMs = 0, max(c.believedMs, c.wallMs)
+	if len(times) >= majority {
+		c.deleteByMs = min(times[0], c.believedMs)
+	}
+	if !c.everAgreed && c.Spread > MaxClockOff {
+		c.stampMs = max(c.stampMs, times[len(times)-1])
+	}
+}
+
+// Wrong says whether the clock is too far off for its node to lead.
+func (c Clock) Wrong() bool { return c.Offset.Abs() > MaxClockOff }
+
+// Holds says whether the judgement is still about this wall clock: it has not jumped since.
+func (c Clock) Holds(wallMs int64, now time.Time) bool {
+	return !c.at.IsZero() && agree(bounded(wallMs), c.wallMs+now.Sub(c.at).Milliseconds())
+}
+
+// DeleteByMs returns the time by which records may expire, as it was at the judgement. It is not known
+// unless the clocks of a majority are.
+func (c Clock) DeleteByMs() (ms int64, known bool) { return c.deleteByMs, c.deleteByMs != 0 }
+
+// StampMs returns the time that records get and are checked against, for a wall clock for which the
+// judgement Holds. That is the wall clock itself unless it is in doubt.
+func (c Clock) StampMs(wallMs int64) int64 { return bounded(wallMs) + c.stampMs - c.wallMs }
+
+func agree(aMs, bMs int64) bool { return milliseconds(aMs-bMs).Abs() <= MaxClockOff }
+
+func bounded(ms int64) int64 { return min(max(ms, 1), latestMs) }
+
+func milliseconds(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
