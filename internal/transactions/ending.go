@@ -2,14 +2,12 @@ package transactions
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -128,72 +126,6 @@ func (c *Transactions) complete(ctx context.Context, e *ending, complete fsm.Com
 	case <-ctx.Done():
 		return false
 	}
-}
-
-// endHere answers transport.MethodEndTransaction.
-func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAnswer, err error) {
-	if len(q.End.Partitions) == 0 { // their topics were deleted
-		return answer, nil
-	}
-	r, err := c.proposeIn(ctx, q.Group, fsm.Control(fsm.KindEndTransaction, q.End))
-	if err != nil {
-		return answer, err
-	}
-	for _, m := range r.Transaction.Markers {
-		if m.Outcome != q.End.Outcome {
-			answer.Differing = append(answer.Differing, m.TP)
-		}
-	}
-	return answer, c.awaitMarkers(ctx, r.Transaction.Markers, r.At)
-}
-
-// proposeIn commits a command in a group that this node leads.
-func (c *Transactions) proposeIn(ctx context.Context, group uint32, cmd fsm.Command) (fsm.Result, error) {
-	g := c.node.Group(group)
-	if g == nil {
-		return fsm.Result{}, fmt.Errorf("there is no Raft group %d", group)
-	}
-	type outcome struct {
-		r   fsm.Result
-		err error
-	}
-	done := make(chan outcome, 1)
-	g.Propose(cmd, func(r fsm.Result, err error) { done <- outcome{r, err} })
-	var o outcome
-	select {
-	case o = <-done:
-	case <-ctx.Done():
-		o.err = raftnode.ErrUnknownOutcome
-	}
-	if o.err == nil && o.r.Verdict == fsm.Rejected {
-		o.err = errors.New(o.r.Message)
-	}
-	if o.err != nil {
-		return fsm.Result{}, fmt.Errorf("Raft group %d on node %d: %w", group, c.cfg.Self, o.err)
-	}
-	return o.r, nil
-}
-
-// awaitMarkers returns nil when this node's broker has markers that were in the log at a position. After a
-// truncation it fails, so that the end comes again.
-func (c *Transactions) awaitMarkers(ctx context.Context, markers []fsm.MarkerAt, at fsm.LogPosition) error {
-	visible := make([]chan error, len(markers))
-	for i, m := range markers {
-		visible[i] = make(chan error, 1)
-		c.applier.WhenBatchVisible(m.TP, m.Offset+1, at, func(err error) { visible[i] <- err })
-	}
-	for i, m := range markers {
-		var err error
-		select {
-		case err = <-visible[i]:
-		case <-ctx.Done():
-			err = errors.New("it is not written yet")
-		}
-		if err != nil {
-			return fmt.Errorf("the broker of node %d lacks the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
-		}
-	}
-	return nil
 }
 
 func (c *Transactions) partitionName(tp fsm.TP) string {

@@ -56,6 +56,7 @@ func (c *Transactions) watchPartitions() {
 	for watch.Pause(c.ctx, time.Second) {
 		c.verified.clear() // this node's catalog has them by now
 		c.putOff.expire()
+		c.ends.expire()
 		if !c.hasLevel() {
 			continue
 		}

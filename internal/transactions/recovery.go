@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -87,9 +88,9 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 // raiseFloorHere answers transport.MethodTransactionFloor.
 func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (aborted []leftOpen, err error) {
 	// A leader has applied all earlier entries. If this node is none, it must not become one in between.
-	g := c.node.Group(q.Group)
-	if g == nil || g.Leading.Get() == nil {
-		return nil, fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, q.Group)
+	g, _, err := c.ledHere(q.Group)
+	if err != nil {
+		return nil, err
 	}
 	g.Read(func(s *fsm.Group) {
 		for _, tp := range slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) {
@@ -100,6 +101,10 @@ func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (abo
 			}
 		}
 	})
-	_, err = c.proposeIn(ctx, q.Group, fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: q.Floor}))
-	return aborted, err
+	raised := newPending()
+	g.Propose(fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: q.Floor}), func(r fsm.Result, err error) { raised.end(failure(r, err)) })
+	if err := raised.wait(ctx, raftnode.ErrUnknownOutcome); err != nil {
+		return nil, c.inGroup(q.Group, err)
+	}
+	return aborted, nil
 }

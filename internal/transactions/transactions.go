@@ -69,6 +69,7 @@ type Transactions struct {
 	calls    callSlots
 	verified verified
 	putOff   putOff
+	ends     proposedEnds
 	ages     ages
 	counts   counts
 

@@ -1,0 +1,192 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/apply"
+	"lockstep/internal/raftnode"
+)
+
+// The coordinator asks about an end until it is answered, which lasts as long as a broker is down. So a
+// group's leader proposes an end once, and waits once for each marker. Later questions join these waits.
+
+// keepEndFor is how long an end is kept after the last question: another leader may have answered it.
+const keepEndFor = time.Minute
+
+// proposedEnds holds the ends that this node has proposed and not answered. The zero value is ready.
+type proposedEnds struct {
+	mu    sync.Mutex // guards the map, and asked and visible of its ends
+	byKey map[endKey]*proposedEnd
+}
+
+// endKey has the leadership, because another leader may have truncated the markers in between.
+type endKey struct {
+	leading *raftnode.Leadership
+	number  uint64
+}
+
+type proposedEnd struct {
+	partitions []fsm.TP
+	asked      time.Time
+	committed  *pending
+	result     fsm.Result // once committed has ended without an error
+	visible    []*pending // by marker
+}
+
+// pending is a wait that many may join. err is set when done is closed.
+type pending struct {
+	done chan struct{}
+	err  error
+}
+
+func newPending() *pending { return &pending{done: make(chan struct{})} }
+
+func (p *pending) end(err error) { p.err = err; close(p.done) }
+
+func (p *pending) failed() bool {
+	select {
+	case <-p.done:
+		return p.err != nil
+	default:
+		return false
+	}
+}
+
+// wait returns late if the context ends first.
+func (p *pending) wait(ctx context.Context, late error) error {
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return late
+	}
+}
+
+// join returns the end for a question, and whether the caller must propose it. The partitions of a
+// question change when a topic is deleted.
+func (s *proposedEnds) join(key endKey, partitions []fsm.TP) (e *proposedEnd, first bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byKey == nil {
+		s.byKey = make(map[endKey]*proposedEnd)
+	}
+	e = s.byKey[key]
+	if first = e == nil || e.committed.failed() || !slices.Equal(e.partitions, partitions); first {
+		e = &proposedEnd{partitions: partitions, committed: newPending()}
+		s.byKey[key] = e
+	}
+	e.asked = time.Now()
+	return e, first
+}
+
+func (s *proposedEnds) drop(key endKey, e *proposedEnd) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byKey[key] == e {
+		delete(s.byKey, key)
+	}
+}
+
+func (s *proposedEnds) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.byKey, func(_ endKey, e *proposedEnd) bool { return time.Since(e.asked) > keepEndFor })
+}
+
+// waits returns the wait for each marker of a committed end, and which of them the caller must start. A
+// wait that has failed starts again: a quarantined copy may be back, and a truncation shows again.
+func (s *proposedEnds) waits(e *proposedEnd) (all []*pending, start []int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e.visible == nil {
+		e.visible = make([]*pending, len(e.result.Transaction.Markers))
+	}
+	for i, p := range e.visible {
+		if p == nil || p.failed() && !mayBeRemoved(p.err) {
+			e.visible[i], start = newPending(), append(start, i)
+		}
+	}
+	return slices.Clone(e.visible), start
+}
+
+// mayBeRemoved reports whether the log may lack a marker after this error, so that the end must come again.
+func mayBeRemoved(err error) bool {
+	return errors.Is(err, apply.ErrTruncated) || errors.Is(err, apply.ErrSkipped)
+}
+
+// endHere answers transport.MethodEndTransaction.
+func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAnswer, err error) {
+	if len(q.End.Partitions) == 0 { // their topics were deleted
+		return answer, nil
+	}
+	g, leading, err := c.ledHere(q.Group)
+	if err != nil {
+		return answer, err
+	}
+	key := endKey{leading, q.End.Number}
+	e, first := c.ends.join(key, q.End.Partitions)
+	if first {
+		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) {
+			e.result = r
+			e.committed.end(failure(r, err))
+		})
+	}
+	if err := e.committed.wait(ctx, raftnode.ErrUnknownOutcome); err != nil {
+		return answer, c.inGroup(q.Group, err)
+	}
+	for _, m := range e.result.Transaction.Markers {
+		if m.Outcome != q.End.Outcome {
+			answer.Differing = append(answer.Differing, m.TP)
+		}
+	}
+	if err = c.awaitMarkers(ctx, e); err == nil || mayBeRemoved(err) {
+		c.ends.drop(key, e)
+	}
+	return answer, err
+}
+
+// awaitMarkers returns nil when this node's broker has the markers of a committed end.
+func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd) error {
+	markers := e.result.Transaction.Markers
+	visible, start := c.ends.waits(e)
+	for _, i := range start {
+		c.applier.WhenBatchVisible(markers[i].TP, markers[i].Offset+1, e.result.At, visible[i].end)
+	}
+	for i, m := range markers {
+		if err := visible[i].wait(ctx, errNotWritten); err != nil {
+			return fmt.Errorf("the broker of node %d lacks the marker in %s: %w", c.cfg.Self, c.partitionName(m.TP), err)
+		}
+	}
+	return nil
+}
+
+var errNotWritten = errors.New("it is not written yet")
+
+// ledHere returns a group that this node leads.
+func (c *Transactions) ledHere(group uint32) (*raftnode.Group, *raftnode.Leadership, error) {
+	if g := c.node.Group(group); g != nil {
+		if leading := g.Leading.Get(); leading != nil {
+			return g, leading, nil
+		}
+	}
+	return nil, nil, fmt.Errorf("node %d does not lead Raft group %d", c.cfg.Self, group)
+}
+
+// failure returns why a proposal has changed nothing, or may not have.
+func failure(r fsm.Result, err error) error {
+	if err == nil && r.Verdict == fsm.Rejected {
+		return errors.New(r.Message)
+	}
+	return err
+}
+
+func (c *Transactions) inGroup(group uint32, err error) error {
+	return fmt.Errorf("Raft group %d on node %d: %w", group, c.cfg.Self, err)
+}
