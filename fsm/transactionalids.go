@@ -64,6 +64,7 @@ type TransactionalID struct {
 	Partitions []TP            // sorted, until Current has ended; replaced, never modified
 
 	before   ProducerEpoch // who may ask for ProducerEpoch again; NoProducer if nobody
+	timedOut bool          // before has lost its transaction by the timeout, and has not heard of it; from MajorityLevel on
 	recovery int16         // the recovery number when the producer was given out
 	usedMs   int64
 	requests lastRequest
@@ -171,6 +172,18 @@ func (ts *Transactions) Verify(id string, p ProducerEpoch, tp TP) (*Transactiona
 		return nil, kerr.InvalidTxnState.Code
 	}
 	return t, 0
+}
+
+// ReplacesIn reports whether a partition may stand for one in an id's open transaction whose topic is
+// deleted. Clients add partitions by name, and do not notice that a topic was created again. The deleted
+// topic's name is forgotten, so any newer one that was created again will do: the producer could have added it.
+func (c *Catalog) ReplacesIn(t *TransactionalID, tp TP) bool {
+	if t == nil || t.State != TransactionOpen || c.FeatureLevel < MajorityLevel || !c.hasPartition(tp) || !c.Topics[tp.Topic].Recreated {
+		return false
+	}
+	return slices.ContainsFunc(t.Partitions, func(old TP) bool {
+		return old.Partition == tp.Partition && old.Topic < tp.Topic && !c.hasPartition(old)
+	})
 }
 
 // add enters an id behind the others of its list.

@@ -56,7 +56,7 @@ type DecideTransaction struct {
 // AbortTransaction aborts a transaction if it is still open, and fences its producer.
 type AbortTransaction struct {
 	Number uint64 `json:"number"`
-	// TimedOut lets the producer ask for the next epoch: no other has taken its place.
+	// TimedOut lets the producer abort, or ask for the next epoch: no other has taken its place.
 	TimedOut bool `json:"timed_out,omitempty"`
 }
 
@@ -158,6 +158,7 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 		return refusal(kerr.ProducerFenced)
 	}
 	t.beginAgain(named)
+	t.timedOut = false
 	switch {
 	case t.State == TransactionEnding:
 		if named == NoProducer {
@@ -201,6 +202,7 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	case t.Epoch != by.Epoch || t.Epoch == lastEpoch || t.recovery != g.Recovery:
 		return nil, kerr.ProducerFenced
 	}
+	t.timedOut = false
 	if by.Connection == Unasked {
 		return t, nil
 	}
@@ -218,7 +220,9 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 
 func (a *AddToTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
 	if t := ts.byName[a.ID]; a.Connection == Unasked && t != nil && t.Handover&AddsNothing == 0 {
-		return refusal(kerr.InvalidTxnState)
+		if len(a.Groups) > 0 || len(a.Partitions) != 1 || !g.Catalog.ReplacesIn(t, a.Partitions[0]) {
+			return refusal(kerr.InvalidTxnState)
+		}
 	}
 	ts.byName[a.ID].recognize(a.ProducerEpoch, false)
 	t, e := g.admit(&a.Requester, false)
@@ -276,7 +280,16 @@ func (a *DecideTransaction) applyTo(g *Group, ts *Transactions) TransactionResul
 	}
 	t := ts.byName[a.ID]
 	if t.recognize(a.ProducerEpoch, true); a.Raises && t.hasRaised(a, g.Recovery) {
+		t.timedOut = false
 		return TransactionResult{ProducerEpoch: t.ProducerEpoch}
+	}
+	// A producer that aborts knows that its timed-out transaction is over. It may go on without asking for
+	// the next epoch, so it gets its own back. A late request says nothing of what the producer knows.
+	if t != nil && t.timedOut && !a.Commit && a.ProducerEpoch == t.before && t.recovery == g.Recovery {
+		if !t.Counts(a.Connection, a.Accepted) {
+			return refusal(kerr.NotCoordinator)
+		}
+		t.ProducerEpoch, t.before = t.before, NoProducer
 	}
 	t, e := g.admit(&a.Requester, false)
 	if e != nil {
@@ -309,7 +322,7 @@ func (a *DecideTransaction) decide(g *Group, t *TransactionalID) TransactionResu
 	return TransactionResult{} // a repeat
 }
 
-func (a *AbortTransaction) applyTo(_ *Group, ts *Transactions) TransactionResult {
+func (a *AbortTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
 	t, heir := ts.byNumber[a.Number], NoProducer
 	if t == nil || t.State != TransactionOpen {
 		return TransactionResult{}
@@ -318,6 +331,7 @@ func (a *AbortTransaction) applyTo(_ *Group, ts *Transactions) TransactionResult
 		heir = t.ProducerEpoch
 	}
 	t.fence(heir)
+	t.timedOut = a.TimedOut && t.Handover == 0 && g.Catalog.FeatureLevel >= MajorityLevel
 	return TransactionResult{Changed: true}
 }
 

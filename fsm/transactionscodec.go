@@ -20,13 +20,15 @@ import (
 //	count of ids: those with an unended transaction by number, then the others by their last use; each:
 //	  name, producer id, epoch, both plus 1 of who may ask again, recovery number, timeout, clock of its last use
 //	  for requests, then for offsets: index, and unless it is 0 the connection (8 bytes)
-//	  state, twice its Handover plus 1 if it has had a transaction; then number, broker producer, turn, outcome
+//	  state, twice its Handover plus 1 if it has had a transaction, plus 64 if that has timed out;
+//	  then number, broker producer, turn, outcome
 //	  if that has not ended: time of its begin, partitions, consumer groups with their offsets, order and
 //	  leader epochs as in offsetscodec.go
 
 const (
 	minTransactionalIDSize = 13
 	minTPSize              = 2
+	timedOutBit            = 6 // of an id's flags, above its Handover
 )
 
 func (by *Requester) appendTo(b []byte) []byte {
@@ -138,7 +140,7 @@ func (t *TransactionalID) appendTo(b []byte) []byte {
 			b = binary.LittleEndian.AppendUint64(b, last.connection)
 		}
 	}
-	if b = append(b, byte(t.State), byte(t.Handover)<<1|flag(t.Current.Number > 0)); t.Current.Number > 0 {
+	if b = append(b, byte(t.State), flag(t.timedOut)<<timedOutBit|byte(t.Handover)<<1|flag(t.Current.Number > 0)); t.Current.Number > 0 {
 		b = append(t.Current.appendTo(b), byte(t.Outcome))
 	}
 	return b
@@ -198,8 +200,9 @@ func (r *stateReader) transactionalID(g *Group) *TransactionalID {
 		}
 	}
 	t.State = TransactionState(r.Number("state of a transaction", uint64(TransactionEnded)))
-	flags := r.Number("flags of a transactional id", uint64(allHandovers)<<1|1)
-	if t.Handover = Handover(flags >> 1); flags&1 != 0 {
+	flags := r.Number("flags of a transactional id", 1<<timedOutBit|uint64(allHandovers)<<1|1)
+	t.timedOut = flags>>timedOutBit != 0
+	if t.Handover = Handover(flags>>1) & allHandovers; flags&1 != 0 {
 		t.Current, t.Outcome = r.transaction(), r.outcome()
 	}
 	open := t.State == TransactionOpen
@@ -208,6 +211,8 @@ func (r *stateReader) transactionalID(g *Group) *TransactionalID {
 		r.Fail("transaction %d was not given out", t.Current.Number)
 	case t.Current.Number > 0 && open != (t.Outcome == partlog.Undecided), open && t.Epoch == lastEpoch:
 		r.Fail("transaction %d has state %d, outcome %d and epoch %d", t.Current.Number, t.State, t.Outcome, t.Epoch)
+	case t.timedOut && (g.Catalog.FeatureLevel < MajorityLevel || t.Outcome != partlog.Abort || t.before.Producer < 0 || t.before.Epoch < 0):
+		r.Fail("transaction %d cannot have timed out", t.Current.Number)
 	}
 	return t
 }

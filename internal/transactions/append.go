@@ -189,14 +189,17 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verify
 		return verifyAnswer{}, err
 	}
 	a := c.lookUp(id, p, q.TP)
-	if a.Code != 0 && a.Once {
+	replaces := false
+	c.read(func(g *fsm.Group, ts *fsm.Transactions) { replaces = g.Catalog.ReplacesIn(ts.Named(id), q.TP) })
+	if a.Code != 0 && (a.Once || replaces) {
 		return c.verifyUnasked(ctx, id, p, q.TP)
 	}
 	return a, nil
 }
 
 // verifyUnasked adds the partition for a producer that adds nothing. Such a producer does not wait until
-// its last transaction has ended, so an old yes could put a batch into that one.
+// its last transaction has ended, so an old yes could put a batch into that one. It also adds the
+// partition of a topic that was created again.
 func (c *Transactions) verifyUnasked(ctx context.Context, id string, p fsm.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
 	added := make(chan int16, 1)
 	c.addUnasked(fsm.AddToTransaction{Requester: fsm.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
