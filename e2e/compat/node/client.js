@@ -92,6 +92,18 @@ async function transact(o) {
   }
 }
 
+// One producer lives through the features begin and commit.
+let kept, open
+
+async function begin(o) {
+  if (!kept) {
+    kept = connect(o).producer({ transactionalId: o.id, idempotent: true, maxInFlightRequests: 1, allowAutoTopicCreation: false })
+    await kept.connect()
+  }
+  open = await kept.transaction()
+  await open.send({ topic: o.topic, messages: [0, 1].map((partition) => ({ partition, value: value(o.prefix, partition, 0) })) })
+}
+
 function show(partition, m) {
   const headers = []
   for (const [k, v] of Object.entries(m.headers || {})) {
@@ -171,7 +183,7 @@ const admin = (call) => async (o) => {
 const resource = (o) => ({ type: ConfigResourceTypes.TOPIC, name: o.topic })
 
 const features = {
-  produce, consume, group, transact,
+  produce, consume, group, transact, begin, commit: () => open.commit(),
   'create-topic': admin((a, o) => a.createTopics({
     waitForLeaders: true,
     topics: [{

@@ -57,6 +57,24 @@ def transact(o):
         (p.abort_transaction if n % 2 else p.commit_transaction)(60)
 
 
+def transact_on(o):
+    """One transaction after the other, with the library's defaults."""
+    p = Producer({"bootstrap.servers": o["bootstrap"], "transactional.id": o["id"]})
+    c = Consumer({"bootstrap.servers": o["bootstrap"], "group.id": o["id"]})
+    member = c.consumer_group_metadata()
+    c.close()
+    p.init_transactions(60)
+    n = 0
+    while not wire.stopped.wait(0.2):
+        p.begin_transaction()
+        for record in wire.transaction(o, n):
+            p.produce(o["topic"], **record)
+        n += 1
+        p.send_offsets_to_transaction([TopicPartition(o["topic"], 0, n)], member, 60)
+        p.commit_transaction(60)
+        wire.emit(event="committed")
+
+
 def show(m):
     if m.error():
         raise KafkaException(m.error())
@@ -188,7 +206,7 @@ def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "group": group, "transact": transact,
+    "produce": produce, "consume": consume, "group": group, "transact": transact, "transact-on": transact_on,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),
