@@ -135,8 +135,8 @@ cutoff: ## clients while a node is cut off or loses power, in network namespaces
 one-to-three: ## the commands of docs/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
 	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
 
-exactly-once: ## delayed commits of every client, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
-	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestStreamsThroughKills)$$)' ./e2e/compat
+exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestLibrdkafkaWithoutItsCoordinator|TestKafkaJSAfterAHandOver|TestStreamsThroughKills)$$)' ./e2e/compat
 
 .PHONY: witness
 witness: ## two brokers and a witness through every failure: make witness ONLY=Failures/embedded
