@@ -23,6 +23,7 @@ type simOrder struct {
 	kind string        // simStop, simKill, simPower or simSetBack
 	down time.Duration // until the next start
 	done chan struct{} // closed after the next start; may be nil
+	harm simHarm
 
 	copyTo string // gets a copy of data_dir; may be empty
 }
@@ -44,6 +45,8 @@ type simMachine struct {
 
 	copyEnd int64       // the broker's end when data_dir was copied, 0 without a copy; owned by run
 	aside   atomic.Bool // data_dir is an older copy
+
+	damaged *simDamaged // owned by run
 
 	gotSnapshot atomic.Bool // from a leader, in a cluster with a witness
 
@@ -119,7 +122,7 @@ func (m *simMachine) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err := m.between(order); err != nil {
+		if err := errors.Join(m.between(order), m.harm(order)); err != nil {
 			m.w.faultf("machine %d: %v", m.id, err)
 			return
 		}
@@ -140,7 +143,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 		close(started)
 	}
 	if err != nil {
-		if !m.disk.failing() {
+		if !m.disk.failing() && !m.refuses(n, err) {
 			m.w.faultf("node %d does not start: %v", m.id, err)
 		}
 		m.end(n, simKill)
@@ -165,7 +168,7 @@ func (m *simMachine) live(ctx context.Context, started chan struct{}) (order sim
 			order.kind = simPower
 		}
 	case <-n.Failed():
-		if !m.disk.failing() {
+		if !m.disk.failing() && !m.refuses(n, n.Err()) {
 			m.w.faultf("node %d ends by itself: %v", m.id, n.Err())
 		}
 		order = simOrder{kind: simKill, down: 500 * time.Millisecond}
@@ -195,6 +198,9 @@ func (m *simMachine) end(n *Node, kind string) {
 	}
 	if err := n.Close(); err != nil && kind == simStop {
 		m.w.faultf("node %d does not stop: %v", m.id, err)
+	}
+	if err := m.mend(ranRaft(n)); err != nil {
+		m.w.faultf("machine %d: %v", m.id, err)
 	}
 }
 

@@ -98,6 +98,7 @@ func newSimPlan(seed uint64) *simPlan {
 		p.Witness = int32(1 + rnd.IntN(p.Nodes))
 	}
 	p.addKnock()
+	p.addDamage()
 	return p
 }
 
@@ -172,6 +173,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.unheard(ctx, e)
 	case simKnocks:
 		w.knock(ctx, m, e)
+	case simDamage, simForgetful:
+		w.damage(ctx, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:
