@@ -12,9 +12,9 @@ type Library int32
 
 // The libraries.
 const (
-	OtherLibrary Library = iota
-	Unnamed              // its version of ApiVersions has no room for a name, as with KafkaJS
-	Librdkafka           // or a binding of it
+	Unnamed    Library = iota // KafkaJS sends ApiVersions on its first connection only, and without a name
+	Librdkafka                // or a binding of it
+	OtherLibrary
 )
 
 // Producer is what a connection has shown of a transactional producer. Any goroutine may use it.

@@ -46,7 +46,7 @@ func play(t *testing.T, coordinator int32) *playedNode {
 	return n
 }
 
-// accept takes a client without the name of its software for one that has no room for it.
+// accept takes a client without the name of its software for one that sends no ApiVersions.
 func (n *playedNode) accept(name, software, id string, index uint64) {
 	c := &client.Conn{Transactions: n, Origin: proxy.Origin{Accepted: index}}
 	c.Stop = func(error) {
@@ -54,11 +54,10 @@ func (n *playedNode) accept(name, software, id string, index uint64) {
 		defer n.mu.Unlock()
 		n.closed, n.open = append(n.closed, name), slices.DeleteFunc(n.open, func(o *client.Conn) bool { return o == c })
 	}
-	versions := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software}
-	if software == "" {
-		versions.Version = 2
+	if software != "" {
+		c.Producer.NoteLibrary(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software})
 	}
-	if c.Producer.NoteLibrary(versions); id != "" {
+	if id != "" {
 		c.Producer.NoteID(id)
 	}
 	n.mu.Lock()
