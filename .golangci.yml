@@ -186,6 +186,11 @@ linters:
             - {pkg: github.com/hashicorp/raft, desc: "aclsync reads the catalog through an interface of its own"}
             - {pkg: github.com/IBM/sarama, desc: "aclsync reaches the broker through an interface of its own"}
             - {pkg: lockstep/proxy, desc: "aclsync follows the catalog and knows no clients"}
+        fitness:
+          list-mode: lax
+          files: ["${base-path}/internal/fitness/**"]
+          deny:
+            - {pkg: lockstep/, desc: "fitness is pure: it is given what nodes announce, and the time"}
         # The four parts of a node in its cluster. Their tests connect all of them.
         monitor:
           list-mode: lax

@@ -32,6 +32,7 @@ type fakeCluster struct {
 	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
 	gone    int32                       // a node whose process has ended
 	reads   fakeReads
+	nowMs   int64 // the cluster's time; 0: this machine's
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }
