@@ -161,10 +161,13 @@ func simulate(t *testing.T, plan *simPlan) (faults []string, counts simCounts) {
 			}
 			clients.Go(func() { w.newCrowd(4).run(load) })
 			clients.Go(func() { w.catalog.run(load) })
+			defaults := &simDefaults{w: w}
+			clients.Go(func() { defaults.run(load) })
 			w.play(ctx)
 			stop()
 			clients.Wait()
 			w.checkWorking(ctx)
+			defaults.check(ctx)
 			w.checkCounts()
 		}
 		cancel()
