@@ -139,7 +139,8 @@ func heldTopics(found []adopt.ForeignTopic, silent map[int32]string) *doctor.Top
 		out.Silent[nodeName(id)] = why
 	}
 	for _, f := range found {
-		h := doctor.Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside}
+		h := doctor.Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside,
+			Deleted: f.State == adopt.CopyDeleted}
 		for _, c := range f.Copies {
 			if c.End > 0 || f.State == adopt.CopyEmpty {
 				h.Records[nodeName(c.Node)] = c.Offsets

@@ -134,3 +134,21 @@ func (k *Keeper) HadName(name string) bool {
 	defer k.mu.Unlock()
 	return k.names[name] != nil
 }
+
+// warnAtGone is from how many bindings of deleted topics on status warns. They then take about 50 MB.
+const warnAtGone = 100_000
+
+// Warnings returns what status shall say.
+func (k *Keeper) Warnings() []string { return k.warnings(warnAtGone) }
+
+func (k *Keeper) warnings(limit int) []string {
+	all := k.bound.Len()
+	k.mu.Lock()
+	gone := all - len(k.live)
+	k.mu.Unlock()
+	if gone < limit {
+		return nil
+	}
+	return []string{fmt.Sprintf("it remembers %d deleted topics, with about 0.5 kB of memory for each: "+
+		"to free that, replace the node with `lockstep members replace`, and empty its data_dir", gone)}
+}

@@ -93,3 +93,10 @@ func TestIsBoundFollowsTheBinding(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningOfDeletedTopics(t *testing.T) {
+	k, _ := churned(t)
+	if at, below := k.warnings(2), k.warnings(3); len(at) != 1 || len(below) != 0 {
+		t.Errorf("with two deleted topics: %q, and below the limit %q", at, below)
+	}
+}

@@ -22,6 +22,7 @@ type Holding struct {
 	Topic    string
 	Records  map[string]int64 // number of offsets, by the broker that holds them
 	Conflict bool             // the brokers have different logs
+	Deleted  bool             // it may be a topic that was deleted
 	Aside    bool             // the cluster has another topic of that name
 }
 
@@ -32,7 +33,7 @@ func TopicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxM
 		if err != nil {
 			return unknown("start the broker, then run doctor again", "the brokers' topics cannot be listed: %v", err)
 		}
-		out := append(t.holdings(), t.conflicts()...)
+		out := slices.Concat(t.holdings(), t.conflicts(), t.deleted())
 		for _, who := range slices.Sorted(maps.Keys(t.Silent)) {
 			out = append(out, unknown("start what is missing, then run doctor again", "the broker of %s cannot be queried for its topics: %s", who, t.Silent[who])...)
 		}
@@ -55,7 +56,7 @@ func (t *Topics) holdings() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.Foreign {
 		for who, n := range h.Records {
-			if !h.Aside {
+			if !h.Aside && !h.Deleted {
 				names[who] = append(names[who], h.Topic)
 				records[who] += n
 			}
@@ -68,6 +69,22 @@ func (t *Topics) holdings() (out []Finding) {
 			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/adoption.md)"})
 	}
 	return out
+}
+
+// deleted returns one finding for all topics that may have been deleted.
+func (t *Topics) deleted() []Finding {
+	var names []string
+	for _, h := range t.Foreign {
+		if h.Deleted {
+			names = append(names, h.Topic)
+		}
+	}
+	if names == nil {
+		return nil
+	}
+	return []Finding{{Severity: Warning, What: fmt.Sprintf("brokers hold %s that may have been deleted: %s", topics(len(names)), firstNames(names)),
+		Why:  "their records are still on disk, and no topic with such a name can be created",
+		Next: "delete each directly on the broker that `lockstep adopt` names, or bring it back with `lockstep adopt NAME`"}}
 }
 
 func (t *Topics) conflicts() (out []Finding) {

@@ -66,3 +66,12 @@ func TestTopicSettings(t *testing.T) {
 	offsets := planted{topics: map[string]map[string]string{offsetsTopic: {"min.insync.replicas": "2"}}}
 	has(t, findTopics(t, offsets, &Topics{}, nil), Error, "min.insync.replicas of __consumer_offsets is 2")
 }
+
+// The doctor does not advise to adopt what was deleted.
+func TestDeletedTopicIsNotFromBefore(t *testing.T) {
+	held := &Topics{Foreign: holding("customers")}
+	held.Foreign[0].Deleted = true
+	if before, deleted := held.holdings(), held.deleted(); len(before) != 0 || len(deleted) != 1 {
+		t.Errorf("from before: %+v; deleted: %+v", before, deleted)
+	}
+}
