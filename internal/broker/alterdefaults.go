@@ -30,6 +30,13 @@ func (a *Admin) AlterDefaults(ctx context.Context, c SettingsChange) error {
 	return a.alter(ctx, kmsg.ConfigResourceTypeBroker, "", c)
 }
 
+// DynamicDefaults returns what AlterDefaults has set, without secrets.
+func (a *Admin) DynamicDefaults(ctx context.Context) (map[string]string, error) {
+	return a.readSettings(ctx, kmsg.ConfigResourceTypeBroker, "", func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && !c.IsSensitive
+	})
+}
+
 // alter changes the settings of a resource.
 func (a *Admin) alter(ctx context.Context, kind kmsg.ConfigResourceType, name string, c SettingsChange) error {
 	if c.Replace {

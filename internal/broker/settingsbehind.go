@@ -20,3 +20,13 @@ func SettingsBehind(topicSetting, value string) map[string]*string {
 	}
 	return out
 }
+
+// TopicSettingOf is the inverse of BrokerSettingOf.
+func TopicSettingOf(brokerSetting string) (name string, ok bool) {
+	for name, settings := range topicDefaults {
+		if settings[0].name == brokerSetting {
+			return name, true
+		}
+	}
+	return "", false
+}

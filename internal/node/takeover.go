@@ -25,6 +25,7 @@ func (n *Node) connectParts(groups uint32) {
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.applier.HandBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
+	n.topics.KeepIn(catalogDefaults{n})
 }
 
 // takeOver returns the settings of topics.adopt: all, nil with another value.

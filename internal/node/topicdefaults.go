@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/raftnode"
@@ -21,6 +22,7 @@ func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Lo
 	return exchangeDefaults(topicdefaults.New, n, log, topicdefaults.Config{
 		Self:          self,
 		Ask:           b.TopicDefaults,
+		AskDynamic:    b.DynamicDefaults,
 		Alter:         b.AlterDefaults,
 		RefusedCodecs: b.refusedCodecs,
 		Up: func() (bool, <-chan struct{}) {
@@ -28,6 +30,37 @@ func newTopicDefaults(self int32, b *localBroker, n *raftnode.Node, log hclog.Lo
 			return b.health.State().Up, changed
 		},
 	})
+}
+
+// catalogDefaults implements topicdefaults.Catalog.
+type catalogDefaults struct{ n *Node }
+
+func (c catalogDefaults) Read() (d fsm.Defaults, replicated bool, changed <-chan struct{}) {
+	catalog := c.n.raft.Catalog()
+	_, changed = catalog.CatalogChanged().Changed()
+	catalog.Read(func(g *fsm.Group) { d, replicated = g.Catalog.Defaults, g.Catalog.FeatureLevel >= fsm.MajorityLevel })
+	return d, replicated, changed
+}
+
+func (c catalogDefaults) Current(ctx context.Context) error {
+	return c.n.parts.Requests.CatalogCurrent(ctx)
+}
+
+func (c catalogDefaults) Leads() bool { return c.n.raft.Catalog().Leading.Get() != nil }
+
+func (c catalogDefaults) Replace(ctx context.Context, d fsm.Defaults) error {
+	r, err := c.n.parts.Requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReplaceDefaults, fsm.ReplaceDefaults{Defaults: d})
+	switch {
+	case r.Verdict != fsm.Rejected:
+		return err
+	case r.Code == fsm.CodeStaleRevision:
+		return topicdefaults.ErrStale
+	}
+	return &broker.CodeError{Code: r.Code, Message: r.Message}
+}
+
+func (n *Node) topicFindings() (problems, warnings []string) {
+	return nil, append(n.topics.Warnings(), n.applier.TopicWarnings()...)
 }
 
 // exchangeDefaults creates that part with its ways to the other nodes.

@@ -18,7 +18,7 @@ func waited(t *testing.T, call func(node int32, payload []byte) ([]byte, error))
 	d := New(Config{Self: 1, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1, 2, 3} },
 		Call: func(_ context.Context, node int32, payload []byte) ([]byte, error) { return call(node, payload) }})
 	d.began = time.Now().Add(-2 * nodeTimeout)
-	d.noteSettings(1, map[string]string{"retention.ms": "5"})
+	d.noteReport(1, map[string]string{"retention.ms": "5"}, nil)
 	d.tell(t.Context())
 	d.publish()
 	return d
@@ -48,8 +48,8 @@ func TestOlderNodesAreNotWaitedFor(t *testing.T) {
 // The settings of a node that is down also count for a node that was started later.
 func TestSettingsOfANodeThatIsDown(t *testing.T) {
 	other := New(Config{Self: 2, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1, 2, 3} }})
-	other.noteSettings(2, map[string]string{"retention.ms": "6"})
-	other.noteSettings(3, map[string]string{"retention.ms": "9"})
+	other.noteReport(2, map[string]string{"retention.ms": "6"}, nil)
+	other.noteReport(3, map[string]string{"retention.ms": "9"}, nil)
 	d := waited(t, func(node int32, payload []byte) ([]byte, error) {
 		if node == 3 {
 			return nil, errAway
@@ -59,7 +59,7 @@ func TestSettingsOfANodeThatIsDown(t *testing.T) {
 	if s := d.State(); !s.Complete || s.Merged["retention.ms"] != "9" {
 		t.Errorf("%+v", s)
 	}
-	d.noteSettings(3, map[string]string{"retention.ms": "7"})
+	d.noteReport(3, map[string]string{"retention.ms": "7"}, nil)
 	d.tell(t.Context())
 	if s := d.State(); s.Merged["retention.ms"] != "7" {
 		t.Errorf("what node 3 says itself does not count: %+v", s)
@@ -69,7 +69,7 @@ func TestSettingsOfANodeThatIsDown(t *testing.T) {
 // A broker that refuses to send its settings delays no other node.
 func TestRefusingBrokerDelaysNoNode(t *testing.T) {
 	other := New(Config{Self: 2, Logger: hclog.NewNullLogger(), Nodes: func() []int32 { return []int32{1, 2, 3} }})
-	other.noteSettings(2, map[string]string{})
+	other.noteReport(2, map[string]string{}, nil)
 	d := waited(t, func(node int32, payload []byte) ([]byte, error) {
 		if node == 3 {
 			return nil, errAway

@@ -1,7 +1,8 @@
 // Package topicdefaults finds the settings of topics that do not set them. In Kafka these
 // are the broker's own settings: log.retention.ms is the retention.ms of a topic without
 // its own. In Lockstep each node has a broker with its own settings. The nodes exchange
-// them, and all compute the same defaults from them.
+// them, and all compute the same defaults from them. The catalog has what was set for the
+// whole cluster, and what was in force (inforce.go), so that no broker's loss deletes records.
 package topicdefaults
 
 import (
@@ -10,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
@@ -52,6 +55,10 @@ type Config struct {
 	Self int32
 	// Ask reads the settings that the local broker gives topics.
 	Ask func(ctx context.Context) (map[string]string, error)
+	// AskDynamic reads the local broker's dynamic defaults. It is needed with a Catalog.
+	AskDynamic func(ctx context.Context) (map[string]string, error)
+	// Catalog is nil on a witness.
+	Catalog Catalog
 	// RefusedCodecs returns the names of the compression codecs that the local broker refuses.
 	RefusedCodecs func() []string
 	// Alter changes the local broker's settings.
@@ -74,6 +81,8 @@ type State struct {
 	Nodes  map[int32]map[string]string // settings by node, as far as they are known
 	Own    map[string]string           // settings of the local broker; nil until it has answered
 	Merged map[string]string           // the defaults of topics, equal on all nodes
+	// Held names the settings that keep an earlier value until more brokers are known.
+	Held []string
 	// RefusedCodecs are the compression codecs that at least one broker refuses.
 	RefusedCodecs kafkawire.Codecs
 	// Complete says that no other node's settings are awaited. Before that, Merged may
@@ -83,13 +92,22 @@ type State struct {
 
 // Defaults finds the default settings of topics.
 type Defaults struct {
-	cfg     Config
-	began   time.Time
-	refresh chan struct{} // the local broker's settings may have changed; capacity 1
-	state   watch.Value[*State]
+	cfg      Config
+	began    time.Time
+	refresh  chan struct{} // the local broker's settings may have changed; capacity 1
+	again    chan struct{} // the catalog's defaults have changed; capacity 1
+	reported chan struct{} // a node has told news; capacity 1
+	state    watch.Value[*State]
+	refused  watch.Value[string] // the cluster's settings that the local broker does not take
 
-	mu    sync.Mutex // guards nodes and began, and orders the changes of state
-	nodes map[int32]map[string]string
+	altering sync.Mutex // orders the changes of the local broker
+	restores int        // how often in a row it lacked settings; belongs to askLoop
+
+	mu       sync.Mutex // guards began and what follows, and orders the changes of state
+	nodes    map[int32]map[string]string
+	reports  map[int32]*report
+	kept     *fsm.Defaults // the catalog's; nil below fsm.MajorityLevel
+	caughtUp bool          // the catalog has been current
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -97,7 +115,8 @@ type Defaults struct {
 
 // New returns a Defaults that knows nothing until Open.
 func New(cfg Config) *Defaults {
-	d := &Defaults{cfg: cfg, refresh: make(chan struct{}, 1), nodes: make(map[int32]map[string]string)}
+	d := &Defaults{cfg: cfg, refresh: make(chan struct{}, 1), again: make(chan struct{}, 1), reported: make(chan struct{}, 1),
+		nodes: make(map[int32]map[string]string), reports: make(map[int32]*report)}
 	d.state.Set(&State{})
 	return d
 }
@@ -108,6 +127,9 @@ func (d *Defaults) Open() {
 	d.cancel, d.began = cancel, time.Now()
 	d.wg.Go(func() { d.askLoop(ctx) })
 	d.wg.Go(func() { d.tellLoop(ctx) })
+	if d.cfg.Catalog != nil {
+		d.wg.Go(func() { d.catalogLoop(ctx) })
+	}
 }
 
 // Close stops the goroutines and waits for them.
@@ -142,6 +164,7 @@ func (d *Defaults) askLoop(ctx context.Context) {
 		}
 		select {
 		case <-changed:
+		case <-d.again:
 		case <-d.refresh:
 			soon = asksAfterChange
 		case <-time.After(again):
@@ -154,6 +177,7 @@ func (d *Defaults) askLoop(ctx context.Context) {
 // ask reads the broker's settings once, and returns when to do it again. The last answer
 // counts until the next one.
 func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
+	r, reportErr := d.askDynamic(ctx) // first, so that the settings are no older
 	got, err := d.cfg.Ask(ctx)
 	if err != nil {
 		d.cfg.Logger.Debug("the broker does not return its settings", "error", err)
@@ -171,10 +195,39 @@ func (d *Defaults) ask(ctx context.Context) (again time.Duration) {
 		got = maps.Clone(got)
 		got[refusedCodecs] = strings.Join(refused, ",")
 	}
-	if d.noteSettings(d.cfg.Self, got) {
+	if d.noteReport(d.cfg.Self, got, r) {
 		d.tell(ctx)
 	}
+	switch {
+	case reportErr != nil:
+		return askSoon
+	case r != nil && d.restore(ctx, r.Dynamic):
+		d.restores++
+		return min(time.Duration(d.restores)*askSoon, askEvery)
+	}
+	d.restores = 0
 	return askEvery
+}
+
+// askDynamic returns the local broker's report, nil while the defaults are not replicated.
+func (d *Defaults) askDynamic(ctx context.Context) (*report, error) {
+	kept, replicated, _ := d.readCatalog()
+	if !replicated {
+		return nil, nil
+	}
+	all, err := d.cfg.AskDynamic(ctx)
+	if err != nil && !answered(err) {
+		return nil, err
+	}
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(name, _ string) bool { return !replicable(name) })
+	return &report{Revision: kept.Revision, Dynamic: all}, nil
+}
+
+// answered says whether an error is the broker's refusal, and not its silence.
+func answered(err error) bool {
+	var code *broker.CodeError
+	return errors.As(err, &code) || broker.IsPermanent(err)
 }
 
 // refusedCodecs is an entry among a broker's settings in the nodes' messages. Topics have no
@@ -208,6 +261,7 @@ type message struct {
 	// Others are the other brokers' settings, for a node that was started after one of them
 	// went down.
 	Others map[int32]map[string]string `json:"others,omitempty"`
+	Report *report                     `json:"report,omitempty"`
 
 	Alter *broker.SettingsChange `json:"alter,omitempty"` // a change to make
 	// Refused is the broker's error, with Kafka's code.
@@ -269,7 +323,7 @@ func (d *Defaults) read(from int32, payload []byte) (message, error) {
 		return m, fmt.Errorf("read node %d's default settings of topics: %w", from, err)
 	}
 	if m.Settings != nil {
-		d.noteSettings(from, m.Settings)
+		d.noteReport(from, m.Settings, m.Report)
 	}
 	for _, id := range d.cfg.Nodes() {
 		if settings := m.Others[id]; settings != nil && id != d.cfg.Self {
@@ -283,7 +337,7 @@ func (d *Defaults) read(from int32, payload []byte) (message, error) {
 func (d *Defaults) ownMessage() message {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	m := message{Settings: d.nodes[d.cfg.Self], Others: maps.Clone(d.nodes)}
+	m := message{Settings: d.nodes[d.cfg.Self], Others: maps.Clone(d.nodes), Report: d.reports[d.cfg.Self]}
 	delete(m.Others, d.cfg.Self)
 	return m
 }
@@ -301,17 +355,16 @@ func (d *Defaults) noteSecondHand(node int32, settings map[string]string) {
 	}
 }
 
-// noteSettings stores the settings of a node's broker, and says whether they are new.
-func (d *Defaults) noteSettings(node int32, settings map[string]string) bool {
+// noteReport stores what a node says of its broker, and says whether it is new. r may be nil.
+func (d *Defaults) noteReport(node int32, settings map[string]string, r *report) bool {
 	d.mu.Lock()
 	old, known := d.nodes[node]
-	changed := !known || !maps.Equal(old, settings)
-	if changed {
-		d.nodes[node] = settings
-	}
+	changed := !known || !maps.Equal(old, settings) || !reflect.DeepEqual(d.reports[node], r)
+	d.nodes[node], d.reports[node] = settings, r
 	d.mu.Unlock()
 	if changed {
 		d.publish()
+		watch.Signal(d.reported)
 	}
 	return changed
 }
@@ -321,52 +374,19 @@ func (d *Defaults) publish() {
 	members, brokers := d.cfg.Nodes(), d.brokers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s := &State{Nodes: make(map[int32]map[string]string)}
-	for _, id := range members {
-		if settings, ok := d.nodes[id]; ok {
-			s.Nodes[id] = settings
-			s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
-		}
+	k := d.knowledge(members, brokers)
+	s := &State{Nodes: k.nodes}
+	for _, settings := range s.Nodes {
+		s.RefusedCodecs |= kafkawire.ParseCodecs(settings[refusedCodecs])
 	}
 	if own, ok := d.nodes[d.cfg.Self]; ok {
 		s.Own = maps.Clone(own)
 		delete(s.Own, refusedCodecs)
 	}
-	s.Merged = merge(s.Nodes)
+	s.Merged, s.Held = k.defaults()
 	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })
-	s.Complete = s.Own != nil && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
-	if old := d.state.Get(); old.Complete != s.Complete || !maps.EqualFunc(old.Nodes, s.Nodes, maps.Equal) {
+	s.Complete = s.Own != nil && (d.caughtUp || d.cfg.Catalog == nil) && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
+	if !reflect.DeepEqual(d.state.Get(), s) {
 		d.state.Set(s)
 	}
-}
-
-// Difference is a setting that differs between the nodes' brokers.
-type Difference struct {
-	Setting string           `json:"setting"` // the topics' setting
-	Broker  string           `json:"broker"`  // the brokers' setting that it comes from
-	Nodes   map[int32]string `json:"nodes"`
-	Counts  string           `json:"counts"` // the value that topics have
-}
-
-// Differences returns the differing settings, sorted by name. nodes has the settings of
-// each node's broker.
-func Differences(nodes map[int32]map[string]string) []Difference {
-	out := []Difference{}
-	all := merge(nodes)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		d := Difference{Setting: name, Broker: broker.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: all[name]}
-		same := true
-		for id, settings := range nodes {
-			value, ok := settings[name]
-			if !ok {
-				continue // a broker of another version may lack it
-			}
-			d.Nodes[id] = value
-			same = same && value == d.Counts
-		}
-		if !same {
-			out = append(out, d)
-		}
-	}
-	return out
 }

@@ -96,7 +96,7 @@ func TestNodesKnowRefusedCodecs(t *testing.T) {
 	said := []map[string]string{{"retention.ms": "5"}, {"retention.ms": "5"}, {"retention.ms": "5"}}
 	for _, d := range three(t, said, "snappy", "lz4") {
 		s := until(t, d, "told of the codecs", func(s *State) bool { return s.Complete && s.RefusedCodecs == kafkawire.ParseCodecs("snappy,lz4") })
-		if len(s.Merged) != 1 || len(s.Own) != 1 || len(Differences(s.Nodes)) != 0 {
+		if len(s.Merged) != 1 || len(s.Own) != 1 || len(s.Differences()) != 0 {
 			t.Errorf("among the settings of topics: %v, %v", s.Merged, s.Own)
 		}
 	}
@@ -111,7 +111,7 @@ func TestNodesAgree(t *testing.T) {
 		if !maps.Equal(s.Merged, map[string]string{"retention.ms": "9", "newer": "x"}) || !maps.Equal(s.Own, said[i]) {
 			t.Errorf("node %d: %+v", i+1, s)
 		}
-		diff := Differences(s.Nodes)
+		diff := s.Differences()
 		if len(diff) != 1 || diff[0].Setting != "retention.ms" || diff[0].Counts != "9" || len(diff[0].Nodes) != 3 {
 			t.Errorf("node %d: %+v", i+1, diff)
 		}
@@ -151,11 +151,13 @@ func TestRefusingBroker(t *testing.T) {
 func FuzzHandleCall(f *testing.F) {
 	f.Add([]byte(`{"settings":{"retention.ms":"5","cleanup.policy":"compact,delete"}}`))
 	f.Add([]byte(`{"settings":{"retention.ms":"NaN"}}`))
+	f.Add([]byte(`{"settings":{},"report":{"revision":1,"dynamic":{"log.retention.ms":"-1"}}}`))
 	f.Fuzz(func(_ *testing.T, raw []byte) {
 		d := New(Config{Self: 1, Alter: func(context.Context, broker.SettingsChange) error { return nil }, Nodes: func() []int32 { return []int32{1, 2} }, Logger: hclog.NewNullLogger()})
-		d.noteSettings(1, map[string]string{"retention.ms": "7", "cleanup.policy": "delete"})
+		d.noteReport(1, map[string]string{"retention.ms": "7", "cleanup.policy": "delete"}, nil)
 		if _, err := d.HandleCall(context.Background(), 2, raw); err == nil {
-			Differences(d.State().Nodes)
+			d.State().Differences()
+			d.knowledge([]int32{1, 2}, []int32{2}).next()
 		}
 	})
 }
