@@ -57,6 +57,8 @@ type chaosKind struct {
 	// alone takes the place of begin in the faults of a cluster with a witness that lose a
 	// machine for good. It returns that node, and the one that is away meanwhile.
 	alone func(x *chaos) (lost, away *harness.Node)
+	// whole takes the place of begin in a fault of several steps that needs a healthy cluster.
+	whole func(x *chaos) error
 	// ofBroker: it has no meaning without a broker, though it also uses the proxy.
 	ofBroker bool
 }
@@ -114,6 +116,7 @@ var chaosKinds = []chaosKind{
 			x.loss.outdated = true
 		}, awaited
 	}},
+	{name: "new-disks-in-turn", lasts: aloneGap, once: true, alters: true, whole: (*chaos).newDisks},
 	{name: "fill-disk", uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.fillDisk(n) }},
 	{name: "kill-proxies", everyNode: true, uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.down(syscall.SIGKILL, n.Proc), n.Proc.Exited

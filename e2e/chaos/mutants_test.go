@@ -166,6 +166,7 @@ var mutantCases = []mutantCase{
 		m.acks(400)
 	}},
 	brokersDelete,
+	forgetDefaults,
 	continueCopy,
 	markerTwice,
 	noRuleOfConnections,

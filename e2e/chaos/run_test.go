@@ -42,7 +42,7 @@ func (x *chaos) begin(number int, s step) {
 	if k == nil {
 		x.t.Fatalf("schedule: there is no fault %q", s.Kind)
 	}
-	if k.alone != nil {
+	if k.alone != nil || k.whole != nil {
 		x.beginAlone(number, s, k)
 		return
 	}

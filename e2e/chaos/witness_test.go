@@ -40,7 +40,7 @@ func (x *chaos) keeper() *harness.Node {
 }
 
 // beginAlone waits for the end of all other faults, and stops the schedule's clock while a
-// machine is lost and replaced. A third fault would be more than a witness promises to survive.
+// machine is lost and replaced, or a fault of several steps goes on. A third fault would be more than a witness promises to survive.
 func (x *chaos) beginAlone(number int, s step, k *chaosKind) {
 	fault := check.Event{Kind: check.Fault, Seq: number, Text: s.Kind}
 	if len(x.active) > 0 {
@@ -54,17 +54,28 @@ func (x *chaos) beginAlone(number int, s step, k *chaosKind) {
 		}
 		return
 	}
-	lost, away := k.alone(x)
-	x.t.Logf("%6.1f s: %s: node %d is lost while node %d is away", time.Since(x.began).Seconds(), s.Kind, lost.ID, away.ID)
-	fault.Node = lost.ID
+	do := func() error {
+		if err := x.awaitHealth(); err != nil {
+			return fmt.Errorf("not healthy before it: %w", err)
+		}
+		return k.whole(x)
+	}
+	what := "on the healthy cluster"
+	if k.alone != nil {
+		lost, away := k.alone(x)
+		fault.Node, what = lost.ID, fmt.Sprintf("node %d is lost while node %d is away", lost.ID, away.ID)
+		do = func() error { return x.lose(lost, away) }
+	}
+	x.t.Logf("%6.1f s: %s: %s", time.Since(x.began).Seconds(), s.Kind, what)
 	x.log.Add(fault)
 	began := time.Now()
-	if err := x.lose(lost, away); err != nil {
+	if err := do(); err != nil {
 		// The history must still be judged, but nothing comes right any more.
 		x.l.fatal("%s: %v", s.Kind, err)
 		x.pending = nil
-		x.revive(away)
-		x.revive(lost)
+		for _, n := range x.c.Nodes {
+			x.revive(n)
+		}
 		return
 	}
 	x.log.Add(check.Event{Kind: check.Landed, Seq: number})
