@@ -50,6 +50,8 @@ type CatalogTopic struct {
 	// From feature level 1 on.
 	Replicas  int32 `json:"replicas,omitempty"`  // per partition, as clients see them; 0: all nodes
 	Recreated bool  `json:"recreated,omitempty"` // a deleted topic had the same name
+
+	Losses []Loss `json:"losses,omitempty"` // from MajorityLevel on; replaced, never modified
 }
 
 // CatalogNode is a node in the catalog.
@@ -234,6 +236,10 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r, changed = c.takeRebuild(a)
 	case *EndRebuild:
 		changed = c.endRebuild(a)
+	case *AcceptLoss:
+		r = c.acceptLoss(Loss(*a))
+	case *EndLoss:
+		changed = c.endLoss(Loss(*a))
 	case *AlterTopicConfig:
 		r, changed = c.alterTopicConfig(a)
 	case *TopicConfigured:

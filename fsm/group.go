@@ -210,6 +210,8 @@ func (g *Group) apply(args any, log gains) Result {
 		return g.open(a)
 	case *Close:
 		return g.close(a)
+	case *ForgetLostBatches:
+		return g.forgetLostBatches(a)
 	case *LogStart:
 		return g.logStart(a)
 	case *Truncate:

@@ -24,6 +24,7 @@ const (
 	KindRaiseTransactionFloor Kind = 14 // abort the transactions that a recovery left open
 	KindAdoptProducers        Kind = 15 // the idempotent producers of an adopted partition
 	KindOpenAdopted           Kind = 33 // as KindOpen, for an adopted topic
+	KindForgetLostBatches     Kind = 92 // producers may write again what an operator gave up
 )
 
 // The commands of the catalog, in group 0 only.
@@ -52,6 +53,8 @@ const (
 	KindTopicConfigured    Kind = 49
 	KindNoteSurvey         Kind = 37
 	KindRaiseFeatureLevel  Kind = 50
+	KindAcceptLoss         Kind = 90
+	KindEndLoss            Kind = 91
 	KindReplaceDefaults    Kind = 84
 
 	// Consumer groups.
@@ -101,19 +104,20 @@ func (k Kind) OfPartition() bool {
 
 // decoders read the body of each command.
 var decoders = map[Kind]func(body []byte) (any, error){
-	KindAppend:          decodeAppend,
-	KindAppendMerged:    decodeMerged,
-	KindOpen:            decodeJSON[Open],
-	KindClose:           decodeJSON[Close],
-	KindLogStart:        decodeJSON[LogStart],
-	KindTruncate:        decodeJSON[Truncate],
-	KindRecover:         decodeJSON[Recover],
-	KindConfig:          decodeJSON[Config],
-	KindRefusedBatch:    decodeJSON[RefusedBatch],
-	KindOpenAdopted:     decodeJSON[Open],
-	KindExpireProducers: decodeJSON[ExpireProducers],
-	KindKeepSpans:       decodeJSON[KeepSpans],
-	KindAdoptProducers:  decodeJSON[AdoptProducers],
+	KindAppend:            decodeAppend,
+	KindAppendMerged:      decodeMerged,
+	KindOpen:              decodeJSON[Open],
+	KindClose:             decodeJSON[Close],
+	KindLogStart:          decodeJSON[LogStart],
+	KindTruncate:          decodeJSON[Truncate],
+	KindRecover:           decodeJSON[Recover],
+	KindConfig:            decodeJSON[Config],
+	KindRefusedBatch:      decodeJSON[RefusedBatch],
+	KindOpenAdopted:       decodeJSON[Open],
+	KindExpireProducers:   decodeJSON[ExpireProducers],
+	KindKeepSpans:         decodeJSON[KeepSpans],
+	KindForgetLostBatches: decodeJSON[ForgetLostBatches],
+	KindAdoptProducers:    decodeJSON[AdoptProducers],
 
 	KindAppendInTransaction:   decodeAppendInTransaction,
 	KindEndTransaction:        decodeJSON[EndTransaction],
@@ -143,6 +147,8 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindTopicConfigured:    decodeJSON[TopicConfigured],
 	KindNoteSurvey:         decodeJSON[NoteSurvey],
 	KindRaiseFeatureLevel:  decodeRaise,
+	KindAcceptLoss:         decodeJSON[AcceptLoss],
+	KindEndLoss:            decodeJSON[EndLoss],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 
 	KindCommitOffsets:    decodeCommit,

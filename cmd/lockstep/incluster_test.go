@@ -53,6 +53,12 @@ func startInCluster(t *testing.T, weak ...weakbroker.Weakness) *inCluster {
 // startWithWitness is startInCluster, with a node that has no broker unless it is 0.
 func startWithWitness(t *testing.T, witness int32, weak ...weakbroker.Weakness) *inCluster {
 	t.Helper()
+	return startConfigured(t, witness, func(*configs.Config) {}, weak...)
+}
+
+// startConfigured is startWithWitness, with other settings on every node.
+func startConfigured(t *testing.T, witness int32, edit func(*configs.Config), weak ...weakbroker.Weakness) *inCluster {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), inclusterWait)
 	t.Cleanup(cancel)
 	c := &inCluster{t: t, ctx: ctx, weak: weak, nodes: make(map[int32]*testNode)}
@@ -73,6 +79,7 @@ func startWithWitness(t *testing.T, witness int32, weak ...weakbroker.Weakness) 
 		if err != nil {
 			t.Fatal(err)
 		}
+		edit(&cfg)
 		c.nodes[id] = &testNode{cfg: cfg}
 	}
 	t.Cleanup(c.close)

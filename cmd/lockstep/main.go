@@ -50,6 +50,7 @@ func rootCommand() *cobra.Command {
 		doctorCommand(),
 		bundleCommand(),
 		rebuildCommand(),
+		acceptLossCommand(),
 		adoptCommand(),
 		backupCommand(),
 		leaveCommand(),

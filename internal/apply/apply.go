@@ -292,6 +292,7 @@ type PartitionStatus struct {
 	State     string    `json:"state"`
 	Reason    string    `json:"reason,omitempty"`
 	Since     time.Time `json:"since"`
+	Salvage   *Salvage  `json:"salvage,omitempty"`
 }
 
 // GroupStatus is how much of a group's log the local broker has.

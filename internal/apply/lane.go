@@ -243,8 +243,8 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 		}
 		state, reason, since = StateAttaching, "compares its broker with a newer checkpoint", time.Now()
 	}
-	return l.progress.oldest, &PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
-		State: string(state), Reason: reason, Since: since}
+	return l.progress.oldest, l.addSalvage(&PartitionStatus{Topic: l.name, TopicID: l.tp.Topic, Partition: l.tp.Partition,
+		State: string(state), Reason: reason, Since: since})
 }
 
 // enqueue gives the pipe a batch. l.mu is held.

@@ -18,6 +18,8 @@ type laneQuarantine struct {
 	index   uint64        // the broker got no batch of later entries; 0: unknown
 	over    chan struct{} // ends the quarantine; capacity 1
 	refill  time.Time     // when it last ended because the replica was empty
+
+	stopExamining func() // see examine; nil before the first quarantine
 }
 
 // err returns the error that begins the pending quarantine.
@@ -96,6 +98,9 @@ func (l *lane) isQuarantined() bool {
 // showRebuilding shows that a quarantined lane's topic is being rebuilt.
 func (l *lane) showRebuilding() {
 	l.mu.Lock()
+	if stop := l.quarantine.stopExamining; stop != nil {
+		stop()
+	}
 	if l.shown.state == StateQuarantined {
 		l.shown.state, l.shown.since = StateRebuilding, time.Now()
 	}

@@ -17,6 +17,8 @@ type copier interface {
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
 	Progress() repair.CopyProgress
 	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
+	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
+	Salvage(tp fsm.TP) *repair.Salvage
 	ProveKeys(ctx context.Context, p repair.CopyTarget) error
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)
 }

@@ -161,6 +161,7 @@ func (w *worker) waitInQuarantine(reason string) bool {
 	l.mu.Lock()
 	l.quarantine.pending = ""
 	l.mu.Unlock()
+	defer l.examine(reason)()
 	select {
 	case <-l.quarantine.over:
 	case <-l.ctx.Done():

@@ -81,6 +81,7 @@ func (a announcements) Announce()                                      {}
 func (a announcements) AnnounceStop()                                  {}
 func (a announcements) GroupOf(uint64, int32) *raftnode.Group          { return nil }
 func (a announcements) Away(*raftnode.Group) bool                      { return false }
+func (a announcements) LastReplicas() []monitor.LastReplica            { return nil }
 
 // A leader hands over to the node that the announcements show as the better one, and to no other.
 func TestTransferTarget(t *testing.T) {

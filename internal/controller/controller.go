@@ -52,6 +52,7 @@ type View interface {
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group
 	Away(g *raftnode.Group) bool
+	LastReplicas() []monitor.LastReplica
 }
 
 // Proposer commits commands, and waits until this node's catalog is up to date.

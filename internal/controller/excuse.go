@@ -66,22 +66,22 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	if monitor.UnhealthyReason(known[id]) == "" {
 		warnings = []string{fmt.Sprintf("node %d seems healthy: the excuse ends as soon as its broker has everything", id)}
 	}
-	return warnings, nil
+	return append(warnings, settledWarnings(known)...), nil
 }
 
 // checkExcuse refuses an excuse unless another broker takes everything. A quarantined partition holds
-// no checkpoint back, so its records may be in the logs alone.
+// no checkpoint back, so its records may be in the logs alone. That matters unless it is settled.
 func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement) error {
 	_, nodes := monitor.CatalogNodes(c.node)
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(other int32) bool {
 		n := nodes[other]
 		return other == id || n.State != fsm.NodeMember || n.Witness || n.Excused
 	})
-	n, bad := nodes[id], unhealthy(others, known)
+	n, bad := nodes[id], unhealthy(c.needing(others, known), known)
 	if n == nil || n.Witness || n.Excused || fsm.WitnessOf(nodes) == 0 || len(others) == 0 || len(bad) < len(others) {
 		return nil // or the catalog answers the order with the right reason
 	}
-	return fmt.Errorf("without node %d no broker would have all records: %w; fix that first", id, errors.Join(bad...))
+	return fmt.Errorf("without node %d no broker would have all records: %w; %s", id, errors.Join(bad...), lossHint)
 }
 
 // excuses is what the catalog's leader remembers between two looks. It belongs to reconcileLoop's

@@ -90,7 +90,7 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 			"node", id, "partitions", parts, "next", "keep its broker's data until you know that nobody needs it")
 		warnings = append(warnings, fmt.Sprintf("node %d is unreachable, and other brokers refuse batches of %s: those that only its broker holds are lost to the cluster; keep its broker's data until you know that nobody needs it", id, parts))
 	}
-	return warnings, nil
+	return append(warnings, settledWarnings(c.view.Announcements())...), nil
 }
 
 // refusedPartitions lists the partitions of which other brokers refuse a batch, if the node is
@@ -121,17 +121,21 @@ func (c *Controller) checkLeave(id int32) error {
 	}
 	announced := c.view.Announcements()
 	stay := monitor.Without(monitor.Remaining(c.node, c.node.Catalog().Voters()), id)
-	bad := c.unfit(stay, announced)
+	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
+	if c.view.Known()[id] == nil { // one that is up can still mend what is settled
+		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
+	}
+	bad := unfit(stay)
 	if group, ok := c.soundWithout(id, announced); !ok {
 		return fmt.Errorf("without node %d a majority of the others that hold Raft group %d would not be healthy: %w; fix that first", id, group, errors.Join(bad...))
 	}
 	if 2*len(bad) >= len(stay) {
-		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; fix that first", id, len(stay), errors.Join(bad...))
+		return fmt.Errorf("without node %d a majority of the other %d would not be healthy: %w; %s", id, len(stay), errors.Join(bad...), lossHint)
 	}
 	// A witness makes a majority, but has no copy. The catalog itself keeps the last broker.
 	brokers := c.node.WithBroker(stay)
-	if bad := c.unfit(brokers, announced); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
-		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; fix that first", id, len(brokers), errors.Join(bad...))
+	if bad := unfit(brokers); len(brokers) > 0 && 2*len(bad) >= len(brokers) {
+		return fmt.Errorf("without node %d a majority of the other %d brokers would not be healthy: %w; %s", id, len(brokers), errors.Join(bad...), lossHint)
 	}
 	return nil
 }

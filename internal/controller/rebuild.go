@@ -182,6 +182,7 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 // lock, no other node and no order.
 func (c *rebuilder) refillLoop(ctx context.Context) {
 	for watch.Pause(ctx, refillEvery) {
+		c.endLosses(ctx)
 		for _, d := range c.heldDamage(c.applier.Damaged()) {
 			if err := c.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
 				c.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)

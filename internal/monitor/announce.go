@@ -83,6 +83,7 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.BrokerIndex, rep.DurableIndex = st.BrokerApplied, st.DurableIndex
 	rep.LagReport = LagReport{g.LogBytes(rep.BrokerIndex, rep.AppliedIndex), c.lagSeconds(g.ID, rep.BrokerIndex, rep.AppliedIndex), st.QueuedBytes, st.QueuedBatches}
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
+	rep.Settled = c.countSettled(g, st.Troubled)
 	l := g.Leading.Get()
 	if delay := g.BrokerDelay(); l != nil && delay >= Late {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())

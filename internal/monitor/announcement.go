@@ -56,6 +56,8 @@ type GroupReport struct {
 	// Unsound counts the partitions without a sound copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
 	Unsound int `json:"unsound,omitempty"`
+	// Settled counts those of them whose loss is accepted, or that lack nothing that was acknowledged.
+	Settled int `json:"settled_partitions,omitempty"`
 	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
 	// configuration needed no change.
 	ReconciledIndex uint64 `json:"settled,omitempty"`

@@ -95,7 +95,8 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles,
-		Alone: func() bool { return len(n.brokerNodes()) == 1 }})
+		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
+		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return monitor.AcceptedLoss(n.raft, tp) }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {

@@ -44,6 +44,11 @@ type CopyConfig struct {
 	HolesKnown func() bool
 	// Alone reports whether this node is the only member with a broker. nil: no. Any goroutine may call it.
 	Alone func() bool
+	// Loss returns the accepted loss of a partition. nil: none is ever accepted. Any goroutine may call it.
+	Loss func(fsm.TP) (fsm.Loss, bool)
+	// Forget commits fsm.ForgetLostBatches. It is set with Loss.
+	Forget func(context.Context, fsm.Loss) error
+	Self   int32
 }
 
 const (
@@ -70,6 +75,7 @@ type Copier struct {
 
 	mu         sync.Mutex // guards what follows
 	runs       map[fsm.TP]*copyRun
+	salvaged   map[fsm.TP]*salvaged
 	logStarts  map[fsm.TP]int64 // where copied logs began at the peer, since the start
 	total      int64            // bytes received since the start
 	ended      int64            // offsets of the copies that ended while others ran, so that the percentage does not fall
@@ -81,7 +87,7 @@ type Copier struct {
 func NewCopier(ctx context.Context, cfg CopyConfig, log hclog.Logger) *Copier {
 	return &Copier{ctx: ctx, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
 		slots: make(chan struct{}, copyingLanes), answering: make(chan struct{}, answersAtOnce), comparing: make(chan struct{}, 1),
-		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64)}
+		runs: make(map[fsm.TP]*copyRun), logStarts: make(map[fsm.TP]int64), salvaged: make(map[fsm.TP]*salvaged)}
 }
 
 // errRetry means that the copy must begin again.
@@ -112,6 +118,7 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 	}
 	r.register(from)
 	defer r.unregister()
+	defer c.forgetSalvage(p.TP())
 	if err := r.anchor(ctx, partlog.Position{Offset: from, Flat: flat}); err != nil {
 		return err
 	}
@@ -119,6 +126,9 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 	for r.at.Offset < want.NextOffset {
 		before := r.at.Offset
 		problem, err := r.tryPeers(ctx)
+		if err == nil && r.at.Offset < want.NextOffset {
+			err = r.passLoss(ctx)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -162,7 +172,7 @@ const noCompletePeer = "no other node says that it holds all of the partition"
 func (r *copyRun) tryPeers(ctx context.Context) (problem string, err error) {
 	problem = noCompletePeer
 	asked, against, gaps := 0, 0, 0
-	for _, node := range r.c.cfg.Peers.Complete(r.p.TP()) {
+	for _, node := range r.c.sources(r.p.TP()) {
 		if ctx.Err() != nil || r.at.Offset >= r.want.NextOffset {
 			return "", nil
 		}
@@ -219,6 +229,7 @@ func (r *copyRun) copyFrom(ctx context.Context, node int32) error {
 		return context.Cause(ctx)
 	}
 	defer func() { <-r.c.slots }()
+	r.c.forgetSalvage(r.p.TP())
 	r.showPeer(node, "")
 	r.p.ShowCopyError("")
 	if err := r.compareLast(ctx, node); err != nil {

@@ -12,8 +12,8 @@ import (
 
 // Serve answers another node's request for a part of a partition's log with the local broker's
 // batches. It does so only if this node serves the partition, because only then the log is known
-// to be right. While many other requests are being answered, it waits. find returns a partition,
-// nil if this node does not hold it. Any goroutine may call Serve.
+// to be right, or after an accepted loss. While many other requests are being answered, it waits.
+// find returns a partition, nil if this node does not hold it. Any goroutine may call Serve.
 func (c *Copier) Serve(ctx context.Context, payload []byte, find func(fsm.TP) CopySource) ([]byte, error) {
 	req, err := decodeCopyRequest(payload)
 	if err != nil {
@@ -43,7 +43,7 @@ func (c *Copier) answer(ctx context.Context, req copyRequest, p CopySource) (cop
 	}
 	good, ready := p.ServedEnd()
 	if !ready {
-		return copyAnswer{status: copyNotReady}, nil
+		return c.answerSalvaged(ctx, req, p)
 	}
 	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, good, min(req.max, copyBytes))
 	switch {

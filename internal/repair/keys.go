@@ -95,14 +95,22 @@ func (c *Copier) compare(ctx context.Context, here localKeys, node int32) (*KeyD
 // ProveKeys returns nil when a peer has shown that a copy with holes missed no tombstone, and a
 // QuarantineError if it missed one. It asks until ctx ends.
 func (c *Copier) ProveKeys(ctx context.Context, p CopyTarget) error {
+	defer c.forgetSalvage(p.TP())
 	for backoff := minCopyPause; ; backoff = min(2*backoff, maxCopyPause) {
-		if c.cfg.Alone != nil && c.cfg.Alone() {
+		peers := c.cfg.Peers.Complete(p.TP())
+		_, lost := c.loss(p.TP())
+		if lost && len(peers) == 0 || c.cfg.Alone != nil && c.cfg.Alone() {
 			c.log.Warn("a copy of a compacted log is served without comparing its keys, because no other node is left",
 				"topic", p.Topic(), "partition", p.TP().Partition, "effect", "a key that was deleted meanwhile may have its old value")
 			return nil
 		}
 		problem := noCompletePeer
-		for _, node := range c.cfg.Peers.Complete(p.TP()) {
+		if end, _ := p.ServedEnd(); len(peers) == 0 {
+			c.noteSalvage(ctx, p.TP(), Salvage{Kept: end, Resumes: end}, false)
+		} else {
+			c.forgetSalvage(p.TP())
+		}
+		for _, node := range peers {
 			d, err := c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, true}, node)
 			if err != nil {
 				problem = err.Error()

@@ -112,6 +112,8 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
 	mux.HandleFunc("GET /partitions", s.needsBroker(s.partitions))
 	mux.HandleFunc("POST /rebuild", s.needsBroker(s.rebuild))
+	mux.HandleFunc("GET /loss", s.needsBroker(serveJSON(func() []monitor.LastReplica { return c.LastReplicas() })))
+	mux.HandleFunc("POST /loss", s.needsBroker(handleOrder(s.orderLoss)))
 	mux.HandleFunc("GET /foreign", s.needsBroker(s.foreign))
 	mux.HandleFunc("GET /reach", s.reach)
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/monitor"
+	"lockstep/internal/ops/admin"
+)
+
+func acceptLossCommand() *cobra.Command {
+	var addr string
+	cmd := &cobra.Command{
+		Use:   "accept-loss [TOPIC/PARTITION:FIRST-LAST]...",
+		Short: "Give up records that no broker has, and serve the rest of their partitions",
+		Long: `Give up records that no broker has, and serve the rest of their partitions.
+
+Without arguments it changes nothing. It lists the partitions of which no node that is up has
+a complete replica, the offsets that the broker of the node at --admin lacks, and the command
+that gives them up. That command is refused if other offsets would be lost by then.
+
+The offsets stay without records: consumers skip them, and none is given to another record.
+A replica that was copying is served at once. A quarantined one is served when another broker
+has copied its sound part, so replace the lost node next. That broker also gets what the Raft
+logs still have for it, so less may be lost.
+
+This cannot be undone. If the node with the complete replica can return, start it instead.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			losses := make([]namedLoss, len(args))
+			for i, arg := range args {
+				var err error
+				if losses[i], err = parseLoss(arg); err != nil {
+					return err
+				}
+			}
+			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
+				return acceptLosses(ctx, client, addr, losses, cmd.OutOrStdout())
+			})
+		},
+	}
+	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node whose broker has what is left")
+	tokenFlag(cmd)
+	adminTLSFlags(cmd)
+	return cmd
+}
+
+// namedLoss is the offsets of a partition from from to below to.
+type namedLoss struct {
+	topic     string
+	partition int32
+	from, to  int64
+}
+
+func (l namedLoss) offsets() string {
+	if l.from == l.to {
+		return "none"
+	}
+	return fmt.Sprintf("%d-%d", l.from, l.to-1)
+}
+
+func (l namedLoss) String() string { return fmt.Sprintf("%s/%d:%s", l.topic, l.partition, l.offsets()) }
+
+// The numbers are short enough for their types.
+var lossPattern = regexp.MustCompile(`^([^/]+)/(\d{1,9}):(?:none|(\d{1,18})-(\d{1,18}))$`)
+
+func parseLoss(arg string) (namedLoss, error) {
+	m := lossPattern.FindStringSubmatch(arg)
+	if m == nil {
+		return namedLoss{}, fmt.Errorf("%q is not TOPIC/PARTITION:FIRST-LAST: run lockstep accept-loss without arguments, which prints them", arg)
+	}
+	number := func(s string) int64 { n, _ := strconv.ParseInt(s, 10, 64); return n }
+	l := namedLoss{topic: m[1], partition: int32(number(m[2]))}
+	if m[3] == "" {
+		return l, nil
+	}
+	if l.from, l.to = number(m[3]), number(m[4])+1; l.to <= l.from {
+		return namedLoss{}, fmt.Errorf("%q: the last offset is below the first", arg)
+	}
+	return l, nil
+}
+
+func acceptLosses(ctx context.Context, client *admin.Client, addr string, losses []namedLoss, w io.Writer) error {
+	if len(losses) == 0 {
+		all, err := client.LastReplicas(ctx, addr)
+		if err != nil {
+			return err
+		}
+		return printLastReplicas(w, addr, all)
+	}
+	for _, l := range losses {
+		if err := client.AcceptLoss(ctx, addr, l.topic, l.partition, l.from, l.to); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "accepted: %s/%d loses offsets %s\n", l.topic, l.partition, l.offsets())
+	}
+	_, err := fmt.Fprintln(w, "next: lockstep members replace for the lost node; lockstep status --wait 1h shows the progress")
+	return err
+}
+
+func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(w, "this node knows of no partition without a complete replica; if lockstep status names one here, it is still being read: ask again")
+		return err
+	}
+	slices.SortFunc(all, func(a, b monitor.LastReplica) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.TP.Compare(b.TP)) })
+	table := newTable(w, "PARTITION\tLOST OFFSETS\tACKNOWLEDGED\tTHE REST IS SERVED\tACCEPTED")
+	var open []string
+	for _, r := range all {
+		l := namedLoss{r.Topic, r.TP.Partition, r.From, r.To}
+		acknowledged, served, accepted := "maybe", "at once", "yes"
+		if r.Unacknowledged || r.From == r.To {
+			acknowledged = "no"
+		}
+		if r.NeedsBroker {
+			served = "when another broker has copied it"
+		}
+		if !r.Accepted {
+			accepted, open = "no", append(open, l.String())
+		}
+		fmt.Fprintf(table, "%s/%d\t%s\t%s\t%s\t%s\n", l.topic, l.partition, l.offsets(), acknowledged, served, accepted)
+	}
+	if err := table.Flush(); err != nil || len(open) == 0 {
+		return err
+	}
+	_, err := fmt.Fprintf(w, "\nNothing was changed. To give these offsets up for good:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
+	return err
+}

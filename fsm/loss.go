@@ -1,0 +1,82 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Loss is offsets of a partition that an operator has given up, from From to below To. Node's broker
+// has the records before them. Brokers fill the gap, so the log keeps its end and no offset is given
+// again.
+type Loss struct {
+	TP   TP    `json:"tp"`
+	Node int32 `json:"node"`
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// AcceptLoss notes a Loss, in place of an earlier one of its partition. It needs MajorityLevel.
+type AcceptLoss Loss
+
+// EndLoss forgets a Loss, because a broker serves the partition again. It leaves any other one.
+type EndLoss Loss
+
+// ForgetLostBatches lets producers write again what they have in a Loss that reaches to the log end.
+// Otherwise a repeat would be acknowledged as the duplicate of a batch that no broker has. It is a
+// command of the partition's group, and needs MajorityLevel.
+type ForgetLostBatches Loss
+
+func (g *Group) forgetLostBatches(a *ForgetLostBatches) Result {
+	p, ok := g.Partitions[a.TP]
+	if !ok {
+		return g.notOpen(a.TP)
+	}
+	if a.From < 0 || a.From > a.To || a.To != p.NextOffset {
+		return rejected(kerr.InvalidRequest.Code, "the log ends at offset %d, and the loss at %d", p.NextOffset, a.To)
+	}
+	p.truncateProducers(a.From)
+	return Result{}
+}
+
+// Loss returns the accepted loss of a partition that no broker serves yet.
+func (c *Catalog) Loss(tp TP) (Loss, bool) {
+	if t := c.Topics[tp.Topic]; t != nil {
+		if i := slices.IndexFunc(t.Losses, func(l Loss) bool { return l.TP == tp }); i >= 0 {
+			return t.Losses[i], true
+		}
+	}
+	return Loss{}, false
+}
+
+func (c *Catalog) acceptLoss(l Loss) Result {
+	switch t, n := c.Topics[l.TP.Topic], c.Nodes[l.Node]; {
+	case c.FeatureLevel < MajorityLevel:
+		return rejected(kerr.InvalidRequest.Code, "accepting a loss needs feature level %d, and the cluster has %d", MajorityLevel, c.FeatureLevel)
+	case t == nil || t.State == TopicDeleting || l.TP.Partition < 0 || l.TP.Partition >= t.Opened:
+		return rejected(kerr.UnknownTopicOrPartition.Code, "no such partition")
+	case n == nil || n.Witness || !n.BelongsInGroups():
+		return rejected(kerr.InvalidRequest.Code, "node %d has no broker in the cluster", l.Node)
+	case l.From < 0 || l.To < l.From:
+		return rejected(kerr.InvalidRequest.Code, "offsets from %d to below %d are no range", l.From, l.To)
+	}
+	c.edit(c.Topics[l.TP.Topic], func(t *CatalogTopic) { t.Losses = append(withoutLoss(t.Losses, l.TP), l) })
+	return Result{}
+}
+
+func (c *Catalog) endLoss(l Loss) bool {
+	if now, ok := c.Loss(l.TP); !ok || now != l {
+		return false
+	}
+	c.edit(c.Topics[l.TP.Topic], func(t *CatalogTopic) { t.Losses = withoutLoss(t.Losses, l.TP) })
+	return true
+}
+
+func withoutLoss(all []Loss, tp TP) (rest []Loss) {
+	for _, l := range all {
+		if l.TP != tp {
+			rest = append(rest, l)
+		}
+	}
+	return rest
+}
