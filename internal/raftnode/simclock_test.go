@@ -40,3 +40,17 @@ func TestALeaderCountsOnlyItsOwnTime(t *testing.T) {
 		}
 	}
 }
+
+// Leadership goes round among nodes that stay up, with and without a witness.
+func TestClockKeepsTimeWhileLeadersChange(t *testing.T) {
+	t.Parallel()
+	for _, witness := range []int32{0, 3} {
+		plan := &simPlan{Seed: 1, Nodes: 3, Store: StoreWAL, Pause: 50, Witness: witness}
+		for turn := range 10 {
+			plan.Events = append(plan.Events, simEvent{At: time.Duration(1+turn) * time.Second, Kind: simStands, Node: int32(1 + turn%3)})
+		}
+		if faults, _ := simulate(t, plan); len(faults) > 0 {
+			t.Errorf("witness %d: %d faults, first: %s", witness, len(faults), faults[0])
+		}
+	}
+}
