@@ -188,9 +188,8 @@ raft:
 
   # The ids of the nodes that start the cluster, such as [1, 2, 3], the same on all
   # nodes. Every other node only joins, after lockstep members add, so raft.peers
-  # may grow. Empty means all of raft.peers. If it names one node, that one waits
-  # while its broker shows an earlier cluster, unless all its peers are new or the
-  # file new-cluster is in data_dir.
+  # may grow. Empty means all of raft.peers. No cluster is founded while a node's
+  # broker shows an earlier one, unless the file new-cluster is in its data_dir.
   founders: []
 
   # This node joins an existing cluster and never starts a new one. Set it on
