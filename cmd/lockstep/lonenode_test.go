@@ -34,6 +34,10 @@ broker: {bootstrap_server: "%s"}
 raft: {listen: "%s", peers: [{id: 1, address: "%[4]s"}]}
 admin: {listen: "%s"}
 `, n.dataDir, n.kafka, n.broker, n.raft, n.admin))
+	if err := os.Mkdir(n.dataDir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, filepath.Join(n.dataDir, "new-cluster"), nil) // else it waits for its broker
 	return n
 }
 
