@@ -132,8 +132,8 @@ func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 		return rejected(kerr.InvalidRequest.Code, "a reservation needs a name, and there are at most %d", maxReserved)
 	}
 	c.unreserve(a.Name)
-	id := c.nextTopic
-	c.nextTopic++
+	id := c.counters.nextTopic
+	c.counters.nextTopic++
 	c.reserved[id] = a.Name
 	return Result{Topic: id}
 }

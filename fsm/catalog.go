@@ -89,7 +89,6 @@ type Catalog struct {
 	Nodes           map[int32]*CatalogNode
 	Topics          map[uint64]*CatalogTopic
 	byName          map[string]uint64
-	nextTopic       uint64
 	counters        counters
 	Coordinators    []CoordinatorSlot         // empty until first assigned
 	proposalNumbers [CoordinatorSlots]int64   // the newest of each slot's coordinator
@@ -101,16 +100,18 @@ type Catalog struct {
 	reserved        map[uint64]string         // topic names by reserved id; see ReserveTopic
 	deletedNames    []string                  // of deleted topics, the newest last
 
-	FeatureLevel int // known to every member
-	Seeds
-	Survey   Survey
-	Defaults Defaults
+	FeatureLevel int       // known to every member
+	TopicSeed    TopicSeed // 0 at feature level 0
+	HashKey      string    // a secret; keys the hashes of records that nodes show
+	Survey       Survey
+	Defaults     Defaults
 
 	term uint64 // Raft's term of the entry that is being applied
 }
 
 // counters give out numbers that must never repeat.
 type counters struct {
+	nextTopic        uint64
 	nextProducer     int64
 	coordinatorEpoch int64
 }
@@ -120,8 +121,7 @@ func newCatalog() *Catalog {
 		Nodes:          make(map[int32]*CatalogNode),
 		Topics:         make(map[uint64]*CatalogTopic),
 		byName:         make(map[string]uint64),
-		nextTopic:      1,
-		counters:       counters{nextProducer: ClientProducerBase},
+		counters:       counters{nextTopic: 1, nextProducer: ClientProducerBase},
 		ConsumerGroups: make(map[string]*ConsumerGroup),
 		Rebuilds:       make(map[uint64]int32),
 		Access:         access.New(),
@@ -202,7 +202,7 @@ func (c *Catalog) DeletedName(name string) bool { return slices.Contains(c.delet
 
 // WasDeleted says whether a topic existed, was deleted, and was closed by every group.
 func (c *Catalog) WasDeleted(topic uint64) bool {
-	return topic < c.nextTopic && c.Topics[topic] == nil
+	return topic < c.counters.nextTopic && c.Topics[topic] == nil
 }
 
 func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
@@ -285,11 +285,11 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 		return rejected(kerr.InvalidTopicException.Code, "topic %q collides with %q: '.' and '_' are the same in metric names", a.Name, other)
 	}
 	t := &CatalogTopic{
-		ID: c.nextTopic, Name: a.Name, State: TopicOpening,
+		ID: c.counters.nextTopic, Name: a.Name, State: TopicOpening,
 		Config: a.Config, Replicas: a.Replicas, Recreated: slices.Contains(c.deletedNames, a.Name),
 	}
 	t.Groups = c.spread(nil, t.ID, a.Partitions, a.Groups)
-	c.nextTopic++
+	c.counters.nextTopic++
 	c.unreserve(a.Name)
 	c.Topics[t.ID] = t
 	c.byName[t.Name] = t.ID
@@ -386,4 +386,4 @@ func (c *Catalog) assignCoordinators(a *AssignCoordinators) bool {
 }
 
 // NewestTopic returns the highest id that a topic ever had, 0 if there was none.
-func (c *Catalog) NewestTopic() uint64 { return c.nextTopic - 1 }
+func (c *Catalog) NewestTopic() uint64 { return c.counters.nextTopic - 1 }

@@ -40,14 +40,6 @@ type RaiseFeatureLevel struct {
 	HashKey string `json:"hash_key,omitempty"`
 }
 
-// Seeds are the random values of a cluster. They are set once.
-type Seeds struct {
-	TopicSeed TopicSeed // 0 at feature level 0
-	// HashKey is a secret. It keys the hashes of records that nodes show, so that these can be
-	// compared and tell nothing else.
-	HashKey string
-}
-
 // TopicSeed is part of the topic ids that clients see. It is random, so that a cluster that
 // is built again has other topic ids. 0 means that topics have no ids yet.
 type TopicSeed uint64

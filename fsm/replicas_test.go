@@ -196,8 +196,8 @@ func (g *generator) command(index uint64) Command {
 }
 
 func (g *generator) catalogCommand(topic uint64) Command {
-	if c := g.state.Catalog; c != nil && c.nextTopic > 4 {
-		topic += c.nextTopic - 4
+	if c := g.state.Catalog; c != nil && c.counters.nextTopic > 4 {
+		topic += c.counters.nextTopic - 4
 	}
 	node := int32(1 + g.rnd.Intn(3))
 	switch g.rnd.Intn(14) {
@@ -233,7 +233,7 @@ func (g *generator) offsetsCommand(topic uint64) Command {
 				slot, epoch = n, s.Epoch
 			}
 		}
-		for id := range c.nextTopic {
+		for id := range c.counters.nextTopic {
 			if c.Topics[id] != nil {
 				topic = id
 			}

@@ -243,7 +243,7 @@ type catalogState struct {
 func (c *Catalog) state() *catalogState {
 	s := &catalogState{
 		Version:          c.Version,
-		NextTopic:        c.nextTopic,
+		NextTopic:        c.counters.nextTopic,
 		NextProducer:     c.counters.nextProducer,
 		Coordinators:     c.Coordinators,
 		CoordinatorEpoch: c.counters.coordinatorEpoch,
@@ -278,7 +278,7 @@ func (c *Catalog) state() *catalogState {
 
 func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c := newCatalog()
-	c.Version, c.nextTopic, c.counters.nextProducer = s.Version, s.NextTopic, s.NextProducer
+	c.Version, c.counters.nextTopic, c.counters.nextProducer = s.Version, s.NextTopic, s.NextProducer
 	c.Coordinators, c.counters.coordinatorEpoch = s.Coordinators, s.CoordinatorEpoch
 	for slot, number := range s.ProposalNumbers {
 		if slot < 0 || slot >= CoordinatorSlots || number <= 0 {
@@ -292,8 +292,8 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	}
 	for i := range s.Topics {
 		t := &s.Topics[i]
-		if t.ID >= c.nextTopic {
-			r.Fail("topic %d, but the next one is %d", t.ID, c.nextTopic)
+		if t.ID >= c.counters.nextTopic {
+			r.Fail("topic %d, but the next one is %d", t.ID, c.counters.nextTopic)
 		}
 		c.Topics[t.ID], c.byName[t.Name] = t, t.ID
 	}
@@ -312,7 +312,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
 	for id, name := range s.Reserved {
-		if id >= c.nextTopic || c.Topics[id] != nil {
+		if id >= c.counters.nextTopic || c.Topics[id] != nil {
 			r.Fail("topic id %d is reserved", id)
 		}
 		c.reserved[id] = name

@@ -221,7 +221,7 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		"feature level without a seed":   func(g *Group, _ *Partition) { g.Catalog.FeatureLevel = 1 },
 		"seed without a feature level":   func(g *Group, _ *Partition) { g.Catalog.TopicSeed = 1 },
 		"three coordinator slots":        func(g *Group, _ *Partition) { g.Catalog.Coordinators = g.Catalog.Coordinators[:3] },
-		"topic id above the next one":    func(g *Group, _ *Partition) { g.Catalog.nextTopic = 2 },
+		"topic id above the next one":    func(g *Group, _ *Partition) { g.Catalog.counters.nextTopic = 2 },
 		"two topics with one name":       func(g *Group, _ *Partition) { g.Catalog.Topics[1] = &CatalogTopic{ID: 1, Name: "kept"} },
 		"topic under another id":         func(g *Group, _ *Partition) { g.Catalog.Topics[2].ID = 1; g.Catalog.Topics[1] = g.Catalog.Topics[2] },
 		"unsorted nodes":                 func(g *Group, _ *Partition) { g.Catalog.Nodes[0] = &CatalogNode{ID: 3} },
@@ -341,7 +341,7 @@ func canGrow(g *Group) bool {
 		ok = ok && p.NextOffset < 1<<60 && p.spacing.bytesSince < 1<<60
 	}
 	if c := g.Catalog; c != nil {
-		ok = ok && c.nextTopic < 1<<60 && c.counters.nextProducer < 1<<60
+		ok = ok && c.counters.nextTopic < 1<<60 && c.counters.nextProducer < 1<<60
 	}
 	return ok
 }
