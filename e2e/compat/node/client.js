@@ -101,7 +101,9 @@ async function begin(o) {
     await kept.connect()
   }
   open = await kept.transaction()
-  await open.send({ topic: o.topic, messages: [0, 1].map((partition) => ({ partition, value: value(o.prefix, partition, 0) })) })
+  // One partition at a time: when kafkajs repeats a send, it drops the records of a partition
+  // that has moved to a node which has answered already.
+  for (const partition of [0, 1]) await open.send({ topic: o.topic, messages: [{ partition, value: value(o.prefix, partition, 0) }] })
 }
 
 function show(partition, m) {
