@@ -11,7 +11,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/failpoint"
-	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
 
@@ -235,28 +234,6 @@ func (b *batcher) next(held bool) []*proposal {
 	return b.takeBundles(b.queue.next(b.entryBytes, b.largeInFlight))
 }
 
-// advanceClock returns the next step of the replicated clock, at most fsm.MaxElapsedMs. It counts only
-// time of this leadership: other leaders may have counted what came before.
-func (b *batcher) advanceClock(now time.Time) time.Duration {
-	const longest = fsm.MaxElapsedMs * time.Millisecond
-	l := b.leadership()
-	if l != nil && l.Since.After(b.clockAt) && (b.clockAt.IsZero() || !mutant.On(mutant.CountTimeTwice)) {
-		b.clockAt = l.Since
-	}
-	passed := now.Sub(b.clockAt)
-	switch {
-	case l == nil:
-		b.clockAt = now
-		return 0
-	case passed > longest:
-		b.clockAt = now
-		return longest
-	}
-	step := passed.Truncate(time.Millisecond)
-	b.clockAt = b.clockAt.Add(step) // the next entry includes the remainder
-	return step
-}
-
 // encode returns the entry of proposals, and those that are in it.
 func (b *batcher) encode(proposals []*proposal) (entry []byte, in []*proposal) {
 	now := time.Now()
@@ -309,14 +286,6 @@ func (b *batcher) send(ctx context.Context, proposals []*proposal) {
 			b.resolve(ctx, future.Index(), term, proposals)
 		}
 	})
-}
-
-// presentLeadership is Leading, unless that is of an earlier term: Raft tells of a change a moment later.
-func (g *Group) presentLeadership() *Leadership {
-	if l := g.Leading.Get(); l != nil && l.Term == g.Raft().CurrentTerm() {
-		return l
-	}
-	return nil
 }
 
 // raftQueueTimeout bounds how long an entry may wait until Raft takes it.

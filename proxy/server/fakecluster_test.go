@@ -30,11 +30,16 @@ type fakeCluster struct {
 	create  func(proxy.TopicSpec) error // before a topic is created
 	here    func(*proxy.Topic)          // called for what is waited for
 	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
-	gone    int32                       // a node whose process has ended
 	reads   fakeReads
-	nowMs   int64 // the cluster's time; 0: this machine's
+	fakePeers
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
+}
+
+// fakePeers is what is known from the other nodes.
+type fakePeers struct {
+	gone  int32 // a node whose process has ended
+	nowMs int64 // the cluster's time; 0: this machine's
 }
 
 // fakeReads decides who may serve reads.
