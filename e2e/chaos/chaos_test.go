@@ -67,7 +67,8 @@ type chaos struct {
 	d       *deletion
 	tx      *transactions // nil if the brokers hold none
 	loss    loss
-	raises  int // of raisedTopic's retention, so far
+	raises  int    // of raisedTopic's retention, so far
+	jumps   uint64 // of clocks, so far
 	active  []*running
 	pending []action
 }
@@ -95,7 +96,7 @@ func (x *chaos) afterwards(d time.Duration, do func()) {
 func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
 	x := &chaos{t: t, net: harness.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
-	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness,
+	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness, Program: cfg.program(),
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			x.smallDisk(n)
 			if !n.Witness {

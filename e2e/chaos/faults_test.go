@@ -131,6 +131,8 @@ var chaosKinds = []chaosKind{
 	{name: "kill-everything", realOnly: true, everyNode: true, uses: usesProxy | usesBroker, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.down(syscall.SIGKILL, n.Processes()...), n.Proc.Exited
 	}},
+	{name: clockAhead, uses: usesProxy, ready: (*chaos).clocksAreRight, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.jumpClock(n, 1) }},
+	{name: clockBehind, uses: usesProxy, ready: (*chaos).clocksAreRight, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.jumpClock(n, -1) }},
 	{name: "isolate", uses: usesLinks, deposes: certainly, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.links(n, func(o *harness.Node) []func() { return []func(){x.net.OneWay(n.ID, o.ID), x.net.OneWay(o.ID, n.ID)} })
 	}},

@@ -166,6 +166,7 @@ var mutantCases = []mutantCase{
 		m.acks(400)
 	}},
 	brokersDelete,
+	trustOwnClock,
 	forgetDefaults,
 	continueCopy,
 	markerTwice,
