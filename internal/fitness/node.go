@@ -12,7 +12,6 @@ import (
 type Node struct {
 	Stopping bool
 	Problem  string
-	Damaged  string // which of its files it is replacing from its peers
 	Witness  bool
 	BrokerUp bool
 	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
@@ -43,8 +42,6 @@ func Judge(n *Node) (Level, string) {
 		return Unfit, "is stopping"
 	case n.Problem != "":
 		return Unfit, n.Problem
-	case n.Damaged != "":
-		return Unfit, "has damaged files: " + n.Damaged
 	case n.Witness:
 		return Votes, "is a witness: it has no broker, and serves no client"
 	case !n.BrokerUp:

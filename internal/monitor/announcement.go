@@ -136,12 +136,10 @@ type Announcement struct {
 	// maxFormerTopics.
 	FormerTopics []string `json:"former_topics,omitempty"`
 	// FeatureLevel is fsm.FeatureLevel of the node's build.
-	FeatureLevel int      `json:"feature_level,omitempty"`
-	Findings     Findings `json:"findings,omitzero"`
-	Keeping      Keeping  `json:"keeping,omitzero"`
-	// Damaged says which of its files the node is replacing from its peers.
-	Damaged string      `json:"damaged,omitempty"`
-	Clock   ClockReport `json:"clock,omitzero"`
+	FeatureLevel int         `json:"feature_level,omitempty"`
+	Findings     Findings    `json:"findings,omitzero"`
+	Keeping      Keeping     `json:"keeping,omitzero"`
+	Clock        ClockReport `json:"clock,omitzero"`
 
 	receivedAt time.Time // owned by the roster
 	noted      receipt   // owned by the roster

@@ -66,8 +66,6 @@ func (c *Monitor) membershipShortfall(own *Announcement) error {
 		return fmt.Errorf("node %d is stopping", c.cfg.Self)
 	case own.Problem != "":
 		return fmt.Errorf("node %d: %s", c.cfg.Self, own.Problem)
-	case own.Damaged != "":
-		return fmt.Errorf("node %d %s", c.cfg.Self, UnhealthyReason(own))
 	case n == nil || n.Incarnation != own.Incarnation:
 		return fmt.Errorf("node %d is not in the catalog yet", c.cfg.Self)
 	case n.State != fsm.NodeMember:
