@@ -149,7 +149,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	cfg.Compacted, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Compacted, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
-	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions)
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.StateSize)
 	return admin.New(cfg, adminCluster(n.parts), n.raft, n.broker), nil
 }
 
