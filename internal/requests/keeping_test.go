@@ -18,8 +18,8 @@ import (
 // The catalog's leader has a mistake in its file. The other two keep offsets for a week.
 func TestOneNodesRetentionDeletesNoOffsets(t *testing.T) {
 	r := clustertest.Running(t, func(c *clustertest.Config) {
-		if c.IdleAfter = time.Millisecond; c.Self == 1 {
-			c.OffsetsRetention = time.Nanosecond
+		if c.Offsets.IdleAfter = time.Millisecond; c.Self == 1 {
+			c.Offsets.Retention = time.Nanosecond
 		}
 	})
 	topic := r.Create(r.Members[1], "orders", 1)

@@ -31,7 +31,7 @@ type fakeCluster struct {
 	here    func(*proxy.Topic)          // called for what is waited for
 	catalog *fakeCatalog                // coordinates consumer groups; nil: not yet
 	reads   fakeReads
-	fakePeers
+	peers   fakePeers
 	fakeAccess
 	next *proxy.View // replaces the view, unannounced, once it has been looked at
 }

@@ -127,7 +127,7 @@ func (c *fakeCluster) AwaitCoordinator(context.Context) bool {
 func (c *fakeCluster) Gone(node int32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.gone == node
+	return c.peers.gone == node
 }
 
 func (c *fakeCluster) coordinated() *fakeCatalog {

@@ -182,7 +182,7 @@ func TestFindCoordinator(t *testing.T) {
 		}
 	}
 	f.cluster.update(func(v *proxy.View) { v.Coordinator = 2 })
-	f.cluster.behave(func() { f.cluster.gone = 2 })
+	f.cluster.behave(func() { f.cluster.peers.gone = 2 })
 	if got := find(4, 0, "g"); got.ErrorCode != kerr.CoordinatorNotAvailable.Code {
 		t.Errorf("a coordinator whose process has just ended: %+v", got)
 	}

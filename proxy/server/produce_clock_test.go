@@ -11,7 +11,7 @@ import (
 func (c *fakeCluster) NowMs() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return cmp.Or(c.nowMs, time.Now().UnixMilli())
+	return cmp.Or(c.peers.nowMs, time.Now().UnixMilli())
 }
 
 // A node whose clock is behind must not stamp records as old: they would expire at once.
@@ -20,7 +20,7 @@ func TestRecordsGetTheClustersTime(t *testing.T) {
 	c := f.dial()
 	want := time.Now().AddDate(1, 0, 0).UnixMilli()
 	f.cluster.mu.Lock()
-	f.cluster.nowMs = want
+	f.cluster.peers.nowMs = want
 	f.cluster.mu.Unlock()
 	f.createTopic("stamped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	p := do[*kmsg.ProduceResponse](c, 9, produceTo("stamped", 0, batchOf("a"))).Topics[0].Partitions[0]

@@ -38,16 +38,18 @@ type Config struct {
 	UnreachableAfter time.Duration
 	RebalanceDelay   time.Duration
 
-	MaxBatchBytes    int
-	GroupBroker      adopt.OffsetBroker
-	GroupSettings    func() coordinator.Settings
-	OffsetsRetention time.Duration
-	IdleAfter        time.Duration
-	AccessApplied    *watch.Index
-	StateLimits      statesize.Limits
+	MaxBatchBytes int
+	GroupBroker   adopt.OffsetBroker
+	GroupSettings func() coordinator.Settings
+	Offsets       Offsets
+	AccessApplied *watch.Index
+	StateLimits   statesize.Limits
 
 	Transactions transactions.Config // without Self and Logger
 }
+
+// Offsets says when committed offsets expire.
+type Offsets struct{ Retention, IdleAfter time.Duration }
 
 // Automation is what a cluster changes without an operator.
 type Automation struct {
@@ -82,8 +84,8 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},
 		Requests: requests.Config{Self: cfg.Self, Groups: cfg.Groups, MaxBatchBytes: cfg.MaxBatchBytes,
-			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.OffsetsRetention,
-			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.IdleAfter},
+			GroupSettings: cfg.GroupSettings, OffsetsRetention: cfg.Offsets.Retention,
+			AccessApplied: cfg.AccessApplied, Logger: cfg.Logger, IdleAfter: cfg.Offsets.IdleAfter},
 		Controller: controller.Config{Self: cfg.Self, AutoRebuild: cfg.Auto.AutoRebuild, ReplicationFactor: cfg.Auto.ReplicationFactor,
 			ReapAfter: cfg.Auto.ReapAfter, ExcuseAtLimit: cfg.Auto.ExcuseAtLimit, Broker: cfg.Broker, UnreachableAfter: cfg.UnreachableAfter, RebalanceDelay: cfg.RebalanceDelay,
 			AutoReplace: cfg.Auto.AutoReplace, BrokerTopics: cfg.Auto.BrokerTopics, Logger: cfg.Logger},

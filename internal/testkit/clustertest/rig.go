@@ -157,7 +157,7 @@ func (r *Rig) Join(id int32, n *raftnode.Node) *Member {
 		GroupSettings: func() coordinator.Settings {
 			return coordinator.Settings{MaxSession: time.Hour, MaxSize: 100, MaxBytes: 8 << 20}
 		},
-		Auto: Automation{ReplicationFactor: 3}, OffsetsRetention: 7 * 24 * time.Hour,
+		Auto: Automation{ReplicationFactor: 3}, Offsets: Offsets{Retention: 7 * 24 * time.Hour},
 		UnreachableAfter: 100 * time.Millisecond, RebalanceDelay: time.Hour, Logger: logger(id)}
 	cfg.Transactions.MaxIDs, cfg.Transactions.MaxCommandBytes = 1000, 1<<20
 	if r.Edit != nil {
