@@ -14,7 +14,7 @@ func (w *simWorld) checkClock(n *Node, sent time.Time) {
 	var clock time.Duration
 	n.Group(1).Read(func(g *fsm.Group) { clock = time.Duration(g.ClockMs) * time.Millisecond })
 	w.mu.Lock()
-	gained := w.clockZero.Add(clock).Sub(time.Now())
+	gained := time.Until(w.clockZero.Add(clock))
 	if zero := sent.Add(-clock); zero.After(w.clockZero) {
 		w.clockZero = zero
 	}
