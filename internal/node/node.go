@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/aclsync"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/store"
 	"lockstep/internal/broker"
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
@@ -212,6 +214,11 @@ func logReport(raft *raftnode.Node) (l monitor.LogReport) {
 
 // Open starts the parts, the broker's first and the clients' last.
 func (n *Node) Open() error {
+	if n.raft.Member() { // it had opened the applier before it became one
+		if err := store.CheckExists(filepath.Join(n.cfg.DataDir, store.FileName)); err != nil {
+			return err
+		}
+	}
 	if err := n.broker.Open(); err != nil {
 		return fmt.Errorf("watch the broker: %w", err)
 	}
