@@ -119,6 +119,7 @@ var chaosKinds = []chaosKind{
 	{name: "new-disks-in-turn", lasts: aloneGap, once: true, alters: true, whole: (*chaos).newDisks},
 	{name: "recovered-copy", ofBroker: true, patient: true, uses: usesProxy, begin: (*chaos).knock},
 	{name: "fill-disk", uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) { return x.fillDisk(n) }},
+	{name: "damage-file", uses: usesProxy, begin: (*chaos).damageFile},
 	{name: "kill-proxies", everyNode: true, uses: usesProxy, begin: func(x *chaos, n *harness.Node) (func(), func() bool) {
 		return x.down(syscall.SIGKILL, n.Proc), n.Proc.Exited
 	}},
