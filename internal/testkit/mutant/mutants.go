@@ -58,13 +58,15 @@ const (
 	VoteByAddress Mutant = "vote-by-address"
 	// OldLogVotes lets a node vote although its data_dir was restored from a backup.
 	OldLogVotes Mutant = "old-log-votes"
+	// SkipChecksum believes the files of data_dir without comparing their checksums.
+	SkipChecksum Mutant = "skip-checksum"
 	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
 	CountTimeTwice Mutant = "count-time-twice"
 )
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, CountTimeTwice}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice}
 }
 
 // List returns every other mutant.
