@@ -31,6 +31,8 @@ const (
 	StartOverOnEmptyBroker Mutant = "start-over-on-empty-broker"
 	// BrokersDelete leaves retention to the brokers, and serves what is below the committed log start.
 	BrokersDelete Mutant = "brokers-delete"
+	// ForgetDefaults leaves the defaults of the cluster to the brokers, as if the catalog had none.
+	ForgetDefaults Mutant = "forget-defaults"
 	// ContinueCopy continues the copy of a compacted log that may have missed a tombstone.
 	ContinueCopy Mutant = "continue-copy"
 	// KeepRepeatedPart leaves a producer's retry in the batch that it was merged into.
@@ -72,6 +74,6 @@ func Simulated() []Mutant {
 // List returns every other mutant.
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
-		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ContinueCopy, KeepRepeatedPart,
+		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ForgetDefaults, ContinueCopy, KeepRepeatedPart,
 		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock}
 }
