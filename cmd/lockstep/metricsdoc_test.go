@@ -16,6 +16,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/statesize"
 	"lockstep/internal/transactions"
 	"lockstep/proxy/server"
 )
@@ -40,7 +41,7 @@ func registered(t *testing.T) map[string]bool {
 	}
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log),
-		new(transactions.Transactions)) {
+		new(transactions.Transactions), new(statesize.Meter)) {
 		c.Describe(descs)
 	}
 	close(descs)
