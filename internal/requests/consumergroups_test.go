@@ -34,7 +34,9 @@ func TestCommitsOutliveTheirCoordinator(t *testing.T) {
 
 // Offsets of consumer groups with members are kept. The others expire on the replicated clock.
 func TestOffsetsExpire(t *testing.T) {
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.Offsets.Retention, c.Offsets.IdleAfter = time.Nanosecond, time.Millisecond })
+	r := clustertest.Running(t, func(c *clustertest.Config) {
+		c.Offsets.Retention, c.Offsets.IdleAfter = time.Nanosecond, time.Millisecond
+	})
 	topic := r.Create(r.Members[1], "orders", 1)
 	leader, c := r.Coordinator()
 	expire := func(group string) {
