@@ -12,7 +12,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/walstore"
-	"lockstep/transport"
 )
 
 // Config of a node. All fields are required unless a default is named.
@@ -95,13 +94,12 @@ func (r *Retention) defaults() {
 	r.LogLimitBytes = cmp.Or(r.LogLimitBytes, 4<<30)
 }
 
-// testHooks let tests replace the disk and the network below Raft. They are nil otherwise.
+// testHooks let tests replace the disk and disturb the messages of Raft. They are nil otherwise.
 type testHooks struct {
-	log     func(group uint32, s raft.LogStore) raft.LogStore
-	stable  func(group uint32, s raft.StableStore) raft.StableStore
-	snaps   func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
-	trans   func(group uint32, t raft.Transport) raft.Transport
-	files   walstore.Files
-	meta    func(types.MetaStore) types.MetaStore
-	network transport.Network
+	log    func(group uint32, s raft.LogStore) raft.LogStore
+	stable func(group uint32, s raft.StableStore) raft.StableStore
+	snaps  func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
+	trans  func(group uint32, t raft.Transport) raft.Transport
+	files  walstore.Files
+	meta   func(types.MetaStore) types.MetaStore
 }

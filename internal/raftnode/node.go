@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,7 @@ type Node struct {
 	groups    []*Group
 	transport *transport.Transport // set by Init
 	hooks     testHooks
+	network   transport.Network // nil: TCP
 	life      *lifecycle
 
 	identity  atomic.Pointer[identity] // replaced, never changed; nil before Init
@@ -72,6 +74,9 @@ func (n *Node) Group(id uint32) *Group {
 // Catalog returns group 0.
 func (n *Node) Catalog() *Group { return n.groups[fsm.CatalogGroup] }
 
+// UseNetwork replaces TCP, for tests in simulated time. Call it before Init.
+func (n *Node) UseNetwork(network transport.Network) { n.network = network }
+
 // Init reads or makes the node's identity and builds the transport, so that handlers
 // can be registered before Open.
 func (n *Node) Init() error {
@@ -99,7 +104,7 @@ func (n *Node) transportConfig(id *identity) transport.Config {
 	return transport.Config{
 		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery},
-		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.hooks.network, Logger: n.log.Named("transport"),
+		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
 	}
 }
 
@@ -120,6 +125,14 @@ func (n *Node) HandleStrangers(method uint8, h transport.Handler) { n.transport.
 // Call calls a peer; see transport.Transport.Call for its errors.
 func (n *Node) Call(ctx context.Context, node int32, method uint8, payload []byte) ([]byte, error) {
 	return n.transport.Call(ctx, node, method, payload)
+}
+
+// Dial connects to any address on this node's network, without a handshake.
+func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.network != nil {
+		return n.network.Dial(ctx, address)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
 // Open starts the internode port and, if this node is a member, its groups. A node

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"lockstep/internal/testkit/testaddr"
+
+	"lockstep/internal/testkit/simnet"
 )
 
 // backUp copies a node's data_dir, and returns the configuration of the copy on another port.
@@ -27,7 +29,7 @@ func (c *testCluster) backUp(id int32) Config {
 func (c *testCluster) recoverUnheard(cfg Config) {
 	c.t.Helper()
 	n := New(cfg)
-	n.hooks.network = simPort{newSimNet(1), cfg.NodeID}
+	n.UseNetwork(simnet.New(1).Host(cfg.NodeID))
 	if _, err := n.recover(); err != nil {
 		c.t.Fatal(err)
 	}

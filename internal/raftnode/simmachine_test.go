@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/simnet"
 	"lockstep/transport"
 )
 
@@ -70,12 +71,12 @@ func (m *simMachine) config() Config {
 	p := m.w.plan
 	peers := make(map[int32]string)
 	for id := int32(1); int(id) <= p.Nodes; id++ {
-		peers[id] = simAddress(id)
+		peers[id] = simnet.Address(id)
 	}
 	if p.OneName {
 		peers[m.id] = "localhost:7400"
 	}
-	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simAddress(m.id), Peers: peers,
+	cfg := Config{ClusterID: "sim", NodeID: m.id, DataDir: m.dataDir(), Version: "sim", Listen: simnet.Address(m.id), Peers: peers,
 		Groups: 2, LogStore: p.Store, MaxAppendEntries: 16, EntryBytes: 4 << 10, MaxInFlightEntries: 4, SegmentBytes: 16 << 10,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, LeaseTimeout: 400 * time.Millisecond,
 			CommitTimeout: 50 * time.Millisecond, StoreTimeout: 20 * time.Second, JoinGrace: 2 * time.Second},
@@ -101,12 +102,12 @@ func (m *simMachine) newNode() *Node {
 		trans: func(group uint32, inner raft.Transport) raft.Transport {
 			return &simRaft{inner.(*transport.GroupTransport), m.w, m.id, group}
 		},
-		stable:  func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },
-		snaps:   func(_ uint32, s raft.SnapshotStore) raft.SnapshotStore { return simSnaps{s, m.disk} },
-		files:   m.disk.files(),
-		meta:    func(s types.MetaStore) types.MetaStore { return simMeta{s, m.disk} },
-		network: simPort{m.w.net, m.id},
+		stable: func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },
+		snaps:  func(_ uint32, s raft.SnapshotStore) raft.SnapshotStore { return simSnaps{s, m.disk} },
+		files:  m.disk.files(),
+		meta:   func(s types.MetaStore) types.MetaStore { return simMeta{s, m.disk} },
 	}
+	n.UseNetwork(m.w.net.Host(m.id))
 	if m.w.plan.Store == StoreBoltDB {
 		n.hooks.log = func(_ uint32, s raft.LogStore) raft.LogStore { return simLog{s, m.disk} }
 	}

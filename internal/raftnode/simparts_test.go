@@ -260,8 +260,8 @@ func (w *simWorld) unheard(ctx context.Context, e simEvent) {
 		return
 	}
 	for _, m := range w.machines {
-		w.net.cut(m.id, old.cfg.NodeID, 1)
-		defer w.net.cut(m.id, old.cfg.NodeID, -1)
+		w.net.Cut(m.id, old.cfg.NodeID, 1)
+		defer w.net.Cut(m.id, old.cfg.NodeID, -1)
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.For)
 	defer cancel()

@@ -147,11 +147,11 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		defer w.rule(&e.Rule)()
 		_ = simPause(ctx, int(e.For.Milliseconds()))
 	case simCut, simOneWay:
-		w.net.cut(e.Node, e.Peer, 1)
-		defer w.net.cut(e.Node, e.Peer, -1)
+		w.net.Cut(e.Node, e.Peer, 1)
+		defer w.net.Cut(e.Node, e.Peer, -1)
 		if e.Kind == simCut {
-			w.net.cut(e.Peer, e.Node, 1)
-			defer w.net.cut(e.Peer, e.Node, -1)
+			w.net.Cut(e.Peer, e.Node, 1)
+			defer w.net.Cut(e.Peer, e.Node, -1)
 		}
 		_ = simPause(ctx, int(e.For.Milliseconds()))
 	case simDies:
@@ -234,8 +234,8 @@ func (w *simWorld) isolate(id int32) (heal func()) {
 	cut := func(by int) {
 		for _, m := range w.machines {
 			if m.id != id {
-				w.net.cut(id, m.id, by)
-				w.net.cut(m.id, id, by)
+				w.net.Cut(id, m.id, by)
+				w.net.Cut(m.id, id, by)
 			}
 		}
 	}

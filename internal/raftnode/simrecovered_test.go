@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/internal/testkit/simnet"
 )
 
 // simKnocks is a drill: a copy of the node is recovered out of reach, and then runs beside the cluster.
@@ -32,12 +34,12 @@ func (w *simWorld) knock(ctx context.Context, m *simMachine, e simEvent) {
 	m.order(ctx, simOrder{kind: simStop, done: started, copyTo: cfg.DataDir})
 	<-started
 	n := New(cfg)
-	n.hooks.network = simPort{newSimNet(w.plan.Seed), m.id}
+	n.UseNetwork(simnet.New(w.plan.Seed).Host(m.id))
 	if _, err := n.recover(); err != nil {
 		return // another fault has left nothing to recover
 	}
 	n = New(cfg)
-	n.hooks.network = simPort{w.net, -m.id}
+	n.UseNetwork(w.net.Host(-m.id))
 	if err := errors.Join(n.Init(), n.Open()); err != nil {
 		w.faultf("the recovered copy of node %d does not start: %v", m.id, err)
 	}

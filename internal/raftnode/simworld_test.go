@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/simnet"
 )
 
 // simPatience is how long the cluster may take to recover after the last fault.
@@ -31,7 +32,7 @@ func simPause(ctx context.Context, ms int) error {
 type simWorld struct {
 	plan     *simPlan
 	dir      string
-	net      *simNet
+	net      *simnet.Network
 	machines []*simMachine // by node id, from 1
 	catalog  *simCatalog
 	storing  sync.WaitGroup // see Committed
@@ -49,7 +50,7 @@ type simWorld struct {
 }
 
 func newSimWorld(plan *simPlan, dir string) *simWorld {
-	w := &simWorld{plan: plan, dir: dir, net: newSimNet(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
+	w := &simWorld{plan: plan, dir: dir, net: simnet.New(plan.Seed), rnd: rand.New(rand.NewPCG(plan.Seed, 3)),
 		leaders: make(map[[2]uint64]int32), acked: make(map[int64]uint64), never: make(map[uint64]bool)}
 	w.catalog = newSimCatalog(w)
 	for id := int32(1); int(id) <= plan.Nodes; id++ {
