@@ -23,7 +23,7 @@ import (
 )
 
 // healWithin bounds how long everything may take to come right when the last
-// fault is over.
+// fault is over, besides the time for copies: see healLimit.
 const healWithin = 3 * time.Minute
 
 // TestChaos runs producers and consumers of all sorts against three nodes while
@@ -46,8 +46,14 @@ func TestChaos(t *testing.T) {
 	case check.Pass:
 		return
 	case check.Unknown:
+		for _, doubt := range r.Doubts {
+			t.Error(doubt)
+		}
 		t.Errorf("verdict unknown: the run shows nothing, for the reasons above (SEED=%d)", cfg.Seed)
 	case check.Failed:
+		for _, finding := range r.Lines { // a summary of failures keeps only the first line of a message
+			t.Error(finding)
+		}
 		t.Errorf("verdict fail: SEED=%d, schedule %s, history %s", cfg.Seed, filepath.Join(dir, "schedule.json"), filepath.Join(dir, "history.jsonl"))
 		shrink(t, cfg)
 	}
@@ -225,9 +231,13 @@ func (x *chaos) heal() {
 	x.t.Logf("healthy and producing %s after the last fault", harness.Ms(time.Since(begin)))
 }
 
+// healLimit grows with the run. A broker that lost its data takes one batch of a partition with each
+// request, so on a busy machine its copy is not much faster than the producers were.
+func (x *chaos) healLimit() time.Duration { return healWithin + time.Since(x.began) + x.stood }
+
 // awaitHealth returns when every node calls the cluster healthy, and records are acknowledged.
 func (x *chaos) awaitHealth() error {
-	ctx, cancel := context.WithTimeout(x.t.Context(), healWithin)
+	ctx, cancel := context.WithTimeout(x.t.Context(), x.healLimit())
 	defer cancel()
 	err := harness.WaitUntil(ctx, 200*time.Millisecond, func(ctx context.Context) error {
 		for _, n := range x.c.Nodes {

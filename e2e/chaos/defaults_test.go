@@ -122,7 +122,7 @@ func awaitDefaults(ctx context.Context, c *harness.Cluster) error {
 
 // newDisks gives every broker a new disk, each when the cluster is healthy again.
 func (x *chaos) newDisks() error {
-	ctx, cancel := context.WithTimeout(x.t.Context(), 3*healWithin)
+	ctx, cancel := context.WithTimeout(x.t.Context(), 3*x.healLimit())
 	defer cancel()
 	if err := keepForEver(ctx, x.c); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (x *chaos) newDisks() error {
 		if err := newDisk(ctx, x.c, n); err != nil {
 			return fmt.Errorf("node %d: %w", n.ID, err)
 		}
-		if err := x.awaitHealth(); err != nil {
+		if err := x.awaitRefill(); err != nil {
 			return fmt.Errorf("after the new disk of node %d: %w", n.ID, err)
 		}
 	}

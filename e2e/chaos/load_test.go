@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type load struct {
 	onlySmall bool          // no large records
 	pollPause time.Duration // of consumers, while producers run
 	batches   batchCount
+	slowed    atomic.Bool // producers send at a part of their pace
 
 	clients loadClients
 
@@ -74,6 +76,24 @@ func newLoad(t *testing.T, c *harness.Cluster, log *check.Log, topics ...loadTop
 	}
 	t.Cleanup(l.close)
 	return l
+}
+
+// slowedBy is how many ticks a slowed producer waits for.
+const slowedBy = 5
+
+// due waits until a producer sends again. It returns false when the producers are stopped.
+func (l *load) due(ticker *time.Ticker) bool {
+	for range slowedBy {
+		select {
+		case <-l.clients.stopProducers:
+			return false
+		case <-ticker.C:
+		}
+		if !l.slowed.Load() {
+			break
+		}
+	}
+	return true
 }
 
 // fatal notes what is wrong whatever the rows say, as a client that was told

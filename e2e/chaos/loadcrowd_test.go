@@ -81,12 +81,7 @@ func (c *crowd) run(topic loadTopic, tick time.Duration) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	defer c.hangUp()
-	for {
-		select {
-		case <-c.l.clients.stopProducers:
-			return
-		case <-ticker.C:
-		}
+	for c.l.due(ticker) {
 		if !c.l.findLeader(topic, c.to.Partition, &c.conns[0]) {
 			continue
 		}

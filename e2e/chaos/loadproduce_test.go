@@ -37,12 +37,7 @@ func (l *load) idempotent(name string, topic loadTopic, tick time.Duration, code
 	l.clients.producing.Go(func() {
 		ticker, seq := time.NewTicker(tick), 0
 		defer ticker.Stop()
-		for {
-			select {
-			case <-l.clients.stopProducers:
-				return
-			case <-ticker.C:
-			}
+		for l.due(ticker) {
 			for p := range topic.partitions {
 				if cl.BufferedProduceRecords() >= 1500 {
 					break // rather than block: the stop must be heard
@@ -105,12 +100,7 @@ func (l *load) plain(name string, topic loadTopic, tick, timeout time.Duration) 
 			ticker, leader := time.NewTicker(tick), &harness.KeptConn{}
 			defer ticker.Stop()
 			defer leader.Close()
-			for seq := int(p); ; {
-				select {
-				case <-l.clients.stopProducers:
-					return
-				case <-ticker.C:
-				}
+			for seq := int(p); l.due(ticker); {
 				if !l.findLeader(topic, p, leader) {
 					continue
 				}

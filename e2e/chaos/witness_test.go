@@ -55,7 +55,7 @@ func (x *chaos) beginAlone(number int, s step, k *chaosKind) {
 		return
 	}
 	do := func() error {
-		if err := x.awaitHealth(); err != nil {
+		if err := x.awaitRefill(); err != nil {
 			return fmt.Errorf("not healthy before it: %w", err)
 		}
 		return k.whole(x)
@@ -83,10 +83,18 @@ func (x *chaos) beginAlone(number int, s step, k *chaosKind) {
 	x.began, x.stood = x.began.Add(time.Since(began)), x.stood+time.Since(began)
 }
 
+// awaitRefill is awaitHealth while the schedule stands still. The producers slow down, or each
+// refill would have several times as much to copy as the one before it.
+func (x *chaos) awaitRefill() error {
+	x.l.slowed.Store(true)
+	defer x.l.slowed.Store(false)
+	return x.awaitHealth()
+}
+
 // lose takes one node away, lets the two others go on, and then destroys one of them. The two that
 // are left must go on, and take a new machine in.
 func (x *chaos) lose(lost, away *harness.Node) error {
-	if err := x.awaitHealth(); err != nil {
+	if err := x.awaitRefill(); err != nil {
 		return fmt.Errorf("not healthy before it: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(x.t.Context(), healWithin)
@@ -108,7 +116,7 @@ func (x *chaos) lose(lost, away *harness.Node) error {
 	if err := x.c.Replace(ctx, lost); err != nil {
 		return err
 	}
-	return x.awaitHealth()
+	return x.awaitRefill()
 }
 
 // ignoreFloor: one node with a broker is away while the log goes on, and the other one is lost.
