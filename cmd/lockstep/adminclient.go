@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -114,32 +112,6 @@ func checkHostPort(addr string) error {
 		return fmt.Errorf("port %q is not between 1 and 65535", port)
 	}
 	return nil
-}
-
-// ownTLS is for the admin port of this machine's own node. The port must show the
-// certificate in the file, whatever name that has.
-func ownTLS(certFile string) (*tls.Config, error) {
-	raw, err := os.ReadFile(certFile)
-	if err != nil {
-		return nil, err
-	}
-	block, _ := pem.Decode(raw)
-	if block == nil {
-		return nil, fmt.Errorf("%s holds no PEM block", certFile)
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", certFile, err)
-	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-	c.RootCAs.AddCert(cert)
-	switch {
-	case len(cert.DNSNames) > 0:
-		c.ServerName = cert.DNSNames[0]
-	case len(cert.IPAddresses) > 0:
-		c.ServerName = cert.IPAddresses[0].String()
-	}
-	return c, nil
 }
 
 // withClient runs do with a client for the nodes of --admin.

@@ -174,7 +174,7 @@ func TestDoctorOfAdminTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		_ = examine(t.Context(), cfg, nil, outputTable, &out) // what else it finds is not asked here
+		printDoctor(t, cfg, &out) // what else it finds is not asked here
 		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), test.want) {
 			t.Errorf("%s: want %q in\n%s", test.name, test.want, out.String())
 		}

@@ -22,7 +22,7 @@ func TestNoticesAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	var examined, logged bytes.Buffer
-	_ = examine(t.Context(), cfg, nil, outputTable, &examined) // the broker is missing, which is not asked here
+	printDoctor(t, cfg, &examined) // the broker is missing, which is not asked here
 	logNotices(hclog.New(&hclog.LoggerOptions{Output: &logged}), cfg.Notices([]string{"LOCKSTEP_LOGLEVEL=debug"}))
 	for _, out := range []string{examined.String(), logged.String()} {
 		if !strings.Contains(out, "data is relative, and here it means /") || !strings.Contains(out, "LOCKSTEP_LOG_LEVEL has a similar one") {

@@ -118,7 +118,7 @@ func clusterTrust(cfg configs.Config, host string, pin bool) (*tls.Config, strin
 		}
 	}
 	if pin {
-		trust, err = ownTLS(cfg.Admin.TLS.CertFile)
+		trust, err = admin.OwnTLS(cfg.Admin.TLS.CertFile)
 	}
 	return trust, "", err
 }

@@ -131,7 +131,7 @@ func (f *adminFlags) client(cmd *cobra.Command, file string) (*admin.Client, err
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	f.addrs = []string{cfg.Admin.Listen}
-	c, err := ownAdmin(cfg.Admin)
+	c, err := admin.OwnClient(cfg.Admin)
 	return c, failed(err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/doctor"
 	"lockstep/internal/watch"
 )
 
@@ -62,9 +63,9 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.produce(c.client(c.kafka(1)), "t", "all", 3, 2)
 	c.identical()
 	c.checkWitnessMetrics()
-	var doctor strings.Builder
-	if err := examineWitness(c.ctx, c.nodes[3].cfg, outputTable, &doctor); !strings.Contains(doctor.String(), "node 2 is on this machine") || strings.Contains(doctor.String(), "bootstrap_server") {
-		t.Errorf("doctor: %v\n%s", err, doctor.String())
+	var examined strings.Builder
+	if err := printFindings(&examined, doctor.ExamineWitness(c.ctx, c.nodes[3].cfg)); !strings.Contains(examined.String(), "node 2 is on this machine") || strings.Contains(examined.String(), "bootstrap_server") {
+		t.Errorf("doctor: %v\n%s", err, examined.String())
 	}
 
 	// One broker and the witness are two copies, also after a start without the other broker.

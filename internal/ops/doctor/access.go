@@ -26,8 +26,8 @@ type Authorizer interface {
 // maxListed is how many ACLs get a finding of their own.
 const maxListed = 20
 
-// HostACLCheck names the broker's ACLs that name a host.
-func HostACLCheck(b Authorizer) Check {
+// hostACLCheck names the broker's ACLs that name a host.
+func hostACLCheck(b Authorizer) Check {
 	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
 		if class, err := b.Authorizer(ctx); err == nil && class == "" {
 			return ok("the broker has no authorizer")
@@ -59,9 +59,9 @@ func HostACLCheck(b Authorizer) Check {
 	}}
 }
 
-// AnonymousCheck reports what a client of a listener may do that has neither a login nor a
+// anonymousCheck reports what a client of a listener may do that has neither a login nor a
 // certificate. connect asks the broker as such a client.
-func AnonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.Standing, error)) Check {
+func anonymousCheck(b Authorizer, listener string, connect func(context.Context) (broker.Standing, error)) Check {
 	return Check{"clients without a login", func(ctx context.Context) []Finding {
 		class, err := b.Authorizer(ctx)
 		if err != nil {
@@ -84,9 +84,9 @@ func AnonymousCheck(b Authorizer, listener string, connect func(context.Context)
 	}}
 }
 
-// ClientCertificateCheck reports whether the broker knows clients by the certificates that the node
+// clientCertificateCheck reports whether the broker knows clients by the certificates that the node
 // issues. connect asks the broker with one.
-func ClientCertificateCheck(connect func(context.Context) (broker.Standing, error)) Check {
+func clientCertificateCheck(connect func(context.Context) (broker.Standing, error)) Check {
 	return Check{"clients with a certificate", func(ctx context.Context) []Finding {
 		const next = "give the broker's listener at broker.client_certificates.server ssl.client.auth=required, and ca_cert_file as its truststore"
 		switch s, err := connect(ctx); {
@@ -108,9 +108,9 @@ type UserLister interface {
 	Users(ctx context.Context) ([]kafkawire.User, error)
 }
 
-// UsersCheck names the SCRAM users that only some of the brokers have, by the ids of their nodes.
+// usersCheck names the SCRAM users that only some of the brokers have, by the ids of their nodes.
 // own is the user of the nodes themselves. A running node compares them by itself.
-func UsersCheck(brokers map[int32]UserLister, own string) Check {
+func usersCheck(brokers map[int32]UserLister, own string) Check {
 	return Check{"SCRAM users", func(ctx context.Context) (out []Finding) {
 		if len(brokers) < 2 {
 			return ok("a running node compares them; before the first start name the other brokers with --brokers")
@@ -139,8 +139,8 @@ func UsersCheck(brokers map[int32]UserLister, own string) Check {
 	}}
 }
 
-// KeyFileCheck checks scram.key_file. err is that of reading it.
-func KeyFileCheck(file, dataDir string, err error) Check {
+// keyFileCheck checks scram.key_file. err is that of reading it.
+func keyFileCheck(file, dataDir string, err error) Check {
 	return Check{"scram.key_file", func(context.Context) []Finding {
 		abs, _ := filepath.Abs(file)
 		dir, _ := filepath.Abs(dataDir)

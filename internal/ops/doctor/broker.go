@@ -76,9 +76,9 @@ func settings(maxMessage int64) []setting {
 	}
 }
 
-// BrokerChecks check the broker. Clients reach this node at advertised. This node reaches
+// brokerChecks check the broker. Clients reach this node at advertised. This node reaches
 // the broker at bootstrap, as user if that is not empty.
-func BrokerChecks(b Broker, bootstrap, user string, advertised []string, maxMessage int64) []Check {
+func brokerChecks(b Broker, bootstrap, user string, advertised []string, maxMessage int64) []Check {
 	return []Check{
 		{"broker", func(ctx context.Context) []Finding {
 			kind, err := b.Describe(ctx)

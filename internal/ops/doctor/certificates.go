@@ -6,20 +6,21 @@ import (
 	"fmt"
 	"time"
 
+	"lockstep/configs"
 	"lockstep/internal/certwatch"
 	"lockstep/internal/tlsfiles"
 )
 
-// CertificateCheck checks the certificate of a PEM file that expires first.
-func CertificateCheck(name, file string) Check {
+// certificateCheck checks the certificate of a PEM file that expires first.
+func certificateCheck(name, file string) Check {
 	return expiryCheck(name, file, tlsfiles.FirstToEnd)
 }
 
-// CACheck checks the CA of a PEM file that expires next. ownFile has the node's own certificate,
+// caCheck checks the CA of a PEM file that expires next. ownFile has the node's own certificate,
 // if it has one.
-func CACheck(name, file, ownFile string) Check {
+func caCheck(name, file, ownFile string) Check {
 	return expiryCheck(name, file, func(cas []*x509.Certificate) *x509.Certificate {
-		own, _ := tlsfiles.ReadCertificates(ownFile) // CertificateCheck reports that
+		own, _ := tlsfiles.ReadCertificates(ownFile) // certificateCheck reports that
 		return tlsfiles.NextCAToEnd(cas, own, time.Now())
 	})
 }
@@ -41,4 +42,23 @@ func expiryCheck(name, file string, pick func([]*x509.Certificate) *x509.Certifi
 		}
 		return ok("%s", what)
 	}}
+}
+
+func certificateChecks(cfg configs.Config) (checks []Check) {
+	for _, s := range []struct {
+		section string
+		configs.TLS
+	}{{"raft.tls", cfg.Raft.TLS}, {"ssl", cfg.SSL.TLS}, {"admin.tls", cfg.Admin.TLS}, {"broker.ssl", cfg.Broker.SSL},
+		{"broker.client_certificates", configs.TLS{CertFile: cfg.Broker.ClientCertificates.CACertFile}}} {
+		if s.CertFile != "" {
+			checks = append(checks, certificateCheck(s.section, s.CertFile))
+		}
+		if s.CAFile != "" {
+			checks = append(checks, caCheck(s.section+".ca_file", s.CAFile, s.CertFile))
+		}
+	}
+	if ca := cfg.Admin.TLS.CAFile; ca != "" {
+		checks = append(checks, sharedAuthorityCheck(ca, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
+	}
+	return checks
 }

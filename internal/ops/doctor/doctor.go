@@ -41,11 +41,11 @@ type Check struct {
 // limit bounds each check. All checks run at the same time.
 const limit = 10 * time.Second
 
-// Examine runs the checks and returns their findings in the order of the checks. If a
+// runChecks returns the findings in the order of the checks. If a
 // check does not end in time, its finding is Unknown.
-func Examine(ctx context.Context, checks []Check) []Finding { return examine(ctx, checks, limit) }
+func runChecks(ctx context.Context, checks []Check) []Finding { return runWithin(ctx, checks, limit) }
 
-func examine(ctx context.Context, checks []Check, limit time.Duration) []Finding {
+func runWithin(ctx context.Context, checks []Check, limit time.Duration) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	found := make([][]Finding, len(checks))

@@ -43,7 +43,7 @@ func (p planted) OwnQuotas(context.Context, string) (map[string]float64, error) 
 }
 func (p planted) find(t *testing.T) []Finding {
 	t.Helper()
-	return Examine(t.Context(), BrokerChecks(p, "b:1", "lockstep", []string{"here:9092"}, 8<<20))
+	return runChecks(t.Context(), brokerChecks(p, "b:1", "lockstep", []string{"here:9092"}, 8<<20))
 }
 
 // has fails unless something of that severity speaks of part, with a next step.
@@ -97,24 +97,24 @@ func TestBroker(t *testing.T) {
 func TestMachine(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	run := func(checks []Check) []Finding { return Examine(t.Context(), checks) }
-	found := run(DiskChecks(filepath.Join(dir, "not", "yet"), []string{filepath.Join(dir, "no")}, time.Hour, 1))
+	run := func(checks []Check) []Finding { return runChecks(t.Context(), checks) }
+	found := run(diskChecks(filepath.Join(dir, "not", "yet"), []string{filepath.Join(dir, "no")}, time.Hour, 1))
 	has(t, found, OK, "syncs of 4096 bytes")
 	has(t, found, Error, "no such file")
-	has(t, run(DiskChecks(dir, nil, time.Nanosecond, 1<<62)), Error, "at worst")
-	has(t, run(DiskChecks(dir, nil, time.Hour, 1<<62)), Warning, "are free")
-	has(t, run(LimitChecks(1, 1)), OK, "the budget is")
-	has(t, run(LimitChecks(1<<30, 1<<60)), Warning, "files may be open")
-	has(t, run(LimitChecks(1<<30, 1<<60)), Warning, "limits.memory_budget is")
+	has(t, run(diskChecks(dir, nil, time.Nanosecond, 1<<62)), Error, "at worst")
+	has(t, run(diskChecks(dir, nil, time.Hour, 1<<62)), Warning, "are free")
+	has(t, run(limitChecks(1, 1)), OK, "the budget is")
+	has(t, run(limitChecks(1<<30, 1<<60)), Warning, "files may be open")
+	has(t, run(limitChecks(1<<30, 1<<60)), Warning, "limits.memory_budget is")
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
 		t.Errorf("files remain: %v, %v", left, err)
 	}
 	file := filepath.Join(dir, "x.pem")
-	has(t, run([]Check{CertificateCheck("raft.tls", file)}), Error, "no such file")
+	has(t, run([]Check{certificateCheck("raft.tls", file)}), Error, "no such file")
 	if err := os.WriteFile(file, []byte("nothing"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	has(t, run([]Check{CertificateCheck("raft.tls", file)}), Error, "holds no PEM")
+	has(t, run([]Check{certificateCheck("raft.tls", file)}), Error, "holds no PEM")
 }
 
 func TestNetwork(t *testing.T) {
@@ -126,14 +126,14 @@ func TestNetwork(t *testing.T) {
 	taken := ln.Addr().String()
 	defer ln.Close()
 	closed := testaddr.Local().Free(t)
-	found := Examine(t.Context(), AddressChecks([]string{"127.0.0.1:1", "no-such-host.invalid:1"}, []Peer{{2, taken}, {3, closed}, {4, "no-such-host.invalid:2"}}))
+	found := runChecks(t.Context(), addressChecks([]string{"127.0.0.1:1", "no-such-host.invalid:1"}, []Peer{{2, taken}, {3, closed}, {4, "no-such-host.invalid:2"}}))
 	has(t, found, OK, "the name resolves")
 	has(t, found, OK, taken+" is reachable")
 	has(t, found, Warning, closed)
 	has(t, found, Error, "no-such-host.invalid")
 
 	running := func(st *Running, err error, ports map[string]string) []Finding {
-		return Examine(t.Context(), []Check{RunningCheck(func(context.Context) (*Running, error) { return st, err }, ports)})
+		return runChecks(t.Context(), []Check{runningCheck(func(context.Context) (*Running, error) { return st, err }, ports)})
 	}
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": closed}), OK, "does not run")
 	has(t, running(nil, syscall.ECONNREFUSED, map[string]string{"raft.listen": taken}), Error, "raft.listen")
@@ -147,7 +147,7 @@ func TestNetwork(t *testing.T) {
 func TestPeers(t *testing.T) {
 	t.Parallel()
 	peers := func(v monitor.PeerReach) []Finding {
-		return Examine(t.Context(), []Check{RunningCheck(func(context.Context) (*Running, error) {
+		return runChecks(t.Context(), []Check{runningCheck(func(context.Context) (*Running, error) {
 			return &Running{Peers: map[int32]monitor.PeerReach{2: v, 3: {Dialed: map[string]string{"here:9092": ""}}}}, nil
 		}, nil)})
 	}
@@ -165,7 +165,7 @@ func TestHangingCheckIsUnknown(t *testing.T) {
 	t.Parallel()
 	hang := make(chan struct{})
 	defer close(hang)
-	found := examine(t.Context(), []Check{
+	found := runWithin(t.Context(), []Check{
 		{"hangs", func(context.Context) []Finding { <-hang; return nil }},
 		{"well", func(context.Context) []Finding { return ok("fine") }},
 	}, 50*time.Millisecond)

@@ -18,7 +18,7 @@ func TestFlushCheck(t *testing.T) {
 		{false, time.Minute, 10 * time.Minute, Warning, "the kernel writes back after 10m0s"},
 		{false, 15 * time.Minute, 10 * time.Minute, Warning, "dirty_expire_centisecs"},
 	} {
-		check := FlushCheck(func(context.Context) bool { return tc.flushed }, tc.after, tc.kernel)
-		has(t, Examine(t.Context(), []Check{check}), tc.severity, tc.says)
+		check := flushCheck(func(context.Context) bool { return tc.flushed }, tc.after, tc.kernel)
+		has(t, runChecks(t.Context(), []Check{check}), tc.severity, tc.says)
 	}
 }

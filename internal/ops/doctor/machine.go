@@ -19,9 +19,9 @@ const (
 	fullWarn  = 0.90
 )
 
-// DiskChecks check data_dir and the broker's log directories. storeTimeout is
+// diskChecks check data_dir and the broker's log directories. storeTimeout is
 // raft.store_timeout, logLimit the limit of the Raft log.
-func DiskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
+func diskChecks(dataDir string, logDirs []string, storeTimeout time.Duration, logLimit int64) []Check {
 	checks := []Check{
 		{"disk of data_dir", func(context.Context) []Finding { return space(nearestExisting(dataDir), uint64(logLimit)) }},
 		{"fsync of data_dir", func(ctx context.Context) []Finding { return fsync(ctx, nearestExisting(dataDir), storeTimeout) }},
@@ -100,9 +100,9 @@ func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Findin
 	return ok("%s", what)
 }
 
-// LimitChecks check the limits of the system: open files for connections, and memory for
+// limitChecks check the limits of the system: open files for connections, and memory for
 // the budget.
-func LimitChecks(connections int, budget int64) []Check {
+func limitChecks(connections int, budget int64) []Check {
 	return []Check{
 		{"open files", func(context.Context) []Finding {
 			var l syscall.Rlimit
@@ -126,14 +126,14 @@ func LimitChecks(connections int, budget int64) []Check {
 	}
 }
 
-// SharedAuthorityCheck warns if the authority that signs operators' certificates also
+// sharedAuthorityCheck warns if the authority that signs operators' certificates also
 // signs others. file has that authority, others are the other authorities' files by
 // configuration key.
-func SharedAuthorityCheck(file string, others map[string]string) Check {
+func sharedAuthorityCheck(file string, others map[string]string) Check {
 	return Check{"authority of admin.tls", func(context.Context) []Finding {
 		own := certificatesIn(file)
 		if len(own) == 0 {
-			return nil // CertificateCheck reports that
+			return nil // certificateCheck reports that
 		}
 		for _, key := range slices.Sorted(maps.Keys(others)) {
 			if slices.ContainsFunc(certificatesIn(others[key]), func(c string) bool { return slices.Contains(own, c) }) {

@@ -55,8 +55,8 @@ type MovedTopic struct {
 // longPause is the wait after which a client with its defaults fails requests.
 const longPause = 20 * time.Second
 
-// MoveChecks name what stands in the way of the move, and what clients will notice.
-func MoveChecks(m *Move) []Check {
+// moveChecks name what stands in the way of the move, and what clients will notice.
+func moveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
 		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
@@ -203,8 +203,8 @@ func (m *Move) users(ctx context.Context) []Finding {
 	return []Finding{f}
 }
 
-// SettingsAtRestart checks the settings of a broker whose file may have changed since it started.
-func SettingsAtRestart(b Broker, maxMessage int64) Check {
+// settingsAtRestart checks the settings of a broker whose file may have changed since it started.
+func settingsAtRestart(b Broker, maxMessage int64) Check {
 	return Check{"broker's settings", func(ctx context.Context) (out []Finding) {
 		for _, f := range brokerSettings(ctx, b, maxMessage) {
 			if name, _, _ := strings.Cut(f.What, " "); !slices.Contains(writtenByInit, name) {

@@ -49,7 +49,7 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 	} {
 		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
 		c.edit(m)
-		found := slices.DeleteFunc(Examine(t.Context(), MoveChecks(m)), func(f Finding) bool { return f.Severity == OK && !strings.Contains(f.What, words) })
+		found := slices.DeleteFunc(runChecks(t.Context(), moveChecks(m)), func(f Finding) bool { return f.Severity == OK && !strings.Contains(f.What, words) })
 		if len(found) != 1 || found[0].Severity != c.want || !strings.Contains(found[0].What, words) || (found[0].Next == "") != (c.want == OK) {
 			t.Errorf("%s: %+v", words, found)
 		}

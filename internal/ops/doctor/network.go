@@ -25,8 +25,8 @@ type Peer struct {
 	Address string
 }
 
-// AddressChecks check the addresses that clients are told, and those of the peers.
-func AddressChecks(advertised []string, peers []Peer) []Check {
+// addressChecks check the addresses that clients are told, and those of the peers.
+func addressChecks(advertised []string, peers []Peer) []Check {
 	var checks []Check
 	for _, addr := range advertised {
 		checks = append(checks, Check{"advertised " + addr, func(ctx context.Context) []Finding {
@@ -81,8 +81,8 @@ func connect(ctx context.Context, p Peer) (connection, []Finding) {
 	return connection{time.Since(begin), c.LocalAddr().(*net.TCPAddr).IP, c.RemoteAddr().(*net.TCPAddr).IP}, nil
 }
 
-// ReadableTokenCheck warns that the admin token is sent in plain HTTP outside loopback.
-func ReadableTokenCheck(listen string) Check {
+// readableTokenCheck warns that the admin token is sent in plain HTTP outside loopback.
+func readableTokenCheck(listen string) Check {
 	return Check{"admin token", func(context.Context) []Finding {
 		return []Finding{{Severity: Warning, What: "admin.token_file is set, and the admin port at " + listen + " speaks plain HTTP",
 			Why: "everyone who reads the token on the network can change the cluster", Next: "set admin.tls, or bind admin.listen to loopback"}}
@@ -99,8 +99,8 @@ type Running struct {
 	ReachError string                      // why the node did not ask its peers
 }
 
-// RunningCheck asks the node. If the node does not run, its ports must be free.
-func RunningCheck(ask func(ctx context.Context) (*Running, error), ports map[string]string) Check {
+// runningCheck asks the node. If the node does not run, its ports must be free.
+func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[string]string) Check {
 	return Check{"node", func(ctx context.Context) []Finding {
 		st, err := ask(ctx)
 		switch {

@@ -2,12 +2,17 @@ package doctor
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync"
 
+	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/ops/admin"
 )
 
-// ProfileCheck reports where the broker differs from Kafka.
-func ProfileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Check {
+// profileCheck reports where the broker differs from Kafka.
+func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Check {
 	return Check{"differences from Kafka", func(ctx context.Context) []Finding {
 		p, err := profile(ctx)
 		if err != nil {
@@ -26,4 +31,57 @@ func ProfileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 		}
 		return out
 	}}
+}
+
+// brokerProfile returns the profile that the running node reports. If the node does not run,
+// brokerProfile examines the broker and deletes the topics that it created for that.
+func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, own *broker.Admin) (*broker.Profile, error) {
+	if p := runningProfile(ctx, cfg.Admin); p != nil {
+		if p.Transactions == broker.TransactionsDisabled() { // the operator's choice is no finding
+			p.Transactions = broker.TransactionSupport{}
+		}
+		return p, nil
+	}
+	_, err := own.Topic(ctx, broker.ScratchTopic)
+	fresh := errors.Is(err, broker.ErrNoTopic)
+	p, err := broker.NewExaminer(bc, broker.ScratchOfDoctor).Examine(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := *p
+	var examined sync.WaitGroup
+	if cfg.Transactions.Enabled {
+		examined.Go(func() {
+			out.Transactions, _ = broker.NewTransactionExaminer(bc, broker.ScratchOfDoctor).Examine(ctx, p)
+		})
+	}
+	out.Limitations, err = own.Limitations(ctx, "doctor")
+	examined.Wait()
+	if fresh && !slices.Contains(out.Limitations, broker.NoDeletion) {
+		err = errors.Join(err, own.DeleteTopic(ctx, broker.ScratchTopic))
+	}
+	return &out, err
+}
+
+// runningProfile returns nil if the node does not run, or has no profile yet.
+func runningProfile(ctx context.Context, cfg configs.Admin) *broker.Profile {
+	client, err := admin.OwnClient(cfg)
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	st, _, err := client.Status(ctx, cfg.Listen)
+	if err != nil {
+		return nil
+	}
+	for _, n := range st.Nodes {
+		if n.ID == st.NodeID {
+			return n.Broker.Profile
+		}
+	}
+	return nil
+}
+
+func ownProfileCheck(cfg configs.Config, bc broker.Config, own *broker.Admin) Check {
+	return profileCheck(func(ctx context.Context) (*broker.Profile, error) { return brokerProfile(ctx, cfg, bc, own) })
 }

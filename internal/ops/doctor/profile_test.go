@@ -24,7 +24,7 @@ func TestProfileCheck(t *testing.T) {
 			"ok warning the cluster takes transactions only if the brokers of all nodes can hold them "},
 		{nil, errors.New("down"), "unknown "},
 	} {
-		check := ProfileCheck(func(context.Context) (*broker.Profile, error) { return c.profile, c.err })
+		check := profileCheck(func(context.Context) (*broker.Profile, error) { return c.profile, c.err })
 		got := ""
 		for _, f := range check.Run(t.Context()) {
 			got += fmt.Sprint(f.Severity, " ")

@@ -8,19 +8,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 
+	"lockstep/internal/ops/admin"
 	"lockstep/internal/topicdefaults"
 )
 
-// ErrAlone is returned when no other node's broker was asked.
-var ErrAlone = errors.New("only this node's broker was asked")
+// errAlone is returned when no other node's broker was asked.
+var errAlone = errors.New("only this node's broker was asked")
 
-// SameSettingsCheck reports settings that would make topics behave differently on each broker.
-func SameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference, error)) Check {
+// sameSettingsCheck reports settings that would make topics behave differently on each broker.
+func sameSettingsCheck(ask func(ctx context.Context) ([]topicdefaults.Difference, error)) Check {
 	return Check{"same settings", func(ctx context.Context) (out []Finding) {
 		found, err := ask(ctx)
 		switch {
-		case errors.Is(err, ErrAlone):
+		case errors.Is(err, errAlone):
 			return unknown("name the others with --brokers, or run doctor again when the node runs", "%v", err)
 		case err != nil:
 			return unknown("run doctor again when the node and the brokers run", "the brokers' settings cannot be compared: %v", err)
@@ -42,4 +44,36 @@ func byNode(values map[int32]string) string {
 		out = append(out, fmt.Sprintf("%s on node %d", cmp.Or(values[id], "none"), id))
 	}
 	return strings.Join(out, ", ")
+}
+
+// differences returns the settings that differ between the nodes' brokers. It asks the
+// node, or the brokers if the node does not run.
+func (l *topicLister) differences(ctx context.Context) ([]topicdefaults.Difference, error) {
+	client, err := admin.OwnClient(l.admin)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	found, err := client.Differences(ctx, l.admin.Listen)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return l.brokerDifferences(ctx)
+	}
+	return found, err
+}
+
+func (l *topicLister) brokerDifferences(ctx context.Context) ([]topicdefaults.Difference, error) {
+	if len(l.others) == 0 && l.peers > 0 {
+		return nil, errAlone
+	}
+	own, err := l.own.TopicDefaults(ctx)
+	if err != nil {
+		return nil, err
+	}
+	said := map[int32]map[string]string{l.self: own}
+	for id, b := range l.others {
+		if said[id], err = b.TopicDefaults(ctx); err != nil {
+			return nil, fmt.Errorf("node %d: %w", id, err)
+		}
+	}
+	return topicdefaults.Differences(said), nil
 }

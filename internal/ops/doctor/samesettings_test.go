@@ -11,12 +11,12 @@ import (
 
 func TestSameSettings(t *testing.T) {
 	run := func(found []topicdefaults.Difference, err error) []Finding {
-		return SameSettingsCheck(func(context.Context) ([]topicdefaults.Difference, error) { return found, err }).Run(t.Context())
+		return sameSettingsCheck(func(context.Context) ([]topicdefaults.Difference, error) { return found, err }).Run(t.Context())
 	}
 	if got := run(nil, nil); len(got) != 1 || got[0].Severity != OK {
 		t.Errorf("%+v", got)
 	}
-	if got := run(nil, ErrAlone); got[0].Severity != Unknown || !strings.Contains(got[0].Next, "--brokers") {
+	if got := run(nil, errAlone); got[0].Severity != Unknown || !strings.Contains(got[0].Next, "--brokers") {
 		t.Errorf("%+v", got)
 	}
 	if got := run(nil, errors.New("silent")); got[0].Severity != Unknown {

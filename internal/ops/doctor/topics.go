@@ -26,8 +26,8 @@ type Holding struct {
 	Aside    bool             // the cluster has another topic of that name
 }
 
-// TopicChecks check the topics that the brokers hold.
-func TopicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxMessage int64) []Check {
+// topicChecks check the topics that the brokers hold.
+func topicChecks(b Broker, list func(ctx context.Context) (*Topics, error), maxMessage int64) []Check {
 	return []Check{{"topics", func(ctx context.Context) []Finding {
 		t, err := list(ctx)
 		if err != nil {

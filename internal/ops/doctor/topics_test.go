@@ -8,7 +8,7 @@ import (
 
 func findTopics(t *testing.T, p planted, list *Topics, err error) []Finding {
 	t.Helper()
-	return Examine(t.Context(), TopicChecks(p, func(context.Context) (*Topics, error) { return list, err }, 8<<20))
+	return runChecks(t.Context(), topicChecks(p, func(context.Context) (*Topics, error) { return list, err }, 8<<20))
 }
 
 // What brokers hold from before is told by broker, and what is in conflict by

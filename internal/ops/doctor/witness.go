@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"time"
 
+	"lockstep/configs"
 	"lockstep/internal/monitor"
 )
 
@@ -17,9 +19,9 @@ const (
 	roundTrips = 3
 )
 
-// WitnessChecks check a witness's limit, and where it is from its peers. logLimit is
+// witnessChecks check a witness's limit, and where it is from its peers. logLimit is
 // raft.log_limit_bytes.
-func WitnessChecks(peers []Peer, logLimit int64, groups int) []Check {
+func witnessChecks(peers []Peer, logLimit int64, groups int) []Check {
 	checks := []Check{{"log limit", func(context.Context) []Finding {
 		part := logLimit / int64(groups)
 		return ok("while a broker is away, each Raft group takes %d MiB: that is %s at 1 MB/s", part>>20, time.Duration(part/1e6)*time.Second)
@@ -73,4 +75,19 @@ func witnessFindings(nodes []monitor.NodeStatus) (out []Finding) {
 			Why: "if the rack fails, two of three votes are gone", Next: "run the witness in a third place"})
 	}
 	return out
+}
+
+// ExamineWitness is Examine for a node without a broker and without clients.
+func ExamineWitness(ctx context.Context, cfg configs.Config) []Finding {
+	limit := int64(cfg.Raft.Log.LogLimitBytes)
+	checks := []Check{noticeCheck(cfg.Notices(os.Environ()))}
+	checks = append(checks, diskChecks(cfg.DataDir, nil, cfg.Raft.Log.StoreTimeout, limit)...)
+	checks = append(checks, witnessChecks(otherPeers(cfg), limit, cfg.Raft.Groups)...)
+	checks = append(checks, certificateChecks(configs.Config{Raft: cfg.Raft, Admin: cfg.Admin})...)
+	if cfg.Admin.ReadableToken() {
+		checks = append(checks, readableTokenCheck(cfg.Admin.Listen))
+	}
+	checks = append(checks, runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) },
+		map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}))
+	return runChecks(ctx, checks)
 }

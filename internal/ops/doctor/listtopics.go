@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/admin"
 )
 
 // topicLister finds topics that the brokers held before Lockstep. It asks the node, or
@@ -67,8 +67,8 @@ func otherBrokers(args []string, self int32, own configs.Broker, cfg broker.Conf
 	return out, nil
 }
 
-func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
-	client, err := ownAdmin(l.admin)
+func (l *topicLister) list(ctx context.Context) (*Topics, error) {
+	client, err := admin.OwnClient(l.admin)
 	if err != nil {
 		return nil, err
 	}
@@ -85,9 +85,9 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 		return nil, err
 	}
 	if !l.fresh {
-		return &doctor.Topics{Unsure: len(mine)}, nil
+		return &Topics{Unsure: len(mine)}, nil
 	}
-	held := map[int32][]foreigntopics.ForeignTopic{l.self: mine}
+	byNode := map[int32][]foreigntopics.ForeignTopic{l.self: mine}
 	silent := make(map[int32]string)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -100,18 +100,18 @@ func (l *topicLister) list(ctx context.Context) (*doctor.Topics, error) {
 				silent[id] = err.Error()
 				return
 			}
-			held[id] = topics
+			byNode[id] = topics
 		})
 	}
 	wg.Wait()
-	out := heldTopics(adopt.CompareForeign(held), silent)
+	out := topicsOf(adopt.CompareForeign(byNode), silent)
 	out.Alone = len(l.others) == 0 && l.peers > 0
 	return out, nil
 }
 
 // running converts what a running node reports, and lists the cluster's topics on its broker.
-func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) (*doctor.Topics, error) {
-	out := heldTopics(report.Topics, report.Silent)
+func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) (*Topics, error) {
+	out := topicsOf(report.Topics, report.Silent)
 	infos, err := l.own.Topics(ctx)
 	if err != nil {
 		return nil, err
@@ -132,14 +132,14 @@ func (l *topicLister) running(ctx context.Context, report *adopt.ForeignReport) 
 
 func nodeName(id int32) string { return fmt.Sprintf("node %d", id) }
 
-// heldTopics converts a report.
-func heldTopics(found []adopt.ForeignTopic, silent map[int32]string) *doctor.Topics {
-	out := &doctor.Topics{Silent: make(map[string]string)}
+// topicsOf converts a report.
+func topicsOf(found []adopt.ForeignTopic, silent map[int32]string) *Topics {
+	out := &Topics{Silent: make(map[string]string)}
 	for id, why := range silent {
 		out.Silent[nodeName(id)] = why
 	}
 	for _, f := range found {
-		h := doctor.Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside,
+		h := Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside,
 			Deleted: f.State == adopt.CopyDeleted}
 		for _, c := range f.Copies {
 			if c.End > 0 || f.State == adopt.CopyEmpty {

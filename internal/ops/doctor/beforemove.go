@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"context"
@@ -19,28 +19,27 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/doctor"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/progress"
 	"lockstep/proxy/topicsettings"
 )
 
-// runningBroker says how doctor reaches a broker that still has the port which its node is to take.
-type runningBroker struct {
-	addr          string // --broker
-	commandConfig string // --command-config
+// RunningBroker says how doctor reaches a broker that still has the port which its node is to take.
+type RunningBroker struct {
+	Addr          string // --broker
+	CommandConfig string // --command-config
 }
 
-// find returns that broker's connection, nil if no move is ahead.
-func (r runningBroker) find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
+// Find returns that broker's connection, nil if no move is ahead.
+func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Config, error) {
 	var props kafkaconf.Properties
 	var err error
-	if r.commandConfig != "" {
-		if props, err = kafkaconf.Read(r.commandConfig); err != nil {
+	if r.CommandConfig != "" {
+		if props, err = kafkaconf.Read(r.CommandConfig); err != nil {
 			return nil, fmt.Errorf("--command-config: %w", err)
 		}
 	}
-	addr, name := r.addr, ""
+	addr, name := r.Addr, ""
 	if addr == "" && movesAhead(cfg) && refuses(ctx, cfg.Broker.BootstrapServer) {
 		if addr, name = formerListener(cfg, props.ClientProtocol()); refuses(ctx, addr) {
 			addr = ""
@@ -51,7 +50,7 @@ func (r runningBroker) find(ctx context.Context, cfg configs.Config) (*broker.Co
 	if addr == "" {
 		return nil, nil
 	}
-	bc := &broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, doctorRequestTimeout), Logger: hclog.NewNullLogger()}
+	bc := &broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
 	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, name); err != nil {
 		return nil, fmt.Errorf("--command-config: %w", err)
 	}
@@ -64,7 +63,7 @@ func movesAhead(cfg configs.Config) bool {
 }
 
 func refuses(ctx context.Context, addr string) bool {
-	c, err := (&net.Dialer{Timeout: doctorRequestTimeout}).DialContext(ctx, "tcp", addr)
+	c, err := (&net.Dialer{Timeout: requestTimeout}).DialContext(ctx, "tcp", addr)
 	if err == nil {
 		_ = c.Close() // nothing was sent
 	}
@@ -90,33 +89,33 @@ func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 	return net.JoinHostPort(host, port), name
 }
 
-// examineBeforeMove is the doctor while the broker runs on its old port. Its new listeners do not exist yet.
-func examineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []doctor.Finding, err error) {
+// ExamineBeforeMove is the doctor while the broker runs on its old port. Its new listeners do not exist yet.
+func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	checks := append(machineChecks(cfg, own.Admin),
-		doctor.RunningCheck(func(ctx context.Context) (*doctor.Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+		runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
 	if cfg.Broker.AuthenticatesClients() {
 		_, err := node.SCRAMKeys(cfg)
-		checks = append(checks, doctor.KeyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
+		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
-	first := doctor.Finding{Check: "broker", Severity: doctor.OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
+	first := Finding{Check: "broker", Severity: OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
 	moved, err := movedChecks(ctx, cfg, bc, own, bars)
 	if err != nil {
-		first.Severity, first.What = doctor.Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
+		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
-		checks = append(checks, doctor.SettingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(cfg, bc, own.Admin))
+		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), ownProfileCheck(cfg, bc, own.Admin))
 		if cfg.Broker.AuthorizerHasACLs {
-			checks = append(checks, doctor.HostACLCheck(own.Admin))
+			checks = append(checks, hostACLCheck(own.Admin))
 		}
 	}
 	if cfg.Topics.Adopt != configs.AdoptAll {
-		found = append(found, doctor.Finding{Check: "topics.adopt", Severity: doctor.Error, What: "it is " + cfg.Topics.Adopt,
+		found = append(found, Finding{Check: "topics.adopt", Severity: Error, What: "it is " + cfg.Topics.Adopt,
 			Why: "running clients would wait for lockstep adopt, and their producers would not go on", Next: "set it to all"})
 	}
-	return slices.Concat([]doctor.Finding{first}, found, doctor.Examine(ctx, append(moved, checks...))), nil
+	return slices.Concat([]Finding{first}, found, runChecks(ctx, append(moved, checks...))), nil
 }
 
 // readAtOnce is how many logs the doctor reads at the same time, as the node will.
@@ -136,13 +135,13 @@ func (b inspected) Batches(ctx context.Context, topic string, partition int32, f
 }
 
 // movedChecks reads every topic, which may take longer than a check may.
-func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, bars io.Writer) ([]doctor.Check, error) {
+func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, bars io.Writer) ([]Check, error) {
 	infos, err := own.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
-	m := &doctor.Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]doctor.MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
+	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
 		MaxBatchBytes: int64(min(cfg.Raft.MaxEntryBytes, cfg.Limits.MaxFrameBytes)), Transactions: cfg.Transactions.Enabled,
 		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1}
 	if file, exists := cfg.NewClusterFile(); !exists {
@@ -164,11 +163,11 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	err = all.Wait()
 	m.Reading = time.Since(began)
 	bar.Done()
-	return doctor.MoveChecks(m), errors.Join(err, b.readers.Close())
+	return moveChecks(m), errors.Join(err, b.readers.Close())
 }
 
-func inspect(ctx context.Context, s *foreigntopics.Surveyor, info broker.TopicInfo) doctor.MovedTopic {
-	t := doctor.MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
+func inspect(ctx context.Context, s *foreigntopics.Surveyor, info broker.TopicInfo) MovedTopic {
+	t := MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
 	content, err := s.Inspect(ctx, info.Name)
 	if errors.Is(err, broker.ErrNoBatch) { // records were deleted meanwhile
 		content, err = s.Inspect(ctx, info.Name)

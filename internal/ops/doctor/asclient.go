@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"cmp"
@@ -12,36 +12,16 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
-	"lockstep/internal/ops/doctor"
 )
 
-func certificateChecks(cfg configs.Config) (checks []doctor.Check) {
-	for _, s := range []struct {
-		section string
-		configs.TLS
-	}{{"raft.tls", cfg.Raft.TLS}, {"ssl", cfg.SSL.TLS}, {"admin.tls", cfg.Admin.TLS}, {"broker.ssl", cfg.Broker.SSL},
-		{"broker.client_certificates", configs.TLS{CertFile: cfg.Broker.ClientCertificates.CACertFile}}} {
-		if s.CertFile != "" {
-			checks = append(checks, doctor.CertificateCheck(s.section, s.CertFile))
-		}
-		if s.CAFile != "" {
-			checks = append(checks, doctor.CACheck(s.section+".ca_file", s.CAFile, s.CertFile))
-		}
-	}
-	if ca := cfg.Admin.TLS.CAFile; ca != "" {
-		checks = append(checks, doctor.SharedAuthorityCheck(ca, map[string]string{"ssl.ca_file": cfg.SSL.CAFile, "raft.tls.ca_file": cfg.Raft.TLS.CAFile, "broker.ssl.ca_file": cfg.Broker.SSL.CAFile}))
-	}
-	return checks
-}
-
 // accessChecks look at who may do what.
-func accessChecks(cfg configs.Config, l *topicLister) (checks []doctor.Check) {
+func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
-		checks = append(checks, doctor.HostACLCheck(l.own.Admin))
+		checks = append(checks, hostACLCheck(l.own.Admin))
 	}
 	if open := withoutLogin(cfg); open != "" {
-		checks = append(checks, doctor.AnonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
+		checks = append(checks, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
 			secure, err := node.UpstreamTLS(b, addr)
 			if err != nil {
@@ -51,15 +31,15 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []doctor.Check) {
 		}))
 	}
 	if b.ClientCertificates.Enabled() {
-		checks = append(checks, doctor.ClientCertificateCheck(func(ctx context.Context) (broker.Standing, error) { return certifiedStanding(ctx, b) }))
+		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.Standing, error) { return certifiedStanding(ctx, b) }))
 	}
 	if b.AuthenticatesClients() {
-		brokers := map[int32]doctor.UserLister{l.self: l.own.Admin}
+		brokers := map[int32]UserLister{l.self: l.own.Admin}
 		for id, other := range l.others {
 			brokers[id] = other.Admin
 		}
 		_, err := node.SCRAMKeys(cfg)
-		checks = append(checks, doctor.UsersCheck(brokers, b.SASL.Username), doctor.KeyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
+		checks = append(checks, usersCheck(brokers, b.SASL.Username), keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
 	return checks
 }
@@ -78,7 +58,7 @@ func withoutLogin(cfg configs.Config) string {
 
 // standing connects to the broker as a client would.
 func standing(ctx context.Context, addr string, secure *tls.Config) (broker.Standing, error) {
-	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: doctorRequestTimeout})
+	a := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, RequestTimeout: requestTimeout})
 	s, err := a.Standing(ctx)
 	return s, errors.Join(err, a.Close())
 }

@@ -1,7 +1,7 @@
-package main
+package doctor
 
 import (
-	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/configs"
+	"lockstep/internal/testkit/testaddr"
 )
 
 // The doctor reaches a broker that lets only its user in as that user, and says
@@ -25,17 +26,20 @@ func TestDoctorAuthenticates(t *testing.T) {
 		if err := os.WriteFile(file, []byte("\ufeff"+password+"\r\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		ports := testPorts(t, 3)
-		cfg, err := configs.Load("", []string{"node.id=1", "cluster.id=t", "data_dir=" + t.TempDir(), "listeners=PLAINTEXT://" + loopback(ports[0]),
-			"raft.peers=1=" + loopback(ports[1]), "admin.listen=" + loopback(ports[2]), "broker.bootstrap_server=" + b.ListenAddrs()[0],
+		host := testaddr.Local()
+		cfg, err := configs.Load("", []string{"node.id=1", "cluster.id=t", "data_dir=" + t.TempDir(), "listeners=PLAINTEXT://" + host.Free(t),
+			"raft.peers=1=" + host.Free(t), "admin.listen=" + host.Free(t), "broker.bootstrap_server=" + b.ListenAddrs()[0],
 			"broker.security_protocol=SASL_PLAINTEXT", "broker.sasl.mechanism=PLAIN", "broker.sasl.username=lockstep", "broker.sasl.password_file=" + file}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var out bytes.Buffer
-		_ = examine(t.Context(), cfg, nil, outputTable, &out) // what else it finds is not asked here
-		if refused := strings.Contains(out.String(), "broker.sasl"); refused == reached || strings.Contains(out.String(), password) {
-			t.Errorf("want reached %v, and no password in the output:\n%s", reached, out.String())
+		found, err := Examine(t.Context(), cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out := fmt.Sprint(found)
+		if refused := strings.Contains(out, "broker.sasl"); refused == reached || strings.Contains(out, password) {
+			t.Errorf("want reached %v, and no password in the output:\n%s", reached, out)
 		}
 	}
 }

@@ -1,0 +1,133 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/apply"
+	"lockstep/internal/broker"
+	"lockstep/internal/node"
+	"lockstep/internal/ops/admin"
+)
+
+// requestTimeout bounds each request to the broker.
+const requestTimeout = 5 * time.Second
+
+// Examine checks a node that has a broker. others are the brokers of other nodes, each as 2=HOST:PORT.
+func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Finding, error) {
+	secure, user, err := node.BrokerSecurity(cfg.Broker)
+	if err != nil {
+		return nil, err
+	}
+	bc := broker.Config{BootstrapServer: cfg.Broker.BootstrapServer, TLS: secure, SASL: user,
+		RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
+	l := &topicLister{self: cfg.Node.ID, peers: len(cfg.Raft.Peers) - 1, admin: cfg.Admin, fresh: neverStarted(cfg.DataDir), own: newBrokerLists(bc)}
+	if l.others, err = otherBrokers(others, cfg.Node.ID, cfg.Broker, bc); err != nil {
+		return nil, err
+	}
+	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin))
+	found := runChecks(ctx, checks)
+	err = l.own.close()
+	for _, b := range l.others {
+		err = errors.Join(err, b.close())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
+}
+
+func nodeChecks(cfg configs.Config, l *topicLister) []Check {
+	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
+	for _, l := range cfg.Listeners {
+		ports["listeners "+l.Name] = l.Address()
+	}
+	user := ""
+	if configs.Authenticated(cfg.Broker.SecurityProtocol) {
+		user = cfg.Broker.SASL.Username
+	}
+	checks := brokerChecks(l.own.Admin, cfg.Broker.BootstrapServer, user, advertisedAddresses(cfg), int64(cfg.Raft.MaxEntryBytes))
+	checks = append(checks, sameSettingsCheck(l.differences))
+	checks = append(checks, topicChecks(l.own.Admin, l.list, int64(cfg.Raft.MaxEntryBytes))...)
+	checks = append(checks, machineChecks(cfg, l.own.Admin)...)
+	checks = append(checks, accessChecks(cfg, l)...)
+	if cfg.Admin.ReadableToken() {
+		checks = append(checks, readableTokenCheck(cfg.Admin.Listen))
+	}
+	return append(checks, runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
+}
+
+// machineChecks do not depend on the port at which the broker listens.
+func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
+	checks := []Check{noticeCheck(cfg.Notices(os.Environ()))}
+	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
+	checks = append(checks, ownFlushCheck(cfg.Broker, own))
+	checks = append(checks, limitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
+	checks = append(checks, addressChecks(advertisedAddresses(cfg), otherPeers(cfg))...)
+	return append(checks, certificateChecks(cfg)...)
+}
+
+func advertisedAddresses(cfg configs.Config) (all []string) {
+	for _, l := range cfg.AdvertisedListeners {
+		all = append(all, l.Address())
+	}
+	return all
+}
+
+func otherPeers(cfg configs.Config) (peers []Peer) {
+	for _, p := range cfg.Raft.Peers {
+		if p.ID != cfg.Node.ID {
+			peers = append(peers, Peer{ID: p.ID, Address: p.Address})
+		}
+	}
+	return peers
+}
+
+func ownFlushCheck(cfg configs.Broker, own *broker.Admin) Check {
+	after := cmp.Or(cfg.TrustAfter, apply.TrustAfter())
+	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || apply.HasLogDirs(ctx, own) }, after, apply.KernelWriteBack())
+}
+
+// askRunning returns what the node reports, if it runs.
+func askRunning(ctx context.Context, cfg configs.Admin) (*Running, error) {
+	client, err := admin.OwnClient(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	st, _, err := client.Status(ctx, cfg.Listen)
+	if errors.Is(err, admin.ErrUntrustedNode) {
+		return nil, fmt.Errorf("%s presents a certificate other than the one in %s, or not a server certificate: %w", cfg.Listen, cfg.TLS.CertFile, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := &Running{Problems: st.Problems, Warnings: st.Warnings, Nodes: st.Nodes, Versions: make(map[int32]string)}
+	for _, n := range st.Nodes {
+		if n.Alive {
+			out.Versions[n.ID] = n.Version
+		}
+	}
+	if out.Peers, err = client.Reach(ctx, cfg.Listen); err != nil {
+		out.ReachError = err.Error()
+	}
+	return out, nil
+}
+
+// noticeCheck reports settings that are probably mistakes.
+func noticeCheck(notices []configs.Notice) Check {
+	return Check{Name: "settings", Run: func(context.Context) []Finding {
+		var found []Finding
+		for _, n := range notices {
+			found = append(found, Finding{Check: n.Key, Severity: Warning, What: n.What, Why: n.Why, Next: n.Next})
+		}
+		return found
+	}}
+}
