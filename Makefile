@@ -68,7 +68,16 @@ KEEP     ?=
 FROM     ?= data/bench
 LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
-# core: each of these covers a promise that the fast tests cannot see whole.
+# nightly, release-check: how long they run, a regular expression on the steps' names, and
+# where the record and the steps' output are.
+BUDGET   ?= 60m
+STEPS    ?=
+RECORD   ?= .cache/nightly
+override STEPS := $(value STEPS)
+export STEPS
+
+# core: each of these covers a promise that the fast tests cannot see whole. SKIP leaves some out.
+SKIP     ?=
 CORE     := ^(TestReplication|TestTransactions|TestElection|TestKillAnything|TestGracefulStop|TestAdminReplicated|TestAdminOneDown|TestStaticMembers|TestStoredForm|TestRecreate|TestProtocolDifferences|TestProducerScriptsLikeKafka|TestGroupScriptsAtANode|TestRollingUpgrade|TestRollingUpgradeKeepsEverything|TestAdoption|TestAdoptionAtWeakBrokers|TestRecreateAtWeakBrokers|TestExtremeValues|TestFetchBehindACommit|TestKnownFailures|TestClientCertificates|TestSCRAMUsers|TestStatusPage)$$
 
 # lab: BROKER_EXTRA has lines of server.properties, NODE_EXTRA settings of the
@@ -107,20 +116,25 @@ endif
 	$(GO) test -run '^TestIdleLaneStack$$' ./internal/apply
 
 matrix: ## every API, login, listener and error code of the broker, in every combination
-	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix' ./proxy/server -matrix
+	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix$(ONLY)' ./proxy/server -matrix
 
 largest: ## ten times the request costs at most twelve times the statements; then time and memory
-	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$' -bench LargestRequests -benchtime 1x ./proxy/server -largest
+	$(GO) test -count=1 -v -timeout 2h -run '^TestWorkGrowsWithTheRequest$$/$(ONLY)' -bench 'LargestRequests/$(ONLY)' -benchtime 1x ./proxy/server -largest
 
 simulate: ## clusters in one process and simulated time: make simulate SEED=7 ROUNDS=100 (or TIME=1h)
 	SIM_SEED='$(SEED)' SIM_ROUNDS='$(if $(TIME),,$(or $(ROUNDS),100))' SIM_TIME='$(TIME)' LOCKSTEP_TEST_MUTANT='$(MUTANT)' \
 	  $(GO) test $(if $(MUTANT),-tags mutants) -count=1 -v -timeout 12h -run '^TestSimulate$$' ./internal/raftnode
 
 core: ## the tests against real Kafka brokers that cover most; WITH_RACE=1 finds races in the tests themselves
-	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' ./e2e/...
+	$(GO) test $(if $(WITH_RACE),$(RACE)) -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -run '$(CORE)' -skip '$(SKIP)' ./e2e/...
 
-nightly: ## everything that .ci/run leaves out, in some hours: make nightly STEPS='fuzz|chaos'
-	.ci/nightly
+# nightly runs the checks that have waited longest: make nightly BUDGET=30m STEPS='^(fuzz|chaos)'.
+# release-check runs those that have not passed on this commit. What cannot be installed, they name.
+.PHONY: release-check
+nightly release-check:
+	-.ci/install
+	$(GO) build -o bin/nightly ./internal/testkit/nightly
+	exec bin/nightly $(if $(filter release-check,$@),-release) -budget '$(BUDGET)' -steps "$$STEPS" -seed '$(SEED)' -record '$(RECORD)'
 
 e2e: ## against real Kafka brokers
 	$(GO) test -tags e2e -count=1 -v -p 1 -timeout $(E2E_TIMEOUT) -skip '$(LONG)' ./e2e/...
@@ -203,8 +217,8 @@ $(CURDIR)/.cache/helm-$(HELM_VERSION)/bin/helm:
 image: ## the container image, named by the version: make image IMAGE=registry.example/lockstep
 	deploy/image '$(IMAGE)'
 
-fuzz: ## every fuzz target for FUZZ_TIME, FUZZ_JOBS at once: make fuzz FUZZ_TIME=1h
-	.ci/fuzz $(FUZZ_TIME) $(FUZZ_JOBS)
+fuzz: ## every fuzz target for FUZZ_TIME, FUZZ_JOBS at once: make fuzz FUZZ_TIME=1h ONLY=FuzzRouter
+	.ci/fuzz $(FUZZ_TIME) $(FUZZ_JOBS) '$(ONLY)'
 
 man: build ## manual pages in bin/man
 	$(BIN) man --dir bin/man

@@ -52,7 +52,8 @@ func TestCompat(t *testing.T) {
 		runs = append(runs, r)
 	}
 	wanted := func(cl *compatClient, f *compatFeature) bool {
-		return (f.quick || !quick) && only.MatchString(cl.id()+"/"+f.name)
+		id := cl.id() + "/" + f.name
+		return (f.quick || !quick) && only.MatchString(id) && harness.InSlice(t, id)
 	}
 	// What kills nodes runs alone; the rest waits most of its time, so three
 	// clients share the machine.
@@ -96,7 +97,7 @@ func TestCompat(t *testing.T) {
 		said += "\n" + ct.markdown()
 	}
 	t.Log(said)
-	if path := os.Getenv("COMPAT_TABLE"); path != "" && !quick && os.Getenv("COMPAT_ONLY") == "" {
+	if path := os.Getenv("COMPAT_TABLE"); path != "" && !quick && os.Getenv("COMPAT_ONLY")+os.Getenv("E2E_SLICE") == "" {
 		if err := os.WriteFile(path, []byte(compatDocument(table, tools, apps, missing)), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,60 @@
+// Command nightly is make nightly and make release-check. It runs the steps of table.go that have
+// waited longest until its budget is spent, and remembers at which commit each last passed.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"regexp"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+func main() {
+	// A step has a session of its own, so a signal of the terminal reaches it only through here.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	steps, err := table(os.DirFS("."))
+	if err == nil {
+		err = command(ctx, os.Args[1:], ".", steps, os.Stdout)
+	}
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "nightly:", err)
+		os.Exit(1)
+	}
+}
+
+// command runs steps in the checkout at root, as the arguments say.
+func command(ctx context.Context, args []string, root string, steps []step, out io.Writer) error {
+	r := &runner{root: root, steps: steps, out: out, limit: stepLimit, grace: 15 * time.Second, now: time.Now}
+	flags := flag.NewFlagSet("nightly", flag.ContinueOnError)
+	flags.SetOutput(out)
+	flags.DurationVar(&r.budget, "budget", time.Hour, "how long to run; 0s only prints the record")
+	flags.BoolVar(&r.release, "release", false, "run only steps that have not passed on this commit, and fail until all have")
+	flags.StringVar(&r.dir, "record", ".cache/nightly", "the directory of the record and of the steps' output")
+	flags.StringVar(&r.seed, "seed", "", "the seed of chaos and the simulator; a new one if empty")
+	only := flags.String("steps", "", "a regular expression on the names of the steps to run")
+	err := flags.Parse(args)
+	if err != nil {
+		return err
+	}
+	if r.only, err = regexp.Compile(*only); err != nil {
+		return fmt.Errorf("STEPS is no regular expression: %w", err)
+	}
+	if r.budget < 0 {
+		return errors.New("BUDGET is negative: give a time such as 60m")
+	}
+	if r.seed == "" {
+		r.seed = strconv.Itoa(1 + rand.IntN(1_000_000_000))
+	} else if _, err := strconv.ParseUint(r.seed, 10, 63); err != nil {
+		return fmt.Errorf("SEED is no number from 0 on: %w", err)
+	}
+	return r.run(ctx)
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// guarded runs its argument, and ends its process group when descriptor 3 is closed at the other
+// end. So a step does not outlive this program even after kill -9.
+const guarded = `(read -r _ <&3; kill -TERM 0) & exec sh -c "$1" 3<&-`
+
+// narrowing are the variables that would make a step test less than its name says, or another build.
+var narrowing = regexp.MustCompile(`^(MAKEFLAGS|MFLAGS|MAKELEVEL|ONLY|SKIP|QUICK|ON|WRITE|FAULTS|BROKER|WITNESS|MUTANT|LOCKSTEP_BIN|` +
+	`E2E_(SLICE|POINT|MUTANT|FAULT|API|AS|BROKER)|(COMPAT|STRANGERS|LOSS|MOVE|CUTOFF)_(ONLY|QUICK|ON|WAY|WRITE|TABLE))=`)
+
+// execute runs a line of the shell in dir until it or ctx ends, and then ends all that it started.
+func execute(ctx context.Context, dir, line, log string, grace time.Duration) error {
+	out, err := os.Create(log)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	fmt.Fprintln(out, "$", line)
+	theirs, ours, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer theirs.Close()
+	defer ours.Close()
+	cmd := exec.Command("sh", "-c", guarded, "sh", line)
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = dir, out, out, []*os.File{theirs}
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), narrowing.MatchString)
+	// A session, since the tests give each node and broker a process group of its own.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	select {
+	case err = <-done:
+		endSession(cmd.Process.Pid, grace)
+		return err
+	case <-ctx.Done():
+		endSession(cmd.Process.Pid, grace)
+		<-done
+		return ctx.Err()
+	}
+}
+
+// endSession gives the processes of a session time to clean up, and then kills those that are left.
+func endSession(id int, grace time.Duration) {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	signalSession(id, syscall.SIGTERM)
+	for end := time.Now().Add(grace); len(members(id)) > 0 && time.Now().Before(end); {
+		<-tick.C
+	}
+	// Again and again, for one may just have started another. One that hangs in the kernel is given up.
+	for end := time.Now().Add(time.Minute); signalSession(id, syscall.SIGKILL) && time.Now().Before(end); {
+		<-tick.C
+	}
+}
+
+// signalSession says whether the session had a process. Without /proc it reaches the first
+// process group alone.
+func signalSession(id int, sig syscall.Signal) bool {
+	pids := members(id)
+	if _, err := os.Stat("/proc/self/stat"); err != nil {
+		_ = syscall.Kill(-id, sig) // it may be empty
+	}
+	for _, pid := range pids {
+		_ = syscall.Kill(pid, sig) // it may have ended since
+	}
+	return len(pids) > 0
+}
+
+// members lists the living processes of a session.
+func members(id int) (pids []int) {
+	paths, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is well formed
+	for _, path := range paths {
+		stat, _ := os.ReadFile(path) // empty if it has ended since
+		// pid (name) state parent group session ...; the name may hold anything.
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+		if err == nil && len(fields) > 3 && fields[0] != "Z" && fields[3] == strconv.Itoa(id) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/internal/testkit/mutant"
+)
+
+// step is one check. It must end within stepLimit on two cores.
+type step struct {
+	name    string
+	guess   time.Duration // its time, until the record knows better
+	needs   string        // programs, and "root"
+	command string        // for the shell; $SEED is the seed of the call
+}
+
+const (
+	minute  = time.Minute
+	kafka   = "java mvn"
+	clients = kafka + " kcat python3 node npm"
+)
+
+// table returns all steps. Those that never ran run in this order, so what is shipped comes first.
+func table(root fs.FS) ([]step, error) {
+	t, err := readTree(root)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(
+		[]step{
+			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
+			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+		},
+		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc " + kafka, "deploy/kubernetes-check %"}),
+		[]step{
+			{"chaos/kafka", 12 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
+			{"chaos/kafka-witness", 14 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
+			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
+			{"chaos/weak", 5 * minute, "", "make chaos SEED=$SEED DURATION=2m BROKER=weak"},
+			{"chaos/boltdb", 5 * minute, "", "E2E_LOG_STORE=boltdb make chaos SEED=$SEED DURATION=2m"},
+			{"failpoints", 8 * minute, "", "make failpoints"},
+			{"simulate", 11 * minute, "", "make simulate SEED=$SEED TIME=10m"},
+		},
+		each(mutant.List(), step{"mutants/%", minute, "", "E2E_MUTANT=% make mutants RUNS=1"}),
+		each(t.fuzzed, step{"fuzz/%", 6 * minute, "", "make fuzz ONLY=^%"}),
+		each(both, step{"witness/Failures/%", 10 * minute, kafka, e2e(".", "TestWitnessFailures/%")}),
+		each(both, step{"witness/LeaderKills/%", 7 * minute, kafka, e2e(".", "TestWitnessLeaderKills/%")}),
+		t.e2eSteps(),
+		each(parts(4), step{"compat/%", 10 * minute, clients, "E2E_SLICE=% " + e2e("compat", "TestCompat")}),
+		[]step{
+			{"coordinators/killed", 6 * minute, clients, "LOSS_WAY='^k' make coordinators"},
+			{"coordinators/others", 8 * minute, clients, "LOSS_WAY='^[^k]' make coordinators"},
+			{"cutoff/lockstep", 12 * minute, "python3 " + kafka, "make cutoff ONLY=lockstep"},
+			{"cutoff/native", 7 * minute, "python3 " + kafka, "make cutoff ONLY='native/(peers|power)'"},
+			{"core-race/A-K", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[^A-K]'"},
+			{"core-race/L-Z", 12 * minute, "cc " + kafka, "make core WITH_RACE=1 SKIP='^Test[A-K]'"},
+			// These measure, or are for trying things. One short run shows that they still work.
+			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
+			{"bench/large", 5 * minute, kafka, "make bench ROWS=large ROUNDS=1"},
+			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
+		},
+		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
+		each([]string{"A-C", "D", "E-L", "M-O"}, step{"largest/%", 12 * minute, "", "make largest ONLY='^[%]'"}),
+		[]step{
+			{"largest/others", 12 * minute, "", "make largest ONLY='^[^A-O]'"},
+			{"strangers/requests", 8 * minute, clients, "make strangers ONLY=requests"},
+		},
+		strangers("kgo", 4, kafka),
+		strangers("kafka-python", 3, "python3 "+kafka),
+		strangers("sarama", 4, kafka),
+		strangers("librdkafka", 10, "cargo cc c++ "+kafka),
+	), nil
+}
+
+// simulatorFinds wants a finding. A run that fails without one, as by not compiling, does not count.
+const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_SEED=[0-9]* SIM_ROUNDS=1:'`
+
+var both = []string{"embedded", "kafka"}
+
+// ownSteps are the tests of e2e that the table names, or runs by a target of the Makefile.
+// Each other test is a step by itself.
+var ownSteps = []string{
+	"TestFromOneToThree", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchFloor", "TestStrangers",
+}
+
+// longer has the minutes of the tests of e2e that take more than two.
+var longer = map[string]time.Duration{
+	"TestFailover": 5, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
+	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestScale": 8,
+	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5,
+}
+
+func (t *tree) e2eSteps() (steps []step) {
+	for _, test := range t.e2e {
+		if slices.Contains(ownSteps, test.name) {
+			continue
+		}
+		name := path.Join("e2e", test.folder, test.name)
+		if rest, ok := strings.CutPrefix(test.name, "TestWitness"); ok {
+			name = "witness/" + rest
+		}
+		steps = append(steps, step{name, max(longer[test.name], 2) * minute, kafka, e2e(test.folder, test.name)})
+	}
+	return steps
+}
+
+// e2e is the command for one test, or one subtest, of a folder of e2e.
+func e2e(folder, test string) string {
+	return fmt.Sprintf("go test -tags e2e -count=1 -v -timeout 19m -run '^%s$' ./%s", strings.ReplaceAll(test, "/", "$/^"), path.Join("e2e", folder))
+}
+
+func strangers(suite string, n int, needs string) []step {
+	return each(parts(n), step{"strangers/" + suite + "/%", 12 * minute, needs,
+		"E2E_SLICE=% " + e2e("compat", "TestStrangers/"+suite)})
+}
+
+// parts are the values of E2E_SLICE that together are a whole test.
+func parts(n int) (all []string) {
+	for i := range n {
+		all = append(all, fmt.Sprintf("%dof%d", i+1, n))
+	}
+	return all
+}
+
+// each makes a step of every value, which it puts in place of %.
+func each[S ~string](values []S, s step) (steps []step) {
+	for _, v := range values {
+		steps = append(steps, step{strings.ReplaceAll(s.name, "%", string(v)), s.guess, s.needs, strings.ReplaceAll(s.command, "%", string(v))})
+	}
+	return steps
+}
+
+// missing names what the step needs and this machine lacks.
+func (s step) missing() string {
+	return strings.Join(slices.DeleteFunc(strings.Fields(s.needs), func(need string) bool {
+		if need == "root" {
+			return os.Geteuid() == 0
+		}
+		_, err := exec.LookPath(need)
+		return err == nil
+	}), ", ")
+}
+
+// tree is what the table takes from the sources, so that nothing new is forgotten.
+type tree struct {
+	e2e       []e2eTest // behind the build tag; make test runs the others
+	fuzzed    []string  // the top folders that have fuzz targets
+	matrix    []string  // the tests of the authorization matrix, without TestMatrix
+	scenarios []string  // of deploy/kubernetes-check
+}
+
+type e2eTest struct{ folder, name string }
+
+var (
+	testFunc     = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w*)\(\w+ \*testing\.[TF]\)`)
+	e2eTag       = regexp.MustCompile(`(?m)^//go:build .*\be2e\b`)
+	scenarioList = regexp.MustCompile(`(?m)^scenarios=\((.+)\)`)
+)
+
+func readTree(root fs.FS) (*tree, error) {
+	script, err := fs.ReadFile(root, "deploy/kubernetes/scenarios.bash")
+	if err != nil {
+		return nil, fmt.Errorf("run this at the root of a checkout: %w", err)
+	}
+	list := scenarioList.FindSubmatch(script)
+	if list == nil {
+		return nil, errors.New("deploy/kubernetes/scenarios.bash has no line scenarios=(...)")
+	}
+	t := &tree{scenarios: strings.Fields(string(list[1]))}
+	return t, fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && name != "." && (d.Name()[0] == '.' || d.Name() == "testdata" || name == "data"):
+			return fs.SkipDir
+		case !strings.HasSuffix(name, "_test.go"):
+			return nil
+		}
+		text, err := fs.ReadFile(root, name)
+		for _, m := range testFunc.FindAllSubmatch(text, -1) {
+			t.add(path.Dir(name), string(m[1]), e2eTag.Match(text))
+		}
+		return err
+	})
+}
+
+func (t *tree) add(dir, name string, tagged bool) {
+	top, folder, _ := strings.Cut(dir, "/")
+	switch {
+	case strings.HasPrefix(name, "Fuzz"):
+		if !slices.Contains(t.fuzzed, top) {
+			t.fuzzed = append(t.fuzzed, top)
+		}
+	case top == "e2e" && tagged:
+		t.e2e = append(t.e2e, e2eTest{folder, name})
+	case dir == "proxy/server" && strings.HasPrefix(name, "TestMatrix"):
+		t.matrix = append(t.matrix, strings.TrimPrefix(name, "TestMatrix"))
+	}
+}
