@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
@@ -173,7 +174,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 		if err == nil && res.Verdict == fsm.Rejected {
 			err = &proxy.KafkaError{Code: res.Code, Message: res.Message}
 		}
-		if !errors.Is(err, raftnode.ErrUnknownOutcome) {
+		if !errors.Is(err, proposer.ErrUnknownOutcome) {
 			c.refusals.truncationResolved(r.Batch())
 		}
 		done <- err
@@ -182,7 +183,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errors.Join(raftnode.ErrUnknownOutcome, context.Cause(ctx))
+		return errors.Join(proposer.ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"lockstep/internal/watch"
 )
 
 // A follower stores every entry that it is sent. If it refused some, a new leader could commit
@@ -59,7 +57,7 @@ func (g *Group) NoteFollowers(rooms map[int32]*LogRoom) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.rooms = rooms
-	watch.Signal(g.batcher.wake)
+	g.proposer.Wake()
 }
 
 // noteStored implements transport.StoredFunc.
@@ -72,12 +70,12 @@ func (g *Group) noteStored(node int32, index uint64) {
 	}
 	fs.stored[node] = index
 	if len(fs.heldFor) > 0 {
-		watch.Signal(g.batcher.wake)
+		g.proposer.Wake()
 	}
 }
 
 // needsFullFollower reports whether a follower's log is full, and what is committed is not on a
-// majority without it. So a node that dies is missed at once. The batcher calls it.
+// majority without it. So a node that dies is missed at once. The proposer calls it.
 func (g *Group) needsFullFollower() bool {
 	fs, sizes, committed := &g.limiter.followers, &g.limiter.disk.sizes, g.Raft().CommitIndex()
 	fs.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode/repeatlog"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -20,14 +21,14 @@ import (
 
 // Group is one Raft group on this node.
 type Group struct {
-	ID      uint32
-	n       *Node
-	log     hclog.Logger
-	raftLog *repeatlog.Logger // log, as Raft gets it
-	machine *machine
-	limiter *raftLogLimiter
-	disk    diskUse
-	batcher *batcher
+	ID       uint32
+	n        *Node
+	log      hclog.Logger
+	raftLog  *repeatlog.Logger // log, as Raft gets it
+	machine  *machine
+	limiter  *raftLogLimiter
+	disk     diskUse
+	proposer *proposer.Proposer
 
 	// Leading is nil unless this node leads the group and has applied every earlier
 	// entry.
@@ -63,25 +64,13 @@ func newGroup(n *Node, id uint32) *Group {
 	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))
 	g.machine.log, g.machine.limit, g.machine.witness = g.log, g.share(n.cfg.Retention.LogLimitBytes), n.cfg.Self.Witness
-	g.batcher = newBatcher(n.cfg.EntryBytes, n.cfg.MaxInFlightEntries, g.applyEntry)
-	g.batcher.outcomes, g.batcher.log = &g.machine.outcomes, g.log
-	g.machine.onRefused = g.batcher.startOver
-	g.batcher.recordsHeld, g.batcher.leadership = g.recordsHeld, g.presentLeadership
-	g.batcher.observeWait = func(d time.Duration) { n.queued.Observe(d.Seconds()) }
+	g.proposer = g.newProposer()
+	g.machine.onRefused = g.proposer.StartOver
 	return g
 }
 
 // share is this group's part of a limit for all groups.
 func (g *Group) share(total int64) int64 { return max(total/int64(g.n.cfg.Groups), 1) }
-
-// recordsHeld reports whether records must wait because a log is over its limit: this
-// node's, or that of a follower which the majority needs. Only a leader holds them: any
-// other node rejects them at once, so that clients go to the leader.
-func (g *Group) recordsHeld() (held bool, roomChanged, leadingChanged <-chan struct{}) {
-	full, roomChanged := g.limiter.full.Changed()
-	leads, leadingChanged := g.Leading.Changed()
-	return leads != nil && (g.needsFullFollower() || full), roomChanged, leadingChanged
-}
 
 // Raft returns the running instance, nil before the node is a member.
 func (g *Group) Raft() *raft.Raft {
@@ -169,7 +158,7 @@ func (g *Group) start(ctx context.Context, s *stores) (err error) {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
-	g.wg.Go(func() { g.batcher.run(ctx) })
+	g.wg.Go(func() { g.proposer.Run(ctx) })
 	g.wg.Go(func() { g.watchLeading(ctx, notify) })
 	g.wg.Go(func() { g.watchLeader(ctx, r, changes) })
 	g.wg.Go(func() { g.limiter.run(ctx, r) })

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -356,7 +357,7 @@ func (n *Node) enter(ctx context.Context, admission joinAnswer, founders *raft.C
 	n.identity.Store(member)
 	n.setMemberProblem("")
 	err = n.startGroups()
-	if errors.Is(err, ErrStopped) {
+	if errors.Is(err, proposer.ErrStopped) {
 		return false, nil
 	}
 	return err == nil, err

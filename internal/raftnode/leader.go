@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
 
@@ -145,7 +146,7 @@ func (g *Group) changeReason(first bool, old, leader int32) string {
 func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 	r := g.Raft()
 	if r == nil || r.State() != raft.Leader {
-		return ErrNotLeader
+		return proposer.ErrNotLeader
 	}
 	server, ok := serverOf(g.Servers(), to)
 	if !ok || !server.Voter {
@@ -155,7 +156,7 @@ func (g *Group) Transfer(ctx context.Context, to int32, why string) error {
 		return fmt.Errorf("transfer Raft group %d to node %d: it accepts no connections; check its process and its internode port", g.ID, to)
 	}
 	leadership := g.Leading.Get()
-	defer g.batcher.handOver(ctx)()
+	defer g.proposer.BeginTransfer(ctx)()
 	note := transferNote{Group: g.ID, From: g.n.cfg.NodeID, To: to, Why: why}
 	g.setTransferNote(note)
 	g.n.notifyPeers(transport.MethodTransferNote, note)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 )
 
 // All nodes propose while the leader stops. Each proposal is in the catalog once, or its
@@ -44,7 +45,7 @@ func TestProposalsSurviveTheLeader(t *testing.T) {
 				r, err := n.Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindCreateTopic,
 					fsm.CreateTopic{Name: name, Partitions: 1, Groups: 1}))
 				switch {
-				case errors.Is(err, ErrUnknownOutcome):
+				case errors.Is(err, proposer.ErrUnknownOutcome):
 				case err != nil:
 					t.Errorf("submit at node %d: %v", id, err)
 				case r.Verdict != fsm.Done:
@@ -71,7 +72,7 @@ func TestProposalsSurviveTheLeader(t *testing.T) {
 	}
 }
 
-// After Close a node proposes nothing and returns ErrStopped.
+// After Close a node proposes nothing and returns proposer.ErrStopped.
 func TestSubmitAfterClose(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
@@ -80,7 +81,7 @@ func TestSubmitAfterClose(t *testing.T) {
 	c.waitReady()
 	c.stop(1)
 	_, err := n.Submit(c.ctx(), fsm.CatalogGroup, fsm.Control(fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: 1}))
-	if !errors.Is(err, ErrStopped) && !errors.Is(err, ErrNotLeader) {
+	if !errors.Is(err, proposer.ErrStopped) && !errors.Is(err, proposer.ErrNotLeader) {
 		t.Fatalf("after Close: %v", err)
 	}
 	if n.Catalog().Leading.Get() != nil {
@@ -90,7 +91,7 @@ func TestSubmitAfterClose(t *testing.T) {
 	ctx, cancel := context.WithTimeout(c.ctx(), 100*time.Millisecond)
 	defer cancel()
 	_, err = c.nodes[2].Submit(ctx, fsm.CatalogGroup, fsm.Control(fsm.KindDeleteTopic, fsm.DeleteTopic{Topic: 1}))
-	if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
+	if !errors.Is(err, proposer.ErrNotLeader) && !errors.Is(err, proposer.ErrUnknownOutcome) {
 		t.Fatalf("without a majority: %v", err)
 	}
 }

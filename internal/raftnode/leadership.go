@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
@@ -141,7 +142,7 @@ func (g *Group) HoldsLease() bool {
 func (g *Group) VerifyLeader(ctx context.Context) error {
 	r, l, since := g.Raft(), g.Leading.Get(), time.Now()
 	if r == nil || l == nil {
-		return ErrNotLeader
+		return proposer.ErrNotLeader
 	}
 	for {
 		err := awaitRaft(ctx, r.VerifyLeader)
@@ -149,7 +150,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case err != nil || g.Leading.Get() != l:
-			return ErrNotLeader
+			return proposer.ErrNotLeader
 		case g.majorityFollowed(l.Term, since):
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/kafkawire"
 )
 
@@ -54,7 +55,7 @@ func (c *testCluster) openLoad() {
 func (c *testCluster) load(total, size int) {
 	c.t.Helper()
 	err := c.tryLoad(total, size)
-	if errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome) {
+	if errors.Is(err, proposer.ErrNotLeader) || errors.Is(err, proposer.ErrUnknownOutcome) {
 		err = c.tryLoad(total, size)
 	}
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode/logsize"
 	"lockstep/internal/raftnode/snapstore"
 	"lockstep/internal/testkit/failpoint"
@@ -29,7 +30,7 @@ type machine struct {
 	applied    watch.Index   // the last entry with commands that was applied
 	installs   watch.Index   // counts the snapshots that leaders sent
 	incoming   atomic.Uint64 // index of a leader's snapshot that is on disk and not restored yet
-	outcomes   outcomeTracker
+	outcomes   proposer.Outcomes
 	checkpoint checkpoint
 	merged     mergeCounts
 	changes    changes
@@ -74,7 +75,7 @@ func (m *machine) Apply(l *raft.Log) any {
 		return nil
 	}
 	m.noteMerges(results)
-	m.outcomes.noteApplied(appliedEntry{l.Index, l.Term, results})
+	m.outcomes.NoteApplied(l.Index, l.Term, results)
 	m.publish(l.Index)
 	m.onProgress(len(l.Data) + logsize.EntryOverhead)
 	failpoint.Hit(failpoint.ApplyAfter)
@@ -179,7 +180,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if installed != 0 {
 		m.installs.Set(m.installs.Get() + 1)
 	}
-	m.outcomes.noteRestored(snap.Index)
+	m.outcomes.NoteRestored(snap.Index)
 	m.publish(snap.Index)
 	m.onProgress(0)
 	return nil

@@ -1,5 +1,5 @@
-// Package raftnode runs the Raft groups on one node: their stores, entering the cluster,
-// leadership, and proposing commands in batches.
+// Package raftnode runs the Raft groups on one node: their stores, entering the cluster, and
+// leadership. Each group has a proposer (package proposer).
 package raftnode
 
 import (
@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
 
@@ -152,7 +153,7 @@ func (n *Node) Open() error {
 		case !n.Member():
 			n.join(n.life.ctx)
 		case waitForBroker:
-			if err := n.startGroups(); err != nil && !errors.Is(err, ErrStopped) {
+			if err := n.startGroups(); err != nil && !errors.Is(err, proposer.ErrStopped) {
 				n.fail(err)
 			}
 		}
@@ -196,7 +197,7 @@ func (n *Node) startGroups() (err error) {
 	n.life.starting.Lock()
 	defer n.life.starting.Unlock()
 	if n.life.ctx.Err() != nil {
-		return ErrStopped
+		return proposer.ErrStopped
 	}
 	if err := n.savePlace(); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
 
@@ -93,7 +94,7 @@ func (g *Group) Remove(id string) error {
 func (g *Group) changeServers(f func(*raft.Raft) raft.IndexFuture) error {
 	r := g.Raft()
 	if r == nil || g.Leading.Get() == nil {
-		return ErrNotLeader
+		return proposer.ErrNotLeader
 	}
 	if err := f(r).Error(); err != nil {
 		return fmt.Errorf("change the members of Raft group %d: %w", g.ID, err)

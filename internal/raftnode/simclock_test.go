@@ -24,23 +24,6 @@ func (w *simWorld) checkClock(n *Node, sent time.Time) {
 	}
 }
 
-// A node leads, follows for a while, and leads again.
-func TestALeaderCountsOnlyItsOwnTime(t *testing.T) {
-	t.Parallel()
-	begin := time.Now()
-	first, second := &Leadership{Since: begin}, &Leadership{Since: begin.Add(20 * time.Second)}
-	b := newBatcher(100, 1, nil)
-	for _, step := range []struct {
-		leads    *Leadership
-		at, want time.Duration // in seconds
-	}{{first, 1, 1}, {first, 3, 2}, {second, 21, 1}, {second, 25, 4}, {nil, 30, 0}} {
-		b.leadership = func() *Leadership { return step.leads }
-		if got := b.advanceClock(begin.Add(step.at * time.Second)); got != step.want*time.Second {
-			t.Errorf("at second %d the clock advances by %s, want %d s", step.at, got, step.want)
-		}
-	}
-}
-
 // Leadership goes round among nodes that stay up, with and without a witness.
 func TestClockKeepsTimeWhileLeadersChange(t *testing.T) {
 	t.Parallel()

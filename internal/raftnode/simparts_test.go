@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/kafkawire"
 )
 
@@ -112,7 +113,7 @@ type simCounts struct {
 
 // simAttempt is one proposal of a batch.
 type simAttempt struct {
-	Batch
+	proposer.Batch
 	of       *simBatch
 	node     *Node
 	wasAcked bool          // when it began
@@ -124,7 +125,7 @@ func (w *simWorld) propose(n *Node, b *simBatch) *simAttempt {
 	b.attempts++
 	a := &simAttempt{of: b, node: n, wasAcked: b.acked, answered: make(chan struct{})}
 	w.mu.Unlock()
-	a.Batch = Batch{Part: b.part, Proposed: time.Now(), OutcomeTimeout: time.Second, Owner: a}
+	a.Batch = proposer.Batch{Part: b.part, Proposed: time.Now(), OutcomeTimeout: time.Second, Owner: a}
 	n.Group(1).ProposeBatch(loadTP, &a.Batch, w)
 	return a
 }
@@ -138,11 +139,11 @@ func (w *simWorld) withdraw(a *simAttempt) {
 
 var errSimWithdrawn = errors.New("withdrawn")
 
-// Failed implements Sink.
-func (w *simWorld) Failed(b *Batch, err error) { w.answer(b.Owner.(*simAttempt), nil, err) }
+// Failed implements proposer.Sink.
+func (w *simWorld) Failed(b *proposer.Batch, err error) { w.answer(b.Owner.(*simAttempt), nil, err) }
 
-// Committed implements Sink. The partition's next batches wait some milliseconds for the broker.
-func (w *simWorld) Committed(batches []*Batch, r *fsm.Result, stored func()) {
+// Committed implements proposer.Sink. The partition's next batches wait some milliseconds for the broker.
+func (w *simWorld) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
 	for _, b := range batches {
 		w.answer(b.Owner.(*simAttempt), r, nil)
 	}
@@ -176,7 +177,7 @@ func (w *simWorld) judge(a *simAttempt, command *fsm.Result, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b, r := a.of, a.Result
-	dropped := errors.Is(err, ErrNotLeader) || errors.Is(err, ErrStopped) || errors.Is(err, errSimWithdrawn)
+	dropped := errors.Is(err, proposer.ErrNotLeader) || errors.Is(err, proposer.ErrStopped) || errors.Is(err, errSimWithdrawn)
 	if dropped {
 		b.attempts--
 	}
@@ -311,7 +312,7 @@ func (c *simCrowd) burst(n *Node) {
 	var attempts []*simAttempt
 	for _, b := range all {
 		attempts = append(attempts, c.w.propose(n, b))
-		if c.rnd.IntN(8) == 0 { // the batcher takes what has come so far
+		if c.rnd.IntN(8) == 0 { // the proposer takes what has come so far
 			<-time.After(time.Microsecond)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/proposer"
 )
 
 // simTransactionsTP is in the load's group.
@@ -82,11 +83,11 @@ func (w *simWorld) count(f func(*simCounts)) {
 	f(&w.counts)
 }
 
-// Failed implements Sink.
-func (s *simStep) Failed(*Batch, error) { s.wait.Done() }
+// Failed implements proposer.Sink.
+func (s *simStep) Failed(*proposer.Batch, error) { s.wait.Done() }
 
-// Committed implements Sink.
-func (s *simStep) Committed(batches []*Batch, _ *fsm.Result, stored func()) {
+// Committed implements proposer.Sink.
+func (s *simStep) Committed(batches []*proposer.Batch, _ *fsm.Result, stored func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, b := range batches {
@@ -98,7 +99,7 @@ func (s *simStep) Committed(batches []*Batch, _ *fsm.Result, stored func()) {
 
 func (s *simStep) send(b simSent) {
 	s.wait.Add(1)
-	s.node.Group(1).ProposeBatch(simTransactionsTP, &Batch{Part: b.part, Transaction: b.in, Proposed: time.Now(), OutcomeTimeout: time.Second, Owner: b.simBatch}, s)
+	s.node.Group(1).ProposeBatch(simTransactionsTP, &proposer.Batch{Part: b.part, Transaction: b.in, Proposed: time.Now(), OutcomeTimeout: time.Second, Owner: b.simBatch}, s)
 }
 
 func simSubmit(n *Node, cmd fsm.Command) (fsm.Result, error) {

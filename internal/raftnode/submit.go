@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
 
@@ -52,7 +53,7 @@ type verdict struct {
 
 // Submit proposes a control command on the group's leader and returns the result. It tries
 // again with the next leader while the command was certainly not proposed. After
-// ErrUnknownOutcome the command may have been committed.
+// proposer.ErrUnknownOutcome the command may have been committed.
 func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.Result, error) {
 	g := n.Group(group)
 	if g == nil {
@@ -62,7 +63,7 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 		leader, leaderChanged := g.Leader.Changed()
 		leading, leadingChanged := g.Leading.Changed()
 		res, err := n.submitTo(ctx, g, leader, leading != nil, cmd)
-		if !errors.Is(err, ErrNotLeader) {
+		if !errors.Is(err, proposer.ErrNotLeader) {
 			return res, err
 		}
 		// The leader is not known, not reached or not ready. Try again when that changes, at
@@ -72,9 +73,9 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 		case <-leadingChanged:
 		case <-time.After(n.cfg.Timing.HeartbeatTimeout):
 		case <-ctx.Done():
-			return fsm.Result{}, fmt.Errorf("Raft group %d has no leader that can be reached: %w", group, ErrNotLeader)
+			return fsm.Result{}, fmt.Errorf("Raft group %d has no leader that can be reached: %w", group, proposer.ErrNotLeader)
 		case <-n.life.ctx.Done():
-			return fsm.Result{}, ErrStopped
+			return fsm.Result{}, proposer.ErrStopped
 		}
 	}
 }
@@ -84,7 +85,7 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	case leading:
 		return g.proposeAndWait(ctx, cmd)
 	case leader == 0 || leader == n.cfg.NodeID:
-		return fsm.Result{}, ErrNotLeader
+		return fsm.Result{}, proposer.ErrNotLeader
 	}
 	payload := binary.BigEndian.AppendUint32(nil, g.ID)
 	payload = append(payload, fsm.EncodeEntry(0, []fsm.Command{cmd})...)
@@ -93,16 +94,16 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 	case errors.Is(err, transport.ErrTooLarge): // no later try would do better
 		return g.refusal(cmd, err), nil
 	case errors.Is(err, transport.ErrNotSent):
-		return fsm.Result{}, ErrNotLeader
+		return fsm.Result{}, proposer.ErrNotLeader
 	case err != nil:
-		return fsm.Result{}, errors.Join(ErrUnknownOutcome, err)
+		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, err)
 	}
 	var v verdict
 	if err := json.Unmarshal(answer, &v); err != nil {
-		return fsm.Result{}, errors.Join(ErrUnknownOutcome, err)
+		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, err)
 	}
 	if v.NotLeader {
-		return fsm.Result{}, ErrNotLeader
+		return fsm.Result{}, proposer.ErrNotLeader
 	}
 	return fsm.Result{Kind: cmd.Kind, Verdict: v.Verdict, Code: v.Code, Message: v.Message, Topic: v.Topic, FirstProducerID: v.FirstN,
 		Revision: v.Revision, Codes: v.Codes}, nil
@@ -120,7 +121,7 @@ func (g *Group) proposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result
 	case o := <-ch:
 		return o.r, o.err
 	case <-ctx.Done():
-		return fsm.Result{}, errors.Join(ErrUnknownOutcome, context.Cause(ctx))
+		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 
@@ -143,7 +144,7 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	}
 	r, err := g.proposeAndWait(ctx, cmds[0])
 	switch {
-	case errors.Is(err, ErrNotLeader), errors.Is(err, ErrStopped):
+	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		return json.Marshal(verdict{NotLeader: true})
 	case err != nil:
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
@@ -55,7 +56,7 @@ func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {
 		return err
 	}
 	if !c.view.LeadershipConfirmed() {
-		return raftnode.ErrNotLeader
+		return proposer.ErrNotLeader
 	}
 	return nil
 }

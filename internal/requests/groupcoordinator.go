@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
@@ -163,7 +164,7 @@ func (l *groupsLog) Confirm(done func(error)) {
 	go func() {
 		err := l.c.leaderChecks[l.g.ID].wait(l.c.ctx, l.c.ctx.Done())
 		if r := l.g.Raft(); err == nil && (r == nil || r.CurrentTerm() != l.term) {
-			err = raftnode.ErrNotLeader // another node has coordinated in the meantime
+			err = proposer.ErrNotLeader // another node has coordinated in the meantime
 		}
 		done(err)
 	}()

@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/gather"
 	"lockstep/internal/monitor"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/testkit/mutant"
@@ -22,7 +23,7 @@ import (
 
 // pendingAppend is one batch between its proposal and its answer.
 type pendingAppend struct {
-	raftnode.Batch
+	proposer.Batch
 	of         *groupAppends
 	done       func(proxy.AppendResult)
 	idempotent bool // the next leader recognises the batch if it is sent again
@@ -33,7 +34,7 @@ type pendingAppend struct {
 	place int
 }
 
-// groupAppends carries out the appends to one Raft group. It is their raftnode.Sink.
+// groupAppends carries out the appends to one Raft group. It is their proposer.Sink.
 type groupAppends struct {
 	c         *Requests
 	group     *raftnode.Group
@@ -113,7 +114,7 @@ func (c *Requests) append(in *fsm.Transaction, topic *proxy.Topic, partition int
 	}
 	a := &pendingAppend{of: c.appends[g.ID], done: done, idempotent: batch.Batch.ProducerID() >= 0}
 	now := time.Now()
-	a.Batch = raftnode.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
+	a.Batch = proposer.Batch{Part: batch, Transaction: in, Proposed: now, OutcomeTimeout: outcomeTimeout(a.idempotent, deadline.Sub(now)), Owner: a}
 	a.of.deadlines.add(a, deadline)
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	if mutant.On(mutant.AckBeforeCommit) {
@@ -149,10 +150,10 @@ func outcomeTimeout(idempotent bool, left time.Duration) time.Duration {
 	return left
 }
 
-// Failed implements raftnode.Sink.
-func (ga *groupAppends) Failed(b *raftnode.Batch, err error) {
+// Failed implements proposer.Sink.
+func (ga *groupAppends) Failed(b *proposer.Batch, err error) {
 	switch a := b.Owner.(*pendingAppend); {
-	case errors.Is(err, raftnode.ErrNotLeader), errors.Is(err, raftnode.ErrStopped):
+	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		a.fail(kerr.NotLeaderForPartition.Code, "")
 	case mutant.On(mutant.TimeoutIsFailure):
 		a.fail(kerr.InvalidRecord.Code, "")
@@ -161,9 +162,9 @@ func (ga *groupAppends) Failed(b *raftnode.Batch, err error) {
 	}
 }
 
-// Committed implements raftnode.Sink. The batches that the command appended wait for the broker
+// Committed implements proposer.Sink. The batches that the command appended wait for the broker
 // together. A duplicate waits by itself, because its records are elsewhere.
-func (ga *groupAppends) Committed(batches []*raftnode.Batch, r *fsm.Result, stored func()) {
+func (ga *groupAppends) Committed(batches []*proposer.Batch, r *fsm.Result, stored func()) {
 	now, appended := time.Now(), make([]*pendingAppend, 0, len(batches))
 	for _, b := range batches {
 		a := b.Owner.(*pendingAppend)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -125,7 +126,7 @@ func (c *Requests) readIndex(ctx context.Context, g *raftnode.Group, leader int3
 // because a follower may have applied an entry, and shown it to clients, before this node.
 func (c *Requests) confirmedIndex(ctx context.Context, g *raftnode.Group) (uint64, error) {
 	if g.Leading.Get() == nil {
-		return 0, raftnode.ErrNotLeader
+		return 0, proposer.ErrNotLeader
 	}
 	if err := c.confirmLeader(ctx, g); err != nil {
 		return 0, err

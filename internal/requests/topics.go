@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/proposer"
 	"lockstep/proxy"
 )
 
@@ -18,9 +18,9 @@ import (
 func (c *Requests) Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error) {
 	r, err := c.node.Submit(ctx, group, fsm.Control(kind, body))
 	switch {
-	case errors.Is(err, raftnode.ErrNotLeader):
+	case errors.Is(err, proposer.ErrNotLeader):
 		return r, &proxy.KafkaError{Code: kerr.NotController.Code, Message: "the catalog has no leader that can be reached"}
-	case errors.Is(err, raftnode.ErrStopped):
+	case errors.Is(err, proposer.ErrStopped):
 		return r, errClosing
 	case err != nil:
 		return r, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "it is not known whether the change was made"}

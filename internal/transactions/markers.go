@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 )
 
@@ -138,7 +139,7 @@ func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAn
 			e.committed.end(failure(r, err))
 		})
 	}
-	if err := e.committed.wait(ctx, raftnode.ErrUnknownOutcome); err != nil {
+	if err := e.committed.wait(ctx, proposer.ErrUnknownOutcome); err != nil {
 		return answer, c.inGroup(q.Group, err)
 	}
 	for _, m := range e.result.Transaction.Markers {

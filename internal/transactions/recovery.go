@@ -8,7 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
-	"lockstep/internal/raftnode"
+	"lockstep/internal/proposer"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -103,7 +103,7 @@ func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (abo
 	})
 	raised := newPending()
 	g.Propose(fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: q.Floor}), func(r fsm.Result, err error) { raised.end(failure(r, err)) })
-	if err := raised.wait(ctx, raftnode.ErrUnknownOutcome); err != nil {
+	if err := raised.wait(ctx, proposer.ErrUnknownOutcome); err != nil {
 		return nil, c.inGroup(q.Group, err)
 	}
 	return aborted, nil

@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 
 // With nothing in flight a proposal is sent at once. Otherwise proposals are collected until
 // the entry in flight is answered.
-func TestBatcherSendsAtOnceThenCollects(t *testing.T) {
-	r := newBatcherRig(t, 1000, 4)
+func TestProposerSendsAtOnceThenCollects(t *testing.T) {
+	r := newRig(t, 1000, 4)
 	r.propose("a", 10)
 	first := r.entry()
 	wantNames(t, first, "a")
@@ -36,8 +36,8 @@ func TestBatcherSendsAtOnceThenCollects(t *testing.T) {
 
 // Full entries are sent beside others in flight, up to the limit. An entry exceeds its size
 // only for a single command.
-func TestBatcherFillsThePipeline(t *testing.T) {
-	r := newBatcherRig(t, 1000, 3)
+func TestProposerFillsThePipeline(t *testing.T) {
+	r := newRig(t, 1000, 3)
 	r.propose("a", 10)
 	a := r.entry()
 	r.propose("b", 600)
@@ -54,9 +54,9 @@ func TestBatcherFillsThePipeline(t *testing.T) {
 	r.none("three are in flight")
 }
 
-// With large entries fewer are in flight than maxInFlight.
-func TestBatcherBoundsBytesInFlight(t *testing.T) {
-	r := newBatcherRig(t, 1000, 8)
+// With large entries fewer are in flight than MaxInFlight.
+func TestProposerBoundsBytesInFlight(t *testing.T) {
+	r := newRig(t, 1000, 8)
 	for range 10 {
 		r.propose("large", 3000)
 	}
@@ -70,8 +70,8 @@ func TestBatcherBoundsBytesInFlight(t *testing.T) {
 }
 
 // Commands of one caller keep their order, whatever their sizes.
-func TestBatcherKeepsOrder(t *testing.T) {
-	r := newBatcherRig(t, 1000, 8)
+func TestProposerKeepsOrder(t *testing.T) {
+	r := newRig(t, 1000, 8)
 	const n = 500
 	for i := range n {
 		r.propose(fmt.Sprint(i), i*37%700)
@@ -96,8 +96,8 @@ func TestBatcherKeepsOrder(t *testing.T) {
 
 // At shutdown every proposal is answered once: with an unknown outcome if it was sent, else
 // with ErrStopped.
-func TestBatcherAnswersAllAtShutdown(t *testing.T) {
-	r := newBatcherRig(t, 100, 2)
+func TestProposerAnswersAllAtShutdown(t *testing.T) {
+	r := newRig(t, 100, 2)
 	r.propose("flying", 10)
 	r.entry()
 	r.propose("waiting", 10)
@@ -124,7 +124,7 @@ func TestProposalErrors(t *testing.T) {
 		{raft.ErrRaftShutdown, ErrUnknownOutcome},
 		{errors.New("write failed"), ErrUnknownOutcome},
 	} {
-		r := newBatcherRig(t, 100, 2)
+		r := newRig(t, 100, 2)
 		r.propose("a", 1)
 		r.entry().fail(tc.raft)
 		if err := r.answered("a"); !errors.Is(err, tc.want) || errors.Is(err, ErrNotLeader) != errors.Is(tc.want, ErrNotLeader) {
@@ -133,10 +133,10 @@ func TestProposalErrors(t *testing.T) {
 	}
 }
 
-// A step of the replicated clock is capped, never negative, and rounding loses no time.
-func TestBatcherClock(t *testing.T) {
+// An advance of the replicated clock is capped, never negative, and rounding loses no time.
+func TestProposerClock(t *testing.T) {
 	start := time.Now()
-	r := newBatcherRig(t, 100, 1)
+	r := newRig(t, 100, 1)
 	var sum time.Duration
 	for range 20 {
 		r.propose("x", 1)
@@ -148,28 +148,29 @@ func TestBatcherClock(t *testing.T) {
 	if real := time.Since(start); sum > real || sum < real-20*time.Millisecond {
 		t.Errorf("the entries say %s, the clock %s", sum, real)
 	}
-	b := newBatcher(100, 1, func(data []byte) (raft.ApplyFuture, uint64) {
+	cfg := testConfig(100, 1, func(data []byte) (raft.ApplyFuture, uint64) {
 		elapsed, _, err := fsm.DecodeEntry(data)
 		if err != nil || elapsed != fsm.MaxElapsedMs {
-			t.Errorf("a step of an hour became %d ms, %v", elapsed, err)
+			t.Errorf("an hour became %d ms, %v", elapsed, err)
 		}
 		f := &fakeFuture{done: make(chan struct{})}
 		f.fail(raft.ErrNotLeader)
 		return f, 7
 	})
-	b.leadership = func() *Leadership { return &Leadership{Since: time.Now().Add(-time.Hour)} }
+	cfg.LeadingSince = func() (time.Time, bool) { return time.Now().Add(-time.Hour), true }
+	b := New(cfg)
 	b.send(context.Background(), nil)
 	b.wg.Wait()
 }
 
 // While the log is over its limit, records wait in their order. Control commands do not wait.
-func TestBatcherHoldsRecords(t *testing.T) {
+func TestRecordsWaitForRoomInTheLog(t *testing.T) {
 	var mu sync.Mutex
-	held, room := true, make(chan struct{})
-	r := newHeldBatcherRig(t, 1000, 4, func() (bool, <-chan struct{}, <-chan struct{}) {
+	full, room := true, make(chan struct{})
+	r := newRigWithLog(t, 1000, 4, func() (bool, <-chan struct{}, <-chan struct{}) {
 		mu.Lock()
 		defer mu.Unlock()
-		return held, room, nil
+		return full, room, nil
 	})
 	r.proposeKind(fsm.KindAppend, "a", 10)
 	r.proposeKind(fsm.KindAppend, "b", 10)
@@ -183,7 +184,7 @@ func TestBatcherHoldsRecords(t *testing.T) {
 	}
 	r.none("the log is still full")
 	mu.Lock()
-	held = false
+	full = false
 	close(room)
 	room = make(chan struct{})
 	mu.Unlock()
@@ -200,23 +201,23 @@ func TestBatcherHoldsRecords(t *testing.T) {
 // The leader lost leadership after an entry was in its log. The proposer gets the entry's
 // outcome, and ErrUnknownOutcome if that is not known in time.
 func TestOutcomeAfterLostLeadership(t *testing.T) {
-	ok := func(r *batcherRig, f *fakeFuture, index, term uint64) {
+	ok := func(r *rig, f *fakeFuture, index, term uint64) {
 		f.commitResults()
-		r.b.outcomes.noteApplied(appliedEntry{index, term, f.results.([]fsm.Result)})
+		r.b.cfg.Outcomes.NoteApplied(index, term, f.results.([]fsm.Result))
 	}
 	for _, tc := range []struct {
 		name string
-		then func(r *batcherRig, f *fakeFuture)
+		then func(r *rig, f *fakeFuture)
 		want error
 	}{
-		{"the same term", func(r *batcherRig, f *fakeFuture) { ok(r, f, 9, 7) }, nil},
-		{"another term", func(r *batcherRig, f *fakeFuture) { ok(r, f, 9, 8) }, ErrNotLeader},
-		{"a later entry", func(r *batcherRig, f *fakeFuture) { ok(r, f, 10, 8) }, ErrNotLeader},
-		{"a snapshot", func(r *batcherRig, f *fakeFuture) { r.b.outcomes.noteRestored(12) }, ErrUnknownOutcome},
-		{"an earlier entry", func(r *batcherRig, f *fakeFuture) { ok(r, f, 8, 7); r.stop() }, ErrUnknownOutcome},
+		{"the same term", func(r *rig, f *fakeFuture) { ok(r, f, 9, 7) }, nil},
+		{"another term", func(r *rig, f *fakeFuture) { ok(r, f, 9, 8) }, ErrNotLeader},
+		{"a later entry", func(r *rig, f *fakeFuture) { ok(r, f, 10, 8) }, ErrNotLeader},
+		{"a snapshot", func(r *rig, f *fakeFuture) { r.b.cfg.Outcomes.NoteRestored(12) }, ErrUnknownOutcome},
+		{"an earlier entry", func(r *rig, f *fakeFuture) { ok(r, f, 8, 7); r.stop() }, ErrUnknownOutcome},
 	} {
 		for _, before := range []bool{true, false} {
-			r := newBatcherRig(t, 100, 2)
+			r := newRig(t, 100, 2)
 			r.patience = testWait
 			r.propose("a", 1)
 			f := r.entry()
@@ -232,7 +233,7 @@ func TestOutcomeAfterLostLeadership(t *testing.T) {
 				t.Errorf("%s, before %v: %v, want %v", tc.name, before, err, tc.want)
 			}
 			r.stop()
-			if n := len(r.b.outcomes.waiting); n != 0 {
+			if n := len(r.b.cfg.Outcomes.waiting); n != 0 {
 				t.Errorf("%s: %d wait for ever", tc.name, n)
 			}
 		}

@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"errors"
@@ -11,13 +11,13 @@ import (
 // A leader that accepts no records does not keep the batches of clients that gave up.
 func TestWithdrawnProposalsAreDropped(t *testing.T) {
 	t.Parallel()
-	held := new(atomic.Bool)
-	held.Store(true)
+	full := new(atomic.Bool)
+	full.Store(true)
 	room := make(chan struct{})
-	r := newHeldBatcherRig(t, 1000, 2, func() (bool, <-chan struct{}, <-chan struct{}) { return held.Load(), room, nil })
+	r := newRigWithLog(t, 1000, 2, func() (bool, <-chan struct{}, <-chan struct{}) { return full.Load(), room, nil })
 	answers := make(chan error, 100)
 	propose := func(body string) (withdraw func()) {
-		return r.b.propose(fsm.TP{}, fsm.Command{Kind: fsm.KindAppend, Body: []byte(body)}, testWait, func(_ fsm.Result, err error) { answers <- err })
+		return r.b.Propose(fsm.TP{}, fsm.Command{Kind: fsm.KindAppend, Body: []byte(body)}, testWait, func(_ fsm.Result, err error) { answers <- err })
 	}
 	keep := propose("kept")
 	var withdraw []func()
@@ -41,7 +41,7 @@ func TestWithdrawnProposalsAreDropped(t *testing.T) {
 	}
 
 	// there is room: the remaining batch is sent, and can no longer be withdrawn
-	held.Store(false)
+	full.Store(false)
 	close(room)
 	f := r.entry()
 	keep()
@@ -50,7 +50,7 @@ func TestWithdrawnProposalsAreDropped(t *testing.T) {
 	}
 	select {
 	case err := <-answers:
-		t.Errorf("what is under way was answered: %v", err)
+		t.Errorf("what is in flight was answered: %v", err)
 	default:
 	}
 }

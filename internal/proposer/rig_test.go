@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"bytes"
@@ -8,10 +8,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
 )
+
+// testWait only ends a test that hangs.
+const testWait = 30 * time.Second
+
+// testConfig is of a leader whose log has room.
+func testConfig(entryBytes, inFlight int, apply func([]byte) (raft.ApplyFuture, uint64)) Config {
+	since := time.Now()
+	return Config{EntryBytes: entryBytes, MaxInFlight: inFlight, Apply: apply, Outcomes: new(Outcomes),
+		LeadingSince: func() (time.Time, bool) { return since, true },
+		LogFull:      func() (bool, <-chan struct{}, <-chan struct{}) { return false, nil, nil },
+		ObserveWait:  func(time.Duration) {}, Logger: hclog.NewNullLogger()}
+}
 
 // fakeFuture is an entry that the test answers.
 type fakeFuture struct {
@@ -43,10 +56,10 @@ func (f *fakeFuture) commit() {
 
 func (f *fakeFuture) fail(err error) { f.err = err; close(f.done) }
 
-// batcherRig runs a batcher over futures that the test answers.
-type batcherRig struct {
+// rig runs a proposer over futures that the test answers.
+type rig struct {
 	t       *testing.T
-	b       *batcher
+	b       *Proposer
 	entries chan *fakeFuture
 	cancel  context.CancelFunc
 	ended   chan struct{}
@@ -58,15 +71,15 @@ type batcherRig struct {
 	patience time.Duration
 }
 
-func newBatcherRig(t *testing.T, entryBytes, inFlight int) *batcherRig {
+func newRig(t *testing.T, entryBytes, inFlight int) *rig {
 	t.Helper()
-	return newHeldBatcherRig(t, entryBytes, inFlight, nil)
+	return newRigWithLog(t, entryBytes, inFlight, nil)
 }
 
-func newHeldBatcherRig(t *testing.T, entryBytes, inFlight int, hold func() (bool, <-chan struct{}, <-chan struct{})) *batcherRig {
+func newRigWithLog(t *testing.T, entryBytes, inFlight int, logFull func() (bool, <-chan struct{}, <-chan struct{})) *rig {
 	t.Helper()
-	r := &batcherRig{t: t, entries: make(chan *fakeFuture, 1000), ended: make(chan struct{}), answers: make(map[string][]error)}
-	r.b = newBatcher(entryBytes, inFlight, func(data []byte) (raft.ApplyFuture, uint64) {
+	r := &rig{t: t, entries: make(chan *fakeFuture, 1000), ended: make(chan struct{}), answers: make(map[string][]error)}
+	cfg := testConfig(entryBytes, inFlight, func(data []byte) (raft.ApplyFuture, uint64) {
 		elapsed, cmds, err := fsm.DecodeEntry(data)
 		if err != nil {
 			t.Errorf("the entry does not parse: %v", err)
@@ -75,36 +88,35 @@ func newHeldBatcherRig(t *testing.T, entryBytes, inFlight int, hold func() (bool
 		r.entries <- f
 		return f, 7
 	})
-	leads := &Leadership{Since: time.Now()}
-	r.b.leadership = func() *Leadership { return leads }
-	if hold != nil {
-		r.b.recordsHeld = hold
+	if logFull != nil {
+		cfg.LogFull = logFull
 	}
+	r.b = New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
 	go func() {
 		defer close(r.ended)
-		r.b.run(ctx)
+		r.b.Run(ctx)
 	}()
 	t.Cleanup(r.stop)
 	return r
 }
 
-func (r *batcherRig) stop() {
+func (r *rig) stop() {
 	r.cancel()
 	select {
 	case <-r.ended:
 	case <-time.After(testWait):
-		r.t.Error("the batcher does not end")
+		r.t.Error("the proposer does not end")
 	}
 }
 
 // propose queues a command whose body is name padded to size.
-func (r *batcherRig) propose(name string, size int) { r.proposeKind(fsm.KindOpen, name, size) }
+func (r *rig) propose(name string, size int) { r.proposeKind(fsm.KindOpen, name, size) }
 
-func (r *batcherRig) proposeKind(kind fsm.Kind, name string, size int) {
+func (r *rig) proposeKind(kind fsm.Kind, name string, size int) {
 	body := append([]byte(name+"|"), bytes.Repeat([]byte{'.'}, size)...)
-	r.b.propose(fsm.TP{}, fsm.Command{Kind: kind, Body: body}, r.patience, func(res fsm.Result, err error) {
+	r.b.Propose(fsm.TP{}, fsm.Command{Kind: kind, Body: body}, r.patience, func(res fsm.Result, err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if err == nil && res.BaseOffset != int64(len(body)) {
@@ -115,7 +127,7 @@ func (r *batcherRig) proposeKind(kind fsm.Kind, name string, size int) {
 	})
 }
 
-func (r *batcherRig) entry() *fakeFuture {
+func (r *rig) entry() *fakeFuture {
 	r.t.Helper()
 	select {
 	case f := <-r.entries:
@@ -126,8 +138,8 @@ func (r *batcherRig) entry() *fakeFuture {
 	}
 }
 
-// none checks that nothing is sent. sync waits until the batcher has seen all proposals.
-func (r *batcherRig) none(why string) {
+// none checks that nothing is sent. sync waits until the proposer has seen all proposals.
+func (r *rig) none(why string) {
 	r.t.Helper()
 	// After two wake-ups through a channel of capacity 1 the loop has seen everything that was
 	// queued before the first.
@@ -135,7 +147,7 @@ func (r *batcherRig) none(why string) {
 		select {
 		case r.b.wake <- struct{}{}:
 		case <-time.After(testWait):
-			r.t.Fatal("the batcher does not listen")
+			r.t.Fatal("the proposer does not listen")
 		}
 	}
 	select {
@@ -153,7 +165,7 @@ func names(f *fakeFuture) (out []string) {
 	return out
 }
 
-func (r *batcherRig) answered(name string) error {
+func (r *rig) answered(name string) error {
 	r.t.Helper()
 	deadline := time.After(testWait)
 	tick := time.NewTicker(time.Millisecond)

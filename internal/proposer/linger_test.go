@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"encoding/binary"
@@ -15,9 +15,9 @@ import (
 	"lockstep/kafkawire"
 )
 
-// flowRig is a batcher with a state machine, whose broker the test plays.
-type flowRig struct {
-	*batcherRig
+// brokerRig is a proposer with a state machine, whose broker the test plays.
+type brokerRig struct {
+	*rig
 	state   *fsm.Group
 	leading watch.Value[int]
 	stored  chan func()
@@ -25,9 +25,9 @@ type flowRig struct {
 	once    sync.Map    // of *Batch
 }
 
-func newFlowRig(t *testing.T) *flowRig {
-	r := &flowRig{state: fsm.NewGroup(1), stored: make(chan func(), 100), told: make(chan string, 100)}
-	r.batcherRig = newHeldBatcherRig(t, 1<<20, 8, func() (bool, <-chan struct{}, <-chan struct{}) {
+func newBrokerRig(t *testing.T) *brokerRig {
+	r := &brokerRig{state: fsm.NewGroup(1), stored: make(chan func(), 100), told: make(chan string, 100)}
+	r.rig = newRigWithLog(t, 1<<20, 8, func() (bool, <-chan struct{}, <-chan struct{}) {
 		_, changed := r.leading.Changed()
 		return false, nil, changed
 	})
@@ -37,16 +37,16 @@ func newFlowRig(t *testing.T) *flowRig {
 	return r
 }
 
-func (r *flowRig) tell(b *Batch, what any) {
+func (r *brokerRig) tell(b *Batch, what any) {
 	if _, twice := r.once.LoadOrStore(b, true); twice {
 		r.t.Errorf("%s is answered twice", b.Owner)
 	}
 	r.told <- fmt.Sprint(b.Owner, " ", what)
 }
 
-func (r *flowRig) Failed(b *Batch, err error) { r.tell(b, err) }
+func (r *brokerRig) Failed(b *Batch, err error) { r.tell(b, err) }
 
-func (r *flowRig) Committed(batches []*Batch, _ *fsm.Result, stored func()) {
+func (r *brokerRig) Committed(batches []*Batch, _ *fsm.Result, stored func()) {
 	r.stored <- stored
 	for _, b := range batches {
 		r.tell(b, b.Result.BaseOffset)
@@ -54,7 +54,7 @@ func (r *flowRig) Committed(batches []*Batch, _ *fsm.Result, stored func()) {
 }
 
 // batch returns a plain batch of one record.
-func (r *flowRig) batch(name string, codec int8, size int) *Batch {
+func (r *brokerRig) batch(name string, codec int8, size int) *Batch {
 	payload := append(binary.AppendVarint([]byte{1}, int64(size)), make([]byte, size+1)...) // no key, no headers
 	raw, err := kafkawire.AppendBatch(nil, codec, []kafkawire.Record{{TimestampMs: 5, Payload: payload}}, -1, -1, -1)
 	part, rejection := kafkawire.CheckPart(raw, &kafkawire.Limits{MaxMergedBytes: 1000})
@@ -64,19 +64,19 @@ func (r *flowRig) batch(name string, codec int8, size int) *Batch {
 	return &Batch{Part: part, Owner: name, Proposed: time.Now(), OutcomeTimeout: testWait}
 }
 
-func (r *flowRig) send(partition int32, b *Batch) *Batch {
-	r.b.proposeBatch(fsm.TP{Topic: 1, Partition: partition}, b, r)
+func (r *brokerRig) send(partition int32, b *Batch) *Batch {
+	r.b.ProposeBatch(fsm.TP{Topic: 1, Partition: partition}, b, r)
 	return b
 }
 
-func (r *flowRig) small(names ...string) {
+func (r *brokerRig) small(names ...string) {
 	for _, name := range names {
 		r.send(0, r.batch(name, 0, 10))
 	}
 }
 
 // commit commits entries until they had commands with these numbers of parts; 0 is a lone batch.
-func (r *flowRig) commit(parts ...int32) {
+func (r *brokerRig) commit(parts ...int32) {
 	r.t.Helper()
 	var got []int32
 	for len(got) < len(parts) {
@@ -96,7 +96,7 @@ func (r *flowRig) commit(parts ...int32) {
 	}
 }
 
-func (r *flowRig) hears(want ...string) {
+func (r *brokerRig) hears(want ...string) {
 	r.t.Helper()
 	var got []string
 	for range want {
@@ -112,9 +112,9 @@ func (r *flowRig) hears(want ...string) {
 	}
 }
 
-// busyFlowRig returns a rig in which the broker lacks one batch of partition 0.
-func busyFlowRig(t *testing.T) *flowRig {
-	r := newFlowRig(t)
+// busyBrokerRig returns a rig in which the broker lacks one batch of partition 0.
+func busyBrokerRig(t *testing.T) *brokerRig {
+	r := newBrokerRig(t)
 	r.small("a")
 	r.commit(0)
 	r.hears("a 0")
@@ -122,7 +122,7 @@ func busyFlowRig(t *testing.T) *flowRig {
 }
 
 func TestBatchesWaitForTheBrokerAndMerge(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	r.small("b", "c", "d")
 	r.none("the broker lacks a")
 	r.send(1, r.batch("other", 0, 10))
@@ -135,13 +135,13 @@ func TestBatchesWaitForTheBrokerAndMerge(t *testing.T) {
 	(<-r.stored)()
 	r.b.mu.Lock()
 	defer r.b.mu.Unlock()
-	if len(r.b.pacing.flows) != 0 {
-		t.Errorf("%d idle partitions are remembered", len(r.b.pacing.flows))
+	if len(r.b.linger.partitions) != 0 {
+		t.Errorf("%d idle partitions are remembered", len(r.b.linger.partitions))
 	}
 }
 
 func TestLoneBatchIsProposedAsItCame(t *testing.T) {
-	r := newFlowRig(t)
+	r := newBrokerRig(t)
 	b := r.send(0, r.batch("a", 1, 10))
 	want := fsm.EncodeEntry(0, []fsm.Command{fsm.AppendCommand(fsm.TP{Topic: 1}, b.Batch)})
 	if got := fsm.EncodeEntry(0, r.entry().cmds); !slices.Equal(got, want) {
@@ -149,20 +149,20 @@ func TestLoneBatchIsProposedAsItCame(t *testing.T) {
 	}
 }
 
-func TestFullBundlesGoUpToALimit(t *testing.T) {
-	r := busyFlowRig(t)
-	for i := range 12 { // two fill a bundle
+func TestFullMergedBatchesGoUpToALimit(t *testing.T) {
+	r := busyBrokerRig(t)
+	for i := range 12 { // two fill a merged batch
 		r.send(0, r.batch(fmt.Sprint(i), 0, 350))
 	}
 	r.commit(2, 2, 2, 2)
-	r.none("five are under way")
+	r.none("five are in flight")
 	(<-r.stored)()
 	r.commit(2)
-	r.none("the last bundle may still grow")
+	r.none("the last merged batch may still grow")
 }
 
 func TestWhatCannotMergeDoesNotWait(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	r.small("b", "c")
 	r.send(0, r.batch("large", 0, 900))
 	r.commit(2, 0)
@@ -171,32 +171,32 @@ func TestWhatCannotMergeDoesNotWait(t *testing.T) {
 	r.send(0, r.batch("lz4", 3, 10))
 	r.commit(0)
 	r.hears("gzip 4")
-	r.b.propose(fsm.TP{Topic: 1}, fsm.Control(fsm.KindRefusedBatch, fsm.RefusedBatch{}), testWait, func(fsm.Result, error) {})
+	r.b.Propose(fsm.TP{Topic: 1}, fsm.Control(fsm.KindRefusedBatch, fsm.RefusedBatch{}), testWait, func(fsm.Result, error) {})
 	if f := r.entry(); f.cmds[0].Kind != fsm.KindAppend {
 		t.Errorf("command %d overtook a batch", f.cmds[0].Kind)
 	}
 }
 
 func TestWithdrawnPartIsLeftOut(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	only := r.send(0, r.batch("only", 0, 10))
-	if !r.b.withdrawBatch(only) || r.b.withdrawBatch(only) {
+	if !r.b.Withdraw(only) || r.b.Withdraw(only) {
 		t.Fatal("a waiting batch is not withdrawn once")
 	}
 	r.small("b")
 	gone, last := r.send(0, r.batch("gone", 0, 10)), r.send(0, r.batch("c", 0, 10))
-	r.b.withdrawBatch(gone)
+	r.b.Withdraw(gone)
 	(<-r.stored)()
 	r.commit(2)
 	r.hears("b 1", "c 2")
-	if r.b.withdrawBatch(last) {
+	if r.b.Withdraw(last) {
 		t.Error("a committed batch was withdrawn")
 	}
 }
 
 // The broker of a node that lost leadership may never report. Each part has its own patience.
 func TestLostLeadershipEndsTheWait(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	hasty := r.batch("hasty", 0, 10)
 	hasty.OutcomeTimeout = time.Millisecond
 	r.send(0, hasty)
@@ -207,12 +207,12 @@ func TestLostLeadershipEndsTheWait(t *testing.T) {
 	f.index = 9
 	f.fail(raft.ErrLeadershipLost)
 	r.hears("hasty " + ErrUnknownOutcome.Error())
-	r.b.outcomes.noteApplied(appliedEntry{9, 7, []fsm.Result{{Verdict: fsm.Appended, BaseOffset: 1}}})
+	r.b.cfg.Outcomes.NoteApplied(9, 7, []fsm.Result{{Verdict: fsm.Appended, BaseOffset: 1}})
 	r.hears("patient 2")
 }
 
 func TestStopAnswersWaitingParts(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	r.small("b", "c")
 	r.stop()
 	r.small("d")
@@ -221,7 +221,7 @@ func TestStopAnswersWaitingParts(t *testing.T) {
 
 // If a part cannot be read, its neighbours send theirs again, and those go alone.
 func TestUnreadablePartStopsMerging(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	r.small("b")
 	r.send(0, r.batch("bad", 0, 10)).Batch[kafkawire.BatchHeaderLen] = 0x7e
 	(<-r.stored)()
@@ -236,29 +236,29 @@ func TestUnreadablePartStopsMerging(t *testing.T) {
 
 // What waits behind a truncated batch would overtake it when that is sent again.
 func TestTruncationFailsWhatWaits(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	r.small("b", "c")
-	r.b.startOver(fsm.TP{Topic: 1})
+	r.b.StartOver(fsm.TP{Topic: 1})
 	r.hears("b "+ErrNotLeader.Error(), "c "+ErrNotLeader.Error())
 	(<-r.stored)()
 	r.none("nothing is left")
 }
 
-func TestHandOverProposesWhatWaits(t *testing.T) {
-	r := busyFlowRig(t)
+func TestTransferProposesWhatWaits(t *testing.T) {
+	r := busyBrokerRig(t)
 	r.small("b", "c")
-	resume := r.b.handOver(t.Context())
+	resume := r.b.BeginTransfer(t.Context())
 	r.commit(2)
 	r.small("d")
 	r.commit(0)
 	resume()
 	r.small("e")
-	r.none("the hand-over failed, and the broker still lacks batches")
+	r.none("the transfer failed, and the broker still lacks batches")
 }
 
 // A batch that waited for the broker twice counts with both times.
 func TestBrokerDelay(t *testing.T) {
-	r := busyFlowRig(t)
+	r := busyBrokerRig(t)
 	const took = 20 * time.Millisecond
 	r.small("b")
 	watch.Pause(t.Context(), took)
@@ -267,7 +267,7 @@ func TestBrokerDelay(t *testing.T) {
 	r.hears("b 1")
 	watch.Pause(t.Context(), took)
 	(<-r.stored)()
-	if delay, again := r.b.takeDelay(), r.b.takeDelay(); delay < 2*took || again != 0 {
+	if delay, again := r.b.BrokerDelay(), r.b.BrokerDelay(); delay < 2*took || again != 0 {
 		t.Errorf("%s, then %s", delay, again)
 	}
 }

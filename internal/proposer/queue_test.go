@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"fmt"
@@ -104,7 +104,7 @@ func TestProposalsKeepTheOrderOfPartitions(t *testing.T) {
 	}
 }
 
-// While records are held, control commands go first. Commands of consumer groups keep their
+// While a log is full, control commands go first. Commands of consumer groups keep their
 // order: no generation passes an earlier commit.
 func TestConsumerGroupCommandsKeepOrder(t *testing.T) {
 	var q proposals

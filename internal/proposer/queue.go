@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"slices"
@@ -68,7 +68,7 @@ func (q *proposals) withdraw(p *proposal) {
 	from := q.queueOf(p)
 	from.bytes -= p.size()
 	q.noteRemoved(p)
-	p.cmd, p.bundle = fsm.Command{}, nil
+	p.cmd, p.merged = fsm.Command{}, nil
 	if from.withdrawn++; 2*from.withdrawn > len(from.items) {
 		from.compact()
 	}
@@ -157,12 +157,12 @@ func (q *proposals) nextControl(entryBytes int) []*proposal {
 	return q.dequeued(batch)
 }
 
-// takeBatchesOf takes the bundles of a partition.
+// takeBatchesOf takes the merged batches of a partition.
 func (q *proposals) takeBatchesOf(tp fsm.TP) (taken []*proposal) {
 	for _, from := range []*proposalQueue{&q.small, &q.large} {
 		from.compact()
 		from.items = slices.DeleteFunc(from.items, func(p *proposal) bool {
-			if p.tp != tp || p.bundle == nil {
+			if p.tp != tp || p.merged == nil {
 				return false
 			}
 			taken, from.bytes = append(taken, p), from.bytes-p.size()

@@ -1,8 +1,13 @@
-package raftnode
+package proposer
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
 )
@@ -16,11 +21,11 @@ type entryOutcome struct {
 	err     error // ErrNotLeader: certainly not committed; or ErrUnknownOutcome
 }
 
-// outcomeTracker reports what happened to an entry whose leader lost leadership before Raft
+// Outcomes reports what happened to an entry whose leader lost leadership before Raft
 // answered. The state machine sees every committed entry in order. An entry is committed if and
 // only if the applied entry at its index has the same term (Raft section 5.3, log matching).
-// Any goroutine may call its methods.
-type outcomeTracker struct {
+// The zero value is ready. Any goroutine may call its methods.
+type Outcomes struct {
 	mu          sync.Mutex     // guards what follows
 	inFlight    int            // proposals that may still ask
 	recent      []appliedEntry // entries applied while inFlight was above 0, in order
@@ -42,13 +47,13 @@ type outcomeWaiter struct {
 
 // beginProposal must be called before an entry is given to Raft. Its index is then above every
 // entry applied so far. endProposal must be called when its outcome is no longer needed.
-func (t *outcomeTracker) beginProposal() {
+func (t *Outcomes) beginProposal() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.inFlight++
 }
 
-func (t *outcomeTracker) endProposal() {
+func (t *Outcomes) endProposal() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.inFlight--; t.inFlight == 0 {
@@ -58,7 +63,7 @@ func (t *outcomeTracker) endProposal() {
 
 // outcomeOf returns a channel that receives the outcome of an entry, and a function that gives
 // up. Call it between beginProposal and endProposal.
-func (t *outcomeTracker) outcomeOf(index, term uint64) (<-chan entryOutcome, func()) {
+func (t *Outcomes) outcomeOf(index, term uint64) (<-chan entryOutcome, func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ch := make(chan entryOutcome, 1)
@@ -96,14 +101,15 @@ func (a appliedEntry) outcomeIn(term uint64) entryOutcome {
 	return entryOutcome{results: a.results}
 }
 
-func (t *outcomeTracker) forget(ch chan<- entryOutcome) {
+func (t *Outcomes) forget(ch chan<- entryOutcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.waiting = slices.DeleteFunc(t.waiting, func(w outcomeWaiter) bool { return w.answer == ch })
 }
 
-// noteApplied is called by Raft's FSM goroutine for every entry with commands.
-func (t *outcomeTracker) noteApplied(a appliedEntry) {
+// NoteApplied is called by Raft's FSM goroutine for every entry with commands.
+func (t *Outcomes) NoteApplied(index, term uint64, results []fsm.Result) {
+	a := appliedEntry{index, term, results}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lastIndex = a.index
@@ -124,8 +130,8 @@ func (t *outcomeTracker) noteApplied(a appliedEntry) {
 	})
 }
 
-// noteRestored is called for a leader's snapshot. The entries that it replaces are not known.
-func (t *outcomeTracker) noteRestored(index uint64) {
+// NoteRestored is called for a leader's snapshot. The entries that it replaces are not known.
+func (t *Outcomes) NoteRestored(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lastIndex, t.unknownUpTo = max(t.lastIndex, index), max(t.unknownUpTo, index)
@@ -133,7 +139,7 @@ func (t *outcomeTracker) noteRestored(index uint64) {
 }
 
 // answerUpTo answers those that wait for an entry up to index. Called with t.mu held.
-func (t *outcomeTracker) answerUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
+func (t *Outcomes) answerUpTo(index uint64, say func(outcomeWaiter) entryOutcome) {
 	var left []outcomeWaiter
 	for _, w := range t.waiting {
 		if w.index > index {
@@ -143,4 +149,75 @@ func (t *outcomeTracker) answerUpTo(index uint64, say func(outcomeWaiter) entryO
 		w.answer <- say(w)
 	}
 	t.waiting = left
+}
+
+// answer answers the proposals that have no answer yet.
+func answer(proposals []*proposal, o entryOutcome) {
+	for i, p := range proposals {
+		if o.err != nil {
+			p.answer(nil, o.err)
+		} else {
+			p.answer(&o.results[i], nil)
+		}
+	}
+}
+
+// resolve answers an entry whose leader lost leadership after it was in the log. It waits until
+// the outcome is known. It answers each proposal no later than its outcomeTimeout or the end of
+// the node.
+func (pr *Proposer) resolve(ctx context.Context, index, term uint64, proposals []*proposal) {
+	outcome, giveUp := pr.cfg.Outcomes.outcomeOf(index, term)
+	defer giveUp()
+	for since := time.Now(); ; {
+		next := time.Duration(0)
+		for _, p := range proposals {
+			if left := p.expire(time.Since(since)); left > 0 && (next == 0 || left < next) {
+				next = left
+			}
+		}
+		if next == 0 {
+			answer(proposals, entryOutcome{err: ErrUnknownOutcome}) // ends the merged batches
+			return
+		}
+		select {
+		case o := <-outcome:
+			answer(proposals, o)
+			return
+		case <-ctx.Done():
+			answer(proposals, entryOutcome{err: ErrUnknownOutcome})
+			return
+		case <-time.After(next):
+		}
+	}
+}
+
+// await waits for an entry's results. It also ends with the node: at a shutdown Raft does not
+// answer entries that wait for its FSM goroutine.
+func await(ctx context.Context, future raft.ApplyFuture) ([]fsm.Result, error) {
+	answered := make(chan error, 1)
+	go func() { answered <- future.Error() }()
+	select {
+	case err := <-answered:
+		if err != nil {
+			return nil, proposalError(err)
+		}
+		results, ok := future.Response().([]fsm.Result)
+		if !ok {
+			return nil, ErrUnknownOutcome // the state machine stopped before this entry
+		}
+		return results, nil
+	case <-ctx.Done():
+		return nil, ErrUnknownOutcome
+	}
+}
+
+// proposalError returns ErrNotLeader if Raft certainly did not append the entry, else
+// ErrUnknownOutcome.
+func proposalError(err error) error {
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return ErrNotLeader
+	}
+	return errors.Join(ErrUnknownOutcome, err)
 }

@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"testing"
@@ -7,10 +7,10 @@ import (
 )
 
 func TestOutcomesAreKeptWhileAProposalIsInFlight(t *testing.T) {
-	var f outcomeTracker
+	var f Outcomes
 	f.beginProposal()
 	for i := range uint64(3) {
-		f.noteApplied(appliedEntry{index: i + 1, term: 1, results: []fsm.Result{{BaseOffset: int64(i)}}})
+		f.NoteApplied(i+1, 1, []fsm.Result{{BaseOffset: int64(i)}})
 	}
 	known, forget := f.outcomeOf(2, 1)
 	defer forget()

@@ -1,4 +1,4 @@
-package raftnode
+package proposer
 
 import (
 	"testing"
@@ -8,10 +8,10 @@ import (
 )
 
 // After an entry with many small batches, other partitions wait for the broker, but not for long.
-func TestBusyGroupKeepsInStep(t *testing.T) {
-	for _, timeout := range []time.Duration{time.Hour, stepTimeout} {
-		r := newFlowRig(t)
-		r.b.pacing.stepTimeout = timeout
+func TestBusyGroupWaitsForTheBroker(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Hour, brokerTimeout} {
+		r := newBrokerRig(t)
+		r.b.busy.brokerTimeout = timeout
 		r.small("a")
 		r.commit(0)
 		r.small("b", "c", "d", "e", "f")
@@ -27,12 +27,12 @@ func TestBusyGroupKeepsInStep(t *testing.T) {
 }
 
 // Only much data in transactions makes a group's entries wait for the CPU, and not for long after it.
-func TestHeavyTransactionsTakeSteps(t *testing.T) {
+func TestHeavyTransactionsLinger(t *testing.T) {
 	t.Parallel()
 	entry := func(kind fsm.Kind, bytes int) []*proposal {
 		return []*proposal{{cmd: fsm.Command{Kind: kind, Body: make([]byte, bytes)}}}
 	}
-	var r rounds
+	var r busyGroup
 	begin := time.Now()
 	for _, c := range []struct {
 		what  string
@@ -46,13 +46,13 @@ func TestHeavyTransactionsTakeSteps(t *testing.T) {
 		{"a small entry behind it", entry(fsm.KindAppendInTransaction, 1000), heavyFor / 2, true},
 		{"a small entry much later", entry(fsm.KindAppendInTransaction, 1000), 2 * heavyFor, false},
 	} {
-		s := r.transactionStep(c.entry, begin.Add(c.after))
+		s := r.transactionLinger(c.entry, begin.Add(c.after))
 		if (s != nil) != c.want {
-			t.Errorf("%s takes a step: %v", c.what, s != nil)
+			t.Errorf("%s lingers: %v", c.what, s != nil)
 		}
 		s.await(t.Context())
-		if s.end(); r.steps != 0 {
-			t.Errorf("after %s, %d steps keep the gate closed", c.what, r.steps)
+		if s.end(); r.lingers != 0 {
+			t.Errorf("after %s, %d lingers keep the gate closed", c.what, r.lingers)
 		}
 	}
 }

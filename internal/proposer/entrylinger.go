@@ -1,0 +1,144 @@
+package proposer
+
+import (
+	"context"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/gather"
+)
+
+// An entry costs three fsyncs and three requests to brokers, however little it holds. So after an
+// entry with many small batches, the next one lingers for two things:
+//
+//   - Until the leader's broker has this one. Otherwise a group's partitions take turns, each
+//     with entries and requests of its own.
+//   - While other threads wait for this CPU. The entry would only take its time from them, and
+//     more batches arrive meanwhile. With a CPU to spare, there is no such wait.
+//
+// While CPU is short, the requests that arrive in that time are not even read (package gather).
+//
+// Transactions merge nothing, and each needs several small entries to begin and to end. While they
+// bring much data, every entry is followed by the second wait, so that they share entries.
+
+const (
+	// busyParts is how many batches an entry must have saved by merging for that.
+	busyParts = 4
+	// brokerTimeout bounds the first wait. A partition in trouble causes it once, and then proposes
+	// nothing more.
+	brokerTimeout = 10 * time.Millisecond
+	// The second wait takes at most yieldFactor times as long as the entry did, and longestYield.
+	yieldFactor  = 5
+	longestYield = 30 * time.Millisecond
+	// After an entry with heavyBytes of transactional batches, the group counts as busy for heavyFor.
+	heavyBytes = 64 << 10
+	heavyFor   = 250 * time.Millisecond
+)
+
+// entryLinger is the wait that follows a busy entry. The proposer's mu guards left.
+type entryLinger struct {
+	left    int // merged batches of the entry that the broker lacks
+	done    chan struct{}
+	began   time.Time
+	timeout time.Duration
+	group   *busyGroup
+}
+
+// busyGroup decides when a group's entries linger, and when its producers are read in rounds.
+type busyGroup struct {
+	gate          gather.Gate
+	cpu           gather.CPU
+	brokerTimeout time.Duration // the constant; longer in tests
+
+	// owned by Run
+	lingers int       // of the entries in flight
+	heavyAt time.Time // of the last entry with heavyBytes
+}
+
+// Gate returns where the group's producers wait for their round.
+func (pr *Proposer) Gate() *gather.Gate { return &pr.busy.gate }
+
+// settle opens the gate if no entryLinger will sweep it.
+func (g *busyGroup) settle() {
+	if g.lingers == 0 {
+		g.gate.Open()
+	}
+}
+
+// beginLinger returns what the next entry waits for, nil if it need not.
+func (pr *Proposer) beginLinger(proposals []*proposal) *entryLinger {
+	commands, parts := 0, 0
+	for _, p := range proposals {
+		if p.merged != nil {
+			commands, parts = commands+1, parts+len(p.merged.batches)
+		}
+	}
+	g := &pr.busy
+	if parts-commands < busyParts {
+		return g.transactionLinger(proposals, time.Now())
+	}
+	l := &entryLinger{left: commands, done: make(chan struct{}), began: time.Now(), timeout: g.brokerTimeout, group: g}
+	g.lingers++
+	if g.cpu.Short() {
+		g.gate.Close()
+	} else {
+		g.gate.Open()
+	}
+	for _, p := range proposals {
+		if p.merged != nil {
+			p.merged.linger = l
+		}
+	}
+	return l
+}
+
+// transactionLinger returns a linger that waits for no broker, nil unless transactions keep the group busy.
+func (g *busyGroup) transactionLinger(proposals []*proposal, now time.Time) *entryLinger {
+	bytes := 0
+	for _, p := range proposals {
+		if p.cmd.Kind == fsm.KindAppendInTransaction {
+			bytes += p.size()
+		}
+	}
+	if bytes >= heavyBytes {
+		g.heavyAt = now
+	}
+	if now.Sub(g.heavyAt) > heavyFor {
+		return nil
+	}
+	g.lingers++
+	return &entryLinger{began: now, group: g}
+}
+
+func (l *entryLinger) noteStored() {
+	if l == nil {
+		return
+	}
+	if l.left--; l.left == 0 {
+		close(l.done)
+	}
+}
+
+// await is called when the entry is answered.
+func (l *entryLinger) await(ctx context.Context) {
+	if l == nil {
+		return
+	}
+	limit := time.NewTimer(l.timeout)
+	defer limit.Stop()
+	select {
+	case <-l.done:
+	case <-limit.C:
+	case <-ctx.Done():
+		return
+	}
+	l.group.cpu.Await(ctx, min(yieldFactor*time.Since(l.began), longestYield))
+	l.group.gate.Sweep(ctx)
+}
+
+// end is called by Run when the entry is no longer in flight.
+func (l *entryLinger) end() {
+	if l != nil {
+		l.group.lingers--
+	}
+}
