@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -42,35 +43,38 @@ func warns(text string) func(monitor.Status) bool {
 func TestDeletedTopicReturnsOnlyByOrder(t *testing.T) {
 	for _, later := range []int{0, fsm.MaxDeletedNames} {
 		t.Run(fmt.Sprint(later, " later deletions"), func(t *testing.T) {
-			held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
-			r := clustertest.Running(t, func(c *clustertest.Config) {
-				c.Auto.Foreign, c.Auto.AutoAdopt, c.Auto.AdoptEvery = held[c.Self], true, 50*time.Millisecond
-			})
-			m := r.Members[2]
-			r.Holds(m, 0, "the survey", func(g *fsm.Group) bool { return g.Catalog.Survey.Done })
-			deleteTopics(r, "customers")
-			var others []string
-			for i := range later {
-				others = append(others, fmt.Sprint("t", i))
-			}
-			deleteTopics(r, others[:later*4/5]...)
-			if later > 0 {
-				r.Reports(m, "the limit that comes near", warns("801 of at most 1000 names"))
-			}
-			deleteTopics(r, others[later*4/5:]...)
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
+				r := clustertest.Running(t, func(c *clustertest.Config) {
+					c.Auto.Foreign, c.Auto.AutoAdopt, c.Auto.AdoptEvery = held[c.Self], true, 50*time.Millisecond
+				})
+				m := r.Members[2]
+				r.Holds(m, 0, "the survey", func(g *fsm.Group) bool { return g.Catalog.Survey.Done })
+				deleteTopics(r, "customers")
+				var others []string
+				for i := range later {
+					others = append(others, fmt.Sprint("t", i))
+				}
+				deleteTopics(r, others[:later*4/5]...)
+				if later > 0 {
+					r.Reports(m, "the limit that comes near", warns("801 of at most 1000 names"))
+				}
+				deleteTopics(r, others[later*4/5:]...)
 
-			held[3].Put("customers", 100, 1)
-			r.Reports(m, "the deleted topic", warns("may have been deleted, such as customers"))
-			if f, err := m.Cluster.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
-				t.Errorf("listed: %+v, %v", f, err)
-			}
-			// As by a leader that listed it with an old catalog.
-			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.Automatic("customers")); err == nil || !strings.Contains(err.Error(), "may have been deleted") {
-				t.Errorf("without an order: %v", err)
-			}
-			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "customers"}); err != nil {
-				t.Errorf("by an order: %v", err)
-			}
+				held[3].Put("customers", 100, 1)
+				r.Reports(m, "the deleted topic", warns("may have been deleted, such as customers"))
+				if f, err := m.Cluster.Foreign(r.Ctx()); err != nil || len(f.Topics) != 1 || f.Topics[0].State != adopt.CopyDeleted {
+					t.Errorf("listed: %+v, %v", f, err)
+				}
+				// As by a leader that listed it with an old catalog.
+				if _, err := m.Cluster.Adopt(r.Ctx(), adopt.Automatic("customers")); err == nil || !strings.Contains(err.Error(), "may have been deleted") {
+					t.Errorf("without an order: %v", err)
+				}
+				if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "customers"}); err != nil {
+					t.Errorf("by an order: %v", err)
+				}
+			})
 		})
 	}
 }

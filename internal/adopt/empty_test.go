@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -17,44 +18,46 @@ import (
 
 func TestEmptyTopicsLeaveTheirNamesFreeAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
-	held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
-	for _, name := range []string{"created-during", "named-during", "created-after", "named-after", "no-id"} {
-		held[2].Put(name, 0, 1)
-	}
-	held[2].Edit("no-id", func(t *foreigntopics.ForeignTopic) { t.CopyID = "" })
-	held[2].Put("orders", 5, 1)
-	older := fsm.FeatureLevel - fsm.ConsumerProtocolLevel // of node 3; only changed while that is stopped
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		if c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 20*time.Millisecond; c.Self == 3 {
-			c.UnknownLevels = older
+	synctest.Test(t, func(t *testing.T) {
+		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}, 3: {}}
+		for _, name := range []string{"created-during", "named-during", "created-after", "named-after", "no-id"} {
+			held[2].Put(name, 0, 1)
+		}
+		held[2].Edit("no-id", func(t *foreigntopics.ForeignTopic) { t.CopyID = "" })
+		held[2].Put("orders", 5, 1)
+		older := fsm.FeatureLevel - fsm.ConsumerProtocolLevel // of node 3; only changed while that is stopped
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			if c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 20*time.Millisecond; c.Self == 3 {
+				c.UnknownLevels = older
+			}
+		})
+		m := r.Members[1]
+		create := func(name string, auto bool, partitions int, retention string) {
+			t.Helper()
+			r.Until("the topic "+name, func() bool {
+				_ = m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 2, Auto: auto}) // leaders may change
+				return m.Cluster.View().Topics[name] != nil
+			})
+			if got := m.Cluster.View().Topics[name]; len(got.Partitions) != partitions || got.Config["retention.ms"] != retention {
+				t.Errorf("%s has %d partitions and %v", name, len(got.Partitions), got.Config)
+			}
+		}
+		r.LevelIs(m, fsm.ConsumerProtocolLevel)
+		allBrokersAnswer(r, m)
+		create("created-during", false, 2, "")
+		create("named-during", true, 1, "9")
+		r.Stop(3)
+		older = 0
+		r.Start(3)
+		r.Sees(m, "that only records wait", func(s *monitor.Published) bool { return slices.Equal(s.View.Adoption.Waiting, []string{"orders"}) })
+		allBrokersAnswer(r, m)
+		create("created-after", false, 2, "")
+		create("named-after", true, 1, "9")
+		create("no-id", true, 2, "")
+		if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders", Partitions: 2, Auto: true}); err == nil {
+			t.Error("the name of a topic with records is free")
 		}
 	})
-	m := r.Members[1]
-	create := func(name string, auto bool, partitions int, retention string) {
-		t.Helper()
-		r.Until("the topic "+name, func() bool {
-			_ = m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 2, Auto: auto}) // leaders may change
-			return m.Cluster.View().Topics[name] != nil
-		})
-		if got := m.Cluster.View().Topics[name]; len(got.Partitions) != partitions || got.Config["retention.ms"] != retention {
-			t.Errorf("%s has %d partitions and %v", name, len(got.Partitions), got.Config)
-		}
-	}
-	r.LevelIs(m, fsm.ConsumerProtocolLevel)
-	allBrokersAnswer(r, m)
-	create("created-during", false, 2, "")
-	create("named-during", true, 1, "9")
-	r.Stop(3)
-	older = 0
-	r.Start(3)
-	r.Sees(m, "that only records wait", func(s *monitor.Published) bool { return slices.Equal(s.View.Adoption.Waiting, []string{"orders"}) })
-	allBrokersAnswer(r, m)
-	create("created-after", false, 2, "")
-	create("named-after", true, 1, "9")
-	create("no-id", true, 2, "")
-	if err := m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders", Partitions: 2, Auto: true}); err == nil {
-		t.Error("the name of a topic with records is free")
-	}
 }
 
 func allBrokersAnswer(r *clustertest.Rig, m *clustertest.Member) {
@@ -76,18 +79,20 @@ func adopted(r *clustertest.Rig, m *clustertest.Member, topic string) (got *adop
 // The records of a broker that is down would be set aside.
 func TestEmptyCopyIsNotAdoptedBesideASilentBroker(t *testing.T) {
 	t.Parallel()
-	slow, other := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}, new(clustertest.ForeignBroker)
-	slow.Put("orders", 5, 1)
-	other.Put("orders", 0, 2)
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.Auto.Foreign = map[int32]adopt.ForeignTopics{1: other, 2: new(clustertest.ForeignBroker), 3: slow}[c.Self]
+	synctest.Test(t, func(t *testing.T) {
+		slow, other := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}, new(clustertest.ForeignBroker)
+		slow.Put("orders", 5, 1)
+		other.Put("orders", 0, 2)
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.Foreign = map[int32]adopt.ForeignTopics{1: other, 2: new(clustertest.ForeignBroker), 3: slow}[c.Self]
+		})
+		m := r.Members[1]
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 3") {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		slow.started.Store(true)
+		if got, err := adopted(r, m, "orders"); err != nil || got.Offsets != 5 {
+			t.Errorf("%+v, %v", got, err)
+		}
 	})
-	m := r.Members[1]
-	if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 3") {
-		t.Fatalf("%+v, %v", got, err)
-	}
-	slow.started.Store(true)
-	if got, err := adopted(r, m, "orders"); err != nil || got.Offsets != 5 {
-		t.Errorf("%+v, %v", got, err)
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -16,44 +17,50 @@ import (
 // A topic that one broker refuses is not created.
 func TestCreateTopicAsksTheBrokers(t *testing.T) {
 	t.Parallel()
-	r, held := clustertest.ForeignRig(t)
-	held[2].Refuse("orders_eu", &foreigntopics.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
-	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders_eu", Partitions: 3})
-	var ke *proxy.KafkaError
-	if !errors.As(err, &ke) || ke.Code != kerr.InvalidTopicException.Code || !strings.Contains(ke.Message, `node 2 holds a topic "orders.eu"`) {
-		t.Errorf("the client is told %v", err)
-	}
-	for _, m := range r.Members {
-		r.Holds(m, fsm.CatalogGroup, "no such topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("orders_eu") == nil })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		held[2].Refuse("orders_eu", &foreigntopics.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
+		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders_eu", Partitions: 3})
+		var ke *proxy.KafkaError
+		if !errors.As(err, &ke) || ke.Code != kerr.InvalidTopicException.Code || !strings.Contains(ke.Message, `node 2 holds a topic "orders.eu"`) {
+			t.Errorf("the client is told %v", err)
+		}
+		for _, m := range r.Members {
+			r.Holds(m, fsm.CatalogGroup, "no such topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("orders_eu") == nil })
+		}
+	})
 }
 
 // If the brokers refuse a topic only after it was created, and it gets no leaders, it is
 // deleted again.
 func TestCreateTopicTakesOutWhatBrokersRefuse(t *testing.T) {
 	t.Parallel()
-	r, held := clustertest.ForeignRig(t)
-	lead := r.LeaderOf(1)
-	r.RefusePartitions(0, 1, 2)
-	held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
-	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
-	var ke *proxy.KafkaError
-	if !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
-		t.Errorf("the client is told %v", err)
-	}
-	r.Holds(lead, fsm.CatalogGroup, "no topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") == nil })
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		lead := r.LeaderOf(1)
+		r.RefusePartitions(0, 1, 2)
+		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
+		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
+		var ke *proxy.KafkaError
+		if !errors.As(err, &ke) || ke.Code != 44 || !strings.Contains(ke.Message, "no topics on Fridays") {
+			t.Errorf("the client is told %v", err)
+		}
+		r.Holds(lead, fsm.CatalogGroup, "no topic", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late") == nil })
+	})
 }
 
 // If some brokers have the new topic, it stays, because it may have records.
 func TestCreateTopicLeavesWhatOthersHave(t *testing.T) {
 	t.Parallel()
-	r, held := clustertest.ForeignRig(t)
-	lead := r.LeaderOf(1)
-	r.RefusePartitions(1)
-	held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
-	err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
-	if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
-		t.Errorf("the client is told %v", err)
-	}
-	r.Holds(lead, fsm.CatalogGroup, "the topic still", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late").State == fsm.TopicLive })
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		lead := r.LeaderOf(1)
+		r.RefusePartitions(1)
+		held[lead.ID].RefuseLater("late", &foreigntopics.Obstacle{Code: 44, Message: "no topics on Fridays"})
+		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "late", Partitions: 3})
+		if err == nil || !strings.Contains(err.Error(), "stays, for other brokers have it") {
+			t.Errorf("the client is told %v", err)
+		}
+		r.Holds(lead, fsm.CatalogGroup, "the topic still", func(g *fsm.Group) bool { return g.Catalog.TopicByName("late").State == fsm.TopicLive })
+	})
 }

@@ -3,6 +3,7 @@ package adopt_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
@@ -14,42 +15,45 @@ import (
 // Leave commits the offsets of all consumer groups to every broker. It reports consumer groups
 // with members, and brokers that fail.
 func TestLeave(t *testing.T) {
-	brokers := map[int32]*clustertest.FakeGroupBroker{1: {}, 2: {}, 3: {}}
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = brokers[c.Self] })
-	id := r.Create(r.Members[1], "t", 2).ID
-	at := func(partition int32, offset int64) fsm.OffsetToCommit {
-		return fsm.OffsetToCommit{TP: fsm.TP{Topic: id, Partition: partition}, Offset: offset}
-	}
-	r.Commit("g", at(0, 5), at(1, 9))
-	r.Commit("busy", at(0, 3))
-	edit := func(id int32, f func(b *clustertest.FakeGroupBroker)) {
-		brokers[id].Mu.Lock()
-		defer brokers[id].Mu.Unlock()
-		f(brokers[id])
-	}
-	edit(2, func(b *clustertest.FakeGroupBroker) { b.Occupied = []string{"busy"} })
-	edit(3, func(b *clustertest.FakeGroupBroker) { b.Err = broker.ErrUnsupported })
-	got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{})
-	if one := got[1]; one.Groups != 2 || one.Offsets != 3 || one.Error != "" || len(one.Occupied) != 0 {
-		t.Errorf("node 1: %+v", one)
-	}
-	if two := got[2]; two.Groups != 1 || two.Offsets != 2 || !slices.Equal(two.Occupied, []string{"busy"}) {
-		t.Errorf("node 2: %+v", two)
-	}
-	if three := got[3]; three.Error == "" {
-		t.Errorf("node 3: %+v", three)
-	}
-	edit(2, func(b *clustertest.FakeGroupBroker) {
-		if want := []broker.TopicOffset{{Topic: "t", Partition: 0, Offset: 5}, {Topic: "t", Partition: 1, Offset: 9}}; !slices.Equal(b.Told["g"], want) || b.Told["busy"] != nil {
-			t.Errorf("the broker of node 2 was told %v", b.Told)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		brokers := map[int32]*clustertest.FakeGroupBroker{1: {}, 2: {}, 3: {}}
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = brokers[c.Self] })
+		id := r.Create(r.Members[1], "t", 2).ID
+		at := func(partition int32, offset int64) fsm.OffsetToCommit {
+			return fsm.OffsetToCommit{TP: fsm.TP{Topic: id, Partition: partition}, Offset: offset}
+		}
+		r.Commit("g", at(0, 5), at(1, 9))
+		r.Commit("busy", at(0, 3))
+		edit := func(id int32, f func(b *clustertest.FakeGroupBroker)) {
+			brokers[id].Mu.Lock()
+			defer brokers[id].Mu.Unlock()
+			f(brokers[id])
+		}
+		edit(2, func(b *clustertest.FakeGroupBroker) { b.Occupied = []string{"busy"} })
+		edit(3, func(b *clustertest.FakeGroupBroker) { b.Err = broker.ErrUnsupported })
+		got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{})
+		if one := got[1]; one.Groups != 2 || one.Offsets != 3 || one.Error != "" || len(one.Occupied) != 0 {
+			t.Errorf("node 1: %+v", one)
+		}
+		if two := got[2]; two.Groups != 1 || two.Offsets != 2 || !slices.Equal(two.Occupied, []string{"busy"}) {
+			t.Errorf("node 2: %+v", two)
+		}
+		if three := got[3]; three.Error == "" {
+			t.Errorf("node 3: %+v", three)
+		}
+		edit(2, func(b *clustertest.FakeGroupBroker) {
+			if want := []broker.TopicOffset{{Topic: "t", Partition: 0, Offset: 5}, {Topic: "t", Partition: 1, Offset: 9}}; !slices.Equal(b.Told["g"], want) || b.Told["busy"] != nil {
+				t.Errorf("the broker of node 2 was told %v", b.Told)
+			}
+		})
+		r.Stop(3)
+		r.Sees(r.Members[1], "a node away", func(*monitor.Published) bool {
+			announced := r.Members[1].Cluster.Announcements()
+			return announced[3] == nil
+		})
+		if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
+			t.Errorf("with node 3 away: %+v", got)
 		}
 	})
-	r.Stop(3)
-	r.Sees(r.Members[1], "a node away", func(*monitor.Published) bool {
-		announced := r.Members[1].Cluster.Announcements()
-		return announced[3] == nil
-	})
-	if got := r.Members[1].Cluster.Leave(r.Ctx(), adopt.LeaveOrder{}); len(got) != 3 || got[3].Error == "" || got[1].Error != "" {
-		t.Errorf("with node 3 away: %+v", got)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,46 +46,48 @@ func (b *slowBroker) Named(ctx context.Context, name string) (*foreigntopics.For
 
 func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 	t.Parallel()
-	slow := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}
-	slow.Put("orders", 5, 1)
-	slow.Put("empty", 0, 2)
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		if c.Auto.Foreign = new(clustertest.ForeignBroker); c.Self == 3 {
-			c.Auto.Foreign = slow
-		}
-	})
-	m := r.Members[2]
-	refused := func(name string, want *kerr.Error) {
-		t.Helper()
-		var got *proxy.KafkaError
-		r.Poll(func() bool { // "not yet" also comes while an announcement is late
-			got = proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}))
-			return got == nil || got.Code == want.Code || got.Code != kerr.NotController.Code
+	synctest.Test(t, func(t *testing.T) {
+		slow := &slowBroker{ForeignBroker: new(clustertest.ForeignBroker)}
+		slow.Put("orders", 5, 1)
+		slow.Put("empty", 0, 2)
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			if c.Auto.Foreign = new(clustertest.ForeignBroker); c.Self == 3 {
+				c.Auto.Foreign = slow
+			}
 		})
-		if got == nil || got.Code != want.Code {
-			t.Fatalf("create %s: %v, want %v", name, got, want)
+		m := r.Members[2]
+		refused := func(name string, want *kerr.Error) {
+			t.Helper()
+			var got *proxy.KafkaError
+			r.Poll(func() bool { // "not yet" also comes while an announcement is late
+				got = proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}))
+				return got == nil || got.Code == want.Code || got.Code != kerr.NotController.Code
+			})
+			if got == nil || got.Code != want.Code {
+				t.Fatalf("create %s: %v, want %v", name, got, want)
+			}
 		}
-	}
-	refused("orders", kerr.NotController)
-	r.Reports(m, "which broker it waits for", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
-	if !m.Cluster.View().MayLack("any") {
-		t.Error("a topic is unknown before the survey")
-	}
-	slow.started.Store(true)
-	r.Sees(m, "what waits", func(s *monitor.Published) bool {
-		return slices.Equal(s.View.Adoption.Waiting, []string{"empty", "orders"}) && !s.View.MayLack("any")
+		refused("orders", kerr.NotController)
+		r.Reports(m, "which broker it waits for", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
+		if !m.Cluster.View().MayLack("any") {
+			t.Error("a topic is unknown before the survey")
+		}
+		slow.started.Store(true)
+		r.Sees(m, "what waits", func(s *monitor.Published) bool {
+			return slices.Equal(s.View.Adoption.Waiting, []string{"empty", "orders"}) && !s.View.MayLack("any")
+		})
+		refused("empty", kerr.TopicAlreadyExists)
+		slow.started.Store(false)
+		refused("orders", kerr.NotController)
+		r.Create(m, "new", 1)
+		slow.started.Store(true)
+		if got, err := adopted(r, m, "empty"); err != nil || !slices.Equal(got.Holders, []int32{3}) {
+			t.Fatalf("a topic without records: %+v, %v", got, err)
+		}
+		if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
+			t.Errorf("its settings are %v, and %v wait", v.Topics["empty"].Config, v.Adoption.Waiting)
+		}
 	})
-	refused("empty", kerr.TopicAlreadyExists)
-	slow.started.Store(false)
-	refused("orders", kerr.NotController)
-	r.Create(m, "new", 1)
-	slow.started.Store(true)
-	if got, err := adopted(r, m, "empty"); err != nil || !slices.Equal(got.Holders, []int32{3}) {
-		t.Fatalf("a topic without records: %+v, %v", got, err)
-	}
-	if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
-		t.Errorf("its settings are %v, and %v wait", v.Topics["empty"].Config, v.Adoption.Waiting)
-	}
 }
 
 // formerBroker has a producer in each topic, and a topic that cannot be adopted.
@@ -126,77 +129,81 @@ func (b formerBroker) Survey(ctx context.Context, name string, topic uint64) (*f
 
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
-	listing, entered := make(chan struct{}), make(chan struct{})
-	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), sync.OnceFunc(func() {
-		close(listing)
-		select {
-		case <-entered:
-		case <-t.Context().Done():
+	synctest.Test(t, func(t *testing.T) {
+		listing, entered := make(chan struct{}), make(chan struct{})
+		former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), sync.OnceFunc(func() {
+			close(listing)
+			select {
+			case <-entered:
+			case <-t.Context().Done():
+			}
+		})}
+		for _, name := range []string{"orders", "halfway", "late", "damaged"} {
+			former.Put(name, 5, 1)
 		}
-	})}
-	for _, name := range []string{"orders", "halfway", "late", "damaged"} {
-		former.Put(name, 5, 1)
-	}
-	var access atomic.Bool
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { access.Store(true); return nil }}
-		if c.Auto.Foreign, c.Auto.AdoptEvery = new(clustertest.ForeignBroker), time.Hour; c.Self == 1 {
-			c.Auto.Foreign = former
+		var access atomic.Bool
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { access.Store(true); return nil }}
+			if c.Auto.Foreign, c.Auto.AdoptEvery = new(clustertest.ForeignBroker), time.Hour; c.Self == 1 {
+				c.Auto.Foreign = former
+			}
+		})
+		m := r.Members[1]
+		r.Reports(m, "that clients wait", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
+		enter := func(name string) {
+			id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
+			r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
+				Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
 		}
-	})
-	m := r.Members[1]
-	r.Reports(m, "that clients wait", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
-	enter := func(name string) {
-		id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
-		r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
-			Adopted: &fsm.Adopted{Holders: []string{"x"}, Partitions: []fsm.AdoptedPartition{{End: 5}}}})
-	}
-	enter("halfway") // as after a crash between the entry in the catalog and the producers
-	close(former.settle)
-	r.Until("the list of topics", func() bool { return watch.Closed(listing) })
-	enter("late") // as when an entry is committed after its attempt has timed out
-	close(entered)
-	r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unsurveyed })
-	v := m.Cluster.View()
-	if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
-		t.Fatalf("clients see %+v", orders)
-	}
-	if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {
-		t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
-	}
-	for _, name := range []string{"orders", "halfway", "late"} {
-		if a := repeat(r, v.Topics[name]); a.Code != 0 || a.BaseOffset != 4 {
-			t.Errorf("a batch that the broker has in %s: %+v", name, a)
+		enter("halfway") // as after a crash between the entry in the catalog and the producers
+		close(former.settle)
+		r.Until("the list of topics", func() bool { return watch.Closed(listing) })
+		enter("late") // as when an entry is committed after its attempt has timed out
+		close(entered)
+		r.Sees(m, "the end", func(s *monitor.Published) bool { return !s.View.Adoption.Unsurveyed })
+		v := m.Cluster.View()
+		if orders := v.Topics["orders"]; orders == nil || orders.KafkaID != [16]byte{'o'} || orders.LeaderEpoch(0) != 4 {
+			t.Fatalf("clients see %+v", orders)
 		}
-	}
-	r.Reports(m, "what is left", func(s monitor.Status) bool {
-		return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
+		if !access.Load() || !m.Cluster.Transactions.HasID("a") || !v.Adoption.Transactional || !v.Awaits("damaged") {
+			t.Errorf("rules adopted: %t; %+v", access.Load(), v.Adoption)
+		}
+		for _, name := range []string{"orders", "halfway", "late"} {
+			if a := repeat(r, v.Topics[name]); a.Code != 0 || a.BaseOffset != 4 {
+				t.Errorf("a batch that the broker has in %s: %+v", name, a)
+			}
+		}
+		r.Reports(m, "what is left", func(s monitor.Status) bool {
+			return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
+		})
 	})
 }
 
 func TestConsumerGroupsRejoinQuicklyAfterATakeOver(t *testing.T) {
 	t.Parallel()
-	former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { return nil }}
-		c.Auto.Foreign, c.Auto.AdoptEvery = former, time.Hour
-	})
-	close(former.settle)
-	// Not AwaitTakeOver: with three founders it may return before the takeover has begun.
-	r.Until("a shorter delay", func() bool { return r.Members[1].Cluster.InitialRebalanceDelay(time.Hour, time.Now()) < time.Hour })
-	for name, tc := range map[string]struct {
-		node                    int32
-		after, configured, want time.Duration
-	}{
-		"at once":            {1, 0, 3 * time.Second, 300 * time.Millisecond},
-		"without a delay":    {1, 0, 0, 0},
-		"later":              {1, time.Minute, 3 * time.Second, 3 * time.Second},
-		"without a takeover": {2, 0, 3 * time.Second, 3 * time.Second},
-	} {
-		if got := r.Members[tc.node].Cluster.InitialRebalanceDelay(tc.configured, time.Now().Add(tc.after)); got != tc.want {
-			t.Errorf("%s: a delay of %v, want %v", name, got, tc.want)
+	synctest.Test(t, func(t *testing.T) {
+		former := formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: former, MaxIDs: 10, Access: func(context.Context) error { return nil }}
+			c.Auto.Foreign, c.Auto.AdoptEvery = former, time.Hour
+		})
+		close(former.settle)
+		// Not AwaitTakeOver: with three founders it may return before the takeover has begun.
+		r.Until("a shorter delay", func() bool { return r.Members[1].Cluster.InitialRebalanceDelay(time.Hour, time.Now()) < time.Hour })
+		for name, tc := range map[string]struct {
+			node                    int32
+			after, configured, want time.Duration
+		}{
+			"at once":            {1, 0, 3 * time.Second, 300 * time.Millisecond},
+			"without a delay":    {1, 0, 0, 0},
+			"later":              {1, time.Minute, 3 * time.Second, 3 * time.Second},
+			"without a takeover": {2, 0, 3 * time.Second, 3 * time.Second},
+		} {
+			if got := r.Members[tc.node].Cluster.InitialRebalanceDelay(tc.configured, time.Now().Add(tc.after)); got != tc.want {
+				t.Errorf("%s: a delay of %v, want %v", name, got, tc.want)
+			}
 		}
-	}
+	})
 }
 
 // repeat sends the batch of formerBroker's producer again.
@@ -211,30 +218,32 @@ func repeat(r *clustertest.Rig, topic *proxy.Topic) (a proxy.AppendResult) {
 // Another node than the founder adopts, so the partition can have its producers only from its first entry.
 func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 	t.Parallel()
-	brokers := make(map[int32]formerBroker)
-	for id := range int32(3) {
-		brokers[id+1] = formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
-	}
-	brokers[1].Put("first", 5, 1)
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: brokers[c.Self], MaxIDs: 10, Access: func(context.Context) error { return nil }}
-		c.Auto.Foreign, c.Auto.AdoptEvery = brokers[c.Self], time.Hour
-	})
-	close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
-	m := r.Members[2]
-	r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
-	// Producer 7 of another broker is not the client that has this id now.
-	for name, want := range map[string]struct {
-		on     int32
-		offset int64
-	}{"founders": {1, 4}, "joiners": {2, 5}} {
-		brokers[want.on].Put(name, 5, 1)
-		r.Poll(func() bool {
-			_, _ = m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}) // fails while leaders change
-			return m.Cluster.View().Topics[name] != nil
-		})
-		if a := repeat(r, m.Cluster.View().Topics[name]); a.Code != 0 || a.BaseOffset != want.offset {
-			t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
+	synctest.Test(t, func(t *testing.T) {
+		brokers := make(map[int32]formerBroker)
+		for id := range int32(3) {
+			brokers[id+1] = formerBroker{new(clustertest.ForeignBroker), make(chan struct{}), func() {}}
 		}
-	}
+		brokers[1].Put("first", 5, 1)
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			c.Auto.TakeOver = &adopt.TakeOver{Founder: c.Self == 1, Broker: brokers[c.Self], MaxIDs: 10, Access: func(context.Context) error { return nil }}
+			c.Auto.Foreign, c.Auto.AdoptEvery = brokers[c.Self], time.Hour
+		})
+		close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
+		m := r.Members[2]
+		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
+		// Producer 7 of another broker is not the client that has this id now.
+		for name, want := range map[string]struct {
+			on     int32
+			offset int64
+		}{"founders": {1, 4}, "joiners": {2, 5}} {
+			brokers[want.on].Put(name, 5, 1)
+			r.Poll(func() bool {
+				_, _ = m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}) // fails while leaders change
+				return m.Cluster.View().Topics[name] != nil
+			})
+			if a := repeat(r, m.Cluster.View().Topics[name]); a.Code != 0 || a.BaseOffset != want.offset {
+				t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
+			}
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
@@ -15,41 +16,45 @@ import (
 // An open transaction is aborted only on request, and only in the copies that are adopted.
 func TestOpenTransactionIsAnObstacle(t *testing.T) {
 	t.Parallel()
-	r, held := clustertest.ForeignRig(t)
-	for id, hash := range map[int32]uint64{1: 78, 2: 77, 3: 77} {
-		held[id].Put("old", 5, hash)
-		held[id].Transactions, held[id].Open = true, "producer 9 has an open transaction"
-	}
-	held[3].TakenID = 3
-	m := r.Members[1]
-	if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", AbortOpen: true}); !errors.Is(err, adopt.ErrConflict) {
-		t.Errorf("in a conflict: %v", err)
-	}
-	_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2})
-	if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2 producer 9 has an open transaction") || !strings.Contains(err.Error(), "--abort-open") {
-		t.Errorf("without --abort-open: %v", err)
-	}
-	got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2, AbortOpen: true})
-	if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Holders, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
-		t.Fatalf("with --abort-open: %+v, %v", got, err)
-	}
-	if got.TopicID != 4 {
-		t.Errorf("it has topic id %d, and a broker knows an applier of id 3", got.TopicID)
-	}
-	r.Holds(m, 0, "that its hash begins at the end", func(g *fsm.Group) bool { return g.Catalog.TopicByName("old").Adopted.Unhashed(0) == 6 })
+	synctest.Test(t, func(t *testing.T) {
+		r, held := clustertest.ForeignRig(t)
+		for id, hash := range map[int32]uint64{1: 78, 2: 77, 3: 77} {
+			held[id].Put("old", 5, hash)
+			held[id].Transactions, held[id].Open = true, "producer 9 has an open transaction"
+		}
+		held[3].TakenID = 3
+		m := r.Members[1]
+		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", AbortOpen: true}); !errors.Is(err, adopt.ErrConflict) {
+			t.Errorf("in a conflict: %v", err)
+		}
+		_, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2})
+		if !errors.Is(err, adopt.ErrNotAdoptable) || !strings.Contains(err.Error(), "node 2 producer 9 has an open transaction") || !strings.Contains(err.Error(), "--abort-open") {
+			t.Errorf("without --abort-open: %v", err)
+		}
+		got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old", From: 2, AbortOpen: true})
+		if err != nil || !slices.Equal(got.AbortedOn, []int32{2, 3}) || !slices.Equal(got.Holders, []int32{2, 3}) || got.Offsets != 6 || held[1].Open == "" {
+			t.Fatalf("with --abort-open: %+v, %v", got, err)
+		}
+		if got.TopicID != 4 {
+			t.Errorf("it has topic id %d, and a broker knows an applier of id 3", got.TopicID)
+		}
+		r.Holds(m, 0, "that its hash begins at the end", func(g *fsm.Group) bool { return g.Catalog.TopicByName("old").Adopted.Unhashed(0) == 6 })
+	})
 }
 
 func TestTransactionsWaitForEveryBuild(t *testing.T) {
 	t.Parallel()
-	r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
-		if cfg.Self == 3 {
-			cfg.UnknownLevels = fsm.FeatureLevel - fsm.TransactionLevel + 1
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.NewRig(t, func(cfg *clustertest.Config) {
+			if cfg.Self == 3 {
+				cfg.UnknownLevels = fsm.FeatureLevel - fsm.TransactionLevel + 1
+			}
+		})
+		r.Start(1, 2, 3)
+		one := r.Members[1]
+		r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
+		if err := one.Cluster.CheckTopicKnown(r.Ctx(), &foreigntopics.Content{Transactions: true}, nil); !errors.Is(err, adopt.ErrNotAdoptable) {
+			t.Errorf("beside an older build: %v", err)
 		}
 	})
-	r.Start(1, 2, 3)
-	one := r.Members[1]
-	r.Until("all nodes are heard of", func() bool { return len(one.Cluster.Announcements()) == 3 })
-	if err := one.Cluster.CheckTopicKnown(r.Ctx(), &foreigntopics.Content{Transactions: true}, nil); !errors.Is(err, adopt.ErrNotAdoptable) {
-		t.Errorf("beside an older build: %v", err)
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/testkit/clustertest"
@@ -11,28 +12,31 @@ import (
 
 // Adoption and leaving ask two brokers. The witness is neither silent nor a copy.
 func TestAdoptAndLeaveWithAWitness(t *testing.T) {
-	held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}}
-	r := clustertest.Witnessed(t, func(c *clustertest.Config) {
-		c.Auto.Foreign, c.GroupBroker = held[c.Self], new(clustertest.FakeGroupBroker)
-	})
-	one := r.Members[1].Cluster
-	held[1].Put("old", 5, 77)
-	held[1].Put("two", 5, 1)
-	held[2].Put("two", 6, 2)
-	r.Until("a list of all brokers' topics", func() bool {
-		f, err := one.Foreign(r.Ctx())
-		return err == nil && len(f.Topics) == 2 && len(f.Silent) == 0
-	})
-	got, err := adopted(r, r.Members[1], "old")
-	if err != nil || !slices.Equal(got.Holders, []int32{1}) || !slices.Equal(got.Copying, []int32{2}) {
-		t.Errorf("adopted: %+v, %v", got, err)
-	}
-	// With node 2's copy kept aside, one broker would be the only one to hold the topic.
-	if _, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "two", From: 1}); !errors.Is(err, adopt.ErrConflict) {
-		t.Errorf("adopted on one broker: %v", err)
-	}
-	r.Until("that both brokers are left, and nobody else", func() bool {
-		left := one.Leave(r.Ctx(), adopt.LeaveOrder{})
-		return len(left) == 2 && left[1].Error == "" && left[2].Error == ""
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		held := map[int32]*clustertest.ForeignBroker{1: {}, 2: {}}
+		r := clustertest.Witnessed(t, func(c *clustertest.Config) {
+			c.Auto.Foreign, c.GroupBroker = held[c.Self], new(clustertest.FakeGroupBroker)
+		})
+		one := r.Members[1].Cluster
+		held[1].Put("old", 5, 77)
+		held[1].Put("two", 5, 1)
+		held[2].Put("two", 6, 2)
+		r.Until("a list of all brokers' topics", func() bool {
+			f, err := one.Foreign(r.Ctx())
+			return err == nil && len(f.Topics) == 2 && len(f.Silent) == 0
+		})
+		got, err := adopted(r, r.Members[1], "old")
+		if err != nil || !slices.Equal(got.Holders, []int32{1}) || !slices.Equal(got.Copying, []int32{2}) {
+			t.Errorf("adopted: %+v, %v", got, err)
+		}
+		// With node 2's copy kept aside, one broker would be the only one to hold the topic.
+		if _, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "two", From: 1}); !errors.Is(err, adopt.ErrConflict) {
+			t.Errorf("adopted on one broker: %v", err)
+		}
+		r.Until("that both brokers are left, and nobody else", func() bool {
+			left := one.Leave(r.Ctx(), adopt.LeaveOrder{})
+			return len(left) == 2 && left[1].Error == "" && left[2].Error == ""
+		})
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -166,22 +167,24 @@ func TestWitnessFillsTheNodeThatWasAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newFloorRig(t, nil)
-			checkpoint := r.group(2).CheckpointIndex()
-			r.Stop(2)
-			r.write(512 << 10)
-			r.flush(1)
-			r.trim()
-			between(r)
-			r.floorIs(3, func(f *monitor.FloorReport) bool {
-				return f.Index == checkpoint && f.WaitsFor == 2 && f.HeldBytes >= 512<<10
+			synctest.Test(t, func(t *testing.T) {
+				r := newFloorRig(t, nil)
+				checkpoint := r.group(2).CheckpointIndex()
+				r.Stop(2)
+				r.write(512 << 10)
+				r.flush(1)
+				r.trim()
+				between(r)
+				r.floorIs(3, func(f *monitor.FloorReport) bool {
+					return f.Index == checkpoint && f.WaitsFor == 2 && f.HeldBytes >= 512<<10
+				})
+				r.Stop(1)
+				if r.Members[2] == nil {
+					r.Start(2)
+				}
+				r.filled(checkpoint)
+				r.write(64 << 10)
 			})
-			r.Stop(1)
-			if r.Members[2] == nil {
-				r.Start(2)
-			}
-			r.filled(checkpoint)
-			r.write(64 << 10)
 		})
 	}
 }
@@ -189,45 +192,51 @@ func TestWitnessFillsTheNodeThatWasAway(t *testing.T) {
 // The floor rises with the slower broker. It ends with the witness.
 func TestFloorRisesAndEnds(t *testing.T) {
 	t.Parallel()
-	r := newFloorRig(t, nil)
-	before := r.group(2).CheckpointIndex()
-	r.write(512 << 10)
-	r.flush(1)
-	r.trim()
-	r.flush(2)
-	r.trim()
-	r.trimmed(before)
-	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
-	for _, id := range []int32{1, 2} {
-		r.Until("there is no floor", func() bool { return r.group(id).Floor() == nil && !r.group(id).Awaited() })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newFloorRig(t, nil)
+		before := r.group(2).CheckpointIndex()
+		r.write(512 << 10)
+		r.flush(1)
+		r.trim()
+		r.flush(2)
+		r.trim()
+		r.trimmed(before)
+		r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
+		for _, id := range []int32{1, 2} {
+			r.Until("there is no floor", func() bool { return r.group(id).Floor() == nil && !r.group(id).Awaited() })
+		}
+	})
 }
 
 // Node 2 has lost its disk and is replaced. The logs wait for neither incarnation meanwhile.
 func TestFloorLetsAReplacedNodeGo(t *testing.T) {
 	t.Parallel()
-	r := newFloorRig(t, nil)
-	before := r.group(2).CheckpointIndex()
-	r.Stop(2)
-	r.write(512 << 10)
-	r.flush(1)
-	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 2, Replace: true})
-	r.Until("the floor is node 1's", func() bool { return r.floor(1).WaitsFor == 1 && r.floor(3).WaitsFor == 1 })
-	r.write(floorBatch) // Raft takes no snapshot until an entry follows the change of members
-	r.trim()
-	r.trimmed(before)
+	synctest.Test(t, func(t *testing.T) {
+		r := newFloorRig(t, nil)
+		before := r.group(2).CheckpointIndex()
+		r.Stop(2)
+		r.write(512 << 10)
+		r.flush(1)
+		r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindRemoveNode, fsm.RemoveNode{ID: 2, Replace: true})
+		r.Until("the floor is node 1's", func() bool { return r.floor(1).WaitsFor == 1 && r.floor(3).WaitsFor == 1 })
+		r.write(floorBatch) // Raft takes no snapshot until an entry follows the change of members
+		r.trim()
+		r.trimmed(before)
+	})
 }
 
 func TestNoFloorWithoutAWitness(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	for _, a := range r.Members[1].Cluster.Announcements() {
-		if f := a.Groups[0].Pace.Floor; f != nil || a.IsWitness() {
-			t.Errorf("node %d announces %+v", a.Node, f)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		for _, a := range r.Members[1].Cluster.Announcements() {
+			if f := a.Groups[0].Pace.Floor; f != nil || a.IsWitness() {
+				t.Errorf("node %d announces %+v", a.Node, f)
+			}
 		}
-	}
-	r.LevelIs(r.Members[1], fsm.FeatureLevel)
-	if _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); err == nil || !strings.Contains(err.Error(), "no witness") {
-		t.Errorf("a node is excused: %v", err)
-	}
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
+		if _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); err == nil || !strings.Contains(err.Error(), "no witness") {
+			t.Errorf("a node is excused: %v", err)
+		}
+	})
 }

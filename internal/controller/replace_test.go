@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,54 +41,60 @@ const waitsToReplace = "does not replace a member automatically"
 // Each obstacle alone keeps the old member in the cluster.
 func TestEmptyNodeReplacesItsMember(t *testing.T) {
 	t.Parallel()
-	r, said, topics, old := emptyThree(t, true, func(*clustertest.Rig) {})
-	two := r.Members[2]
-	waits := func(why string) {
-		t.Helper()
-		awaitLog(r, said, waitsToReplace, why)
-		if got := awaitMember(r, r.Members[1], 3, "member"); got.Incarnation != old {
-			t.Fatalf("replaced although %s", why)
+	synctest.Test(t, func(t *testing.T) {
+		r, said, topics, old := emptyThree(t, true, func(*clustertest.Rig) {})
+		two := r.Members[2]
+		waits := func(why string) {
+			t.Helper()
+			awaitLog(r, said, waitsToReplace, why)
+			if got := awaitMember(r, r.Members[1], 3, "member"); got.Incarnation != old {
+				t.Fatalf("replaced although %s", why)
+			}
 		}
-	}
-	waits("the broker has topics")
+		waits("the broker has topics")
 
-	two.Broker.Set(monitor.BrokerReport{})
-	two.Applier.Edit(func() {
-		two.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 1, State: string(apply.StateRefused)}}
-	})
-	for _, m := range []*clustertest.Member{r.Members[1], two} {
-		r.Until("node 2 announces it", func() bool {
-			a := m.Cluster.Announcements()[2]
-			return a != nil && !a.Broker.Up && len(a.Groups[1].Troubled) > 0
+		two.Broker.Set(monitor.BrokerReport{})
+		two.Applier.Edit(func() {
+			two.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 1, State: string(apply.StateRefused)}}
 		})
-	}
-	topics.Store(0)
-	waits("all other members must be healthy: node 2 has no broker")
+		for _, m := range []*clustertest.Member{r.Members[1], two} {
+			r.Until("node 2 announces it", func() bool {
+				a := m.Cluster.Announcements()[2]
+				return a != nil && !a.Broker.Up && len(a.Groups[1].Troubled) > 0
+			})
+		}
+		topics.Store(0)
+		waits("all other members must be healthy: node 2 has no broker")
 
-	two.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
-	waits("t/1 is refused on node 2")
+		two.Broker.Set(monitor.BrokerReport{Up: true, Since: time.Now()})
+		waits("t/1 is refused on node 2")
 
-	two.Applier.Edit(func() { clear(two.Applier.Trouble) })
-	awaitLog(r, said, "replacing a member that came back with empty disks", "node=3")
-	r.Until("the new node is a member", func() bool {
-		return awaitMember(r, r.Members[1], 3, "member").Incarnation == r.Members[3].Node.Incarnation()
+		two.Applier.Edit(func() { clear(two.Applier.Trouble) })
+		awaitLog(r, said, "replacing a member that came back with empty disks", "node=3")
+		r.Until("the new node is a member", func() bool {
+			return awaitMember(r, r.Members[1], 3, "member").Incarnation == r.Members[3].Node.Incarnation()
+		})
+		awaitVotes(r, r.Members[1], 3)
 	})
-	awaitVotes(r, r.Members[1], 3)
 }
 
 func TestEmptyNodeIsNotReplacedByDefault(t *testing.T) {
 	t.Parallel()
-	r, said, topics, _ := emptyThree(t, false, func(*clustertest.Rig) {})
-	topics.Store(0)
-	awaitLog(r, said, waitsToReplace, "has recovery.replace: manual")
+	synctest.Test(t, func(t *testing.T) {
+		r, said, topics, _ := emptyThree(t, false, func(*clustertest.Rig) {})
+		topics.Store(0)
+		awaitLog(r, said, waitsToReplace, "has recovery.replace: manual")
+	})
 }
 
 // Another machine was given the id by mistake, while the member is down.
 func TestEmptyNodeElsewhereReplacesNobody(t *testing.T) {
 	t.Parallel()
-	r, said, topics, _ := emptyThree(t, true, func(r *clustertest.Rig) { r.Peers[3] = r.Host.Free(t) })
-	topics.Store(0)
-	awaitLog(r, said, waitsToReplace, "and the empty node is not")
+	synctest.Test(t, func(t *testing.T) {
+		r, said, topics, _ := emptyThree(t, true, func(r *clustertest.Rig) { r.Peers[3] = "elsewhere:7400" })
+		topics.Store(0)
+		awaitLog(r, said, waitsToReplace, "and the empty node is not")
+	})
 }
 
 // The witness has no broker that could be empty or healthy.
@@ -96,17 +103,19 @@ func TestEmptyNodesBesideAWitness(t *testing.T) {
 	for name, id := range map[string]int32{"a node": 2, "the witness": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := clustertest.Witnessed(t, func(cfg *clustertest.Config) {
-				if cfg.Auto.AutoReplace = true; cfg.Self != 3 {
-					cfg.Auto.BrokerTopics = func(context.Context) (int, error) { return 0, nil }
+			synctest.Test(t, func(t *testing.T) {
+				r := clustertest.Witnessed(t, func(cfg *clustertest.Config) {
+					if cfg.Auto.AutoReplace = true; cfg.Self != 3 {
+						cfg.Auto.BrokerTopics = func(context.Context) (int, error) { return 0, nil }
+					}
+				})
+				r.Stop(id)
+				if err := os.RemoveAll(r.DataDir(id)); err != nil {
+					t.Fatal(err)
 				}
+				r.Start(id)
+				r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.Shortfalls() == monitor.Shortfalls{} })
 			})
-			r.Stop(id)
-			if err := os.RemoveAll(r.DataDir(id)); err != nil {
-				t.Fatal(err)
-			}
-			r.Start(id)
-			r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.Shortfalls() == monitor.Shortfalls{} })
 		})
 	}
 }

@@ -34,6 +34,12 @@ func awaitMember(r *clustertest.Rig, m *clustertest.Member, id int32, state stri
 	return got
 }
 
+// awaitDown waits until a node reports that a member is not alive.
+func awaitDown(r *clustertest.Rig, m *clustertest.Member, id int32) {
+	r.T.Helper()
+	r.Until(fmt.Sprintf("node %d misses node %d", m.ID, id), func() bool { return !awaitMember(r, m, id, "member").Alive })
+}
+
 // awaitVotes waits until a node reports another one as a voter in every group.
 func awaitVotes(r *clustertest.Rig, m *clustertest.Member, id int32) {
 	r.T.Helper()

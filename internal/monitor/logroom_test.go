@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -84,26 +85,30 @@ func (f *fullFollower) reports(problem string) {
 // commands do not, and all go on when the majority no longer needs it.
 func TestLeaderHoldsForTheFollowerThatItNeeds(t *testing.T) {
 	t.Parallel()
-	f := newFullFollower(t)
-	f.Stop(3)
-	offered := f.offer() // while its last announcement still holds
-	f.reports("node 2 slows producers")
-	for range 3 { // records that were not held would get in between
-		f.Submit(f.Members[1].Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
-	}
-	const inFlight = 8 * 256 << 10 // the rig's MaxInFlightEntries and EntryBytes
-	if held := f.Members[2].Node.Group(0).LogStatus().HeldBytes; held > roomLimit+inFlight || f.acked.Load() == offered {
-		t.Errorf("the follower holds %d bytes at a limit of %d; %d of %d batches are acknowledged", held, roomLimit, f.acked.Load(), offered)
-	}
-	f.Start(3)
-	f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
+	synctest.Test(t, func(t *testing.T) {
+		f := newFullFollower(t)
+		f.Stop(3)
+		offered := f.offer() // while its last announcement still holds
+		f.reports("node 2 slows producers")
+		for range 3 { // records that were not held would get in between
+			f.Submit(f.Members[1].Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
+		}
+		const inFlight = 8 * 256 << 10 // the rig's MaxInFlightEntries and EntryBytes
+		if held := f.Members[2].Node.Group(0).LogStatus().HeldBytes; held > roomLimit+inFlight || f.acked.Load() == offered {
+			t.Errorf("the follower holds %d bytes at a limit of %d; %d of %d batches are acknowledged", held, roomLimit, f.acked.Load(), offered)
+		}
+		f.Start(3)
+		f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
+	})
 }
 
 // A full follower that the majority does not need slows nobody, and status does not say that it does.
 func TestFullFollowerInTheMinority(t *testing.T) {
 	t.Parallel()
-	f := newFullFollower(t)
-	offered := f.offer()
-	f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
-	f.reports("producers are not slowed")
+	synctest.Test(t, func(t *testing.T) {
+		f := newFullFollower(t)
+		offered := f.offer()
+		f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
+		f.reports("producers are not slowed")
+	})
 }

@@ -2,6 +2,7 @@ package monitor_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
@@ -11,21 +12,23 @@ import (
 // Every node shows clients the same quorum, and when a dead node was last heard of.
 func TestQuorumIsTheCatalogsGroup(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	r.Create(r.Members[1], "t", 3)
-	lead := r.LeaderOf(0)
-	for _, m := range r.Members {
-		r.Reports(m, "three voters that have everything", func(monitor.Status) bool {
-			q := m.Cluster.Quorum()
-			return q.Leader == lead.ID && q.Term > 0 && q.Commit > 0 && len(q.Observers) == 0 && votersCaughtUp(q) == 3
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		r.Create(r.Members[1], "t", 3)
+		lead := r.LeaderOf(0)
+		for _, m := range r.Members {
+			r.Reports(m, "three voters that have everything", func(monitor.Status) bool {
+				q := m.Cluster.Quorum()
+				return q.Leader == lead.ID && q.Term > 0 && q.Commit > 0 && len(q.Observers) == 0 && votersCaughtUp(q) == 3
+			})
+		}
+		dead := r.Members[lead.ID%3+1]
+		r.Stop(dead.ID)
+		r.Create(lead, "u", 3)
+		r.Reports(lead, "one voter behind", func(monitor.Status) bool {
+			q := lead.Cluster.Quorum()
+			return len(q.Voters) == 3 && votersCaughtUp(q) == 2 && !q.Voters[dead.ID-1].CaughtUp && !q.Voters[dead.ID-1].Heard.IsZero()
 		})
-	}
-	dead := r.Members[lead.ID%3+1]
-	r.Stop(dead.ID)
-	r.Create(lead, "u", 3)
-	r.Reports(lead, "one voter behind", func(monitor.Status) bool {
-		q := lead.Cluster.Quorum()
-		return len(q.Voters) == 3 && votersCaughtUp(q) == 2 && !q.Voters[dead.ID-1].CaughtUp && !q.Voters[dead.ID-1].Heard.IsZero()
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"net"
 	"slices"
 	"time"
 
@@ -83,16 +82,16 @@ func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ []byt
 		}
 	})
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
-	a.Dialed = watch.Gather(addrs, func(addr string) string { return dialOnce(ctx, addr) })
+	a.Dialed = watch.Gather(addrs, func(addr string) string { return c.dialOnce(ctx, addr) })
 	a.Sent = c.suspension.now().UnixNano()
 	return json.Marshal(a)
 }
 
 // dialOnce connects and closes the connection without sending anything.
-func dialOnce(ctx context.Context, addr string) (why string) {
+func (c *Monitor) dialOnce(ctx context.Context, addr string) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, reachDial)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	conn, err := c.node.Dial(ctx, addr)
 	if err != nil {
 		return err.Error()
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
@@ -28,57 +29,63 @@ func awaitShortfall(r *clustertest.Rig, m *clustertest.Member, want string) {
 // A replaced node serves clients long before another node may be stopped.
 func TestReplacedNodeCannotStandInYet(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	awaitShortfall(r, r.Members[3], "")
-	r.Stop(3)
-	if err := os.RemoveAll(r.DataDir(3)); err != nil {
-		t.Fatal(err)
-	}
-	r.Until("the order", func() bool { _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, true); return err == nil })
-	awaitShortfall(r, r.Members[1], "") // the others are not to blame
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		awaitShortfall(r, r.Members[3], "")
+		r.Stop(3)
+		if err := os.RemoveAll(r.DataDir(3)); err != nil {
+			t.Fatal(err)
+		}
+		r.Until("the order", func() bool { _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, true); return err == nil })
+		awaitShortfall(r, r.Members[1], "") // the others are not to blame
 
-	m := r.Join(3, r.NewNode(3))
-	m.Applier.Edit(func() {
-		m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 2, State: string(apply.StateCopying)}}
+		m := r.Join(3, r.NewNode(3))
+		m.Applier.Edit(func() {
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", Partition: 2, State: string(apply.StateCopying)}}
+		})
+		m.Cluster.Open()
+		if err := m.Node.Open(); err != nil {
+			t.Fatal(err)
+		}
+		awaitShortfall(r, m, "node 3 is joining")
+		awaitShortfall(r, m, "partition t/2 is copying")
+		m.Applier.Edit(func() { clear(m.Applier.Trouble) })
+		awaitShortfall(r, m, "")
 	})
-	m.Cluster.Open()
-	if err := m.Node.Open(); err != nil {
-		t.Fatal(err)
-	}
-	awaitShortfall(r, m, "node 3 is joining")
-	awaitShortfall(r, m, "partition t/2 is copying")
-	m.Applier.Edit(func() { clear(m.Applier.Trouble) })
-	awaitShortfall(r, m, "")
 }
 
 func TestLaggingNodeCannotStandIn(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	topic := r.Create(r.Members[1], "t", 1)
-	group := clustertest.TopicGroup(topic, 0)
-	lead := r.LeaderOf(group)
-	m := r.Members[lead.ID%3+1]
-	m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{group: 0} })
-	awaitShortfall(r, m, "its broker lags") // by a few entries, for long
-	for range monitor.FarBehind + 1 {
-		r.Until("an entry", func() bool {
-			_, err := lead.Node.Submit(r.Ctx(), group, fsm.Control(fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1}))
-			return err == nil
-		})
-	}
-	awaitShortfall(r, m, "its broker lacks")
-	m.Applier.Edit(func() { m.Applier.Stuck = nil })
-	awaitShortfall(r, m, "")
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		topic := r.Create(r.Members[1], "t", 1)
+		group := clustertest.TopicGroup(topic, 0)
+		lead := r.LeaderOf(group)
+		m := r.Members[lead.ID%3+1]
+		m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{group: 0} })
+		awaitShortfall(r, m, "its broker lags") // by a few entries, for long
+		for range monitor.FarBehind + 1 {
+			r.Until("an entry", func() bool {
+				_, err := lead.Node.Submit(r.Ctx(), group, fsm.Control(fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1}))
+				return err == nil
+			})
+		}
+		awaitShortfall(r, m, "its broker lacks")
+		m.Applier.Edit(func() { m.Applier.Stuck = nil })
+		awaitShortfall(r, m, "")
+	})
 }
 
 // A peer still dials the node's old address. Without the third node the two might not work together.
 func TestUnreachedNodeCannotStandIn(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Linked(t, nil)
-	r.CutFrom(1, 3)
-	awaitShortfall(r, r.Members[3], "node 1 is up, and does not reach this node")
-	r.CutFrom(2, 3)
-	awaitShortfall(r, r.Members[3], "follows no leader")
-	r.Heal()
-	awaitShortfall(r, r.Members[3], "")
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Linked(t, nil)
+		r.CutFrom(1, 3)
+		awaitShortfall(r, r.Members[3], "node 1 is up, and does not reach this node")
+		r.CutFrom(2, 3)
+		awaitShortfall(r, r.Members[3], "follows no leader")
+		r.Heal()
+		awaitShortfall(r, r.Members[3], "")
+	})
 }

@@ -2,6 +2,7 @@ package monitor_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"lockstep/internal/testkit/clustertest"
 )
@@ -10,10 +11,12 @@ import (
 // lockstep verify skips the nodes that Placed leaves out.
 func TestStatusWithoutPlacement(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	for _, g := range r.Members[1].Cluster.Status().Groups {
-		if g.Placed != nil {
-			t.Errorf("group %d is placed on %v", g.Group, g.Placed)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		for _, g := range r.Members[1].Cluster.Status().Groups {
+			if g.Placed != nil {
+				t.Errorf("group %d is placed on %v", g.Group, g.Placed)
+			}
 		}
-	}
+	})
 }

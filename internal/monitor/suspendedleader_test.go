@@ -3,6 +3,7 @@ package monitor_test
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/internal/testkit/clustertest"
@@ -11,31 +12,33 @@ import (
 // A leader that was suspended does not show itself as leader until a majority has confirmed it.
 func TestSuspendedLeaderIsConfirmedFirst(t *testing.T) {
 	t.Parallel()
-	var slept [4]atomic.Int64
-	r := clustertest.Running(t, func(cfg *clustertest.Config) {
-		d := &slept[cfg.Self]
-		cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(d.Load())) }
-		cfg.Lease = 8 * time.Second // a loaded machine is no suspension
+	synctest.Test(t, func(t *testing.T) {
+		var slept [4]atomic.Int64
+		r := clustertest.Running(t, func(cfg *clustertest.Config) {
+			d := &slept[cfg.Self]
+			cfg.Clock = func() time.Time { return time.Now().Add(time.Duration(d.Load())) }
+			cfg.Lease = 8 * time.Second // a loaded machine is no suspension
+		})
+		topic := r.Create(r.Members[1], "t", 1)
+		lead := r.LeaderOf(clustertest.TopicGroup(topic, 0))
+		ours := func() bool {
+			v := lead.Cluster.View()
+			return v.Leads(v.Topics["t"], 0)
+		}
+		if !ours() {
+			t.Fatal("the leader does not name itself")
+		}
+		index := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex()
+		slept[lead.ID].Add(int64(20 * time.Second)) // with more its clock would count as off
+		if ours() {
+			t.Error("it names itself right after it was suspended")
+		}
+		if _, err := lead.Cluster.EndOffset(r.Ctx(), topic, 0, false); err == nil {
+			t.Error("it tells the end of the log right after it was suspended")
+		}
+		r.Until("the leader is confirmed", ours)
+		if now := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex(); now <= index {
+			t.Errorf("nothing was committed to confirm it: last index %d, before %d", now, index)
+		}
 	})
-	topic := r.Create(r.Members[1], "t", 1)
-	lead := r.LeaderOf(clustertest.TopicGroup(topic, 0))
-	ours := func() bool {
-		v := lead.Cluster.View()
-		return v.Leads(v.Topics["t"], 0)
-	}
-	if !ours() {
-		t.Fatal("the leader does not name itself")
-	}
-	index := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex()
-	slept[lead.ID].Add(int64(20 * time.Second)) // with more its clock would count as off
-	if ours() {
-		t.Error("it names itself right after it was suspended")
-	}
-	if _, err := lead.Cluster.EndOffset(r.Ctx(), topic, 0, false); err == nil {
-		t.Error("it tells the end of the log right after it was suspended")
-	}
-	r.Until("the leader is confirmed", ours)
-	if now := lead.Node.Group(clustertest.TopicGroup(topic, 0)).Raft().LastIndex(); now <= index {
-		t.Errorf("nothing was committed to confirm it: last index %d, before %d", now, index)
-	}
 }

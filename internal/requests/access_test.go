@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/requests"
@@ -23,63 +24,67 @@ func someACLs(from string, n int) (acls []kafkawire.ACL) {
 // Changes through one node reach all nodes. A deletion finds what any node has acknowledged.
 func TestAccessFromEveryNode(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	var wg sync.WaitGroup
-	for _, m := range r.Members {
-		wg.Go(func() {
-			if err := m.Cluster.CreateACLs(r.Ctx(), someACLs(fmt.Sprint("n", m.ID, "-"), 2*requests.AccessAtOnce+1)); err != nil {
-				t.Errorf("node %d: %v", m.ID, err)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		var wg sync.WaitGroup
+		for _, m := range r.Members {
+			wg.Go(func() {
+				if err := m.Cluster.CreateACLs(r.Ctx(), someACLs(fmt.Sprint("n", m.ID, "-"), 2*requests.AccessAtOnce+1)); err != nil {
+					t.Errorf("node %d: %v", m.ID, err)
+				}
+			})
+		}
+		wg.Wait()
+		theirs := someACLs("brokers", 1)
+		for _, m := range r.Members {
+			just := someACLs(fmt.Sprint("just", m.ID, "-"), 1)
+			if err := m.Cluster.CreateACLs(r.Ctx(), just); err != nil {
+				t.Fatal(err)
 			}
-		})
-	}
-	wg.Wait()
-	theirs := someACLs("brokers", 1)
-	for _, m := range r.Members {
-		just := someACLs(fmt.Sprint("just", m.ID, "-"), 1)
-		if err := m.Cluster.CreateACLs(r.Ctx(), just); err != nil {
+			through := r.Members[m.ID%3+1]
+			deleted, err := through.Cluster.DeleteACLs(r.Ctx(), func(acl kafkawire.ACL) bool { return acl == just[0] }, theirs)
+			if err != nil || len(deleted) != 2 || deleted[0] != theirs[0] || deleted[1] != just[0] {
+				t.Fatalf("deleted %+v, %v", deleted, err)
+			}
+		}
+		quota := kafkawire.Quota{UserIs: 2, User: "u", Key: "consumer_byte_rate"}
+		if err := r.Members[2].Cluster.AlterQuotas(r.Ctx(), []kafkawire.QuotaChange{{Quota: quota, Value: 3}}); err != nil {
 			t.Fatal(err)
 		}
-		through := r.Members[m.ID%3+1]
-		deleted, err := through.Cluster.DeleteACLs(r.Ctx(), func(acl kafkawire.ACL) bool { return acl == just[0] }, theirs)
-		if err != nil || len(deleted) != 2 || deleted[0] != theirs[0] || deleted[1] != just[0] {
-			t.Fatalf("deleted %+v, %v", deleted, err)
+		for _, m := range r.Members {
+			r.Holds(m, fsm.CatalogGroup, "all ACLs", func(g *fsm.Group) bool {
+				a := g.Catalog.Access
+				return len(a.ACLs) == 3*(2*requests.AccessAtOnce+1)+4 && a.ACLs[theirs[0]].Deleted && a.Quotas[quota].Value == 3
+			})
 		}
-	}
-	quota := kafkawire.Quota{UserIs: 2, User: "u", Key: "consumer_byte_rate"}
-	if err := r.Members[2].Cluster.AlterQuotas(r.Ctx(), []kafkawire.QuotaChange{{Quota: quota, Value: 3}}); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range r.Members {
-		r.Holds(m, fsm.CatalogGroup, "all ACLs", func(g *fsm.Group) bool {
-			a := g.Catalog.Access
-			return len(a.ACLs) == 3*(2*requests.AccessAtOnce+1)+4 && a.ACLs[theirs[0]].Deleted && a.Quotas[quota].Value == 3
-		})
-	}
+	})
 }
 
 // A change is answered when the local broker has it, not earlier.
 func TestAccessIsWaitedFor(t *testing.T) {
 	t.Parallel()
-	var applied [4]watch.Index
-	r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.AccessApplied = &applied[cfg.Self] })
-	m := r.Members[r.LeaderOf(fsm.CatalogGroup).ID%3+1] // not the leader itself
-	done := make(chan error, 1)
-	go func() { done <- m.Cluster.CreateACLs(r.Ctx(), someACLs("a", 2)) }()
-	r.Holds(m, fsm.CatalogGroup, "the ACLs", func(g *fsm.Group) bool { return g.Catalog.Access.Revision == 2 })
-	applied[m.ID].Set(1)
-	select {
-	case err := <-done:
-		t.Fatalf("answered before the broker has it: %v", err)
-	default:
-	}
-	applied[m.ID].Set(2)
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	go func() { done <- m.Cluster.CreateACLs(r.Ctx(), someACLs("b", 1)) }()
-	r.Holds(m, fsm.CatalogGroup, "one more", func(g *fsm.Group) bool { return g.Catalog.Access.Revision == 3 })
-	m.Cluster.Requests.Close()
-	if err := <-done; !errors.Is(err, requests.ErrClosing) {
-		t.Errorf("while the node stops: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var applied [4]watch.Index
+		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.AccessApplied = &applied[cfg.Self] })
+		m := r.Members[r.LeaderOf(fsm.CatalogGroup).ID%3+1] // not the leader itself
+		done := make(chan error, 1)
+		go func() { done <- m.Cluster.CreateACLs(r.Ctx(), someACLs("a", 2)) }()
+		r.Holds(m, fsm.CatalogGroup, "the ACLs", func(g *fsm.Group) bool { return g.Catalog.Access.Revision == 2 })
+		applied[m.ID].Set(1)
+		select {
+		case err := <-done:
+			t.Fatalf("answered before the broker has it: %v", err)
+		default:
+		}
+		applied[m.ID].Set(2)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		go func() { done <- m.Cluster.CreateACLs(r.Ctx(), someACLs("b", 1)) }()
+		r.Holds(m, fsm.CatalogGroup, "one more", func(g *fsm.Group) bool { return g.Catalog.Access.Revision == 3 })
+		m.Cluster.Requests.Close()
+		if err := <-done; !errors.Is(err, requests.ErrClosing) {
+			t.Errorf("while the node stops: %v", err)
+		}
+	})
 }

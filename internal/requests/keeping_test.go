@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,41 +18,47 @@ import (
 
 // The catalog's leader has a mistake in its file. The other two keep offsets for a week.
 func TestOneNodesRetentionDeletesNoOffsets(t *testing.T) {
-	r := clustertest.Running(t, func(c *clustertest.Config) {
-		if c.Offsets.IdleAfter = time.Millisecond; c.Self == 1 {
-			c.Offsets.Retention = time.Nanosecond
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) {
+			if c.Offsets.IdleAfter = time.Millisecond; c.Self == 1 {
+				c.Offsets.Retention = time.Nanosecond
+			}
+		})
+		topic := r.Create(r.Members[1], "orders", 1)
+		r.Until("node 1 coordinates", func() bool { m, _ := r.Coordinator(); return m.ID == 1 })
+		one := r.Members[1]
+		clock := func() (ms int64) {
+			one.Node.Catalog().Read(func(s *fsm.Group) { ms = s.ClockMs })
+			return ms
+		}
+		r.Commit("g", offsetOf(topic, 5))
+		committed := clock()
+		r.Until("offsets were checked when the commit was old", func() bool {
+			return one.Cluster.ExpireOffsets(r.Ctx()) == nil && clock() > committed+10 || committedAt(r, one, "g") == "[]"
+		})
+		if got := committedAt(r, one, "g"); got == "[]" {
+			t.Error("the offsets are gone")
 		}
 	})
-	topic := r.Create(r.Members[1], "orders", 1)
-	r.Until("node 1 coordinates", func() bool { m, _ := r.Coordinator(); return m.ID == 1 })
-	one := r.Members[1]
-	clock := func() (ms int64) {
-		one.Node.Catalog().Read(func(s *fsm.Group) { ms = s.ClockMs })
-		return ms
-	}
-	r.Commit("g", offsetOf(topic, 5))
-	committed := clock()
-	r.Until("offsets were checked when the commit was old", func() bool {
-		return one.Cluster.ExpireOffsets(r.Ctx()) == nil && clock() > committed+10 || committedAt(r, one, "g") == "[]"
-	})
-	if got := committedAt(r, one, "g"); got == "[]" {
-		t.Error("the offsets are gone")
-	}
 }
 
 func TestConsumerGroupsAtTheirLimit(t *testing.T) {
-	r := clustertest.Running(t, func(c *clustertest.Config) { c.StateLimits = statesize.Limits{State: 1 << 20, ConsumerGroups: 100} })
-	topic := r.Create(r.Members[1], "orders", 1)
-	r.Commit("first", offsetOf(topic, 5))
-	m, c := r.Coordinator()
-	r.Reports(m, "the limit", func(s monitor.Status) bool {
-		return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: consumer groups take", m.ID))
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, func(c *clustertest.Config) { c.StateLimits = statesize.Limits{State: 1 << 20, ConsumerGroups: 100} })
+		topic := r.Create(r.Members[1], "orders", 1)
+		r.Commit("first", offsetOf(topic, 5))
+		m, c := r.Coordinator()
+		r.Reports(m, "the limit", func(s monitor.Status) bool {
+			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: consumer groups take", m.ID))
+		})
+		r.Commit("first", offsetOf(topic, 6))
+		done := make(chan int16, 1)
+		c.Commit(coordinator.Committer{Generation: -1, Version: 8}, fsm.OffsetCommit{Group: "second", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{offsetOf(topic, 1)}},
+			func(code int16, _ []int16) { done <- code })
+		if code := <-done; code != kerr.InvalidCommitOffsetSize.Code {
+			t.Errorf("a new consumer group: code %d", code)
+		}
 	})
-	r.Commit("first", offsetOf(topic, 6))
-	done := make(chan int16, 1)
-	c.Commit(coordinator.Committer{Generation: -1, Version: 8}, fsm.OffsetCommit{Group: "second", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{offsetOf(topic, 1)}},
-		func(code int16, _ []int16) { done <- code })
-	if code := <-done; code != kerr.InvalidCommitOffsetSize.Code {
-		t.Errorf("a new consumer group: code %d", code)
-	}
 }

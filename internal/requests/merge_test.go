@@ -3,6 +3,7 @@ package requests_test
 import (
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -71,112 +72,120 @@ func (m *merging) partition() (p fsm.Partition, index uint64) {
 // Each part of a merged batch has its own offset and its own deadline.
 func TestPartsOfAMergedBatch(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	r.LevelIs(r.Members[1], fsm.FeatureLevel)
-	m := newMerging(t, r, "t")
-	first := m.send(0, time.Hour)
-	stored := m.waiters(1)[0]
-	one, hasty, repeat, two := m.send(1, time.Hour), m.send(9, time.Millisecond), m.send(0, time.Hour), m.send(2, time.Hour)
-	if a := <-hasty; a.Code != kerr.RequestTimedOut.Code {
-		t.Errorf("after its deadline: %+v", a)
-	}
-	stored(nil)
-	for _, stored := range m.waiters(2) { // the duplicate, and the merged batch
-		stored(nil)
-	}
-	for i, c := range []struct {
-		got  <-chan proxy.AppendResult
-		want int64
-	}{{first, 0}, {one, 1}, {repeat, 0}, {two, 2}} {
-		if a := <-c.got; a.Code != 0 || a.BaseOffset != c.want {
-			t.Errorf("batch %d: %+v, want offset %d", i, a, c.want)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
+		m := newMerging(t, r, "t")
+		first := m.send(0, time.Hour)
+		stored := m.waiters(1)[0]
+		one, hasty, repeat, two := m.send(1, time.Hour), m.send(9, time.Millisecond), m.send(0, time.Hour), m.send(2, time.Hour)
+		if a := <-hasty; a.Code != kerr.RequestTimedOut.Code {
+			t.Errorf("after its deadline: %+v", a)
 		}
-	}
-	if p, _ := m.partition(); p.LastBatch.Count != 2 {
-		t.Errorf("the last batch is %+v", p.LastBatch)
-	}
+		stored(nil)
+		for _, stored := range m.waiters(2) { // the duplicate, and the merged batch
+			stored(nil)
+		}
+		for i, c := range []struct {
+			got  <-chan proxy.AppendResult
+			want int64
+		}{{first, 0}, {one, 1}, {repeat, 0}, {two, 2}} {
+			if a := <-c.got; a.Code != 0 || a.BaseOffset != c.want {
+				t.Errorf("batch %d: %+v, want offset %d", i, a, c.want)
+			}
+		}
+		if p, _ := m.partition(); p.LastBatch.Count != 2 {
+			t.Errorf("the last batch is %+v", p.LastBatch)
+		}
+	})
 }
 
 // If brokers refuse a merged batch, nobody is blamed, also not by a duplicate of its first part. The
 // parts then come alone, and only the guilty one is refused.
 func TestNeighboursOfARefusedPart(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	r.LevelIs(r.Members[1], fsm.FeatureLevel)
-	for seed := range uint64(3) {
-		rng := rand.New(rand.NewPCG(seed, 14))
-		m, n := newMerging(t, r, string(rune('a'+seed))), 2+rng.IntN(4)
-		m.send(99, time.Hour)
-		stored := m.waiters(1)[0]
-		refuse := func(before fsm.Partition, waiters []func(error)) {
-			p, index := m.partition()
-			r.Submit(m.lead.Node, clustertest.TopicGroup(m.topic, 0), fsm.KindTruncate,
-				fsm.Truncate{TP: p.TP, Index: index, Offset: before.NextOffset, Hash: before.Hash, Sequence: before.Sequence})
-			for _, tell := range waiters {
-				tell(&apply.CutError{Offset: before.NextOffset, Code: kerr.InvalidRecord.Code})
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		r.LevelIs(r.Members[1], fsm.FeatureLevel)
+		for seed := range uint64(3) {
+			rng := rand.New(rand.NewPCG(seed, 14))
+			m, n := newMerging(t, r, string(rune('a'+seed))), 2+rng.IntN(4)
+			m.send(99, time.Hour)
+			stored := m.waiters(1)[0]
+			refuse := func(before fsm.Partition, waiters []func(error)) {
+				p, index := m.partition()
+				r.Submit(m.lead.Node, clustertest.TopicGroup(m.topic, 0), fsm.KindTruncate,
+					fsm.Truncate{TP: p.TP, Index: index, Offset: before.NextOffset, Hash: before.Hash, Sequence: before.Sequence})
+				for _, tell := range waiters {
+					tell(&apply.CutError{Offset: before.NextOffset, Code: kerr.InvalidRecord.Code})
+				}
+			}
+			before, _ := m.partition()
+			var answers []<-chan proxy.AppendResult
+			for producer := range n + 1 {
+				answers = append(answers, m.send(producer%n, time.Hour))
+			}
+			stored(nil)
+			refuse(before, m.waiters(2))
+			for i, got := range answers {
+				if a := <-got; a.Code != kerr.NotLeaderForPartition.Code {
+					t.Fatalf("seed %d: part %d of %d is told %+v", seed, i, n, a)
+				}
+			}
+			guilty := rng.IntN(n)
+			for _, producer := range rng.Perm(n) { // the broker holds back the innocent, so they could merge
+				before, _ = m.partition()
+				answers[producer] = m.send(producer, time.Hour)
+				if waiters := m.waiters(1); producer == guilty {
+					refuse(before, waiters)
+				} else {
+					defer waiters[0](nil)
+				}
+			}
+			if a := <-answers[guilty]; a.Code != kerr.InvalidRecord.Code {
+				t.Errorf("seed %d: the guilty producer is told %+v", seed, a)
+			}
+			if p, _ := m.partition(); p.NextOffset != int64(n) {
+				t.Errorf("seed %d: %d records, want %d", seed, p.NextOffset, n)
 			}
 		}
-		before, _ := m.partition()
-		var answers []<-chan proxy.AppendResult
-		for producer := range n + 1 {
-			answers = append(answers, m.send(producer%n, time.Hour))
-		}
-		stored(nil)
-		refuse(before, m.waiters(2))
-		for i, got := range answers {
-			if a := <-got; a.Code != kerr.NotLeaderForPartition.Code {
-				t.Fatalf("seed %d: part %d of %d is told %+v", seed, i, n, a)
-			}
-		}
-		guilty := rng.IntN(n)
-		for _, producer := range rng.Perm(n) { // the broker holds back the innocent, so they could merge
-			before, _ = m.partition()
-			answers[producer] = m.send(producer, time.Hour)
-			if waiters := m.waiters(1); producer == guilty {
-				refuse(before, waiters)
-			} else {
-				defer waiters[0](nil)
-			}
-		}
-		if a := <-answers[guilty]; a.Code != kerr.InvalidRecord.Code {
-			t.Errorf("seed %d: the guilty producer is told %+v", seed, a)
-		}
-		if p, _ := m.partition(); p.NextOffset != int64(n) {
-			t.Errorf("seed %d: %d records, want %d", seed, p.NextOffset, n)
-		}
-	}
+	})
 }
 
 // While a member runs a build that cannot read merged commands, batches go alone and do not wait.
 func TestNothingMergesBelowItsLevel(t *testing.T) {
 	t.Parallel()
-	m := newMerging(t, clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - fsm.MergeLevel + 1 }), "t")
-	for producer := range 3 {
-		m.send(producer, time.Hour)
-	}
-	m.waiters(3)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMerging(t, clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - fsm.MergeLevel + 1 }), "t")
+		for producer := range 3 {
+			m.send(producer, time.Hour)
+		}
+		m.waiters(3)
+	})
 }
 
 // A build of level 8 would take a repeated part out of a bare snappy block in another way.
 func TestBareSnappyMergesOnlyFromItsLevel(t *testing.T) {
 	t.Parallel()
-	for level, commands := range map[int]int{fsm.MajorityLevel - 1: 2, fsm.FeatureLevel: 1} {
-		r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
-		r.LevelIs(r.Members[1], level)
-		m := newMerging(t, r, "t")
-		m.send(0, time.Hour)
-		stored := m.waiters(1)[0]
-		for range 2 {
-			bare, err := kafkawire.AppendBatch(nil, 2, []kafkawire.Record{{TimestampMs: 1000, Payload: []byte{1, 1, 0}, Sized: true}}, -1, -1, -1)
-			if err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for level, commands := range map[int]int{fsm.MajorityLevel - 1: 2, fsm.FeatureLevel: 1} {
+			r := clustertest.Running(t, func(cfg *clustertest.Config) { cfg.UnknownLevels = fsm.FeatureLevel - level })
+			r.LevelIs(r.Members[1], level)
+			m := newMerging(t, r, "t")
+			m.send(0, time.Hour)
+			stored := m.waiters(1)[0]
+			for range 2 {
+				bare, err := kafkawire.AppendBatch(nil, 2, []kafkawire.Record{{TimestampMs: 1000, Payload: []byte{1, 1, 0}, Sized: true}}, -1, -1, -1)
+				if err != nil {
+					t.Fatal(err)
+				}
+				m.sendBatch(bare, time.Hour)
 			}
-			m.sendBatch(bare, time.Hour)
+			stored(nil)
+			m.waiters(commands)
+			if p, _ := m.partition(); p.NextOffset != 3 || int(p.LastBatch.Count) != 2/commands {
+				t.Errorf("level %d: %d records, the last batch is %+v", level, p.NextOffset, p.LastBatch)
+			}
 		}
-		stored(nil)
-		m.waiters(commands)
-		if p, _ := m.partition(); p.NextOffset != 3 || int(p.LastBatch.Count) != 2/commands {
-			t.Errorf("level %d: %d records, the last batch is %+v", level, p.NextOffset, p.LastBatch)
-		}
-	}
+	})
 }

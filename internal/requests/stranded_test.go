@@ -2,6 +2,7 @@ package requests_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -75,22 +76,24 @@ func TestStrandedBatchIsAcknowledged(t *testing.T) {
 	for name, local := range map[string]error{"broker stops": nil, "quarantine": apply.ErrQuarantined, "snapshot": apply.ErrSkipped} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := strand(t, false)
-			if local != nil {
-				s.lead.Applier.Release(local)
-			}
-			s.handOver()
-			if len(s.got) > 0 {
-				t.Fatalf("told %+v before any broker has the batch", <-s.got)
-			}
-			s.brokersEndAt(2)
-			if a := s.answer(); a.Code != 0 || a.BaseOffset != 1 {
-				t.Errorf("told %+v, want offset 1", a)
-			}
-			s.lead.Applier.Release(apply.ErrClosed) // a late answer of the broker
-			if len(s.got) > 0 {
-				t.Errorf("told a second time: %+v", <-s.got)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := strand(t, false)
+				if local != nil {
+					s.lead.Applier.Release(local)
+				}
+				s.handOver()
+				if len(s.got) > 0 {
+					t.Fatalf("told %+v before any broker has the batch", <-s.got)
+				}
+				s.brokersEndAt(2)
+				if a := s.answer(); a.Code != 0 || a.BaseOffset != 1 {
+					t.Errorf("told %+v, want offset 1", a)
+				}
+				s.lead.Applier.Release(apply.ErrClosed) // a late answer of the broker
+				if len(s.got) > 0 {
+					t.Errorf("told a second time: %+v", <-s.got)
+				}
+			})
 		})
 	}
 }
@@ -120,11 +123,13 @@ func TestUnknownIsNeverCalledNotWritten(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := strand(t, true)
-			happen(s)
-			if a := s.answer(); a.Code != kerr.RequestTimedOut.Code {
-				t.Errorf("told %+v, want REQUEST_TIMED_OUT", a)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := strand(t, true)
+				happen(s)
+				if a := s.answer(); a.Code != kerr.RequestTimedOut.Code {
+					t.Errorf("told %+v, want REQUEST_TIMED_OUT", a)
+				}
+			})
 		})
 	}
 }

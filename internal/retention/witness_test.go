@@ -2,6 +2,7 @@ package retention
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"lockstep/fsm"
 	"lockstep/internal/testkit/clustertest"
@@ -9,21 +10,24 @@ import (
 
 // What both brokers have deleted is gone. The witness is no broker that may still have it.
 func TestWitnessHasNoLogStart(t *testing.T) {
-	r := clustertest.Witnessed(t, nil)
-	topic := r.Create(r.Members[1], "t", 1)
-	group := clustertest.TopicGroup(topic, 0)
-	m, tp := r.LeaderOf(group), fsm.TP{Topic: topic.ID}
-	found := (&Enforcer{node: m.Node}).unsettledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
-	if len(found) != 1 {
-		t.Fatalf("unsettled: %+v", found)
-	}
-	found[0].limits, found[0].brokersJob = limits{-1, -1}, 0
-	logs := peerMemLogs{1: {start: 5}, 2: {start: 5}}
-	s := &settlement{unsettled: found[0], self: m.ID, broker: logs[m.ID], peers: logs}
-	if err := s.askStarts(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if start, err := s.rightStart(t.Context(), moment{}); start != 5 || err != nil {
-		t.Errorf("the log is to start at %d: %v", start, err)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Witnessed(t, nil)
+		topic := r.Create(r.Members[1], "t", 1)
+		group := clustertest.TopicGroup(topic, 0)
+		m, tp := r.LeaderOf(group), fsm.TP{Topic: topic.ID}
+		found := (&Enforcer{node: m.Node}).unsettledOf(m.Node.Group(group), map[fsm.TP]int64{tp: 5})
+		if len(found) != 1 {
+			t.Fatalf("unsettled: %+v", found)
+		}
+		found[0].limits, found[0].brokersJob = limits{-1, -1}, 0
+		logs := peerMemLogs{1: {start: 5}, 2: {start: 5}}
+		s := &settlement{unsettled: found[0], self: m.ID, broker: logs[m.ID], peers: logs}
+		if err := s.askStarts(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if start, err := s.rightStart(t.Context(), moment{}); start != 5 || err != nil {
+			t.Errorf("the log is to start at %d: %v", start, err)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,137 +20,152 @@ import (
 
 // One transaction is open when the coordinator stops, and one has its marker in one group of two.
 func TestNextCoordinatorGoesOn(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	open, decided := r.producer("open", time.Hour), r.producer("decided", time.Hour)
-	open.write(0)
-	r.is("TxnOffsetCommit", open.stage(7), nil)
-	decided.write(1, 2)
-	slow := r.leader(2)
-	waiting := r.hold(slow)
-	r.is("commit", decided.end(true), nil)
-	waiting(1)
-	gone := r.producer("gone", 2*time.Second)
-	r.is("AddPartitionsToTxn", gone.add(1), nil)
-	r.Stop(open.at.ID)
-	slow.Applier.Release(nil)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		open, decided := r.producer("open", time.Hour), r.producer("decided", time.Hour)
+		open.write(0)
+		r.is("TxnOffsetCommit", open.stage(7), nil)
+		decided.write(1, 2)
+		slow := r.leader(2)
+		waiting := r.hold(slow)
+		r.is("commit", decided.end(true), nil)
+		waiting(1)
+		gone := r.producer("gone", 2*time.Second)
+		r.is("AddPartitionsToTxn", gone.add(1), nil)
+		r.Stop(open.at.ID)
+		slow.Applier.Release(nil)
 
-	decided.becomes("CompleteCommit")
-	r.is("the repeated commit", decided.end(true), nil)
-	r.is("a batch", open.send(0), nil)
-	r.is("the commit of the open one", open.end(true), nil)
-	open.becomes("CompleteCommit")
-	r.offsetIs("committed", "[{orders 0 7 0  false}]")
-	gone.becomes("CompleteAbort") // at the next leader's timeout
-	r.ends(3, 2, 2)
+		decided.becomes("CompleteCommit")
+		r.is("the repeated commit", decided.end(true), nil)
+		r.is("a batch", open.send(0), nil)
+		r.is("the commit of the open one", open.end(true), nil)
+		open.becomes("CompleteCommit")
+		r.offsetIs("committed", "[{orders 0 7 0  false}]")
+		gone.becomes("CompleteAbort") // at the next leader's timeout
+		r.ends(3, 2, 2)
+	})
 }
 
 // The leader of a partition stops with a batch and an end under way.
 func TestNextLeaderOfAPartitionGoesOn(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	writing, ending := r.producer("writing", time.Hour), r.producer("ending", time.Hour)
-	writing.write(1)
-	ending.write(1)
-	old := r.leader(1)
-	waiting := r.hold(old)
-	sent := make(chan int16, 1)
-	go func() { sent <- writing.sendTo(old, 1, clustertest.Wait) }()
-	waiting(1)
-	r.is("commit", ending.end(true), nil)
-	waiting(2)
-	r.Stop(old.ID)
-	<-sent
-	r.is("the repeated batch", writing.send(1), nil)
-	ending.becomes("CompleteCommit")
-	r.is("commit", writing.end(true), nil)
-	r.ends(0, 5, 0) // three records, two markers
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		writing, ending := r.producer("writing", time.Hour), r.producer("ending", time.Hour)
+		writing.write(1)
+		ending.write(1)
+		old := r.leader(1)
+		waiting := r.hold(old)
+		sent := make(chan int16, 1)
+		go func() { sent <- writing.sendTo(old, 1, clustertest.Wait) }()
+		waiting(1)
+		r.is("commit", ending.end(true), nil)
+		waiting(2)
+		r.Stop(old.ID)
+		<-sent
+		r.is("the repeated batch", writing.send(1), nil)
+		ending.becomes("CompleteCommit")
+		r.is("commit", writing.end(true), nil)
+		r.ends(0, 5, 0) // three records, two markers
+	})
 }
 
 // A coordinator that is cut off says neither yes nor no, and a partition's leader that is cut off from the
 // coordinator does not call a transaction invalid.
 func TestReplacedCoordinatorDecidesNothing(t *testing.T) {
-	r := start(t, clustertest.Linked, nil)
-	c := r.producer("tx", time.Hour)
-	c.write(1)
-	old, stale := c.at, c.TransactionalProducer
-	others := slices.DeleteFunc([]int32{1, 2, 3}, func(id int32) bool { return id == old.ID })
-	r.Cut(old.ID, others...)
-	done := make(chan int16, 1)
-	old.Cluster.Transactions.EndTransaction(stale, false, func(code int16) { done <- code })
-	unknown := *c
-	unknown.ID = "begun elsewhere"
-	if code := unknown.sendTo(old, 0, 100*time.Millisecond); !kerr.IsRetriable(kerr.ErrorForCode(code)) {
-		t.Errorf("a batch at the node that is cut off: %v", kerr.ErrorForCode(code))
-	}
-	r.Until("another coordinator", func() bool { return r.leader(fsm.CatalogGroup) != old })
-	c.at = nil
-	r.is("commit", c.end(true), nil)
-	r.Heal()
-	r.is("the abort at the old coordinator", <-done, kerr.NotCoordinator)
-	r.ends(0, 2, 0)
-	r.lastIs(1, "commit")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Linked, nil)
+		c := r.producer("tx", time.Hour)
+		c.write(1)
+		old, stale := c.at, c.TransactionalProducer
+		others := slices.DeleteFunc([]int32{1, 2, 3}, func(id int32) bool { return id == old.ID })
+		r.Cut(old.ID, others...)
+		done := make(chan int16, 1)
+		old.Cluster.Transactions.EndTransaction(stale, false, func(code int16) { done <- code })
+		unknown := *c
+		unknown.ID = "begun elsewhere"
+		if code := unknown.sendTo(old, 0, 100*time.Millisecond); !kerr.IsRetriable(kerr.ErrorForCode(code)) {
+			t.Errorf("a batch at the node that is cut off: %v", kerr.ErrorForCode(code))
+		}
+		r.Until("another coordinator", func() bool { return r.leader(fsm.CatalogGroup) != old })
+		c.at = nil
+		r.is("commit", c.end(true), nil)
+		r.Heal()
+		r.is("the abort at the old coordinator", <-done, kerr.NotCoordinator)
+		r.ends(0, 2, 0)
+		r.lastIs(1, "commit")
+	})
 }
 
 // The survivor's groups and its catalog stopped at different moments.
 func TestRecoveryEndsEveryTransaction(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	open, marked, ended := r.producer("open", time.Hour), r.producer("marked", time.Hour), r.producer("ended", time.Hour)
-	open.write(0)
-	marked.write(1)
-	r.is("AddPartitionsToTxn", ended.add(0), nil)
-	r.is("commit", ended.end(true), nil)
-	ended.becomes("CompleteCommit")
-	m := open.at
-	numbers := make(map[string]fsm.Transaction)
-	m.Node.Catalog().Read(func(g *fsm.Group) {
-		for id := range g.Catalog.Transactions.All() {
-			numbers[id.Name] = id.Current
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		open, marked, ended := r.producer("open", time.Hour), r.producer("marked", time.Hour), r.producer("ended", time.Hour)
+		open.write(0)
+		marked.write(1)
+		r.is("AddPartitionsToTxn", ended.add(0), nil)
+		r.is("commit", ended.end(true), nil)
+		ended.becomes("CompleteCommit")
+		m := open.at
+		numbers := make(map[string]fsm.Transaction)
+		m.Node.Catalog().Read(func(g *fsm.Group) {
+			for id := range g.Catalog.Transactions.All() {
+				numbers[id.Name] = id.Current
+			}
+		})
+		// The catalog has lost a commit, and a whole transaction. Group 2 has lost a marker.
+		r.Submit(m.Node, 1, fsm.KindEndTransaction, fsm.EndTransaction{Transaction: numbers["marked"], Outcome: partlog.Commit, Partitions: []fsm.TP{r.at(1)}})
+		lost := &client{r: r}
+		lost.Producer = 99
+		for c, number := range map[*client]fsm.Transaction{ended: numbers["ended"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
+			done := make(chan fsm.Result, 1)
+			r.leader(2).Node.Group(2).Propose(fsm.AppendInTransactionCommand(r.at(2), number, c.batch(2)), func(res fsm.Result, _ error) { done <- res })
+			if res := <-done; res.Verdict != fsm.Appended {
+				t.Fatalf("%+v", res)
+			}
 		}
-	})
-	// The catalog has lost a commit, and a whole transaction. Group 2 has lost a marker.
-	r.Submit(m.Node, 1, fsm.KindEndTransaction, fsm.EndTransaction{Transaction: numbers["marked"], Outcome: partlog.Commit, Partitions: []fsm.TP{r.at(1)}})
-	lost := &client{r: r}
-	lost.Producer = 99
-	for c, number := range map[*client]fsm.Transaction{ended: numbers["ended"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
-		done := make(chan fsm.Result, 1)
-		r.leader(2).Node.Group(2).Propose(fsm.AppendInTransactionCommand(r.at(2), number, c.batch(2)), func(res fsm.Result, _ error) { done <- res })
-		if res := <-done; res.Verdict != fsm.Appended {
-			t.Fatalf("%+v", res)
+		r.Holds(m, 1, "the marker", func(g *fsm.Group) bool { return g.Partitions[r.at(1)].NextOffset == 2 })
+		r.Holds(m, 2, "the batches", func(g *fsm.Group) bool { return g.Partitions[r.at(2)].NextOffset == 2 })
+		r.Stop(1, 2, 3)
+		_, err := raftnode.Recover(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
+			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	r.Holds(m, 1, "the marker", func(g *fsm.Group) bool { return g.Partitions[r.at(1)].NextOffset == 2 })
-	r.Holds(m, 2, "the batches", func(g *fsm.Group) bool { return g.Partitions[r.at(2)].NextOffset == 2 })
-	r.Stop(1, 2, 3)
-	_, err := raftnode.Recover(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
-		LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Start(m.ID)
-	r.ends(2, 2, 4)
-	r.lastIs(0, "abort")
-	r.is("a commit from before", ended.end(true), kerr.ProducerFenced)
-	r.Reports(r.Members[m.ID], "the outcomes that differ", func(s monitor.Status) bool {
-		all := fmt.Sprint(s.Warnings)
-		return strings.Count(all, "after the recovery") == 2 && strings.Contains(all, `"marked" is committed in orders/1`) && strings.Contains(all, `"ended" is aborted in orders/2`)
+		r.Start(m.ID)
+		r.ends(2, 2, 4)
+		r.lastIs(0, "abort")
+		r.is("a commit from before", ended.end(true), kerr.ProducerFenced)
+		r.Reports(r.Members[m.ID], "the outcomes that differ", func(s monitor.Status) bool {
+			all := fmt.Sprint(s.Warnings)
+			return strings.Count(all, "after the recovery") == 2 && strings.Contains(all, `"marked" is committed in orders/1`) && strings.Contains(all, `"ended" is aborted in orders/2`)
+		})
+		r.producer("open", time.Hour).write(0, 2)
 	})
-	r.producer("open", time.Hour).write(0, 2)
 }
 
 // A topic that was created again takes any first sequence.
 func TestSecondBatchDoesNotOvertakeTheFirst(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	if err := r.Members[1].Cluster.DeleteTopic(r.Ctx(), r.topic); err != nil {
-		t.Fatal(err)
-	}
-	r.topic = r.Create(r.Members[1], "orders", 1)
-	m := r.leader(clustertest.TopicGroup(r.topic, 0))
-	r.Sees(m, "the new topic", func(s *monitor.Published) bool { return s.Topic(r.topic.ID, "orders") != nil })
-	first := r.producer("tx", time.Hour)
-	r.is("without time to ask the coordinator", first.sendTo(m, 0, 0), kerr.NotEnoughReplicas)
-	r.is("AddPartitionsToTxn", first.add(0), nil)
-	second := *first
-	second.sequences[0]++
-	r.is("the second batch", second.sendTo(m, 0, clustertest.Wait), kerr.NotEnoughReplicas)
-	r.is("the first again", first.sendTo(m, 0, clustertest.Wait), nil)
-	r.is("the second again", second.sendTo(m, 0, clustertest.Wait), nil)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		if err := r.Members[1].Cluster.DeleteTopic(r.Ctx(), r.topic); err != nil {
+			t.Fatal(err)
+		}
+		r.topic = r.Create(r.Members[1], "orders", 1)
+		m := r.leader(clustertest.TopicGroup(r.topic, 0))
+		r.Sees(m, "the new topic", func(s *monitor.Published) bool { return s.Topic(r.topic.ID, "orders") != nil })
+		first := r.producer("tx", time.Hour)
+		r.is("without time to ask the coordinator", first.sendTo(m, 0, 0), kerr.NotEnoughReplicas)
+		r.is("AddPartitionsToTxn", first.add(0), nil)
+		second := *first
+		second.sequences[0]++
+		r.is("the second batch", second.sendTo(m, 0, clustertest.Wait), kerr.NotEnoughReplicas)
+		r.is("the first again", first.sendTo(m, 0, clustertest.Wait), nil)
+		r.is("the second again", second.sendTo(m, 0, clustertest.Wait), nil)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/internal/adopt"
@@ -15,20 +16,23 @@ import (
 
 // Leave ends transactions only on request. A broker that lacks markers does not verify yet.
 func TestLeaveEndsTransactions(t *testing.T) {
-	var restored [4]atomic.Bool
-	r := start(t, clustertest.Running, func(c *clustertest.Config) {
-		c.GroupBroker = new(clustertest.FakeGroupBroker)
-		c.Auto.RestoreVerification = func(context.Context) error { restored[c.Self].Store(true); return nil }
-		c.Auto.AwaitMarkers = func(context.Context) error { return map[int32]error{3: errors.New("it lacks markers")}[c.Self] }
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var restored [4]atomic.Bool
+		r := start(t, clustertest.Running, func(c *clustertest.Config) {
+			c.GroupBroker = new(clustertest.FakeGroupBroker)
+			c.Auto.RestoreVerification = func(context.Context) error { restored[c.Self].Store(true); return nil }
+			c.Auto.AwaitMarkers = func(context.Context) error { return map[int32]error{3: errors.New("it lacks markers")}[c.Self] }
+		})
+		r.producer("pay", time.Hour).write(0, 1)
+		via := r.Members[2].Cluster
+		if got := via.Leave(r.Ctx(), adopt.LeaveOrder{}); !slices.Equal(got[2].Transactions, []string{"pay"}) || got[3].Error != "" || restored[2].Load() {
+			t.Errorf("without the order: %+v", got)
+		}
+		got := via.Leave(r.Ctx(), adopt.LeaveOrder{EndTransactions: true})
+		if len(got[2].Transactions) > 0 || got[1].Error != "" || !restored[1].Load() || !strings.Contains(got[3].Error, "it lacks markers") || restored[3].Load() {
+			t.Errorf("with the order: %+v", got)
+		}
+		r.lastIs(1, "abort")
 	})
-	r.producer("pay", time.Hour).write(0, 1)
-	via := r.Members[2].Cluster
-	if got := via.Leave(r.Ctx(), adopt.LeaveOrder{}); !slices.Equal(got[2].Transactions, []string{"pay"}) || got[3].Error != "" || restored[2].Load() {
-		t.Errorf("without the order: %+v", got)
-	}
-	got := via.Leave(r.Ctx(), adopt.LeaveOrder{EndTransactions: true})
-	if len(got[2].Transactions) > 0 || got[1].Error != "" || !restored[1].Load() || !strings.Contains(got[3].Error, "it lacks markers") || restored[3].Load() {
-		t.Errorf("with the order: %+v", got)
-	}
-	r.lastIs(1, "abort")
 }

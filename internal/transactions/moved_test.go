@@ -3,6 +3,7 @@ package transactions_test
 import (
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -35,51 +36,60 @@ func (c *client) endAndRaise(commit bool) int16 {
 // A producer of Kafka's second protocol adds no partition, and does not wait until its transaction has
 // ended. No batch may get into the transaction before its own, or into the one after it.
 func TestMovedProducerAddsNothing(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	const rounds = 10
-	c := r.moved(math.MaxInt16 - rounds/2)
-	for i := range rounds {
-		r.is("a batch", c.send(1), nil)
-		if state := c.state(); state != "Ongoing" {
-			t.Fatalf("the batch of transaction %d got into one that is %s", i, state)
-		}
-		late := *c
-		r.is("the end", c.endAndRaise(i%2 == 1), nil)
-		for _, partition := range []int32{0, 1} {
-			if late.send(partition) == 0 {
-				t.Fatalf("partition %d takes a late batch of transaction %d", partition, i)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		const rounds = 10
+		c := r.moved(math.MaxInt16 - rounds/2)
+		for i := range rounds {
+			r.is("a batch", c.send(1), nil)
+			if state := c.state(); state != "Ongoing" {
+				t.Fatalf("the batch of transaction %d got into one that is %s", i, state)
+			}
+			late := *c
+			r.is("the end", c.endAndRaise(i%2 == 1), nil)
+			for _, partition := range []int32{0, 1} {
+				if late.send(partition) == 0 {
+					t.Fatalf("partition %d takes a late batch of transaction %d", partition, i)
+				}
 			}
 		}
-	}
-	r.ends(0, 2*rounds)
-	r.lastIs(1, "commit")
-	if c.Producer < fsm.ClientProducerBase {
-		t.Errorf("after its last epoch it is producer %d", c.Producer)
-	}
+		r.ends(0, 2*rounds)
+		r.lastIs(1, "commit")
+		if c.Producer < fsm.ClientProducerBase {
+			t.Errorf("after its last epoch it is producer %d", c.Producer)
+		}
+	})
 }
 
 func TestOffsetsBeginTheTransactionOfAMovedProducer(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	c, before := r.moved(5), time.Now().Add(-time.Hour)
-	for offset := range int64(2) { // the second waits for the end of the first
-		r.is("TxnOffsetCommit", c.stageUnadded(offset), nil)
-		if got := c.describe(); got.State != "Ongoing" || got.Began.Before(before) {
-			t.Fatalf("the transaction is %s since %s", got.State, got.Began)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		c, before := r.moved(5), time.Now().Add(-time.Hour)
+		for offset := range int64(2) { // the second waits for the end of the first
+			r.is("TxnOffsetCommit", c.stageUnadded(offset), nil)
+			if got := c.describe(); got.State != "Ongoing" || got.Began.Before(before) {
+				t.Fatalf("the transaction is %s since %s", got.State, got.Began)
+			}
+			late := *c
+			r.is("the commit", c.endAndRaise(true), nil)
+			r.is("late offsets", late.stageUnadded(9), kerr.ProducerFenced)
 		}
-		late := *c
-		r.is("the commit", c.endAndRaise(true), nil)
-		r.is("late offsets", late.stageUnadded(9), kerr.ProducerFenced)
-	}
+	})
 }
 
 func TestNoEpochIsRaisedWithoutATakeover(t *testing.T) {
-	r := start(t, clustertest.Running, nil)
-	c := r.producer("tx", time.Hour)
-	for range 2 {
-		c.write(1)
-		r.is("the commit", c.endAndRaise(true), nil)
-	}
-	if r.ends(0, 4); c.sequences[1] != 2 {
-		t.Error("the producer was told to begin its sequence again")
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, clustertest.Running, nil)
+		c := r.producer("tx", time.Hour)
+		for range 2 {
+			c.write(1)
+			r.is("the commit", c.endAndRaise(true), nil)
+		}
+		if r.ends(0, 4); c.sequences[1] != 2 {
+			t.Error("the producer was told to begin its sequence again")
+		}
+	})
 }

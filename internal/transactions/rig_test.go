@@ -30,7 +30,6 @@ type starter func(*testing.T, func(*clustertest.Config)) *clustertest.Rig
 // start lets requests wait for an end as long as it takes, unless edit says otherwise.
 func start(t *testing.T, with starter, edit func(*clustertest.Config)) *rig {
 	t.Helper()
-	t.Parallel()
 	r := &rig{Rig: with(t, func(c *clustertest.Config) {
 		holdsTransactions(c)
 		if c.Transactions.EndWait = clustertest.Wait; edit != nil {

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"lockstep/internal/apply"
 	"lockstep/internal/testkit/clustertest"
@@ -13,27 +14,29 @@ import (
 // Clients can use a node that copies a partition, but a rolling restart must wait for it.
 func TestStrictReadiness(t *testing.T) {
 	t.Parallel()
-	r := clustertest.Running(t, nil)
-	m := r.Members[3]
-	s := New(Config{Self: 3}, &Cluster{Monitor: m.Cluster.Monitor}, m.Node, nil)
-	answers := func(query string, code int, text string) {
-		t.Helper()
-		var w *httptest.ResponseRecorder
-		if !r.Poll(func() bool {
-			w = httptest.NewRecorder()
-			s.readyz(w, httptest.NewRequest(http.MethodGet, "/readyz"+query, nil))
-			return w.Code == code && strings.Contains(w.Body.String(), text)
-		}) {
-			t.Fatalf("%s: %d %s; want %d with %q", query, w.Code, w.Body, code, text)
+	synctest.Test(t, func(t *testing.T) {
+		r := clustertest.Running(t, nil)
+		m := r.Members[3]
+		s := New(Config{Self: 3}, &Cluster{Monitor: m.Cluster.Monitor}, m.Node, nil)
+		answers := func(query string, code int, text string) {
+			t.Helper()
+			var w *httptest.ResponseRecorder
+			if !r.Poll(func() bool {
+				w = httptest.NewRecorder()
+				s.readyz(w, httptest.NewRequest(http.MethodGet, "/readyz"+query, nil))
+				return w.Code == code && strings.Contains(w.Body.String(), text)
+			}) {
+				t.Fatalf("%s: %d %s; want %d with %q", query, w.Code, w.Body, code, text)
+			}
 		}
-	}
-	answers("?strict=true", http.StatusOK, "[+]voter ok")
-	m.Applier.Edit(func() {
-		m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
+		answers("?strict=true", http.StatusOK, "[+]voter ok")
+		m.Applier.Edit(func() {
+			m.Applier.Trouble[1] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}
+		})
+		answers("?strict=true", http.StatusServiceUnavailable, "[-]replicas failed: partition t/0 is copying")
+		answers("?strict", http.StatusServiceUnavailable, "[-]replicas")
+		answers("", http.StatusOK, "[+]groups ok")
+		answers("?strict=false", http.StatusOK, "[+]groups ok")
+		answers("?strict=very", http.StatusBadRequest, "neither true nor false")
 	})
-	answers("?strict=true", http.StatusServiceUnavailable, "[-]replicas failed: partition t/0 is copying")
-	answers("?strict", http.StatusServiceUnavailable, "[-]replicas")
-	answers("", http.StatusOK, "[+]groups ok")
-	answers("?strict=false", http.StatusOK, "[+]groups ok")
-	answers("?strict=very", http.StatusBadRequest, "neither true nor false")
 }

@@ -1,17 +1,22 @@
 package clustertest
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"net"
 	"sync"
 	"testing"
 	"time"
+
+	"lockstep/internal/testkit/simnet"
 )
 
 // link passes on the connections that one node makes to another.
 type link struct {
-	ln net.Listener
-	wg sync.WaitGroup
+	host simnet.Host
+	ln   net.Listener
+	wg   sync.WaitGroup
 
 	mu    sync.Mutex
 	cut   bool
@@ -34,7 +39,7 @@ func NewLinked(t *testing.T, edit func(*Config)) *Rig {
 	for from := range r.Peers {
 		for to, target := range r.Peers {
 			if from != to {
-				r.links[[2]int32{from, to}] = newLink(t, r.Host.Free(t), target)
+				r.links[[2]int32{from, to}] = newLink(t, r.Net.Host(from), fmt.Sprintf("link-%d-%d:7400", from, to), target)
 			}
 		}
 	}
@@ -94,12 +99,12 @@ func (r *Rig) Heal() {
 	}
 }
 
-func newLink(t *testing.T, address, target string) *link {
-	ln, err := net.Listen("tcp", address)
+func newLink(t *testing.T, host simnet.Host, address, target string) *link {
+	ln, err := host.Listen(t.Context(), address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &link{ln: ln}
+	l := &link{host: host, ln: ln}
 	l.wg.Go(func() {
 		for {
 			in, err := ln.Accept()
@@ -121,7 +126,7 @@ func newLink(t *testing.T, address, target string) *link {
 }
 
 func (l *link) connect(in net.Conn, target string) {
-	out, err := net.Dial("tcp", target)
+	out, err := l.host.Dial(context.Background(), target)
 	if err != nil {
 		_ = in.Close()
 		return

@@ -1,5 +1,6 @@
 // Package clustertest runs three nodes of a cluster in one process, for the tests of their parts: real
-// Raft over real sockets, and brokers that the test plays.
+// Raft in simulated time on a network in memory, and brokers that the test plays. A test runs in a bubble
+// of testing/synctest, so a stall of the machine causes no election and lets no announcement expire.
 package clustertest
 
 import (

@@ -6,10 +6,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -20,7 +22,8 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
-	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/testdir"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -57,12 +60,11 @@ type Member struct {
 	Broker  *watch.Value[monitor.BrokerReport]
 }
 
-// Rig is three nodes in one process: real Raft over real sockets, brokers that
-// the test plays.
+// Rig is three nodes in one process: real Raft in simulated time, and brokers that the test plays.
 type Rig struct {
 	T        *testing.T
 	Dir      string
-	Host     *testaddr.Host
+	Net      *simnet.Network
 	Peers    map[int32]string
 	Edit     func(*Config)
 	Members  map[int32]*Member
@@ -74,12 +76,14 @@ type Rig struct {
 	links map[[2]int32]*link // by who dials whom; nil: the nodes connect directly
 }
 
-// NewRig returns a rig of three nodes that do not run yet. edit may change each node's settings.
+// NewRig returns a rig of three nodes that do not run yet. edit may change each node's settings. Call it
+// inside synctest.Test.
 func NewRig(t *testing.T, edit func(*Config)) *Rig {
 	t.Helper()
-	r := &Rig{T: t, Dir: t.TempDir(), Host: testaddr.New(), Peers: make(map[int32]string), Edit: edit, Members: make(map[int32]*Member)}
+	synctest.Wait() // panics outside a bubble
+	r := &Rig{T: t, Dir: testdir.InMemory(t), Net: simnet.New(rand.Uint64()), Peers: make(map[int32]string), Edit: edit, Members: make(map[int32]*Member)}
 	for id := int32(1); id <= 3; id++ {
-		r.Peers[id] = r.Host.Free(t)
+		r.Peers[id] = simnet.Address(id)
 	}
 	t.Cleanup(func() {
 		for id := range r.Members {
@@ -137,6 +141,7 @@ func (r *Rig) NewNode(id int32) *raftnode.Node {
 		r.EditNode(&cfg)
 	}
 	n := raftnode.New(cfg)
+	n.UseNetwork(r.Net.Host(id))
 	if err := n.Init(); err != nil {
 		r.T.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"fmt"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -15,6 +16,13 @@ func (r *Rig) LevelIs(m *Member, want int) {
 	r.Holds(m, fsm.CatalogGroup, "feature level "+fmt.Sprint(want), func(g *fsm.Group) bool {
 		return g.Catalog.FeatureLevel == want
 	})
+}
+
+// Settle lets the time of two announcements pass. Then every node knows what the others knew at the call,
+// and a test asserts once.
+func (r *Rig) Settle() {
+	watch.Pause(r.T.Context(), 600*time.Millisecond)
+	synctest.Wait()
 }
 
 // Poll waits for something that has no channel. It returns false after Wait.
