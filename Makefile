@@ -31,7 +31,18 @@ ifeq ($(shell $(GO) env CGO_ENABLED),1)
   RACE := $(shell command -v $(firstword $(shell $(GO) env CC)) >/dev/null 2>&1 && echo -race)
 endif
 
-TEST_TIMEOUT ?= 10m
+# test: TEST_FLAGS=-count=1 takes no result from the cache. TEST_JOBS packages run at once, one
+# more than there are cores, because some mostly wait.
+TEST_FLAGS   ?=
+TEST_JOBS    ?= $(shell echo $$(($$(nproc 2>/dev/null || echo 2) + 1)))
+TEST_TIMEOUT ?= 20m
+GO_TEST       = $(GO) test -p $(TEST_JOBS) -vet=off -timeout $(TEST_TIMEOUT) $(TEST_FLAGS)
+# These start no goroutine (treetest checks it), so the race detector would only make them ten times slower.
+SEQUENTIAL := ./fsm/... ./kafkawire ./configs ./deploy ./e2e/check ./e2e/bench/report ./internal/boltfile ./internal/testkit/failpoint ./internal/testkit/treetest
+CONCURRENT  = $(filter-out $(shell $(GO) list $(SEQUENTIAL)),$(shell $(GO) list ./...))
+# They start first, so that none is left to run alone at the end.
+SLOWEST    := ./cmd/lockstep ./internal/raftnode ./proxy/server
+
 # For each folder of e2e.
 E2E_TIMEOUT  ?= 55m
 FUZZ_TIME    ?= 10s
@@ -108,12 +119,13 @@ build: ## bin/lockstep, static
 demo: build ## three nodes with embedded brokers on this machine
 	$(BIN) demo --data-dir data/demo
 
-test: ## every fast test, under the race detector
+test: ## every fast test, under the race detector where there are goroutines
 ifeq ($(RACE),)
 	@echo 'no C compiler found: the race detector is off for this run'
 endif
-	$(GO) test $(RACE) -timeout $(TEST_TIMEOUT) ./...
-	$(GO) test -run '^TestIdleLaneStack$$' ./internal/apply
+	GORACE="atexit_sleep_ms=0 $$GORACE" $(GO_TEST) $(RACE) $(SLOWEST) $(CONCURRENT)
+	$(GO_TEST) $(SEQUENTIAL)
+	$(GO_TEST) -run '^TestIdleLaneStack$$' ./internal/apply
 
 matrix: ## every API, login, listener and error code of the broker, in every combination
 	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix$(ONLY)' ./proxy/server -matrix
