@@ -67,15 +67,17 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		}())},
 	}
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t, func(cfg *Config) { cfg.Limits.PartialRequestTimeout = 100 * time.Millisecond })
+		refused := func(t *testing.T, on network) {
+			f := newFixtureOn(t, on, func(cfg *Config) { cfg.Limits.PartialRequestTimeout = 100 * time.Millisecond })
 			f.createTopic("orders", 1, nil)
 			other, bad := f.dial(), f.dial()
 			other.alive()
 			bad.write(c.bytes)
 			bad.closed()
 			other.alive()
-			eventually(t, "the log line", func() bool { return len(f.log.lines("closed client connection", c.log, "127.0.0.1")) == 1 })
+			eventually(t, "the log line", func() bool {
+				return len(f.log.lines("closed client connection", c.log, bad.nc.LocalAddr().String())) == 1
+			})
 			if got := f.log.lines("[WARN]"); len(got) != 1 {
 				t.Errorf("log has %d warnings, want 1: %q", len(got), got)
 			}
@@ -83,7 +85,8 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 				t.Errorf("%d batches were appended", n)
 			}
 			eventually(t, "the budget to be given back", func() bool { return f.srv.requests.InUse() == 0 })
-		})
+		}
+		t.Run(c.name, func(t *testing.T) { simulate(t, refused) })
 	}
 }
 

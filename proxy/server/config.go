@@ -108,6 +108,8 @@ type Listener struct {
 
 	// Upstream, if set, is the broker's host:port for these clients, in place of Config.Upstream.
 	Upstream string
+
+	network network // nil: TCP
 }
 
 // Limits bound what clients can make the node hold or wait for. Zeros stand for defaults.

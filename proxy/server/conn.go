@@ -86,7 +86,8 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	from, _ := netip.ParseAddrPort(remote) // without an address every DENY applies
 	c.Rights = rights.Client{Addr: from.Addr(), HostRules: s.cfg.HostRules, Offered: s.brokerOffers}
 	c.Context, c.cancel = context.WithCancelCause(s.stopCtx)
-	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), TLS: s.cfg.UpstreamTLS, Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
+	c.Broker = &upstream.Conn{Addr: cmp.Or(l.Upstream, s.cfg.Upstream), Dial: l.on().Dial, TLS: s.cfg.UpstreamTLS,
+		Timeout: limits.UpstreamTimeout, MaxAnswer: limits.MaxResponseBytes,
 		Responses: s.responses.Budget, Own: memory.NewBudget(memory.MinFetch), Guard: c.guard, OnLost: func() { c.stop(upstream.ErrSessionLost) }}
 	if !l.SASL && !s.cfg.UpstreamLogin {
 		c.session.login = loginOptional

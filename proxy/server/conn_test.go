@@ -148,8 +148,10 @@ func TestProcessBudgetStopsOtherConnections(t *testing.T) {
 }
 
 // TestIdleConnectionsEnd closes an idle client, but not one that waits for a poll.
-func TestIdleConnectionsEnd(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Limits.IdleTimeout = 50 * time.Millisecond })
+func TestIdleConnectionsEnd(t *testing.T) { simulate(t, idleConnectionsEnd) }
+
+func idleConnectionsEnd(t *testing.T, on network) {
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.IdleTimeout = 50 * time.Millisecond })
 	f.createTopic("orders", 1, nil)
 	polling, idle := f.dial(), f.dial()
 	req := fetchOf(300*time.Millisecond, fetchPart{name: "orders"})
@@ -165,8 +167,10 @@ func TestIdleConnectionsEnd(t *testing.T) {
 
 // TestHalfSentRequestsEnd closes a client that does not finish a request, in the size field or in
 // the body.
-func TestHalfSentRequestsEnd(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Limits.PartialRequestTimeout = 50 * time.Millisecond })
+func TestHalfSentRequestsEnd(t *testing.T) { simulate(t, halfSentRequestsEnd) }
+
+func halfSentRequestsEnd(t *testing.T, on network) {
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.PartialRequestTimeout = 50 * time.Millisecond })
 	other := f.dial()
 	for _, part := range [][]byte{{0}, {0, 0, 0, 100, 0, 18, 0}} {
 		c := f.dial()

@@ -18,7 +18,7 @@ import (
 // node 1 leads everything until a test says otherwise.
 type fakeCluster struct {
 	elsewhere func(*proxy.View) // changes that this node has not heard of; guarded by mu
-	upstream  string
+	upstream  endpoint
 
 	mu      sync.Mutex
 	view    *proxy.View
@@ -53,7 +53,7 @@ type fakeReads struct {
 	follows map[proxy.TopicPartition]bool                                // what is left out, not
 }
 
-func newFakeCluster(upstream string) *fakeCluster {
+func newFakeCluster(upstream endpoint) *fakeCluster {
 	v := &proxy.View{ClusterID: "test-cluster", Self: 1, Controller: 1, CatalogReady: true, Topics: map[string]*proxy.Topic{}, Coordinator: 1, Transactions: true}
 	for id := int32(1); id <= 3; id++ {
 		v.Nodes = append(v.Nodes, proxy.Node{ID: id, Rack: fmt.Sprint("r", id), Alive: id == 1,

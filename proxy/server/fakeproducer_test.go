@@ -17,7 +17,7 @@ import (
 // fakeProducer appends to the broker directly, one batch after the other, and
 // reports each outcome from its own goroutine.
 type fakeProducer struct {
-	upstream string
+	upstream endpoint
 
 	mu      sync.Mutex
 	jobs    []appendJob
@@ -44,7 +44,7 @@ type appendJob struct {
 	done func(proxy.AppendResult)
 }
 
-func newFakeProducer(t *testing.T, upstream string) *fakeProducer {
+func newFakeProducer(t *testing.T, upstream endpoint) *fakeProducer {
 	p := &fakeProducer{upstream: upstream, wake: make(chan struct{}, 1), stopped: make(chan struct{})}
 	p.wg.Go(p.run)
 	return p

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -31,7 +32,7 @@ type fixture struct {
 	srv      *Server
 	addr     string
 	broker   *kfake.Cluster
-	upstream string
+	upstream endpoint
 	cluster  *fakeCluster
 	producer *fakeProducer
 	log      *logBuffer
@@ -62,17 +63,24 @@ func noAuthorizer(c *Config) { c.BrokerAuthorizes = func() bool { return false }
 // newFixture starts a proxy. configure may change the configuration first.
 func newFixture(t *testing.T, configure func(*Config)) *fixture {
 	t.Helper()
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()))
+	return newFixtureOn(t, tcp{}, configure)
+}
+
+func newFixtureOn(t *testing.T, on network, configure func(*Config)) *fixture {
+	t.Helper()
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.MaxVersions(kversion.V4_0_0()),
+		kfake.ListenFn(func(_, addr string) (net.Listener, error) { return on.Listen(t.Context(), addr) }))
 	if err != nil {
 		t.Fatalf("start kfake: %v", err)
 	}
 	t.Cleanup(broker.Close)
-	f := &fixture{t: t, broker: broker, upstream: broker.ListenAddrs()[0], log: &logBuffer{}}
+	f := &fixture{t: t, broker: broker, upstream: endpoint{on, broker.ListenAddrs()[0]}, log: &logBuffer{}}
 	f.cluster = newFakeCluster(f.upstream)
 	coordinateAt(t, f.cluster)
 	f.producer = newFakeProducer(t, f.upstream)
 	t.Cleanup(f.producer.close)
-	cfg := testConfig(f.upstream)
+	cfg := testConfig(f.upstream.addr)
+	cfg.Listeners[0].network = on
 	cfg.Topics = Topics{AutoCreate: true, NumPartitions: 2}
 	cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Info, Output: f.log})
 	if configure != nil {

@@ -113,7 +113,7 @@ func newFuzzFixture(f *testing.F) *fuzzFixture {
 	f.Cleanup(func() { ln.Close() })
 	broker := &fuzzBroker{ln: ln}
 	go broker.serve()
-	fx := &fuzzFixture{fixture: &fixture{log: &logBuffer{}, cluster: newFakeCluster(ln.Addr().String())}, broker: broker, producer: &fuzzProducer{}}
+	fx := &fuzzFixture{fixture: &fixture{log: &logBuffer{}, cluster: newFakeCluster(endpoint{tcp{}, ln.Addr().String()})}, broker: broker, producer: &fuzzProducer{}}
 	fx.cluster.update(func(v *proxy.View) {
 		v.Topics["orders"] = &proxy.Topic{ID: 1, Name: "orders", Partitions: []proxy.Partition{{Leader: 1, Replicas: []int32{1, 2, 3}}}}
 	})

@@ -127,7 +127,7 @@ func newStubNode(t testing.TB, r route, limits Limits) *stubNode {
 	if hasTLS(r.broker) {
 		kind.tls = server
 	}
-	n := &stubNode{t: t, route: r, broker: newStubBroker(t, kind), cluster: &countingCluster{fakeCluster: newFakeCluster("")}}
+	n := &stubNode{t: t, route: r, broker: newStubBroker(t, kind), cluster: &countingCluster{fakeCluster: newFakeCluster(endpoint{})}}
 	n.acls.Store(new(hostrules.Rules))
 	cfg := testConfig(n.broker.addr)
 	cfg.Limits, cfg.Brokers, cfg.Topics.AutoCreate, cfg.BrokerAuthenticates, cfg.Listeners[0].SASL = limits, n.cluster, true, true, hasSASL(r.listener)

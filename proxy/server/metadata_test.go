@@ -156,8 +156,10 @@ func TestAutoCreate(t *testing.T) {
 
 // TestAutoCreateIsBounded: many names lead to few creations, each once, and a slow catalog does
 // not delay the answer.
-func TestAutoCreateIsBounded(t *testing.T) {
-	f := newFixture(t, nil)
+func TestAutoCreateIsBounded(t *testing.T) { simulate(t, autoCreateIsBounded) }
+
+func autoCreateIsBounded(t *testing.T, on network) {
+	f := newFixtureOn(t, on, nil)
 	f.srv.auto.wait = 20 * time.Millisecond // before the first connection
 	var creating atomic.Int32
 	release := make(chan struct{})

@@ -61,9 +61,11 @@ func TestLargeRequestOfManyPartitions(t *testing.T) {
 func (c *rawClient) budgetOf(f *fixture) int64 { return f.srv.snapshot()[0].budget.InUse() }
 
 // TestRequestOverASlowLine: a request may take any time as long as its bytes come.
-func TestRequestOverASlowLine(t *testing.T) {
+func TestRequestOverASlowLine(t *testing.T) { simulate(t, requestOverASlowLine) }
+
+func requestOverASlowLine(t *testing.T, on network) {
 	const timeout = 200 * time.Millisecond
-	f := newFixture(t, func(cfg *Config) { cfg.Limits.PartialRequestTimeout = timeout })
+	f := newFixtureOn(t, on, func(cfg *Config) { cfg.Limits.PartialRequestTimeout = timeout })
 	f.createTopic("orders", 1, nil)
 	c := f.dial()
 	req := produceTo("orders", 0, batchOf(strings.Repeat("x", 1<<18)))
@@ -104,9 +106,11 @@ func TestClaimedSizesHoldNothing(t *testing.T) {
 
 // TestHalfSentRequestsGiveWay fills the memory with requests of which a few bytes come now and
 // then. They are closed only when another client waits for the memory.
-func TestHalfSentRequestsGiveWay(t *testing.T) {
+func TestHalfSentRequestsGiveWay(t *testing.T) { simulate(t, halfSentRequestsGiveWay) }
+
+func halfSentRequestsGiveWay(t *testing.T, on network) {
 	const timeout = 100 * time.Millisecond
-	f := newFixture(t, func(cfg *Config) {
+	f := newFixtureOn(t, on, func(cfg *Config) {
 		cfg.Limits.PartialRequestTimeout = timeout
 		cfg.Limits.MaxFrameBytes, cfg.Limits.MaxInflightBytes = 8<<20, 8<<20
 	})

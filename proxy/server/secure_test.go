@@ -230,8 +230,8 @@ func TestSessionThatEnded(t *testing.T) {
 		before := f.producer.appended()
 		begin := time.Now()
 		for served(ends, produceTo("orders", 0, batchOf("still there"))) {
-			if time.Since(begin) > wellBefore {
-				t.Fatalf("v%d: a client whose session ended after 1 ms produces after %s", version, wellBefore)
+			if time.Since(begin) > patience {
+				t.Fatalf("v%d: a client whose session ended after 1 ms produces after %s", version, patience)
 			}
 		}
 		t.Logf("v%d: %d batches before the end of the session was noticed", version, f.producer.appended()-before)
@@ -242,7 +242,7 @@ func TestSessionThatEnded(t *testing.T) {
 		authenticate(renews, version, 1)
 		authenticate(renews, version, 0)
 		for served(renews, produceTo("orders", 0, batchOf("still there"))) {
-			if time.Since(begin) > 2*wellBefore {
+			if time.Since(begin) > patience {
 				t.Fatalf("v%d: the end of the session was forgotten", version)
 			}
 		}
@@ -337,9 +337,6 @@ func passOnHandshake(t *testing.T, addr string, roots *x509.CertPool) {
 	c.write(frameOf(handshake))
 	c.closed()
 }
-
-// wellBefore is how soon the end of a session must be noticed.
-const wellBefore = 5 * time.Second
 
 func authenticates(key int16) bool {
 	return key == int16(kmsg.ApiVersions) || key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate)

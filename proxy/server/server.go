@@ -88,7 +88,7 @@ func (s *Server) Listen() error {
 		return ErrServerClosed
 	}
 	for _, l := range s.cfg.Listeners {
-		ln, err := net.Listen("tcp", l.Addr)
+		ln, err := l.on().Listen(context.Background(), l.Addr)
 		if err != nil {
 			for _, open := range s.listeners {
 				open.Close()

@@ -49,7 +49,11 @@ func TestQuestionBehindAPollThatLostItsLeader(t *testing.T) {
 // TestQuestionIsGivenUpThoughProducesWait: Produces in flight wait for a majority, not for the
 // broker, so the broker must answer at once what the client may do.
 func TestQuestionIsGivenUpThoughProducesWait(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Limits.RightsTimeout, c.Limits.UpstreamTimeout = 50*time.Millisecond, time.Hour })
+	simulate(t, questionIsGivenUpThoughProducesWait)
+}
+
+func questionIsGivenUpThoughProducesWait(t *testing.T, on network) {
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.RightsTimeout, c.Limits.UpstreamTimeout = 50*time.Millisecond, time.Hour })
 	f.createTopic("orders", 1, nil)
 	f.createTopic("payments", 1, nil)
 	hung := f.hangs()
@@ -85,7 +89,11 @@ func TestQuestionIsGivenUpThoughProducesWait(t *testing.T) {
 // TestMetadataForClientsThatKnowTopics: while the broker does not say what they may see, they get
 // no answer. An answer would make them forget the leaders.
 func TestMetadataForClientsThatKnowTopics(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Limits.RightsTimeout = 50 * time.Millisecond })
+	simulate(t, metadataForClientsThatKnowTopics)
+}
+
+func metadataForClientsThatKnowTopics(t *testing.T, on network) {
+	f := newFixtureOn(t, on, func(c *Config) { c.Limits.RightsTimeout = 50 * time.Millisecond })
 	f.createTopic("orders", 1, nil)
 	hung := f.hangs()
 	f.judge(map[string]int32{"orders": rights.Describe})

@@ -27,7 +27,11 @@ type handBroker struct {
 // newHandFixture is a proxy in front of a handBroker, with a topic of two
 // partitions.
 func newHandFixture(t *testing.T, configure ...func(*Config)) (*fixture, *handBroker) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	return newHandFixtureOn(t, tcp{}, configure...)
+}
+
+func newHandFixtureOn(t *testing.T, on network, configure ...func(*Config)) (*fixture, *handBroker) {
+	ln, err := on.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +48,7 @@ func newHandFixture(t *testing.T, configure ...func(*Config)) (*fixture, *handBr
 		}
 	}()
 	t.Cleanup(func() { ln.Close(); <-done })
-	f := newFixture(t, func(c *Config) {
+	f := newFixtureOn(t, on, func(c *Config) {
 		c.Upstream = ln.Addr().String()
 		for _, change := range configure {
 			change(c)
@@ -181,8 +185,10 @@ func TestFetchCutOffWhilePassedOn(t *testing.T) {
 
 // TestRequestWhilePassedOn: another request does not change the deadline of an answer that is
 // being passed on.
-func TestRequestWhilePassedOn(t *testing.T) {
-	f, b := newHandFixture(t, func(c *Config) { c.Limits.UpstreamTimeout = 100 * time.Millisecond })
+func TestRequestWhilePassedOn(t *testing.T) { simulate(t, requestWhilePassedOn) }
+
+func requestWhilePassedOn(t *testing.T, on network) {
+	f, b := newHandFixtureOn(t, on, func(c *Config) { c.Limits.UpstreamTimeout = 100 * time.Millisecond })
 	c := f.dial()
 	req := fetchOf(0, fetchPart{name: "orders"})
 	req.SetVersion(12)
@@ -363,7 +369,7 @@ func benchFetch(b *testing.B) net.Conn {
 			}
 		}
 	}()
-	cluster := newFakeCluster(ln.Addr().String())
+	cluster := newFakeCluster(endpoint{tcp{}, ln.Addr().String()})
 	srv, err := New(testConfig(ln.Addr().String()), cluster, nil)
 	if err != nil {
 		b.Fatal(err)

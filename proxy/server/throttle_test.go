@@ -25,8 +25,10 @@ func limited(q kafkawire.Quota, rate float64) func(*Config) {
 
 // A Produce above the quota is served, and names the throttle time. The next request of the
 // connection is not read before that is over, and holds no memory meanwhile.
-func TestProducerAboveItsQuota(t *testing.T) {
-	f := newFixture(t, limited(kafkawire.Quota{ClientIs: kafkawire.NameGiven, Client: "raw"}, 10_000))
+func TestProducerAboveItsQuota(t *testing.T) { simulate(t, producerAboveItsQuota) }
+
+func producerAboveItsQuota(t *testing.T, on network) {
+	f := newFixtureOn(t, on, limited(kafkawire.Quota{ClientIs: kafkawire.NameGiven, Client: "raw"}, 10_000))
 	f.createTopic("orders", 1, nil)
 	c, begin := f.dial(), time.Now()
 	first := do[*kmsg.ProduceResponse](c, 9, produceTo("orders", 0, batchOf(strings.Repeat("x", 103_000))))

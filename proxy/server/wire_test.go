@@ -15,9 +15,9 @@ import (
 )
 
 // roundTrip asks a broker one thing over a connection of its own.
-func roundTrip[T kmsg.Response](addr string, req kmsg.Request) (T, error) {
+func roundTrip[T kmsg.Response](broker endpoint, req kmsg.Request) (T, error) {
 	var none T
-	nc, err := net.DialTimeout("tcp", addr, patience)
+	nc, err := broker.dial()
 	if err != nil {
 		return none, err
 	}
@@ -47,7 +47,7 @@ func decodeAny[T kmsg.Response](req kmsg.Request, frame []byte) (T, error) {
 	return resp.(T), nil
 }
 
-func listOffset(addr, topic string, partition int32, timestamp int64) (int64, error) {
+func listOffset(broker endpoint, topic string, partition int32, timestamp int64) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(1)
 	req.ReplicaID = -1
@@ -57,7 +57,7 @@ func listOffset(addr, topic string, partition int32, timestamp int64) (int64, er
 	p.Partition, p.Timestamp = partition, timestamp
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	resp, err := roundTrip[*kmsg.ListOffsetsResponse](addr, req)
+	resp, err := roundTrip[*kmsg.ListOffsetsResponse](broker, req)
 	if err != nil {
 		return 0, err
 	}
@@ -74,7 +74,7 @@ type rawClient struct {
 
 func (f *fixture) dial() *rawClient {
 	f.t.Helper()
-	nc, err := net.DialTimeout("tcp", f.addr, patience)
+	nc, err := endpoint{f.upstream.on, f.addr}.dial()
 	if err != nil {
 		f.t.Fatalf("dial proxy: %v", err)
 	}

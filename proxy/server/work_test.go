@@ -44,7 +44,7 @@ func countingBuild(t *testing.T) func(t *testing.T, elements int, only string) c
 			t.Fatalf("%s: %v\n%s", name, err, out)
 		}
 	}
-	run(t, "go", "test", "-c", "-o", bin, "-covermode=atomic", "-coverpkg=lockstep/...,slices")
+	run(t, "go", "test", "-c", "-o", bin, "-vet=off", "-ldflags=-w", "-covermode=atomic", "-coverpkg=lockstep/...,slices")
 	return func(t *testing.T, elements int, only string) counts {
 		run(t, bin, "-test.run=^"+test+"$", "-test.coverprofile="+profile, "-send-elements="+strconv.Itoa(elements), "-send-only="+only)
 		text, err := os.ReadFile(profile)

@@ -72,6 +72,7 @@ type Call struct {
 // it is needed.
 type Conn struct {
 	Addr      string
+	Dial      func(ctx context.Context, addr string) (net.Conn, error)
 	TLS       *tls.Config                  // nil: plaintext
 	Timeout   time.Duration                // to dial, and without progress of an answer that is passed on
 	MaxAnswer int                          // bytes
@@ -156,13 +157,15 @@ func (u *Conn) link(ctx context.Context) (*link, error) {
 	}
 	u.mu.Unlock()
 
-	d := net.Dialer{Timeout: min(u.Timeout, dialTimeout)}
-	nc, err := d.DialContext(ctx, "tcp", u.Addr)
+	timeout := min(u.Timeout, dialTimeout)
+	dctx, done := context.WithTimeout(ctx, timeout)
+	nc, err := u.Dial(dctx, u.Addr)
+	done()
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", ErrUnreachable, u.Addr, err)
 	}
 	if u.TLS != nil {
-		hctx, done := context.WithTimeout(ctx, d.Timeout)
+		hctx, done := context.WithTimeout(ctx, timeout)
 		secured := tls.Client(nc, u.TLS)
 		err := secured.HandshakeContext(hctx)
 		done()

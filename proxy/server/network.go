@@ -1,0 +1,33 @@
+package server
+
+import (
+	"context"
+	"net"
+)
+
+// network connects a listener's clients to this node, and on to the broker. Tests of timeouts have
+// one in memory.
+type network interface {
+	Listen(ctx context.Context, address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+// on returns the listener's network.
+func (l Listener) on() network {
+	if l.network == nil {
+		return tcp{}
+	}
+	return l.network
+}
+
+type tcp struct{}
+
+// Listen implements network.
+func (tcp) Listen(ctx context.Context, address string) (net.Listener, error) {
+	return new(net.ListenConfig).Listen(ctx, "tcp", address)
+}
+
+// Dial implements network.
+func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
