@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -81,14 +80,22 @@ func TestResponseTagBomb(t *testing.T) {
 		"at the end":            {int16(kmsg.DescribeConfigs), 4, []byte("\x00\x00\x00\x00\x01" + most)},
 		"inside a tagged field": {int16(kmsg.Fetch), 12, inside},
 	} {
-		begin := time.Now()
-		if err := ReadResponse(kmsgResponse(c.key, c.version), c.body); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
-		}
-		if took := time.Since(begin); took > 2*time.Second {
-			t.Errorf("%s: it took %s", name, took)
+		resp := &decodeWatch{Response: kmsgResponse(c.key, c.version)}
+		if err := ReadResponse(resp, c.body); !errors.Is(err, ErrMalformed) || resp.decoded {
+			t.Errorf("%s: %v; kmsg got it: %t", name, err, resp.decoded)
 		}
 	}
+}
+
+// decodeWatch notes that kmsg would decode a response, and so loop over every field that it claims.
+type decodeWatch struct {
+	kmsg.Response
+	decoded bool
+}
+
+func (w *decodeWatch) ReadFrom([]byte) error {
+	w.decoded = true
+	return nil
 }
 
 func TestReadResponseRefuses(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -259,7 +260,7 @@ func TestCallLimits(t *testing.T) {
 // the request was certainly not executed.
 func TestCallToStalledPeerGivesUpUnsent(t *testing.T) {
 	a := newNode(t, helloOf(1), admitAll)
-	addr, conns := fakePeer(t, helloOf(2))
+	addr, conns := fakePeer(t, a.cfg.Network, helloOf(2))
 	a.SetPeer(2, addr)
 	ctx, cancel := context.WithCancel(testContext(t))
 	result := callAsync(ctx, a, 2, methodEcho, make([]byte, 20<<20))
@@ -275,10 +276,13 @@ func TestCallToStalledPeerGivesUpUnsent(t *testing.T) {
 }
 
 // An idle connection stays open through pings. If the peer is silent, the connection is closed.
-func TestCallConnectionIsWatched(t *testing.T) {
-	a := newNode(t, helloOf(1), admitAll)
+func TestCallConnectionIsWatched(t *testing.T) { synctest.Test(t, callConnectionIsWatched) }
+
+func callConnectionIsWatched(t *testing.T) {
+	network := inMemory()
+	a := newNode(t, helloOf(1), admitAll, network)
 	a.limits.ping, a.limits.idle = 5*time.Millisecond, time.Second
-	addr, conns := fakePeer(t, helloOf(2))
+	addr, conns := fakePeer(t, a.cfg.Network, helloOf(2))
 	a.SetPeer(2, addr)
 	result := callAsync(testContext(t), a, 2, methodEcho, []byte("x"))
 	fr := &frameReader{r: within(t, conns, "the dial"), max: MaxMessage}
@@ -295,7 +299,7 @@ func TestCallConnectionIsWatched(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 
-	b := newNode(t, helloOf(2), admitAll)
+	b := newNode(t, helloOf(2), admitAll, network)
 	b.limits.idle = 50 * time.Millisecond
 	b.SetPeer(1, "127.0.0.1:1")
 	if err := b.serve(); err != nil {

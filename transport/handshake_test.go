@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -123,10 +124,15 @@ func TestGateKeepsRaftFromStranger(t *testing.T) {
 }
 
 func TestStrangersAreClosedAndLoggedOnce(t *testing.T) {
-	b := newNode(t, helloOf(2), admitAll)
+	synctest.Test(t, strangersAreClosedAndLoggedOnce)
+}
+
+func strangersAreClosedAndLoggedOnce(t *testing.T) {
+	network := inMemory()
+	b := newNode(t, helloOf(2), admitAll, network)
 	b.limits.handshake = 300 * time.Millisecond
 	b.Handle(methodEcho, echo)
-	a := newNode(t, helloOf(1), admitAll)
+	a := newNode(t, helloOf(1), admitAll, network)
 	serveAll(t, a, b)
 	good, err := appendOpening(nil, opening{protocolVersion, kindCalls, 0, helloOf(1)})
 	if err != nil {
@@ -146,11 +152,10 @@ func TestStrangersAreClosedAndLoggedOnce(t *testing.T) {
 		"nothing":         "",
 	}
 	for name, input := range bad {
-		t.Run(name, func(t *testing.T) {
-			c := dialRaw(t, b)
-			mustWrite(t, c, []byte(input))
-			wantClosed(t, c)
-		})
+		t.Log(name)
+		c := dialRaw(t, b)
+		mustWrite(t, c, []byte(input))
+		wantClosed(t, c)
 	}
 	if _, err := a.Call(testContext(t), 2, methodEcho, nil); err != nil {
 		t.Fatalf("a good peer suffers: %v", err)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/testkit/simnet"
 )
 
 // patience is how long a test waits before it fails.
@@ -76,6 +78,12 @@ func newNode(t testing.TB, hello Hello, gate Gate, change ...func(*Config)) *tes
 	}
 	t.Cleanup(func() { _ = n.Close() })
 	return n
+}
+
+// inMemory puts nodes on a network for simulated time, of which a stall of the machine takes none.
+func inMemory() func(*Config) {
+	network := simnet.New(1)
+	return func(c *Config) { c.Network, c.Listen = network.Host(c.Self.NodeID), simnet.Address(c.Self.NodeID) }
 }
 
 // introduceAll gives every node the addresses of all.
@@ -154,10 +162,10 @@ func wantRefused(t *testing.T, err error, byPeer bool, part string) {
 	}
 }
 
-// dialRaw opens a TCP connection to a node, without a handshake.
+// dialRaw opens a connection to a node, without a handshake.
 func dialRaw(t *testing.T, n *testNode) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", n.Addr().String())
+	c, err := n.cfg.Network.Dial(t.Context(), n.Addr().String())
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}
@@ -201,9 +209,9 @@ func wantClosed(t *testing.T, c net.Conn) {
 }
 
 // fakePeer listens, completes handshakes, and returns the connections for the test to misuse.
-func fakePeer(t *testing.T, h Hello) (addr string, conns <-chan net.Conn) {
+func fakePeer(t *testing.T, on Network, h Hello) (addr string, conns <-chan net.Conn) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := on.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatalf("listen: %v", err)
 	}

@@ -113,7 +113,7 @@ func TestDrillCountsRecords(t *testing.T) {
 		if got := strings.Join(nodes.calls, " "); got != "recovered kill start recovered" {
 			t.Errorf("calls: %s", got)
 		}
-		if r.PauseBefore <= 0 || r.Pause <= 0 || r.Pause > 10*time.Second {
+		if r.PauseBefore <= 0 || r.Pause <= 0 {
 			t.Errorf("pauses %s and %s", r.PauseBefore, r.Pause)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/internal/monitor"
@@ -162,14 +163,15 @@ func TestPeers(t *testing.T) {
 
 // A check that hangs, and does not even look at its context, is not waited for.
 func TestHangingCheckIsUnknown(t *testing.T) {
-	t.Parallel()
-	hang := make(chan struct{})
-	defer close(hang)
-	found := runWithin(t.Context(), []Check{
-		{"hangs", func(context.Context) []Finding { <-hang; return nil }},
-		{"well", func(context.Context) []Finding { return ok("fine") }},
-	}, 50*time.Millisecond)
-	if len(found) != 2 || found[0].Severity != Unknown || found[0].Check != "hangs" || found[1].What != "fine" {
-		t.Errorf("%+v", found)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		hang := make(chan struct{})
+		defer close(hang)
+		found := runWithin(t.Context(), []Check{
+			{"hangs", func(context.Context) []Finding { <-hang; return nil }},
+			{"well", func(context.Context) []Finding { return ok("fine") }},
+		}, 50*time.Millisecond)
+		if len(found) != 2 || found[0].Severity != Unknown || found[0].Check != "hangs" || found[1].What != "fine" {
+			t.Errorf("%+v", found)
+		}
+	})
 }
