@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // guarded runs its argument, and ends its process group when descriptor 3 is closed at the other
@@ -87,13 +87,18 @@ func signalSession(id int, sig syscall.Signal) bool {
 
 // members lists the living processes of a session.
 func members(id int) (pids []int) {
-	paths, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is well formed
-	for _, path := range paths {
-		stat, _ := os.ReadFile(path) // empty if it has ended since
-		// pid (name) state parent group session ...; the name may hold anything.
-		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		if err == nil && len(fields) > 3 && fields[0] != "Z" && fields[3] == strconv.Itoa(id) {
+	entries, _ := os.ReadDir("/proc") // see signalSession
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		if session, err := unix.Getsid(pid); err != nil || session != id {
+			continue
+		}
+		// pid (name) state ...; the name may hold anything. Nobody may ever reap a zombie.
+		stat, err := os.ReadFile("/proc/" + e.Name() + "/stat")
+		if err == nil && !bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" Z")) {
 			pids = append(pids, pid)
 		}
 	}

@@ -50,8 +50,8 @@ type record map[string]history
 
 const recordFile = "record.json"
 
-// lock keeps other runs out of dir until the file is closed, or this process ends.
-func lock(dir string) (*os.File, error) {
+// lock keeps other runs out of dir until unlock is called, or this process ends.
+func lock(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,11 @@ func lock(dir string) (*os.File, error) {
 		f.Close()
 		return nil, fmt.Errorf("another run uses %s: wait for its end (%w)", dir, err)
 	}
-	return f, nil
+	return func() {
+		// Closing is not enough: a child between fork and exec has the file open too.
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+		f.Close()
+	}, nil
 }
 
 // load reads the record in dir. One that is damaged is set aside: that only costs time.

@@ -37,11 +37,11 @@ type runner struct {
 // run gives the steps their turns, prints the record, and returns why the answer is not "all is well".
 func (r *runner) run(ctx context.Context) error {
 	r.ran = map[string]outcome{}
-	held, err := lock(r.dir)
+	unlock, err := lock(r.dir)
 	if err != nil {
 		return err
 	}
-	defer held.Close()
+	defer unlock()
 	if r.record, err = load(r.dir, r.out); err != nil {
 		return err
 	}
