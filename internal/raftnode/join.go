@@ -3,7 +3,6 @@ package raftnode
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/peercall"
 	"lockstep/internal/proposer"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -222,11 +222,7 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	witness := n.cfg.Self.Witness
-	raw, err := json.Marshal(joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()})
-	if err != nil {
-		n.log.Error("cannot encode a join request", "error", err)
-		return nil
-	}
+	request := joinRequest{Enter: enter && !witness, EnterAsWitness: enter && witness, Node: n.cfg.Self, Served: n.Member()}
 	var mu sync.Mutex
 	out := make(map[int32]joinAnswer)
 	var wg sync.WaitGroup
@@ -235,7 +231,7 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 			continue
 		}
 		wg.Go(func() {
-			a, err := n.ask(ctx, id, raw)
+			a, err := n.ask(ctx, id, request)
 			if err != nil {
 				n.log.Debug("peer does not respond", "node", id, "error", err)
 				return
@@ -249,12 +245,8 @@ func (n *Node) askAll(ctx context.Context, enter bool) map[int32]joinAnswer {
 	return out
 }
 
-func (n *Node) ask(ctx context.Context, id int32, raw []byte) (joinAnswer, error) {
-	var a joinAnswer
-	body, err := n.transport.Call(ctx, id, transport.MethodJoin, raw)
-	if err == nil {
-		err = json.Unmarshal(body, &a)
-	}
+func (n *Node) ask(ctx context.Context, id int32, request joinRequest) (joinAnswer, error) {
+	a, err := peercall.Ask[joinAnswer](ctx, n.transport, id, transport.MethodJoin, request)
 	n.noteOutcome(id, a, err)
 	if err == nil && !a.Member {
 		_, _ = n.founding.see(id, a.Incarnation) // once this node enters, sightings do not matter

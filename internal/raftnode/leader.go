@@ -3,13 +3,13 @@ package raftnode
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/peercall"
 	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
@@ -180,13 +180,9 @@ func (g *Group) setTransferNote(n transferNote) {
 }
 
 // handleTransferNote answers transport.MethodTransferNote.
-func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	var note transferNote
-	if err := json.Unmarshal(payload, &note); err != nil {
-		return nil, fmt.Errorf("read a transfer note: %w", err)
-	}
+func (n *Node) handleTransferNote(_ context.Context, from transport.Hello, note transferNote) (peercall.None, error) {
 	if g := n.Group(note.Group); g != nil && note.From == from.NodeID {
 		g.setTransferNote(note)
 	}
-	return nil, nil
+	return peercall.None{}, nil
 }

@@ -5,7 +5,6 @@ package raftnode
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/fsm"
+	"lockstep/internal/peercall"
 	"lockstep/internal/proposer"
 	"lockstep/transport"
 )
@@ -96,7 +96,7 @@ func (n *Node) Init() error {
 	n.transport = transport.New(n.transportConfig(id), n)
 	n.transport.Handle(transport.MethodJoin, n.handleJoin)
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
-	n.Handle(transport.MethodTransferNote, n.handleTransferNote)
+	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
 	return nil
 }
@@ -243,11 +243,6 @@ func closeStores(opened []*stores) error {
 
 // notifyPeers sends a notice to every other node and does not wait for answers.
 func (n *Node) notifyPeers(method uint8, notice any) {
-	raw, err := json.Marshal(notice)
-	if err != nil {
-		n.log.Error("cannot encode a notice", "error", err)
-		return
-	}
 	for _, id := range n.Peers() {
 		if id == n.cfg.NodeID {
 			continue
@@ -255,7 +250,7 @@ func (n *Node) notifyPeers(method uint8, notice any) {
 		n.spawn(func() {
 			ctx, cancel := context.WithTimeout(n.life.ctx, time.Second)
 			defer cancel()
-			if _, err := n.transport.Call(ctx, id, method, raw); err != nil {
+			if _, err := peercall.Ask[peercall.None](ctx, n.transport, id, method, notice); err != nil {
 				n.log.Debug("a notice was not delivered", "node", id, "error", err)
 			}
 		})

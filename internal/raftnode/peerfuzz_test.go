@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/peercall"
 	"lockstep/transport"
 )
 
@@ -36,7 +37,7 @@ func FuzzPeerCalls(f *testing.F) {
 	ctx, cancel := context.WithCancel(f.Context())
 	cancel() // the handlers must not wait
 	f.Fuzz(func(t *testing.T, method byte, payload []byte) {
-		handlers := []transport.Handler{n.handleJoin, n.handleTransferNote, n.handleSubmit}
+		handlers := []transport.Handler{n.handleJoin, peercall.HandlerFrom("a transfer note", n.handleTransferNote), n.handleSubmit}
 		for _, from := range []transport.Hello{{NodeID: 2, Incarnation: "x"}, {NodeID: 3, Incarnation: "y"}} {
 			answer, err := handlers[int(method)%len(handlers)](ctx, from, payload)
 			if err == nil && answer == nil && method%3 != 1 {

@@ -83,7 +83,7 @@ func (n *Node) Submit(ctx context.Context, group uint32, cmd fsm.Command) (fsm.R
 func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading bool, cmd fsm.Command) (fsm.Result, error) {
 	switch {
 	case leading:
-		return g.proposeAndWait(ctx, cmd)
+		return g.ProposeAndWait(ctx, cmd)
 	case leader == 0 || leader == n.cfg.NodeID:
 		return fsm.Result{}, proposer.ErrNotLeader
 	}
@@ -109,20 +109,12 @@ func (n *Node) submitTo(ctx context.Context, g *Group, leader int32, leading boo
 		Revision: v.Revision, Codes: v.Codes}, nil
 }
 
-// proposeAndWait proposes on this node and waits for the result.
-func (g *Group) proposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
-	type outcome struct {
-		r   fsm.Result
-		err error
-	}
-	ch := make(chan outcome, 1)
-	g.Propose(cmd, func(r fsm.Result, err error) { ch <- outcome{r, err} })
-	select {
-	case o := <-ch:
-		return o.r, o.err
-	case <-ctx.Done():
-		return fsm.Result{}, errors.Join(proposer.ErrUnknownOutcome, context.Cause(ctx))
-	}
+// ProposeAndWait proposes on this node only, and waits for the result. After
+// proposer.ErrUnknownOutcome the command may have been committed.
+func (g *Group) ProposeAndWait(ctx context.Context, cmd fsm.Command) (fsm.Result, error) {
+	f := proposer.NewFuture()
+	g.Propose(cmd, f.Answer)
+	return f.Wait(ctx)
 }
 
 // handleSubmit answers transport.MethodSubmit.
@@ -142,7 +134,7 @@ func (n *Node) handleSubmit(ctx context.Context, from transport.Hello, payload [
 	if err != nil || len(cmds) != 1 || cmds[0].Kind.OfPartition() {
 		return nil, errors.New("a submit carries one control command")
 	}
-	r, err := g.proposeAndWait(ctx, cmds[0])
+	r, err := g.ProposeAndWait(ctx, cmds[0])
 	switch {
 	case errors.Is(err, proposer.ErrNotLeader), errors.Is(err, proposer.ErrStopped):
 		return json.Marshal(verdict{NotLeader: true})

@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/aclsync"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
@@ -118,7 +119,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, topics TopicChecker) *
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodReadIndex, c.handleReadIndex)
 	n.Handle(transport.MethodAccessRevision, c.handleAccessRevision)
-	n.Handle(transport.MethodVisible, c.handleVisible)
+	n.Handle(transport.MethodVisible, peercall.Handler("a question about committed batches", c.handleVisible))
 	return c
 }
 

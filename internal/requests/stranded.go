@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -178,13 +178,7 @@ func (c *Requests) askLeader(ctx context.Context, g *raftnode.Group, waiting []*
 func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committedBatch) (visible []bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askStrandedTimeout)
 	defer cancel()
-	raw, err := json.Marshal(batches)
-	if err == nil {
-		raw, err = c.node.Call(ctx, node, transport.MethodVisible, raw)
-	}
-	if err == nil {
-		err = json.Unmarshal(raw, &visible)
-	}
+	visible, err = peercall.Ask[[]bool](ctx, c.node, node, transport.MethodVisible, batches)
 	if err == nil && len(visible) != len(batches) {
 		err = fmt.Errorf("%d responses to %d questions", len(visible), len(batches))
 	}
@@ -192,11 +186,7 @@ func (c *Requests) visibleAt(ctx context.Context, node int32, batches []committe
 }
 
 // handleVisible answers transport.MethodVisible. It does not wait for the broker.
-func (c *Requests) handleVisible(_ context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-	var batches []committedBatch
-	if err := json.Unmarshal(payload, &batches); err != nil {
-		return nil, fmt.Errorf("read a question about committed batches: %w", err)
-	}
+func (c *Requests) handleVisible(_ context.Context, batches []committedBatch) ([]bool, error) {
 	visible := make([]bool, len(batches))
 	for i, b := range batches {
 		if !c.applier.Ready(b.TP, b.End) {
@@ -210,5 +200,5 @@ func (c *Requests) handleVisible(_ context.Context, _ transport.Hello, payload [
 		default: // it stopped being ready just now
 		}
 	}
-	return json.Marshal(visible)
+	return visible, nil
 }

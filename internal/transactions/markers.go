@@ -36,8 +36,7 @@ type endKey struct {
 type proposedEnd struct {
 	partitions []fsm.TP
 	asked      time.Time
-	committed  *pending
-	result     fsm.Result // once committed has ended without an error
+	committed  *proposer.Future
 	visible    []*pending // by marker
 }
 
@@ -79,8 +78,8 @@ func (s *proposedEnds) join(key endKey, partitions []fsm.TP) (e *proposedEnd, fi
 		s.byKey = make(map[endKey]*proposedEnd)
 	}
 	e = s.byKey[key]
-	if first = e == nil || e.committed.failed() || !slices.Equal(e.partitions, partitions); first {
-		e = &proposedEnd{partitions: partitions, committed: newPending()}
+	if first = e == nil || e.committed.Failed() || !slices.Equal(e.partitions, partitions); first {
+		e = &proposedEnd{partitions: partitions, committed: proposer.NewFuture()}
 		s.byKey[key] = e
 	}
 	e.asked = time.Now()
@@ -103,11 +102,11 @@ func (s *proposedEnds) expire() {
 
 // waits returns the wait for each marker of a committed end, and which of them the caller must start. A
 // wait that has failed starts again: a quarantined copy may be back, and a truncation shows again.
-func (s *proposedEnds) waits(e *proposedEnd) (all []*pending, start []int) {
+func (s *proposedEnds) waits(e *proposedEnd, markers int) (all []*pending, start []int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e.visible == nil {
-		e.visible = make([]*pending, len(e.result.Transaction.Markers))
+		e.visible = make([]*pending, markers)
 	}
 	for i, p := range e.visible {
 		if p == nil || p.failed() && !mayBeRemoved(p.err) {
@@ -134,31 +133,29 @@ func (c *Transactions) endHere(ctx context.Context, q endQuestion) (answer endAn
 	key := endKey{leading, q.End.Number}
 	e, first := c.ends.join(key, q.End.Partitions)
 	if first {
-		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) {
-			e.result = r
-			e.committed.end(failure(r, err))
-		})
+		g.Propose(fsm.Control(fsm.KindEndTransaction, q.End), func(r fsm.Result, err error) { e.committed.Answer(r, failure(r, err)) })
 	}
-	if err := e.committed.wait(ctx, proposer.ErrUnknownOutcome); err != nil {
+	result, err := e.committed.Wait(ctx)
+	if err != nil {
 		return answer, c.inGroup(q.Group, err)
 	}
-	for _, m := range e.result.Transaction.Markers {
+	for _, m := range result.Transaction.Markers {
 		if m.Outcome != q.End.Outcome {
 			answer.Differing = append(answer.Differing, m.TP)
 		}
 	}
-	if err = c.awaitMarkers(ctx, e); err == nil || mayBeRemoved(err) {
+	if err = c.awaitMarkers(ctx, e, &result); err == nil || mayBeRemoved(err) {
 		c.ends.drop(key, e)
 	}
 	return answer, err
 }
 
 // awaitMarkers returns nil when this node's broker has the markers of a committed end.
-func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd) error {
-	markers := e.result.Transaction.Markers
-	visible, start := c.ends.waits(e)
+func (c *Transactions) awaitMarkers(ctx context.Context, e *proposedEnd, result *fsm.Result) error {
+	markers := result.Transaction.Markers
+	visible, start := c.ends.waits(e, len(markers))
 	for _, i := range start {
-		c.applier.WhenBatchVisible(markers[i].TP, markers[i].Offset+1, e.result.At, visible[i].end)
+		c.applier.WhenBatchVisible(markers[i].TP, markers[i].Offset+1, result.At, visible[i].end)
 	}
 	for i, m := range markers {
 		if err := visible[i].wait(ctx, errNotWritten); err != nil {

@@ -4,7 +4,6 @@ package recovery
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/peercall"
 	"lockstep/transport"
 )
 
@@ -82,11 +82,10 @@ func askPeers(cfg transport.Config) map[int32]answer {
 
 func ask(ctx context.Context, t *transport.Transport, self transport.Hello, id int32) (a answer, ok bool) {
 	if id == self.NodeID { // a node refuses its own id, which shows that it is there
-		_, err := t.Call(ctx, ownAddress, transport.MethodJoin, []byte("{}"))
+		_, err := peercall.Ask[peercall.None](ctx, t, ownAddress, transport.MethodJoin, struct{}{})
 		_, refused := errors.AsType[*transport.RefusedError](err)
 		return answer{Member: true, Recovery: self.Recovery}, refused
 	}
-	body, err := t.Call(ctx, id, transport.MethodJoin, []byte("{}"))
-	ok = err == nil && json.Unmarshal(body, &a) == nil
-	return a, ok
+	a, err := peercall.Ask[answer](ctx, t, id, transport.MethodJoin, struct{}{})
+	return a, err == nil
 }
