@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/diskguard"
 )
 
 // A node with a damaged log starts no group, so it does not vote. Its peers go on.
@@ -173,11 +174,11 @@ func TestBrokenDiskEndsTheNode(t *testing.T) {
 		err    error
 		advice string
 	}{
-		{"log", syscall.ENOSPC, adviceFull},
-		{"log", syscall.EIO, adviceDisk},
-		{"snapshot", syscall.ENOSPC, adviceFull},
-		{"snapshot", syscall.EIO, adviceDisk},
-		{"vote", syscall.ENOSPC, adviceFull},
+		{"log", syscall.ENOSPC, diskguard.AdviceFull},
+		{"log", syscall.EIO, diskguard.AdviceDisk},
+		{"snapshot", syscall.ENOSPC, diskguard.AdviceFull},
+		{"snapshot", syscall.EIO, diskguard.AdviceDisk},
+		{"vote", syscall.ENOSPC, diskguard.AdviceFull},
 	} {
 		t.Run(fmt.Sprintf("%s/%v", tc.what, tc.err), func(t *testing.T) {
 			t.Parallel()

@@ -180,7 +180,7 @@ func TestEachFileDamaged(t *testing.T) {
 			t.Parallel()
 			c := loadedWitnessCluster(t, kind)
 			for _, g := range c.nodes[3].groups { // it writes nothing more, as after a kill
-				g.running.Load().stores.guard.latch(errGone)
+				g.running.Load().stores.guard.Fail(errGone)
 			}
 			_ = c.nodes[3].Close()
 			delete(c.nodes, 3)
@@ -245,7 +245,7 @@ func TestZerosInTheLastBatch(t *testing.T) {
 		last.Data = append(make([]byte, size), last.Data...)
 		must(t, errors.Join(s.stable.Set([]byte(incarnationKey), []byte("me")), s.logs.StoreLog(&raft.Log{Index: 1, Term: 1, Data: make([]byte, 2000)}),
 			s.logs.StoreLog(last), s.end.Lower(1)))
-		s.guard.latch(errGone)
+		s.guard.Fail(errGone)
 		must(t, s.close())
 		path, at := logFile(t, cfg.dir, 2, 1)
 		flip(t, path, at+1)

@@ -115,7 +115,7 @@ func (g *Group) raftConfig(notify chan<- bool) *raft.Config {
 }
 
 // start starts Raft on the opened stores. It closes them if it fails, also if a failed write
-// of the term ends this goroutine (see guardedStable): the node ends then.
+// of the term ends this goroutine (see diskguard.Guard.Stable): the node ends then.
 func (g *Group) start(ctx context.Context, s *stores) (err error) {
 	started := false
 	defer func() {

@@ -80,5 +80,5 @@ func (m *logMarks) knownGaps() []gap {
 // recordGap saves that a leader's snapshot at upTo replaced the entries after an index, while
 // the log was empty.
 func (s *guardedLog) recordGap(after, upTo uint64) error {
-	return s.guard.write("save the gaps in the raft log", func() error { return s.marks.noteReplaced(upTo, after) })
+	return s.guard.Write("save the gaps in the raft log", func() error { return s.marks.noteReplaced(upTo, after) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/floor"
 	"lockstep/internal/raftnode/logcache"
 	"lockstep/internal/raftnode/logsize"
@@ -32,7 +33,7 @@ var errDamaged = walstore.ErrDamaged
 // It keeps the entries that the node still needs, whatever Raft deletes.
 type guardedLog struct {
 	raft.LogStore
-	guard    *guard
+	guard    *diskguard.Guard
 	log      hclog.Logger
 	marks    logMarks
 	rules    trimRules
@@ -47,7 +48,7 @@ type guardedLog struct {
 }
 
 // newGuardedLog returns a log whose beginning is not deleted until it has rules.
-func newGuardedLog(inner raft.LogStore, marks raft.StableStore, g *guard, log hclog.Logger) *guardedLog {
+func newGuardedLog(inner raft.LogStore, marks raft.StableStore, g *diskguard.Guard, log hclog.Logger) *guardedLog {
 	none := func() uint64 { return 0 }
 	return &guardedLog{LogStore: inner, guard: g, log: log, marks: logMarks{stable: marks},
 		rules: trimRules{covered: none, limit: none}, onResize: func() {}}
@@ -149,7 +150,7 @@ func (s *guardedLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Lo
 
 // StoreLogs implements raft.LogStore.
 func (s *guardedLog) StoreLogs(ls []*raft.Log) error {
-	err := s.guard.write("write the raft log", func() error {
+	err := s.guard.Write("write the raft log", func() error {
 		if err := s.marks.noteWrite(); err != nil {
 			return err
 		}
@@ -177,8 +178,8 @@ func (s *guardedLog) GetLog(index uint64, l *raft.Log) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) || s.closed.Load() {
 		return err
 	}
-	err = fmt.Errorf("read the raft log: %w; %s", err, adviceLost)
-	s.guard.latch(err)
+	err = fmt.Errorf("read the raft log: %w; %s", err, diskguard.AdviceLost)
+	s.guard.Fail(err)
 	return err
 }
 
@@ -200,7 +201,7 @@ func (s *guardedLog) read(index uint64, l *raft.Log) (err error) {
 // cause and closes its connections.
 type raftLog struct {
 	*logcache.Log
-	guard *guard
+	guard *diskguard.Guard
 	floor *floor.Keeper
 }
 
@@ -208,7 +209,7 @@ type raftLog struct {
 // the term: Raft asks for nothing else of that one.
 func (s raftLog) GetLog(index uint64, l *raft.Log) error {
 	err := s.Log.GetLog(index, l)
-	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.failed() {
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && s.guard.Failed() {
 		runtime.Goexit()
 	}
 	if term, ok := s.floor.TermOf(index); ok && errors.Is(err, raft.ErrLogNotFound) {

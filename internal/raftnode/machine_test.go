@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/snapstore"
 )
 
@@ -22,7 +23,7 @@ func storedMachine(t *testing.T, incarnation string, last uint64) *machine {
 	t.Helper()
 	m := newMachine(1, func(err error) { t.Errorf("fatal: %v", err) }, nil)
 	m.incarnation = incarnation
-	disk := newGuardedLog(raft.NewInmemStore(), raft.NewInmemStore(), &guard{limit: testWait, fatal: func(error) {}}, hclog.NewNullLogger())
+	disk := newGuardedLog(raft.NewInmemStore(), raft.NewInmemStore(), diskguard.New(testWait, func(error) {}), hclog.NewNullLogger())
 	if last > 0 {
 		if err := disk.StoreLogs(entries(1, last, 1, 10)); err != nil {
 			t.Fatal(err)

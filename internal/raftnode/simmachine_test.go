@@ -193,7 +193,7 @@ func (m *simMachine) end(n *Node, kind string) {
 	if kind == simKill || kind == simPower {
 		for _, g := range n.groups {
 			if i := g.running.Load(); i != nil {
-				i.stores.guard.latch(errGone)
+				i.stores.guard.Fail(errGone)
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"lockstep/internal/boltfile"
+	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/logcache"
 	"lockstep/internal/raftnode/logend"
 	"lockstep/internal/raftnode/snapstore"
@@ -47,7 +48,7 @@ type stores struct {
 	disk    *guardedLog
 	stable  raft.StableStore
 	snaps   *snapstore.Store // nil before openSnapshots
-	guard   *guard
+	guard   *diskguard.Guard
 	dir     string
 	end     *logend.Log
 	fileOf  func(index uint64) string // names the file of a log entry
@@ -80,7 +81,7 @@ func openStores(c storeConfig) (*stores, error) {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make %s: %w", c.dir, err)
 	}
-	s := &stores{guard: &guard{limit: c.timeout, fatal: c.fatal}, dir: c.dir}
+	s := &stores{guard: diskguard.New(c.timeout, c.fatal), dir: c.dir}
 	file, err := boltfile.Open(filepath.Join(c.dir, stableFile))
 	if err != nil {
 		return nil, fmt.Errorf("open the stable store: %w", adviseDamaged(err))
@@ -91,7 +92,7 @@ func openStores(c storeConfig) (*stores, error) {
 	if c.hooks.stable != nil {
 		votes = c.hooks.stable(c.group, stable)
 	}
-	s.stable = &guardedStable{votes, s.guard}
+	s.stable = s.guard.Stable(votes)
 	if err := s.openLog(c, file.Migrated); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the raft log in %s: %w", c.dir, adviseDamaged(err)), s.close())
 	}
@@ -108,7 +109,7 @@ func openStores(c storeConfig) (*stores, error) {
 		return nil, errors.Join(fmt.Errorf("read the gaps in the raft log in %s: %w", c.dir, err), s.close())
 	}
 	if err := s.disk.floor.Open(floorStore{stable, s.guard}, c.witness, c.inFlight); err != nil {
-		return nil, errors.Join(fmt.Errorf("read the floor of the raft log in %s: %w; %s", c.dir, err, adviceLost), s.close())
+		return nil, errors.Join(fmt.Errorf("read the floor of the raft log in %s: %w; %s", c.dir, err, diskguard.AdviceLost), s.close())
 	}
 	cached := cacheBytes
 	if c.witness {
@@ -120,9 +121,9 @@ func openStores(c storeConfig) (*stores, error) {
 
 // openSnapshots opens the snapshots. Only then may the log be trimmed.
 func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(raft.SnapshotStore) raft.SnapshotStore) error {
-	snaps, err := snapstore.Open(s.dir, incarnation, s.guard.write, log, wrap)
+	snaps, err := snapstore.Open(s.dir, incarnation, s.guard.Write, log, wrap)
 	if snapstore.IsDiskError(err) {
-		return fmt.Errorf("%w; %s", err, adviceDisk)
+		return fmt.Errorf("%w; %s", err, diskguard.AdviceDisk)
 	}
 	if err != nil {
 		return err
@@ -136,7 +137,7 @@ func (s *stores) openSnapshots(incarnation string, log hclog.Logger, wrap func(r
 // adviseDamaged adds the next step to an error about a damaged file.
 func adviseDamaged(err error) error {
 	if errors.Is(err, errDamaged) || errors.Is(err, boltfile.ErrDamaged) {
-		return fmt.Errorf("%w; %s", err, adviceLost)
+		return fmt.Errorf("%w; %s", err, diskguard.AdviceLost)
 	}
 	return err
 }

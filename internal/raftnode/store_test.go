@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"lockstep/internal/raftnode/diskguard"
 )
 
 // brokenStore fails or hangs when told to. Set its fields before use.
@@ -54,14 +56,14 @@ func newBrokenStore() *brokenStore {
 func TestGuardLatchesAnError(t *testing.T) {
 	var mu sync.Mutex
 	var told []error
-	g := &guard{limit: time.Minute, fatal: func(err error) {
+	g := diskguard.New(time.Minute, func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		told = append(told, err)
-	}}
+	})
 	s := newBrokenStore()
 	logs := newGuardedLog(s, raft.NewInmemStore(), g, hclog.NewNullLogger())
-	stable := &guardedStable{s, g}
+	stable := g.Stable(s)
 	if err := logs.StoreLogs(entries(1, 1, 1, 10)); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +94,7 @@ func TestGuardLatchesAnError(t *testing.T) {
 
 // If its term cannot be stored, Raft would panic. The guard ends the goroutine instead.
 func TestGuardKeepsRaftFromPanicking(t *testing.T) {
-	g := &guard{limit: time.Minute, fatal: func(error) {}}
+	g := diskguard.New(time.Minute, func(error) {})
 	s := newBrokenStore()
 	eio := errors.New("input/output error")
 	s.fail.Store(&eio)
@@ -100,7 +102,7 @@ func TestGuardKeepsRaftFromPanicking(t *testing.T) {
 	go func() {
 		back := false
 		defer func() { returned <- back }()
-		_ = (&guardedStable{s, g}).SetUint64([]byte("CurrentTerm"), 7)
+		_ = g.Stable(s).SetUint64([]byte("CurrentTerm"), 7)
 		back = true
 	}()
 	if <-returned {
@@ -111,7 +113,7 @@ func TestGuardKeepsRaftFromPanicking(t *testing.T) {
 // fatal is called while a write still hangs.
 func TestGuardReportsHangingWrite(t *testing.T) {
 	told := make(chan error, 2)
-	g := &guard{limit: 10 * time.Millisecond, fatal: func(err error) { told <- err }}
+	g := diskguard.New(10*time.Millisecond, func(err error) { told <- err })
 	s := newBrokenStore()
 	s.hung.Store(true)
 	done := make(chan error, 1)

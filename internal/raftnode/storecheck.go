@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/snapstore"
 )
 
@@ -25,7 +26,7 @@ func (s *stores) check(incarnation string) error {
 		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and the broker, and run `lockstep members replace NODE`", s.fileOf(0))
 	}
 	if err := s.checkLog(last); err != nil {
-		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, adviceLost)
+		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, diskguard.AdviceLost)
 	}
 	return nil
 }
@@ -102,7 +103,7 @@ func (s *stores) hasMark(key string) bool {
 func (s *stores) saveEnd() error {
 	s.disk.marks.mu.Lock()
 	defer s.disk.marks.mu.Unlock()
-	if s.guard.failed() || !s.disk.marks.written {
+	if s.guard.Failed() || !s.disk.marks.written {
 		return nil
 	}
 	last, err := s.disk.LastIndex()

@@ -48,7 +48,7 @@ func (s *guardedLog) DeleteRange(from, to uint64) error {
 }
 
 func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
-	err := s.guard.write("cut the raft log", func() error {
+	err := s.guard.Write("cut the raft log", func() error {
 		if err := s.marks.noteWrite(); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (s *guardedLog) deleteRange(from, to uint64, account func()) error {
 // replaceBySnapshot deletes the whole log, because a leader's snapshot replaces it. If the
 // broker lacks some of these records, the applier copies them from a peer.
 func (s *guardedLog) replaceBySnapshot(index, from, to uint64) error {
-	err := s.guard.write("empty the raft log", func() error {
+	err := s.guard.Write("empty the raft log", func() error {
 		failpoint.Hit(failpoint.InstallBefore)
 		if err := errors.Join(s.marks.noteWrite(), s.marks.noteReplaced(index, to)); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/floor"
 )
 
@@ -152,7 +153,7 @@ func (g *Group) OwnLogLimit() int64 { return g.machine.limit }
 // floorStore implements floor.Store, behind the guard.
 type floorStore struct {
 	stable raft.StableStore
-	guard  *guard
+	guard  *diskguard.Guard
 }
 
 func (s floorStore) Get(key string) []byte {
@@ -161,5 +162,5 @@ func (s floorStore) Get(key string) []byte {
 }
 
 func (s floorStore) Set(key string, value []byte) error {
-	return s.guard.write("save the floor of the raft log", func() error { return s.stable.Set([]byte(key), value) })
+	return s.guard.Write("save the floor of the raft log", func() error { return s.stable.Set([]byte(key), value) })
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package raftnode
+package diskguard
 
 import (
 	"bufio"
@@ -20,14 +20,14 @@ func TestGuardOfASuspendedProcess(t *testing.T) {
 	const limit = 500 * time.Millisecond
 	if os.Getenv("GUARD_SUSPENDED") != "" {
 		in := bufio.NewReader(os.Stdin)
-		g := &guard{limit: limit, fatal: func(err error) { fmt.Fprintln(os.Stdout, "fatal:", err) }}
-		_ = g.write("write", func() error {
+		g := New(limit, func(err error) { fmt.Fprintln(os.Stdout, "fatal:", err) })
+		_ = g.Write("write", func() error {
 			fmt.Fprintln(os.Stdout, "writing")
 			_, _ = in.ReadString('\n')
 			<-time.After(limit / 5) // the disk answers shortly after the process continues
 			return nil
 		})
-		fmt.Fprintln(os.Stdout, "written", g.failed())
+		fmt.Fprintln(os.Stdout, "written", g.Failed())
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestGuardOfASuspendedProcess$")
