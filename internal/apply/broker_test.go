@@ -132,7 +132,7 @@ type local struct {
 }
 
 func newLocal(t *testing.T, addr string) *local {
-	cfg := broker.Config{BootstrapServer: addr, ProbeInterval: 20 * time.Millisecond, ProbeTimeout: 5 * time.Second, RiderWait: time.Hour}
+	cfg := broker.Config{BootstrapServer: addr, ProbeInterval: 20 * time.Millisecond, ProbeTimeout: 5 * time.Second, Linger: time.Hour}
 	b := &local{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), appender: broker.NewAppender(cfg),
 		health: broker.NewHealth(cfg, nil), release: make(chan struct{})}
 	if err := b.health.Open(context.Background()); err != nil {

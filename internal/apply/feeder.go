@@ -20,7 +20,7 @@ type feeder struct {
 	log Log
 
 	load   groupLoad // of this group's lanes
-	riders groupRiders
+	linger groupLinger
 
 	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
 	// longer than what this node has read.
@@ -164,8 +164,8 @@ func (f *feeder) dispatchEntry(index uint64) error {
 	f.unlock()
 	f.dispatchedIndex.Set(index)
 	failpoint.Hit(failpoint.DispatchAfter)
-	if index%riderEntries == 0 && f.riders.allowed.Load() {
-		f.riders.hurry()
+	if index%lingerEntries == 0 && f.linger.allowed.Load() {
+		f.linger.hurry()
 	}
 	if data != nil && f.checkpoints.addBytes(len(data)) {
 		f.addPending()

@@ -8,7 +8,7 @@ type laneProgress struct {
 	required  int64          // highest acked so far, or the end of a copy; below it the lane is not ready
 	maxAcked  int64          // highest acked so far; a truncation lowers it
 	maxQueued int64          // highest offset ever queued for the broker; a truncation lowers it
-	ridersEnd int64          // end of the newest batch that was allowed to wait
+	lingerEnd int64          // end of the newest batch that was allowed to wait
 	prevBatch committedBatch // the batch before the lane's first one
 	oldest    uint64         // entry of the oldest batch that the broker lacks, 0 if none
 	compared  bool           // the broker's log end was compared since the last attach, so oldest is right

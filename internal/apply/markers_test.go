@@ -296,11 +296,11 @@ func TestTransactionIsPipelined(t *testing.T) {
 	}
 }
 
-// On a follower nothing of a transaction waits, neither as a rider nor behind one.
+// On a follower nothing of a transaction waits, neither as a lingering batch nor behind one.
 func TestTransactionsDoNotRide(t *testing.T) {
 	t.Parallel()
 	w := openTransaction(t, nil)
-	w.applier.AllowRiders(1, true)
+	w.applier.AllowLinger(1, true)
 	w.send(tpA, 1)
 	w.arrives(tpA)
 	w.played.do(func() { w.played.sent = nil })

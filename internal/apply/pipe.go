@@ -206,7 +206,7 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 			}
 		}
 		if p.sent > 0 && !p.canPipeline(at, now) {
-			p.hurryRiders()
+			p.endLinger()
 			return nil, nil
 		}
 		if settings = l.a.topics.SettingsAwaited(l.tp.Topic); settings != nil {
@@ -227,7 +227,7 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 		rides := p.mayRide(at, it, now)
 		p.hand(at, broker.Append{Head: head, Body: body, MayWait: rides})
 		if rides {
-			p.checkRider(at, now)
+			p.checkLinger(at, now)
 		}
 	}
 	return nil, nil

@@ -60,8 +60,8 @@ type Config struct {
 	// MaxRequestBytes is the target size of a Produce request with batches of several
 	// partitions. A single batch may be larger. Default 1 MiB.
 	MaxRequestBytes int
-	// RiderWait is how long a batch that nobody waits for may wait for a request. Default 50 ms.
-	RiderWait time.Duration
+	// Linger is how long a batch that nobody waits for may wait for a request. Default 50 ms.
+	Linger time.Duration
 	// ProbeInterval and ProbeTimeout are for Health. Defaults 1 s and 2 s.
 	ProbeInterval time.Duration
 	ProbeTimeout  time.Duration
@@ -84,7 +84,7 @@ func (c Config) withDefaults() Config {
 	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 2*time.Second)
 	c.MaxInFlightRequests = cmp.Or(c.MaxInFlightRequests, 5)
 	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 1<<20)
-	c.RiderWait = cmp.Or(c.RiderWait, 50*time.Millisecond)
+	c.Linger = cmp.Or(c.Linger, 50*time.Millisecond)
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}

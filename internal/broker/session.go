@@ -25,9 +25,9 @@ type Append struct {
 	Body []byte
 	// Marker takes the place of the batch, if it is not nil.
 	Marker *Marker
-	// MayWait says that nobody waits for the batch. See riders.go.
+	// MayWait says that nobody waits for the batch. See linger.go.
 	MayWait bool
-	// Step orders the batches and markers of a producer's transactions. See laggards.go.
+	// Step orders the batches and markers of a producer's transactions. See lagging.go.
 	Step int
 }
 
@@ -98,7 +98,7 @@ type Session struct {
 	lastRequest   time.Time // with batches
 	cause         error     // set once, by fail
 	late          lateBatches
-	laggards      laggards
+	lagging       lagging
 	apart         bool // plain batches share no request with a transaction's
 }
 
@@ -161,7 +161,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		return
 	}
 	if mayWait {
-		p.due = s.lastRequest.Add(s.cfg.RiderWait)
+		p.due = s.lastRequest.Add(s.cfg.Linger)
 	}
 	first := len(s.order) == 0
 	q := s.queues[p.tp]
@@ -171,7 +171,7 @@ func (s *Session) Append(a Append, done func(Result)) {
 		s.order = append(s.order, q)
 	}
 	q.items = append(q.items, p)
-	if first || !mayWait || s.ridersWait() == 0 { // otherwise the writer's timer is set
+	if first || !mayWait || s.lingerLeft() == 0 { // otherwise the writer's timer is set
 		watch.Signal(s.wake)
 	}
 }
@@ -258,7 +258,7 @@ func (s *Session) pop(corr int32) (*request, error) {
 	r, wasBusy := s.inflight[0], s.busy()
 	s.inflight[0] = nil
 	s.inflight = s.inflight[1:]
-	if awaited := s.laggards.noteAnswer(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
+	if awaited := s.lagging.noteAnswer(r, time.Now()); awaited || wasBusy && len(s.order) > 0 {
 		watch.Signal(s.wake)
 	}
 	s.inflightBytes -= r.bytes

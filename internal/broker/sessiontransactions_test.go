@@ -62,7 +62,7 @@ func requestsOf(s *Session, appends ...Append) (requests []string) {
 
 func stillSession(t *testing.T) *Session {
 	t.Helper()
-	s, err := newSession(new(Config{RiderWait: testWait}.withDefaults()), &conn{versions: versions{
+	s, err := newSession(new(Config{Linger: testWait}.withDefaults()), &conn{versions: versions{
 		int16(kmsg.Produce): {MaxVersion: 13}, int16(kmsg.WriteTxnMarkers): {MinVersion: 1, MaxVersion: 2}}})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func stillSession(t *testing.T) *Session {
 }
 
 func TestWhatSharesARequest(t *testing.T) {
-	rider := func(a Append) Append { a.MayWait = true; return a }
+	lingering := func(a Append) Append { a.MayWait = true; return a }
 	for name, c := range map[string]struct {
 		appends []Append
 		want    []string
@@ -83,7 +83,7 @@ func TestWhatSharesARequest(t *testing.T) {
 			[]string{"[0 3]", "[1 4]", "[2]"}},
 		"a busy transaction takes turns": {[]Append{inTransaction(0, 1, 0), inTransaction(0, 1, 0), inTransaction(0, 1, 0), inTransaction(1, 2, 0), markerFor(2, 3, 0)},
 			[]string{"[0]", "[1]", "[2]", "[0]", "[0]"}},
-		"a transaction does not wait": {[]Append{rider(plainIn(0)), rider(inTransaction(1, 1, 0)), rider(markerFor(2, 2, 0))}, []string{"[0 1]", "[2]"}},
+		"a transaction does not wait": {[]Append{lingering(plainIn(0)), lingering(inTransaction(1, 1, 0)), lingering(markerFor(2, 2, 0))}, []string{"[0 1]", "[2]"}},
 	} {
 		if got := requestsOf(stillSession(t), c.appends...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)

@@ -32,7 +32,7 @@ func (s *Session) busy() bool {
 
 // writeLoop combines queued batches into requests. It first waits for a free slot and
 // then reads the queue, so that all batches that arrived in the meantime share a request.
-// It delays only riders, and what waits for a laggard.
+// It delays only lingering batches, and what waits for a lagging lane.
 func (s *Session) writeLoop() {
 	idle := time.NewTimer(s.cfg.KeepAlive)
 	defer idle.Stop()
@@ -72,10 +72,10 @@ func (s *Session) take(keepAlive bool) (r *request, again time.Duration) {
 	defer s.mu.Unlock()
 	var filled request
 	if !s.busy() {
-		if again = s.ridersWait(); again > 0 {
+		if again = s.lingerLeft(); again > 0 {
 			return nil, again
 		}
-		again = s.findLaggards(time.Now())
+		again = s.findLagging(time.Now())
 		s.fill(&filled)
 	}
 	if filled.batch == nil && !keepAlive {
@@ -99,7 +99,7 @@ func (s *Session) fill(r *request) {
 	for _, q := range s.order {
 		p, first := q.items[0], r.batch == nil
 		switch {
-		case s.waitsForLaggard(q), !first && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(r.id, p.id)):
+		case s.waitsForLagging(q), !first && (size+p.size() > s.cfg.MaxRequestBytes || !s.share(r.id, p.id)):
 			waiting = append(waiting, q)
 			continue
 		case first && p.size() > s.cfg.MaxRequestBytes/2:

@@ -19,11 +19,11 @@ const (
 	shortFor = 100 * time.Millisecond
 
 	// On a full machine one CPU is often free for a moment, while work waits for another. So a group
-	// looks again after a nap, up to maxNaps times. It earns a nap by waiting napPrice for others,
+	// looks again after a pause, up to maxPauses times. It earns a pause by waiting pausePrice for others,
 	// so a machine with time to spare takes none.
-	nap      = time.Millisecond
-	napPrice = 2 * nap
-	maxNaps  = 3
+	pause      = time.Millisecond
+	pausePrice = 2 * pause
+	maxPauses  = 3
 )
 
 // CPU lets a group's next entry wait while the machine has other work. Its zero value is ready. Any
@@ -33,7 +33,7 @@ type CPU struct {
 
 	mu     sync.Mutex
 	waited time.Time     // for others, last
-	earned time.Duration // by waiting for others, and not spent on naps
+	earned time.Duration // by waiting for others, and not spent on pauses
 }
 
 // Short reports whether others have wanted the CPU lately.
@@ -46,9 +46,9 @@ func (c *CPU) Short() bool {
 // Await lets others run until nobody wants to, or the time is over.
 func (c *CPU) Await(ctx context.Context, most time.Duration) {
 	end := time.Now().Add(most)
-	for naps := 0; ; naps++ {
+	for pauses := 0; ; pauses++ {
 		c.earn(c.yieldUntil(end))
-		if naps == maxNaps || time.Until(end) < nap || !c.spend() || !watch.Pause(ctx, nap) {
+		if pauses == maxPauses || time.Until(end) < pause || !c.spend() || !watch.Pause(ctx, pause) {
 			return
 		}
 	}
@@ -79,15 +79,15 @@ func (c *CPU) earn(others time.Duration) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waited, c.earned = time.Now(), min(c.earned+others, 2*maxNaps*napPrice)
+	c.waited, c.earned = time.Now(), min(c.earned+others, 2*maxPauses*pausePrice)
 }
 
 func (c *CPU) spend() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.earned < napPrice {
+	if c.earned < pausePrice {
 		return false
 	}
-	c.earned -= napPrice
+	c.earned -= pausePrice
 	return true
 }

@@ -15,10 +15,10 @@ func TestWaitForTheCPU(t *testing.T) {
 		want []time.Duration // of each wait
 	}{
 		"nobody wants it":        {[]int{0, 0}, []time.Duration{0, 0}},
-		"too little for a nap":   {[]int{1, 0}, []time.Duration{ms, 0}},
+		"too little for a pause": {[]int{1, 0}, []time.Duration{ms, 0}},
 		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{ms, 2 * ms, 0}},
-		"a nap for two turns":    {[]int{4, 0}, []time.Duration{6 * ms, 0}},
-		"few naps in one wait":   {[]int{8, 0, 0}, []time.Duration{11 * ms, ms, 0}},
+		"a pause for two turns":  {[]int{4, 0}, []time.Duration{6 * ms, 0}},
+		"few pauses in one wait": {[]int{8, 0, 0}, []time.Duration{11 * ms, ms, 0}},
 		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * ms, 3 * ms, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -55,13 +55,13 @@ type Node struct {
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
-	stopRiders  context.CancelFunc // ends passLeader
+	stopLinger  context.CancelFunc // ends passLeader
 	passing     sync.WaitGroup
 }
 
 // New creates the parts of a node. recentLog returns the newest lines of log.
 func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() []byte) (*Node, error) {
-	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}, stopRiders: func() {}}
+	n := &Node{cfg: cfg, version: version, log: log, certs: newCertificates(log.Named("tls")), stopPassing: func() {}, stopLinger: func() {}}
 	brokerTLS, brokerSASL, err := BrokerSecurity(cfg.Broker)
 	if err != nil {
 		return nil, err
@@ -236,10 +236,10 @@ func (n *Node) Open() error {
 	n.stopPassing = cancel
 	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
 	following, stop := context.WithCancel(ctx)
-	n.stopRiders = stop
+	n.stopLinger = stop
 	for _, g := range n.raft.Groups() {
 		n.passing.Go(func() {
-			passLeader(following, n.cfg.Node.ID, &g.Leader, func(ok bool) { n.applier.AllowRiders(g.ID, ok) })
+			passLeader(following, n.cfg.Node.ID, &g.Leader, func(ok bool) { n.applier.AllowLinger(g.ID, ok) })
 		})
 	}
 	n.parts.Open()
@@ -262,7 +262,7 @@ func (n *Node) Open() error {
 
 // Drain hands over leadership and waits for clients' requests.
 func (n *Node) Drain(ctx context.Context) {
-	n.stopRiders()
+	n.stopLinger()
 	n.parts.Controller.HandOver(ctx)
 	if len(n.brokerNodes()) > 1 {
 		n.proxy.RedirectMembers(ctx)

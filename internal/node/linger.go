@@ -9,11 +9,11 @@ import (
 // passLeader tells the applier whether another node leads a group, until ctx ends. Only then may
 // its batches wait for the next request to the broker. A candidate knows no leader, so what waits
 // is on its way before the election is won.
-func passLeader(ctx context.Context, self int32, leader *watch.Value[int32], allowRiders func(bool)) {
-	defer allowRiders(false)
+func passLeader(ctx context.Context, self int32, leader *watch.Value[int32], allowLinger func(bool)) {
+	defer allowLinger(false)
 	for ctx.Err() == nil {
 		id, changed := leader.Changed()
-		allowRiders(id != 0 && id != self)
+		allowLinger(id != 0 && id != self)
 		select {
 		case <-changed:
 		case <-ctx.Done():

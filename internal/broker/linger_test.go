@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-func riderOf(partition, seq int32, valueBytes int) Append {
+func lingeringBatch(partition, seq int32, valueBytes int) Append {
 	a := appendOf(testTopic, partition, makeBatch(seq, 1, valueBytes))
 	a.MayWait = true
 	return a
 }
 
-// Two riders wait. Each cause sends them in one request.
-func TestRidersShareARequest(t *testing.T) {
+// Two lingering batches wait. Each cause sends them in one request.
+func TestLingeringBatchesShareARequest(t *testing.T) {
 	for name, tc := range map[string]struct {
 		cause      func(s *Session, done func(Result))
 		partitions int
@@ -20,22 +20,22 @@ func TestRidersShareARequest(t *testing.T) {
 		"an awaited batch": {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 2, makeBatch(0, 1, 10)), done) }, 3},
 		"one behind them":  {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 0, makeBatch(1, 1, 10)), done) }, 2},
 		"hurry":            {func(s *Session, _ func(Result)) { s.Hurry() }, 2},
-		"many bytes":       {func(s *Session, done func(Result)) { s.Append(riderOf(2, 0, maxRiderBytes), done) }, 3},
-		"many riders": {func(s *Session, done func(Result)) {
-			for seq := range int32(maxRiders - 2) {
-				s.Append(riderOf(2, seq, 10), done)
+		"many bytes":       {func(s *Session, done func(Result)) { s.Append(lingeringBatch(2, 0, maxLingerBytes), done) }, 3},
+		"many lingering batches": {func(s *Session, done func(Result)) {
+			for seq := range int32(maxLingering - 2) {
+				s.Append(lingeringBatch(2, seq, 10), done)
 			}
 		}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, addr := newBroker(t)
 			r := newRelay(t, addr)
-			s := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr(), RiderWait: time.Hour}))
+			s := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr(), Linger: time.Hour}))
 			c := newCollector()
-			s.Append(riderOf(0, 0, 10), c.done(0))
-			s.Append(riderOf(1, 0, 10), c.done(1))
+			s.Append(lingeringBatch(0, 0, 10), c.done(0))
+			s.Append(lingeringBatch(1, 0, 10), c.done(1))
 			if req, wait := s.take(false); req != nil || wait == 0 {
-				t.Fatal("the riders do not wait")
+				t.Fatal("the lingering batches do not wait")
 			}
 			tc.cause(s, func(Result) {})
 			if got := r.nextProduce(t); len(got) != tc.partitions {
@@ -50,14 +50,14 @@ func TestRidersShareARequest(t *testing.T) {
 	}
 }
 
-// Without another request, riders go by themselves, in their order.
-func TestRidersDoNotWaitForEver(t *testing.T) {
+// Without another request, lingering batches go by themselves, in their order.
+func TestLingeringBatchesDoNotWaitForEver(t *testing.T) {
 	_, addr := newBroker(t)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, KeepAlive: time.Hour}))
 	c := newCollector()
 	for round := range 2 {
 		for i := 3 * round; i < 3*round+3; i++ {
-			s.Append(riderOf(0, int32(i), 10), c.done(i))
+			s.Append(lingeringBatch(0, int32(i), 10), c.done(i))
 		}
 		for range 3 {
 			if got := c.next(t); got.Err != nil || got.BaseOffset != int64(got.tag) {
@@ -70,20 +70,20 @@ func TestRidersDoNotWaitForEver(t *testing.T) {
 	}
 }
 
-// If no request has come by for long, a rider does not begin to wait for one.
-func TestRiderOfAQuietSession(t *testing.T) {
+// If no request has come by for long, a lingering batch does not begin to wait for one.
+func TestLingeringBatchOfAQuietSession(t *testing.T) {
 	_, addr := newBroker(t)
-	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, RiderWait: time.Hour}))
+	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, Linger: time.Hour}))
 	s.mu.Lock()
 	s.lastRequest = s.lastRequest.Add(-time.Hour)
 	s.mu.Unlock()
 	c := newCollector()
-	s.Append(riderOf(0, 0, 10), c.done(0))
+	s.Append(lingeringBatch(0, 0, 10), c.done(0))
 	if got := c.next(t); got.Err != nil {
 		t.Fatal(got.Err)
 	}
-	s.Append(riderOf(0, 1, 10), c.done(1))
+	s.Append(lingeringBatch(0, 1, 10), c.done(1))
 	if req, wait := s.take(false); req != nil || wait == 0 {
-		t.Error("the next rider does not wait")
+		t.Error("the next lingering batch does not wait")
 	}
 }

@@ -7,14 +7,14 @@ import (
 	"lockstep/internal/watch"
 )
 
-func TestRidersOnlyWhileAnotherNodeLeads(t *testing.T) {
+func TestLingerOnlyWhileAnotherNodeLeads(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var leader watch.Value[int32]
 	allowed := make(chan bool, 1)
 	go passLeader(ctx, 1, &leader, func(ok bool) { allowed <- ok })
 	if <-allowed {
-		t.Error("riders without a leader")
+		t.Error("lingering batches without a leader")
 	}
 	for _, id := range []int32{2, 0, 1, 3} {
 		if leader.Set(id); <-allowed != (id > 1) {
@@ -22,6 +22,6 @@ func TestRidersOnlyWhileAnotherNodeLeads(t *testing.T) {
 		}
 	}
 	if stop(); <-allowed {
-		t.Error("riders on a node that stops")
+		t.Error("lingering batches on a node that stops")
 	}
 }

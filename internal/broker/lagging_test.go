@@ -39,7 +39,7 @@ func backlog(t *testing.T, next []int, end int) (last []int) {
 	for write(); len(s.inflight) > 0; write() {
 		r := s.inflight[0]
 		s.inflight, s.inflightBytes = s.inflight[1:], s.inflightBytes-r.bytes
-		s.laggards.noteAnswer(r, time.Now())
+		s.lagging.noteAnswer(r, time.Now())
 		s.take(false)
 		for _, p := range r.batch {
 			last[p.tp.partition] = int(r.corr)
@@ -62,11 +62,11 @@ func TestLanesWithABacklogFallInStep(t *testing.T) {
 	})
 }
 
-func TestALaggardDoesNotStopTheOthers(t *testing.T) {
+func TestALaggingLaneDoesNotStopTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const end = 1000
 		if last := backlog(t, []int{0, end - 4}, end); last[1] > 4*(2*patience+2) || last[0] < end {
-			t.Errorf("the laggard ended with request %d, and the other lane's four items with %d", last[0], last[1])
+			t.Errorf("the lagging lane ended with request %d, and the other lane's four items with %d", last[0], last[1])
 		}
 	})
 }

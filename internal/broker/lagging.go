@@ -15,9 +15,9 @@ const (
 	patience = 4
 )
 
-// laggards is what a session knows of lanes that are behind. The session's mu guards it.
-type laggards struct {
-	earliest map[int64]int // step of each producer that is queued or under way; see findLaggards
+// lagging is what a session knows of lanes that are behind. The session's mu guards it.
+type lagging struct {
+	earliest map[int64]int // step of each producer that is queued or under way; see findLagging
 	awaited  bool          // an item waits for one
 
 	// The last answer about a transaction. Its lanes are about to queue what follows.
@@ -26,7 +26,7 @@ type laggards struct {
 	answered time.Time
 }
 
-func (l *laggards) note(producer int64, step int) {
+func (l *lagging) note(producer int64, step int) {
 	if first, ok := l.earliest[producer]; ok && first <= step {
 		return
 	}
@@ -37,7 +37,7 @@ func (l *laggards) note(producer int64, step int) {
 }
 
 // noteAnswer reports whether an item may have waited for this request.
-func (l *laggards) noteAnswer(r *request, now time.Time) bool {
+func (l *lagging) noteAnswer(r *request, now time.Time) bool {
 	if r.id.role == ordinary {
 		return false
 	}
@@ -45,9 +45,9 @@ func (l *laggards) noteAnswer(r *request, now time.Time) bool {
 	return l.awaited
 }
 
-// findLaggards prepares waitsForLaggard. If time alone can end a wait, it returns how much.
-func (s *Session) findLaggards(now time.Time) (again time.Duration) {
-	l := &s.laggards
+// findLagging prepares waitsForLagging. If time alone can end a wait, it returns how much.
+func (s *Session) findLagging(now time.Time) (again time.Duration) {
+	l := &s.lagging
 	clear(l.earliest)
 	l.awaited = false
 	for _, q := range s.order {
@@ -69,12 +69,12 @@ func (s *Session) findLaggards(now time.Time) (again time.Duration) {
 	return max(again, 0)
 }
 
-// waitsForLaggard reports whether a partition stays out of the next request.
-func (s *Session) waitsForLaggard(q *partitionQueue) bool {
+// waitsForLagging reports whether a partition stays out of the next request.
+func (s *Session) waitsForLagging(q *partitionQueue) bool {
 	p := &q.items[0]
-	if p.id.role == ordinary || p.step <= s.laggards.earliest[p.id.Producer] || q.passed >= patience*len(s.order) {
+	if p.id.role == ordinary || p.step <= s.lagging.earliest[p.id.Producer] || q.passed >= patience*len(s.order) {
 		return false
 	}
-	s.laggards.awaited = true
+	s.lagging.awaited = true
 	return true
 }

@@ -8,13 +8,13 @@ import (
 	"lockstep/internal/broker"
 )
 
-// followerWorld is a follower with two partitions. Its riders wait for an hour (newLocal). sent
+// followerWorld is a follower with two partitions. Its lingering batches wait for an hour (newLocal). sent
 // tells of each further append whether it may wait.
 func followerWorld(t *testing.T) (w *world, tp, other fsm.TP, sent <-chan bool) {
 	w = newWorld(t, 1, nil)
 	w.open(1, 1, "a", 0, 1)
 	tp, other = fsm.TP{Topic: 1}, fsm.TP{Topic: 1, Partition: 1}
-	w.applier.AllowRiders(1, true)
+	w.applier.AllowLinger(1, true)
 	w.send(tp, 1)
 	w.send(other, 1)
 	w.settled()
@@ -29,20 +29,20 @@ func followerWorld(t *testing.T) (w *world, tp, other fsm.TP, sent <-chan bool) 
 // arrives waits until the broker has all of a partition, without asking for it.
 func (w *world) arrives(tp fsm.TP) {
 	w.t.Helper()
-	w.await("the rider reaches the broker", func() bool {
+	w.await("the lingering batch reaches the broker", func() bool {
 		end, _ := w.applier.Served(tp)
 		return end == w.end(tp)
 	})
 }
 
-func TestRidersLeaveWhenSomebodyCares(t *testing.T) {
+func TestLingeringBatchesLeaveWhenSomebodyCares(t *testing.T) {
 	for name, cause := range map[string]func(w *world, tp, other fsm.TP){
-		"the node leads or stops": func(w *world, _, _ fsm.TP) { w.applier.AllowRiders(1, false) },
+		"the node leads or stops": func(w *world, _, _ fsm.TP) { w.applier.AllowLinger(1, false) },
 		"a waiter":                func(w *world, tp, _ fsm.TP) { w.applier.WhenVisible(tp, w.end(tp), func(error) {}) },
 		"a follower read":         func(w *world, tp, _ fsm.TP) { w.applier.NoteFollowerRead(tp) },
 		"is it visible":           func(w *world, tp, _ fsm.TP) { w.applier.Ready(tp, w.end(tp)) },
 		"is it held":              func(w *world, tp, _ fsm.TP) { w.applier.BatchStatus(Batch{TP: tp, Offset: 1}, 0) },
-		"a backlog":               func(w *world, tp, _ fsm.TP) { w.send(tp, maxLaneRiders) },
+		"a backlog":               func(w *world, tp, _ fsm.TP) { w.send(tp, maxLaneLingering) },
 		"a log start": func(w *world, tp, _ fsm.TP) {
 			w.commit(1, fsm.Control(fsm.KindLogStart, fsm.LogStart{TP: tp, Offset: w.end(tp)}))
 		},
@@ -53,7 +53,7 @@ func TestRidersLeaveWhenSomebodyCares(t *testing.T) {
 			f.blocked(f.cursor)
 		},
 		"many entries": func(w *world, _, _ fsm.TP) {
-			for range riderEntries {
+			for range lingerEntries {
 				w.commit(1)
 			}
 		},
@@ -70,18 +70,18 @@ func TestRidersLeaveWhenSomebodyCares(t *testing.T) {
 			w, tp, other, sent := followerWorld(t)
 			w.send(tp, 1)
 			if !<-sent {
-				t.Fatal("a batch that nobody waits for is no rider")
+				t.Fatal("a batch that nobody waits for does not linger")
 			}
-			w.await("the session has the rider", func() bool { return w.local.queued.Load() == 3 })
+			w.await("the session has the lingering batch", func() bool { return w.local.queued.Load() == 3 })
 			cause(w, tp, other)
 			w.arrives(tp)
 		})
 	}
 }
 
-func TestAwaitedBatchesAreNoRiders(t *testing.T) {
+func TestAwaitedBatchesDoNotLinger(t *testing.T) {
 	for name, cause := range map[string]func(w *world, tp fsm.TP){
-		"the node leads":  func(w *world, _ fsm.TP) { w.applier.AllowRiders(1, false) },
+		"the node leads":  func(w *world, _ fsm.TP) { w.applier.AllowLinger(1, false) },
 		"a waiter":        func(w *world, tp fsm.TP) { w.applier.WhenVisible(tp, w.end(tp)+1, func(error) {}) },
 		"a follower read": func(w *world, tp fsm.TP) { w.applier.NoteFollowerRead(tp) },
 	} {
@@ -96,7 +96,7 @@ func TestAwaitedBatchesAreNoRiders(t *testing.T) {
 }
 
 // A waiter comes after the lane has decided, and before the session has the batch.
-func TestWaiterOvertakesARider(t *testing.T) {
+func TestWaiterOvertakesALingeringBatch(t *testing.T) {
 	w, tp, _, _ := followerWorld(t)
 	w.local.setFate(func(broker.Append) fate {
 		w.applier.WhenVisible(tp, 2, func(error) {})
@@ -106,8 +106,8 @@ func TestWaiterOvertakesARider(t *testing.T) {
 	w.arrives(tp)
 }
 
-// A lane that ends waits for its answers, and so for its riders.
-func TestRiderOfADeletedTopic(t *testing.T) {
+// A lane that ends waits for its answers, and so for its lingering batches.
+func TestLingeringBatchOfADeletedTopic(t *testing.T) {
 	w, tp, _, sent := followerWorld(t)
 	w.send(tp, 1)
 	<-sent
@@ -123,7 +123,7 @@ func TestRiderOfADeletedTopic(t *testing.T) {
 // A lane that keeps up shares its entries, and what that pins is counted. One that is behind copies.
 func TestOnlyLanesThatAreBehindCopy(t *testing.T) {
 	w, tp, other, _ := followerWorld(t)
-	w.applier.AllowRiders(1, false)
+	w.applier.AllowLinger(1, false)
 	w.local.setFate(func(a broker.Append) fate {
 		if a.Partition == tp.Partition {
 			return held
