@@ -4,9 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/fsm/partlog"
-
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/partlog"
 )
 
 // A topic that brokers held before Lockstep is adopted: its partitions start with the
@@ -155,7 +156,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 		return rejected(kerr.InvalidRequest.Code, "a topic with transactions is adopted from feature level %d on", TransactionLevel)
 	}
 	if (a.KnownAs != nil || a.LastProducer != 0) && c.FeatureLevel < WitnessLevel {
-		return belowSurveys()
+		return belowWitnessLevel()
 	}
 	for i := range a.Adopted.Partitions {
 		if why := a.Adopted.Partitions[i].problem(); why != "" {
@@ -168,27 +169,12 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
 	c.byName[t.Name] = t.ID
-	c.setWaiting(c.Survey.Waiting)
+	c.setWaiting(c.Adoption.Waiting)
 	c.avoidProducer(a.LastProducer)
-	for i := range a.Offsets {
-		c.adoptOffset(t.ID, &a.Offsets[i], clockMs)
+	for _, o := range a.Offsets {
+		c.Consumers.AdoptOffset(c.consumersEnv(clockMs), string(o.Group), consumers.OffsetToCommit{TP: TP{Topic: t.ID, Partition: o.Partition}, Offset: o.Offset, Metadata: string(o.Metadata)})
 	}
 	return Result{Topic: t.ID}
-}
-
-// adoptOffset stores an offset that a consumer group had committed. It skips offsets that
-// no consumer group could commit.
-func (c *Catalog) adoptOffset(topic uint64, o *AdoptedOffset, clockMs int64) {
-	tp := TP{Topic: topic, Partition: o.Partition}
-	if len(o.Group) > MaxGroupID || o.Offset < 0 || !c.hasPartition(tp) {
-		return
-	}
-	commit := OffsetCommit{Group: string(o.Group), RetentionMs: -1}
-	to := OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)}
-	if metadataTooLarge(to.Metadata) {
-		to.Metadata = ""
-	}
-	c.commitOffset(&commit, &to, clockMs)
 }
 
 // partition returns the description of one partition, nil if there is none.

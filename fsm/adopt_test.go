@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
@@ -166,9 +167,9 @@ func TestAdoptionNeedsTheReservedTopicID(t *testing.T) {
 		Adopted: &Adopted{Holders: []string{"a"}, Partitions: []AdoptedPartition{p}},
 		Offsets: []AdoptedOffset{{Group: []byte("g\xff"), Offset: 8, Metadata: []byte("m")}, {Group: []byte("h"), Partition: 1, Offset: 8},
 			{Group: []byte("h"), Offset: -1}}}), Done, 0)
-	want := CommittedOffset{Offset: 8, Metadata: "m", CommitMs: m.ClockMs}
-	if g := m.Catalog.ConsumerGroups["g\xff"]; g == nil || g.Offsets[TP{Topic: id}] != want || len(m.Catalog.ConsumerGroups) != 1 {
-		t.Errorf("committed offsets: %+v", m.Catalog.ConsumerGroups)
+	want := consumers.CommittedOffset{Offset: 8, Metadata: "m", CommitMs: m.ClockMs}
+	if g := m.Catalog.Consumers.Groups["g\xff"]; g == nil || g.Offsets[TP{Topic: id}] != want || len(m.Catalog.Consumers.Groups) != 1 {
+		t.Errorf("committed offsets: %+v", m.Catalog.Consumers.Groups)
 	}
 	reload(t, m.Group)
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 )
 
 func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
@@ -42,36 +43,36 @@ func TestAdoptedProducerMayRepeatItsBatches(t *testing.T) {
 }
 
 // moved returns a producer that a broker's coordinator knew with epoch 5.
-func moved(t *testing.T, h Handover, epoch int16) (*ledger, caller) {
+func moved(t *testing.T, h txnids.Handover, epoch int16) (*ledger, caller) {
 	l := newLedger(t)
-	order := Control(KindAdoptTransactionalIDs, AdoptTransactionalIDs{MaxIDs: 10,
-		IDs: []AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, Epoch: 5, TimeoutMs: 1000, Handover: h}, {Producer: 4}}})
+	order := Control(KindAdoptTransactionalIDs, txnids.AdoptTransactionalIDs{MaxIDs: 10,
+		IDs: []txnids.AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, Epoch: 5, TimeoutMs: 1000, Handover: h}, {Producer: 4}}})
 	if l.step(order).Verdict != Rejected {
 		t.Fatal("adopted below the feature level")
 	}
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
 	l.step(order)
 	c := l.caller("a")
-	c.ProducerEpoch = ProducerEpoch{3, epoch}
+	c.ProducerEpoch = txnids.ProducerEpoch{3, epoch}
 	return l, c
 }
 
 // unasked is what the coordinator does for a batch.
 func (c caller) unasked(tp TP) int16 {
-	c.Connection = Unasked
+	c.Connection = txnids.Unasked
 	return c.add(tp)
 }
 
 // unaskedStage is what the coordinator does for offsets.
 func (c caller) unaskedStage(group string, tp TP, offset int64) int16 {
 	adder := c
-	adder.Connection = Unasked
+	adder.Connection = txnids.Unasked
 	return cmp.Or(adder.addGroup(group), c.stage(group, tp, offset))
 }
 
 // end is EndTxn in the second protocol.
 func (c *caller) end(commit bool) int16 {
-	r := c.l.step((&DecideTransaction{c.Requester, commit, true, 77}).Command()).Transaction
+	r := c.l.step(Binary(&txnids.DecideTransaction{c.Requester, commit, true, 77})).Transaction
 	if r.Code == 0 {
 		c.ProducerEpoch = r.ProducerEpoch
 	}
@@ -81,9 +82,9 @@ func (c *caller) end(commit bool) int16 {
 var movedTP = TP{Topic: 1}
 
 func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
-	for name, start := range map[string]Handover{"aborted by the move": Interrupted, "timed out on the broker": EpochAhead} {
+	for name, start := range map[string]txnids.Handover{"aborted by the move": txnids.Interrupted, "timed out on the broker": txnids.EpochAhead} {
 		t.Run(name, func(t *testing.T) {
-			l, c := moved(t, start, 5-int16(start&EpochAhead/EpochAhead))
+			l, c := moved(t, start, 5-int16(start&txnids.EpochAhead/txnids.EpochAhead))
 			l.is("another partition", c.add(TP{Topic: 2}), nil)
 			l.is("a batch for one that it added before", c.unasked(movedTP), nil)
 			l.is("offsets", c.unaskedStage("g", movedTP, 9), nil)
@@ -95,17 +96,17 @@ func TestMovedProducerLosesOnlyItsOpenTransaction(t *testing.T) {
 			l.is("the next transaction", c.add(movedTP), nil)
 			l.is("a batch that nobody added", c.unasked(TP{Topic: 2}), kerr.InvalidTxnState)
 			l.is("its commit", c.decide(true), nil)
-			if l.Catalog.ConsumerGroups["g"] != nil {
+			if l.Catalog.Consumers.Groups["g"] != nil {
 				t.Error("the aborted offsets were committed")
 			}
 		})
 	}
-	l, c := moved(t, Interrupted, 5)
+	l, c := moved(t, txnids.Interrupted, 5)
 	for range 2 {
 		l.is("an abort without another request", c.decide(false), nil)
 	}
 	l.is("a late batch", c.unasked(movedTP), kerr.InvalidTxnState)
-	l, c = moved(t, Interrupted, 5)
+	l, c = moved(t, txnids.Interrupted, 5)
 	l.is("a commit in the second protocol", c.end(true), kerr.UnknownProducerID)
 	l.is("a commit without another request", c.decide(true), kerr.UnknownProducerID)
 	l.is("a new epoch in place of an abort", c.init(), nil)
@@ -133,7 +134,7 @@ func TestMovedProducerThatAddsNothing(t *testing.T) {
 
 func TestEndFencesWhatIsLateOfAMovedProducer(t *testing.T) {
 	for _, commit := range []bool{false, true} {
-		for first, next := range map[int16]ProducerEpoch{5: {3, 6}, lastEpoch - 1: {77, 0}} {
+		for first, next := range map[int16]txnids.ProducerEpoch{5: {3, 6}, lastEpoch - 1: {77, 0}} {
 			l, c := moved(t, 0, first)
 			c.known().Epoch = first
 			fenced := map[int64]*kerr.Error{3: kerr.ProducerFenced, 77: kerr.InvalidProducerIDMapping}[next.Producer]
@@ -150,7 +151,7 @@ func TestEndFencesWhatIsLateOfAMovedProducer(t *testing.T) {
 			}
 			l.is("the next transaction", c.unasked(movedTP), nil)
 			l.is("late offsets", late.stage("g", movedTP, 9), fenced)
-			if late.end(commit); c.known().State != TransactionOpen {
+			if late.end(commit); c.known().State != txnids.TransactionOpen {
 				t.Error("a late EndTxn has ended the next transaction")
 			}
 			if _, code := l.ids().Verify("a", late.ProducerEpoch, movedTP); code == 0 {
@@ -186,22 +187,22 @@ func TestWhoGetsARaisedEpoch(t *testing.T) {
 }
 
 func TestMovedProducerRepeatsItsCommit(t *testing.T) {
-	l, c := moved(t, Committed|EpochAhead, 4)
+	l, c := moved(t, txnids.Committed|txnids.EpochAhead, 4)
 	if l.is("the commit in the second protocol", c.end(true), nil); c.Epoch != 5 {
 		t.Errorf("it gets epoch %d", c.Epoch)
 	}
-	l, c = moved(t, Committed, 5)
+	l, c = moved(t, txnids.Committed, 5)
 	l.is("an abort of what is committed", c.decide(false), kerr.InvalidTxnState)
 	l.is("the commit", c.decide(true), nil)
-	l, c = moved(t, Committed, 4)
+	l, c = moved(t, txnids.Committed, 4)
 	l.is("the commit of a fenced producer", c.decide(true), kerr.ProducerFenced)
-	l, c = moved(t, Committed|EpochAhead, 4)
+	l, c = moved(t, txnids.Committed|txnids.EpochAhead, 4)
 	l.is("a batch of the committed epoch", c.unasked(movedTP), kerr.ProducerFenced)
 	l.is("the commit that raised the epoch", c.decide(true), nil)
 	l.is("the next transaction", c.unasked(movedTP), nil)
 	l.is("its abort", c.decide(false), nil)
 	l.is("a commit after it", c.decide(true), kerr.InvalidTxnState)
-	l, c = moved(t, Committed|EpochAhead, 5)
+	l, c = moved(t, txnids.Committed|txnids.EpochAhead, 5)
 	l.is("a batch of the new epoch", c.unasked(movedTP), nil)
 	c.Epoch--
 	l.is("the older epoch afterwards", c.decide(true), kerr.ProducerFenced)
@@ -209,11 +210,11 @@ func TestMovedProducerRepeatsItsCommit(t *testing.T) {
 	l.is("a commit of nothing", c.decide(true), kerr.InvalidTxnState)
 }
 
-func TestSurveyAndWhatClientsKnow(t *testing.T) {
+func TestAdoptionAndWhatClientsKnow(t *testing.T) {
 	l := &ledger{machine: newMachine(t, CatalogGroup)}
-	survey := Control(KindNoteSurvey, NoteSurvey{Waiting: []string{"b", "a", "b"}})
-	if l.step(survey).Verdict != Rejected || !l.Catalog.AwaitsSurvey() {
-		t.Fatal("a new cluster is surveyed below the feature level")
+	note := Control(KindNoteBrokerTopics, NoteBrokerTopics{Waiting: []string{"b", "a", "b"}})
+	if l.step(note).Verdict != Rejected || !l.Catalog.AwaitsBrokerTopics() {
+		t.Fatal("a new cluster notes the brokers' topics below the feature level")
 	}
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel, Seed: seedA}))
 	adopt := func(name string, known *KnownAs) *CatalogTopic {
@@ -222,21 +223,21 @@ func TestSurveyAndWhatClientsKnow(t *testing.T) {
 			Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 		return l.Catalog.Topics[id]
 	}
-	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.AwaitsSurvey() {
-		t.Errorf("adopted before the survey: %+v, which is awaited: %t", got, l.Catalog.AwaitsSurvey())
+	if got := adopt("c", &KnownAs{ID: [16]byte{9}, Epochs: []int32{4}}); got.KafkaID(seedA) != [16]byte{9} || got.KnownAs.Epochs[0] != 4 || !l.Catalog.AwaitsBrokerTopics() {
+		t.Errorf("adopted before the note: %+v, which is awaited: %t", got, l.Catalog.AwaitsBrokerTopics())
 	}
-	l.step(survey)
+	l.step(note)
 	if got := adopt("a", &KnownAs{}); got.KafkaID(seedA) != TopicSeed(seedA).ID(got.ID) {
 		t.Errorf("the id of a topic that had none: %x", got.KafkaID(seedA))
 	}
-	if l.Catalog.Unsurveyed() || l.Catalog.Upgraded() || !slices.Equal(l.Catalog.Survey.Waiting, []string{"b"}) {
-		t.Errorf("the survey: %+v", l.Catalog.Survey)
+	if l.Catalog.BrokersUnasked() || l.Catalog.Upgraded() || !slices.Equal(l.Catalog.Adoption.Waiting, []string{"b"}) {
+		t.Errorf("the adoption: %+v", l.Catalog.Adoption)
 	}
 	if first := l.step(Control(KindAllocateProducers, AllocateProducers{Count: 1})).FirstProducerID; first != ClientProducerBase+78 {
 		t.Errorf("the first producer id is %d above the base", first-ClientProducerBase)
 	}
-	if newLedger(t).Catalog.Unsurveyed() {
-		t.Error("an older cluster with topics waits for a survey")
+	if newLedger(t).Catalog.BrokersUnasked() {
+		t.Error("an older cluster with topics waits for the brokers' topics")
 	}
 }
 
@@ -246,7 +247,7 @@ func TestAnUpgradedClusterOfAdoptedTopicsIsNotNew(t *testing.T) {
 	id := l.step(Control(KindReserveTopic, ReserveTopic{Name: "a"})).Topic
 	l.step(Control(KindAdoptTopic, AdoptTopic{Topic: id, Name: "a", Groups: 1, Adopted: &Adopted{Holders: []string{"x"}, Partitions: make([]AdoptedPartition, 1)}}))
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
-	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsSurvey() || !l.Catalog.Upgraded() {
-		t.Errorf("with %d topics its survey is %+v", len(l.Catalog.Topics), l.Catalog.Survey)
+	if len(l.Catalog.Topics) != 1 || l.Catalog.AwaitsBrokerTopics() || !l.Catalog.Upgraded() {
+		t.Errorf("with %d topics its adoption is %+v", len(l.Catalog.Topics), l.Catalog.Adoption)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/access"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 )
 
 // CoordinatorSlots is the number of slots that consumer groups hash to (in Kafka
@@ -90,20 +92,20 @@ type Catalog struct {
 	Topics          map[uint64]*CatalogTopic
 	byName          map[string]uint64
 	counters        counters
-	Coordinators    []CoordinatorSlot         // empty until first assigned
-	proposalNumbers [CoordinatorSlots]int64   // the newest of each slot's coordinator
-	ConsumerGroups  map[string]*ConsumerGroup // modified in place
-	Rebuilds        map[uint64]int32          // the node that rebuilds its copy of a topic, by topic; replaced, never modified
-	Access          *Access                   // never nil; modified in place
-	Transactions    *Transactions             // never nil; modified in place
-	Placements      map[uint32]*Placement     // the nodes of each group; nil: every node has every group; replaced, never modified
-	reserved        map[uint64]string         // topic names by reserved id; see ReserveTopic
-	deletedNames    []string                  // of deleted topics, the newest last
+	Coordinators    []CoordinatorSlot       // empty until first assigned
+	proposalNumbers [CoordinatorSlots]int64 // the newest of each slot's coordinator
+	Consumers       *consumers.State        // never nil; modified in place
+	Rebuilds        map[uint64]int32        // the node that rebuilds its copy of a topic, by topic; replaced, never modified
+	Access          *Access                 // never nil; modified in place
+	Transactions    *txnids.Transactions    // never nil; modified in place
+	Placements      map[uint32]*Placement   // the nodes of each group; nil: every node has every group; replaced, never modified
+	reserved        map[uint64]string       // topic names by reserved id; see ReserveTopic
+	deletedNames    []string                // of deleted topics, the newest last
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
 	HashKey      string    // a secret; keys the hashes of records that nodes show
-	Survey       Survey
+	Adoption     Adoption
 	Defaults     Defaults
 
 	term uint64 // Raft's term of the entry that is being applied
@@ -118,15 +120,15 @@ type counters struct {
 
 func newCatalog() *Catalog {
 	return &Catalog{
-		Nodes:          make(map[int32]*CatalogNode),
-		Topics:         make(map[uint64]*CatalogTopic),
-		byName:         make(map[string]uint64),
-		counters:       counters{nextTopic: 1, nextProducer: ClientProducerBase},
-		ConsumerGroups: make(map[string]*ConsumerGroup),
-		Rebuilds:       make(map[uint64]int32),
-		Access:         access.New(),
-		Transactions:   newTransactions(),
-		reserved:       make(map[uint64]string),
+		Nodes:        make(map[int32]*CatalogNode),
+		Topics:       make(map[uint64]*CatalogTopic),
+		byName:       make(map[string]uint64),
+		counters:     counters{nextTopic: 1, nextProducer: ClientProducerBase},
+		Consumers:    consumers.New(),
+		Rebuilds:     make(map[uint64]int32),
+		Access:       access.New(),
+		Transactions: txnids.New(),
+		reserved:     make(map[uint64]string),
 	}
 }
 
@@ -293,7 +295,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	c.unreserve(a.Name)
 	c.Topics[t.ID] = t
 	c.byName[t.Name] = t.ID
-	c.setWaiting(c.Survey.Waiting)
+	c.setWaiting(c.Adoption.Waiting)
 	return Result{Topic: t.ID}
 }
 
@@ -327,7 +329,7 @@ func (c *Catalog) deleteTopic(a *DeleteTopic) (Result, bool) {
 		return Result{}, false
 	}
 	c.edit(t, func(t *CatalogTopic) { t.State = TopicDeleting })
-	c.deleteTopicOffsets(t.ID)
+	c.Consumers.DeleteTopic(t.ID)
 	return Result{}, true
 }
 

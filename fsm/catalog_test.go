@@ -19,13 +19,13 @@ func dumpCatalog(c *Catalog) string {
 		}
 		s += string(raw) + "\n"
 	}
-	return s + dumpTransactions(c.Transactions)
+	return s + dumpAll(c.Transactions, c.Consumers)
 }
 
 // consumersOf returns the consumer groups as JSON, which has no structs as keys.
 func consumersOf(c *Catalog) map[string][]string {
 	out := make(map[string][]string)
-	for name, g := range c.ConsumerGroups {
+	for name, g := range c.Consumers.Groups {
 		out[name] = append(out[name], fmt.Sprint("live ", g.LastMemberMs))
 		for _, tp := range slices.SortedFunc(maps.Keys(g.Offsets), TP.Compare) {
 			out[name] = append(out[name], fmt.Sprintf("%s %+v", tp, g.Offsets[tp]))

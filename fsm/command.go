@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"math"
 
 	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -42,20 +42,8 @@ var (
 	ErrUnknownCommand = errors.New("raft entry holds a command this build does not know: upgrade this node")
 )
 
-// TP names a partition by the catalog's topic id. A topic that is deleted and created again
-// has another id.
-type TP struct {
-	Topic     uint64
-	Partition int32
-}
-
-// String returns topic/partition, for logs.
-func (tp TP) String() string { return fmt.Sprintf("%d/%d", tp.Topic, tp.Partition) }
-
-// Compare orders partitions by topic and number.
-func (tp TP) Compare(other TP) int {
-	return cmp.Or(cmp.Compare(tp.Topic, other.Topic), cmp.Compare(tp.Partition, other.Partition))
-}
+// TP names a partition. It is declared in a leaf, because the parts of the catalog need it too.
+type TP = partlog.TP
 
 // Command is one encoded command, ready to travel in an entry.
 type Command struct {
@@ -73,12 +61,8 @@ func (c Command) Size() int { return 1 + binary.MaxVarintLen32 + len(c.Body) + l
 // AppendCommand encodes the append of one checked record batch. The caller must not change
 // the batch until EncodeEntry has copied it.
 func AppendCommand(tp TP, batch []byte) Command {
-	body := appendTP(make([]byte, 0, binary.MaxVarintLen64+binary.MaxVarintLen32), tp)
+	body := tp.AppendTo(make([]byte, 0, binary.MaxVarintLen64+binary.MaxVarintLen32))
 	return Command{Kind: KindAppend, Body: body, batch: batch}
-}
-
-func appendTP(b []byte, tp TP) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(b, tp.Topic), uint64(uint32(tp.Partition)))
 }
 
 func decodeTP(body []byte) (tp TP, rest []byte, err error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/consumers"
 	"lockstep/kafkawire"
 )
 
@@ -40,10 +41,10 @@ func someEntries() [][]byte {
 		}),
 		EncodeEntry(4, []Command{
 			CommitCommand(nil), CommitCommand(someCommits()),
-			Control(KindTouchGroups, TouchGroups{Groups: [][]byte{[]byte("g"), {0xff}}}),
-			Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Slot: 1, Epoch: 1, Partitions: []TP{{1, 0}}}),
-			Control(KindDeleteGroup, DeleteGroup{Group: []byte("g"), Slot: 1, Epoch: 1}),
-			Control(KindExpireOffsets, ExpireOffsets{RetentionMs: 1000}),
+			Control(KindTouchGroups, consumers.TouchGroups{Groups: [][]byte{[]byte("g"), {0xff}}}),
+			Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 1, Epoch: 1, Partitions: []TP{{1, 0}}}),
+			Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 1, Epoch: 1}),
+			Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 1000}),
 		}),
 		EncodeEntry(2, []Command{
 			Control(KindCreateACLs, CreateACLs{ACLs: []kafkawire.ACL{anACL("a"), anACL("b")}}), Control(KindDeleteACLs, DeleteACLs{ACLs: []kafkawire.ACL{anACL("b")}}),
@@ -53,10 +54,10 @@ func someEntries() [][]byte {
 }
 
 // someCommits returns commits with a value in every field.
-func someCommits() []OffsetCommit {
-	return []OffsetCommit{
-		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 5, "m", 3}, {TP{2, 1}, -1, "", 0}}},
-		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []OffsetToCommit{{TP{1 << 63, 1<<31 - 1}, 1<<63 - 1, "\xfe", 0}}},
+func someCommits() []consumers.OffsetCommit {
+	return []consumers.OffsetCommit{
+		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 5, "m", 3}, {TP{2, 1}, -1, "", 0}}},
+		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []consumers.OffsetToCommit{{TP{1 << 63, 1<<31 - 1}, 1<<63 - 1, "\xfe", 0}}},
 		{},
 	}
 }

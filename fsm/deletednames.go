@@ -32,7 +32,7 @@ func (c *Catalog) MayBeDeleted(name string) bool {
 	if t := c.TopicByName(name); t != nil && t.State == TopicDeleting || c.DeletedName(name) {
 		return true
 	}
-	return len(c.deletedNames) >= MaxDeletedNames && !slices.Contains(c.Survey.Waiting, name)
+	return len(c.deletedNames) >= MaxDeletedNames && !slices.Contains(c.Adoption.Waiting, name)
 }
 
 // collidingTopic returns a topic whose name Kafka treats as equal to a new topic's name, or

@@ -74,7 +74,7 @@ func TestCollidingNames(t *testing.T) {
 func TestForgottenNameMayBeDeleted(t *testing.T) {
 	m := newMachine(t, CatalogGroup)
 	expect(t, applyOne(t, m.Group, KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel, Seed: seedA}), "")
-	m.want("survey", Control(KindNoteSurvey, NoteSurvey{Waiting: []string{"waits"}}), Done, 0)
+	m.want("the brokers' topics", Control(KindNoteBrokerTopics, NoteBrokerTopics{Waiting: []string{"waits"}}), Done, 0)
 	for i := range MaxDeletedNames + 1 {
 		if i < MaxDeletedNames && m.Catalog.MayBeDeleted("other") {
 			t.Fatalf("an unknown name, after %d deletions", i)

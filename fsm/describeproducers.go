@@ -1,8 +1,10 @@
 package fsm
 
+import "lockstep/fsm/txnids"
+
 // ProducerState is what a partition remembers of a client's producer.
 type ProducerState struct {
-	ProducerEpoch
+	txnids.ProducerEpoch
 	LastSequence int32
 	UsedMs       int64 // on the replicated clock
 	FirstOffset  int64 // of its open transaction, -1 if it has none
@@ -19,7 +21,7 @@ func (p *Partition) Producers() []ProducerState {
 	all := make([]ProducerState, 0, p.recent.Len())
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		pr := e.Value.(*producer)
-		s := ProducerState{ProducerEpoch{pr.id, pr.epoch}, pr.lastSeq, pr.usedMs, -1}
+		s := ProducerState{txnids.ProducerEpoch{pr.id, pr.epoch}, pr.lastSeq, pr.usedMs, -1}
 		if offset, open := first[pr.id]; open {
 			s.FirstOffset = offset
 		}

@@ -24,7 +24,7 @@ import (
 //	5  partitions remember the age and the size of their logs; producers go on after a refused first batch
 //	6  small batches are merged
 //	7  transactions
-//	8  a witness, and nodes that are excused; the survey of the brokers, a takeover, committed leader epochs
+//	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
 //	9  what cannot be undone rests on replicated state
 const FeatureLevel = 9
 
@@ -88,14 +88,14 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 	if seed == 0 || seed > maxTopicSeed {
 		return rejected(kerr.InvalidRequest.Code, "feature level %d needs a seed of 63 bits for topic ids", a.Level), false
 	}
-	c.Survey.Done = c.Survey.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // an upgrade must not stop clients
-	c.Survey.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
+	c.Adoption.Done = c.Adoption.Done || a.Level >= WitnessLevel && len(c.Topics) > 0 // an upgrade must not stop clients
+	c.Adoption.Upgraded = a.Level >= WitnessLevel && c.Upgraded()
 	c.FeatureLevel, c.TopicSeed = a.Level, seed
 	if a.Level >= MajorityLevel && c.HashKey == "" {
 		c.HashKey = a.HashKey
 	}
 	if a.Level >= CoordinatorLevel && c.term == 0 {
-		clear(c.ConsumerGroups) // state machines that follow only the partitions do not need them any longer
+		clear(c.Consumers.Groups) // state machines that follow only the partitions do not need them any longer
 	}
 	return Result{}, true
 }

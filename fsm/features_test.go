@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/fsm/consumers"
 	"lockstep/kafkawire"
 )
 
@@ -63,9 +64,9 @@ func TestLeveledStateFormat(t *testing.T) {
 	compareWithFile(t, g, "testdata/state-v5.hex")
 
 	g.Catalog.FeatureLevel, g.Catalog.term = ConsumerProtocolLevel, 3
-	begin := BeginGeneration{Term: 3, Group: "classic", Number: 4, Roster: twoMembers()}
-	assign := AssignGeneration{Term: 3, Group: "classic", Number: 4, Assignments: [][]byte{{1, 2}, {}}}
-	for _, cmd := range []Command{begin.Command(), assign.Command(), epochUpdate(3).Command()} {
+	begin := consumers.BeginGeneration{Term: 3, Group: "classic", Number: 4, Roster: twoMembers()}
+	assign := consumers.AssignGeneration{Term: 3, Group: "classic", Number: 4, Assignments: [][]byte{{1, 2}, {}}}
+	for _, cmd := range []Command{Binary(&begin), Binary(&assign), Binary(epochUpdate(3))} {
 		if r, err := g.ApplyInTerm(3, g.Index+1, EncodeEntry(0, []Command{cmd})); err != nil || r[0].Verdict != Done {
 			t.Fatalf("%+v %v", r, err)
 		}

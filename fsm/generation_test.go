@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
 )
 
 // generationsMachine returns a catalog that coordinates consumer groups. It has a topic
@@ -33,52 +35,52 @@ func (m *machine) in(term uint64, cmd Command) Result {
 // reread checks that the consumer groups are the same after a snapshot.
 func (m *machine) reread() {
 	m.t.Helper()
-	b := m.Catalog.appendConsumers(nil)
+	b := m.Catalog.Consumers.AppendTo(nil, m.Catalog.consumersEnv(m.ClockMs))
 	r := newReader(b)
 	c := newCatalog()
 	c.FeatureLevel, c.Topics = m.Catalog.FeatureLevel, m.Catalog.Topics
-	if r.consumers(c, m.ClockMs); r.End() != nil {
+	if c.Consumers.Read(&r.Reader, c.consumersEnv(m.ClockMs)); r.End() != nil {
 		m.t.Fatal(r.Err)
 	}
-	if !reflect.DeepEqual(c.ConsumerGroups, m.Catalog.ConsumerGroups) {
-		m.t.Fatalf("read %+v, want %+v", c.ConsumerGroups, m.Catalog.ConsumerGroups)
+	if !reflect.DeepEqual(c.Consumers.Groups, m.Catalog.Consumers.Groups) {
+		m.t.Fatalf("read %+v, want %+v", c.Consumers.Groups, m.Catalog.Consumers.Groups)
 	}
 }
 
-func twoMembers() Roster {
-	return Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a-1", Members: []GroupMember{
+func twoMembers() consumers.Roster {
+	return consumers.Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a-1", Members: []consumers.GroupMember{
 		{ID: "a-1", Instance: "a", ClientID: "app", ClientHost: "/127.0.0.1", SessionMs: 45_000, RebalanceMs: 300_000,
-			Protocols: []OfferedProtocol{{"range", []byte{0, 1}}, {"sticky", []byte{}}}},
-		{ID: "b-1", Protocols: []OfferedProtocol{{"range", []byte{7}}}},
+			Protocols: []consumers.OfferedProtocol{{"range", []byte{0, 1}}, {"sticky", []byte{}}}},
+		{ID: "b-1", Protocols: []consumers.OfferedProtocol{{"range", []byte{7}}}},
 	}}
 }
 
 func TestGenerationIsKept(t *testing.T) {
 	m := generationsMachine(t)
-	begin := BeginGeneration{Term: 3, Group: "g", Number: 1, Roster: twoMembers()}
-	assign := AssignGeneration{Term: 3, Group: "g", Number: 1, Assignments: [][]byte{{1, 2}, {}}}
-	for _, cmd := range []Command{begin.Command(), assign.Command()} {
+	begin := consumers.BeginGeneration{Term: 3, Group: "g", Number: 1, Roster: twoMembers()}
+	assign := consumers.AssignGeneration{Term: 3, Group: "g", Number: 1, Assignments: [][]byte{{1, 2}, {}}}
+	for _, cmd := range []Command{Binary(&begin), Binary(&assign)} {
 		if r := m.in(3, cmd); r.Verdict != Done {
 			t.Fatalf("kind %d: %+v", r.Kind, r)
 		}
 	}
-	gen := m.Catalog.ConsumerGroups["g"].Generation
+	gen := m.Catalog.Consumers.Groups["g"].Generation
 	roster, err := gen.Roster()
 	given, gerr := gen.Assignments()
 	if err != nil || gerr != nil || !reflect.DeepEqual(roster, begin.Roster) || !reflect.DeepEqual(given, assign.Assignments) {
 		t.Errorf("%+v %v, %v %v", roster, err, given, gerr)
 	}
 
-	returned := GroupMember{ID: "a-2", Instance: "a", Protocols: []OfferedProtocol{{"range", []byte{9}}}}
-	replace := ReplaceMember{Term: 4, Group: "g", Number: 1, Old: "a-1", Member: returned}
-	if r := m.in(4, replace.Command()); r.Verdict != Done {
+	returned := consumers.GroupMember{ID: "a-2", Instance: "a", Protocols: []consumers.OfferedProtocol{{"range", []byte{9}}}}
+	replace := consumers.ReplaceMember{Term: 4, Group: "g", Number: 1, Old: "a-1", Member: returned}
+	if r := m.in(4, Binary(&replace)); r.Verdict != Done {
 		t.Fatalf("%+v", r)
 	}
-	gen = m.Catalog.ConsumerGroups["g"].Generation
+	gen = m.Catalog.Consumers.Groups["g"].Generation
 	if roster, err = gen.Roster(); err != nil || roster.Leader != "a-2" || !reflect.DeepEqual(roster.Members[0], returned) || !gen.Assigned {
 		t.Errorf("after the return of a static member: %+v %v", roster, err)
 	}
-	if r := m.in(4, replace.Command()); r.Code != kerr.UnknownMemberID.Code {
+	if r := m.in(4, Binary(&replace)); r.Code != kerr.UnknownMemberID.Code {
 		t.Errorf("a member that is not there is replaced: %+v", r)
 	}
 }
@@ -87,13 +89,13 @@ func TestGenerationIsKept(t *testing.T) {
 func TestOutdatedDecisionsAreRefused(t *testing.T) {
 	m := generationsMachine(t)
 	begin := func(term uint64, number int32) Command {
-		return (&BeginGeneration{Term: term, Group: "g", Number: number, Roster: twoMembers()}).Command()
+		return Binary(&consumers.BeginGeneration{Term: term, Group: "g", Number: number, Roster: twoMembers()})
 	}
 	assign := func(term uint64, number int32, n int) Command {
-		return (&AssignGeneration{Term: term, Group: "g", Number: number, Assignments: make([][]byte, n)}).Command()
+		return Binary(&consumers.AssignGeneration{Term: term, Group: "g", Number: number, Assignments: make([][]byte, n)})
 	}
 	commit := func(term int64) Command {
-		return CommitCommand([]OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, term, "", 0}}}})
+		return CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, term, "", 0}}}})
 	}
 	m.in(3, begin(3, 5))
 	m.in(3, commit(3))
@@ -110,21 +112,21 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 		{"assign, decided before", 4, assign(3, 5, 2), kerr.NotCoordinator.Code},
 		{"assign another generation", 4, assign(4, 4, 2), kerr.IllegalGeneration.Code},
 		{"assign to some", 4, assign(4, 5, 1), kerr.IllegalGeneration.Code},
-		{"replace, decided before", 4, (&ReplaceMember{Term: 3, Group: "g", Number: 5, Old: "a-1"}).Command(), kerr.NotCoordinator.Code},
-		{"delete, decided before", 4, Control(KindDeleteGroup, DeleteGroup{Group: []byte("g"), Epoch: 3}), kerr.NotCoordinator.Code},
+		{"replace, decided before", 4, Binary(&consumers.ReplaceMember{Term: 3, Group: "g", Number: 5, Old: "a-1"}), kerr.NotCoordinator.Code},
+		{"delete, decided before", 4, Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Epoch: 3}), kerr.NotCoordinator.Code},
 	} {
-		before := m.Catalog.appendConsumers(nil)
+		before := m.Catalog.Consumers.AppendTo(nil, m.Catalog.consumersEnv(m.ClockMs))
 		if r := m.in(c.term, c.cmd); r.Verdict != Rejected || r.Code != c.code {
 			t.Errorf("%s: %+v", c.name, r)
 		}
-		if !bytes.Equal(before, m.Catalog.appendConsumers(nil)) {
+		if !bytes.Equal(before, m.Catalog.Consumers.AppendTo(nil, m.Catalog.consumersEnv(m.ClockMs))) {
 			t.Errorf("%s changed something", c.name)
 		}
 	}
 	if r := m.in(4, commit(3)); len(r.Codes) != 1 || r.Codes[0] != kerr.NotCoordinator.Code {
 		t.Errorf("a commit that was judged before: %+v", r)
 	}
-	if r := m.in(4, commit(4)); r.Codes != nil || m.Catalog.ConsumerGroups["g"].Offsets[TP{1, 0}].Offset != 4 {
+	if r := m.in(4, commit(4)); r.Codes != nil || m.Catalog.Consumers.Groups["g"].Offsets[TP{1, 0}].Offset != 4 {
 		t.Errorf("a commit: %+v", r)
 	}
 }
@@ -133,25 +135,25 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 // members exists even without offsets.
 func TestMembersPreventExpiry(t *testing.T) {
 	m := generationsMachine(t)
-	m.in(1, (&BeginGeneration{Term: 1, Group: "g", Number: 1, Roster: twoMembers()}).Command())
-	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
-	expire := Control(KindExpireOffsets, ExpireOffsets{RetentionMs: 50_000})
+	m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 1, Roster: twoMembers()}))
+	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+	expire := Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 50_000})
 	m.entry(60_000, expire)
-	if len(m.Catalog.ConsumerGroups["g"].Offsets) != 1 {
+	if len(m.Catalog.Consumers.Groups["g"].Offsets) != 1 {
 		t.Error("the offsets of a consumer group with members are gone")
 	}
-	m.in(1, Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Epoch: 1, Partitions: []TP{{1, 0}}}))
-	if g := m.Catalog.ConsumerGroups["g"]; g == nil || g.Generation.Size != 2 {
+	m.in(1, Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Epoch: 1, Partitions: []TP{{1, 0}}}))
+	if g := m.Catalog.Consumers.Groups["g"]; g == nil || g.Generation.Size != 2 {
 		t.Errorf("a consumer group with members is gone with its offsets: %+v", g)
 	}
-	m.in(1, CommitCommand([]OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
-	m.in(1, (&BeginGeneration{Term: 1, Group: "g", Number: 2, Roster: Roster{ProtocolType: "consumer"}}).Command())
+	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+	m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 2, Roster: consumers.Roster{ProtocolType: "consumer"}}))
 	m.entry(40_000, expire)
-	if m.Catalog.ConsumerGroups["g"] == nil {
+	if m.Catalog.Consumers.Groups["g"] == nil {
 		t.Error("the offsets are gone before their time")
 	}
 	m.entry(10_000, expire)
-	if g := m.Catalog.ConsumerGroups["g"]; g != nil {
+	if g := m.Catalog.Consumers.Groups["g"]; g != nil {
 		t.Errorf("the offsets of a consumer group without members stay: %+v", g)
 	}
 }
@@ -161,16 +163,16 @@ func TestMembersPreventExpiry(t *testing.T) {
 func TestGenerationsNeedCoordinatorLevel(t *testing.T) {
 	m := generationsMachine(t)
 	m.Catalog.FeatureLevel = CoordinatorLevel - 1
-	if r := m.in(1, (&BeginGeneration{Term: 1, Group: "g", Number: 1}).Command()); r.Verdict != Rejected || len(m.Catalog.ConsumerGroups) != 0 {
+	if r := m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 1})); r.Verdict != Rejected || len(m.Catalog.Consumers.Groups) != 0 {
 		t.Errorf("%+v", r)
 	}
 }
 
 func FuzzDecodeGeneration(f *testing.F) {
-	begin := BeginGeneration{Term: 3, Group: "g", Number: 1, Roster: twoMembers()}
-	assign := AssignGeneration{Term: 3, Group: "g", Number: 1, Assignments: [][]byte{{1, 2}, {}}}
-	replace := ReplaceMember{Term: 3, Group: "g", Number: 1, Old: "a-1", Member: twoMembers().Members[0]}
-	for _, cmd := range []Command{begin.Command(), assign.Command(), replace.Command()} {
+	begin := consumers.BeginGeneration{Term: 3, Group: "g", Number: 1, Roster: twoMembers()}
+	assign := consumers.AssignGeneration{Term: 3, Group: "g", Number: 1, Assignments: [][]byte{{1, 2}, {}}}
+	replace := consumers.ReplaceMember{Term: 3, Group: "g", Number: 1, Old: "a-1", Member: twoMembers().Members[0]}
+	for _, cmd := range []Command{Binary(&begin), Binary(&assign), Binary(&replace)} {
 		f.Add(byte(cmd.Kind), cmd.Body)
 	}
 	f.Add(byte(KindBeginGeneration), []byte(strings.Repeat("\xff", 20)))
@@ -187,12 +189,12 @@ func FuzzDecodeGeneration(f *testing.F) {
 		}
 		var again Command
 		switch a := args.(type) {
-		case *BeginGeneration:
-			again = a.Command()
-		case *AssignGeneration:
-			again = a.Command()
-		case *ReplaceMember:
-			again = a.Command()
+		case *consumers.BeginGeneration:
+			again = Binary(a)
+		case *consumers.AssignGeneration:
+			again = Binary(a)
+		case *consumers.ReplaceMember:
+			again = Binary(a)
 		}
 		if !bytes.Equal(again.Body, body) {
 			t.Fatalf("%T: %x comes out as %x", args, body, again.Body)

@@ -8,9 +8,10 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/fsm/partlog"
-
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 )
 
 // CatalogGroup is the Raft group that also holds the catalog.
@@ -236,16 +237,13 @@ func (g *Group) apply(args any, log gains) Result {
 	if g.Catalog == nil {
 		return rejected(kerr.InvalidRequest.Code, "only group 0 has a catalog")
 	}
-	if a, ok := args.(*NoteSurvey); ok {
-		return g.Catalog.noteSurvey(g.Index, a)
+	if a, ok := args.(*NoteBrokerTopics); ok {
+		return g.Catalog.noteBrokerTopics(g.Index, a)
 	}
-	if a, ok := args.(catalogTransaction); ok {
+	if a, ok := args.(txnids.Command); ok {
 		return g.applyTransaction(a)
 	}
-	if r, ok := g.Catalog.applyOffsets(args, g.ClockMs); ok {
-		return r
-	}
-	if r, ok := g.Catalog.applyGenerations(args, g.ClockMs); ok {
+	if r, ok := g.Catalog.applyConsumers(args, g.ClockMs); ok {
 		return r
 	}
 	if r, ok := g.Catalog.applyAccess(g.Index, args); ok {

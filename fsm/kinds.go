@@ -1,6 +1,12 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
+)
 
 // Kind says what a command does.
 type Kind byte
@@ -8,23 +14,23 @@ type Kind byte
 // The commands of every group. The numbers of all commands are part of the Raft log's
 // format and are never reused.
 const (
-	KindAppend                Kind = 1  // append one record batch to a partition
-	KindOpen                  Kind = 2  // create partitions of a topic in this group
-	KindClose                 Kind = 3  // delete all partitions of a topic in this group
-	KindLogStart              Kind = 4  // raise a partition's log start offset
-	KindTruncate              Kind = 5  // remove the end of a partition's log
-	KindRecover               Kind = 6  // continue after the group lost its quorum
-	KindConfig                Kind = 7  // change a topic's settings in this group
-	KindExpireProducers       Kind = 8  // drop idle producers
-	KindKeepSpans             Kind = 9  // begin to remember the age and the size of logs
-	KindRefusedBatch          Kind = 10 // a producer may go on after a batch that was refused
-	KindAppendMerged          Kind = 11 // append several producers' batches as one
-	KindAppendInTransaction   Kind = 12 // append a transaction's batch
-	KindEndTransaction        Kind = 13 // append a transaction's markers
-	KindRaiseTransactionFloor Kind = 14 // abort the transactions that a recovery left open
-	KindAdoptProducers        Kind = 15 // the idempotent producers of an adopted partition
-	KindOpenAdopted           Kind = 33 // as KindOpen, for an adopted topic
-	KindForgetLostBatches     Kind = 92 // producers may write again what an operator gave up
+	KindAppend               Kind = 1  // append one record batch to a partition
+	KindOpen                 Kind = 2  // create partitions of a topic in this group
+	KindClose                Kind = 3  // delete all partitions of a topic in this group
+	KindLogStart             Kind = 4  // raise a partition's log start offset
+	KindTruncate             Kind = 5  // remove the end of a partition's log
+	KindRecover              Kind = 6  // continue after the group lost its quorum
+	KindConfig               Kind = 7  // change a topic's settings in this group
+	KindExpireProducers      Kind = 8  // drop idle producers
+	KindKeepSpans            Kind = 9  // begin to remember the age and the size of logs
+	KindRefusedBatch         Kind = 10 // a producer may go on after a batch that was refused
+	KindAppendMerged         Kind = 11 // append several producers' batches as one
+	KindAppendInTransaction  Kind = 12 // append a transaction's batch
+	KindEndTransaction       Kind = 13 // append a transaction's markers
+	KindEndTransactionsBelow Kind = 14 // abort the transactions that a recovery left open
+	KindAdoptProducers       Kind = 15 // the idempotent producers of an adopted partition
+	KindOpenAdopted          Kind = 33 // as KindOpen, for an adopted topic
+	KindForgetLostBatches    Kind = 92 // producers may write again what an operator gave up
 )
 
 // The commands of the catalog, in group 0 only.
@@ -51,7 +57,7 @@ const (
 	KindEndExcuse          Kind = 36
 	KindAlterTopicConfig   Kind = 48
 	KindTopicConfigured    Kind = 49
-	KindNoteSurvey         Kind = 37
+	KindNoteBrokerTopics   Kind = 37
 	KindRaiseFeatureLevel  Kind = 50
 	KindAcceptLoss         Kind = 90
 	KindEndLoss            Kind = 91
@@ -119,9 +125,9 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindForgetLostBatches: decodeJSON[ForgetLostBatches],
 	KindAdoptProducers:    decodeJSON[AdoptProducers],
 
-	KindAppendInTransaction:   decodeAppendInTransaction,
-	KindEndTransaction:        decodeJSON[EndTransaction],
-	KindRaiseTransactionFloor: decodeJSON[RaiseTransactionFloor],
+	KindAppendInTransaction:  decodeAppendInTransaction,
+	KindEndTransaction:       decodeJSON[EndTransaction],
+	KindEndTransactionsBelow: decodeJSON[EndTransactionsBelow],
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],
@@ -145,37 +151,37 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindEndExcuse:          decodeJSON[EndExcuse],
 	KindAlterTopicConfig:   decodeJSON[AlterTopicConfig],
 	KindTopicConfigured:    decodeJSON[TopicConfigured],
-	KindNoteSurvey:         decodeJSON[NoteSurvey],
+	KindNoteBrokerTopics:   decodeJSON[NoteBrokerTopics],
 	KindRaiseFeatureLevel:  decodeRaise,
 	KindAcceptLoss:         decodeJSON[AcceptLoss],
 	KindEndLoss:            decodeJSON[EndLoss],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 
-	KindCommitOffsets:    decodeCommit,
-	KindDeleteGroup:      decodeJSON[DeleteGroup],
-	KindDeleteOffsets:    decodeJSON[DeleteOffsets],
-	KindTouchGroups:      decodeJSON[TouchGroups],
-	KindExpireOffsets:    decodeJSON[ExpireOffsets],
-	KindBeginGeneration:  decodeBeginGeneration,
-	KindAssignGeneration: decodeAssignGeneration,
-	KindReplaceMember:    decodeReplaceMember,
-	KindUpdateMembers:    decodeUpdateMembers,
+	KindCommitOffsets:    decodeBinary(consumers.ReadCommitOffsets),
+	KindDeleteGroup:      decodeJSON[consumers.DeleteGroup],
+	KindDeleteOffsets:    decodeJSON[consumers.DeleteOffsets],
+	KindTouchGroups:      decodeJSON[consumers.TouchGroups],
+	KindExpireOffsets:    decodeJSON[consumers.ExpireOffsets],
+	KindBeginGeneration:  decodeBinary(consumers.ReadBeginGeneration),
+	KindAssignGeneration: decodeBinary(consumers.ReadAssignGeneration),
+	KindReplaceMember:    decodeBinary(consumers.ReadReplaceMember),
+	KindUpdateMembers:    decodeBinary(consumers.ReadUpdateMembers),
 
 	KindCreateACLs:  decodeJSON[CreateACLs],
 	KindDeleteACLs:  decodeJSON[DeleteACLs],
 	KindAlterQuotas: decodeJSON[AlterQuotas],
 	KindAlterUsers:  decodeJSON[AlterUsers],
 
-	KindInitProducer:           decodeInitProducer,
-	KindAddToTransaction:       decodeAddToTransaction,
-	KindStageOffsets:           decodeStageOffsets,
-	KindDecideTransaction:      decodeDecideTransaction,
-	KindAbortTransaction:       decodeJSON[AbortTransaction],
-	KindCompleteTransaction:    decodeJSON[CompleteTransaction],
-	KindForgetTransactionalIDs: decodeJSON[ForgetTransactionalIDs],
-	KindSwitchTransactions:     decodeJSON[SwitchTransactions],
-	KindSettleTransactions:     decodeJSON[SettleTransactions],
-	KindAdoptTransactionalIDs:  decodeJSON[AdoptTransactionalIDs],
+	KindInitProducer:           decodeBinary(txnids.ReadInitProducer),
+	KindAddToTransaction:       decodeBinary(txnids.ReadAddToTransaction),
+	KindStageOffsets:           decodeBinary(txnids.ReadStageOffsets),
+	KindDecideTransaction:      decodeBinary(txnids.ReadDecideTransaction),
+	KindAbortTransaction:       decodeJSON[txnids.AbortTransaction],
+	KindCompleteTransaction:    decodeJSON[txnids.CompleteTransaction],
+	KindForgetTransactionalIDs: decodeJSON[txnids.ForgetTransactionalIDs],
+	KindSwitchTransactions:     decodeJSON[txnids.SwitchTransactions],
+	KindSettleTransactions:     decodeJSON[txnids.SettleTransactions],
+	KindAdoptTransactionalIDs:  decodeJSON[txnids.AdoptTransactionalIDs],
 }
 
 // CheckReadable returns an error if this build cannot apply the command. A leader must not
@@ -198,4 +204,48 @@ func decodeCommand(c Command) (any, error) {
 func decodeJSON[T any](body []byte) (any, error) {
 	args := new(T)
 	return args, decodeControl(body, args)
+}
+
+// decodeBinary returns the decoder of a command that Binary encoded.
+func decodeBinary[T any](read func(*codec.Reader) *T) func(body []byte) (any, error) {
+	return func(body []byte) (any, error) {
+		args, err := codec.ReadWhole(body, read)
+		if err != nil {
+			return nil, fmt.Errorf("%T: %w: %w", args, ErrCorruptEntry, err)
+		}
+		return args, nil
+	}
+}
+
+// Binary encodes a command that has a binary body, because clients cause many of them.
+func Binary(args interface{ Body() []byte }) Command {
+	c := Command{Body: args.Body()}
+	switch args.(type) {
+	case *consumers.CommitOffsets:
+		c.Kind = KindCommitOffsets
+	case *consumers.BeginGeneration:
+		c.Kind = KindBeginGeneration
+	case *consumers.AssignGeneration:
+		c.Kind = KindAssignGeneration
+	case *consumers.ReplaceMember:
+		c.Kind = KindReplaceMember
+	case *consumers.UpdateMembers:
+		c.Kind = KindUpdateMembers
+	case *txnids.InitProducer:
+		c.Kind = KindInitProducer
+	case *txnids.AddToTransaction:
+		c.Kind = KindAddToTransaction
+	case *txnids.StageOffsets:
+		c.Kind = KindStageOffsets
+	case *txnids.DecideTransaction:
+		c.Kind = KindDecideTransaction
+	default:
+		panic(fmt.Sprintf("fsm: %T has no kind", args))
+	}
+	return c
+}
+
+// CommitCommand encodes commits of offsets.
+func CommitCommand(commits []consumers.OffsetCommit) Command {
+	return Binary(&consumers.CommitOffsets{Commits: commits})
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"math"
 	"testing"
+
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 )
 
 // Plain and staged offsets keep their leader epochs through snapshots, from their level on. Offsets from
@@ -12,21 +15,21 @@ func TestCommittedLeaderEpochs(t *testing.T) {
 	l := newLedger(t)
 	p := l.producer("a")
 	commit := func(plain, staged int32) {
-		l.step(CommitCommand([]OffsetCommit{
-			{Group: "other", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []OffsetToCommit{{TP: TP{1, 0}}}},
-			{Group: "g", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []OffsetToCommit{{TP: TP{1, 0}, LeaderEpoch: LeaderEpochOf(plain)}}}}))
+		l.step(CommitCommand([]consumers.OffsetCommit{
+			{Group: "other", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}}}},
+			{Group: "g", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}, LeaderEpoch: consumers.LeaderEpochOf(plain)}}}}))
 		p.addGroup("g")
-		l.step((&StageOffsets{p.Requester, ledgerTerm, "g", []OffsetToCommit{{TP: TP{1, 1}, LeaderEpoch: LeaderEpochOf(staged)}}}).Command())
+		l.step(Binary(&txnids.StageOffsets{p.Requester, ledgerTerm, "g", []consumers.OffsetToCommit{{TP: TP{1, 1}, LeaderEpoch: consumers.LeaderEpochOf(staged)}}}))
 	}
 	decided := func(plain, staged int32) {
 		t.Helper()
 		l.is("commit", p.decide(true), nil)
-		l.step(Control(KindCompleteTransaction, CompleteTransaction{Number: p.known().Current.Number}))
-		g := l.Catalog.ConsumerGroups["g"].Offsets
+		l.step(Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: p.known().Current.Number}))
+		g := l.Catalog.Consumers.Groups["g"].Offsets
 		if len(g) != 2 || g[TP{1, 0}].LeaderEpoch.Kafka() != plain || g[TP{1, 1}].LeaderEpoch.Kafka() != staged {
 			t.Fatalf("%+v, want the epochs %d and %d", g, plain, staged)
 		}
-		if o := l.Catalog.ConsumerGroups["other"].Offsets[TP{1, 0}]; o.LeaderEpoch != 0 {
+		if o := l.Catalog.Consumers.Groups["other"].Offsets[TP{1, 0}]; o.LeaderEpoch != 0 {
 			t.Fatalf("an offset without an epoch: %+v", o)
 		}
 	}
@@ -42,12 +45,12 @@ func TestCommittedLeaderEpochs(t *testing.T) {
 
 // A command has one encoding, which without leader epochs is that of older builds.
 func TestLeaderEpochsInCommands(t *testing.T) {
-	for _, of := range []func(LeaderEpoch) Command{
-		func(e LeaderEpoch) Command {
-			return CommitCommand([]OffsetCommit{{Offsets: []OffsetToCommit{{}, {LeaderEpoch: e}}}})
+	for _, of := range []func(consumers.LeaderEpoch) Command{
+		func(e consumers.LeaderEpoch) Command {
+			return CommitCommand([]consumers.OffsetCommit{{Offsets: []consumers.OffsetToCommit{{}, {LeaderEpoch: e}}}})
 		},
-		func(e LeaderEpoch) Command {
-			return (&StageOffsets{Offsets: []OffsetToCommit{{}, {LeaderEpoch: e}}}).Command()
+		func(e consumers.LeaderEpoch) Command {
+			return Binary(&txnids.StageOffsets{Offsets: []consumers.OffsetToCommit{{}, {LeaderEpoch: e}}})
 		},
 	} {
 		old := of(0)

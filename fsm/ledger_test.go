@@ -1,14 +1,24 @@
 package fsm
 
 import (
-	"fmt"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 )
 
 const ledgerTerm = 3
+
+// Numbers of package txnids that decide what a state holds, so they never change.
+const (
+	lastEpoch      = math.MaxInt16
+	counterBits    = 48
+	maxDifferences = 32
+)
 
 // ledger is a catalog with transactions on, and the topics 1 and 2 with three partitions each.
 type ledger struct {
@@ -23,7 +33,7 @@ func newLedger(t testing.TB) *ledger {
 	l.topic("orders")
 	l.topic("payments")
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: TransactionLevel, Seed: seedA}))
-	l.step(Control(KindSwitchTransactions, SwitchTransactions{On: true}))
+	l.step(Control(KindSwitchTransactions, txnids.SwitchTransactions{On: true}))
 	return l
 }
 
@@ -45,16 +55,16 @@ func (l *ledger) after(elapsedMs uint32, cmd Command) Result {
 
 func (l *ledger) step(cmd Command) Result { l.t.Helper(); return l.after(0, cmd) }
 
-func (l *ledger) ids() *Transactions { return l.Catalog.Transactions }
+func (l *ledger) ids() *txnids.Transactions { return l.Catalog.Transactions }
 
 // caller is a producer on one connection.
 type caller struct {
 	l *ledger
-	Requester
+	txnids.Requester
 }
 
 func (l *ledger) caller(id string) caller {
-	return caller{l, Requester{ID: id, ProducerEpoch: NoProducer}}.reconnected()
+	return caller{l, txnids.Requester{ID: id, ProducerEpoch: txnids.NoProducer}}.reconnected()
 }
 
 // producer returns a caller that has its producer id.
@@ -73,7 +83,7 @@ func (c caller) reconnected() caller {
 
 func (c *caller) init() int16 {
 	c.l.unused++
-	r := c.l.step((&InitProducer{c.Requester, 60_000, c.l.unused, c.l.maxIDs}).Command()).Transaction
+	r := c.l.step(Binary(&txnids.InitProducer{c.Requester, 60_000, c.l.unused, c.l.maxIDs})).Transaction
 	if r.Code == 0 {
 		c.ProducerEpoch = r.ProducerEpoch
 	}
@@ -81,30 +91,30 @@ func (c *caller) init() int16 {
 }
 
 func (c caller) add(partitions ...TP) int16 {
-	return c.l.step((&AddToTransaction{Requester: c.Requester, NowMs: 1_700_000_000_000, Partitions: partitions}).Command()).Transaction.Code
+	return c.l.step(Binary(&txnids.AddToTransaction{Requester: c.Requester, NowMs: 1_700_000_000_000, Partitions: partitions})).Transaction.Code
 }
 
 func (c caller) addGroup(group string) int16 {
-	return c.l.step((&AddToTransaction{Requester: c.Requester, Groups: []string{group}}).Command()).Transaction.Code
+	return c.l.step(Binary(&txnids.AddToTransaction{Requester: c.Requester, Groups: []string{group}})).Transaction.Code
 }
 
 func (c caller) stage(group string, tp TP, offset int64) int16 {
-	r := c.l.step((&StageOffsets{c.Requester, ledgerTerm, group, []OffsetToCommit{{tp, offset, "m", 0}}}).Command()).Transaction
+	r := c.l.step(Binary(&txnids.StageOffsets{c.Requester, ledgerTerm, group, []consumers.OffsetToCommit{{tp, offset, "m", 0}}})).Transaction
 	return slices.Max(append(r.Codes, r.Code))
 }
 
 func (c caller) decide(commit bool) int16 {
-	return c.l.step((&DecideTransaction{Requester: c.Requester, Commit: commit}).Command()).Transaction.Code
+	return c.l.step(Binary(&txnids.DecideTransaction{Requester: c.Requester, Commit: commit})).Transaction.Code
 }
 
-func (c caller) known() *TransactionalID { return c.l.ids().Named(c.ID) }
+func (c caller) known() *txnids.TransactionalID { return c.l.ids().Named(c.ID) }
 
 func (c caller) complete() {
-	c.l.step(Control(KindCompleteTransaction, CompleteTransaction{Number: c.known().Current.Number}))
+	c.l.step(Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: c.known().Current.Number}))
 }
 
 func (c caller) timeOut() {
-	c.l.step(Control(KindAbortTransaction, AbortTransaction{Number: c.known().Current.Number, TimedOut: true}))
+	c.l.step(Control(KindAbortTransaction, txnids.AbortTransaction{Number: c.known().Current.Number, TimedOut: true}))
 }
 
 func (l *ledger) is(what string, code int16, want *kerr.Error) {
@@ -112,29 +122,6 @@ func (l *ledger) is(what string, code int16, want *kerr.Error) {
 	if got := kerr.TypedErrorForCode(code); got != want {
 		l.t.Fatalf("%s: %v, want %v", what, got, want)
 	}
-}
-
-// dumpTransactions does not use the codec.
-func dumpTransactions(ts *Transactions) string {
-	s := fmt.Sprintln(ts.On, ts.WhyOff, ts.Settled, ts.Differences, ts.differencesMs, ts.lastNumber, ts.lastStaged, ts.nameBytes, len(ts.byName), len(ts.byNumber))
-	for _, t := range slices.Concat(slices.Collect(idsOf(&ts.unended)), slices.Collect(idsOf(&ts.idle))) {
-		c, own := *t, make(map[string]int)
-		for group, offsets := range t.offsets {
-			own[group] = len(offsets)
-		}
-		c.offsets, c.place = nil, nil
-		s += fmt.Sprintf("%+v %v\n", c, own)
-	}
-	staged := make(map[string][]string)
-	for group, partitions := range ts.staged {
-		for tp, all := range partitions {
-			for _, o := range all {
-				key := group + " " + tp.String()
-				staged[key] = append(staged[key], fmt.Sprint(o.OffsetToCommit, o.owner.Name, o.order, o.owner.offsets[group][tp] == o))
-			}
-		}
-	}
-	return s + fmt.Sprintln(staged)
 }
 
 var inOrders, inPayments = TP{1, 0}, TP{2, 1}

@@ -40,7 +40,7 @@ type PartResult struct {
 // at the end of mem, and returns mem with it. The caller must not change that until EncodeEntry has
 // copied it.
 func MergedCommand(mem []byte, tp TP, parts []*kafkawire.Part) (Command, []byte, error) {
-	body := binary.AppendUvarint(appendTP(mem, tp), uint64(len(parts)))
+	body := binary.AppendUvarint(tp.AppendTo(mem), uint64(len(parts)))
 	for _, p := range parts {
 		body = p.Batch.AppendSender(body)
 	}

@@ -4,6 +4,3 @@ package fsm
 
 // KeepRepeats is a mistake that only a build with the tag mutants can make.
 const KeepRepeats = false
-
-// NoRuleOfConnections is another such mistake.
-const NoRuleOfConnections = false

@@ -5,6 +5,3 @@ package fsm
 // KeepRepeats leaves duplicates in merged batches. It is set from outside before any entry is
 // applied, because this package reads no environment.
 var KeepRepeats bool
-
-// NoRuleOfConnections lets a request about a transaction count on any connection. It is set likewise.
-var NoRuleOfConnections bool

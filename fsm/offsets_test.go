@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
 )
 
 // offsetsMachine returns a catalog with a topic of three partitions, whose id is 1. Node 1
@@ -41,8 +43,8 @@ func (m *machine) commit(group string, epoch, offset int64) int16 {
 
 func (m *machine) commitNumbered(group string, epoch, turn, offset int64) int16 {
 	m.t.Helper()
-	r := m.applyOne(CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: turn, Member: true, RetentionMs: -1,
-		Offsets: []OffsetToCommit{{TP{1, 0}, offset, "", 0}}}}))
+	r := m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: turn, Member: true, RetentionMs: -1,
+		Offsets: []consumers.OffsetToCommit{{TP{1, 0}, offset, "", 0}}}}))
 	if r.Verdict != Done {
 		m.t.Fatalf("commit: %+v", r)
 	}
@@ -76,8 +78,8 @@ func TestReplacedCoordinatorChangesNothing(t *testing.T) {
 		t.Errorf("the commit of an earlier time as coordinator: code %d", code)
 	}
 	for _, r := range []Result{
-		m.applyOne(Control(KindDeleteGroup, DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: second})),
-		m.applyOne(Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: second, Partitions: []TP{{1, 0}}})),
+		m.applyOne(Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: second})),
+		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: second, Partitions: []TP{{1, 0}}})),
 	} {
 		if r.Verdict != Rejected || r.Code != kerr.NotCoordinator.Code {
 			t.Errorf("kind %d: %+v", r.Kind, r)
@@ -86,7 +88,7 @@ func TestReplacedCoordinatorChangesNothing(t *testing.T) {
 	if after := m.committed("g"); after != before {
 		t.Errorf("committed %s, was %s", after, before)
 	}
-	if code := m.commit("g", third, 21); code != 0 || m.Catalog.ConsumerGroups["g"].Offsets[TP{1, 0}].Offset != 21 {
+	if code := m.commit("g", third, 21); code != 0 || m.Catalog.Consumers.Groups["g"].Offsets[TP{1, 0}].Offset != 21 {
 		t.Errorf("the coordinator in office: code %d, %s", code, m.committed("g"))
 	}
 	for _, epoch := range []int64{0, third + 1} {
@@ -100,19 +102,19 @@ func TestCommitsGetTheirOwnCodes(t *testing.T) {
 	m := offsetsMachine(t)
 	epoch := m.Catalog.Coordinators[5].Epoch
 	version := m.Catalog.Version
-	r := m.applyOne(CommitCommand([]OffsetCommit{
-		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{
-			{TP{1, 0}, 1, strings.Repeat("x", MaxOffsetMetadata), 0}, {TP{1, 3}, 1, "", 0}, {TP{9, 0}, 1, "", 0}, {TP{1, 1}, 1, strings.Repeat("x", MaxOffsetMetadata+1), 0}}},
-		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: strings.Repeat("d", MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{1, 2}, 7, "", 0}}},
+	r := m.applyOne(CommitCommand([]consumers.OffsetCommit{
+		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{
+			{TP{1, 0}, 1, strings.Repeat("x", consumers.MaxOffsetMetadata), 0}, {TP{1, 3}, 1, "", 0}, {TP{9, 0}, 1, "", 0}, {TP{1, 1}, 1, strings.Repeat("x", consumers.MaxOffsetMetadata+1), 0}}},
+		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: strings.Repeat("d", consumers.MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
+		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 2}, 7, "", 0}}},
 	}))
 	want := []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicOrPartition.Code, kerr.OffsetMetadataTooLarge.Code, kerr.NotCoordinator.Code, kerr.NotCoordinator.Code, kerr.InvalidGroupID.Code, 0}
 	if !slices.Equal(r.Codes, want) {
 		t.Errorf("codes %v, want %v", r.Codes, want)
 	}
-	if len(m.Catalog.ConsumerGroups) != 1 || len(m.Catalog.ConsumerGroups["a"].Offsets) != 2 {
+	if len(m.Catalog.Consumers.Groups) != 1 || len(m.Catalog.Consumers.Groups["a"].Offsets) != 2 {
 		t.Errorf("%v", consumersOf(m.Catalog))
 	}
 	if m.Catalog.Version != version {
@@ -128,13 +130,13 @@ func TestOffsetsExpire(t *testing.T) {
 	m := offsetsMachine(t)
 	epoch := m.Catalog.Coordinators[5].Epoch
 	commit := func(group string, p int32, member bool, asked int64) {
-		m.entry(0, CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, Member: member, RetentionMs: asked,
-			Offsets: []OffsetToCommit{{TP{1, p}, 1, "", 0}}}}))
+		m.entry(0, CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, Member: member, RetentionMs: asked,
+			Offsets: []consumers.OffsetToCommit{{TP{1, p}, 1, "", 0}}}}))
 	}
 	kept := func() string {
-		m.entry(0, Control(KindExpireOffsets, ExpireOffsets{RetentionMs: retention}))
+		m.entry(0, Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: retention}))
 		var s []string
-		for name, g := range m.Catalog.ConsumerGroups {
+		for name, g := range m.Catalog.Consumers.Groups {
 			s = append(s, fmt.Sprint(name, slices.SortedFunc(maps.Keys(g.Offsets), TP.Compare)))
 		}
 		slices.Sort(s)
@@ -157,7 +159,7 @@ func TestOffsetsExpire(t *testing.T) {
 		t.Fatal(got)
 	}
 	wait(50_000)
-	m.entry(0, Control(KindTouchGroups, TouchGroups{Groups: [][]byte{[]byte("group"), []byte("nobody")}}))
+	m.entry(0, Control(KindTouchGroups, consumers.TouchGroups{Groups: [][]byte{[]byte("group"), []byte("nobody")}}))
 	commit("simple", 1, false, -1)
 	wait(40_000)
 	if got := kept(); got != "[group[1/0] simple[1/1]]" {
@@ -167,7 +169,7 @@ func TestOffsetsExpire(t *testing.T) {
 	if got := kept(); got != "[]" {
 		t.Fatal(got)
 	}
-	if r := m.applyOne(Control(KindExpireOffsets, ExpireOffsets{RetentionMs: -1})); r.Verdict != Rejected {
+	if r := m.applyOne(Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: -1})); r.Verdict != Rejected {
 		t.Errorf("%+v", r)
 	}
 }
@@ -178,33 +180,33 @@ func TestOffsetsAreDeleted(t *testing.T) {
 	other := m.applyOne(Control(KindCreateTopic, CreateTopic{Name: "other", Partitions: 2, Groups: 2})).Topic
 	epoch := m.Catalog.Coordinators[5].Epoch
 	for _, group := range []string{"a", "b"} {
-		m.applyOne(CommitCommand([]OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: 1, RetentionMs: -1,
-			Offsets: []OffsetToCommit{{TP{1, 0}, 1, "", 0}, {TP{1, 1}, 1, "", 0}, {TP{other, 0}, 1, "", 0}}}}))
+		m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: 1, RetentionMs: -1,
+			Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}, {TP{1, 1}, 1, "", 0}, {TP{other, 0}, 1, "", 0}}}}))
 	}
 	m.commit("c", epoch, 3)
 	deleteOffsets := func(tps ...TP) Result {
-		return m.applyOne(Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("a"), Slot: 5, Epoch: epoch, ProposalNumber: 1, Partitions: tps}))
+		return m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("a"), Slot: 5, Epoch: epoch, ProposalNumber: 1, Partitions: tps}))
 	}
-	deleteGroup := Control(KindDeleteGroup, DeleteGroup{Group: []byte("b"), Slot: 5, Epoch: epoch, ProposalNumber: 1})
-	if r := deleteOffsets(TP{1, 1}, TP{9, 9}); r.Verdict != Done || len(m.Catalog.ConsumerGroups["a"].Offsets) != 2 {
+	deleteGroup := Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("b"), Slot: 5, Epoch: epoch, ProposalNumber: 1})
+	if r := deleteOffsets(TP{1, 1}, TP{9, 9}); r.Verdict != Done || len(m.Catalog.Consumers.Groups["a"].Offsets) != 2 {
 		t.Errorf("%+v, %s", r, m.committed("a"))
 	}
 	m.applyOne(Control(KindDeleteTopic, DeleteTopic{Topic: 1}))
-	if got := fmt.Sprint(m.committed("a"), m.committed("b"), m.committed("c")); strings.Contains(got, "1/") || m.Catalog.ConsumerGroups["c"] != nil {
+	if got := fmt.Sprint(m.committed("a"), m.committed("b"), m.committed("c")); strings.Contains(got, "1/") || m.Catalog.Consumers.Groups["c"] != nil {
 		t.Errorf("after the topic: %s", got)
 	}
 	if code := m.commit("a", epoch, 4); code != kerr.UnknownTopicOrPartition.Code {
 		t.Errorf("commit for a topic that goes: code %d", code)
 	}
 	reload(t, m.Group)
-	if r := m.applyOne(deleteGroup); r.Verdict != Done || m.Catalog.ConsumerGroups["b"] != nil {
+	if r := m.applyOne(deleteGroup); r.Verdict != Done || m.Catalog.Consumers.Groups["b"] != nil {
 		t.Errorf("%+v", r)
 	}
 	if r := m.applyOne(deleteGroup); r.Verdict != Rejected || r.Code != kerr.GroupIDNotFound.Code {
 		t.Errorf("%+v", r)
 	}
 	deleteOffsets(TP{other, 0})
-	if r := deleteOffsets(TP{other, 0}); m.Catalog.ConsumerGroups["a"] != nil || r.Code != kerr.GroupIDNotFound.Code {
+	if r := deleteOffsets(TP{other, 0}); m.Catalog.Consumers.Groups["a"] != nil || r.Code != kerr.GroupIDNotFound.Code {
 		t.Errorf("a group without offsets is left: %+v", r)
 	}
 }
@@ -212,22 +214,22 @@ func TestOffsetsAreDeleted(t *testing.T) {
 func TestCommitsSurviveTheCodec(t *testing.T) {
 	commits := someCommits()
 	cmd := CommitCommand(commits)
-	args, err := decodeCommit(cmd.Body)
+	args, err := decoders[KindCommitOffsets](cmd.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := args.(*CommitOffsets)
+	got := args.(*consumers.CommitOffsets)
 	got.Commits[2].Offsets = nil
 	if !reflect.DeepEqual(got.Commits, commits) {
 		t.Errorf("%+v became %+v", commits, got.Commits)
 	}
 	const epochBytes = 3 // without them it is the command of an older build
 	for n := range cmd.Body {
-		if _, err := decodeCommit(cmd.Body[:n]); errors.Is(err, ErrCorruptEntry) == (n == len(cmd.Body)-epochBytes) {
+		if _, err := decoders[KindCommitOffsets](cmd.Body[:n]); errors.Is(err, ErrCorruptEntry) == (n == len(cmd.Body)-epochBytes) {
 			t.Fatalf("the first %d bytes: %v", n, err)
 		}
 	}
-	if _, err := decodeCommit(append(cmd.Body, 0)); !errors.Is(err, ErrCorruptEntry) {
+	if _, err := decoders[KindCommitOffsets](append(cmd.Body, 0)); !errors.Is(err, ErrCorruptEntry) {
 		t.Errorf("a byte too much: %v", err)
 	}
 }
@@ -236,14 +238,14 @@ func FuzzDecodeCommit(f *testing.F) {
 	f.Add(CommitCommand(someCommits()).Body)
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		args, err := decodeCommit(body)
+		args, err := decoders[KindCommitOffsets](body)
 		if err != nil {
 			if args != nil || !errors.Is(err, ErrCorruptEntry) {
 				t.Fatalf("%v, %v", args, err)
 			}
 			return
 		}
-		if again := CommitCommand(args.(*CommitOffsets).Commits).Body; !bytes.Equal(again, body) {
+		if again := CommitCommand(args.(*consumers.CommitOffsets).Commits).Body; !bytes.Equal(again, body) {
 			t.Fatalf("%x became %x", body, again)
 		}
 		g := NewGroup(CatalogGroup)
@@ -278,13 +280,13 @@ func TestDelayedProposalsChangeNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if restored.Catalog.LastProposalNumber() != 1003 {
-		t.Errorf("after a snapshot the last turn is %d", restored.Catalog.LastProposalNumber())
+	if restored.Catalog.proposalNumbers[5] != 1003 {
+		t.Errorf("after a snapshot the last turn is %d", restored.Catalog.proposalNumbers[5])
 	}
 	before := m.committed("g")
 	for _, r := range []Result{
-		m.applyOne(Control(KindDeleteGroup, DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002})),
-		m.applyOne(Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002, Partitions: []TP{{1, 0}}})),
+		m.applyOne(Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002})),
+		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002, Partitions: []TP{{1, 0}}})),
 	} {
 		if r.Verdict != Rejected || r.Code != kerr.NotCoordinator.Code {
 			t.Errorf("kind %d: %+v", r.Kind, r)
@@ -305,17 +307,17 @@ func TestRequestedRetentionStartsWithoutMembers(t *testing.T) {
 	m := offsetsMachine(t)
 	epoch := m.Catalog.Coordinators[5].Epoch
 	m.entry(1000)
-	m.entry(0, CommitCommand([]OffsetCommit{{Group: "g", Slot: 5, Epoch: epoch, Member: true, RetentionMs: 10,
-		Offsets: []OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+	m.entry(0, CommitCommand([]consumers.OffsetCommit{{Group: "g", Slot: 5, Epoch: epoch, Member: true, RetentionMs: 10,
+		Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
 	kept := func() bool {
-		m.entry(0, Control(KindExpireOffsets, ExpireOffsets{RetentionMs: 1000, QuietMs: 500}))
-		return m.Catalog.ConsumerGroups["g"] != nil
+		m.entry(0, Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 1000, QuietMs: 500}))
+		return m.Catalog.Consumers.Groups["g"] != nil
 	}
 	m.entry(400)
 	if !kept() {
 		t.Error("gone while the group had members")
 	}
-	m.entry(0, Control(KindTouchGroups, TouchGroups{Groups: [][]byte{[]byte("g")}}))
+	m.entry(0, Control(KindTouchGroups, consumers.TouchGroups{Groups: [][]byte{[]byte("g")}}))
 	m.entry(499)
 	if !kept() {
 		t.Error("gone although the group was seen with members")
@@ -330,16 +332,16 @@ func TestRequestedRetentionStartsWithoutMembers(t *testing.T) {
 // with accepted metadata can be read.
 func TestMetadataIsMeasuredInUTF16(t *testing.T) {
 	for metadata, want := range map[string]int16{
-		strings.Repeat("é", MaxOffsetMetadata):          0,
-		strings.Repeat("é", MaxOffsetMetadata+1):        kerr.OffsetMetadataTooLarge.Code,
-		strings.Repeat("😀", MaxOffsetMetadata/2):        0,
-		strings.Repeat("😀", MaxOffsetMetadata/2) + "x":  kerr.OffsetMetadataTooLarge.Code,
-		strings.Repeat("\xff", MaxOffsetMetadata):       0,
-		strings.Repeat("\xff", MaxOffsetMetadata) + "x": kerr.OffsetMetadataTooLarge.Code,
+		strings.Repeat("é", consumers.MaxOffsetMetadata):          0,
+		strings.Repeat("é", consumers.MaxOffsetMetadata+1):        kerr.OffsetMetadataTooLarge.Code,
+		strings.Repeat("😀", consumers.MaxOffsetMetadata/2):        0,
+		strings.Repeat("😀", consumers.MaxOffsetMetadata/2) + "x":  kerr.OffsetMetadataTooLarge.Code,
+		strings.Repeat("\xff", consumers.MaxOffsetMetadata):       0,
+		strings.Repeat("\xff", consumers.MaxOffsetMetadata) + "x": kerr.OffsetMetadataTooLarge.Code,
 	} {
 		m := offsetsMachine(t)
-		r := m.applyOne(CommitCommand([]OffsetCommit{{Group: "g", Slot: 5, Epoch: m.Catalog.Coordinators[5].Epoch, RetentionMs: -1,
-			Offsets: []OffsetToCommit{{TP{1, 0}, 1, metadata, 0}}}}))
+		r := m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: "g", Slot: 5, Epoch: m.Catalog.Coordinators[5].Epoch, RetentionMs: -1,
+			Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, metadata, 0}}}}))
 		if got := append(r.Codes, 0)[0]; got != want {
 			t.Errorf("%d bytes that begin with %q: code %d, want %d", len(metadata), metadata[:4], got, want)
 		}

@@ -18,8 +18,8 @@ const MaxOpenTransactions = MaxProducers / 2
 
 // partitionTransactions is what a partition knows of transactions. The zero value has had none.
 type partitionTransactions struct {
-	floor   uint64 // lower numbers have ended in the catalog
-	written bool   // the log has had a transaction's item
+	endedBelow uint64 // lower numbers have ended in the catalog
+	written    bool   // the log has had a transaction's item
 	// byProducer has the newest transaction of each broker producer. The next one begins only when a
 	// broker has this one's marker, and no truncation removes that.
 	byProducer map[int64]*partitionTransaction
@@ -28,7 +28,7 @@ type partitionTransactions struct {
 
 // partitionTransaction is one transaction's part in a partition.
 type partitionTransaction struct {
-	Transaction
+	partlog.Transaction
 	outcome    partlog.Outcome // it outlives a truncation of the marker
 	client     int64           // the producer id of its batches
 	first, end int64           // its records lie between these offsets; equal: it has none
@@ -40,7 +40,7 @@ type partitionTransaction struct {
 func (t *partitionTransaction) isOpen() bool { return t.first < t.end && t.marker < 0 }
 
 func (ts *partitionTransactions) clone() partitionTransactions {
-	c := partitionTransactions{floor: ts.floor, written: ts.written}
+	c := partitionTransactions{endedBelow: ts.endedBelow, written: ts.written}
 	for _, t := range ts.byProducer {
 		c.put(new(*t))
 	}
@@ -68,13 +68,13 @@ func (ts *partitionTransactions) findOpen() {
 }
 
 // hasEnded reports whether the end of a transaction has come here.
-func (ts *partitionTransactions) hasEnded(of Transaction) bool {
+func (ts *partitionTransactions) hasEnded(of partlog.Transaction) bool {
 	t := ts.byProducer[of.Producer]
-	return of.Number < ts.floor || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
+	return of.Number < ts.endedBelow || t != nil && (t.Number > of.Number || t.Number == of.Number && t.outcome != partlog.Undecided)
 }
 
 // refuses says why a transaction's next batch is not taken; code 0 if it is.
-func (ts *partitionTransactions) refuses(of Transaction) (code int16, why string) {
+func (ts *partitionTransactions) refuses(of partlog.Transaction) (code int16, why string) {
 	t := ts.byProducer[of.Producer]
 	known := t != nil && t.Number == of.Number
 	switch {
@@ -91,7 +91,7 @@ func (ts *partitionTransactions) refuses(of Transaction) (code int16, why string
 }
 
 // entry returns a transaction's part, which takes the place of its broker producer's last one.
-func (ts *partitionTransactions) entry(of Transaction) *partitionTransaction {
+func (ts *partitionTransactions) entry(of partlog.Transaction) *partitionTransaction {
 	t := ts.byProducer[of.Producer]
 	if t == nil || t.Number != of.Number {
 		t = &partitionTransaction{Transaction: of, marker: -1}
@@ -101,7 +101,7 @@ func (ts *partitionTransactions) entry(of Transaction) *partitionTransaction {
 }
 
 // appendInTransaction appends a batch that was judged.
-func (p *Partition) appendInTransaction(of Transaction, b kafkawire.Batch, log gains) {
+func (p *Partition) appendInTransaction(of partlog.Transaction, b kafkawire.Batch, log gains) {
 	ts := &p.transactions
 	t := ts.entry(of)
 	it := p.End().PlaceIn(of.Writer, t.records, b)
@@ -114,10 +114,10 @@ func (p *Partition) appendInTransaction(of Transaction, b kafkawire.Batch, log g
 }
 
 // end notes an outcome, unless the transaction has one. It returns nil if that is forgotten.
-func (p *Partition) end(of Transaction, outcome partlog.Outcome, log gains) *partitionTransaction {
+func (p *Partition) end(of partlog.Transaction, outcome partlog.Outcome, log gains) *partitionTransaction {
 	ts := &p.transactions
 	last := ts.byProducer[of.Producer]
-	if of.Number < ts.floor || last != nil && last.Number > of.Number {
+	if of.Number < ts.endedBelow || last != nil && last.Number > of.Number {
 		return nil
 	}
 	if last != nil && last.Number < of.Number {
@@ -141,18 +141,18 @@ func (p *Partition) writeMarker(t *partitionTransaction, outcome partlog.Outcome
 	log.append(p, p.End().NewMarker(t.Writer, t.outcome))
 }
 
-// raiseFloor forgets the transactions below a number. Only after a recovery does one of them lack
+// endBelow forgets the transactions below a number. Only after a recovery does one of them lack
 // its marker.
-func (p *Partition) raiseFloor(floor uint64, log gains) {
+func (p *Partition) endBelow(endedBelow uint64, log gains) {
 	ts := &p.transactions
-	if floor <= ts.floor || floor > math.MaxInt64 {
+	if endedBelow <= ts.endedBelow || endedBelow > math.MaxInt64 {
 		return
 	}
-	ts.floor = floor
+	ts.endedBelow = endedBelow
 	// One that gets its marker only now stays until the next time: a truncation may remove that.
-	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < floor && !t.isOpen() })
+	maps.DeleteFunc(ts.byProducer, func(_ int64, t *partitionTransaction) bool { return t.Number < endedBelow && !t.isOpen() })
 	for _, t := range slices.Clone(ts.open) {
-		if t.Number < floor {
+		if t.Number < endedBelow {
 			p.writeMarker(t, partlog.Abort, log)
 		}
 	}
@@ -213,11 +213,11 @@ func (p *Partition) StableOffset() int64 {
 func (p *Partition) HadTransactions() bool { return p.transactions.written }
 
 // HasEnded reports whether the partition has been told the end of a transaction.
-func (p *Partition) HasEnded(t Transaction) bool { return p.transactions.hasEnded(t) }
+func (p *Partition) HasEnded(t partlog.Transaction) bool { return p.transactions.hasEnded(t) }
 
 // OpenTransaction is one with records in a partition, and no marker.
 type OpenTransaction struct {
-	Transaction
+	partlog.Transaction
 	Client int64 // the producer id that its client has
 	First  int64 // the offset of its first record
 }

@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"lockstep/fsm/codec"
+)
 
 // RefusedBatch says that a producer was told that a batch will never be taken. Some clients go on
 // with the next sequence then. If the batch was the producer's first for the partition, it may begin
@@ -73,10 +77,10 @@ func (g *Group) hasLateStarts() bool {
 // appendLateStarts writes their count, and each producer, epoch and sequence; nothing if there is none.
 func (p *Partition) appendLateStarts(b []byte) []byte {
 	if len(p.lateStarts) > 0 {
-		b = appendNumbers(b, int64(len(p.lateStarts)))
+		b = codec.AppendNumbers(b, int64(len(p.lateStarts)))
 	}
 	for _, s := range p.lateStarts {
-		b = appendNumbers(b, s.producer, int64(s.epoch), int64(s.sequence))
+		b = codec.AppendNumbers(b, s.producer, int64(s.epoch), int64(s.sequence))
 	}
 	return b
 }

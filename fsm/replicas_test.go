@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
@@ -244,16 +245,16 @@ func (g *generator) offsetsCommand(topic uint64) Command {
 	case 8, 11:
 		return g.accessCommand(numbered(0, 10)[g.rnd.Intn(10)])
 	case 0, 4, 9:
-		return Control(KindDeleteGroup, DeleteGroup{Group: []byte(name), Slot: slot, Epoch: epoch})
+		return Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Slot: slot, Epoch: epoch})
 	case 1, 5, 10:
-		return Control(KindDeleteOffsets, DeleteOffsets{Group: []byte(name), Slot: slot, Epoch: epoch, Partitions: []TP{tp}})
+		return Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte(name), Slot: slot, Epoch: epoch, Partitions: []TP{tp}})
 	case 2:
-		return Control(KindTouchGroups, TouchGroups{Groups: [][]byte{[]byte(name)}})
+		return Control(KindTouchGroups, consumers.TouchGroups{Groups: [][]byte{[]byte(name)}})
 	case 3:
-		return Control(KindExpireOffsets, ExpireOffsets{RetentionMs: g.rnd.Int63n(200_000)})
+		return Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: g.rnd.Int63n(200_000)})
 	}
-	return CommitCommand([]OffsetCommit{{Group: name, Slot: slot, Epoch: epoch, Member: g.rnd.Intn(2) == 0, RetentionMs: -1,
-		Offsets: []OffsetToCommit{{tp, g.rnd.Int63n(100), "", 0}, {TP{topic, 0}, g.rnd.Int63n(100), "m", 0}}}})
+	return CommitCommand([]consumers.OffsetCommit{{Group: name, Slot: slot, Epoch: epoch, Member: g.rnd.Intn(2) == 0, RetentionMs: -1,
+		Offsets: []consumers.OffsetToCommit{{tp, g.rnd.Int63n(100), "", 0}, {TP{topic, 0}, g.rnd.Int63n(100), "m", 0}}}})
 }
 
 func (g *generator) accessCommand(acl kafkawire.ACL) Command {

@@ -5,32 +5,14 @@ package fsm
 func (g *Group) Size() (all, consumerGroups int) {
 	all = 256
 	if c := g.Catalog; c != nil {
-		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)) + c.Transactions.nameBytes + 64*len(c.Transactions.byName)
+		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)) + c.Transactions.Size()
 		for _, t := range c.Topics {
 			all += 256 + len(t.Name) + 4*len(t.Groups)
 		}
-		for name, consumers := range c.ConsumerGroups {
-			consumerGroups += len(name) + consumers.size()
-		}
+		consumerGroups = c.Consumers.Size()
 	}
 	for _, p := range g.Partitions {
 		all += 128 + 16*len(p.HashPoints) + 24*len(p.Spans) + 48*len(p.producers)
 	}
 	return all + consumerGroups, consumerGroups
-}
-
-func (g *ConsumerGroup) size() int {
-	n := 64
-	for _, o := range g.Offsets {
-		n += 48 + len(o.Metadata)
-	}
-	if g.Generation != nil {
-		n += len(g.Generation.roster) + len(g.Generation.assignments)
-	}
-	if g.Members != nil {
-		for id, m := range g.Members.members {
-			n += 8 + len(id) + len(m)
-		}
-	}
-	return n
 }

@@ -24,9 +24,9 @@ import (
 //	count     topics, sorted by id: the newest Open as JSON
 //	count     partitions, sorted: see statepartition.go; each followed by its spans: see spans.go
 //	byte      1 if the catalog follows (group 0): the catalog as JSON, then
-//	          consumer groups: see offsetscodec.go (from version 2 on)
+//	          consumer groups: see consumers/offsetscodec.go (from version 2 on)
 //	          ACLs, quotas and users: see access/codec.go (from version 3 on)
-//	          transactions: see transactionscodec.go (from version 11 on)
+//	          transactions: see txnids/codec.go (from version 11 on)
 //	4 bytes   CRC-32C of everything before, little-endian
 //
 // A state has one encoding. It contains no records: its size depends on the number of
@@ -74,11 +74,11 @@ func (g *Group) Encode() []byte {
 	b = binary.AppendUvarint(b, g.PartitionsVersion)
 	b = binary.AppendUvarint(b, uint64(g.Recovery))
 	if version >= spansStateVersion {
-		b = append(b, flag(g.KeepsSpans))
+		b = append(b, codec.Flag(g.KeepsSpans))
 	}
 	b = binary.AppendUvarint(b, uint64(len(g.Topics)))
 	for _, id := range slices.Sorted(maps.Keys(g.Topics)) {
-		b = appendBytes(b, mustJSON(g.Topics[id]))
+		b = codec.AppendBytes(b, mustJSON(g.Topics[id]))
 	}
 	b = binary.AppendUvarint(b, uint64(len(g.Partitions)))
 	for _, tp := range slices.SortedFunc(maps.Keys(g.Partitions), TP.Compare) {
@@ -90,11 +90,11 @@ func (g *Group) Encode() []byte {
 	if g.Catalog == nil {
 		b = append(b, 0)
 	} else {
-		b = appendBytes(append(b, 1), mustJSON(g.Catalog.state()))
-		b = g.Catalog.appendConsumers(b)
+		b = codec.AppendBytes(append(b, 1), mustJSON(g.Catalog.state()))
+		b = g.Catalog.Consumers.AppendTo(b, g.Catalog.consumersEnv(g.ClockMs))
 		b = g.Catalog.Access.AppendTo(b, g.Catalog.FeatureLevel >= IdentityLevel)
 		if g.Catalog.FeatureLevel >= TransactionLevel {
-			b = g.Catalog.appendTransactions(b)
+			b = g.Catalog.Transactions.AppendTo(b, g.transactionsEnv())
 		}
 	}
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
@@ -174,7 +174,7 @@ func (g *Group) decodeTopics(r *stateReader) {
 
 func (g *Group) decodePartitions(r *stateReader) {
 	var last *Partition
-	held := make(map[uint64]struct{})
+	withPartitions := make(map[uint64]struct{})
 	for range r.Each("partitions", minPartitionSize) {
 		p := r.partition(g.ClockMs)
 		if g.KeepsSpans {
@@ -187,11 +187,11 @@ func (g *Group) decodePartitions(r *stateReader) {
 			r.Fail("partition %s belongs to no open topic", p.TP)
 		}
 		last = p
-		held[p.TP.Topic] = struct{}{}
+		withPartitions[p.TP.Topic] = struct{}{}
 		g.Partitions[p.TP] = p
 	}
-	if len(held) != len(g.Topics) {
-		r.Fail("%d open topics, but partitions of %d", len(g.Topics), len(held))
+	if len(withPartitions) != len(g.Topics) {
+		r.Fail("%d open topics, but partitions of %d", len(g.Topics), len(withPartitions))
 	}
 }
 
@@ -207,13 +207,13 @@ func (g *Group) decodeCatalog(r *stateReader, version byte) {
 			g.Catalog = s.catalog(r)
 		}
 		if r.Err == nil && version >= offsetsStateVersion {
-			r.consumers(g.Catalog, g.ClockMs)
+			g.Catalog.Consumers.Read(&r.Reader, g.Catalog.consumersEnv(g.ClockMs))
 		}
 		if r.Err == nil && version >= accessStateVersion {
 			g.Catalog.Access = access.Read(&r.Reader, g.Catalog.FeatureLevel >= IdentityLevel)
 		}
 		if r.Err == nil && g.Catalog.FeatureLevel >= TransactionLevel {
-			r.catalogTransactions(g)
+			g.Catalog.Transactions.Read(&r.Reader, g.transactionsEnv())
 		}
 	}
 }
@@ -236,7 +236,7 @@ type catalogState struct {
 	FeatureLevel     int               `json:"feature_level,omitempty"`
 	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
 	HashKey          string            `json:"hash_key,omitempty"`
-	Survey           Survey            `json:"survey,omitzero"`
+	Adoption         Adoption          `json:"survey,omitzero"`
 	Defaults         Defaults          `json:"defaults,omitzero"`
 }
 
@@ -253,7 +253,7 @@ func (c *Catalog) state() *catalogState {
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
 		HashKey:          c.HashKey,
-		Survey:           c.Survey,
+		Adoption:         c.Adoption,
 		Defaults:         c.Defaults,
 	}
 	for slot, number := range c.proposalNumbers {
@@ -304,7 +304,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > MaxDeletedNames {
 		r.Fail("%d names of deleted topics", len(c.deletedNames))
 	}
-	c.FeatureLevel, c.TopicSeed, c.Survey, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Survey, s.Defaults
+	c.FeatureLevel, c.TopicSeed, c.Adoption, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Adoption, s.Defaults
 	if c.HashKey = s.HashKey; c.HashKey != "" && c.FeatureLevel < MajorityLevel {
 		r.Fail("a key for hashes at feature level %d", c.FeatureLevel)
 	}

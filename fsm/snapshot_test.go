@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/quick"
 
+	"lockstep/fsm/codec"
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
@@ -66,9 +68,9 @@ func fullState(t testing.TB) *Group {
 	m.Partitions[testTP].forgotProducers = true
 	m.applyOne(Control(KindAssignCoordinators, AssignCoordinators{Slots: []SlotAssignment{{Slot: 7, Node: 3}}}))
 	epoch := m.Catalog.Coordinators[7].Epoch
-	m.entry(1000, CommitCommand([]OffsetCommit{
-		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []OffsetToCommit{{TP{2, 0}, 8, "note", 0}, {TP{2, 1}, -1, "", 0}}},
-		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []OffsetToCommit{{TP{2, 1}, 1 << 40, "", 0}}},
+	m.entry(1000, CommitCommand([]consumers.OffsetCommit{
+		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{2, 0}, 8, "note", 0}, {TP{2, 1}, -1, "", 0}}},
+		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []consumers.OffsetToCommit{{TP{2, 1}, 1 << 40, "", 0}}},
 	}))
 	m.entry(1000)
 	m.applyOne(Control(KindCreateACLs, CreateACLs{ACLs: []kafkawire.ACL{anACL("kept"), {Resource: 4, Name: "kafka-cluster", Pattern: 3, Principal: "User:CN=x,O=y", Host: "10.0.0.1", Operation: 7, Permission: 2}}}))
@@ -122,7 +124,7 @@ func TestOlderStatesAreRead(t *testing.T) {
 			t.Fatalf("%s: %v", file, err)
 		}
 		c := g.Catalog
-		if c.TopicByName("kept") == nil || len(c.ConsumerGroups) != groups || len(g.Partitions) != 2 || len(c.Access.ACLs)+len(c.Access.Quotas) != 0 {
+		if c.TopicByName("kept") == nil || len(c.Consumers.Groups) != groups || len(g.Partitions) != 2 || len(c.Access.ACLs)+len(c.Access.Quotas) != 0 {
 			t.Errorf("%s: %s", file, dump(g))
 		}
 		reload(t, g)
@@ -226,15 +228,15 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		"topic under another id":         func(g *Group, _ *Partition) { g.Catalog.Topics[2].ID = 1; g.Catalog.Topics[1] = g.Catalog.Topics[2] },
 		"unsorted nodes":                 func(g *Group, _ *Partition) { g.Catalog.Nodes[0] = &CatalogNode{ID: 3} },
 		"negative recovery number":       func(g *Group, _ *Partition) { g.Recovery = -1 },
-		"consumer group without offsets": func(g *Group, _ *Partition) { clear(g.Catalog.ConsumerGroups["group-a"].Offsets) },
+		"consumer group without offsets": func(g *Group, _ *Partition) { clear(g.Catalog.Consumers.Groups["group-a"].Offsets) },
 		"offset of an unknown topic": func(g *Group, _ *Partition) {
-			g.Catalog.ConsumerGroups["group-a"].Offsets[TP{9, 0}] = CommittedOffset{}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{9, 0}] = consumers.CommittedOffset{}
 		},
 		"offset of an unknown partition": func(g *Group, _ *Partition) {
-			g.Catalog.ConsumerGroups["group-a"].Offsets[TP{2, 2}] = CommittedOffset{}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 2}] = consumers.CommittedOffset{}
 		},
 		"commit in the future": func(g *Group, _ *Partition) {
-			g.Catalog.ConsumerGroups["group-a"].Offsets[TP{2, 0}] = CommittedOffset{CommitMs: g.ClockMs + 1}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 0}] = consumers.CommittedOffset{CommitMs: g.ClockMs + 1}
 		},
 		"ACL with a future revision": func(g *Group, _ *Partition) { g.Catalog.Access.Revision-- },
 		"two ACLs with one revision": func(g *Group, _ *Partition) { g.Catalog.Access.ACLs[anACL("c")] = Rule{Revision: 1} },
@@ -242,9 +244,9 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		"quota that is not a number": func(g *Group, _ *Partition) {
 			g.Catalog.Access.Quotas[aQuota("c")] = Rule{Revision: 1, Value: math.NaN()}
 		},
-		"members in the future": func(g *Group, _ *Partition) { g.Catalog.ConsumerGroups["group-a"].LastMemberMs = g.ClockMs + 1 },
+		"members in the future": func(g *Group, _ *Partition) { g.Catalog.Consumers.Groups["group-a"].LastMemberMs = g.ClockMs + 1 },
 		"too much metadata": func(g *Group, _ *Partition) {
-			g.Catalog.ConsumerGroups["group-a"].Offsets[TP{2, 0}] = CommittedOffset{Metadata: strings.Repeat("x", MaxOffsetMetadata+1)}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 0}] = consumers.CommittedOffset{Metadata: strings.Repeat("x", consumers.MaxOffsetMetadata+1)}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -278,7 +280,7 @@ func checkDecode(t *testing.T, raw []byte) *Group {
 func TestCountsAreCheckedBeforeMemoryIsTaken(t *testing.T) {
 	head := []byte{'L', 'S', 'G', StateVersion, 1, 0, 0, 0, 0, 0, 0}
 	huge := binary.AppendUvarint(nil, 1<<40)
-	open := appendBytes([]byte{1}, mustJSON(&Open{Topic: 1, Name: "t"}))
+	open := codec.AppendBytes([]byte{1}, mustJSON(&Open{Topic: 1, Name: "t"}))
 	partition := []byte{1, 0, 1, 't', 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0}
 	for name, body := range map[string][]byte{
 		"topics":      huge,

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"lockstep/fsm/codec"
 	"lockstep/fsm/partlog"
 )
 
@@ -142,10 +143,10 @@ func (p *Partition) truncateSpans() {
 const minSpanSize = 7
 
 func (p *Partition) appendSpans(b []byte, nowMs int64) []byte {
-	b = appendNumbers(b, int64(len(p.Spans)))
+	b = codec.AppendNumbers(b, int64(len(p.Spans)))
 	from := p.LogStart
 	for _, s := range p.Spans {
-		b = appendNumbers(b, s.End-from, int64(flag(s.Unread)), s.Bytes, s.FirstMs, s.NewestMs-s.FirstMs, nowMs-s.BeganMs, s.UntimedMs)
+		b = codec.AppendNumbers(b, s.End-from, int64(codec.Flag(s.Unread)), s.Bytes, s.FirstMs, s.NewestMs-s.FirstMs, nowMs-s.BeganMs, s.UntimedMs)
 		from = s.End
 	}
 	return b

@@ -5,23 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 )
 
 // offset returns what a consumer group has committed, with a question mark if that is unstable.
 func (l *ledger) offset(group string, tp TP) (s string) {
-	if g := l.Catalog.ConsumerGroups[group]; g != nil {
+	if g := l.Catalog.Consumers.Groups[group]; g != nil {
 		if o, ok := g.Offsets[tp]; ok {
 			s = fmt.Sprint(o.Offset)
 		}
 	}
-	if slices.Contains(slices.Collect(l.ids().Unstable(group)), tp) {
+	if slices.Contains(slices.Collect(l.Catalog.Consumers.Unstable(group)), tp) {
 		s += "?"
 	}
 	return s
@@ -43,7 +46,7 @@ func (l *ledger) staging(id string, offset int64) caller {
 }
 
 func plainCommit(group string, tp TP, offset int64) Command {
-	return CommitCommand([]OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []OffsetToCommit{{tp, offset, "", 0}}}})
+	return CommitCommand([]consumers.OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{tp, offset, "", 0}}}})
 }
 
 func TestStagedOffsets(t *testing.T) {
@@ -54,7 +57,7 @@ func TestStagedOffsets(t *testing.T) {
 	l.is("without the consumer group", p.stage("g", inOrders, 1), kerr.InvalidTxnState)
 	p.addGroup("g")
 	l.is("an unknown partition", p.stage("g", TP{9, 0}, 1), kerr.UnknownTopicOrPartition)
-	l.is("judged in another term", l.step((&StageOffsets{p.Requester, ledgerTerm - 1, "g", []OffsetToCommit{{TP: inOrders}}}).Command()).Transaction.Code, kerr.NotCoordinator)
+	l.is("judged in another term", l.step(Binary(&txnids.StageOffsets{p.Requester, ledgerTerm - 1, "g", []consumers.OffsetToCommit{{TP: inOrders}}})).Transaction.Code, kerr.NotCoordinator)
 	l.offsetIs("so far", "")
 	p.stage("g", inOrders, 4)
 	p.stage("g", inOrders, 5)
@@ -96,10 +99,10 @@ func TestDeletionDropsStagedOffsets(t *testing.T) {
 	}{
 		"the topic":          {Control(KindDeleteTopic, DeleteTopic{Topic: 1}), ""},
 		"another topic":      {Control(KindDeleteTopic, DeleteTopic{Topic: 2}), "7"},
-		"the consumer group": {Control(KindDeleteGroup, DeleteGroup{Group: []byte("g"), Epoch: ledgerTerm}), ""},
-		"the offset":         {Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Epoch: ledgerTerm, Partitions: []TP{inOrders}}), ""},
-		"an unread offset":   {Control(KindDeleteOffsets, DeleteOffsets{Group: []byte("g"), Epoch: ledgerTerm, Partitions: []TP{inOrders}, Before: 9}), "7"},
-		"expired offsets":    {Control(KindExpireOffsets, ExpireOffsets{}), "7"},
+		"the consumer group": {Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Epoch: ledgerTerm}), ""},
+		"the offset":         {Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Epoch: ledgerTerm, Partitions: []TP{inOrders}}), ""},
+		"an unread offset":   {Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Epoch: ledgerTerm, Partitions: []TP{inOrders}, Before: 9}), "7"},
+		"expired offsets":    {Control(KindExpireOffsets, consumers.ExpireOffsets{}), "7"},
 	} {
 		l := newLedger(t)
 		p := l.staging("a", 7)
@@ -114,22 +117,22 @@ func TestDeletionDropsStagedOffsets(t *testing.T) {
 
 func TestLimitsOfATransaction(t *testing.T) {
 	l := newLedger(t)
-	p, add := l.producer("a"), AddToTransaction{}
-	for i := range MaxTransactionGroups {
+	p, add := l.producer("a"), txnids.AddToTransaction{}
+	for i := range txnids.MaxTransactionGroups {
 		add.Groups = append(add.Groups, fmt.Sprint(i))
 	}
-	l.is("a long name", p.addGroup(strings.Repeat("g", MaxGroupID+1)), kerr.InvalidRequest)
+	l.is("a long name", p.addGroup(strings.Repeat("g", consumers.MaxGroupID+1)), kerr.InvalidRequest)
 	add.Requester = p.Requester
-	l.is("the most consumer groups", l.step(add.Command()).Transaction.Code, nil)
+	l.is("the most consumer groups", l.step(Binary(&add)).Transaction.Code, nil)
 	l.is("one of them", p.addGroup("7"), nil)
 	l.is("one more", p.addGroup("g"), kerr.InvalidRequest)
-	for _, id := range []string{"", strings.Repeat("a", MaxTransactionalID+1)} {
+	for _, id := range []string{"", strings.Repeat("a", txnids.MaxTransactionalID+1)} {
 		l.is("an invalid id", new(l.caller(id)).init(), kerr.InvalidRequest)
 	}
 }
 
 // Random requests of producers, their zombies and their left connections. Whatever happens, a transaction
-// keeps its outcome and its identity, the floor is right, and the offset is the last one that was sent
+// keeps its outcome and its identity, EndedBelow is right, and the offset is the last one that was sent
 // among those that were committed.
 func TestRandomTransactionalIDs(t *testing.T) {
 	for seed := range uint64(12) {
@@ -138,7 +141,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 		callers := make(map[string][]caller) // the newest last
 		outcomes, writers, staged := make(map[uint64]partlog.Outcome), make(map[partlog.Writer]uint64), make(map[uint64]int64)
 		var committed int64
-		var floor uint64
+		var endedBelow uint64
 		for step := range int64(400) {
 			id := string("aaabbbcccd"[r.IntN(10)])
 			if len(callers[id]) == 0 || r.IntN(25) == 0 {
@@ -149,7 +152,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				p = &callers[id][r.IntN(len(callers[id]))]
 			}
 			switch n, known := r.IntN(40), p.known(); {
-			case known != nil && known.State == TransactionEnding && n < 30:
+			case known != nil && known.State == txnids.TransactionEnding && n < 30:
 				p.complete()
 			case n < 2 || known == nil || p.ProducerEpoch != known.ProducerEpoch && n < 20:
 				if p.init() == kerr.ProducerFenced.Code {
@@ -177,7 +180,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				committed = step + 1
 			case r.IntN(5) == 0:
 				l.step(Control(KindRecover, Recover{Number: l.Recovery + 1}))
-				l.step(Control(KindSettleTransactions, SettleTransactions{Recovery: l.Recovery}))
+				l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: l.Recovery}))
 			}
 			for id := range l.ids().All() {
 				now := id.Current
@@ -187,15 +190,15 @@ func TestRandomTransactionalIDs(t *testing.T) {
 				if outcomes[now.Number], writers[now.Writer] = id.Outcome, now.Number; id.Outcome == partlog.Commit {
 					committed = max(committed, staged[now.Number])
 				}
-				if id.Unended() && now.Number < l.TransactionFloor() {
-					t.Fatalf("seed %d, step %d: %+v is below the floor", seed, step, id)
+				if id.Unended() && now.Number < l.EndedBelow() {
+					t.Fatalf("seed %d, step %d: %+v is below EndedBelow", seed, step, id)
 				}
 			}
 			got := strings.TrimSuffix(l.offset("g", inOrders), "?")
-			if ids, _ := l.ids().Count(); ids > 3 || l.TransactionFloor() < floor || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
-				t.Fatalf("seed %d, step %d: %d ids, floor %d after %d, offset %q, want %d", seed, step, ids, l.TransactionFloor(), floor, got, committed)
+			if ids, _ := l.ids().Count(); ids > 3 || l.EndedBelow() < endedBelow || got != strings.TrimPrefix(fmt.Sprint(committed), "0") {
+				t.Fatalf("seed %d, step %d: %d ids, endedBelow %d after %d, offset %q, want %d", seed, step, ids, l.EndedBelow(), endedBelow, got, committed)
 			}
-			floor = l.TransactionFloor()
+			endedBelow = l.EndedBelow()
 		}
 		if len(outcomes) < 20 {
 			t.Errorf("seed %d has only %d transactions", seed, len(outcomes))
@@ -207,7 +210,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 func everyTransactionState(t testing.TB) *Group {
 	l := newLedger(t)
 	l.step(Control(KindRecover, Recover{Number: 1}))
-	l.after(70, Control(KindSettleTransactions, SettleTransactions{Recovery: 1, Differences: []string{"torn"}}))
+	l.after(70, Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 1, Differences: []string{"torn"}}))
 	ended := l.staging("ended", 1)
 	ended.decide(true)
 	ended.complete()
@@ -224,9 +227,9 @@ func TestStateWithTransactionalIDs(t *testing.T) {
 func FuzzTransactionalIDs(f *testing.F) {
 	raw := everyTransactionState(f).Encode()
 	f.Add(raw[4:len(raw)-4], []byte{})
-	by := Requester{ID: "empty", ProducerEpoch: ProducerEpoch{ClientProducerBase + 4, 1}, Connection: 9, Accepted: 99}
-	for _, cmd := range []Command{(&InitProducer{by, 5, 6, 7}).Command(), (&AddToTransaction{by, 5, []TP{inOrders}, []string{"g"}}).Command(),
-		(&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{inOrders, 1, "m", 0}}}).Command(), (&DecideTransaction{Requester: by, Commit: true}).Command()} {
+	by := txnids.Requester{ID: "empty", ProducerEpoch: txnids.ProducerEpoch{ClientProducerBase + 4, 1}, Connection: 9, Accepted: 99}
+	for _, cmd := range []Command{Binary(&txnids.InitProducer{by, 5, 6, 7}), Binary(&txnids.AddToTransaction{by, 5, []TP{inOrders}, []string{"g"}}),
+		Binary(&txnids.StageOffsets{by, ledgerTerm, "g", []consumers.OffsetToCommit{{inOrders, 1, "m", 0}}}), Binary(&txnids.DecideTransaction{Requester: by, Commit: true})} {
 		f.Add(raw[4:len(raw)-4], append([]byte{byte(cmd.Kind - KindInitProducer)}, cmd.Body...))
 	}
 	f.Fuzz(func(t *testing.T, state, command []byte) {
@@ -242,10 +245,11 @@ func FuzzTransactionalIDs(f *testing.F) {
 			}
 			return
 		}
-		if a, binary := args.(interface{ Command() Command }); binary && !bytes.Equal(a.Command().Body, cmd.Body) {
-			t.Fatalf("%x comes out as %x", cmd.Body, a.Command().Body)
+		if a, binary := args.(interface{ Body() []byte }); binary && !bytes.Equal(Binary(a).Body, cmd.Body) {
+			t.Fatalf("%x comes out as %x", cmd.Body, Binary(a).Body)
 		}
-		if g != nil && g.Catalog != nil && canGrow(g) && g.Catalog.Transactions.lastNumber&(1<<(counterBits-1)) == 0 && g.Catalog.Transactions.lastStaged < 1<<60 {
+		if g != nil && g.Catalog != nil && canGrow(g) && reflect.ValueOf(g.Catalog.Transactions).Elem().FieldByName("lastNumber").Uint()&(1<<(counterBits-1)) == 0 &&
+			g.Catalog.Consumers.LastStaged < 1<<60 {
 			(&ledger{machine: &machine{t: t, Group: g}}).step(cmd)
 		}
 	})
@@ -258,12 +262,12 @@ func BenchmarkTransactionalIDs(b *testing.B) {
 			g, n := newLedger(b).Group, int64(0)
 			one := func() {
 				n++
-				by := Requester{ID: fmt.Sprint(n), ProducerEpoch: ProducerEpoch{Producer: n}}
-				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{(&InitProducer{by, 1, n, ids}).Command(),
-					(&AddToTransaction{by, 1, []TP{inOrders}, []string{"g"}}).Command(), (&StageOffsets{by, ledgerTerm, "g", []OffsetToCommit{{TP: inOrders}}}).Command(),
-					(&DecideTransaction{Requester: by, Commit: true}).Command(), Control(KindCompleteTransaction, CompleteTransaction{Number: uint64(n)})}))
-				if err != nil || g.TransactionFloor() != uint64(n)+1 {
-					b.Fatal(err, g.TransactionFloor())
+				by := txnids.Requester{ID: fmt.Sprint(n), ProducerEpoch: txnids.ProducerEpoch{Producer: n}}
+				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{Binary(&txnids.InitProducer{by, 1, n, ids}),
+					Binary(&txnids.AddToTransaction{by, 1, []TP{inOrders}, []string{"g"}}), Binary(&txnids.StageOffsets{by, ledgerTerm, "g", []consumers.OffsetToCommit{{TP: inOrders}}}),
+					Binary(&txnids.DecideTransaction{Requester: by, Commit: true}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: uint64(n)})}))
+				if err != nil || g.EndedBelow() != uint64(n)+1 {
+					b.Fatal(err, g.EndedBelow())
 				}
 			}
 			for range ids {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"lockstep/fsm/codec"
 	"lockstep/fsm/partlog"
 )
 
@@ -34,32 +35,32 @@ const (
 )
 
 func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
-	b = appendNumbers(b, int64(p.TP.Topic), int64(uint32(p.TP.Partition)))
-	b = appendBytes(b, []byte(p.Name))
-	b = appendNumbers(b, p.NextOffset, int64(p.Sequence))
+	b = codec.AppendNumbers(b, int64(p.TP.Topic), int64(uint32(p.TP.Partition)))
+	b = codec.AppendBytes(b, []byte(p.Name))
+	b = codec.AppendNumbers(b, p.NextOffset, int64(p.Sequence))
 	b = binary.LittleEndian.AppendUint64(b, p.Hash)
-	b = appendNumbers(b, p.LogStart, int64(p.Epoch), p.EpochStart, int64(p.spacing.doublings), p.spacing.bytesSince, int64(p.truncateIndex))
+	b = codec.AppendNumbers(b, p.LogStart, int64(p.Epoch), p.EpochStart, int64(p.spacing.doublings), p.spacing.bytesSince, int64(p.truncateIndex))
 	l := &p.LastBatch
-	b = appendNumbers(b, int64(l.Count))
+	b = codec.AppendNumbers(b, int64(l.Count))
 	if l.Count > 0 {
-		b = appendNumbers(b, l.Base)
+		b = codec.AppendNumbers(b, l.Base)
 		b = binary.LittleEndian.AppendUint32(b, l.CRC)
-		b = appendNumbers(b, int64(l.Sequence), int64(l.Epoch))
+		b = codec.AppendNumbers(b, int64(l.Sequence), int64(l.Epoch))
 	}
-	b = appendNumbers(b, int64(len(p.HashPoints)))
+	b = codec.AppendNumbers(b, int64(len(p.HashPoints)))
 	before := int64(0)
 	for _, c := range p.HashPoints {
-		b = appendNumbers(b, c.Offset-before)
+		b = codec.AppendNumbers(b, c.Offset-before)
 		b = binary.LittleEndian.AppendUint64(b, c.Hash)
-		b = appendNumbers(b, int64(c.Sequence))
+		b = codec.AppendNumbers(b, int64(c.Sequence))
 		before = c.Offset
 	}
-	flags := flag(p.forgotProducers) | flag(p.expiredBelow > 0)<<1 | flag(len(p.lateStarts) > 0)*lateStartsFlag | flag(p.transactions.any())*transactionsFlag
+	flags := codec.Flag(p.forgotProducers) | codec.Flag(p.expiredBelow > 0)<<1 | codec.Flag(len(p.lateStarts) > 0)*lateStartsFlag | codec.Flag(p.transactions.any())*transactionsFlag
 	if b = append(b, flags); p.expiredBelow > 0 {
 		b = binary.AppendUvarint(b, p.expiredBelow)
 	}
 	b = p.appendTransactions(p.appendLateStarts(b))
-	b = appendNumbers(b, int64(p.recent.Len()))
+	b = codec.AppendNumbers(b, int64(p.recent.Len()))
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		b = e.Value.(*producer).appendTo(b, p.NextOffset, nowMs)
 	}
@@ -67,18 +68,11 @@ func (p *Partition) appendTo(b []byte, nowMs int64) []byte {
 }
 
 func (pr *producer) appendTo(b []byte, end, nowMs int64) []byte {
-	b = appendNumbers(b, pr.id, int64(pr.epoch), int64(pr.lastSeq), nowMs-pr.usedMs, pr.maxDropped+1, int64(len(pr.kept)))
+	b = codec.AppendNumbers(b, pr.id, int64(pr.epoch), int64(pr.lastSeq), nowMs-pr.usedMs, pr.maxDropped+1, int64(len(pr.kept)))
 	for i := len(pr.kept) - 1; i >= 0; i-- {
 		k := &pr.kept[i]
-		b = appendNumbers(b, end-k.offset-int64(k.count), int64(k.count))
+		b = codec.AppendNumbers(b, end-k.offset-int64(k.count), int64(k.count))
 		end = k.offset
-	}
-	return b
-}
-
-func appendNumbers(b []byte, vs ...int64) []byte {
-	for _, v := range vs {
-		b = binary.AppendUvarint(b, uint64(v))
 	}
 	return b
 }

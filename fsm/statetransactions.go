@@ -4,12 +4,13 @@ import (
 	"maps"
 	"slices"
 
+	"lockstep/fsm/codec"
 	"lockstep/fsm/partlog"
 )
 
 // The encoding of a partition's transactions, from version 11 on:
 //
-//	floor, 1 if the log has had a transaction's item
+//	the lowest number that has not ended, 1 if the log has had a transaction's item
 //	broker producer and outcome of the last batch
 //	count of transactions, sorted by broker producer; each:
 //	  number, broker producer, turn, outcome, client's producer id, first offset, offsets up to its
@@ -23,7 +24,7 @@ const (
 )
 
 func (ts *partitionTransactions) any() bool {
-	return ts.floor > 0 || ts.written || len(ts.byProducer) > 0
+	return ts.endedBelow > 0 || ts.written || len(ts.byProducer) > 0
 }
 
 // knowsTransactions reports whether the state has what builds below TransactionLevel cannot read.
@@ -41,21 +42,21 @@ func (p *Partition) appendTransactions(b []byte) []byte {
 	if !ts.any() {
 		return b
 	}
-	b = appendNumbers(b, int64(ts.floor), int64(flag(ts.written)), p.LastBatch.Producer, int64(p.LastBatch.Outcome), int64(len(ts.byProducer)))
+	b = codec.AppendNumbers(b, int64(ts.endedBelow), int64(codec.Flag(ts.written)), p.LastBatch.Producer, int64(p.LastBatch.Outcome), int64(len(ts.byProducer)))
 	for _, producer := range slices.Sorted(maps.Keys(ts.byProducer)) {
 		t := ts.byProducer[producer]
-		b = appendNumbers(t.appendTo(b), int64(t.outcome), t.client, t.first, t.end-t.first, int64(t.records), t.marker+1, int64(flag(t.spoiled)))
+		b = codec.AppendNumbers(t.AppendTo(b), int64(t.outcome), t.client, t.first, t.end-t.first, int64(t.records), t.marker+1, int64(codec.Flag(t.spoiled)))
 	}
 	return b
 }
 
 func (r *stateReader) transactions(p *Partition) {
 	ts, end := &p.transactions, uint64(p.NextOffset)
-	ts.floor, ts.written = uint64(r.Int63("floor of transactions")), r.Number("written transactions", 1) == 1
-	p.LastBatch.Producer, p.LastBatch.Outcome = r.Int63("producer of the last batch"), r.outcome()
+	ts.endedBelow, ts.written = uint64(r.Int63("lowest unended transaction")), r.Number("written transactions", 1) == 1
+	p.LastBatch.Producer, p.LastBatch.Outcome = r.Int63("producer of the last batch"), partlog.ReadOutcome(&r.Reader)
 	last := int64(0)
 	for range r.Each("transactions", minTransactionSize) {
-		t := &partitionTransaction{Transaction: r.transaction(), outcome: r.outcome(), client: r.Int63("producer id")}
+		t := &partitionTransaction{Transaction: partlog.ReadTransaction(&r.Reader), outcome: partlog.ReadOutcome(&r.Reader), client: r.Int63("producer id")}
 		t.first = int64(r.Number("first offset of a transaction", end))
 		t.end = t.first + int64(r.Number("offsets of a transaction", end-uint64(t.first)))
 		t.records, t.marker, t.spoiled = r.Int31("records of a transaction"), int64(r.Number("marker", end))-1, r.Number("spoiled", 1) == 1
@@ -68,8 +69,4 @@ func (r *stateReader) transactions(p *Partition) {
 	if ts.findOpen(); !ts.any() || len(ts.open) > MaxProducers-1 {
 		r.Fail("%s has no transactions behind their flag, or too many", p.TP)
 	}
-}
-
-func (r *stateReader) outcome() partlog.Outcome {
-	return partlog.Outcome(r.Number("outcome", uint64(partlog.Abort)))
 }

@@ -85,7 +85,7 @@ func explore(r rules) (states int, path []string) {
 
 // world is the state of the whole model. It is comparable, and copied for each step.
 type world struct {
-	log, old consumers // the committed state; the previous coordinator's view of it
+	log, old encodedGroups // the committed state; the previous coordinator's view of it
 	term     uint64
 	leader   leader
 	queue    [2]proposal // proposed, not committed yet

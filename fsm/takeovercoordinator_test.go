@@ -3,6 +3,9 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/consumers"
 )
 
 // coordinatorSteps calls do with each possible step of the coordinator.
@@ -129,30 +132,30 @@ func (w *world) propose(p proposal) {
 // commands returns the proposal as commands of the state machine.
 func (p proposal) commands() (cmds []Command) {
 	if p.kind == KindCommitOffsets {
-		return []Command{CommitCommand([]OffsetCommit{{Group: "g", Epoch: int64(p.term), Member: true, RetentionMs: -1,
-			Offsets: []OffsetToCommit{{TP: TP{1, 0}, Offset: p.offset}}}})}
+		return []Command{CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: int64(p.term), Member: true, RetentionMs: -1,
+			Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}, Offset: p.offset}}}})}
 	}
-	begin := BeginGeneration{Term: p.term, Group: "g", Number: p.generation}
-	assign := AssignGeneration{Term: p.term, Group: "g", Number: p.generation}
+	begin := consumers.BeginGeneration{Term: p.term, Group: "g", Number: p.generation}
+	assign := consumers.AssignGeneration{Term: p.term, Group: "g", Number: p.generation}
 	for i := range 2 {
 		if p.members.has(i) {
-			begin.Roster.Members = append(begin.Roster.Members, GroupMember{ID: string(rune('A' + i))})
+			begin.Roster.Members = append(begin.Roster.Members, consumers.GroupMember{ID: string(rune('A' + i))})
 			assign.Assignments = append(assign.Assignments, slices.Repeat([]byte("orders/0"), flagInt(i == p.member)))
 		}
 	}
 	if p.kind == KindBeginGeneration || p.whole {
-		cmds = append(cmds, begin.Command())
+		cmds = append(cmds, Binary(&begin))
 	}
 	if p.kind == KindAssignGeneration {
-		cmds = append(cmds, assign.Command())
+		cmds = append(cmds, Binary(&assign))
 	}
 	return cmds
 }
 
-func flagInt(on bool) int { return int(flag(on)) }
+func flagInt(on bool) int { return int(codec.Flag(on)) }
 
-// consumers is the state machine's encoded consumer group.
-type consumers string
+// encodedGroups is the state machine's encoded consumer group.
+type encodedGroups string
 
 // groupView is the part of it that the model reads.
 type groupView struct {
@@ -164,14 +167,14 @@ type groupView struct {
 }
 
 // machine decodes the state machine, a catalog with one topic.
-func (s consumers) machine() *Group {
+func (s encodedGroups) machine() *Group {
 	g := NewGroup(CatalogGroup)
 	c := g.Catalog
 	c.FeatureLevel = CoordinatorLevel
 	c.Topics[1] = &CatalogTopic{ID: 1, Name: "orders", State: TopicLive, Groups: []uint32{0}, Opened: 1}
 	if s != "" {
 		r := newReader([]byte(s))
-		if r.consumers(c, 0); r.End() != nil {
+		if c.Consumers.Read(&r.Reader, c.consumersEnv(0)); r.End() != nil {
 			panic(r.Err)
 		}
 	}
@@ -179,7 +182,7 @@ func (s consumers) machine() *Group {
 }
 
 // apply commits a proposal and says whether it was accepted.
-func (s *consumers) apply(p proposal, term uint64, r rules) bool {
+func (s *encodedGroups) apply(p proposal, term uint64, r rules) bool {
 	if !r.oneTerm {
 		p.term = term
 	}
@@ -188,13 +191,13 @@ func (s *consumers) apply(p proposal, term uint64, r rules) bool {
 	if err != nil {
 		panic(err)
 	}
-	*s = consumers(g.Catalog.appendConsumers(nil))
+	*s = encodedGroups(g.Catalog.Consumers.AppendTo(nil, g.Catalog.consumersEnv(0)))
 	return !slices.ContainsFunc(results, func(r Result) bool { return r.Verdict == Rejected || r.Codes != nil })
 }
 
-func (s consumers) view() groupView {
+func (s encodedGroups) view() groupView {
 	v := groupView{assigned: true, owner: -1}
-	g := s.machine().Catalog.ConsumerGroups["g"]
+	g := s.machine().Catalog.Consumers.Groups["g"]
 	if g == nil {
 		return v
 	}

@@ -4,56 +4,39 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/kafkawire"
 )
 
 // TransactionLevel is the feature level with transactions.
 const TransactionLevel = 7
 
-// Transaction names one transaction in every group.
-type Transaction struct {
-	// Number is given by the catalog, from 1 on. A later transaction has a higher one.
-	Number uint64 `json:"number"`
-	partlog.Writer
-}
-
-func (t Transaction) valid() bool {
-	return t.Number > 0 && t.Number <= math.MaxInt64 && t.Writer.Valid()
-}
-
 // EndTransaction brings the catalog's decision to a group. It takes one offset in each partition where
 // the transaction has records and no marker. Given twice it changes nothing, and names the same markers.
 type EndTransaction struct {
-	Transaction
+	partlog.Transaction
 	Outcome    partlog.Outcome `json:"outcome"`
 	Partitions []TP            `json:"partitions"` // of this group; one that is not open is passed over
-	// Floor is the lowest number that has not ended in the catalog. These partitions forget the
+	// EndedBelow is the lowest number that has not ended in the catalog. These partitions forget the
 	// transactions below it, and take no more batches of them.
-	Floor uint64 `json:"floor"`
+	EndedBelow uint64 `json:"floor"`
 }
 
-// RaiseTransactionFloor gives every partition of a group the floor. It is for the time after a
-// recovery: what is still open below the floor, the catalog no longer knows, so it is aborted.
-type RaiseTransactionFloor struct {
-	Floor uint64 `json:"floor"`
+// EndTransactionsBelow gives every partition of a group the catalog's EndedBelow. It is for the time after a
+// recovery: what is still open below that number, the catalog no longer knows, so it is aborted.
+type EndTransactionsBelow struct {
+	Number uint64 `json:"floor"`
 }
 
 // TransactionResult is what a command about transactions answers beside its verdict.
 type TransactionResult struct {
-	Markers []MarkerAt // KindEndTransaction: also those that it had appended before
-
-	// Of the catalog's commands.
-	Code          int16   // Kafka's, for the client
-	Codes         []int16 // KindStageOffsets: for each offset, if Code is 0
-	ProducerEpoch         // KindInitProducer, and a KindDecideTransaction that raises
-	Forgotten     int     // transactional ids
-	Changed       bool    // a decision, or a step of the coordinator, was no repeat
+	Markers       []MarkerAt // KindEndTransaction: also those that it had appended before
+	txnids.Result            // of the catalog's commands
 }
 
 // MarkerAt says where a transaction's marker is. Only a recovery can make its outcome differ from
@@ -66,26 +49,14 @@ type MarkerAt struct {
 
 // AppendInTransactionCommand is AppendCommand for a transaction's batch. Its body has the partition,
 // the transaction's number, broker producer and turn as uvarints, and then the batch.
-func AppendInTransactionCommand(tp TP, t Transaction, batch []byte) Command {
-	body := t.appendTo(appendTP(make([]byte, 0, 4*binary.MaxVarintLen64), tp))
+func AppendInTransactionCommand(tp TP, t partlog.Transaction, batch []byte) Command {
+	body := t.AppendTo(tp.AppendTo(make([]byte, 0, 4*binary.MaxVarintLen64)))
 	return Command{Kind: KindAppendInTransaction, Body: body, batch: batch}
-}
-
-func (t Transaction) appendTo(b []byte) []byte {
-	return appendNumbers(b, int64(t.Number), t.Producer, int64(t.Turn))
-}
-
-func (r *stateReader) transaction() Transaction {
-	t := Transaction{uint64(r.Int63("transaction")), partlog.Writer{Producer: r.Int63("broker producer"), Turn: r.Int15("turn")}}
-	if !t.valid() {
-		r.Fail("no catalog gives out transaction %+v", t)
-	}
-	return t
 }
 
 type appendInTransactionArgs struct {
 	appendArgs
-	Transaction
+	partlog.Transaction
 }
 
 func decodeAppendInTransaction(body []byte) (any, error) {
@@ -94,7 +65,7 @@ func decodeAppendInTransaction(body []byte) (any, error) {
 		return nil, fmt.Errorf("append in a transaction: %w", err)
 	}
 	r := newReader(body)
-	t := r.transaction()
+	t := partlog.ReadTransaction(&r.Reader)
 	batch, rest, err := kafkawire.ParseBatch(r.Rest)
 	if r.Err != nil || err != nil || len(rest) != 0 {
 		return nil, fmt.Errorf("append to %s in a transaction: %d bytes: %w", tp, len(body), ErrCorruptEntry)
@@ -109,9 +80,9 @@ func (g *Group) applyInPartitions(args any, log gains) (Result, bool) {
 		return g.appendInTransaction(a, log), true
 	case *EndTransaction:
 		return g.endTransaction(a, log), true
-	case *RaiseTransactionFloor:
+	case *EndTransactionsBelow:
 		for _, tp := range slices.SortedFunc(maps.Keys(g.Partitions), TP.Compare) {
-			g.Partitions[tp].raiseFloor(a.Floor, log)
+			g.Partitions[tp].endBelow(a.Number, log)
 		}
 		return Result{}, true
 	}
@@ -146,8 +117,8 @@ func (g *Group) appendInTransaction(a *appendInTransactionArgs, log gains) Resul
 }
 
 func (g *Group) endTransaction(a *EndTransaction, log gains) Result {
-	if !a.valid() || a.Outcome != partlog.Commit && a.Outcome != partlog.Abort || a.Floor > a.Number {
-		return rejected(kerr.InvalidRequest.Code, "an end names a transaction at or above its floor, and commits or aborts it")
+	if !a.Valid() || a.Outcome != partlog.Commit && a.Outcome != partlog.Abort || a.EndedBelow > a.Number {
+		return rejected(kerr.InvalidRequest.Code, "an end names a transaction that has not ended, and commits or aborts it")
 	}
 	ended := new(TransactionResult)
 	for _, tp := range a.Partitions {
@@ -155,7 +126,7 @@ func (g *Group) endTransaction(a *EndTransaction, log gains) Result {
 		if !ok {
 			continue
 		}
-		p.raiseFloor(a.Floor, log)
+		p.endBelow(a.EndedBelow, log)
 		if t := p.end(a.Transaction, a.Outcome, log); t != nil && t.marker >= 0 {
 			ended.Markers = append(ended.Markers, MarkerAt{tp, t.marker, t.outcome})
 		}

@@ -11,19 +11,19 @@ import (
 	"lockstep/fsm/partlog"
 )
 
-func turnOf(producer uint64, turn int16, number uint64) Transaction {
-	t := Transaction{Number: number, Writer: partlog.NewWriter(producer)}
+func turnOf(producer uint64, turn int16, number uint64) partlog.Transaction {
+	t := partlog.Transaction{Number: number, Writer: partlog.NewWriter(producer)}
 	t.Turn = turn
 	return t
 }
 
-func inTransaction(t Transaction, s batchSpec) Command {
+func inTransaction(t partlog.Transaction, s batchSpec) Command {
 	s.mutate = func(b []byte) { b[22] |= 0x10 }
 	return AppendInTransactionCommand(testTP, t, makeBatch(s))
 }
 
-func endOf(t Transaction, o partlog.Outcome, floor uint64) Command {
-	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, Floor: floor})
+func endOf(t partlog.Transaction, o partlog.Outcome, endedBelow uint64) Command {
+	return Control(KindEndTransaction, EndTransaction{Transaction: t, Outcome: o, Partitions: []TP{{Topic: 99}, testTP}, EndedBelow: endedBelow})
 }
 
 func (m *machine) expectMarkers(cmd Command, want ...MarkerAt) Result {
@@ -60,7 +60,7 @@ func TestEndedTransactionStaysEnded(t *testing.T) {
 	m.expectMarkers(endOf(empty, partlog.Abort, 2))
 	m.expectRejected("after an end without records", inTransaction(empty, late), kerr.InvalidTxnState.Code)
 	m.expectMarkers(endOf(third, partlog.Abort, 3))
-	m.expectRejected("below the floor", inTransaction(empty, late), kerr.InvalidTxnState.Code)
+	m.expectRejected("below EndedBelow", inTransaction(empty, late), kerr.InvalidTxnState.Code)
 	m.expectRejected("not transactional", AppendInTransactionCommand(testTP, turnOf(4, 0, 4), makeBatch(late)), kerr.InvalidRecord.Code)
 	if p := m.Partitions[testTP]; p.NextOffset != 6 || p.Sequence != 2 || len(p.transactions.byProducer) != 1 {
 		t.Errorf("%s remembers %d transactions", dumpPartition(p), len(p.transactions.byProducer))
@@ -77,8 +77,8 @@ func TestTruncationKeepsTheOutcome(t *testing.T) {
 	if stable := m.Partitions[testTP].StableOffset(); stable != 0 {
 		t.Errorf("without its marker the stable offset is %d", stable)
 	}
-	if r := m.applyOne(Control(KindRaiseTransactionFloor, RaiseTransactionFloor{Floor: 2})); m.item(r).Outcome != partlog.Commit {
-		t.Errorf("the floor appended %+v", m.item(r))
+	if r := m.applyOne(Control(KindEndTransactionsBelow, EndTransactionsBelow{Number: 2})); m.item(r).Outcome != partlog.Commit {
+		t.Errorf("EndedBelow appended %+v", m.item(r))
 	}
 }
 
@@ -130,10 +130,10 @@ type transactionModel struct {
 	safe    int // items that a broker has, so that no truncation removes them
 	numbers uint64
 	clients [4]struct {
-		txn     Transaction
+		txn     partlog.Transaction
 		outcome partlog.Outcome
 	}
-	ended []Transaction
+	ended []partlog.Transaction
 }
 
 // records counts those in the log that match.
@@ -177,14 +177,14 @@ func (m *transactionModel) run(cmd Command) Result {
 	return a.Answers[0]
 }
 
-func (m *transactionModel) floor() uint64 {
-	floor := m.numbers + 1
+func (m *transactionModel) endedBelow() uint64 {
+	endedBelow := m.numbers + 1
 	for _, c := range m.clients {
 		if c.txn.Number != 0 && !slices.Contains(m.ended, c.txn) {
-			floor = min(floor, c.txn.Number)
+			endedBelow = min(endedBelow, c.txn.Number)
 		}
 	}
-	return floor
+	return endedBelow
 }
 
 func (m *transactionModel) step() {
@@ -206,7 +206,7 @@ func (m *transactionModel) step() {
 		if c.outcome == partlog.Undecided {
 			c.outcome = partlog.Commit + partlog.Outcome(m.rand.IntN(2))
 		}
-		if m.run(endOf(c.txn, c.outcome, m.floor())); n < 13 { // it is answered
+		if m.run(endOf(c.txn, c.outcome, m.endedBelow())); n < 13 { // it is answered
 			m.safe, m.ended = len(m.log), append(m.ended, c.txn)
 		}
 	case n < 17 && len(m.ended) > 0:
@@ -214,7 +214,7 @@ func (m *transactionModel) step() {
 		if r := m.run(inTransaction(late, next)); r.Verdict != Rejected {
 			m.t.Fatalf("a late batch: %+v", r)
 		}
-		m.run(endOf(late, partlog.Abort, min(m.floor(), late.Number)))
+		m.run(endOf(late, partlog.Abort, min(m.endedBelow(), late.Number)))
 	case len(m.log) > m.safe:
 		m.safe = max(m.safe, len(m.log)-keptBatches)
 		at := m.safe + m.rand.IntN(len(m.log)-m.safe)
@@ -255,7 +255,7 @@ func TestTransactionsAgainstTheirLog(t *testing.T) {
 // Whatever a command's body is, the state can be written and read again.
 func FuzzTransactionCommands(f *testing.F) {
 	for _, cmd := range []Command{inTransaction(turnOf(1, 1, 2), batchSpec{pid: 100, seq: 1}), endOf(turnOf(1, 0, 1), partlog.Commit, 1),
-		Control(KindRaiseTransactionFloor, RaiseTransactionFloor{Floor: 2})} {
+		Control(KindEndTransactionsBelow, EndTransactionsBelow{Number: 2})} {
 		f.Add(byte(cmd.Kind-KindAppendInTransaction), slices.Concat(cmd.Body, cmd.batch))
 	}
 	f.Fuzz(func(t *testing.T, kind byte, body []byte) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 )
 
 func TestLifeOfATransaction(t *testing.T) {
@@ -27,11 +28,11 @@ func TestLifeOfATransaction(t *testing.T) {
 	if got := p.known().Partitions; !slices.Equal(got, []TP{inOrders, inPayments}) || first.Writer != partlog.NewWriter(uint64(seedA)+1) {
 		t.Fatalf("partitions %v of %+v", got, first)
 	}
-	verify := func(p ProducerEpoch, tp TP) int16 { _, code := l.ids().Verify("a", p, tp); return code }
+	verify := func(p txnids.ProducerEpoch, tp TP) int16 { _, code := l.ids().Verify("a", p, tp); return code }
 	l.is("a batch", verify(p.ProducerEpoch, inOrders), nil)
 	l.is("a batch for another partition", verify(p.ProducerEpoch, TP{1, 1}), kerr.InvalidTxnState)
-	l.is("a batch of another epoch", verify(ProducerEpoch{p.Producer, 1}, inOrders), kerr.InvalidProducerEpoch)
-	l.is("a batch of another producer", verify(ProducerEpoch{p.Producer + 1, 0}, inOrders), kerr.InvalidProducerIDMapping)
+	l.is("a batch of another epoch", verify(txnids.ProducerEpoch{p.Producer, 1}, inOrders), kerr.InvalidProducerEpoch)
+	l.is("a batch of another producer", verify(txnids.ProducerEpoch{p.Producer + 1, 0}, inOrders), kerr.InvalidProducerIDMapping)
 
 	l.is("commit", p.decide(true), nil)
 	l.is("a batch after the decision", verify(p.ProducerEpoch, inOrders), kerr.InvalidTxnState)
@@ -43,12 +44,12 @@ func TestLifeOfATransaction(t *testing.T) {
 		p.complete()
 	}
 	l.is("the next one", p.add(inOrders), nil)
-	if next := p.known(); next.Current != (Transaction{2, partlog.Writer{Producer: first.Producer, Turn: 1}}) || len(next.Partitions) != 1 {
+	if next := p.known(); next.Current != (partlog.Transaction{2, partlog.Writer{Producer: first.Producer, Turn: 1}}) || len(next.Partitions) != 1 {
 		t.Errorf("%+v follows %+v", next, first)
 	}
-	for _, late := range []Command{Control(KindAbortTransaction, AbortTransaction{Number: 1}), Control(KindCompleteTransaction, CompleteTransaction{Number: 1}),
-		Control(KindCompleteTransaction, CompleteTransaction{Number: 2})} {
-		if l.step(late); p.known().State != TransactionOpen {
+	for _, late := range []Command{Control(KindAbortTransaction, txnids.AbortTransaction{Number: 1}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 1}),
+		Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 2})} {
+		if l.step(late); p.known().State != txnids.TransactionOpen {
 			t.Fatalf("%s ends an open transaction 2", late.Body)
 		}
 	}
@@ -76,7 +77,7 @@ func TestSuccessorFences(t *testing.T) {
 	}
 	l.is("the old one asks for an epoch", old.init(), kerr.ProducerFenced)
 	l.is("after the end", next.init(), nil)
-	if next.ProducerEpoch != (ProducerEpoch{old.Producer, 2}) {
+	if next.ProducerEpoch != (txnids.ProducerEpoch{old.Producer, 2}) {
 		t.Errorf("%+v follows %+v", next.ProducerEpoch, old.ProducerEpoch)
 	}
 	l.is("the old one adds", old.add(inOrders), kerr.ProducerFenced)
@@ -99,15 +100,15 @@ func TestProducerAsksForItsNextEpoch(t *testing.T) {
 			what := fmt.Sprint(name, " in epoch ", epoch)
 			l.is(what, first.init(), nil)
 			l.is(what+", again", again.init(), nil)
-			want := ProducerEpoch{p.Producer, epoch + 1}
+			want := txnids.ProducerEpoch{p.Producer, epoch + 1}
 			if epoch == lastEpoch-1 {
-				want = ProducerEpoch{l.unused - 1, 0}
+				want = txnids.ProducerEpoch{l.unused - 1, 0}
 			}
 			if first.ProducerEpoch != want || again.ProducerEpoch != want {
 				t.Errorf("%s: %+v, then %+v, want %+v", what, first.ProducerEpoch, again.ProducerEpoch, want)
 			}
 			l.is(what+", its transaction", first.add(inOrders), nil)
-			if late.init(); first.known().State != TransactionOpen {
+			if late.init(); first.known().State != txnids.TransactionOpen {
 				t.Errorf("%s: a late repeat aborts the next transaction", what)
 			}
 			first.decide(true)
@@ -140,7 +141,7 @@ func TestLateEndTxnDoesNotCount(t *testing.T) {
 	l.is("the next transaction", p.addGroup("g"), nil)
 	l.is("the late commit", left.decide(true), kerr.NotCoordinator)
 	l.is("a late add", left.add(inPayments), kerr.NotCoordinator)
-	if now := p.known(); now.State != TransactionOpen || len(now.Partitions) != 0 {
+	if now := p.known(); now.State != txnids.TransactionOpen || len(now.Partitions) != 0 {
 		t.Fatalf("%+v", now)
 	}
 	// Offsets come on a connection of their own, which may be the older one.
@@ -158,29 +159,29 @@ func TestResumedCommit(t *testing.T) {
 	l.is("resumed", p.reconnected().decide(true), nil)
 	p.complete()
 	for range 5 { // each use puts off forgetting
-		l.after(MaxElapsedMs, Control(KindForgetTransactionalIDs, ForgetTransactionalIDs{IdleMs: MaxElapsedMs + 1}))
+		l.after(MaxElapsedMs, Control(KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: MaxElapsedMs + 1}))
 		l.is("repeated", p.reconnected().decide(true), nil)
 	}
 }
 
-func TestFloorAndTurns(t *testing.T) {
+func TestEndedBelowAndTurns(t *testing.T) {
 	l := newLedger(t)
 	a, b := l.producer("a"), l.producer("b")
-	floor := func(want uint64) {
+	endedBelow := func(want uint64) {
 		t.Helper()
-		if got := l.TransactionFloor(); got != want {
-			t.Fatalf("the floor is %d, want %d", got, want)
+		if got := l.EndedBelow(); got != want {
+			t.Fatalf("EndedBelow is %d, want %d", got, want)
 		}
 	}
-	floor(1)
+	endedBelow(1)
 	a.add(inOrders)
 	b.add(inOrders)
 	b.decide(true)
 	b.complete()
 	a.decide(false)
-	floor(1)
+	endedBelow(1)
 	a.complete()
-	floor(3)
+	endedBelow(3)
 	a.known().Current.Turn = partlog.Turns - 2
 	for _, want := range []partlog.Writer{{Producer: a.known().Current.Producer, Turn: partlog.Turns - 1}, partlog.NewWriter(uint64(seedA) + 4)} {
 		if a.add(inOrders); a.known().Current.Writer != want {
@@ -215,7 +216,7 @@ func TestTransactionalIDsAreForgotten(t *testing.T) {
 	e := l.caller("e")
 	l.is("all have a transaction", e.init(), kerr.CoordinatorLoadInProgress)
 	b.complete()
-	forget := Control(KindForgetTransactionalIDs, ForgetTransactionalIDs{IdleMs: 1000})
+	forget := Control(KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: 1000})
 	l.after(999, forget)
 	has("abd")
 	l.after(1, forget)
@@ -223,8 +224,8 @@ func TestTransactionalIDsAreForgotten(t *testing.T) {
 	l.is("a forgotten id", b.decide(true), kerr.InvalidProducerIDMapping)
 
 	l.maxIDs = 10
-	l.producer(strings.Repeat("x", MaxTransactionalID))
-	l.producer(strings.Repeat("y", MaxTransactionalID))
+	l.producer(strings.Repeat("x", txnids.MaxTransactionalID))
+	l.producer(strings.Repeat("y", txnids.MaxTransactionalID))
 	has("ady")
 }
 
@@ -232,7 +233,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 	l := newLedger(t)
 	open, idle, late := l.producer("a"), l.producer("b"), l.caller("c")
 	open.add(inOrders)
-	if l.step(Control(KindSwitchTransactions, SwitchTransactions{WhyOff: "broker"})); l.Catalog.Version != l.Index {
+	if l.step(Control(KindSwitchTransactions, txnids.SwitchTransactions{WhyOff: "broker"})); l.Catalog.Version != l.Index {
 		t.Error("views do not notice")
 	}
 	l.is("a new producer", late.init(), kerr.CoordinatorNotAvailable)
@@ -242,7 +243,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 	l.is("and ends", open.decide(true), nil)
 
 	m := generationsMachine(t)
-	if r := m.in(3, Control(KindSwitchTransactions, SwitchTransactions{On: true})); r.Verdict != Rejected || m.Catalog.Transactions.On {
+	if r := m.in(3, Control(KindSwitchTransactions, txnids.SwitchTransactions{On: true})); r.Verdict != Rejected || m.Catalog.Transactions.On {
 		t.Errorf("below the level: %+v", r)
 	}
 }
@@ -251,7 +252,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 func TestFeederKeepsNoTransactionalIDs(t *testing.T) {
 	l := newLedger(t)
 	l.producer("a").add(inOrders)
-	l.applyOne((&InitProducer{Requester{ID: "b"}, 1, 1, 10}).Command())
+	l.applyOne(Binary(&txnids.InitProducer{txnids.Requester{ID: "b"}, 1, 1, 10}))
 	if ids, unended := l.ids().Count(); ids+unended != 0 {
 		t.Errorf("%d ids, %d transactions", ids, unended)
 	}
@@ -268,19 +269,19 @@ func TestRecoveryFencesTransactionalProducers(t *testing.T) {
 	decided.add(inOrders)
 	decided.decide(true)
 	l.step(Control(KindRecover, Recover{Number: 2}))
-	if a, b := open.known(), decided.known(); a.State != TransactionEnding || a.Outcome != partlog.Abort || b.Outcome != partlog.Commit {
+	if a, b := open.known(), decided.known(); a.State != txnids.TransactionEnding || a.Outcome != partlog.Abort || b.Outcome != partlog.Commit {
 		t.Fatalf("%+v\n%+v", a, b)
 	}
 	l.is("a commit of a transaction that the catalog has lost", idle.decide(true), kerr.ProducerFenced)
-	l.is("before every group has the floor", idle.init(), kerr.CoordinatorLoadInProgress)
+	l.is("before every group has EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)
 	open.complete()
 	decided.complete()
-	if floor := l.TransactionFloor(); floor != 2<<counterBits+1 {
-		t.Errorf("the floor is %#x", floor)
+	if endedBelow := l.EndedBelow(); endedBelow != 2<<counterBits+1 {
+		t.Errorf("EndedBelow is %#x", endedBelow)
 	}
-	l.step(Control(KindSettleTransactions, SettleTransactions{Recovery: 1}))
-	l.is("after an earlier recovery's floor", idle.init(), kerr.CoordinatorLoadInProgress)
-	l.step(Control(KindSettleTransactions, SettleTransactions{Recovery: 2, Differences: make([]string, 99)}))
+	l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 1}))
+	l.is("after an earlier recovery's EndedBelow", idle.init(), kerr.CoordinatorLoadInProgress)
+	l.step(Control(KindSettleTransactions, txnids.SettleTransactions{Recovery: 2, Differences: make([]string, 99)}))
 	for _, p := range []caller{idle, open} {
 		old := p.Producer
 		if l.is("afterwards", p.init(), nil); p.Producer == old {
@@ -293,7 +294,7 @@ func TestRecoveryFencesTransactionalProducers(t *testing.T) {
 	if n := len(l.ids().Differences); n != maxDifferences {
 		t.Errorf("%d differences", n)
 	}
-	if l.after(5, Control(KindForgetTransactionalIDs, ForgetTransactionalIDs{IdleMs: 5})); l.ids().Differences != nil {
+	if l.after(5, Control(KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: 5})); l.ids().Differences != nil {
 		t.Error("differences stay for ever")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/txnids"
 )
 
 func ledgerAt(t *testing.T, level int) *ledger {
@@ -49,7 +51,7 @@ func TestAbortGivesNoOtherEpochBack(t *testing.T) {
 			p.complete()
 			p.decide(false)
 			p.add(inOrders)
-			l.step(Control(KindAbortTransaction, AbortTransaction{Number: p.known().Current.Number}))
+			l.step(Control(KindAbortTransaction, txnids.AbortTransaction{Number: p.known().Current.Number}))
 		}, kerr.ProducerFenced},
 		// The producer believes in a transaction. With its epoch it would commit the rest of that.
 		"a connection that it has left": {MajorityLevel, func(_ *ledger, p caller) {
@@ -75,7 +77,7 @@ func TestTopicThatIsCreatedAgainJoinsTheTransaction(t *testing.T) {
 		l := ledgerAt(t, level)
 		p := l.producer("a")
 		unasked := p
-		unasked.Connection = Unasked
+		unasked.Connection = txnids.Unasked
 		again := func(topic uint64, name string) {
 			l.step(Control(KindDeleteTopic, DeleteTopic{Topic: topic}))
 			l.step(Control(KindTopicClosed, TopicClosed{Topic: topic}))

@@ -81,7 +81,7 @@ func (g *Group) recover(a *Recover) Result {
 		p.recover(a.Number)
 	}
 	if g.Catalog != nil {
-		g.Catalog.Transactions.recover()
+		g.Catalog.Transactions.Recover()
 	}
 	if g.Catalog != nil && a.Survivor != 0 && g.Catalog.recoverMembers(g.Index, a.Survivor) {
 		g.Catalog.Version = g.Index

@@ -35,15 +35,15 @@ func (a *Access) AppendTo(b []byte, withUsers bool) []byte {
 	b = binary.AppendUvarint(b, uint64(len(a.ACLs)))
 	for _, acl := range slices.SortedFunc(maps.Keys(a.ACLs), compareACL) {
 		b = append(b, byte(acl.Resource), byte(acl.Pattern), byte(acl.Operation), byte(acl.Permission))
-		b = appendString(appendString(appendString(b, acl.Name), acl.Principal), acl.Host)
+		b = codec.AppendString(codec.AppendString(codec.AppendString(b, acl.Name), acl.Principal), acl.Host)
 		b = appendRule(b, a.ACLs[acl])
 	}
 	b = binary.AppendUvarint(b, uint64(len(a.Quotas)))
 	for _, q := range slices.SortedFunc(maps.Keys(a.Quotas), compareQuota) {
-		b = appendString(append(b, byte(q.UserIs)), q.User)
-		b = appendString(append(b, byte(q.ClientIs)), q.Client)
+		b = codec.AppendString(append(b, byte(q.UserIs)), q.User)
+		b = codec.AppendString(append(b, byte(q.ClientIs)), q.Client)
 		r := a.Quotas[q]
-		b = appendRule(appendString(b, q.Key), r)
+		b = appendRule(codec.AppendString(b, q.Key), r)
 		if !r.Deleted {
 			b = binary.LittleEndian.AppendUint64(b, math.Float64bits(r.Value))
 		}
@@ -59,10 +59,6 @@ func appendRule(b []byte, r Rule) []byte {
 		return append(b, 1)
 	}
 	return append(b, 0)
-}
-
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 // Read reads what AppendTo wrote.
@@ -146,8 +142,8 @@ func (a *Access) appendUsers(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(a.Users)))
 	for _, u := range slices.SortedFunc(maps.Keys(a.Users), compareUser) {
 		r := a.Users[u]
-		if b = appendRule(append(appendString(b, u.Name), byte(u.Mechanism)), r); !r.Deleted {
-			b = appendString(b, r.Sealed)
+		if b = appendRule(append(codec.AppendString(b, u.Name), byte(u.Mechanism)), r); !r.Deleted {
+			b = codec.AppendString(b, r.Sealed)
 		}
 	}
 	return b

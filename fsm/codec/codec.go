@@ -1,4 +1,4 @@
-// Package codec reads the numbers and strings that states and commands are made of.
+// Package codec writes and reads the numbers and strings that states and commands are made of.
 package codec
 
 import (
@@ -56,6 +56,11 @@ func (r *Reader) Int31(what string) int32 { return int32(r.Number(what, math.Max
 
 // Int15 reads a number that fits an int16.
 func (r *Reader) Int15(what string) int16 { return int16(r.Number(what, math.MaxInt16)) }
+
+// Clock reads a time of the replicated clock that is not after now.
+func (r *Reader) Clock(what string, now int64) int64 {
+	return int64(r.Number("clock of a "+what, uint64(now)))
+}
 
 // Count reads the number of elements that follow, each of at least size bytes. It refuses a
 // number that the remaining bytes cannot hold, before memory is allocated for it.
@@ -135,6 +140,13 @@ func (r *Reader) End() error {
 		r.Fail("%d bytes follow", len(r.Rest))
 	}
 	return r.Err
+}
+
+// ReadWhole decodes b with read, which must use all of it.
+func ReadWhole[T any](b []byte, read func(*Reader) T) (T, error) {
+	r := &Reader{Rest: b}
+	v := read(r)
+	return v, r.End()
 }
 
 // Uvarint is binary.Uvarint for canonical encodings only, so that an entry has one

@@ -2,7 +2,9 @@ package partlog
 
 import (
 	"fmt"
+	"math"
 
+	"lockstep/fsm/codec"
 	"lockstep/kafkawire"
 )
 
@@ -124,4 +126,35 @@ func (it Item) describe() string {
 		return it.Kind.String() + " of a flat copy"
 	}
 	return fmt.Sprintf("%s of producer %d, turn %d", it.Kind, it.Producer, it.Writer().Turn)
+}
+
+// Transaction names one transaction in every group.
+type Transaction struct {
+	// Number is given by the catalog, from 1 on. A later transaction has a higher one.
+	Number uint64 `json:"number"`
+	Writer
+}
+
+// Valid reports whether the catalog can have given it out.
+func (t Transaction) Valid() bool {
+	return t.Number > 0 && t.Number <= math.MaxInt64 && t.Writer.Valid()
+}
+
+// AppendTo encodes the transaction.
+func (t Transaction) AppendTo(b []byte) []byte {
+	return codec.AppendNumbers(b, int64(t.Number), t.Producer, int64(t.Turn))
+}
+
+// ReadTransaction reads what AppendTo wrote.
+func ReadTransaction(r *codec.Reader) Transaction {
+	t := Transaction{uint64(r.Int63("transaction")), Writer{Producer: r.Int63("broker producer"), Turn: r.Int15("turn")}}
+	if !t.Valid() {
+		r.Fail("no catalog gives out transaction %+v", t)
+	}
+	return t
+}
+
+// ReadOutcome reads an outcome that was encoded as a number.
+func ReadOutcome(r *codec.Reader) Outcome {
+	return Outcome(r.Number("outcome", uint64(Abort)))
 }

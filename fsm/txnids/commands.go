@@ -1,4 +1,4 @@
-package fsm
+package txnids
 
 import (
 	"math"
@@ -6,11 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 )
 
 // The catalog's commands about transactions. The state machine judges a client's request by itself, so
-// these need no term. Its answer is TransactionResult.Code, as Kafka's coordinator gives it.
+// these need no term. Its answer is Result.Code, as Kafka's coordinator gives it.
 
 // MaxTransactionGroups is the most consumer groups in one transaction.
 const MaxTransactionGroups = 1024
@@ -39,8 +40,16 @@ type InitProducer struct {
 type AddToTransaction struct {
 	Requester
 	NowMs      int64 // the coordinator's time of day; only shown to clients
-	Partitions []TP
+	Partitions []partlog.TP
 	Groups     []string
+}
+
+// StageOffsets is TxnOffsetCommit, after the coordinator of consumer groups has judged the member.
+type StageOffsets struct {
+	Requester
+	Term    uint64 // Raft's term in which it did
+	Group   string
+	Offsets []consumers.OffsetToCommit
 }
 
 // DecideTransaction is EndTxn. A commit also commits the staged offsets.
@@ -48,7 +57,7 @@ type DecideTransaction struct {
 	Requester
 	Commit bool
 	// Raises says that the producer takes its next epoch from the answer, as in Kafka's second protocol. It
-	// needs Survey.Transactional, and so WitnessLevel.
+	// needs Env.HandedOver, and so WitnessLevel.
 	Raises bool
 	Unused int64 // a producer id, if it raises an epoch that is exhausted
 }
@@ -78,53 +87,28 @@ type SwitchTransactions struct {
 	WhyOff string `json:"why_off,omitempty"`
 }
 
-// SettleTransactions notes that every group got the floor after a recovery.
+// SettleTransactions notes that every group has aborted what a recovery left open.
 type SettleTransactions struct {
 	Recovery    int16    `json:"recovery"`
 	Differences []string `json:"differences,omitempty"`
 }
 
-// catalogTransaction is a command of this file, or StageOffsets.
-type catalogTransaction interface {
-	applyTo(g *Group, ts *Transactions) TransactionResult
-}
-
-func (g *Group) applyTransaction(a catalogTransaction) Result {
-	c := g.Catalog
-	if c.FeatureLevel < TransactionLevel {
-		return rejected(kerr.CoordinatorNotAvailable.Code, "transactions need feature level %d", TransactionLevel)
-	}
-	if ids, ok := a.(*AdoptTransactionalIDs); ok {
-		if c.FeatureLevel < WitnessLevel {
-			return belowSurveys()
-		}
-		c.noteTransactionalIDs(g.Index, ids)
-	}
-	if c.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
-		if len(c.Transactions.byName) > 0 {
-			c.Transactions = newTransactions()
-		}
-		return Result{}
-	}
-	return Result{Transaction: new(a.applyTo(g, c.Transactions))}
-}
-
-func refusal(e *kerr.Error) TransactionResult { return TransactionResult{Code: e.Code} }
+func refusal(e *kerr.Error) Result { return Result{Code: e.Code} }
 
 // mayBegin returns why no transaction may begin, nil if one may.
-func (g *Group) mayBegin() *kerr.Error {
-	switch ts := g.Catalog.Transactions; {
+func (ts *Transactions) mayBegin(env Env) *kerr.Error {
+	switch {
 	case ts.WhyOff != "": // clients would repeat the next two without end
 		return kerr.InvalidTxnState
 	case !ts.On:
 		return kerr.CoordinatorNotAvailable
-	case ts.Settled < g.Recovery:
+	case ts.Settled < env.Recovery:
 		return kerr.CoordinatorLoadInProgress
 	}
 	return nil
 }
 
-func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
+func (a *InitProducer) applyTo(env Env, ts *Transactions) Result {
 	if a.ID == "" || len(a.ID) > MaxTransactionalID || a.MaxIDs < 1 {
 		return refusal(kerr.InvalidRequest)
 	}
@@ -135,14 +119,14 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 	if !ts.On && ts.byName[a.ID] == nil {
 		return refusal(kerr.CoordinatorNotAvailable)
 	}
-	if ts.Settled < g.Recovery {
+	if ts.Settled < env.Recovery {
 		return refusal(kerr.CoordinatorLoadInProgress)
 	}
 	named := a.ProducerEpoch
 	if named.Producer < 0 || named.Epoch < 0 {
 		named = NoProducer
 	}
-	t, r := ts.byName[a.ID], TransactionResult{}
+	t, r := ts.byName[a.ID], Result{}
 	t.recognize(named, true)
 	repeat := t != nil && named != NoProducer && named == t.before
 	switch {
@@ -165,22 +149,22 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 			t.before = NoProducer // it has a successor now
 		}
 		return refusal(kerr.ConcurrentTransactions)
-	case repeat && t.Epoch < lastEpoch && t.recovery == g.Recovery:
-		ts.use(t, g.ClockMs)
-		return TransactionResult{ProducerEpoch: t.ProducerEpoch}
+	case repeat && t.Epoch < lastEpoch && t.recovery == env.Recovery:
+		ts.use(t, env.ClockMs)
+		return Result{ProducerEpoch: t.ProducerEpoch}
 	case t.State == TransactionOpen:
 		t.fence(named)
 		return refusal(kerr.ConcurrentTransactions)
 	}
 	// After a recovery partitions may know epochs that the catalog has lost.
-	if t.Exhausted() || t.recovery != g.Recovery {
+	if t.Exhausted() || t.recovery != env.Recovery {
 		t.ProducerEpoch = ProducerEpoch{Producer: a.Unused}
 	} else {
 		t.Epoch++
 	}
-	t.State, t.TimeoutMs, t.before, t.recovery = TransactionEmpty, a.TimeoutMs, named, g.Recovery
-	t.requests, t.staging = lastRequest{a.Connection, g.Index}, lastRequest{}
-	ts.use(t, g.ClockMs)
+	t.State, t.TimeoutMs, t.before, t.recovery = TransactionEmpty, a.TimeoutMs, named, env.Recovery
+	t.requests, t.staging = lastRequest{a.Connection, env.Index}, lastRequest{}
+	ts.use(t, env.ClockMs)
 	r.ProducerEpoch = t.ProducerEpoch
 	return r
 }
@@ -190,8 +174,7 @@ func (a *InitProducer) applyTo(g *Group, ts *Transactions) TransactionResult {
 // A request does not name its transaction, so a delayed one would change the next. But it comes on a
 // connection that its client has left. So only the connection of the last request counts, or one that
 // was accepted since.
-func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error) {
-	ts := g.Catalog.Transactions
+func (ts *Transactions) admit(env Env, by *Requester, stages bool) (*TransactionalID, *kerr.Error) {
 	t := ts.byName[by.ID]
 	switch {
 	case by.ID == "":
@@ -199,7 +182,7 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	case t == nil || t.Producer != by.Producer:
 		return nil, kerr.InvalidProducerIDMapping
 	// A producer from before a recovery may be in a transaction that the catalog has lost.
-	case t.Epoch != by.Epoch || t.Epoch == lastEpoch || t.recovery != g.Recovery:
+	case t.Epoch != by.Epoch || t.Epoch == lastEpoch || t.recovery != env.Recovery:
 		return nil, kerr.ProducerFenced
 	}
 	t.timedOut = false
@@ -213,89 +196,103 @@ func (g *Group) admit(by *Requester, stages bool) (*TransactionalID, *kerr.Error
 	if !last.admits(by.Connection, by.Accepted) && !NoRuleOfConnections {
 		return nil, kerr.NotCoordinator
 	}
-	*last = lastRequest{by.Connection, g.Index}
-	ts.use(t, g.ClockMs)
+	*last = lastRequest{by.Connection, env.Index}
+	ts.use(t, env.ClockMs)
 	return t, nil
 }
 
-func (a *AddToTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
+func (a *AddToTransaction) applyTo(env Env, ts *Transactions) Result {
 	if t := ts.byName[a.ID]; a.Connection == Unasked && t != nil && t.Handover&AddsNothing == 0 {
-		if len(a.Groups) > 0 || len(a.Partitions) != 1 || !g.Catalog.ReplacesIn(t, a.Partitions[0]) {
+		if len(a.Groups) > 0 || len(a.Partitions) != 1 || !env.Topics.ReplacesIn(t, a.Partitions[0]) {
 			return refusal(kerr.InvalidTxnState)
 		}
 	}
 	ts.byName[a.ID].recognize(a.ProducerEpoch, false)
-	t, e := g.admit(&a.Requester, false)
+	t, e := ts.admit(env, &a.Requester, false)
 	if e != nil {
 		return refusal(e)
 	}
-	if e := a.check(g, t); e != nil {
+	if e := a.check(env, ts, t); e != nil {
 		return refusal(e)
 	}
 	if t.State != TransactionOpen {
-		g.beginTransaction(t, a.NowMs)
+		ts.beginTransaction(env, t, a.NowMs)
 	}
 	if len(a.Partitions) > 0 {
 		all := slices.Concat(t.Partitions, a.Partitions)
-		slices.SortFunc(all, TP.Compare)
+		slices.SortFunc(all, partlog.TP.Compare)
 		t.Partitions = slices.Compact(all)
 	}
 	for _, group := range a.Groups {
-		t.addGroup(group)
+		t.offsets.Add(group)
 	}
 	if a.Connection != Unasked && len(a.Partitions) > 0 && t.Handover&Interrupted == 0 {
 		t.Handover = 0 // it speaks the first protocol
 	}
-	return TransactionResult{}
+	return Result{}
 }
 
-func (a *AddToTransaction) check(g *Group, t *TransactionalID) *kerr.Error {
+func (a *AddToTransaction) check(env Env, ts *Transactions, t *TransactionalID) *kerr.Error {
 	if t.State == TransactionEnding {
 		return kerr.ConcurrentTransactions
 	}
 	for _, tp := range a.Partitions {
 		// A partition that opened after the end had passed its group would never get a marker.
-		if !g.Catalog.hasPartition(tp) || tp.Partition >= g.Catalog.Topics[tp.Topic].Opened {
+		if !env.Topics.HasOpened(tp) {
 			return kerr.UnknownTopicOrPartition
 		}
 	}
 	groups := len(t.offsets)
 	for _, group := range a.Groups {
-		if t.offsets[group] == nil {
+		if !t.offsets.Has(group) {
 			groups++
 		}
-		if len(group) > MaxGroupID || groups > MaxTransactionGroups {
+		if len(group) > consumers.MaxGroupID || groups > MaxTransactionGroups {
 			return kerr.InvalidRequest
 		}
 	}
 	if t.State != TransactionOpen {
-		return g.mayBegin()
+		return ts.mayBegin(env)
 	}
 	return nil
 }
 
-func (a *DecideTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
-	if a.Raises && !g.Catalog.Survey.Transactional {
+func (a *StageOffsets) applyTo(env Env, ts *Transactions) Result {
+	if !env.IsCurrentTerm(a.Term) {
+		return refusal(kerr.NotCoordinator)
+	}
+	t, e := ts.admit(env, &a.Requester, true)
+	if e != nil {
+		return refusal(e)
+	}
+	if t.State != TransactionOpen || !t.offsets.Has(a.Group) {
+		return refusal(kerr.InvalidTxnState)
+	}
+	return Result{Codes: env.Consumers.Stage(env.Env, t.offsets, a.Group, a.Offsets)}
+}
+
+func (a *DecideTransaction) applyTo(env Env, ts *Transactions) Result {
+	if a.Raises && !env.HandedOver {
 		return refusal(kerr.InvalidRequest)
 	}
 	t := ts.byName[a.ID]
-	if t.recognize(a.ProducerEpoch, true); a.Raises && t.hasRaised(a, g.Recovery) {
+	if t.recognize(a.ProducerEpoch, true); a.Raises && t.hasRaised(a, env.Recovery) {
 		t.timedOut = false
-		return TransactionResult{ProducerEpoch: t.ProducerEpoch}
+		return Result{ProducerEpoch: t.ProducerEpoch}
 	}
 	// A producer that aborts knows that its timed-out transaction is over. It may go on without asking for
 	// the next epoch, so it gets its own back. A late request says nothing of what the producer knows.
-	if t != nil && t.timedOut && !a.Commit && a.ProducerEpoch == t.before && t.recovery == g.Recovery {
+	if t != nil && t.timedOut && !a.Commit && a.ProducerEpoch == t.before && t.recovery == env.Recovery {
 		if !t.Counts(a.Connection, a.Accepted) {
 			return refusal(kerr.NotCoordinator)
 		}
 		t.ProducerEpoch, t.before = t.before, NoProducer
 	}
-	t, e := g.admit(&a.Requester, false)
+	t, e := ts.admit(env, &a.Requester, false)
 	if e != nil {
 		return refusal(e)
 	}
-	r := a.decide(g, t)
+	r := a.decide(env, t)
 	if a.Raises && r.Code == 0 {
 		t.raise(a)
 		r.ProducerEpoch = t.ProducerEpoch
@@ -303,7 +300,7 @@ func (a *DecideTransaction) applyTo(g *Group, ts *Transactions) TransactionResul
 	return r
 }
 
-func (a *DecideTransaction) decide(g *Group, t *TransactionalID) TransactionResult {
+func (a *DecideTransaction) decide(env Env, t *TransactionalID) Result {
 	outcome := partlog.Abort
 	if a.Commit {
 		outcome = partlog.Commit
@@ -313,59 +310,58 @@ func (a *DecideTransaction) decide(g *Group, t *TransactionalID) TransactionResu
 		return r
 	case t.State == TransactionOpen:
 		if t.State, t.Outcome = TransactionEnding, outcome; a.Commit {
-			g.Catalog.commitStaged(t, g.ClockMs)
+			env.Consumers.CommitStaged(env.Env, t.offsets)
 		}
-		return TransactionResult{Changed: true}
+		return Result{Changed: true}
 	case t.State == TransactionEmpty || t.Outcome != outcome:
 		return refusal(kerr.InvalidTxnState)
 	}
-	return TransactionResult{} // a repeat
+	return Result{} // a repeat
 }
 
-func (a *AbortTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
+func (a *AbortTransaction) applyTo(env Env, ts *Transactions) Result {
 	t, heir := ts.byNumber[a.Number], NoProducer
 	if t == nil || t.State != TransactionOpen {
-		return TransactionResult{}
+		return Result{}
 	}
 	if a.TimedOut {
 		heir = t.ProducerEpoch
 	}
 	t.fence(heir)
-	t.timedOut = a.TimedOut && t.Handover == 0 && g.Catalog.FeatureLevel >= MajorityLevel
-	return TransactionResult{Changed: true}
+	t.timedOut = a.TimedOut && t.Handover == 0 && env.KeepsTimeouts
+	return Result{Changed: true}
 }
 
-func (a *CompleteTransaction) applyTo(g *Group, ts *Transactions) TransactionResult {
+func (a *CompleteTransaction) applyTo(env Env, ts *Transactions) Result {
 	t := ts.byNumber[a.Number]
 	if t == nil || t.State != TransactionEnding {
-		return TransactionResult{}
+		return Result{}
 	}
-	ts.end(t, g.ClockMs)
-	ts.noteDifferences(a.Differences, g.ClockMs)
-	return TransactionResult{Changed: true}
+	ts.end(env, t)
+	ts.noteDifferences(a.Differences, env.ClockMs)
+	return Result{Changed: true}
 }
 
-func (a *ForgetTransactionalIDs) applyTo(g *Group, ts *Transactions) TransactionResult {
-	if g.ClockMs-ts.differencesMs >= a.IdleMs {
+func (a *ForgetTransactionalIDs) applyTo(env Env, ts *Transactions) Result {
+	if env.ClockMs-ts.differencesMs >= a.IdleMs {
 		ts.Differences, ts.differencesMs = nil, 0
 	}
-	return TransactionResult{Forgotten: ts.forgetWhile(func(t *TransactionalID) bool { return g.ClockMs-t.usedMs >= a.IdleMs })}
+	return Result{Forgotten: ts.forgetWhile(func(t *TransactionalID) bool { return env.ClockMs-t.usedMs >= a.IdleMs })}
 }
 
-func (a *SwitchTransactions) applyTo(g *Group, ts *Transactions) TransactionResult {
+func (a *SwitchTransactions) applyTo(env Env, ts *Transactions) Result {
 	if ts.On == a.On && ts.WhyOff == a.WhyOff {
-		return TransactionResult{}
+		return Result{}
 	}
 	ts.On, ts.WhyOff = a.On, a.WhyOff
-	g.Catalog.Version = g.Index // views show it
-	return TransactionResult{Changed: true}
+	return Result{Changed: true}
 }
 
-func (a *SettleTransactions) applyTo(g *Group, ts *Transactions) TransactionResult {
-	if a.Recovery != g.Recovery || ts.Settled == g.Recovery {
-		return TransactionResult{}
+func (a *SettleTransactions) applyTo(env Env, ts *Transactions) Result {
+	if a.Recovery != env.Recovery || ts.Settled == env.Recovery {
+		return Result{}
 	}
 	ts.Settled = a.Recovery
-	ts.noteDifferences(a.Differences, g.ClockMs)
-	return TransactionResult{Changed: true}
+	ts.noteDifferences(a.Differences, env.ClockMs)
+	return Result{Changed: true}
 }

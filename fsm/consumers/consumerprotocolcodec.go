@@ -1,10 +1,13 @@
-package fsm
+package consumers
 
 import (
 	"encoding/binary"
 	"maps"
 	"math"
 	"slices"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
 )
 
 // The body of KindUpdateMembers, and the members of a consumer group in a state. Numbers
@@ -32,17 +35,17 @@ const (
 	minEpochPartitionSize = 2
 )
 
-// Command encodes the command.
-func (a *UpdateMembers) Command() Command {
+// Body encodes the command.
+func (a *UpdateMembers) Body() []byte {
 	b := binary.AppendUvarint(nil, a.Term)
-	b = appendString(b, a.Group)
+	b = codec.AppendString(b, a.Group)
 	b = a.Epochs.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(a.Changed)))
 	for i := range a.Changed {
-		b = appendBytes(b, appendEpochMember(nil, &a.Changed[i]))
+		b = codec.AppendBytes(b, appendEpochMember(nil, &a.Changed[i]))
 	}
-	b = appendStrings(b, a.Removed)
-	return Command{Kind: KindUpdateMembers, Body: b}
+	b = codec.AppendStrings(b, a.Removed)
+	return b
 }
 
 func (e *Epochs) appendTo(b []byte) []byte {
@@ -53,18 +56,17 @@ func (e *Epochs) appendTo(b []byte) []byte {
 
 func appendEpochMember(b []byte, m *EpochMember) []byte {
 	for _, s := range []string{m.ID, m.Instance, m.Rack, m.ClientID, m.ClientHost, m.Assignor, m.Pattern} {
-		b = appendString(b, s)
+		b = codec.AppendString(b, s)
 	}
 	b = binary.AppendUvarint(b, uint64(m.RebalanceMs))
-	b = appendStrings(appendStrings(b, m.Topics), m.Matches)
+	b = codec.AppendStrings(codec.AppendStrings(b, m.Topics), m.Matches)
 	b = binary.AppendUvarint(b, uint64(m.Epoch))
 	b = binary.AppendUvarint(b, uint64(m.Previous))
-	b = append(b, flag(m.Away)*memberAway|flag(m.Waits)*memberWaits)
-	for _, partitions := range [][]TP{m.Assigned, m.Revoking, m.Target} {
+	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits)
+	for _, partitions := range [][]partlog.TP{m.Assigned, m.Revoking, m.Target} {
 		b = binary.AppendUvarint(b, uint64(len(partitions)))
 		for _, tp := range partitions {
-			b = binary.AppendUvarint(b, tp.Topic)
-			b = binary.AppendUvarint(b, uint64(tp.Partition))
+			b = tp.AppendTo(b)
 		}
 	}
 	for _, epoch := range m.SinceEpoch {
@@ -73,22 +75,21 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 	return b
 }
 
-// decodeUpdateMembers reads the body of KindUpdateMembers. The result's encoded members
-// alias it.
-func decodeUpdateMembers(body []byte) (any, error) {
-	r, a := newReader(body), new(UpdateMembers)
+// ReadUpdateMembers reads what Body wrote. The result's encoded members alias the input.
+func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
+	a := new(UpdateMembers)
 	a.Term = r.Number("term", math.MaxUint64)
 	a.Group = r.String("consumer group")
-	a.Epochs = r.epochs()
+	a.Epochs = readEpochs(r)
 	for range r.Each("members", minEpochMemberSize) {
 		raw := r.Sized("member")
-		a.Changed, a.encoded = append(a.Changed, r.epochMemberIn(raw)), append(a.encoded, raw)
+		a.Changed, a.encoded = append(a.Changed, readEpochMemberIn(r, raw)), append(a.encoded, raw)
 	}
 	a.Removed = r.Strings("removed member")
-	return r.command(a)
+	return a
 }
 
-func (r *stateReader) epochs() (e Epochs) {
+func readEpochs(r *codec.Reader) (e Epochs) {
 	if e.Group = r.Int31("epoch"); e.Group == 0 {
 		r.Fail("members without an epoch")
 	}
@@ -99,16 +100,16 @@ func (r *stateReader) epochs() (e Epochs) {
 	return e
 }
 
-// epochMemberIn decodes a member whose bytes r has read.
-func (r *stateReader) epochMemberIn(raw []byte) EpochMember {
-	m, err := readWhole(raw, (*stateReader).epochMember)
+// readEpochMemberIn decodes a member whose bytes r has read.
+func readEpochMemberIn(r *codec.Reader, raw []byte) EpochMember {
+	m, err := codec.ReadWhole(raw, readEpochMember)
 	if err != nil {
 		r.Fail("%v", err)
 	}
 	return m
 }
 
-func (r *stateReader) epochMember() (m EpochMember) {
+func readEpochMember(r *codec.Reader) (m EpochMember) {
 	for _, s := range []*string{&m.ID, &m.Instance, &m.Rack, &m.ClientID, &m.ClientHost, &m.Assignor, &m.Pattern} {
 		*s = r.String("member")
 	}
@@ -117,7 +118,7 @@ func (r *stateReader) epochMember() (m EpochMember) {
 	m.Epoch, m.Previous = r.Int31("epoch"), r.Int31("previous epoch")
 	flags := r.Number("flags", memberAway|memberWaits)
 	m.Away, m.Waits = flags&memberAway != 0, flags&memberWaits != 0
-	m.Assigned, m.Revoking, m.Target = r.partitions(), r.partitions(), r.partitions()
+	m.Assigned, m.Revoking, m.Target = readPartitions(r), readPartitions(r), readPartitions(r)
 	for range len(m.Assigned) + len(m.Revoking) {
 		m.SinceEpoch = append(m.SinceEpoch, r.Int31("epoch of a partition"))
 	}
@@ -127,10 +128,10 @@ func (r *stateReader) epochMember() (m EpochMember) {
 	return m
 }
 
-// partitions reads partitions, which must be sorted: a state has one encoding.
-func (r *stateReader) partitions() (all []TP) {
+// readPartitions reads partitions, which must be sorted: a state has one encoding.
+func readPartitions(r *codec.Reader) (all []partlog.TP) {
 	for i := range r.Each("partitions", minEpochPartitionSize) {
-		tp := TP{Topic: r.Number("topic", math.MaxUint64), Partition: r.Int31("partition")}
+		tp := partlog.ReadTP(r)
 		if i > 0 && tp.Compare(all[i-1]) <= 0 {
 			r.Fail("%s follows %s: not sorted", tp, all[i-1])
 		}
@@ -141,28 +142,28 @@ func (r *stateReader) partitions() (all []TP) {
 
 // appendTo encodes the members of a state; m may be nil.
 func (m *EpochMembers) appendTo(b []byte) []byte {
-	b = append(b, flag(m != nil))
+	b = append(b, codec.Flag(m != nil))
 	if m == nil {
 		return b
 	}
 	b = m.Epochs.appendTo(b)
 	b = binary.AppendUvarint(b, uint64(len(m.members)))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
-		b = appendBytes(b, m.members[id])
+		b = codec.AppendBytes(b, m.members[id])
 	}
 	return b
 }
 
-// epochMembers reads what appendTo wrote. The result does not alias the input.
-func (r *stateReader) epochMembers() *EpochMembers {
+// readEpochMembers reads what appendTo wrote. The result does not alias the input.
+func readEpochMembers(r *codec.Reader) *EpochMembers {
 	if !r.Flag("members") {
 		return nil
 	}
-	m := &EpochMembers{Epochs: r.epochs(), members: make(map[string][]byte)}
+	m := &EpochMembers{Epochs: readEpochs(r), members: make(map[string][]byte)}
 	last := ""
 	for range r.Each("members", minEpochMemberSize) {
 		raw := r.Owned("member")
-		id := r.epochMemberIn(raw).ID
+		id := readEpochMemberIn(r, raw).ID
 		if id <= last {
 			r.Fail("member %q follows %q: not sorted", id, last)
 		}

@@ -9,8 +9,8 @@ import (
 // A broker may hold topics from before Lockstep. Until the catalog knows their names, no topic can be
 // called unknown or be created. Everything here needs WitnessLevel.
 
-// Survey is what the catalog knows of the brokers' own topics. It is replaced, never modified.
-type Survey struct {
+// Adoption is what the catalog knows of the brokers' own topics and clients. It is replaced, never modified.
+type Adoption struct {
 	Done    bool     `json:"done,omitempty"`    // every broker has been asked once
 	Waiting []string `json:"waiting,omitempty"` // the topics that wait for adoption, sorted
 	// Transactional says that transactional producers came with a broker.
@@ -18,8 +18,8 @@ type Survey struct {
 	Upgraded      bool `json:"upgraded,omitempty"` // see Catalog.Upgraded
 }
 
-// NoteSurvey says that every broker has been asked, and which topics wait for adoption now.
-type NoteSurvey struct {
+// NoteBrokerTopics says that every broker has been asked, and which topics wait for adoption now.
+type NoteBrokerTopics struct {
 	Waiting []string `json:"waiting,omitempty"`
 }
 
@@ -38,10 +38,10 @@ func (t *CatalogTopic) KafkaID(seed TopicSeed) [16]byte {
 	return seed.ID(t.ID)
 }
 
-// Unsurveyed reports whether the cluster is new, and brokers may hold topics that it has not heard of.
+// BrokersUnasked reports whether the cluster is new, and brokers may hold topics that it has not heard of.
 // An older cluster is not new once it has had a topic.
-func (c *Catalog) Unsurveyed() bool {
-	if c.Survey.Done || len(c.deletedNames) > 0 {
+func (c *Catalog) BrokersUnasked() bool {
+	if c.Adoption.Done || len(c.deletedNames) > 0 {
 		return false
 	}
 	for _, t := range c.Topics {
@@ -52,36 +52,36 @@ func (c *Catalog) Unsurveyed() bool {
 	return true
 }
 
-// AwaitsSurvey is Unsurveyed where a NoteSurvey will come. A new cluster begins at level 0.
-func (c *Catalog) AwaitsSurvey() bool {
-	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.Unsurveyed()
+// AwaitsBrokerTopics is BrokersUnasked where a NoteBrokerTopics will come. A new cluster begins at level 0.
+func (c *Catalog) AwaitsBrokerTopics() bool {
+	return (c.FeatureLevel == 0 || c.FeatureLevel >= WitnessLevel) && c.BrokersUnasked()
 }
 
-// Upgraded reports whether the cluster has run a build without surveys. Its clients may count on creating
+// Upgraded reports whether the cluster has run a build that does not ask the brokers for their topics. Its clients may count on creating
 // a topic although a broker has an empty one of that name. A new cluster may pause at CoordinatorLevel.
 func (c *Catalog) Upgraded() bool {
-	return c.Survey.Upgraded || c.FeatureLevel > CoordinatorLevel && c.FeatureLevel < WitnessLevel
+	return c.Adoption.Upgraded || c.FeatureLevel > CoordinatorLevel && c.FeatureLevel < WitnessLevel
 }
 
-func belowSurveys() Result {
+func belowWitnessLevel() Result {
 	return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", WitnessLevel)
 }
 
-func (c *Catalog) noteSurvey(index uint64, a *NoteSurvey) Result {
+func (c *Catalog) noteBrokerTopics(index uint64, a *NoteBrokerTopics) Result {
 	if c.FeatureLevel < WitnessLevel {
-		return belowSurveys()
+		return belowWitnessLevel()
 	}
-	c.Survey.Done, c.Version = true, index
+	c.Adoption.Done, c.Version = true, index
 	c.setWaiting(slices.Compact(slices.Sorted(slices.Values(a.Waiting))))
 	return Result{}
 }
 
 // setWaiting stores those of the sorted names that no topic has.
 func (c *Catalog) setWaiting(names []string) {
-	c.Survey.Waiting = nil
+	c.Adoption.Waiting = nil
 	for _, name := range names {
 		if c.TopicByName(name) == nil {
-			c.Survey.Waiting = append(c.Survey.Waiting, name)
+			c.Adoption.Waiting = append(c.Adoption.Waiting, name)
 		}
 	}
 }

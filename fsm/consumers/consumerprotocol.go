@@ -1,4 +1,4 @@
-package fsm
+package consumers
 
 import (
 	"bytes"
@@ -6,16 +6,15 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
 )
 
 // Consumer groups whose members use Kafka's consumer protocol (KIP-848). Members do not
 // wait for a common generation: each moves from one epoch to the next by itself, once it
 // has given up the partitions that others shall get. As in generation.go the leader
 // decides, and the state machine stores the decisions and refuses outdated ones.
-
-// ConsumerProtocolLevel is the feature level from which on members may use the consumer
-// protocol.
-const ConsumerProtocolLevel = 3
 
 // EpochMembers are the members of a consumer group that uses the consumer protocol. They
 // are replaced, never modified: readers may keep them.
@@ -45,22 +44,22 @@ type EpochMember struct {
 	Matches     []string // topics that Pattern matches, and that the member may read
 
 	Epoch      int32
-	Previous   int32 // the epoch before: the member may have missed the answer with Epoch
-	Away       bool  // a static member that left and announced its return
-	Waits      bool  // for partitions that other members have yet to give up
-	Assigned   []TP  // sorted, as are Revoking and Target
-	Revoking   []TP  // the member has yet to give them up
-	Target     []TP
+	Previous   int32        // the epoch before: the member may have missed the answer with Epoch
+	Away       bool         // a static member that left and announced its return
+	Waits      bool         // for partitions that other members have yet to give up
+	Assigned   []partlog.TP // sorted, as are Revoking and Target
+	Revoking   []partlog.TP // the member has yet to give them up
+	Target     []partlog.TP
 	SinceEpoch []int32 // when the member got each of Assigned, then each of Revoking
 }
 
 // Holds returns the epoch in which the member got a partition. It includes partitions that
 // the member has yet to give up.
-func (m *EpochMember) Holds(tp TP) (since int32, ok bool) {
-	if i, ok := slices.BinarySearchFunc(m.Assigned, tp, TP.Compare); ok {
+func (m *EpochMember) Holds(tp partlog.TP) (since int32, ok bool) {
+	if i, ok := slices.BinarySearchFunc(m.Assigned, tp, partlog.TP.Compare); ok {
 		return m.SinceEpoch[i], true
 	}
-	if i, ok := slices.BinarySearchFunc(m.Revoking, tp, TP.Compare); ok {
+	if i, ok := slices.BinarySearchFunc(m.Revoking, tp, partlog.TP.Compare); ok {
 		return m.SinceEpoch[len(m.Assigned)+i], true
 	}
 	return 0, false
@@ -86,7 +85,7 @@ type UpdateMembers struct {
 func (m *EpochMembers) All() ([]EpochMember, error) {
 	all := make([]EpochMember, 0, len(m.members))
 	for _, id := range slices.Sorted(maps.Keys(m.members)) {
-		member, err := readWhole(m.members[id], (*stateReader).epochMember)
+		member, err := codec.ReadWhole(m.members[id], readEpochMember)
 		if err != nil {
 			return nil, err
 		}
@@ -103,16 +102,16 @@ func (m *EpochMembers) Size() int {
 	return len(m.members)
 }
 
-func (c *Catalog) updateMembers(a *UpdateMembers, clockMs int64) Result {
+func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	switch {
-	case c.FeatureLevel < ConsumerProtocolLevel:
+	case !env.ConsumerProtocol:
 		return rejected(kerr.InvalidRequest.Code, "not every node knows the consumer protocol yet")
 	case len(a.Group) > MaxGroupID:
 		return rejected(kerr.InvalidGroupID.Code, "the name of a consumer group has at most %d bytes", MaxGroupID)
 	}
-	g := c.ConsumerGroups[a.Group]
+	g := s.Groups[a.Group]
 	if g == nil {
-		g = &ConsumerGroup{Offsets: make(map[TP]CommittedOffset)}
+		g = &Group{Offsets: make(map[partlog.TP]CommittedOffset)}
 	}
 	next := &EpochMembers{Epochs: a.Epochs, members: make(map[string][]byte)}
 	switch before := g.Members; {
@@ -129,7 +128,7 @@ func (c *Catalog) updateMembers(a *UpdateMembers, clockMs int64) Result {
 	for i := range a.Changed {
 		next.members[a.Changed[i].ID] = bytes.Clone(a.encoded[i])
 	}
-	g.Generation, g.Members, g.LastMemberMs = nil, next, clockMs
-	c.ConsumerGroups[a.Group] = g
+	g.Generation, g.Members, g.LastMemberMs = nil, next, env.ClockMs
+	s.Groups[a.Group] = g
 	return Result{}
 }

@@ -1,8 +1,10 @@
-package fsm
+package consumers
 
 import (
 	"encoding/binary"
 	"math"
+
+	"lockstep/fsm/codec"
 )
 
 // The bodies of the commands in generation.go, and a generation in a state.
@@ -31,34 +33,34 @@ const (
 	minOfferedSize = 2
 )
 
-// Command encodes the command.
-func (a *BeginGeneration) Command() Command {
+// Body encodes the command.
+func (a *BeginGeneration) Body() []byte {
 	b := appendFence(nil, a.Term, a.Group, a.Number)
-	return Command{Kind: KindBeginGeneration, Body: appendRoster(b, &a.Roster)}
+	return appendRoster(b, &a.Roster)
 }
 
-// Command encodes the command.
-func (a *AssignGeneration) Command() Command {
+// Body encodes the command.
+func (a *AssignGeneration) Body() []byte {
 	b := appendFence(nil, a.Term, a.Group, a.Number)
-	return Command{Kind: KindAssignGeneration, Body: appendAssignments(b, a.Assignments)}
+	return appendAssignments(b, a.Assignments)
 }
 
-// Command encodes the command.
-func (a *ReplaceMember) Command() Command {
+// Body encodes the command.
+func (a *ReplaceMember) Body() []byte {
 	b := appendFence(nil, a.Term, a.Group, a.Number)
-	return Command{Kind: KindReplaceMember, Body: appendMember(appendString(b, a.Old), &a.Member)}
+	return appendMember(codec.AppendString(b, a.Old), &a.Member)
 }
 
 func appendFence(b []byte, term uint64, group string, generation int32) []byte {
 	b = binary.AppendUvarint(b, term)
-	b = appendString(b, group)
+	b = codec.AppendString(b, group)
 	return binary.AppendUvarint(b, uint64(generation))
 }
 
 func appendRoster(b []byte, r *Roster) []byte {
 	b = append(b, classicRoster)
 	for _, s := range []string{r.ProtocolType, r.Protocol, r.Leader} {
-		b = appendString(b, s)
+		b = codec.AppendString(b, s)
 	}
 	b = binary.AppendUvarint(b, uint64(len(r.Members)))
 	for i := range r.Members {
@@ -69,13 +71,13 @@ func appendRoster(b []byte, r *Roster) []byte {
 
 func appendMember(b []byte, m *GroupMember) []byte {
 	for _, s := range []string{m.ID, m.Instance, m.ClientID, m.ClientHost} {
-		b = appendString(b, s)
+		b = codec.AppendString(b, s)
 	}
 	b = binary.AppendUvarint(b, uint64(m.SessionMs))
 	b = binary.AppendUvarint(b, uint64(m.RebalanceMs))
 	b = binary.AppendUvarint(b, uint64(len(m.Protocols)))
 	for _, p := range m.Protocols {
-		b = appendBytes(appendString(b, p.Name), p.Metadata)
+		b = codec.AppendBytes(codec.AppendString(b, p.Name), p.Metadata)
 	}
 	return b
 }
@@ -83,38 +85,41 @@ func appendMember(b []byte, m *GroupMember) []byte {
 func appendAssignments(b []byte, assignments [][]byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(assignments)))
 	for _, a := range assignments {
-		b = appendBytes(b, a)
+		b = codec.AppendBytes(b, a)
 	}
 	return b
 }
 
-// The decoders' results alias body in their encoded fields, which apply copies.
+// The results of the next functions alias the input in their encoded fields, which Apply copies.
 
-func decodeBeginGeneration(body []byte) (any, error) {
-	r, a := newReader(body), new(BeginGeneration)
-	a.Term, a.Group, a.Number = r.fence()
+// ReadBeginGeneration reads what Body wrote.
+func ReadBeginGeneration(r *codec.Reader) *BeginGeneration {
+	a := new(BeginGeneration)
+	a.Term, a.Group, a.Number = readFence(r)
 	a.encoded = r.Rest
-	a.Roster = r.roster()
-	return r.command(a)
+	a.Roster = readRoster(r)
+	return a
 }
 
-func decodeAssignGeneration(body []byte) (any, error) {
-	r, a := newReader(body), new(AssignGeneration)
-	a.Term, a.Group, a.Number = r.fence()
+// ReadAssignGeneration reads what Body wrote.
+func ReadAssignGeneration(r *codec.Reader) *AssignGeneration {
+	a := new(AssignGeneration)
+	a.Term, a.Group, a.Number = readFence(r)
 	a.encoded = r.Rest
-	a.Assignments = r.assignments()
-	return r.command(a)
+	a.Assignments = readAssignments(r)
+	return a
 }
 
-func decodeReplaceMember(body []byte) (any, error) {
-	r, a := newReader(body), new(ReplaceMember)
-	a.Term, a.Group, a.Number = r.fence()
+// ReadReplaceMember reads what Body wrote.
+func ReadReplaceMember(r *codec.Reader) *ReplaceMember {
+	a := new(ReplaceMember)
+	a.Term, a.Group, a.Number = readFence(r)
 	a.Old = r.String("member id")
-	a.Member = r.member()
-	return r.command(a)
+	a.Member = readMember(r)
+	return a
 }
 
-func (r *stateReader) fence() (term uint64, group string, generation int32) {
+func readFence(r *codec.Reader) (term uint64, group string, generation int32) {
 	term = r.Number("term", math.MaxUint64)
 	group = r.String("consumer group")
 	if generation = r.Int31("generation"); generation == 0 {
@@ -123,7 +128,7 @@ func (r *stateReader) fence() (term uint64, group string, generation int32) {
 	return term, group, generation
 }
 
-func (r *stateReader) roster() (roster Roster) {
+func readRoster(r *codec.Reader) (roster Roster) {
 	if kind := r.Number("kind of roster", math.MaxUint8); kind != classicRoster {
 		r.Fail("a roster of kind %d", kind)
 	}
@@ -131,12 +136,12 @@ func (r *stateReader) roster() (roster Roster) {
 	roster.Protocol = r.String("protocol")
 	roster.Leader = r.String("leader")
 	for range r.Each("members", minMemberSize) {
-		roster.Members = append(roster.Members, r.member())
+		roster.Members = append(roster.Members, readMember(r))
 	}
 	return roster
 }
 
-func (r *stateReader) member() (m GroupMember) {
+func readMember(r *codec.Reader) (m GroupMember) {
 	m.ID = r.String("member id")
 	m.Instance = r.String("instance")
 	m.ClientID = r.String("client id")
@@ -149,7 +154,7 @@ func (r *stateReader) member() (m GroupMember) {
 	return m
 }
 
-func (r *stateReader) assignments() (all [][]byte) {
+func readAssignments(r *codec.Reader) (all [][]byte) {
 	for range r.Each("assignments", 1) {
 		all = append(all, r.Owned("assignment"))
 	}
@@ -162,15 +167,15 @@ func (g *Generation) appendTo(b []byte) []byte {
 		return append(b, 0)
 	}
 	b = binary.AppendUvarint(b, uint64(g.Number))
-	b = appendBytes(append(b, flag(g.Assigned)), g.roster)
+	b = codec.AppendBytes(append(b, codec.Flag(g.Assigned)), g.roster)
 	if g.Assigned {
-		b = appendBytes(b, g.assignments)
+		b = codec.AppendBytes(b, g.assignments)
 	}
 	return b
 }
 
-// generation reads what appendTo wrote. The result does not alias the input.
-func (r *stateReader) generation() *Generation {
+// readGeneration reads what appendTo wrote. The result does not alias the input.
+func readGeneration(r *codec.Reader) *Generation {
 	g := &Generation{Number: r.Int31("generation")}
 	if g.Number == 0 {
 		return nil

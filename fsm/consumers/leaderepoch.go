@@ -1,13 +1,11 @@
-package fsm
+package consumers
 
 import (
 	"encoding/binary"
 	"math"
-)
 
-// LeaderEpochLevel is the feature level from which committed offsets keep their leader epoch. An older
-// build stops at a commit that has one.
-const LeaderEpochLevel = WitnessLevel
+	"lockstep/fsm/codec"
+)
 
 // LeaderEpoch is the leader epoch that a client committed with an offset, plus 1. Zero is none.
 type LeaderEpoch uint32
@@ -19,30 +17,30 @@ func LeaderEpochOf(epoch int32) LeaderEpoch { return LeaderEpoch(max(int64(epoch
 func (e LeaderEpoch) Kafka() int32 { return int32(int64(e) - 1) }
 
 // keptEpoch returns what the state can hold of a leader epoch.
-func (c *Catalog) keptEpoch(e LeaderEpoch) LeaderEpoch {
-	if c.FeatureLevel < LeaderEpochLevel {
+func (env Env) keptEpoch(e LeaderEpoch) LeaderEpoch {
+	if !env.LeaderEpochs {
 		return 0
 	}
 	return e
 }
 
 // appendEpoch encodes the leader epoch of an offset in a state.
-func (c *Catalog) appendEpoch(b []byte, e LeaderEpoch) []byte {
-	if c.FeatureLevel < LeaderEpochLevel {
+func (env Env) appendEpoch(b []byte, e LeaderEpoch) []byte {
+	if !env.LeaderEpochs {
 		return b
 	}
 	return binary.AppendUvarint(b, uint64(e))
 }
 
-// keptEpoch reads what appendEpoch wrote.
-func (r *stateReader) keptEpoch(c *Catalog) LeaderEpoch {
-	if c.FeatureLevel < LeaderEpochLevel {
+// readEpoch reads what appendEpoch wrote.
+func (env Env) readEpoch(r *codec.Reader) LeaderEpoch {
+	if !env.LeaderEpochs {
 		return 0
 	}
-	return r.leaderEpoch()
+	return readLeaderEpoch(r)
 }
 
-func (r *stateReader) leaderEpoch() LeaderEpoch {
+func readLeaderEpoch(r *codec.Reader) LeaderEpoch {
 	return LeaderEpoch(r.Number("leader epoch", math.MaxInt32+1))
 }
 
@@ -61,15 +59,15 @@ func appendEpochs(b []byte, lists ...[]OffsetToCommit) []byte {
 	return b
 }
 
-// leaderEpochs reads what appendEpochs wrote into the offsets.
-func (r *stateReader) leaderEpochs(lists ...[]OffsetToCommit) {
+// readLeaderEpochs reads what appendEpochs wrote into the offsets.
+func readLeaderEpochs(r *codec.Reader, lists ...[]OffsetToCommit) {
 	if len(r.Rest) == 0 {
 		return
 	}
 	some := false
 	for _, offsets := range lists {
 		for i := range offsets {
-			offsets[i].LeaderEpoch = r.leaderEpoch()
+			offsets[i].LeaderEpoch = readLeaderEpoch(r)
 			some = some || offsets[i].LeaderEpoch != 0
 		}
 	}

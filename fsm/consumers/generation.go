@@ -1,21 +1,19 @@
-package fsm
+package consumers
 
 import (
 	"bytes"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
 )
 
 // The members of consumer groups. From CoordinatorLevel on the catalog's leader coordinates
 // them. It decides about every request. The state machine stores the decisions. It refuses
 // those of another term, because the next leader may have given the members other answers.
 // Join phases, new member ids and timers exist only on the leader.
-
-// CoordinatorLevel is the feature level from which on the catalog's leader coordinates
-// consumer groups. From then on, commits and deletions have Raft's term as their epoch, and
-// neither slot nor proposal number.
-const CoordinatorLevel = 2
 
 // Generation holds what a consumer group's members agreed on at the end of a join phase. It
 // is replaced, never modified: readers may keep it.
@@ -87,7 +85,7 @@ type ReplaceMember struct {
 }
 
 // Roster decodes the generation's members.
-func (g *Generation) Roster() (Roster, error) { return readWhole(g.roster, (*stateReader).roster) }
+func (g *Generation) Roster() (Roster, error) { return codec.ReadWhole(g.roster, readRoster) }
 
 // Assignments decodes the assignment of each of Roster.Members. It returns nil before
 // AssignGeneration.
@@ -95,44 +93,16 @@ func (g *Generation) Assignments() ([][]byte, error) {
 	if !g.Assigned {
 		return nil, nil
 	}
-	return readWhole(g.assignments, (*stateReader).assignments)
+	return codec.ReadWhole(g.assignments, readAssignments)
 }
 
-// applyGenerations applies the commands of this file and of consumerprotocol.go. It returns
-// false for any other command.
-func (c *Catalog) applyGenerations(args any, clockMs int64) (Result, bool) {
-	switch a := args.(type) {
-	case *BeginGeneration:
-		return c.fenced(a.Term, func() Result { return c.beginGeneration(a, clockMs) }), true
-	case *AssignGeneration:
-		return c.fenced(a.Term, func() Result { return c.assignGeneration(a) }), true
-	case *ReplaceMember:
-		return c.fenced(a.Term, func() Result { return c.replaceMember(a) }), true
-	case *UpdateMembers:
-		return c.fenced(a.Term, func() Result { return c.updateMembers(a, clockMs) }), true
-	}
-	return Result{}, false
-}
-
-// fenced applies a leader's decision if it was made in the entry's term.
-func (c *Catalog) fenced(term uint64, apply func() Result) Result {
-	if !c.isCurrentTerm(term) {
-		return rejected(kerr.NotCoordinator.Code, "decided in term %d, but the entry has another term", term)
-	}
-	return apply()
-}
-
-func (c *Catalog) isCurrentTerm(term uint64) bool {
-	return c.FeatureLevel >= CoordinatorLevel && term != 0 && term == c.term
-}
-
-func (c *Catalog) beginGeneration(a *BeginGeneration, clockMs int64) Result {
+func (s *State) beginGeneration(env Env, a *BeginGeneration) Result {
 	if len(a.Group) > MaxGroupID {
 		return rejected(kerr.InvalidGroupID.Code, "the name of a consumer group has at most %d bytes", MaxGroupID)
 	}
-	g := c.ConsumerGroups[a.Group]
+	g := s.Groups[a.Group]
 	if g == nil {
-		g = &ConsumerGroup{Offsets: make(map[TP]CommittedOffset)}
+		g = &Group{Offsets: make(map[partlog.TP]CommittedOffset)}
 	}
 	switch {
 	case g.Generation != nil && a.Number <= g.Generation.Number:
@@ -142,22 +112,22 @@ func (c *Catalog) beginGeneration(a *BeginGeneration, clockMs int64) Result {
 	}
 	g.Members = nil
 	g.Generation = &Generation{Number: a.Number, Size: len(a.Roster.Members), roster: bytes.Clone(a.encoded)}
-	g.LastMemberMs = clockMs
-	c.ConsumerGroups[a.Group] = g
+	g.LastMemberMs = env.ClockMs
+	s.Groups[a.Group] = g
 	return Result{}
 }
 
 // generation returns a consumer group if it is in the generation with that number.
-func (c *Catalog) generation(group string, number int32) (*ConsumerGroup, Result) {
-	g := c.ConsumerGroups[group]
+func (s *State) generation(group string, number int32) (*Group, Result) {
+	g := s.Groups[group]
 	if g == nil || g.Generation == nil || g.Generation.Number != number {
 		return nil, rejected(kerr.IllegalGeneration.Code, "the consumer group is not in generation %d", number)
 	}
 	return g, Result{}
 }
 
-func (c *Catalog) assignGeneration(a *AssignGeneration) Result {
-	g, r := c.generation(a.Group, a.Number)
+func (s *State) assignGeneration(a *AssignGeneration) Result {
+	g, r := s.generation(a.Group, a.Number)
 	if g == nil {
 		return r
 	}
@@ -170,8 +140,8 @@ func (c *Catalog) assignGeneration(a *AssignGeneration) Result {
 	return Result{}
 }
 
-func (c *Catalog) replaceMember(a *ReplaceMember) Result {
-	g, r := c.generation(a.Group, a.Number)
+func (s *State) replaceMember(a *ReplaceMember) Result {
+	g, r := s.generation(a.Group, a.Number)
 	if g == nil {
 		return r
 	}
@@ -188,9 +158,4 @@ func (c *Catalog) replaceMember(a *ReplaceMember) Result {
 	next.roster = appendRoster(nil, &roster)
 	g.Generation = &next
 	return Result{}
-}
-
-// HasMembers says whether a consumer group has members.
-func (g *ConsumerGroup) HasMembers() bool {
-	return g.Generation != nil && g.Generation.Size > 0 || g.Members.Size() > 0
 }

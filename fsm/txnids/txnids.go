@@ -1,4 +1,7 @@
-package fsm
+// Package txnids is the catalog's state of transactional ids: their producers, the transaction that each
+// has open, the commands that change them, and the encoding of it all. It is as pure as package fsm, which
+// numbers the commands, hands them here, and keeps what partitions know of transactions.
+package txnids
 
 import (
 	"container/list"
@@ -8,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 )
 
@@ -58,10 +62,10 @@ type TransactionalID struct {
 	Handover  Handover // 0 unless its producer began with a broker's own coordinator
 
 	State      TransactionState
-	Current    Transaction     // or the last one; zero if there was none
-	Outcome    partlog.Outcome // of Current
-	BeganMs    int64           // the coordinator's time of day, while Current has not ended
-	Partitions []TP            // sorted, until Current has ended; replaced, never modified
+	Current    partlog.Transaction // or the last one; zero if there was none
+	Outcome    partlog.Outcome     // of Current
+	BeganMs    int64               // the coordinator's time of day, while Current has not ended
+	Partitions []partlog.TP        // sorted, until Current has ended; replaced, never modified
 
 	before   ProducerEpoch // who may ask for ProducerEpoch again; NoProducer if nobody
 	timedOut bool          // before has lost its transaction by the timeout, and has not heard of it; from MajorityLevel on
@@ -70,8 +74,8 @@ type TransactionalID struct {
 	requests lastRequest
 	staging  lastRequest // clients send offsets on another connection
 
-	offsets map[string]map[TP]*stagedOffset // has every consumer group that was added
-	place   *list.Element                   // in unended or in idle
+	offsets consumers.Staging
+	place   *list.Element // in unended or in idle
 }
 
 // lastRequest is the connection of the last request that counted, and the index of its entry.
@@ -88,12 +92,7 @@ func (t *TransactionalID) Counts(connection, accepted uint64) bool {
 
 // LacksOffsets reports whether the transaction is open, and has a consumer group without staged offsets.
 func (t *TransactionalID) LacksOffsets() bool {
-	for _, staged := range t.offsets {
-		if len(staged) == 0 {
-			return t.State == TransactionOpen
-		}
-	}
-	return false
+	return t.State == TransactionOpen && t.offsets.LacksOffsets()
 }
 
 // Unended reports whether the transaction is open or ending.
@@ -105,7 +104,7 @@ func (t *TransactionalID) Unended() bool {
 type Transactions struct {
 	On     bool   // transactions may begin
 	WhyOff string // "" until the first SwitchTransactions
-	// Settled is the newest recovery number after which every group got the floor.
+	// Settled is the newest recovery number after which every group has aborted what was left open.
 	Settled int16
 	// Differences name the outcomes that a recovery left different in a partition and in the catalog.
 	Differences   []string
@@ -117,15 +116,15 @@ type Transactions struct {
 	byNumber   map[uint64]*TransactionalID // the unended ones
 	unended    list.List                   // by ascending number
 	idle       list.List                   // all others, the longest unused first
-
-	staged     map[string]map[TP][]*stagedOffset // by consumer group, in the order of staging
-	lastStaged uint64
 }
 
-func newTransactions() *Transactions {
-	return &Transactions{byName: make(map[string]*TransactionalID), byNumber: make(map[uint64]*TransactionalID),
-		staged: make(map[string]map[TP][]*stagedOffset)}
+// New returns a state without transactional ids.
+func New() *Transactions {
+	return &Transactions{byName: make(map[string]*TransactionalID), byNumber: make(map[uint64]*TransactionalID)}
 }
+
+// Size estimates the bytes of AppendTo.
+func (ts *Transactions) Size() int { return ts.nameBytes + 64*len(ts.byName) }
 
 // Named returns a transactional id, nil if it is not known.
 func (ts *Transactions) Named(id string) *TransactionalID { return ts.byName[id] }
@@ -146,21 +145,21 @@ func idsOf(l *list.List) iter.Seq[*TransactionalID] {
 	}
 }
 
-// TransactionFloor returns the lowest number that has not ended. The group must have the catalog.
-func (g *Group) TransactionFloor() uint64 {
-	if e := g.Catalog.Transactions.unended.Front(); e != nil {
+// EndedBelow returns the lowest number that has not ended, at the group's recovery number.
+func (ts *Transactions) EndedBelow(recovery int16) uint64 {
+	if e := ts.unended.Front(); e != nil {
 		return e.Value.(*TransactionalID).Current.Number
 	}
-	return g.nextTransaction()
+	return ts.nextTransaction(recovery)
 }
 
-func (g *Group) nextTransaction() uint64 {
-	return max(g.Catalog.Transactions.lastNumber, uint64(g.Recovery)<<counterBits) + 1
+func (ts *Transactions) nextTransaction(recovery int16) uint64 {
+	return max(ts.lastNumber, uint64(recovery)<<counterBits) + 1
 }
 
 // Verify returns the id whose open transaction takes a producer's batch for a partition, or else
 // the code for that batch.
-func (ts *Transactions) Verify(id string, p ProducerEpoch, tp TP) (*TransactionalID, int16) {
+func (ts *Transactions) Verify(id string, p ProducerEpoch, tp partlog.TP) (*TransactionalID, int16) {
 	t := ts.byName[id]
 	if t == nil || t.Producer != p.Producer {
 		return nil, kerr.InvalidProducerIDMapping.Code
@@ -168,22 +167,10 @@ func (ts *Transactions) Verify(id string, p ProducerEpoch, tp TP) (*Transactiona
 	if t.Epoch != p.Epoch {
 		return nil, kerr.InvalidProducerEpoch.Code
 	}
-	if _, added := slices.BinarySearchFunc(t.Partitions, tp, TP.Compare); !added || t.State != TransactionOpen {
+	if _, added := slices.BinarySearchFunc(t.Partitions, tp, partlog.TP.Compare); !added || t.State != TransactionOpen {
 		return nil, kerr.InvalidTxnState.Code
 	}
 	return t, 0
-}
-
-// ReplacesIn reports whether a partition may stand for one in an id's open transaction whose topic is
-// deleted. Clients add partitions by name, and do not notice that a topic was created again. The deleted
-// topic's name is forgotten, so any newer one that was created again will do: the producer could have added it.
-func (c *Catalog) ReplacesIn(t *TransactionalID, tp TP) bool {
-	if t == nil || t.State != TransactionOpen || c.FeatureLevel < MajorityLevel || !c.hasPartition(tp) || !c.Topics[tp.Topic].Recreated {
-		return false
-	}
-	return slices.ContainsFunc(t.Partitions, func(old TP) bool {
-		return old.Partition == tp.Partition && old.Topic < tp.Topic && !c.hasPartition(old)
-	})
 }
 
 // add enters an id behind the others of its list.
@@ -224,12 +211,11 @@ func (ts *Transactions) makeRoom(id string, limit int32) (forgotten int, ok bool
 }
 
 // beginTransaction gives an id its next number and turn.
-func (g *Group) beginTransaction(t *TransactionalID, nowMs int64) {
-	ts := g.Catalog.Transactions
-	next := Transaction{g.nextTransaction(), partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
+func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int64) {
+	next := partlog.Transaction{Number: ts.nextTransaction(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
 	// After a recovery brokers may have seen later turns than the catalog.
 	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
-		next.Writer = partlog.NewWriter(uint64(g.Catalog.TopicSeed) + next.Number)
+		next.Writer = partlog.NewWriter(env.Seed + next.Number)
 	}
 	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
 	t.Handover &^= Committed | Aborted
@@ -244,20 +230,16 @@ func (t *TransactionalID) fence(heir ProducerEpoch) {
 }
 
 // end notes that an ending transaction has its markers.
-func (ts *Transactions) end(t *TransactionalID, clockMs int64) {
-	for _, offsets := range t.offsets {
-		for _, o := range offsets {
-			ts.unstage(o)
-		}
-	}
-	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionEnded, 0, nil, nil, clockMs
+func (ts *Transactions) end(env Env, t *TransactionalID) {
+	env.Consumers.Unstage(t.offsets)
+	t.State, t.BeganMs, t.Partitions, t.offsets, t.usedMs = TransactionEnded, 0, nil, nil, env.ClockMs
 	delete(ts.byNumber, t.Current.Number)
 	ts.unended.Remove(t.place)
 	t.place = ts.idle.PushBack(t)
 }
 
-// recover aborts what is open after a lost quorum.
-func (ts *Transactions) recover() {
+// Recover aborts what is open after a lost quorum.
+func (ts *Transactions) Recover() {
 	for t := range ts.Unended() {
 		if t.State == TransactionOpen {
 			t.fence(t.ProducerEpoch)

@@ -1,60 +1,8 @@
-package fsm
+package txnids
 
-import (
-	"github.com/twmb/franz-go/pkg/kerr"
+import "github.com/twmb/franz-go/pkg/kerr"
 
-	"lockstep/kafkawire"
-)
-
-// The producers of a broker go on when a node takes its place. Everything here needs WitnessLevel.
-
-// AdoptProducers tells an adopted partition the last batches of idempotent producers, which may come
-// again. It changes nothing once the log has grown.
-type AdoptProducers struct {
-	TP      TP             `json:"tp"`
-	End     int64          `json:"end"`
-	Batches []AdoptedBatch `json:"batches"` // by ascending offset
-}
-
-// AdoptedBatch is a batch from before the adoption.
-type AdoptedBatch struct {
-	Producer int64 `json:"producer"`
-	Epoch    int16 `json:"epoch,omitempty"`
-	Sequence int32 `json:"sequence"`
-	Count    int32 `json:"count"`
-	Offset   int64 `json:"offset"`
-}
-
-// LastSequence returns the sequence of the batch's last record.
-func (b AdoptedBatch) LastSequence() int32 { return addSequence(b.Sequence, b.Count-1) }
-
-// Precedes reports whether next goes on where the batch ends.
-func (b AdoptedBatch) Precedes(next AdoptedBatch) bool {
-	return b.Epoch == next.Epoch && addSequence(b.Sequence, b.Count) == next.Sequence
-}
-
-func (g *Group) adoptProducers(a *AdoptProducers) Result {
-	p, ok := g.Partitions[a.TP]
-	if !ok {
-		return g.notOpen(a.TP)
-	}
-	if p.NextOffset == a.End && len(p.producers) == 0 {
-		p.remember(a.Batches, g.ClockMs)
-	}
-	return Result{TP: a.TP}
-}
-
-// remember notes batches that the log had when it was adopted.
-func (p *Partition) remember(batches []AdoptedBatch, clockMs int64) {
-	next := int64(0)
-	for _, b := range batches {
-		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > p.NextOffset-int64(b.Count) {
-			continue
-		}
-		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, clockMs)
-		next = b.Offset + int64(b.Count)
-	}
-}
+// The transactional producers of a broker go on when a node takes its place.
 
 // Handover is what is special about a transactional producer that began with a broker's own
 // coordinator. The bits are in the Raft log and in snapshots.
@@ -96,7 +44,7 @@ type AdoptedTransactionalID struct {
 	Handover  Handover `json:"handover,omitempty"`
 }
 
-func (a *AdoptTransactionalIDs) applyTo(g *Group, ts *Transactions) (r TransactionResult) {
+func (a *AdoptTransactionalIDs) applyTo(env Env, ts *Transactions) (r Result) {
 	for _, id := range a.IDs {
 		name := string(id.Name)
 		if name == "" || len(name) > MaxTransactionalID || id.Producer < 0 || id.Epoch < 0 || id.TimeoutMs < 1 || ts.byName[name] != nil {
@@ -105,19 +53,10 @@ func (a *AdoptTransactionalIDs) applyTo(g *Group, ts *Transactions) (r Transacti
 		forgotten, room := ts.makeRoom(name, a.MaxIDs)
 		if r.Forgotten += forgotten; room {
 			ts.add(&TransactionalID{Name: name, ProducerEpoch: ProducerEpoch{id.Producer, id.Epoch}, TimeoutMs: id.TimeoutMs,
-				Handover: id.Handover&allHandovers | AddsNothing, before: NoProducer, recovery: g.Recovery, usedMs: g.ClockMs})
+				Handover: id.Handover&allHandovers | AddsNothing, before: NoProducer, recovery: env.Recovery, usedMs: env.ClockMs})
 		}
 	}
 	return r
-}
-
-// noteTransactionalIDs is the part of the command that every state machine applies, also one that
-// follows only the partitions.
-func (c *Catalog) noteTransactionalIDs(index uint64, a *AdoptTransactionalIDs) {
-	for _, id := range a.IDs {
-		c.avoidProducer(id.Producer)
-	}
-	c.Survey.Transactional, c.Version = true, index
 }
 
 // recognize settles which of two epochs the producer has, by its first request. Only the end of a
@@ -148,7 +87,7 @@ func (t *TransactionalID) beginAgain(named ProducerEpoch) {
 }
 
 // decideHandedOver answers an EndTxn that means something else for such a producer.
-func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r TransactionResult, answered bool) {
+func (t *TransactionalID) decideHandedOver(a *DecideTransaction) (r Result, answered bool) {
 	switch {
 	case a.Commit && t.Handover&Interrupted != 0:
 		return refusal(kerr.UnknownProducerID), true // abortable for every client

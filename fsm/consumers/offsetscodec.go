@@ -1,10 +1,13 @@
-package fsm
+package consumers
 
 import (
 	"encoding/binary"
 	"maps"
 	"math"
 	"slices"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
 )
 
 // The body of KindCommitOffsets, and the section of a state with the committed offsets. The
@@ -34,16 +37,16 @@ const (
 	minConsumersSize = 4
 )
 
-// CommitCommand encodes commits. Names and metadata may contain any bytes.
-func CommitCommand(commits []OffsetCommit) Command {
-	b := binary.AppendUvarint(nil, uint64(len(commits)))
-	for i := range commits {
-		c := &commits[i]
-		b = appendString(b, c.Group)
+// Body encodes the command. Names and metadata may contain any bytes.
+func (a *CommitOffsets) Body() []byte {
+	b := binary.AppendUvarint(nil, uint64(len(a.Commits)))
+	for i := range a.Commits {
+		c := &a.Commits[i]
+		b = codec.AppendString(b, c.Group)
 		b = binary.AppendUvarint(b, uint64(c.Slot))
 		b = binary.AppendUvarint(b, uint64(c.Epoch))
 		b = binary.AppendUvarint(b, uint64(c.ProposalNumber))
-		b = append(b, flag(c.Member))
+		b = append(b, codec.Flag(c.Member))
 		b = binary.AppendUvarint(b, uint64(max(c.RetentionMs, -1)+1))
 		b = binary.AppendUvarint(b, uint64(len(c.Offsets)))
 		for j := range c.Offsets {
@@ -51,27 +54,23 @@ func CommitCommand(commits []OffsetCommit) Command {
 			b = appendCommitted(b, o.TP, o.Offset, o.Metadata)
 		}
 	}
-	return Command{Kind: KindCommitOffsets, Body: appendEpochs(b, offsetsOf(commits)...)}
+	return appendEpochs(b, offsetsOf(a.Commits)...)
 }
 
-func appendCommitted(b []byte, tp TP, offset int64, metadata string) []byte {
-	b = binary.AppendUvarint(b, tp.Topic)
-	b = binary.AppendUvarint(b, uint64(uint32(tp.Partition)))
-	b = binary.LittleEndian.AppendUint64(b, uint64(offset))
-	return appendString(b, metadata)
+func appendCommitted(b []byte, tp partlog.TP, offset int64, metadata string) []byte {
+	b = binary.LittleEndian.AppendUint64(tp.AppendTo(b), uint64(offset))
+	return codec.AppendString(b, metadata)
 }
 
-// committed reads what appendCommitted wrote.
-func (r *stateReader) committed() (tp TP, offset int64, metadata string) {
-	tp.Topic = r.Number("topic", math.MaxUint64)
-	tp.Partition = r.Int31("partition")
+// readCommitted reads what appendCommitted wrote.
+func readCommitted(r *codec.Reader) (tp partlog.TP, offset int64, metadata string) {
+	tp = partlog.ReadTP(r)
 	offset = int64(r.Uint64("offset"))
 	return tp, offset, r.String("metadata")
 }
 
-// decodeCommit is the inverse of CommitCommand. The result does not alias body.
-func decodeCommit(body []byte) (any, error) {
-	r := newReader(body)
+// ReadCommitOffsets reads what Body wrote.
+func ReadCommitOffsets(r *codec.Reader) *CommitOffsets {
 	a := &CommitOffsets{Commits: make([]OffsetCommit, r.Count("commits", minCommitSize))}
 	for i := range a.Commits {
 		c := &a.Commits[i]
@@ -84,58 +83,58 @@ func decodeCommit(body []byte) (any, error) {
 		c.Offsets = make([]OffsetToCommit, r.Count("partitions", minCommittedSize))
 		for j := range c.Offsets {
 			o := &c.Offsets[j]
-			o.TP, o.Offset, o.Metadata = r.committed()
+			o.TP, o.Offset, o.Metadata = readCommitted(r)
 		}
 		if r.Err != nil {
 			break
 		}
 	}
-	r.leaderEpochs(offsetsOf(a.Commits)...)
-	return r.command(a)
+	readLeaderEpochs(r, offsetsOf(a.Commits)...)
+	return a
 }
 
-// appendConsumers encodes the consumer groups.
-func (c *Catalog) appendConsumers(b []byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(c.ConsumerGroups)))
-	for _, name := range slices.Sorted(maps.Keys(c.ConsumerGroups)) {
-		g := c.ConsumerGroups[name]
-		b = appendString(b, name)
+// AppendTo encodes the consumer groups. Staged offsets are encoded with their transactions.
+func (s *State) AppendTo(b []byte, env Env) []byte {
+	b = binary.AppendUvarint(b, uint64(len(s.Groups)))
+	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
+		g := s.Groups[name]
+		b = codec.AppendString(b, name)
 		b = binary.AppendUvarint(b, uint64(g.LastMemberMs))
 		b = binary.AppendUvarint(b, uint64(len(g.Offsets)))
-		for _, tp := range slices.SortedFunc(maps.Keys(g.Offsets), TP.Compare) {
+		for _, tp := range slices.SortedFunc(maps.Keys(g.Offsets), partlog.TP.Compare) {
 			o := g.Offsets[tp]
 			b = appendCommitted(b, tp, o.Offset, o.Metadata)
 			b = binary.AppendUvarint(b, uint64(o.CommitMs))
-			b = c.appendEpoch(binary.AppendUvarint(b, uint64(o.ExpireMs)), o.LeaderEpoch)
+			b = env.appendEpoch(binary.AppendUvarint(b, uint64(o.ExpireMs)), o.LeaderEpoch)
 		}
-		if c.FeatureLevel >= CoordinatorLevel {
+		if env.Generations {
 			b = g.Generation.appendTo(b)
 		}
-		if c.FeatureLevel >= ConsumerProtocolLevel {
+		if env.ConsumerProtocol {
 			b = g.Members.appendTo(b)
 		}
 	}
 	return b
 }
 
-// consumers reads what appendConsumers wrote into c. clockMs is the state's clock.
-func (r *stateReader) consumers(c *Catalog, clockMs int64) {
+// Read reads what AppendTo wrote into a new state.
+func (s *State) Read(r *codec.Reader, env Env) {
 	last := ""
 	for i := range r.Each("consumer groups", minConsumersSize) {
 		name := r.String("consumer group")
 		if i > 0 && name <= last {
 			r.Fail("consumer group %q follows %q: not sorted", name, last)
 		}
-		g := &ConsumerGroup{LastMemberMs: r.clock("consumer group", clockMs), Offsets: make(map[TP]CommittedOffset)}
+		g := &Group{LastMemberMs: r.Clock("consumer group", env.ClockMs), Offsets: make(map[partlog.TP]CommittedOffset)}
 		if len(name) > MaxGroupID {
 			r.Fail("a consumer group's name has %d bytes", len(name))
 		}
-		r.committedOffsets(c, g, clockMs)
-		if c.FeatureLevel >= CoordinatorLevel {
-			g.Generation = r.generation()
+		readCommittedOffsets(r, env, g)
+		if env.Generations {
+			g.Generation = readGeneration(r)
 		}
-		if c.FeatureLevel >= ConsumerProtocolLevel {
-			g.Members = r.epochMembers()
+		if env.ConsumerProtocol {
+			g.Members = readEpochMembers(r)
 		}
 		if g.Generation != nil && g.Members != nil {
 			r.Fail("a consumer group with members of both protocols")
@@ -143,22 +142,22 @@ func (r *stateReader) consumers(c *Catalog, clockMs int64) {
 		if len(g.Offsets) == 0 && g.Generation == nil && g.Members == nil {
 			r.Fail("a consumer group without offsets")
 		}
-		last, c.ConsumerGroups[name] = name, g
+		last, s.Groups[name] = name, g
 	}
 }
 
-func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int64) {
-	var last TP
+func readCommittedOffsets(r *codec.Reader, env Env, g *Group) {
+	var last partlog.TP
 	for i := range r.Each("committed offsets", minCommittedSize+2) {
 		var o CommittedOffset
-		var tp TP
-		tp, o.Offset, o.Metadata = r.committed()
-		o.CommitMs = r.clock("commit", clockMs)
-		o.ExpireMs, o.LeaderEpoch = r.Int63("end of an offset"), r.keptEpoch(c)
+		var tp partlog.TP
+		tp, o.Offset, o.Metadata = readCommitted(r)
+		o.CommitMs = r.Clock("commit", env.ClockMs)
+		o.ExpireMs, o.LeaderEpoch = r.Int63("end of an offset"), env.readEpoch(r)
 		switch {
 		case i > 0 && last.Compare(tp) >= 0:
 			r.Fail("the offset of %s follows that of %s: not sorted", tp, last)
-		case !c.hasPartition(tp):
+		case !env.HasPartition(tp):
 			r.Fail("an offset of %s, which the catalog does not have", tp)
 		case metadataTooLarge(o.Metadata):
 			r.Fail("an offset with %d bytes of metadata", len(o.Metadata))
@@ -167,7 +166,22 @@ func (r *stateReader) committedOffsets(c *Catalog, g *ConsumerGroup, clockMs int
 	}
 }
 
-// clock reads a time of the replicated clock that is not after now.
-func (r *stateReader) clock(what string, now int64) int64 {
-	return int64(r.Number("clock of a "+what, uint64(now)))
+// AppendOffsets ends a command with offsets and their leader epochs.
+func AppendOffsets(b []byte, offsets []OffsetToCommit) []byte {
+	b = binary.AppendUvarint(b, uint64(len(offsets)))
+	for _, o := range offsets {
+		b = appendCommitted(b, o.TP, o.Offset, o.Metadata)
+	}
+	return appendEpochs(b, offsets)
+}
+
+// ReadOffsets reads what AppendOffsets wrote.
+func ReadOffsets(r *codec.Reader) (offsets []OffsetToCommit) {
+	for range r.Each("offsets", minCommittedSize) {
+		var o OffsetToCommit
+		o.TP, o.Offset, o.Metadata = readCommitted(r)
+		offsets = append(offsets, o)
+	}
+	readLeaderEpochs(r, offsets)
+	return offsets
 }

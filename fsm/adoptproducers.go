@@ -1,0 +1,53 @@
+package fsm
+
+import "lockstep/kafkawire"
+
+// The idempotent producers of a broker go on when a node takes its place. Everything here needs WitnessLevel.
+
+// AdoptProducers tells an adopted partition the last batches of idempotent producers, which may come
+// again. It changes nothing once the log has grown.
+type AdoptProducers struct {
+	TP      TP             `json:"tp"`
+	End     int64          `json:"end"`
+	Batches []AdoptedBatch `json:"batches"` // by ascending offset
+}
+
+// AdoptedBatch is a batch from before the adoption.
+type AdoptedBatch struct {
+	Producer int64 `json:"producer"`
+	Epoch    int16 `json:"epoch,omitempty"`
+	Sequence int32 `json:"sequence"`
+	Count    int32 `json:"count"`
+	Offset   int64 `json:"offset"`
+}
+
+// LastSequence returns the sequence of the batch's last record.
+func (b AdoptedBatch) LastSequence() int32 { return addSequence(b.Sequence, b.Count-1) }
+
+// Precedes reports whether next goes on where the batch ends.
+func (b AdoptedBatch) Precedes(next AdoptedBatch) bool {
+	return b.Epoch == next.Epoch && addSequence(b.Sequence, b.Count) == next.Sequence
+}
+
+func (g *Group) adoptProducers(a *AdoptProducers) Result {
+	p, ok := g.Partitions[a.TP]
+	if !ok {
+		return g.notOpen(a.TP)
+	}
+	if p.NextOffset == a.End && len(p.producers) == 0 {
+		p.remember(a.Batches, g.ClockMs)
+	}
+	return Result{TP: a.TP}
+}
+
+// remember notes batches that the log had when it was adopted.
+func (p *Partition) remember(batches []AdoptedBatch, clockMs int64) {
+	next := int64(0)
+	for _, b := range batches {
+		if b.Producer < 0 || b.Producer >= ClientProducerBase || b.Count < 1 || b.Offset < next || b.Offset > p.NextOffset-int64(b.Count) {
+			continue
+		}
+		p.judge(kafkawire.Sender{ID: b.Producer, Epoch: b.Epoch, Sequence: b.Sequence, Count: b.Count}, b.Offset, clockMs)
+		next = b.Offset + int64(b.Count)
+	}
+}

@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/txnids"
+)
+
+// Package txnids has the catalog's part of transactions.
+
+func (g *Group) transactionsEnv() txnids.Env {
+	c := g.Catalog
+	return txnids.Env{Env: c.consumersEnv(g.ClockMs), Consumers: c.Consumers, Topics: c, Index: g.Index, Recovery: g.Recovery,
+		Seed: uint64(c.TopicSeed), KeepsTimeouts: c.FeatureLevel >= MajorityLevel, HandedOver: c.Adoption.Transactional}
+}
+
+func (g *Group) applyTransaction(a txnids.Command) Result {
+	c := g.Catalog
+	if c.FeatureLevel < TransactionLevel {
+		return rejected(kerr.CoordinatorNotAvailable.Code, "transactions need feature level %d", TransactionLevel)
+	}
+	if ids, ok := a.(*txnids.AdoptTransactionalIDs); ok {
+		if c.FeatureLevel < WitnessLevel {
+			return belowWitnessLevel()
+		}
+		c.noteTransactionalIDs(g.Index, ids)
+	}
+	if c.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
+		if ids, _ := c.Transactions.Count(); ids > 0 {
+			c.Transactions = txnids.New()
+			c.Consumers.ForgetStaged()
+		}
+		return Result{}
+	}
+	r := c.Transactions.Apply(g.transactionsEnv(), a)
+	if _, switches := a.(*txnids.SwitchTransactions); switches && r.Changed {
+		c.Version = g.Index // views show it
+	}
+	return Result{Transaction: &TransactionResult{Result: r}}
+}
+
+// noteTransactionalIDs is the part of the command that every state machine applies, also one that
+// follows only the partitions.
+func (c *Catalog) noteTransactionalIDs(index uint64, a *txnids.AdoptTransactionalIDs) {
+	for _, id := range a.IDs {
+		c.avoidProducer(id.Producer)
+	}
+	c.Adoption.Transactional, c.Version = true, index
+}
+
+// EndedBelow returns the lowest number of a transaction that has not ended. The group must have the catalog.
+func (g *Group) EndedBelow() uint64 { return g.Catalog.Transactions.EndedBelow(g.Recovery) }
+
+// HasOpened says whether a partition's group has opened it, and its topic is not being deleted.
+func (c *Catalog) HasOpened(tp TP) bool {
+	return c.HasPartition(tp) && tp.Partition < c.Topics[tp.Topic].Opened
+}
+
+// ReplacesIn reports whether a partition may stand for one in an id's open transaction whose topic is
+// deleted. Clients add partitions by name, and do not notice that a topic was created again. The deleted
+// topic's name is forgotten, so any newer one that was created again will do: the producer could have added it.
+func (c *Catalog) ReplacesIn(t *txnids.TransactionalID, tp TP) bool {
+	if t == nil || t.State != txnids.TransactionOpen || c.FeatureLevel < MajorityLevel || !c.HasPartition(tp) || !c.Topics[tp.Topic].Recreated {
+		return false
+	}
+	return slices.ContainsFunc(t.Partitions, func(old TP) bool {
+		return old.Partition == tp.Partition && old.Topic < tp.Topic && !c.HasPartition(old)
+	})
+}

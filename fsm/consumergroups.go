@@ -1,0 +1,59 @@
+package fsm
+
+import "lockstep/fsm/consumers"
+
+// Package consumers has the consumer groups. The catalog says who may change them.
+
+// CoordinatorLevel is the feature level from which on the catalog's leader coordinates
+// consumer groups. From then on, commits and deletions have Raft's term as their epoch, and
+// neither slot nor proposal number.
+const CoordinatorLevel = 2
+
+// ConsumerProtocolLevel is the feature level from which on members may use the consumer
+// protocol.
+const ConsumerProtocolLevel = 3
+
+// LeaderEpochLevel is the feature level from which committed offsets keep their leader epoch. An older
+// build stops at a commit that has one.
+const LeaderEpochLevel = WitnessLevel
+
+func (c *Catalog) consumersEnv(clockMs int64) consumers.Env {
+	return consumers.Env{Catalog: c, ClockMs: clockMs, Generations: c.FeatureLevel >= CoordinatorLevel,
+		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel}
+}
+
+// applyConsumers applies the commands of consumer groups, and returns false for any other command.
+// They do not change the catalog's version, because no cached view shows consumer groups.
+func (c *Catalog) applyConsumers(args any, clockMs int64) (Result, bool) {
+	r, ok := c.Consumers.Apply(c.consumersEnv(clockMs), args)
+	if r.Code != 0 {
+		return Result{Verdict: Rejected, Code: r.Code, Message: r.Message}, ok
+	}
+	return Result{Codes: r.Codes}, ok
+}
+
+// IsCoordinator says whether the proposer still coordinates the slot, and whether the
+// proposal is no older than the last one. A replaced coordinator must change nothing. Nor
+// may a proposal that the network delayed: the client may have got the answer to a later
+// one. It notes the proposal number, so only a command that is being applied may ask.
+func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
+	if c.FeatureLevel >= CoordinatorLevel {
+		return c.IsCurrentTerm(uint64(epoch))
+	}
+	if slot < 0 || slot >= len(c.Coordinators) || epoch == 0 || c.Coordinators[slot].Epoch != epoch || proposalNumber < c.proposalNumbers[slot] {
+		return false
+	}
+	c.proposalNumbers[slot] = proposalNumber
+	return true
+}
+
+// IsCurrentTerm says whether the catalog's leader coordinates, and the entry that is being applied has that term.
+func (c *Catalog) IsCurrentTerm(term uint64) bool {
+	return c.FeatureLevel >= CoordinatorLevel && term != 0 && term == c.term
+}
+
+// HasPartition says whether offsets of a partition may be committed.
+func (c *Catalog) HasPartition(tp TP) bool {
+	t := c.Topics[tp.Topic]
+	return t != nil && t.State != TopicDeleting && tp.Partition >= 0 && int(tp.Partition) < len(t.Groups)
+}

@@ -1,0 +1,133 @@
+// Package consumers is the catalog's state of consumer groups: their committed and staged offsets, the
+// members of both protocols, the commands that change them, and the encoding of it all. It is as pure as
+// package fsm, which numbers the commands and hands them here.
+package consumers
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+)
+
+// State holds all consumer groups. It is modified in place.
+type State struct {
+	Groups map[string]*Group
+
+	// LastStaged is the order of the newest staged offset.
+	LastStaged uint64
+	staged     map[string]map[partlog.TP][]*stagedOffset // by consumer group, in the order of staging
+}
+
+// New returns a state without consumer groups.
+func New() *State {
+	return &State{Groups: make(map[string]*Group), staged: make(map[string]map[partlog.TP][]*stagedOffset)}
+}
+
+// Catalog is what consumer groups ask of the rest of the catalog.
+type Catalog interface {
+	HasPartition(partlog.TP) bool
+	IsCurrentTerm(term uint64) bool
+	IsCoordinator(slot int, epoch, proposalNumber int64) bool
+}
+
+// Env is what a command is applied in, or a state is encoded in.
+type Env struct {
+	Catalog
+	ClockMs int64 // the replicated clock
+
+	// What the catalog's feature level has.
+	Generations, ConsumerProtocol, LeaderEpochs bool
+}
+
+// Result is the answer to a command.
+type Result struct {
+	Code    int16   // Kafka's error code, if the command was refused and changed nothing
+	Message string  // why
+	Codes   []int16 // of CommitOffsets: for each partition of each commit; nil if all are 0
+}
+
+func rejected(code int16, format string, args ...any) Result {
+	return Result{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// Apply applies a command of this package, and returns false for any other.
+func (s *State) Apply(env Env, args any) (Result, bool) {
+	switch a := args.(type) {
+	case *CommitOffsets:
+		return s.commitOffsets(env, a), true
+	case *DeleteGroup:
+		return s.deleteGroup(env, a), true
+	case *DeleteOffsets:
+		return s.deleteOffsets(env, a), true
+	case *TouchGroups:
+		for _, name := range a.Groups {
+			if g := s.Groups[string(name)]; g != nil {
+				g.LastMemberMs = env.ClockMs
+			}
+		}
+		return Result{}, true
+	case *ExpireOffsets:
+		return s.expireOffsets(env, a), true
+	case *BeginGeneration:
+		return env.fenced(a.Term, func() Result { return s.beginGeneration(env, a) }), true
+	case *AssignGeneration:
+		return env.fenced(a.Term, func() Result { return s.assignGeneration(a) }), true
+	case *ReplaceMember:
+		return env.fenced(a.Term, func() Result { return s.replaceMember(a) }), true
+	case *UpdateMembers:
+		return env.fenced(a.Term, func() Result { return s.updateMembers(env, a) }), true
+	}
+	return Result{}, false
+}
+
+// fenced applies a leader's decision if it was made in the entry's term.
+func (env Env) fenced(term uint64, apply func() Result) Result {
+	if !env.IsCurrentTerm(term) {
+		return rejected(kerr.NotCoordinator.Code, "decided in term %d, but the entry has another term", term)
+	}
+	return apply()
+}
+
+// Has reports whether a consumer group has had members, or has committed or staged offsets.
+func (s *State) Has(group string) bool { return s.Groups[group] != nil || s.staged[group] != nil }
+
+// Size estimates the bytes of AppendTo. It errs on the high side, and visits every committed offset.
+func (s *State) Size() (n int) {
+	for name, g := range s.Groups {
+		n += len(name) + g.size()
+	}
+	return n
+}
+
+// Group is a consumer group that has committed offsets or had members. It is
+// modified in place: readers copy what they need.
+type Group struct {
+	LastMemberMs int64 // the replicated clock when the consumer group last had members; 0: never
+	Offsets      map[partlog.TP]CommittedOffset
+
+	Generation *Generation   // of the classic protocol; nil if there was none since CoordinatorLevel
+	Members    *EpochMembers // of the consumer protocol; nil if the last members used the classic one
+}
+
+// HasMembers says whether a consumer group has members.
+func (g *Group) HasMembers() bool {
+	return g.Generation != nil && g.Generation.Size > 0 || g.Members.Size() > 0
+}
+
+func (g *Group) size() int {
+	n := 64
+	for _, o := range g.Offsets {
+		n += 48 + len(o.Metadata)
+	}
+	if g.Generation != nil {
+		n += len(g.Generation.roster) + len(g.Generation.assignments)
+	}
+	if g.Members != nil {
+		for id, m := range g.Members.members {
+			n += 8 + len(id) + len(m)
+		}
+	}
+	return n
+}

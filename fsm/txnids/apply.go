@@ -1,0 +1,43 @@
+package txnids
+
+import (
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/partlog"
+)
+
+// Topics is what transactions ask about the catalog's topics.
+type Topics interface {
+	HasOpened(partlog.TP) bool
+	ReplacesIn(*TransactionalID, partlog.TP) bool
+}
+
+// Env is what a command is applied in, or a state is encoded in.
+type Env struct {
+	consumers.Env // it has the replicated clock, and is for the staged offsets
+	Consumers     *consumers.State
+	Topics        Topics
+
+	Index    uint64 // of the entry
+	Recovery int16  // the recovery number of the catalog's group
+	Seed     uint64 // makes the broker producers differ from those of other clusters
+
+	KeepsTimeouts bool // the feature level lets an id remember that its transaction timed out
+	HandedOver    bool // transactional producers came with a broker
+}
+
+// Result is the answer to a command.
+type Result struct {
+	Code          int16   // Kafka's, for the client
+	Codes         []int16 // StageOffsets: for each offset, if Code is 0
+	ProducerEpoch         // InitProducer, and a DecideTransaction that raises
+	Forgotten     int     // transactional ids
+	Changed       bool    // a decision, or a step of the coordinator, was no repeat
+}
+
+// Command is a command of this package.
+type Command interface {
+	applyTo(env Env, ts *Transactions) Result
+}
+
+// Apply applies a command.
+func (ts *Transactions) Apply(env Env, c Command) Result { return c.applyTo(env, ts) }
