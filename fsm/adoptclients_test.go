@@ -53,7 +53,7 @@ func moved(t *testing.T, h txnids.Handover, epoch int16) (*ledger, caller) {
 	l.step(Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: WitnessLevel}))
 	l.step(order)
 	c := l.caller("a")
-	c.ProducerEpoch = txnids.ProducerEpoch{3, epoch}
+	c.ProducerEpoch = txnids.ProducerEpoch{Producer: 3, Epoch: epoch}
 	return l, c
 }
 
@@ -72,7 +72,7 @@ func (c caller) unaskedStage(group string, tp TP, offset int64) int16 {
 
 // end is EndTxn in the second protocol.
 func (c *caller) end(commit bool) int16 {
-	r := c.l.step(Binary(&txnids.DecideTransaction{c.Requester, commit, true, 77})).Transaction
+	r := c.l.step(Binary(&txnids.DecideTransaction{Requester: c.Requester, Commit: commit, Raises: true, Unused: 77})).Transaction
 	if r.Code == 0 {
 		c.ProducerEpoch = r.ProducerEpoch
 	}
@@ -134,7 +134,7 @@ func TestMovedProducerThatAddsNothing(t *testing.T) {
 
 func TestEndFencesWhatIsLateOfAMovedProducer(t *testing.T) {
 	for _, commit := range []bool{false, true} {
-		for first, next := range map[int16]txnids.ProducerEpoch{5: {3, 6}, lastEpoch - 1: {77, 0}} {
+		for first, next := range map[int16]txnids.ProducerEpoch{5: {Producer: 3, Epoch: 6}, lastEpoch - 1: {Producer: 77, Epoch: 0}} {
 			l, c := moved(t, 0, first)
 			c.known().Epoch = first
 			fenced := map[int64]*kerr.Error{3: kerr.ProducerFenced, 77: kerr.InvalidProducerIDMapping}[next.Producer]

@@ -219,8 +219,8 @@ func TestOpenAndCloseMayBeRepeated(t *testing.T) {
 	if r := open(5, 1, 4, 2, 0); len(r.Partitions) != 3 || m.PartitionsVersion != 1 {
 		t.Fatalf("%+v", r)
 	}
-	m.applyOne(AppendCommand(TP{1, 2}, makeBatch(batchSpec{count: 3})))
-	if r := open(5, 1, 2, 6); !slices.Equal(r.Partitions, []TP{{1, 6}}) || m.Partitions[TP{1, 2}].NextOffset != 3 {
+	m.applyOne(AppendCommand(TP{Topic: 1, Partition: 2}, makeBatch(batchSpec{count: 3})))
+	if r := open(5, 1, 2, 6); !slices.Equal(r.Partitions, []TP{{Topic: 1, Partition: 6}}) || m.Partitions[TP{Topic: 1, Partition: 2}].NextOffset != 3 {
 		t.Fatalf("opening what is open touched it: %+v", r)
 	}
 	shape := m.PartitionsVersion
@@ -233,10 +233,10 @@ func TestOpenAndCloseMayBeRepeated(t *testing.T) {
 		}
 	}
 	open(6, 2, 1)
-	if r := closing(7, 1); !slices.Equal(r.Partitions, []TP{{1, 0}, {1, 2}, {1, 4}, {1, 6}}) {
+	if r := closing(7, 1); !slices.Equal(r.Partitions, []TP{{Topic: 1, Partition: 0}, {Topic: 1, Partition: 2}, {Topic: 1, Partition: 4}, {Topic: 1, Partition: 6}}) {
 		t.Fatalf("closed %v", r.Partitions)
 	}
-	if keys := slices.Collect(maps.Keys(m.Partitions)); !slices.Equal(keys, []TP{{2, 1}}) {
+	if keys := slices.Collect(maps.Keys(m.Partitions)); !slices.Equal(keys, []TP{{Topic: 2, Partition: 1}}) {
 		t.Fatalf("still open: %v", keys)
 	}
 	if r := closing(7, 1); len(r.Partitions) != 0 || r.Verdict != Done {
@@ -245,7 +245,7 @@ func TestOpenAndCloseMayBeRepeated(t *testing.T) {
 	if r := open(6, 1, 2); r.Code != CodeStaleCatalog {
 		t.Fatalf("a proposer that saw the topic alive opened it again: %+v", r)
 	}
-	if r := m.applyOne(AppendCommand(TP{1, 2}, makeBatch(batchSpec{}))); r.Verdict != Rejected || r.Code != 3 {
+	if r := m.applyOne(AppendCommand(TP{Topic: 1, Partition: 2}, makeBatch(batchSpec{}))); r.Verdict != Rejected || r.Code != 3 {
 		t.Fatalf("append to a closed partition: %+v", r)
 	}
 }

@@ -16,7 +16,7 @@ func someEntries() [][]byte {
 	batch := makeBatch(batchSpec{pid: 100, count: 2, size: 20})
 	return [][]byte{
 		EncodeEntry(0, nil),
-		EncodeEntry(1<<32-1, []Command{AppendCommand(TP{1 << 63, 1<<31 - 1}, batch)}),
+		EncodeEntry(1<<32-1, []Command{AppendCommand(TP{Topic: 1 << 63, Partition: 1<<31 - 1}, batch)}),
 		EncodeEntry(7, []Command{
 			Control(KindOpen, Open{CatalogIndex: 3, Topic: 7, Name: "t", Total: 4, Partitions: []int32{3, 1}, Config: map[string]string{"a": "b"}}),
 			AppendCommand(testTP, batch), AppendCommand(testTP, batch),
@@ -42,7 +42,7 @@ func someEntries() [][]byte {
 		EncodeEntry(4, []Command{
 			CommitCommand(nil), CommitCommand(someCommits()),
 			Control(KindTouchGroups, consumers.TouchGroups{Groups: [][]byte{[]byte("g"), {0xff}}}),
-			Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 1, Epoch: 1, Partitions: []TP{{1, 0}}}),
+			Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 1, Epoch: 1, Partitions: []TP{{Topic: 1, Partition: 0}}}),
 			Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 1, Epoch: 1}),
 			Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 1000}),
 		}),
@@ -56,8 +56,8 @@ func someEntries() [][]byte {
 // someCommits returns commits with a value in every field.
 func someCommits() []consumers.OffsetCommit {
 	return []consumers.OffsetCommit{
-		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 5, "m", 3}, {TP{2, 1}, -1, "", 0}}},
-		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []consumers.OffsetToCommit{{TP{1 << 63, 1<<31 - 1}, 1<<63 - 1, "\xfe", 0}}},
+		{Group: "g", Slot: 1, Epoch: 1, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 5, Metadata: "m", LeaderEpoch: 3}, {TP: TP{Topic: 2, Partition: 1}, Offset: -1, Metadata: "", LeaderEpoch: 0}}},
+		{Group: "\xff\x00", Slot: CoordinatorSlots - 1, Epoch: 1 << 62, RetentionMs: 1000, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1 << 63, Partition: 1<<31 - 1}, Offset: 1<<63 - 1, Metadata: "\xfe", LeaderEpoch: 0}}},
 		{},
 	}
 }
@@ -177,7 +177,7 @@ func TestOldEntriesAreRead(t *testing.T) {
 		entry(3, `{"level":9,"topic":1,"name":"t"}`),
 		entry(20, `{"topic":1}`),
 	} {
-		if p := g.Partitions[TP{1, 2}]; i == 7 && (p == nil || p.NextOffset != 1) {
+		if p := g.Partitions[TP{Topic: 1, Partition: 2}]; i == 7 && (p == nil || p.NextOffset != 1) {
 			t.Errorf("after an append: %s", dump(g))
 		}
 		results, err := g.Apply(uint64(i+1), raw)

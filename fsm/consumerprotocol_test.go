@@ -13,7 +13,7 @@ func epochUpdate(term uint64) *consumers.UpdateMembers {
 	return &consumers.UpdateMembers{Term: term, Group: "g", Epochs: consumers.Epochs{Group: 3, Target: 2, Topics: 1 << 63}, Changed: []consumers.EpochMember{
 		{ID: "a", Instance: "one", Rack: "r", ClientID: "app", ClientHost: "/127.0.0.1", RebalanceMs: 300_000, Assignor: "range",
 			Topics: []string{"orders"}, Pattern: "o.*", Matches: []string{"orders"}, Epoch: 3, Previous: 2, Waits: true,
-			Assigned: []TP{{1, 0}, {1, 2}}, Revoking: []TP{{1, 1}}, Target: []TP{{1, 0}}, SinceEpoch: []int32{2, 3, 1}},
+			Assigned: []TP{{Topic: 1, Partition: 0}, {Topic: 1, Partition: 2}}, Revoking: []TP{{Topic: 1, Partition: 1}}, Target: []TP{{Topic: 1, Partition: 0}}, SinceEpoch: []int32{2, 3, 1}},
 		{ID: "b", Away: true},
 	}}
 }

@@ -21,7 +21,7 @@ func (p *Partition) Producers() []ProducerState {
 	all := make([]ProducerState, 0, p.recent.Len())
 	for e := p.recent.Front(); e != nil; e = e.Next() {
 		pr := e.Value.(*producer)
-		s := ProducerState{txnids.ProducerEpoch{pr.id, pr.epoch}, pr.lastSeq, pr.usedMs, -1}
+		s := ProducerState{txnids.ProducerEpoch{Producer: pr.id, Epoch: pr.epoch}, pr.lastSeq, pr.usedMs, -1}
 		if offset, open := first[pr.id]; open {
 			s.FirstOffset = offset
 		}

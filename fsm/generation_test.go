@@ -50,8 +50,8 @@ func (m *machine) reread() {
 func twoMembers() consumers.Roster {
 	return consumers.Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a-1", Members: []consumers.GroupMember{
 		{ID: "a-1", Instance: "a", ClientID: "app", ClientHost: "/127.0.0.1", SessionMs: 45_000, RebalanceMs: 300_000,
-			Protocols: []consumers.OfferedProtocol{{"range", []byte{0, 1}}, {"sticky", []byte{}}}},
-		{ID: "b-1", Protocols: []consumers.OfferedProtocol{{"range", []byte{7}}}},
+			Protocols: []consumers.OfferedProtocol{{Name: "range", Metadata: []byte{0, 1}}, {Name: "sticky", Metadata: []byte{}}}},
+		{ID: "b-1", Protocols: []consumers.OfferedProtocol{{Name: "range", Metadata: []byte{7}}}},
 	}}
 }
 
@@ -71,7 +71,7 @@ func TestGenerationIsKept(t *testing.T) {
 		t.Errorf("%+v %v, %v %v", roster, err, given, gerr)
 	}
 
-	returned := consumers.GroupMember{ID: "a-2", Instance: "a", Protocols: []consumers.OfferedProtocol{{"range", []byte{9}}}}
+	returned := consumers.GroupMember{ID: "a-2", Instance: "a", Protocols: []consumers.OfferedProtocol{{Name: "range", Metadata: []byte{9}}}}
 	replace := consumers.ReplaceMember{Term: 4, Group: "g", Number: 1, Old: "a-1", Member: returned}
 	if r := m.in(4, Binary(&replace)); r.Verdict != Done {
 		t.Fatalf("%+v", r)
@@ -95,7 +95,7 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 		return Binary(&consumers.AssignGeneration{Term: term, Group: "g", Number: number, Assignments: make([][]byte, n)})
 	}
 	commit := func(term int64) Command {
-		return CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, term, "", 0}}}})
+		return CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: term, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: term, Metadata: "", LeaderEpoch: 0}}}})
 	}
 	m.in(3, begin(3, 5))
 	m.in(3, commit(3))
@@ -126,7 +126,7 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 	if r := m.in(4, commit(3)); len(r.Codes) != 1 || r.Codes[0] != kerr.NotCoordinator.Code {
 		t.Errorf("a commit that was judged before: %+v", r)
 	}
-	if r := m.in(4, commit(4)); r.Codes != nil || m.Catalog.Consumers.Groups["g"].Offsets[TP{1, 0}].Offset != 4 {
+	if r := m.in(4, commit(4)); r.Codes != nil || m.Catalog.Consumers.Groups["g"].Offsets[TP{Topic: 1, Partition: 0}].Offset != 4 {
 		t.Errorf("a commit: %+v", r)
 	}
 }
@@ -136,17 +136,17 @@ func TestOutdatedDecisionsAreRefused(t *testing.T) {
 func TestMembersPreventExpiry(t *testing.T) {
 	m := generationsMachine(t)
 	m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 1, Roster: twoMembers()}))
-	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 7, Metadata: "", LeaderEpoch: 0}}}}))
 	expire := Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 50_000})
 	m.entry(60_000, expire)
 	if len(m.Catalog.Consumers.Groups["g"].Offsets) != 1 {
 		t.Error("the offsets of a consumer group with members are gone")
 	}
-	m.in(1, Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Epoch: 1, Partitions: []TP{{1, 0}}}))
+	m.in(1, Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Epoch: 1, Partitions: []TP{{Topic: 1, Partition: 0}}}))
 	if g := m.Catalog.Consumers.Groups["g"]; g == nil || g.Generation.Size != 2 {
 		t.Errorf("a consumer group with members is gone with its offsets: %+v", g)
 	}
-	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+	m.in(1, CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 7, Metadata: "", LeaderEpoch: 0}}}}))
 	m.in(1, Binary(&consumers.BeginGeneration{Term: 1, Group: "g", Number: 2, Roster: consumers.Roster{ProtocolType: "consumer"}}))
 	m.entry(40_000, expire)
 	if m.Catalog.Consumers.Groups["g"] == nil {

@@ -24,7 +24,7 @@ func TestShortLivedProducersLeaveNothing(t *testing.T) {
 		for minute := fromMinute; minute < month; minute++ {
 			cmds := []Command{expire}
 			for n := minute * perMinute; n < (minute+1)*perMinute; n++ {
-				cmds = append(cmds, AppendCommand(TP{7, int32(n % partitions)}, makeBatch(batchSpec{pid: ClientProducerBase + int64(n)})))
+				cmds = append(cmds, AppendCommand(TP{Topic: 7, Partition: int32(n % partitions)}, makeBatch(batchSpec{pid: ClientProducerBase + int64(n)})))
 			}
 			m.entry(MaxElapsedMs, cmds...)
 		}

@@ -16,20 +16,20 @@ func TestCommittedLeaderEpochs(t *testing.T) {
 	p := l.producer("a")
 	commit := func(plain, staged int32) {
 		l.step(CommitCommand([]consumers.OffsetCommit{
-			{Group: "other", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}}}},
-			{Group: "g", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}, LeaderEpoch: consumers.LeaderEpochOf(plain)}}}}))
+			{Group: "other", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}}}},
+			{Group: "g", Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, LeaderEpoch: consumers.LeaderEpochOf(plain)}}}}))
 		p.addGroup("g")
-		l.step(Binary(&txnids.StageOffsets{p.Requester, ledgerTerm, "g", []consumers.OffsetToCommit{{TP: TP{1, 1}, LeaderEpoch: consumers.LeaderEpochOf(staged)}}}))
+		l.step(Binary(&txnids.StageOffsets{Requester: p.Requester, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 1}, LeaderEpoch: consumers.LeaderEpochOf(staged)}}}))
 	}
 	decided := func(plain, staged int32) {
 		t.Helper()
 		l.is("commit", p.decide(true), nil)
 		l.step(Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: p.known().Current.Number}))
 		g := l.Catalog.Consumers.Groups["g"].Offsets
-		if len(g) != 2 || g[TP{1, 0}].LeaderEpoch.Kafka() != plain || g[TP{1, 1}].LeaderEpoch.Kafka() != staged {
+		if len(g) != 2 || g[TP{Topic: 1, Partition: 0}].LeaderEpoch.Kafka() != plain || g[TP{Topic: 1, Partition: 1}].LeaderEpoch.Kafka() != staged {
 			t.Fatalf("%+v, want the epochs %d and %d", g, plain, staged)
 		}
-		if o := l.Catalog.Consumers.Groups["other"].Offsets[TP{1, 0}]; o.LeaderEpoch != 0 {
+		if o := l.Catalog.Consumers.Groups["other"].Offsets[TP{Topic: 1, Partition: 0}]; o.LeaderEpoch != 0 {
 			t.Fatalf("an offset without an epoch: %+v", o)
 		}
 	}

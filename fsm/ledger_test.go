@@ -83,7 +83,7 @@ func (c caller) reconnected() caller {
 
 func (c *caller) init() int16 {
 	c.l.unused++
-	r := c.l.step(Binary(&txnids.InitProducer{c.Requester, 60_000, c.l.unused, c.l.maxIDs})).Transaction
+	r := c.l.step(Binary(&txnids.InitProducer{Requester: c.Requester, TimeoutMs: 60_000, Unused: c.l.unused, MaxIDs: c.l.maxIDs})).Transaction
 	if r.Code == 0 {
 		c.ProducerEpoch = r.ProducerEpoch
 	}
@@ -99,7 +99,7 @@ func (c caller) addGroup(group string) int16 {
 }
 
 func (c caller) stage(group string, tp TP, offset int64) int16 {
-	r := c.l.step(Binary(&txnids.StageOffsets{c.Requester, ledgerTerm, group, []consumers.OffsetToCommit{{tp, offset, "m", 0}}})).Transaction
+	r := c.l.step(Binary(&txnids.StageOffsets{Requester: c.Requester, Term: ledgerTerm, Group: group, Offsets: []consumers.OffsetToCommit{{TP: tp, Offset: offset, Metadata: "m", LeaderEpoch: 0}}})).Transaction
 	return slices.Max(append(r.Codes, r.Code))
 }
 
@@ -124,4 +124,4 @@ func (l *ledger) is(what string, code int16, want *kerr.Error) {
 	}
 }
 
-var inOrders, inPayments = TP{1, 0}, TP{2, 1}
+var inOrders, inPayments = TP{Topic: 1, Partition: 0}, TP{Topic: 2, Partition: 1}

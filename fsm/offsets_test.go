@@ -44,7 +44,7 @@ func (m *machine) commit(group string, epoch, offset int64) int16 {
 func (m *machine) commitNumbered(group string, epoch, turn, offset int64) int16 {
 	m.t.Helper()
 	r := m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: turn, Member: true, RetentionMs: -1,
-		Offsets: []consumers.OffsetToCommit{{TP{1, 0}, offset, "", 0}}}}))
+		Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: offset, Metadata: "", LeaderEpoch: 0}}}}))
 	if r.Verdict != Done {
 		m.t.Fatalf("commit: %+v", r)
 	}
@@ -79,7 +79,7 @@ func TestReplacedCoordinatorChangesNothing(t *testing.T) {
 	}
 	for _, r := range []Result{
 		m.applyOne(Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: second})),
-		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: second, Partitions: []TP{{1, 0}}})),
+		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: second, Partitions: []TP{{Topic: 1, Partition: 0}}})),
 	} {
 		if r.Verdict != Rejected || r.Code != kerr.NotCoordinator.Code {
 			t.Errorf("kind %d: %+v", r.Kind, r)
@@ -88,7 +88,7 @@ func TestReplacedCoordinatorChangesNothing(t *testing.T) {
 	if after := m.committed("g"); after != before {
 		t.Errorf("committed %s, was %s", after, before)
 	}
-	if code := m.commit("g", third, 21); code != 0 || m.Catalog.Consumers.Groups["g"].Offsets[TP{1, 0}].Offset != 21 {
+	if code := m.commit("g", third, 21); code != 0 || m.Catalog.Consumers.Groups["g"].Offsets[TP{Topic: 1, Partition: 0}].Offset != 21 {
 		t.Errorf("the coordinator in office: code %d, %s", code, m.committed("g"))
 	}
 	for _, epoch := range []int64{0, third + 1} {
@@ -104,11 +104,11 @@ func TestCommitsGetTheirOwnCodes(t *testing.T) {
 	version := m.Catalog.Version
 	r := m.applyOne(CommitCommand([]consumers.OffsetCommit{
 		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{
-			{TP{1, 0}, 1, strings.Repeat("x", consumers.MaxOffsetMetadata), 0}, {TP{1, 3}, 1, "", 0}, {TP{9, 0}, 1, "", 0}, {TP{1, 1}, 1, strings.Repeat("x", consumers.MaxOffsetMetadata+1), 0}}},
-		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: strings.Repeat("d", consumers.MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}}},
-		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{1, 2}, 7, "", 0}}},
+			{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: strings.Repeat("x", consumers.MaxOffsetMetadata), LeaderEpoch: 0}, {TP: TP{Topic: 1, Partition: 3}, Offset: 1, Metadata: "", LeaderEpoch: 0}, {TP: TP{Topic: 9, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}, {TP: TP{Topic: 1, Partition: 1}, Offset: 1, Metadata: strings.Repeat("x", consumers.MaxOffsetMetadata+1), LeaderEpoch: 0}}},
+		{Group: "b", Slot: 5, Epoch: epoch + 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}}},
+		{Group: "c", Slot: CoordinatorSlots, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}}},
+		{Group: strings.Repeat("d", consumers.MaxGroupID+1), Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}}},
+		{Group: "a", Slot: 5, Epoch: epoch, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 2}, Offset: 7, Metadata: "", LeaderEpoch: 0}}},
 	}))
 	want := []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicOrPartition.Code, kerr.OffsetMetadataTooLarge.Code, kerr.NotCoordinator.Code, kerr.NotCoordinator.Code, kerr.InvalidGroupID.Code, 0}
 	if !slices.Equal(r.Codes, want) {
@@ -131,7 +131,7 @@ func TestOffsetsExpire(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	commit := func(group string, p int32, member bool, asked int64) {
 		m.entry(0, CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, Member: member, RetentionMs: asked,
-			Offsets: []consumers.OffsetToCommit{{TP{1, p}, 1, "", 0}}}}))
+			Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: p}, Offset: 1, Metadata: "", LeaderEpoch: 0}}}}))
 	}
 	kept := func() string {
 		m.entry(0, Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: retention}))
@@ -181,14 +181,14 @@ func TestOffsetsAreDeleted(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	for _, group := range []string{"a", "b"} {
 		m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: group, Slot: 5, Epoch: epoch, ProposalNumber: 1, RetentionMs: -1,
-			Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, "", 0}, {TP{1, 1}, 1, "", 0}, {TP{other, 0}, 1, "", 0}}}}))
+			Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}, {TP: TP{Topic: 1, Partition: 1}, Offset: 1, Metadata: "", LeaderEpoch: 0}, {TP: TP{Topic: other, Partition: 0}, Offset: 1, Metadata: "", LeaderEpoch: 0}}}}))
 	}
 	m.commit("c", epoch, 3)
 	deleteOffsets := func(tps ...TP) Result {
 		return m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("a"), Slot: 5, Epoch: epoch, ProposalNumber: 1, Partitions: tps}))
 	}
 	deleteGroup := Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("b"), Slot: 5, Epoch: epoch, ProposalNumber: 1})
-	if r := deleteOffsets(TP{1, 1}, TP{9, 9}); r.Verdict != Done || len(m.Catalog.Consumers.Groups["a"].Offsets) != 2 {
+	if r := deleteOffsets(TP{Topic: 1, Partition: 1}, TP{Topic: 9, Partition: 9}); r.Verdict != Done || len(m.Catalog.Consumers.Groups["a"].Offsets) != 2 {
 		t.Errorf("%+v, %s", r, m.committed("a"))
 	}
 	m.applyOne(Control(KindDeleteTopic, DeleteTopic{Topic: 1}))
@@ -205,8 +205,8 @@ func TestOffsetsAreDeleted(t *testing.T) {
 	if r := m.applyOne(deleteGroup); r.Verdict != Rejected || r.Code != kerr.GroupIDNotFound.Code {
 		t.Errorf("%+v", r)
 	}
-	deleteOffsets(TP{other, 0})
-	if r := deleteOffsets(TP{other, 0}); m.Catalog.Consumers.Groups["a"] != nil || r.Code != kerr.GroupIDNotFound.Code {
+	deleteOffsets(TP{Topic: other, Partition: 0})
+	if r := deleteOffsets(TP{Topic: other, Partition: 0}); m.Catalog.Consumers.Groups["a"] != nil || r.Code != kerr.GroupIDNotFound.Code {
 		t.Errorf("a group without offsets is left: %+v", r)
 	}
 }
@@ -286,7 +286,7 @@ func TestDelayedProposalsChangeNothing(t *testing.T) {
 	before := m.committed("g")
 	for _, r := range []Result{
 		m.applyOne(Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002})),
-		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002, Partitions: []TP{{1, 0}}})),
+		m.applyOne(Control(KindDeleteOffsets, consumers.DeleteOffsets{Group: []byte("g"), Slot: 5, Epoch: epoch, ProposalNumber: 1002, Partitions: []TP{{Topic: 1, Partition: 0}}})),
 	} {
 		if r.Verdict != Rejected || r.Code != kerr.NotCoordinator.Code {
 			t.Errorf("kind %d: %+v", r.Kind, r)
@@ -308,7 +308,7 @@ func TestRequestedRetentionStartsWithoutMembers(t *testing.T) {
 	epoch := m.Catalog.Coordinators[5].Epoch
 	m.entry(1000)
 	m.entry(0, CommitCommand([]consumers.OffsetCommit{{Group: "g", Slot: 5, Epoch: epoch, Member: true, RetentionMs: 10,
-		Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 7, "", 0}}}}))
+		Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 7, Metadata: "", LeaderEpoch: 0}}}}))
 	kept := func() bool {
 		m.entry(0, Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: 1000, QuietMs: 500}))
 		return m.Catalog.Consumers.Groups["g"] != nil
@@ -341,7 +341,7 @@ func TestMetadataIsMeasuredInUTF16(t *testing.T) {
 	} {
 		m := offsetsMachine(t)
 		r := m.applyOne(CommitCommand([]consumers.OffsetCommit{{Group: "g", Slot: 5, Epoch: m.Catalog.Coordinators[5].Epoch, RetentionMs: -1,
-			Offsets: []consumers.OffsetToCommit{{TP{1, 0}, 1, metadata, 0}}}}))
+			Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: 1, Metadata: metadata, LeaderEpoch: 0}}}}))
 		if got := append(r.Codes, 0)[0]; got != want {
 			t.Errorf("%d bytes that begin with %q: code %d, want %d", len(metadata), metadata[:4], got, want)
 		}

@@ -99,7 +99,7 @@ func TestProducersAreSeparate(t *testing.T) {
 	if r := m.send(batchSpec{pid: 101, seq: 0}); r.Verdict != Appended || r.BaseOffset != 1 {
 		t.Errorf("another producer: %+v", r)
 	}
-	if r := m.applyOne(AppendCommand(TP{7, 0}, makeBatch(batchSpec{pid: 100, seq: 0}))); r.Verdict != Appended || r.BaseOffset != 0 {
+	if r := m.applyOne(AppendCommand(TP{Topic: 7, Partition: 0}, makeBatch(batchSpec{pid: 100, seq: 0}))); r.Verdict != Appended || r.BaseOffset != 0 {
 		t.Errorf("another partition: %+v", r)
 	}
 	// Without a producer id there are no duplicates.
@@ -215,7 +215,7 @@ func dump(g *Group) string {
 			s += fmt.Sprintf("%+v\n", *o)
 		}
 		for n := range int32(20) {
-			if p := g.Partitions[TP{topic, n}]; p != nil {
+			if p := g.Partitions[TP{Topic: topic, Partition: n}]; p != nil {
 				s += dumpPartition(p)
 			}
 		}

@@ -240,7 +240,7 @@ func (g *generator) offsetsCommand(topic uint64) Command {
 			}
 		}
 	}
-	tp := TP{topic, int32(g.rnd.Intn(4))}
+	tp := TP{Topic: topic, Partition: int32(g.rnd.Intn(4))}
 	switch g.rnd.Intn(12) {
 	case 8, 11:
 		return g.accessCommand(numbered(0, 10)[g.rnd.Intn(10)])
@@ -254,7 +254,7 @@ func (g *generator) offsetsCommand(topic uint64) Command {
 		return Control(KindExpireOffsets, consumers.ExpireOffsets{RetentionMs: g.rnd.Int63n(200_000)})
 	}
 	return CommitCommand([]consumers.OffsetCommit{{Group: name, Slot: slot, Epoch: epoch, Member: g.rnd.Intn(2) == 0, RetentionMs: -1,
-		Offsets: []consumers.OffsetToCommit{{tp, g.rnd.Int63n(100), "", 0}, {TP{topic, 0}, g.rnd.Int63n(100), "m", 0}}}})
+		Offsets: []consumers.OffsetToCommit{{TP: tp, Offset: g.rnd.Int63n(100), Metadata: "", LeaderEpoch: 0}, {TP: TP{Topic: topic, Partition: 0}, Offset: g.rnd.Int63n(100), Metadata: "m", LeaderEpoch: 0}}}})
 }
 
 func (g *generator) accessCommand(acl kafkawire.ACL) Command {
@@ -348,7 +348,7 @@ func TestOnlyPartitionSharesNothing(t *testing.T) {
 	if after := dump(m.Group); after != before {
 		t.Errorf("changing the copy changed the original from\n%s\nto\n%s", before, after)
 	}
-	if other := m.OnlyPartition(TP{99, 0}); len(other.Partitions) != 0 {
+	if other := m.OnlyPartition(TP{Topic: 99, Partition: 0}); len(other.Partitions) != 0 {
 		t.Error("a copy of a partition that is not open holds one")
 	}
 }

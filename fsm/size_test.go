@@ -40,7 +40,7 @@ func producersState(t testing.TB, partitions int32) *Group {
 // A snapshot contains no records: a partition takes at most half a megabyte.
 func TestStateIsSmall(t *testing.T) {
 	g := producersState(t, 1)
-	p := g.Partitions[TP{7, 0}]
+	p := g.Partitions[TP{Topic: 7, Partition: 0}]
 	if len(p.producers) != MaxProducers || len(p.HashPoints) != MaxHashPoints {
 		t.Fatalf("%d producers, %d checkpoints", len(p.producers), len(p.HashPoints))
 	}

@@ -69,8 +69,8 @@ func fullState(t testing.TB) *Group {
 	m.applyOne(Control(KindAssignCoordinators, AssignCoordinators{Slots: []SlotAssignment{{Slot: 7, Node: 3}}}))
 	epoch := m.Catalog.Coordinators[7].Epoch
 	m.entry(1000, CommitCommand([]consumers.OffsetCommit{
-		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP{2, 0}, 8, "note", 0}, {TP{2, 1}, -1, "", 0}}},
-		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []consumers.OffsetToCommit{{TP{2, 1}, 1 << 40, "", 0}}},
+		{Group: "group-b", Slot: 7, Epoch: epoch, Member: true, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 2, Partition: 0}, Offset: 8, Metadata: "note", LeaderEpoch: 0}, {TP: TP{Topic: 2, Partition: 1}, Offset: -1, Metadata: "", LeaderEpoch: 0}}},
+		{Group: "group-a", Slot: 7, Epoch: epoch, RetentionMs: 5000, Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 2, Partition: 1}, Offset: 1 << 40, Metadata: "", LeaderEpoch: 0}}},
 	}))
 	m.entry(1000)
 	m.applyOne(Control(KindCreateACLs, CreateACLs{ACLs: []kafkawire.ACL{anACL("kept"), {Resource: 4, Name: "kafka-cluster", Pattern: 3, Principal: "User:CN=x,O=y", Host: "10.0.0.1", Operation: 7, Permission: 2}}}))
@@ -190,7 +190,7 @@ func TestOneStateHasOneEncoding(t *testing.T) {
 func TestImpossibleStatesAreRefused(t *testing.T) {
 	for name, spoil := range map[string]func(g *Group, p *Partition){
 		"unsorted topics":               func(g *Group, _ *Partition) { g.Topics[2], g.Topics[7] = g.Topics[7], g.Topics[2] },
-		"unsorted partitions":           func(g *Group, p *Partition) { g.Partitions[TP{1, 0}] = p; delete(g.Partitions, p.TP) },
+		"unsorted partitions":           func(g *Group, p *Partition) { g.Partitions[TP{Topic: 1, Partition: 0}] = p; delete(g.Partitions, p.TP) },
 		"partition without topic":       func(g *Group, _ *Partition) { delete(g.Topics, 7); g.Topics[9] = &Open{Topic: 9} },
 		"topic without partition":       func(g *Group, p *Partition) { delete(g.Partitions, p.TP) },
 		"log start after the log end":   func(_ *Group, p *Partition) { p.LogStart = p.NextOffset + 1 },
@@ -230,13 +230,13 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		"negative recovery number":       func(g *Group, _ *Partition) { g.Recovery = -1 },
 		"consumer group without offsets": func(g *Group, _ *Partition) { clear(g.Catalog.Consumers.Groups["group-a"].Offsets) },
 		"offset of an unknown topic": func(g *Group, _ *Partition) {
-			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{9, 0}] = consumers.CommittedOffset{}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{Topic: 9, Partition: 0}] = consumers.CommittedOffset{}
 		},
 		"offset of an unknown partition": func(g *Group, _ *Partition) {
-			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 2}] = consumers.CommittedOffset{}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{Topic: 2, Partition: 2}] = consumers.CommittedOffset{}
 		},
 		"commit in the future": func(g *Group, _ *Partition) {
-			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 0}] = consumers.CommittedOffset{CommitMs: g.ClockMs + 1}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{Topic: 2, Partition: 0}] = consumers.CommittedOffset{CommitMs: g.ClockMs + 1}
 		},
 		"ACL with a future revision": func(g *Group, _ *Partition) { g.Catalog.Access.Revision-- },
 		"two ACLs with one revision": func(g *Group, _ *Partition) { g.Catalog.Access.ACLs[anACL("c")] = Rule{Revision: 1} },
@@ -246,7 +246,7 @@ func TestImpossibleStatesAreRefused(t *testing.T) {
 		},
 		"members in the future": func(g *Group, _ *Partition) { g.Catalog.Consumers.Groups["group-a"].LastMemberMs = g.ClockMs + 1 },
 		"too much metadata": func(g *Group, _ *Partition) {
-			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{2, 0}] = consumers.CommittedOffset{Metadata: strings.Repeat("x", consumers.MaxOffsetMetadata+1)}
+			g.Catalog.Consumers.Groups["group-a"].Offsets[TP{Topic: 2, Partition: 0}] = consumers.CommittedOffset{Metadata: strings.Repeat("x", consumers.MaxOffsetMetadata+1)}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

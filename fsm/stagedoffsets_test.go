@@ -46,7 +46,7 @@ func (l *ledger) staging(id string, offset int64) caller {
 }
 
 func plainCommit(group string, tp TP, offset int64) Command {
-	return CommitCommand([]consumers.OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{tp, offset, "", 0}}}})
+	return CommitCommand([]consumers.OffsetCommit{{Group: group, Epoch: ledgerTerm, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: tp, Offset: offset, Metadata: "", LeaderEpoch: 0}}}})
 }
 
 func TestStagedOffsets(t *testing.T) {
@@ -56,8 +56,8 @@ func TestStagedOffsets(t *testing.T) {
 	p.addGroup("other")
 	l.is("without the consumer group", p.stage("g", inOrders, 1), kerr.InvalidTxnState)
 	p.addGroup("g")
-	l.is("an unknown partition", p.stage("g", TP{9, 0}, 1), kerr.UnknownTopicOrPartition)
-	l.is("judged in another term", l.step(Binary(&txnids.StageOffsets{p.Requester, ledgerTerm - 1, "g", []consumers.OffsetToCommit{{TP: inOrders}}})).Transaction.Code, kerr.NotCoordinator)
+	l.is("an unknown partition", p.stage("g", TP{Topic: 9, Partition: 0}, 1), kerr.UnknownTopicOrPartition)
+	l.is("judged in another term", l.step(Binary(&txnids.StageOffsets{Requester: p.Requester, Term: ledgerTerm - 1, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders}}})).Transaction.Code, kerr.NotCoordinator)
 	l.offsetIs("so far", "")
 	p.stage("g", inOrders, 4)
 	p.stage("g", inOrders, 5)
@@ -161,7 +161,7 @@ func TestRandomTransactionalIDs(t *testing.T) {
 			case n < 5:
 				callers[id] = append(callers[id], p.reconnected())
 			case n < 9:
-				p.add(TP{2, r.Int32N(3)})
+				p.add(TP{Topic: 2, Partition: r.Int32N(3)})
 			case n < 24:
 				if n > 10 {
 					p.addGroup("g")
@@ -227,9 +227,9 @@ func TestStateWithTransactionalIDs(t *testing.T) {
 func FuzzTransactionalIDs(f *testing.F) {
 	raw := everyTransactionState(f).Encode()
 	f.Add(raw[4:len(raw)-4], []byte{})
-	by := txnids.Requester{ID: "empty", ProducerEpoch: txnids.ProducerEpoch{ClientProducerBase + 4, 1}, Connection: 9, Accepted: 99}
-	for _, cmd := range []Command{Binary(&txnids.InitProducer{by, 5, 6, 7}), Binary(&txnids.AddToTransaction{by, 5, []TP{inOrders}, []string{"g"}}),
-		Binary(&txnids.StageOffsets{by, ledgerTerm, "g", []consumers.OffsetToCommit{{inOrders, 1, "m", 0}}}), Binary(&txnids.DecideTransaction{Requester: by, Commit: true})} {
+	by := txnids.Requester{ID: "empty", ProducerEpoch: txnids.ProducerEpoch{Producer: ClientProducerBase + 4, Epoch: 1}, Connection: 9, Accepted: 99}
+	for _, cmd := range []Command{Binary(&txnids.InitProducer{Requester: by, TimeoutMs: 5, Unused: 6, MaxIDs: 7}), Binary(&txnids.AddToTransaction{Requester: by, NowMs: 5, Partitions: []TP{inOrders}, Groups: []string{"g"}}),
+		Binary(&txnids.StageOffsets{Requester: by, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders, Offset: 1, Metadata: "m", LeaderEpoch: 0}}}), Binary(&txnids.DecideTransaction{Requester: by, Commit: true})} {
 		f.Add(raw[4:len(raw)-4], append([]byte{byte(cmd.Kind - KindInitProducer)}, cmd.Body...))
 	}
 	f.Fuzz(func(t *testing.T, state, command []byte) {
@@ -263,8 +263,8 @@ func BenchmarkTransactionalIDs(b *testing.B) {
 			one := func() {
 				n++
 				by := txnids.Requester{ID: fmt.Sprint(n), ProducerEpoch: txnids.ProducerEpoch{Producer: n}}
-				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{Binary(&txnids.InitProducer{by, 1, n, ids}),
-					Binary(&txnids.AddToTransaction{by, 1, []TP{inOrders}, []string{"g"}}), Binary(&txnids.StageOffsets{by, ledgerTerm, "g", []consumers.OffsetToCommit{{TP: inOrders}}}),
+				_, err := g.ApplyInTerm(ledgerTerm, g.Index+1, EncodeEntry(0, []Command{Binary(&txnids.InitProducer{Requester: by, TimeoutMs: 1, Unused: n, MaxIDs: ids}),
+					Binary(&txnids.AddToTransaction{Requester: by, NowMs: 1, Partitions: []TP{inOrders}, Groups: []string{"g"}}), Binary(&txnids.StageOffsets{Requester: by, Term: ledgerTerm, Group: "g", Offsets: []consumers.OffsetToCommit{{TP: inOrders}}}),
 					Binary(&txnids.DecideTransaction{Requester: by, Commit: true}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: uint64(n)})}))
 				if err != nil || g.EndedBelow() != uint64(n)+1 {
 					b.Fatal(err, g.EndedBelow())

@@ -133,7 +133,7 @@ func (w *world) propose(p proposal) {
 func (p proposal) commands() (cmds []Command) {
 	if p.kind == KindCommitOffsets {
 		return []Command{CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: int64(p.term), Member: true, RetentionMs: -1,
-			Offsets: []consumers.OffsetToCommit{{TP: TP{1, 0}, Offset: p.offset}}}})}
+			Offsets: []consumers.OffsetToCommit{{TP: TP{Topic: 1, Partition: 0}, Offset: p.offset}}}})}
 	}
 	begin := consumers.BeginGeneration{Term: p.term, Group: "g", Number: p.generation}
 	assign := consumers.AssignGeneration{Term: p.term, Group: "g", Number: p.generation}
@@ -201,7 +201,7 @@ func (s encodedGroups) view() groupView {
 	if g == nil {
 		return v
 	}
-	v.offset = g.Offsets[TP{1, 0}].Offset
+	v.offset = g.Offsets[TP{Topic: 1, Partition: 0}].Offset
 	if g.Generation == nil {
 		return v
 	}

@@ -21,7 +21,7 @@ func TestLifeOfATransaction(t *testing.T) {
 		t.Fatalf("a new producer is %+v", p.ProducerEpoch)
 	}
 	l.is("an end without a transaction", p.decide(false), kerr.InvalidTxnState)
-	l.is("an unknown partition", p.add(inOrders, TP{1, 3}), kerr.UnknownTopicOrPartition)
+	l.is("an unknown partition", p.add(inOrders, TP{Topic: 1, Partition: 3}), kerr.UnknownTopicOrPartition)
 	l.is("add", p.add(inPayments, inOrders), nil)
 	l.is("add again", p.add(inOrders), nil)
 	first := p.known().Current
@@ -30,9 +30,9 @@ func TestLifeOfATransaction(t *testing.T) {
 	}
 	verify := func(p txnids.ProducerEpoch, tp TP) int16 { _, code := l.ids().Verify("a", p, tp); return code }
 	l.is("a batch", verify(p.ProducerEpoch, inOrders), nil)
-	l.is("a batch for another partition", verify(p.ProducerEpoch, TP{1, 1}), kerr.InvalidTxnState)
-	l.is("a batch of another epoch", verify(txnids.ProducerEpoch{p.Producer, 1}, inOrders), kerr.InvalidProducerEpoch)
-	l.is("a batch of another producer", verify(txnids.ProducerEpoch{p.Producer + 1, 0}, inOrders), kerr.InvalidProducerIDMapping)
+	l.is("a batch for another partition", verify(p.ProducerEpoch, TP{Topic: 1, Partition: 1}), kerr.InvalidTxnState)
+	l.is("a batch of another epoch", verify(txnids.ProducerEpoch{Producer: p.Producer, Epoch: 1}, inOrders), kerr.InvalidProducerEpoch)
+	l.is("a batch of another producer", verify(txnids.ProducerEpoch{Producer: p.Producer + 1, Epoch: 0}, inOrders), kerr.InvalidProducerIDMapping)
 
 	l.is("commit", p.decide(true), nil)
 	l.is("a batch after the decision", verify(p.ProducerEpoch, inOrders), kerr.InvalidTxnState)
@@ -44,7 +44,7 @@ func TestLifeOfATransaction(t *testing.T) {
 		p.complete()
 	}
 	l.is("the next one", p.add(inOrders), nil)
-	if next := p.known(); next.Current != (partlog.Transaction{2, partlog.Writer{Producer: first.Producer, Turn: 1}}) || len(next.Partitions) != 1 {
+	if next := p.known(); next.Current != (partlog.Transaction{Number: 2, Writer: partlog.Writer{Producer: first.Producer, Turn: 1}}) || len(next.Partitions) != 1 {
 		t.Errorf("%+v follows %+v", next, first)
 	}
 	for _, late := range []Command{Control(KindAbortTransaction, txnids.AbortTransaction{Number: 1}), Control(KindCompleteTransaction, txnids.CompleteTransaction{Number: 1}),
@@ -61,7 +61,7 @@ func TestLifeOfATransaction(t *testing.T) {
 func TestPartitionThatIsNotOpenJoinsNoTransaction(t *testing.T) {
 	l := newLedger(t)
 	l.step(Control(KindCreatePartitions, CreatePartitions{Topic: 1, Total: 4, Groups: 2}))
-	l.is("add", l.producer("a").add(TP{1, 3}), kerr.UnknownTopicOrPartition)
+	l.is("add", l.producer("a").add(TP{Topic: 1, Partition: 3}), kerr.UnknownTopicOrPartition)
 }
 
 func TestSuccessorFences(t *testing.T) {
@@ -77,7 +77,7 @@ func TestSuccessorFences(t *testing.T) {
 	}
 	l.is("the old one asks for an epoch", old.init(), kerr.ProducerFenced)
 	l.is("after the end", next.init(), nil)
-	if next.ProducerEpoch != (txnids.ProducerEpoch{old.Producer, 2}) {
+	if next.ProducerEpoch != (txnids.ProducerEpoch{Producer: old.Producer, Epoch: 2}) {
 		t.Errorf("%+v follows %+v", next.ProducerEpoch, old.ProducerEpoch)
 	}
 	l.is("the old one adds", old.add(inOrders), kerr.ProducerFenced)
@@ -100,9 +100,9 @@ func TestProducerAsksForItsNextEpoch(t *testing.T) {
 			what := fmt.Sprint(name, " in epoch ", epoch)
 			l.is(what, first.init(), nil)
 			l.is(what+", again", again.init(), nil)
-			want := txnids.ProducerEpoch{p.Producer, epoch + 1}
+			want := txnids.ProducerEpoch{Producer: p.Producer, Epoch: epoch + 1}
 			if epoch == lastEpoch-1 {
-				want = txnids.ProducerEpoch{l.unused - 1, 0}
+				want = txnids.ProducerEpoch{Producer: l.unused - 1, Epoch: 0}
 			}
 			if first.ProducerEpoch != want || again.ProducerEpoch != want {
 				t.Errorf("%s: %+v, then %+v, want %+v", what, first.ProducerEpoch, again.ProducerEpoch, want)
@@ -252,7 +252,7 @@ func TestSwitchOfTransactions(t *testing.T) {
 func TestFeederKeepsNoTransactionalIDs(t *testing.T) {
 	l := newLedger(t)
 	l.producer("a").add(inOrders)
-	l.applyOne(Binary(&txnids.InitProducer{txnids.Requester{ID: "b"}, 1, 1, 10}))
+	l.applyOne(Binary(&txnids.InitProducer{Requester: txnids.Requester{ID: "b"}, TimeoutMs: 1, Unused: 1, MaxIDs: 10}))
 	if ids, unended := l.ids().Count(); ids+unended != 0 {
 		t.Errorf("%d ids, %d transactions", ids, unended)
 	}

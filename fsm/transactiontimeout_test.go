@@ -22,7 +22,7 @@ func TestProducerAbortsAfterItsTimeout(t *testing.T) {
 		p.add(inOrders)
 		p.timeOut()
 		l.is("commit", p.decide(true), kerr.ProducerFenced)
-		l.is("more of the transaction", p.add(TP{2, 0}), kerr.ProducerFenced)
+		l.is("more of the transaction", p.add(TP{Topic: 2, Partition: 0}), kerr.ProducerFenced)
 		for range 2 { // while it ends, and afterwards
 			l.is("abort", p.decide(false), nil)
 			l.is("commit after the abort", p.decide(true), kerr.InvalidTxnState)
@@ -83,16 +83,16 @@ func TestTopicThatIsCreatedAgainJoinsTheTransaction(t *testing.T) {
 			l.step(Control(KindTopicClosed, TopicClosed{Topic: topic}))
 			l.topic(name)
 		}
-		p.add(TP{2, 1})
+		p.add(TP{Topic: 2, Partition: 1})
 		again(1, "orders") // topic 3
-		l.is("while its topic exists", unasked.add(TP{3, 1}), kerr.InvalidTxnState)
+		l.is("while its topic exists", unasked.add(TP{Topic: 3, Partition: 1}), kerr.InvalidTxnState)
 		again(2, "payments") // topic 4
 		l.topic("new")
-		l.is("a topic with a new name", unasked.add(TP{5, 1}), kerr.InvalidTxnState)
-		l.is("another partition", unasked.add(TP{4, 0}), kerr.InvalidTxnState)
-		l.is("the partition that it has added by name", unasked.add(TP{4, 1}), want)
+		l.is("a topic with a new name", unasked.add(TP{Topic: 5, Partition: 1}), kerr.InvalidTxnState)
+		l.is("another partition", unasked.add(TP{Topic: 4, Partition: 0}), kerr.InvalidTxnState)
+		l.is("the partition that it has added by name", unasked.add(TP{Topic: 4, Partition: 1}), want)
 		p.decide(true)
 		p.complete()
-		l.is("after the transaction", unasked.add(TP{4, 1}), kerr.InvalidTxnState)
+		l.is("after the transaction", unasked.add(TP{Topic: 4, Partition: 1}), kerr.InvalidTxnState)
 	}
 }

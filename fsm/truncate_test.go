@@ -318,7 +318,7 @@ func TestLogStartRises(t *testing.T) {
 		}
 	}
 	m.expectRejected("beyond the end", raise(11), kerr.OffsetOutOfRange.Code)
-	m.expectRejected("not open", Control(KindLogStart, LogStart{TP: TP{9, 9}}), kerr.UnknownTopicOrPartition.Code)
+	m.expectRejected("not open", Control(KindLogStart, LogStart{TP: TP{Topic: 9, Partition: 9}}), kerr.UnknownTopicOrPartition.Code)
 	if r := m.send(batchSpec{}); r.BaseOffset != 10 {
 		t.Errorf("the next batch stands at %d", r.BaseOffset)
 	}
@@ -347,7 +347,7 @@ func TestRecoverStartsAnEpoch(t *testing.T) {
 		t.Errorf("last batch %+v", l)
 	}
 	m.applyOne(Control(KindOpen, Open{CatalogIndex: 2, Topic: 7, Name: "t", Total: 4, Partitions: []int32{0}}))
-	if r := m.applyOne(AppendCommand(TP{7, 0}, makeBatch(batchSpec{}))); m.item(r).Epoch != 2 {
+	if r := m.applyOne(AppendCommand(TP{Topic: 7, Partition: 0}, makeBatch(batchSpec{}))); m.item(r).Epoch != 2 {
 		t.Errorf("a partition opened after the recovery: %+v", r)
 	}
 	if _, err := other.Apply(other.Index+1, EncodeEntry(0, []Command{Control(KindRecover, Recover{Number: 2})})); err != nil || other.Partitions[testTP].Epoch != 2 {

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 )
 
@@ -147,7 +148,7 @@ func (s *lockstepSide) Committed(string) map[fsm.TP]int64 { return nil }
 func (s *lockstepSide) HasGroup(group string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.catalog.Catalog.ConsumerGroups[group] != nil
+	return s.catalog.Catalog.Consumers.Groups[group] != nil
 }
 
 // Topics implements coordinator.Log.
@@ -210,7 +211,7 @@ func (s *lockstepSide) ask(req kmsg.Request) <-chan kmsg.Response {
 func (s *lockstepSide) commit(req *kmsg.OffsetCommitRequest, answer func(kmsg.Response)) {
 	by := coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}
 	p := req.Topics[0].Partitions[0]
-	s.c.Commit(by, fsm.OffsetCommit{Group: req.Group, RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: p.Offset}}},
+	s.c.Commit(by, consumers.OffsetCommit{Group: req.Group, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: p.Offset}}},
 		func(code int16, codes []int16) {
 			if len(codes) > 0 {
 				code = codes[0]
@@ -226,7 +227,7 @@ func (s *lockstepSide) describe(req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	if !ok {
 		s.mu.Lock()
 		d.State = "Dead"
-		if s.catalog.Catalog.ConsumerGroups[d.Group] != nil {
+		if s.catalog.Catalog.Consumers.Groups[d.Group] != nil {
 			d.State = "Empty"
 		}
 		s.mu.Unlock()

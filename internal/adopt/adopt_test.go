@@ -47,7 +47,7 @@ func TestAdoptTakesTheOnlyCopy(t *testing.T) {
 			r.Holds(m, 0, "its state", func(g *fsm.Group) bool {
 				top := g.Catalog.TopicByName("old")
 				return top != nil && top.Config["retention.ms"] == "9" && len(top.Config) == 1 && top.Adopted.Holders[0] == "old-77" &&
-					g.Catalog.ConsumerGroups["g"] != nil && g.Catalog.ConsumerGroups["g"].Offsets[fsm.TP{Topic: top.ID}].Offset == 2
+					g.Catalog.Consumers.Groups["g"] != nil && g.Catalog.Consumers.Groups["g"].Offsets[fsm.TP{Topic: top.ID}].Offset == 2
 			})
 			r.Holds(m, (uint32(got.TopicID)-1)%clustertest.Groups, "a partition that begins at offset 5", func(g *fsm.Group) bool {
 				p := g.Partitions[fsm.TP{Topic: got.TopicID}]

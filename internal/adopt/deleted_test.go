@@ -50,7 +50,7 @@ func TestDeletedTopicReturnsOnlyByOrder(t *testing.T) {
 					c.Auto.Foreign, c.Auto.AutoAdopt, c.Auto.AdoptEvery = held[c.Self], true, 50*time.Millisecond
 				})
 				m := r.Members[2]
-				r.Holds(m, 0, "the survey", func(g *fsm.Group) bool { return g.Catalog.Survey.Done })
+				r.Holds(m, 0, "the survey", func(g *fsm.Group) bool { return g.Catalog.Adoption.Done })
 				deleteTopics(r, "customers")
 				var others []string
 				for i := range later {

@@ -155,7 +155,7 @@ func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 func (c *Adopter) committedOffsets() (out map[string][]broker.TopicOffset, occupied []string) {
 	out = make(map[string][]broker.TopicOffset)
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		for name, group := range g.Catalog.ConsumerGroups {
+		for name, group := range g.Catalog.Consumers.Groups {
 			if group.HasMembers() {
 				occupied = append(occupied, name)
 			}

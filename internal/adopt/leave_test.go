@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/monitor"
@@ -20,8 +21,8 @@ func TestLeave(t *testing.T) {
 		brokers := map[int32]*clustertest.FakeGroupBroker{1: {}, 2: {}, 3: {}}
 		r := clustertest.Running(t, func(c *clustertest.Config) { c.GroupBroker = brokers[c.Self] })
 		id := r.Create(r.Members[1], "t", 2).ID
-		at := func(partition int32, offset int64) fsm.OffsetToCommit {
-			return fsm.OffsetToCommit{TP: fsm.TP{Topic: id, Partition: partition}, Offset: offset}
+		at := func(partition int32, offset int64) consumers.OffsetToCommit {
+			return consumers.OffsetToCommit{TP: fsm.TP{Topic: id, Partition: partition}, Offset: offset}
 		}
 		r.Commit("g", at(0, 5), at(1, 9))
 		r.Commit("busy", at(0, 3))

@@ -31,8 +31,8 @@ const (
 )
 
 // surveyOf returns the catalog's survey, and whether it waits for the first.
-func surveyOf(n *raftnode.Node) (s fsm.Survey, awaited bool) {
-	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Survey, g.Catalog.AwaitsSurvey() })
+func surveyOf(n *raftnode.Node) (s fsm.Adoption, awaited bool) {
+	n.Catalog().Read(func(g *fsm.Group) { s, awaited = g.Catalog.Adoption, g.Catalog.AwaitsBrokerTopics() })
 	return s, awaited
 }
 
@@ -84,7 +84,7 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 	if known.Done && slices.Equal(waiting, known.Waiting) {
 		return nil
 	}
-	_, err := s.c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteSurvey, fsm.NoteSurvey{Waiting: waiting})
+	_, err := s.c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
 	if err != nil {
 		s.at = time.Time{} // it is due again
 	}
@@ -123,8 +123,8 @@ func (c *BrokerTopics) notYet(name string, silent map[int32]string) *proxy.Kafka
 	}
 	var unsurveyed, waiting bool
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		unsurveyed = g.Catalog.Unsurveyed()
-		_, waiting = slices.BinarySearch(g.Catalog.Survey.Waiting, name)
+		unsurveyed = g.Catalog.BrokersUnasked()
+		_, waiting = slices.BinarySearch(g.Catalog.Adoption.Waiting, name)
 	})
 	if waiting {
 		return proxy.Errorf(kerr.NotController, "a broker that is down now holds a topic %q from before lockstep", name)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
@@ -36,7 +37,7 @@ type TakeOver struct {
 
 // FormerBroker is the local broker as its clients left it (foreigntopics.Handover).
 type FormerBroker interface {
-	TransactionalIDs(ctx context.Context) ([]fsm.AdoptedTransactionalID, error)
+	TransactionalIDs(ctx context.Context) ([]txnids.AdoptedTransactionalID, error)
 	// Settle aborts the open transactions. done is called when the topics are read.
 	Settle(ctx context.Context) (done func(), err error)
 	// Inspect reads a topic, also one that is adopted.
@@ -65,14 +66,14 @@ func (c *Adopter) AwaitTakeOver(ctx context.Context) {
 // mustTakeOver also holds before the catalog is read from the log, unless the cluster has grown.
 func (c *Adopter) mustTakeOver() bool {
 	unsurveyed := false
-	c.node.Catalog().Read(func(g *fsm.Group) { unsurveyed = g.Catalog.Unsurveyed() })
+	c.node.Catalog().Read(func(g *fsm.Group) { unsurveyed = g.Catalog.BrokersUnasked() })
 	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || monitor.FeatureLevel(c.node) > 0)
 }
 
 // served reports whether clients may be there, so that a topic gets batches as soon as it is adopted.
 func (c *Adopter) served() (yes bool) {
 	c.node.Catalog().Read(func(g *fsm.Group) {
-		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Survey.Done || watch.Closed(c.takenOver))
+		yes = g.Catalog.FeatureLevel >= fsm.WitnessLevel && (g.Catalog.Adoption.Done || watch.Closed(c.takenOver))
 	})
 	return yes
 }
@@ -171,7 +172,7 @@ func (c *Adopter) takeTransactionalIDs(ctx context.Context) error {
 		return err
 	}
 	for some := range slices.Chunk(ids, idsAtOnce) {
-		order := fsm.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
+		order := txnids.AdoptTransactionalIDs{IDs: some, MaxIDs: int32(c.cfg.TakeOver.MaxIDs)}
 		if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, order); err != nil {
 			return err
 		}

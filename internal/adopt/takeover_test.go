@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/adopt"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
@@ -102,8 +103,8 @@ func (b formerBroker) Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic
 	return b.ForeignBroker.Foreign(ctx)
 }
 
-func (b formerBroker) TransactionalIDs(context.Context) ([]fsm.AdoptedTransactionalID, error) {
-	return []fsm.AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, TimeoutMs: 1000}}, nil
+func (b formerBroker) TransactionalIDs(context.Context) ([]txnids.AdoptedTransactionalID, error) {
+	return []txnids.AdoptedTransactionalID{{Name: []byte("a"), Producer: 3, TimeoutMs: 1000}}, nil
 }
 
 func (b formerBroker) Settle(ctx context.Context) (func(), error) {

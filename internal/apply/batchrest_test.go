@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/repair"
 	"lockstep/kafkawire"
@@ -32,7 +31,7 @@ func recordsFrom(t *testing.T, from int64, batches ...kafkawire.Batch) (payloads
 // start, it begins an empty log there, which may be inside a batch.
 func TestPowerCutAfterDeleteRecordsInsideABatch(t *testing.T) {
 	const start = 15
-	inOne := fsm.Transaction{Number: 1, Writer: partlog.NewWriter(1)}
+	inOne := partlog.Transaction{Number: 1, Writer: partlog.NewWriter(1)}
 	for name, tc := range map[string]struct {
 		after               int // batches behind the one that is cut
 		copied, transaction bool

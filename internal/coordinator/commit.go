@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // Committer is a client that commits offsets.
@@ -20,10 +21,10 @@ type Committer struct {
 
 // Commit commits offsets if the committer is allowed to. It calls done with one code for
 // all partitions, or with one for each.
-func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(code int16, codes []int16)) {
+func (c *Coordinator) Commit(by Committer, commit consumers.OffsetCommit, done func(code int16, codes []int16)) {
 	commit.Epoch, commit.Member = int64(c.term), by.Generation >= 0
 	c.limitToLevel(commit.Offsets)
-	cmd := fsm.CommitCommand([]fsm.OffsetCommit{commit})
+	cmd := fsm.CommitCommand([]consumers.OffsetCommit{commit})
 	if !c.fits(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
 		return
@@ -34,7 +35,7 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 			return
 		}
 		if m := g.olderEpoch(by); m != nil {
-			c.commitSome(g, commit, func(o *fsm.OffsetToCommit) (bool, int16) {
+			c.commitSome(g, commit, func(o *consumers.OffsetToCommit) (bool, int16) {
 				if since, ok := m.Holds(o.TP); !ok || since > by.Generation {
 					return false, kerr.StaleMemberEpoch.Code
 				}
@@ -63,7 +64,7 @@ func (c *Coordinator) Commit(by Committer, commit fsm.OffsetCommit, done func(co
 }
 
 // limitToLevel removes the leader epochs while a member's build would stop at them.
-func (c *Coordinator) limitToLevel(offsets []fsm.OffsetToCommit) {
+func (c *Coordinator) limitToLevel(offsets []consumers.OffsetToCommit) {
 	if !c.settings().LeaderEpochs {
 		for i := range offsets {
 			offsets[i].LeaderEpoch = 0
@@ -121,7 +122,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 				done(code)
 			}
 		}
-		c.commitDeletion(fsm.Control(fsm.KindDeleteGroup, fsm.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)}), answer)
+		c.commitDeletion(fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)}), answer)
 	}, func() { done(kerr.NotCoordinator.Code) })
 }
 
@@ -197,8 +198,8 @@ func (c *Coordinator) Expire(name string, offsets []TopicOffsets, before int64) 
 
 // deletionOf returns the deletion without the topics that a member subscribes to, and these
 // topics.
-func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.TP) (fsm.DeleteOffsets, map[string]bool) {
-	a := fsm.DeleteOffsets{Group: []byte(name), Epoch: int64(c.term)}
+func (c *Coordinator) deletionOf(g *group, name string, topics map[string][]fsm.TP) (consumers.DeleteOffsets, map[string]bool) {
+	a := consumers.DeleteOffsets{Group: []byte(name), Epoch: int64(c.term)}
 	subscribed := g.subscribedAmong(topics)
 	for topic, partitions := range topics {
 		if !subscribed[topic] {
@@ -244,9 +245,9 @@ func (g *group) subscribedAmong(topics map[string][]fsm.TP) map[string]bool {
 
 // commitSome commits the offsets that accept approves. The others get the code that accept
 // returns.
-func (c *Coordinator) commitSome(g *group, commit fsm.OffsetCommit, accept func(*fsm.OffsetToCommit) (bool, int16), done func(code int16, codes []int16)) {
+func (c *Coordinator) commitSome(g *group, commit consumers.OffsetCommit, accept func(*consumers.OffsetToCommit) (bool, int16), done func(code int16, codes []int16)) {
 	codes := make([]int16, len(commit.Offsets))
-	var offsets []fsm.OffsetToCommit
+	var offsets []consumers.OffsetToCommit
 	var indexes []int // of offsets, in commit.Offsets
 	for i := range commit.Offsets {
 		o := &commit.Offsets[i]
@@ -260,7 +261,7 @@ func (c *Coordinator) commitSome(g *group, commit fsm.OffsetCommit, accept func(
 		return
 	}
 	commit.Offsets = offsets
-	c.proposeFor(g, fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(r fsm.Result) {
+	c.proposeFor(g, fsm.CommitCommand([]consumers.OffsetCommit{commit}), func(r fsm.Result) {
 		for i, code := range r.Codes {
 			codes[indexes[i]] = code
 		}

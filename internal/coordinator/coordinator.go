@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // codeNone is Kafka's error code for success.
@@ -74,8 +75,8 @@ type Coordinator struct {
 // Committed holds a consumer group's committed members, of one protocol or the other. If
 // both fields are nil, the last members are from below fsm.CoordinatorLevel.
 type Committed struct {
-	Generation *fsm.Generation
-	Members    *fsm.EpochMembers
+	Generation *consumers.Generation
+	Members    *consumers.EpochMembers
 }
 
 // New returns a Coordinator with the committed members of each consumer group. All members'

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // The members of a stable consumer group do not notice a new coordinator, and heartbeats
@@ -246,7 +247,7 @@ func TestUnreadOffsetsExpire(t *testing.T) {
 		w.settle(a)
 		read, unread, again := fsm.TP{Topic: 1}, fsm.TP{Topic: 2}, fsm.TP{Topic: 2, Partition: 1}
 		w.mu.Lock()
-		w.catalog.Catalog.ConsumerGroups["g"].Offsets = map[fsm.TP]fsm.CommittedOffset{read: {CommitMs: 1}, unread: {CommitMs: 1}, again: {CommitMs: 10}}
+		w.catalog.Catalog.Consumers.Groups["g"].Offsets = map[fsm.TP]consumers.CommittedOffset{read: {CommitMs: 1}, unread: {CommitMs: 1}, again: {CommitMs: 10}}
 		w.mu.Unlock()
 		w.coordinator().Expire("g", []TopicOffsets{{"orders", []fsm.TP{read}}, {"archive", []fsm.TP{unread, again}}}, 10)
 		got := (&testLog{w, w.term}).Committed("g")

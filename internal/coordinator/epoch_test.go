@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // epochClient is a member that behaves like Java's consumer: it keeps its last assignment
@@ -83,7 +84,7 @@ func (m *epochClient) leave(epoch int32) int16 {
 func (m *epochClient) commit(epoch, partition int32) int16 {
 	done := make(chan int16, 1)
 	m.w.coordinator().Commit(Committer{MemberID: m.id, Generation: epoch, Version: 9},
-		fsm.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: partition}, Offset: 1}}},
+		consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: partition}, Offset: 1}}},
 		func(code int16, codes []int16) { done <- max(code, slices.Max(append(codes, 0))) })
 	return <-done
 }

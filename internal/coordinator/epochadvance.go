@@ -9,14 +9,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // advance stores what a member reports about itself. If necessary it computes all targets
 // again. Then it moves the member towards its target. m is nil for a new member.
 func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned []fsm.TP) {
 	e := g.epochs
-	u := &fsm.UpdateMembers{Epochs: e.Epochs}
-	var before fsm.EpochMember
+	u := &consumers.UpdateMembers{Epochs: e.Epochs}
+	var before consumers.EpochMember
 	if m != nil {
 		m.session.set(c.settings().ConsumerSession)
 		before = m.EpochMember
@@ -64,14 +65,14 @@ func sameNames(a, b []string) bool {
 }
 
 // withoutNames returns a member without the names of its topics.
-func withoutNames(m fsm.EpochMember) *fsm.EpochMember {
+func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 	m.Topics, m.Matches = nil, nil
 	return &m
 }
 
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(e *epochGroup, next *fsm.EpochMember, u *fsm.UpdateMembers, changed bool) {
+func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool) {
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
@@ -119,7 +120,7 @@ func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
 }
 
 // describe stores what the member reports about itself. Missing fields have not changed.
-func (h *EpochHeartbeat) describe(m *fsm.EpochMember) {
+func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 	for _, field := range []struct {
 		to   *string
 		said *string
@@ -144,8 +145,8 @@ func (h *EpochHeartbeat) describe(m *fsm.EpochMember) {
 
 // membersAfter returns copies of all members after an update: with next, and without the
 // removed ones.
-func (e *epochGroup) membersAfter(next *fsm.EpochMember, removed []string) []*fsm.EpochMember {
-	all := []*fsm.EpochMember{next}
+func (e *epochGroup) membersAfter(next *consumers.EpochMember, removed []string) []*consumers.EpochMember {
+	all := []*consumers.EpochMember{next}
 	for _, id := range slices.Sorted(maps.Keys(e.members)) {
 		if id != next.ID && !slices.Contains(removed, id) {
 			m := e.members[id].EpochMember
@@ -156,7 +157,7 @@ func (e *epochGroup) membersAfter(next *fsm.EpochMember, removed []string) []*fs
 }
 
 // subscribedByAny returns the topics with at least one subscriber.
-func (t *Topics) subscribedByAny(members []*fsm.EpochMember) (all []uint64) {
+func (t *Topics) subscribedByAny(members []*consumers.EpochMember) (all []uint64) {
 	for _, m := range members {
 		all = append(all, t.subscribed(m)...)
 	}
@@ -165,10 +166,10 @@ func (t *Topics) subscribedByAny(members []*fsm.EpochMember) (all []uint64) {
 }
 
 // assign computes all members' targets.
-func (t *Topics) assign(members []*fsm.EpochMember) {
+func (t *Topics) assign(members []*consumers.EpochMember) {
 	partitions := make(map[uint64]int32)
 	subscribers := make([]*subscriber, len(members))
-	byID := make(map[string]*fsm.EpochMember, len(members))
+	byID := make(map[string]*consumers.EpochMember, len(members))
 	for i, m := range members {
 		subscribers[i] = &subscriber{id: m.ID, instance: m.Instance, topics: t.subscribed(m), has: m.Target}
 		byID[m.ID] = m
@@ -190,7 +191,7 @@ func (t *Topics) assign(members []*fsm.EpochMember) {
 
 // answerWith answers a heartbeat with a member's epoch, and with its assignment if that is
 // asked for.
-func (h *EpochHeartbeat) answerWith(c *Coordinator, m *fsm.EpochMember, assignment bool) {
+func (h *EpochHeartbeat) answerWith(c *Coordinator, m *consumers.EpochMember, assignment bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
 	resp.HeartbeatIntervalMillis = int32(c.settings().ConsumerHeartbeat.Milliseconds())

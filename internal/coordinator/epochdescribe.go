@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // consumerMember is Kafka's type for members of the consumer protocol.
@@ -24,7 +25,7 @@ func (c *Coordinator) DescribeEpochs(name string) (d kmsg.ConsumerGroupDescribeR
 		return d, false
 	}
 	e, topics := g.epochs, c.latestTopics()
-	var all []*fsm.EpochMember
+	var all []*consumers.EpochMember
 	for _, id := range slices.Sorted(maps.Keys(e.members)) {
 		m := &e.members[id].EpochMember
 		all = append(all, m)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // The members of a consumer group that uses the consumer protocol (KIP-848). Each member
@@ -19,7 +20,7 @@ import (
 
 // epochGroup holds the committed members of such a consumer group.
 type epochGroup struct {
-	fsm.Epochs
+	consumers.Epochs
 	members map[string]*epochMember
 	static  map[string]string // member ids by group.instance.id
 	owners  map[fsm.TP]string // the member that has a partition, until it has given it up
@@ -30,7 +31,7 @@ type epochGroup struct {
 }
 
 type epochMember struct {
-	fsm.EpochMember
+	consumers.EpochMember
 	session *alarm
 	revoke  *alarm // removes the member if it does not give up its partitions in time
 
@@ -54,7 +55,7 @@ func (g *group) hasMembers() bool { return g.state != empty || g.epochs.size() >
 func newEpochGroup(generation int32) *epochGroup {
 	epoch := max(generation, 1)
 	return &epochGroup{
-		Epochs:  fsm.Epochs{Group: epoch, Target: epoch},
+		Epochs:  consumers.Epochs{Group: epoch, Target: epoch},
 		members: make(map[string]*epochMember),
 		static:  make(map[string]string),
 		owners:  make(map[fsm.TP]string),
@@ -62,7 +63,7 @@ func newEpochGroup(generation int32) *epochGroup {
 }
 
 // loadEpochs is load for the consumer protocol. The members' timers start at full length.
-func (c *Coordinator) loadEpochs(g *group, committed *fsm.EpochMembers) error {
+func (c *Coordinator) loadEpochs(g *group, committed *consumers.EpochMembers) error {
 	all, err := committed.All()
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (c *Coordinator) loadEpochs(g *group, committed *fsm.EpochMembers) error {
 }
 
 // applyUpdate applies a committed update.
-func (c *Coordinator) applyUpdate(g *group, update *fsm.UpdateMembers) {
+func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 	e := g.epochs
 	e.Epochs, e.committed = update.Epochs, true
 	for _, id := range update.Removed {
@@ -90,7 +91,7 @@ func (c *Coordinator) applyUpdate(g *group, update *fsm.UpdateMembers) {
 }
 
 // putEpochMember stores a committed member.
-func (c *Coordinator) putEpochMember(g *group, committed *fsm.EpochMember) {
+func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
 	e, id := g.epochs, committed.ID
 	m := e.members[id]
 	if m == nil {
@@ -162,7 +163,7 @@ func (c *Coordinator) removeEpochMembers(g *group, ids []string, then, ended fun
 		then()
 		return
 	}
-	u := &fsm.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
+	u := &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Removed: ids}
 	if u.Epochs.Group < math.MaxInt32 { // members can be removed even then
 		u.Epochs.Group++
 	}
@@ -186,7 +187,7 @@ func (e *epochGroup) state() string {
 }
 
 // assignorOf returns the assignor that most members ask for.
-func assignorOf(members []*fsm.EpochMember) string {
+func assignorOf(members []*consumers.EpochMember) string {
 	votes := make(map[string]int)
 	for _, m := range members {
 		if m.Assignor != "" {
@@ -200,7 +201,7 @@ func assignorOf(members []*fsm.EpochMember) string {
 }
 
 // subscribed returns the existing topics that a member subscribes to.
-func (t *Topics) subscribed(m *fsm.EpochMember) []uint64 {
+func (t *Topics) subscribed(m *consumers.EpochMember) []uint64 {
 	return t.numbers(slices.Concat(m.Topics, m.Matches))
 }
 

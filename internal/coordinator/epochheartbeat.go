@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // Members of the consumer protocol use ConsumerGroupHeartbeat to join and leave, to report
@@ -62,7 +63,7 @@ func (h *EpochHeartbeat) invalid() *refusal {
 	case h.MemberID == "" && (h.Version >= 1 || h.MemberEpoch > epochJoins || h.MemberEpoch == epochLeaves):
 		return refused(invalid, "MemberId can't be empty.")
 	case !validGroup(h.Group):
-		return refused(invalid, "GroupId can't be empty, or longer than %d bytes.", fsm.MaxGroupID)
+		return refused(invalid, "GroupId can't be empty, or longer than %d bytes.", consumers.MaxGroupID)
 	case empty(h.InstanceID):
 		return refused(invalid, "InstanceId can't be empty.")
 	case empty(h.RackID):
@@ -176,13 +177,13 @@ func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
 	}
 	away := m.EpochMember
 	away.Away, away.Revoking, away.SinceEpoch = true, nil, away.SinceEpoch[:len(away.Assigned)]
-	c.update(g, &fsm.UpdateMembers{Epochs: g.epochs.Epochs, Changed: []fsm.EpochMember{away}}, answer, h.refuseNotCoordinator)
+	c.update(g, &consumers.UpdateMembers{Epochs: g.epochs.Epochs, Changed: []consumers.EpochMember{away}}, answer, h.refuseNotCoordinator)
 }
 
 // update commits a change of members and applies it.
-func (c *Coordinator) update(g *group, u *fsm.UpdateMembers, then, ended func()) {
+func (c *Coordinator) update(g *group, u *consumers.UpdateMembers, then, ended func()) {
 	u.Term, u.Group = c.term, g.name
-	c.proposeFor(g, u.Command(), func(fsm.Result) {
+	c.proposeFor(g, fsm.Binary(u), func(fsm.Result) {
 		c.applyUpdate(g, u)
 		then()
 	}, ended)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // FuzzRequests sends well-formed requests with unusual values. All consumer groups share the
@@ -180,8 +181,8 @@ func (s *oddClient) beat() {
 
 func (s *oddClient) commit() {
 	m, answered := s.member()
-	commit := fsm.OffsetCommit{Group: s.group(oneOf(s, "g", "e")), RetentionMs: oneOf[int64](s, -1, 0, math.MaxInt64),
-		Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: int64(s.number(7)), Metadata: string(s.bytes())}}}
+	commit := consumers.OffsetCommit{Group: s.group(oneOf(s, "g", "e")), RetentionMs: oneOf[int64](s, -1, 0, math.MaxInt64),
+		Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: int64(s.number(7)), Metadata: string(s.bytes())}}}
 	s.w.coordinator().Commit(Committer{MemberID: m.id, Generation: m.epoch, Version: 9}, commit, func(int16, []int16) { answered(m) })
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // state is a step between two generations.
@@ -62,7 +62,7 @@ type memberSums struct {
 
 // member is a member of a consumer group.
 type member struct {
-	fsm.GroupMember
+	consumers.GroupMember
 	assignment []byte
 	session    *alarm
 	sums       *memberSums // of its consumer group

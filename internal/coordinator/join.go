@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // Client identifies the sender of a request.
@@ -40,10 +41,10 @@ func (j *joinRequest) idPrefix() string {
 }
 
 // offered returns a copy of the request's protocols.
-func (j *joinRequest) offered() []fsm.OfferedProtocol {
-	all := make([]fsm.OfferedProtocol, len(j.Protocols))
+func (j *joinRequest) offered() []consumers.OfferedProtocol {
+	all := make([]consumers.OfferedProtocol, len(j.Protocols))
 	for i, p := range j.Protocols {
-		all[i] = fsm.OfferedProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
+		all[i] = consumers.OfferedProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)}
 	}
 	return all
 }
@@ -180,14 +181,14 @@ func (c *Coordinator) joinKnown(g *group, j *joinRequest) {
 }
 
 func (m *member) offers(protocols []kmsg.JoinGroupRequestProtocol) bool {
-	return slices.EqualFunc(m.Protocols, protocols, func(a fsm.OfferedProtocol, b kmsg.JoinGroupRequestProtocol) bool {
+	return slices.EqualFunc(m.Protocols, protocols, func(a consumers.OfferedProtocol, b kmsg.JoinGroupRequestProtocol) bool {
 		return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 	})
 }
 
 // addMember adds a member, which waits for the next generation.
 func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
-	m := &member{GroupMember: fsm.GroupMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host}, isNew: true}
+	m := &member{GroupMember: consumers.GroupMember{ID: id, ClientID: j.client.ID, ClientHost: j.client.Host}, isNew: true}
 	if j.InstanceID != nil {
 		m.Instance = *j.InstanceID
 	}
@@ -228,8 +229,8 @@ func (c *Coordinator) replace(g *group, old *member, id string, j *joinRequest) 
 		c.rebalance(g) // the assigning member may know only the old id
 		return
 	}
-	cmd := fsm.ReplaceMember{Term: c.term, Group: g.name, Number: g.generation, Old: old.ID, Member: next.GroupMember}
-	c.propose(g, cmd.Command(), func() {
+	cmd := consumers.ReplaceMember{Term: c.term, Group: g.name, Number: g.generation, Old: old.ID, Member: next.GroupMember}
+	c.propose(g, fsm.Binary(&cmd), func() {
 		r := g.answerTo(next)
 		r.SkipAssignment = j.Version >= 9 && g.leader == id
 		if j.Version < 9 && g.leader == id {

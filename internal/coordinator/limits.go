@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // The members of a consumer group are committed in one entry, and so are their assignments. A
@@ -12,7 +13,7 @@ import (
 // changes anything. So it harms neither the other members nor other consumer groups.
 
 // validGroup says whether members may use a name for their consumer group.
-func validGroup(name string) bool { return name != "" && len(name) <= fsm.MaxGroupID }
+func validGroup(name string) bool { return name != "" && len(name) <= consumers.MaxGroupID }
 
 // newMemberID returns an id in Kafka's form that fits into a string of the protocol.
 func newMemberID(prefix string) string {
@@ -42,7 +43,7 @@ const (
 
 // rosterFits says whether the next generation fits into an entry if a member joins.
 func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
-	joins := fsm.GroupMember{ID: j.MemberID, ClientID: j.client.ID, ClientHost: j.client.Host, Protocols: j.offered()}
+	joins := consumers.GroupMember{ID: j.MemberID, ClientID: j.client.ID, ClientHost: j.client.Host, Protocols: j.offered()}
 	if j.InstanceID != nil {
 		joins.Instance = *j.InstanceID
 	}
@@ -59,7 +60,7 @@ func (c *Coordinator) rosterFits(g *group, j *joinRequest) bool {
 }
 
 // memberBytes counts the id and the protocols' names twice: the roster repeats one of each.
-func memberBytes(m *fsm.GroupMember) int {
+func memberBytes(m *consumers.GroupMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.ClientID) + len(m.ClientHost)
 	for _, p := range m.Protocols {
 		size += 2*stringOverhead + 2*len(p.Name) + len(p.Metadata)
@@ -69,7 +70,7 @@ func memberBytes(m *fsm.GroupMember) int {
 
 // membersFit is rosterFits for the consumer protocol: new targets may write every member. next
 // takes the place of before. Partitions are not counted, because no member decides on them.
-func (c *Coordinator) membersFit(g *group, before, next *fsm.EpochMember) bool {
+func (c *Coordinator) membersFit(g *group, before, next *consumers.EpochMember) bool {
 	size := epochMemberBytes(next)
 	if before.ID != "" && size <= epochMemberBytes(before) {
 		return true
@@ -82,7 +83,7 @@ func (c *Coordinator) membersFit(g *group, before, next *fsm.EpochMember) bool {
 	return len(g.name)+size <= c.settings().MaxBytes
 }
 
-func epochMemberBytes(m *fsm.EpochMember) int {
+func epochMemberBytes(m *consumers.EpochMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
 	for _, names := range [][]string{m.Topics, m.Matches} {
 		for _, name := range names {

@@ -85,7 +85,7 @@ func TestLastGeneration(t *testing.T) {
 		inWorld(t, func(w *world) {
 			a := w.consumer("")
 			w.settle(a)
-			w.catalog.Catalog.ConsumerGroups["g"].Generation.Number = number
+			w.catalog.Catalog.Consumers.Groups["g"].Generation.Number = number
 			w.takeOver()
 			a.join()
 			if code := a.joined(); code != kerr.InvalidGroupID.Code {
@@ -102,7 +102,7 @@ func TestLastEpoch(t *testing.T) {
 			a, b, c := &epochClient{w: w, id: "a"}, &epochClient{w: w, id: "b"}, &epochClient{w: w, id: "c"}
 			a.beat(true)
 			b.beat(true)
-			w.catalog.Catalog.ConsumerGroups["g"].Members.Group = number
+			w.catalog.Catalog.Consumers.Groups["g"].Members.Group = number
 			w.takeOver()
 			if code := c.beat(true).ErrorCode; code != kerr.InvalidGroupID.Code {
 				t.Errorf("a join in epoch %d: code %d", number, code)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // rebalance starts a join phase, or ends it if all members have joined.
@@ -83,12 +84,12 @@ func (c *Coordinator) endJoinPhase(g *group) {
 		g.state = empty
 		return
 	}
-	roster := fsm.Roster{ProtocolType: g.protocolType, Protocol: g.choose(), Leader: g.leader}
+	roster := consumers.Roster{ProtocolType: g.protocolType, Protocol: g.choose(), Leader: g.leader}
 	for _, m := range g.order {
 		roster.Members = append(roster.Members, m.GroupMember)
 	}
-	next := fsm.BeginGeneration{Term: c.term, Group: g.name, Number: g.generation + 1, Roster: roster}
-	c.propose(g, next.Command(), func() {
+	next := consumers.BeginGeneration{Term: c.term, Group: g.name, Number: g.generation + 1, Roster: roster}
+	c.propose(g, fsm.Binary(&next), func() {
 		g.generation, g.protocol = next.Number, roster.Protocol
 		c.generationBegan(g)
 	})

@@ -4,11 +4,12 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // reconcile moves a member towards its target, and notes in which epoch it got each
 // partition.
-func (e *epochGroup) reconcile(m *fsm.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (e *epochGroup) reconcile(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	before := *m
 	e.moveMember(m, target, topics, changed, owned)
 	m.SinceEpoch = nil
@@ -24,7 +25,7 @@ func (e *epochGroup) reconcile(m *fsm.EpochMember, target int32, topics *Topics,
 // moveMember moves a member towards its target. First the member gives up partitions that
 // it shall not keep; until then it stays in its epoch. Then it gets those that no other
 // member has. owned is what the member reports; nil if it reports nothing.
-func (e *epochGroup) moveMember(m *fsm.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
+func (e *epochGroup) moveMember(m *consumers.EpochMember, target int32, topics *Topics, changed bool, owned []fsm.TP) {
 	reads := func(tp fsm.TP) bool {
 		name, exists := topics.names[tp.Topic]
 		_, named := slices.BinarySearch(m.Topics, name)

@@ -4,14 +4,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 )
 
 // Stage stages a transaction's offsets if the committer is allowed to. The state machine judges the
 // producer. It calls done with one code for all partitions, or with one for each.
-func (c *Coordinator) Stage(by Committer, stage fsm.StageOffsets, done func(code int16, codes []int16)) {
+func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(code int16, codes []int16)) {
 	stage.Term = c.term
 	c.limitToLevel(stage.Offsets)
-	cmd := stage.Command()
+	cmd := fsm.Binary(&stage)
 	if !c.fits(cmd) {
 		done(kerr.InvalidCommitOffsetSize.Code, nil)
 		return
@@ -43,7 +45,7 @@ func (c *Coordinator) Stage(by Committer, stage fsm.StageOffsets, done func(code
 
 // mayStage is mayCommit for a transaction. Older producers name no member, so such a request is taken
 // beside members. A rebalance does not hold it up. g may be nil.
-func (g *group) mayStage(by Committer, offsets []fsm.OffsetToCommit) int16 {
+func (g *group) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16 {
 	switch {
 	case by.Generation < 0 && (g == nil || !g.hasMembers() || by.MemberID == "" && by.Instance == nil):
 		return codeNone
@@ -63,7 +65,7 @@ func (g *group) mayStage(by Committer, offsets []fsm.OffsetToCommit) int16 {
 
 // mayStage takes an older epoch if the member has had all the partitions since. Producers do not know
 // STALE_MEMBER_EPOCH.
-func (e *epochGroup) mayStage(by Committer, offsets []fsm.OffsetToCommit) int16 {
+func (e *epochGroup) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16 {
 	m := e.members[by.MemberID]
 	switch {
 	case m == nil:

@@ -8,20 +8,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 )
 
 // stager returns a function that stages offsets of the consumer group g in an open transaction.
 func (w *world) stager() func(what string, by Committer, epoch int16, want *kerr.Error, partitions ...int32) {
-	p := fsm.Requester{ID: "tx", ProducerEpoch: fsm.ProducerEpoch{Producer: 7}}
+	p := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
 	w.catalog.Catalog.FeatureLevel = fsm.TransactionLevel
-	w.apply(fsm.Control(fsm.KindSwitchTransactions, fsm.SwitchTransactions{On: true}))
-	w.apply((&fsm.InitProducer{Requester: p, TimeoutMs: 1, Unused: 7, MaxIDs: 1}).Command())
-	w.apply((&fsm.AddToTransaction{Requester: p, Groups: []string{"g"}}).Command())
+	w.apply(fsm.Control(fsm.KindSwitchTransactions, txnids.SwitchTransactions{On: true}))
+	w.apply(fsm.Binary(&txnids.InitProducer{Requester: p, TimeoutMs: 1, Unused: 7, MaxIDs: 1}))
+	w.apply(fsm.Binary(&txnids.AddToTransaction{Requester: p, Groups: []string{"g"}}))
 	return func(what string, by Committer, epoch int16, want *kerr.Error, partitions ...int32) {
 		w.t.Helper()
-		stage, done := fsm.StageOffsets{Requester: p, Group: "g"}, make(chan int16, 1)
+		stage, done := txnids.StageOffsets{Requester: p, Group: "g"}, make(chan int16, 1)
 		for _, n := range partitions {
-			stage.Offsets = append(stage.Offsets, fsm.OffsetToCommit{TP: fsm.TP{Topic: 1, Partition: n}})
+			stage.Offsets = append(stage.Offsets, consumers.OffsetToCommit{TP: fsm.TP{Topic: 1, Partition: n}})
 		}
 		stage.Epoch = epoch
 		w.coordinator().Stage(by, stage, func(code int16, each []int16) { done <- slices.Max(append(each, code)) })
@@ -81,22 +83,22 @@ func TestLeaderEpochsWaitForTheirLevel(t *testing.T) {
 		w.catalog.Catalog.FeatureLevel = fsm.LeaderEpochLevel // it keeps what it is given
 		by, done := Committer{Generation: -1}, make(chan int16, 1)
 		answer := func(code int16, _ []int16) { done <- code }
-		at := func(n int32) []fsm.OffsetToCommit {
-			return []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: n}, LeaderEpoch: 5}}
+		at := func(n int32) []consumers.OffsetToCommit {
+			return []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1, Partition: n}, LeaderEpoch: 5}}
 		}
-		producer := fsm.Requester{ID: "tx", ProducerEpoch: fsm.ProducerEpoch{Producer: 7}}
-		w.coordinator().Commit(by, fsm.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: at(0)}, answer)
+		producer := txnids.Requester{ID: "tx", ProducerEpoch: txnids.ProducerEpoch{Producer: 7}}
+		w.coordinator().Commit(by, consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: at(0)}, answer)
 		<-done
-		w.coordinator().Stage(by, fsm.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
+		w.coordinator().Stage(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(1)}, answer)
 		<-done
 		upgraded := testSettings
 		upgraded.LeaderEpochs = true
 		w.settings.Store(&upgraded)
-		w.coordinator().Stage(by, fsm.StageOffsets{Requester: producer, Group: "g", Offsets: at(2)}, answer)
+		w.coordinator().Stage(by, txnids.StageOffsets{Requester: producer, Group: "g", Offsets: at(2)}, answer)
 		<-done
-		w.apply((&fsm.DecideTransaction{Requester: producer, Commit: true}).Command())
-		for n, want := range []fsm.LeaderEpoch{0, 0, 5} {
-			if o, has := w.catalog.Catalog.ConsumerGroups["g"].Offsets[fsm.TP{Topic: 1, Partition: int32(n)}]; !has || o.LeaderEpoch != want {
+		w.apply(fsm.Binary(&txnids.DecideTransaction{Requester: producer, Commit: true}))
+		for n, want := range []consumers.LeaderEpoch{0, 0, 5} {
+			if o, has := w.catalog.Catalog.Consumers.Groups["g"].Offsets[fsm.TP{Topic: 1, Partition: int32(n)}]; !has || o.LeaderEpoch != want {
 				t.Errorf("partition %d: %+v, committed: %t", n, o, has)
 			}
 		}

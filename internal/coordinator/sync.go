@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 // Sync answers a SyncGroup when the assignments are committed.
@@ -83,11 +84,11 @@ func (c *Coordinator) assign(g *group, req *kmsg.SyncGroupRequest) {
 	for _, a := range req.GroupAssignment {
 		given[a.MemberID] = bytes.Clone(a.MemberAssignment)
 	}
-	next := fsm.AssignGeneration{Term: c.term, Group: g.name, Number: g.generation}
+	next := consumers.AssignGeneration{Term: c.term, Group: g.name, Number: g.generation}
 	for _, m := range g.order {
 		next.Assignments = append(next.Assignments, given[m.ID])
 	}
-	cmd := next.Command()
+	cmd := fsm.Binary(&next)
 	if !c.fits(cmd) { // as in Kafka
 		leader := g.members[g.leader]
 		leader.answerSync(kerr.UnknownServerError.Code)

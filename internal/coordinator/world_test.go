@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 var testSettings = Settings{MinSession: 6 * time.Second, MaxSession: 30 * time.Minute, InitialDelay: 3 * time.Second, MaxSize: 3,
@@ -61,7 +62,7 @@ func (w *world) takeOver() {
 	w.term++
 	w.held, w.hold = nil, false
 	committed := make(map[string]Committed)
-	for name, g := range w.catalog.Catalog.ConsumerGroups {
+	for name, g := range w.catalog.Catalog.Consumers.Groups {
 		if g.Generation != nil || g.Members != nil || g.LastMemberMs != 0 {
 			committed[name] = Committed{g.Generation, g.Members}
 		}
@@ -122,7 +123,7 @@ func (l *testLog) Committed(group string) map[fsm.TP]int64 {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
 	offsets := make(map[fsm.TP]int64)
-	if g := l.w.catalog.Catalog.ConsumerGroups[group]; g != nil {
+	if g := l.w.catalog.Catalog.Consumers.Groups[group]; g != nil {
 		for tp, o := range g.Offsets {
 			offsets[tp] = o.Offset
 		}
@@ -133,7 +134,7 @@ func (l *testLog) Committed(group string) map[fsm.TP]int64 {
 func (l *testLog) HasGroup(group string) bool {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	return l.w.catalog.Catalog.ConsumerGroups[group] != nil
+	return l.w.catalog.Catalog.Consumers.Groups[group] != nil
 }
 
 func (l *testLog) Confirm(done func(error)) {
@@ -256,7 +257,7 @@ func (m *consumer) heartbeat() int16 {
 func (m *consumer) commit(offset int64) (code int16) {
 	done := make(chan int16, 1)
 	m.w.coordinator().Commit(Committer{MemberID: m.id, Instance: m.instance, Generation: m.generation, Version: 8},
-		fsm.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: offset}}},
+		consumers.OffsetCommit{Group: "g", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: offset}}},
 		func(code int16, codes []int16) { done <- max(code, slices.Max(append(codes, 0))) })
 	return <-done
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 )
 
@@ -24,7 +24,7 @@ type Handover struct {
 }
 
 // TransactionalIDs returns the coordinator's ids as their producers know them. Call it before Settle.
-func (h Handover) TransactionalIDs(ctx context.Context) (all []fsm.AdoptedTransactionalID, err error) {
+func (h Handover) TransactionalIDs(ctx context.Context) (all []txnids.AdoptedTransactionalID, err error) {
 	ids, err := h.Coordinators.TransactionalIDs(ctx)
 	if err != nil || len(ids) == 0 {
 		return nil, err
@@ -34,14 +34,14 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []fsm.AdoptedTransa
 		return nil, err
 	}
 	for _, t := range ids {
-		one := fsm.AdoptedTransactionalID{Name: []byte(t.Name), Producer: t.Producer, Epoch: t.Epoch, TimeoutMs: t.TimeoutMs}
+		one := txnids.AdoptedTransactionalID{Name: []byte(t.Name), Producer: t.Producer, Epoch: t.Epoch, TimeoutMs: t.TimeoutMs}
 		if t.State == broker.Ongoing {
-			one.Handover = fsm.Interrupted
+			one.Handover = txnids.Interrupted
 		} else if t.State == broker.CompleteCommit {
-			one.Handover = fsm.Committed
+			one.Handover = txnids.Committed
 		}
-		if (t.State == broker.CompleteCommit || t.State == broker.CompleteAbort) && raised[fsm.ProducerEpoch{Producer: t.Producer, Epoch: t.Epoch}] {
-			one.Handover |= fsm.EpochAhead
+		if (t.State == broker.CompleteCommit || t.State == broker.CompleteAbort) && raised[txnids.ProducerEpoch{Producer: t.Producer, Epoch: t.Epoch}] {
+			one.Handover |= txnids.EpochAhead
 		}
 		all = append(all, one)
 	}
@@ -50,19 +50,19 @@ func (h Handover) TransactionalIDs(ctx context.Context) (all []fsm.AdoptedTransa
 
 // raisedByMarkers returns the epochs that partitions have from a marker alone: the end of a transaction
 // has raised them, and no producer has written with them.
-func (h Handover) raisedByMarkers(ctx context.Context) (map[fsm.ProducerEpoch]bool, error) {
+func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch]bool, error) {
 	topics, err := h.b.Topics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	raised, written := make(map[fsm.ProducerEpoch]bool), make(map[fsm.ProducerEpoch]bool)
+	raised, written := make(map[txnids.ProducerEpoch]bool), make(map[txnids.ProducerEpoch]bool)
 	for _, t := range slices.DeleteFunc(topics, func(t broker.TopicInfo) bool { return t.Internal }) {
 		producers, err := h.b.Producers(ctx, t.Name, t.Partitions)
 		if err != nil {
 			return nil, err
 		}
 		for _, p := range producers {
-			at := fsm.ProducerEpoch{Producer: p.ID, Epoch: p.Epoch}
+			at := txnids.ProducerEpoch{Producer: p.ID, Epoch: p.Epoch}
 			written[at] = written[at] || p.LastSequence >= 0
 			raised[at] = !written[at]
 		}

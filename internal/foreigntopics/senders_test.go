@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
@@ -66,11 +67,11 @@ func (coordinated) TransactionalIDs(context.Context) (all []broker.Transactional
 
 func TestWhatTransactionalProducersBelieve(t *testing.T) {
 	ids, err := Handover{New(1, nil, coordinated{}), coordinated{}}.TransactionalIDs(t.Context())
-	var got []fsm.Handover
+	var got []txnids.Handover
 	for _, id := range ids {
 		got = append(got, id.Handover)
 	}
-	if want := []fsm.Handover{fsm.Interrupted, fsm.Committed, fsm.Committed | fsm.EpochAhead, fsm.EpochAhead, 0}; err != nil || !slices.Equal(got, want) {
+	if want := []txnids.Handover{txnids.Interrupted, txnids.Committed, txnids.Committed | txnids.EpochAhead, txnids.EpochAhead, 0}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v, %v; want %v", got, err, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy"
@@ -73,7 +74,7 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		"group.coordinator.rebalance.protocols":     "classic,consumer",
 		"group.share.enable":                        false,
 		"max.incremental.fetch.session.cache.slots": cfg.Limits.MaxConnections, // one for each
-		"offset.metadata.max.bytes":                 fsm.MaxOffsetMetadata,
+		"offset.metadata.max.bytes":                 consumers.MaxOffsetMetadata,
 		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
 		"remote.log.storage.system.enable":          false,
 		broker.Verification:                         true, // the node does it in the broker's place

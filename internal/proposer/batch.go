@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
 
@@ -11,7 +12,7 @@ import (
 type Batch struct {
 	kafkawire.Part
 	// Transaction is nil for a plain batch. Only plain batches merge.
-	Transaction *fsm.Transaction
+	Transaction *partlog.Transaction
 	Proposed    time.Time
 	// OutcomeTimeout is how long it waits for its outcome after leadership was lost.
 	OutcomeTimeout time.Duration

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/proposer"
 )
 
@@ -290,13 +291,13 @@ func TestHarmfulCommandsAreRefused(t *testing.T) {
 	c := newTestCluster(t, 3, nil)
 	c.start(1, 2, 3)
 	c.waitReady()
-	unreadable := fsm.BeginGeneration{Number: 1, Roster: fsm.Roster{Members: []fsm.GroupMember{{RebalanceMs: -1}}}}
+	unreadable := consumers.BeginGeneration{Number: 1, Roster: consumers.Roster{Members: []consumers.GroupMember{{RebalanceMs: -1}}}}
 	for id, n := range c.nodes {
-		if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, unreadable.Command()); err != nil || r.Verdict != fsm.Rejected {
+		if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, fsm.Binary(&unreadable)); err != nil || r.Verdict != fsm.Rejected {
 			t.Fatalf("from node %d: %+v, %v", id, r, err)
 		}
 	}
-	huge := fsm.CommitCommand([]fsm.OffsetCommit{{Group: string(make([]byte, maxCommandBytes))}})
+	huge := fsm.CommitCommand([]consumers.OffsetCommit{{Group: string(make([]byte, maxCommandBytes))}})
 	for id, n := range c.nodes {
 		if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, huge); err != nil || r.Verdict != fsm.Rejected {
 			t.Fatalf("a huge command from node %d: %+v, %v", id, r, err)

@@ -9,12 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/testkit/mutant"
 )
 
 func init() {
 	fsm.KeepRepeats = mutant.On(mutant.KeepRepeatedPart)
-	fsm.NoRuleOfConnections = mutant.On(mutant.NoRuleOfConnections)
+	txnids.NoRuleOfConnections = mutant.On(mutant.NoRuleOfConnections)
 }
 
 // laziness is how long entries stay in memory while Raft believes that they are on disk.

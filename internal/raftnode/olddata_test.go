@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/testkit/testaddr"
 	"lockstep/kafkawire"
 )
@@ -43,13 +44,13 @@ func stateOf(n *Node) oldState {
 		for id := uint64(1); g.Catalog.Topics[id] != nil; id++ {
 			s.Topics = append(s.Topics, g.Catalog.Topics[id].Name)
 		}
-		if c := g.Catalog.ConsumerGroups["g"]; c != nil {
+		if c := g.Catalog.Consumers.Groups["g"]; c != nil {
 			for _, o := range c.Offsets {
 				s.Offset += o.Offset
 			}
 		}
 		for _, name := range []string{"classic", "epochs"} {
-			if c := g.Catalog.ConsumerGroups[name]; c != nil {
+			if c := g.Catalog.Consumers.Groups[name]; c != nil {
 				s.Members = append(s.Members, membersOf(c)...)
 			}
 		}
@@ -67,7 +68,7 @@ func stateOf(n *Node) oldState {
 }
 
 // membersOf returns the members of a consumer group of either protocol.
-func membersOf(g *fsm.ConsumerGroup) (ids []string) {
+func membersOf(g *consumers.Group) (ids []string) {
 	if g.Generation != nil {
 		if roster, err := g.Generation.Roster(); err == nil {
 			for _, m := range roster.Members {
@@ -100,16 +101,16 @@ func TestWriteOldData(t *testing.T) {
 		c.createTopic(c.nodes[1], "u")
 		n := c.nodes[1]
 		term := n.Catalog().Leading.Get().Term
-		begin := fsm.BeginGeneration{Term: term, Group: "classic", Number: 1, Roster: fsm.Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a",
-			Members: []fsm.GroupMember{{ID: "a", Protocols: []fsm.OfferedProtocol{{Name: "range"}}}}}}
-		assign := fsm.AssignGeneration{Term: term, Group: "classic", Number: 1, Assignments: [][]byte{{1}}}
-		epochs := fsm.UpdateMembers{Term: term, Group: "epochs", Epochs: fsm.Epochs{Group: 2, Target: 2},
-			Changed: []fsm.EpochMember{{ID: "b", Topics: []string{"t"}, Epoch: 2, Assigned: []fsm.TP{{Topic: 1}}, Target: []fsm.TP{{Topic: 1}}, SinceEpoch: []int32{2}}}}
+		begin := consumers.BeginGeneration{Term: term, Group: "classic", Number: 1, Roster: consumers.Roster{ProtocolType: "consumer", Protocol: "range", Leader: "a",
+			Members: []consumers.GroupMember{{ID: "a", Protocols: []consumers.OfferedProtocol{{Name: "range"}}}}}}
+		assign := consumers.AssignGeneration{Term: term, Group: "classic", Number: 1, Assignments: [][]byte{{1}}}
+		epochs := consumers.UpdateMembers{Term: term, Group: "epochs", Epochs: consumers.Epochs{Group: 2, Target: 2},
+			Changed: []consumers.EpochMember{{ID: "b", Topics: []string{"t"}, Epoch: 2, Assigned: []fsm.TP{{Topic: 1}}, Target: []fsm.TP{{Topic: 1}}, SinceEpoch: []int32{2}}}}
 		for _, cmd := range []fsm.Command{
 			fsm.Control(fsm.KindRaiseFeatureLevel, fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Seed: 1 << 40}),
-			fsm.CommitCommand([]fsm.OffsetCommit{{Group: "g", Epoch: int64(term), RetentionMs: -1,
-				Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 41}}}}),
-			begin.Command(), assign.Command(), epochs.Command(),
+			fsm.CommitCommand([]consumers.OffsetCommit{{Group: "g", Epoch: int64(term), RetentionMs: -1,
+				Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 41}}}}),
+			fsm.Binary(&begin), fsm.Binary(&assign), fsm.Binary(&epochs),
 			fsm.Control(fsm.KindCreateACLs, fsm.CreateACLs{ACLs: []kafkawire.ACL{{Resource: 2, Name: "t", Pattern: 3, Principal: "User:a", Host: "*", Operation: 4, Permission: 3}}}),
 		} {
 			if r, err := n.Submit(c.ctx(), fsm.CatalogGroup, cmd); err != nil || r.Verdict != fsm.Done {

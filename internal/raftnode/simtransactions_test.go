@@ -46,7 +46,7 @@ type simCatalog struct {
 type simWriter struct {
 	simProducer
 	epoch int16
-	fsm.Transaction
+	partlog.Transaction
 	open    bool
 	outcome partlog.Outcome
 	pending []simSent // not acknowledged
@@ -56,7 +56,7 @@ type simWriter struct {
 // simSent is a batch, with its transaction unless it is plain.
 type simSent struct {
 	*simBatch
-	in *fsm.Transaction
+	in *partlog.Transaction
 }
 
 // simStep is what is under way at once.
@@ -154,7 +154,7 @@ func (c *simCatalog) forget() {
 }
 
 func (c *simCatalog) raiseFloor(n *Node) {
-	cmd := fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: c.floor})
+	cmd := fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: c.floor})
 	r, err := simSubmit(n, cmd)
 	if err != nil {
 		return
@@ -267,7 +267,7 @@ func (c *simCatalog) end(p *simWriter) fsm.Command {
 			floor = min(floor, other.Number)
 		}
 	}
-	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, Floor: floor})
+	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, EndedBelow: floor})
 }
 
 // refuse lets the brokers refuse a batch that they do not have yet, if there is one.

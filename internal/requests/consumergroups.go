@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/proxy"
 )
 
@@ -44,7 +45,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 		return nil
 	}
 	some := false
-	g.Read(func(s *fsm.Group) { some = len(s.Catalog.ConsumerGroups) > 0 })
+	g.Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups) > 0 })
 	if !some {
 		return nil
 	}
@@ -54,7 +55,7 @@ func (c *Requests) expireOffsets(ctx context.Context) error {
 	c.expireUnread(co, retention)
 	quiet := cmp.Or(c.cfg.IdleAfter, idleAfter)
 	_, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindExpireOffsets,
-		fsm.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
+		consumers.ExpireOffsets{RetentionMs: (retention + quiet).Milliseconds(), QuietMs: quiet.Milliseconds()})
 	if err == nil {
 		co.DropDeleted(c.HasCommitted)
 	}
@@ -76,7 +77,7 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 	out := make(map[string][]proxy.CommittedOffset)
 	err := c.readConsumers(ctx, func(cat *fsm.Catalog) {
 		for _, name := range groups {
-			if cat.HasConsumerGroup(name) && out[name] == nil { // a request may repeat a name
+			if cat.Consumers.Has(name) && out[name] == nil { // a request may repeat a name
 				out[name] = committedOffsets(cat, name)
 			}
 		}
@@ -94,13 +95,13 @@ func (c *Requests) Committed(ctx context.Context, groups []string) (map[string][
 
 // committedOffsets also lists the partitions that have only a staged offset.
 func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
-	var committed map[fsm.TP]fsm.CommittedOffset
-	if g := cat.ConsumerGroups[group]; g != nil {
+	var committed map[fsm.TP]consumers.CommittedOffset
+	if g := cat.Consumers.Groups[group]; g != nil {
 		committed = g.Offsets
 	}
 	offsets := make([]proxy.CommittedOffset, 0, len(committed))
 	unstable := make(map[fsm.TP]bool)
-	for tp := range cat.Transactions.Unstable(group) {
+	for tp := range cat.Consumers.Unstable(group) {
 		unstable[tp] = true
 		if _, ok := committed[tp]; !ok {
 			offsets = append(offsets, proxy.CommittedOffset{Topic: cat.Topics[tp.Topic].Name, Partition: tp.Partition, Offset: -1, LeaderEpoch: -1, Unstable: true})
@@ -115,14 +116,14 @@ func committedOffsets(cat *fsm.Catalog, group string) []proxy.CommittedOffset {
 
 // HasCommitted reports whether this node knows of a commit of the consumer group, or of staged offsets.
 func (c *Requests) HasCommitted(group string) (has bool) {
-	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.HasConsumerGroup(group) })
+	c.node.Catalog().Read(func(g *fsm.Group) { has = g.Catalog.Consumers.Has(group) })
 	return has
 }
 
 // CommittedGroups implements proxy.ConsumerGroups.
 func (c *Requests) CommittedGroups(ctx context.Context) ([]string, error) {
 	var names []string
-	err := c.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.ConsumerGroups)) })
+	err := c.readConsumers(ctx, func(cat *fsm.Catalog) { names = slices.Collect(maps.Keys(cat.Consumers.Groups)) })
 	slices.Sort(names)
 	return names, err
 }

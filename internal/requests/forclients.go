@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 )
@@ -41,9 +42,9 @@ func (c forClients) ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, f
 }
 
 func (c forClients) Commit(req *kmsg.OffsetCommitRequest, retentionMs int64, offsets []proxy.OffsetToCommit, done func(int16, []int16)) {
-	commit := fsm.OffsetCommit{Group: req.Group, RetentionMs: retentionMs, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
+	commit := consumers.OffsetCommit{Group: req.Group, RetentionMs: retentionMs, Offsets: make([]consumers.OffsetToCommit, len(offsets))}
 	for i, o := range offsets {
-		commit.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: fsm.LeaderEpochOf(o.LeaderEpoch)}
+		commit.Offsets[i] = consumers.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: consumers.LeaderEpochOf(o.LeaderEpoch)}
 	}
 	c.Coordinator.Commit(coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation, Version: req.Version}, commit, done)
 }

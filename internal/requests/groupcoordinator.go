@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/proposer"
@@ -119,13 +120,13 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 		defer cancel()
 		// An entry behind all proposals of the previous coordinator: when it is committed, they
 		// are decided.
-		if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, fsm.TouchGroups{}); err != nil {
+		if _, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{}); err != nil {
 			return err
 		}
 	}
 	committed := make(map[string]coordinator.Committed)
 	g.Read(func(s *fsm.Group) {
-		for name, consumer := range s.Catalog.ConsumerGroups {
+		for name, consumer := range s.Catalog.Consumers.Groups {
 			if consumer.Generation != nil || consumer.Members != nil || consumer.LastMemberMs != 0 {
 				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members}
 			}
@@ -177,7 +178,7 @@ func (c *Requests) expireUnread(co *coordinator.Coordinator, retention time.Dura
 	var before int64
 	c.node.Catalog().Read(func(s *fsm.Group) {
 		before = s.ClockMs - retention.Milliseconds()
-		for name, g := range s.Catalog.ConsumerGroups {
+		for name, g := range s.Catalog.Consumers.Groups {
 			if !g.HasMembers() {
 				continue // without members they expire as a whole
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/internal/watch"
@@ -56,7 +57,7 @@ func (m *consumer) heartbeat(c *coordinator.Coordinator) int16 {
 func (m *consumer) commit(c *coordinator.Coordinator, topic uint64, offset int64) int16 {
 	done := make(chan int16, 1)
 	c.Commit(coordinator.Committer{MemberID: m.id, Generation: m.generation, Version: 8},
-		fsm.OffsetCommit{Group: "billing", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: topic}, Offset: offset, LeaderEpoch: fsm.LeaderEpochOf(2)}}},
+		consumers.OffsetCommit{Group: "billing", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: topic}, Offset: offset, LeaderEpoch: consumers.LeaderEpochOf(2)}}},
 		func(code int16, _ []int16) { done <- code })
 	return <-done
 }

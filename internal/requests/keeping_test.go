@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/statesize"
@@ -55,7 +56,7 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 		})
 		r.Commit("first", offsetOf(topic, 6))
 		done := make(chan int16, 1)
-		c.Commit(coordinator.Committer{Generation: -1, Version: 8}, fsm.OffsetCommit{Group: "second", RetentionMs: -1, Offsets: []fsm.OffsetToCommit{offsetOf(topic, 1)}},
+		c.Commit(coordinator.Committer{Generation: -1, Version: 8}, consumers.OffsetCommit{Group: "second", RetentionMs: -1, Offsets: []consumers.OffsetToCommit{offsetOf(topic, 1)}},
 			func(code int16, _ []int16) { done <- code })
 		if code := <-done; code != kerr.InvalidCommitOffsetSize.Code {
 			t.Errorf("a new consumer group: code %d", code)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
 	"lockstep/internal/apply"
 	"lockstep/internal/gather"
 	"lockstep/internal/monitor"
@@ -93,11 +94,11 @@ func (c *Requests) Append(topic *proxy.Topic, partition int32, batch kafkawire.P
 }
 
 // AppendIn is Append for a batch of a transaction.
-func (c *Requests) AppendIn(t fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
+func (c *Requests) AppendIn(t partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) {
 	c.append(&t, topic, partition, batch, deadline, done)
 }
 
-func (c *Requests) append(in *fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
+func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult)) *gather.Gate {
 	refuse := func(code int16, message string) { // in another goroutine: the caller may hold a lock that done needs
 		go done(proxy.AppendResult{Code: code, Message: message, BaseOffset: -1, LogStartOffset: -1})
 	}

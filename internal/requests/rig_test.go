@@ -4,14 +4,15 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
-func offsetOf(topic *proxy.Topic, offset int64) fsm.OffsetToCommit {
-	return fsm.OffsetToCommit{TP: fsm.TP{Topic: topic.ID}, Offset: offset, Metadata: "m"}
+func offsetOf(topic *proxy.Topic, offset int64) consumers.OffsetToCommit {
+	return consumers.OffsetToCommit{TP: fsm.TP{Topic: topic.ID}, Offset: offset, Metadata: "m"}
 }
 
 // committedAt returns the offsets that a node reads for a consumer group.

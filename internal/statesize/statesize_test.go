@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 )
 
 type catalog struct {
@@ -25,10 +26,10 @@ func (c *catalog) Read(f func(*fsm.Group)) {
 // hold gives the catalog so many consumer groups, each with the longest metadata, and lets the meter see that.
 func (c *catalog) hold(groups int) {
 	c.Read(func(s *fsm.Group) {
-		clear(s.Catalog.ConsumerGroups)
+		clear(s.Catalog.Consumers.Groups)
 		for i := range groups {
-			s.Catalog.ConsumerGroups[fmt.Sprint("g", i)] = &fsm.ConsumerGroup{
-				Offsets: map[fsm.TP]fsm.CommittedOffset{{Topic: 1}: {Offset: 1 << 40, Metadata: strings.Repeat("m", fsm.MaxOffsetMetadata)}}}
+			s.Catalog.Consumers.Groups[fmt.Sprint("g", i)] = &consumers.Group{
+				Offsets: map[fsm.TP]consumers.CommittedOffset{{Topic: 1}: {Offset: 1 << 40, Metadata: strings.Repeat("m", consumers.MaxOffsetMetadata)}}}
 		}
 	})
 	<-time.After(2 * time.Second)

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -30,9 +32,9 @@ type verifyQuestion struct {
 
 // verifyAnswer names all partitions of the transaction, so that one question serves them all.
 type verifyAnswer struct {
-	Code        int16           `json:"code,omitempty"`
-	Transaction fsm.Transaction `json:"transaction,omitzero"`
-	Partitions  []fsm.TP        `json:"partitions,omitempty"` // sorted
+	Code        int16               `json:"code,omitempty"`
+	Transaction partlog.Transaction `json:"transaction,omitzero"`
+	Partitions  []fsm.TP            `json:"partitions,omitempty"` // sorted
 	// Once says that the yes is for this batch only: see verifyUnasked.
 	Once bool `json:"once,omitempty"`
 }
@@ -45,11 +47,11 @@ type verified struct {
 }
 
 type verifiedID struct {
-	fsm.ProducerEpoch
+	txnids.ProducerEpoch
 	verifyAnswer
 }
 
-func (v *verified) get(id string, p fsm.ProducerEpoch, tp fsm.TP) (fsm.Transaction, bool) {
+func (v *verified) get(id string, p txnids.ProducerEpoch, tp fsm.TP) (partlog.Transaction, bool) {
 	v.mu.Lock()
 	known := v.byID[id]
 	v.mu.Unlock()
@@ -57,7 +59,7 @@ func (v *verified) get(id string, p fsm.ProducerEpoch, tp fsm.TP) (fsm.Transacti
 	return known.Transaction, added && known.ProducerEpoch == p
 }
 
-func (v *verified) put(id string, p fsm.ProducerEpoch, a verifyAnswer) {
+func (v *verified) put(id string, p txnids.ProducerEpoch, a verifyAnswer) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.byID == nil {
@@ -77,8 +79,8 @@ func (c *Transactions) AppendInTransaction(ctx context.Context, id string, topic
 	tp := fsm.TP{Topic: topic.ID, Partition: partition}
 	g := c.view.GroupOf(tp.Topic, tp.Partition)
 	client := batch.Batch.Sender()
-	from, sequence := sender{fsm.ProducerEpoch{Producer: client.ID, Epoch: client.Epoch}, tp}, client.Sequence
-	var t fsm.Transaction
+	from, sequence := sender{txnids.ProducerEpoch{Producer: client.ID, Epoch: client.Epoch}, tp}, client.Sequence
+	var t partlog.Transaction
 	var code int16
 	switch {
 	case g == nil:
@@ -125,13 +127,13 @@ var refusals = map[int16]string{
 	kerr.NotEnoughReplicas.Code:        "the transaction coordinator could not be asked about the batch",
 }
 
-func hasEnded(g *raftnode.Group, tp fsm.TP, t fsm.Transaction) (ended bool) {
+func hasEnded(g *raftnode.Group, tp fsm.TP, t partlog.Transaction) (ended bool) {
 	g.Read(func(s *fsm.Group) { ended = s.Partitions[tp] != nil && s.Partitions[tp].HasEnded(t) })
 	return ended
 }
 
 // find returns a producer's open transaction with a partition, or the code for its batch.
-func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p fsm.ProducerEpoch, tp fsm.TP, deadline time.Time) (fsm.Transaction, int16) {
+func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p txnids.ProducerEpoch, tp fsm.TP, deadline time.Time) (partlog.Transaction, int16) {
 	if t, ok := c.verified.get(id, p, tp); ok && !hasEnded(g, tp, t) {
 		return t, 0
 	}
@@ -142,7 +144,7 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 	defer cancel()
 	// Until this node has the level, the leader may run a build that does not know the question.
 	if !c.hasLevel() && c.requests.CatalogCurrent(ctx) != nil {
-		return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+		return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 	}
 	for _, current := range []bool{false, true} {
 		if !c.hasLevel() {
@@ -152,25 +154,25 @@ func (c *Transactions) find(ctx context.Context, g *raftnode.Group, id string, p
 			question: func() verifyQuestion { return verifyQuestion{[]byte(id), p.Producer, p.Epoch, tp, current} }}.ask(ctx, c)
 		switch {
 		case err != nil:
-			return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+			return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 		case a.Code != 0:
-			return fsm.Transaction{}, a.Code
+			return partlog.Transaction{}, a.Code
 		case !hasEnded(g, tp, a.Transaction):
 			if !a.Once {
 				c.verified.put(id, p, a)
 			}
 			return a.Transaction, 0
 		case current: // it has ended since
-			return fsm.Transaction{}, kerr.NotEnoughReplicas.Code
+			return partlog.Transaction{}, kerr.NotEnoughReplicas.Code
 		}
 	}
-	return fsm.Transaction{}, kerr.InvalidTxnState.Code
+	return partlog.Transaction{}, kerr.InvalidTxnState.Code
 }
 
 // lookUp reads this node's catalog.
-func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a verifyAnswer) {
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
-		var t *fsm.TransactionalID
+func (c *Transactions) lookUp(id string, p txnids.ProducerEpoch, tp fsm.TP) (a verifyAnswer) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
+		var t *txnids.TransactionalID
 		if t, a.Code = ts.Verify(id, p, tp); t != nil {
 			a.Transaction, a.Partitions = t.Current, t.Partitions
 		}
@@ -181,7 +183,7 @@ func (c *Transactions) lookUp(id string, p fsm.ProducerEpoch, tp fsm.TP) (a veri
 
 // verifyHere answers transport.MethodVerifyTransaction.
 func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verifyAnswer, error) {
-	id, p := string(q.ID), fsm.ProducerEpoch{Producer: q.Producer, Epoch: q.Epoch}
+	id, p := string(q.ID), txnids.ProducerEpoch{Producer: q.Producer, Epoch: q.Epoch}
 	if a := c.lookUp(id, p, q.TP); a.Code == 0 && !q.Current && !a.Once {
 		return a, nil
 	}
@@ -190,7 +192,7 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verify
 	}
 	a := c.lookUp(id, p, q.TP)
 	replaces := false
-	c.read(func(g *fsm.Group, ts *fsm.Transactions) { replaces = g.Catalog.ReplacesIn(ts.Named(id), q.TP) })
+	c.read(func(g *fsm.Group, ts *txnids.Transactions) { replaces = g.Catalog.ReplacesIn(ts.Named(id), q.TP) })
 	if a.Code != 0 && (a.Once || replaces) {
 		return c.verifyUnasked(ctx, id, p, q.TP)
 	}
@@ -200,9 +202,9 @@ func (c *Transactions) verifyHere(ctx context.Context, q verifyQuestion) (verify
 // verifyUnasked adds the partition for a producer that adds nothing. Such a producer does not wait until
 // its last transaction has ended, so an old yes could put a batch into that one. It also adds the
 // partition of a topic that was created again.
-func (c *Transactions) verifyUnasked(ctx context.Context, id string, p fsm.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
+func (c *Transactions) verifyUnasked(ctx context.Context, id string, p txnids.ProducerEpoch, tp fsm.TP) (verifyAnswer, error) {
 	added := make(chan int16, 1)
-	c.addUnasked(fsm.AddToTransaction{Requester: fsm.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
+	c.addUnasked(txnids.AddToTransaction{Requester: txnids.Requester{ID: id, ProducerEpoch: p}, Partitions: []fsm.TP{tp}}, func(again int16) { added <- again })
 	select {
 	case again := <-added:
 		if again != 0 {
@@ -214,16 +216,16 @@ func (c *Transactions) verifyUnasked(ctx context.Context, id string, p fsm.Produ
 	}
 }
 
-func addsNothing(ts *fsm.Transactions, id string) bool {
+func addsNothing(ts *txnids.Transactions, id string) bool {
 	t := ts.Named(id)
-	return t != nil && t.Handover&fsm.AddsNothing != 0
+	return t != nil && t.Handover&txnids.AddsNothing != 0
 }
 
 // addUnasked adds what such a producer writes to. done gets a code only if the producer must try again.
 // Any other refusal shows when its batch or its offsets are judged.
-func (c *Transactions) addUnasked(add fsm.AddToTransaction, done func(again int16)) {
-	add.Connection, add.NowMs = fsm.Unasked, time.Now().UnixMilli()
-	c.enqueue(add.ID, add.Command(), func(r fsm.TransactionResult) {
+func (c *Transactions) addUnasked(add txnids.AddToTransaction, done func(again int16)) {
+	add.Connection, add.NowMs = txnids.Unasked, time.Now().UnixMilli()
+	c.enqueue(add.ID, fsm.Binary(&add), func(r fsm.TransactionResult) {
 		if !kerr.IsRetriable(kerr.ErrorForCode(r.Code)) && r.Code != kerr.ConcurrentTransactions.Code {
 			r.Code = 0
 		}

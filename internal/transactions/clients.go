@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/coordinator"
 	"lockstep/proxy"
 )
@@ -16,19 +18,19 @@ import (
 // CatalogIndex implements proxy.Transactions. It reads the state machine, whose index is never behind an
 // answer that was given.
 func (c *Transactions) CatalogIndex() (index uint64) {
-	c.read(func(g *fsm.Group, _ *fsm.Transactions) { index = g.Index })
+	c.read(func(g *fsm.Group, _ *txnids.Transactions) { index = g.Index })
 	return index
 }
 
 // HasID implements proxy.Transactions.
 func (c *Transactions) HasID(id string) (has bool) {
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { has = ts.Named(id) != nil })
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) { has = ts.Named(id) != nil })
 	return has
 }
 
 // Counts implements proxy.Transactions.
 func (c *Transactions) Counts(id string, from proxy.Origin) (counts bool) {
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		t := ts.Named(id)
 		counts = t == nil || t.Counts(from.Connection, from.Accepted)
 	})
@@ -37,7 +39,7 @@ func (c *Transactions) Counts(id string, from proxy.Origin) (counts bool) {
 
 // LacksOffsets implements proxy.Transactions.
 func (c *Transactions) LacksOffsets(id string) (transaction uint64, lacks bool) {
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		if t := ts.Named(id); t != nil && t.LacksOffsets() {
 			transaction, lacks = t.Current.Number, true
 		}
@@ -45,8 +47,8 @@ func (c *Transactions) LacksOffsets(id string) (transaction uint64, lacks bool) 
 	return transaction, lacks
 }
 
-func requester(p proxy.TransactionalProducer) fsm.Requester {
-	return fsm.Requester{ID: p.ID, ProducerEpoch: fsm.ProducerEpoch{Producer: p.Producer, Epoch: p.Epoch},
+func requester(p proxy.TransactionalProducer) txnids.Requester {
+	return txnids.Requester{ID: p.ID, ProducerEpoch: txnids.ProducerEpoch{Producer: p.Producer, Epoch: p.Epoch},
 		Connection: p.From.Connection, Accepted: p.From.Accepted}
 }
 
@@ -72,8 +74,8 @@ func (c *Transactions) InitProducer(ctx context.Context, p proxy.TransactionalPr
 		go done(-1, -1, kerr.NotCoordinator.Code)
 		return
 	}
-	init := fsm.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: c.view.Keeping().TransactionalIDs}
-	c.enqueue(p.ID, init.Command(), func(r fsm.TransactionResult) {
+	init := txnids.InitProducer{Requester: requester(p), TimeoutMs: int32(min(timeout.Milliseconds(), math.MaxInt32)), Unused: unused, MaxIDs: c.view.Keeping().TransactionalIDs}
+	c.enqueue(p.ID, fsm.Binary(&init), func(r fsm.TransactionResult) {
 		c.noteForgotten(r)
 		giveProducer(r, done)
 	})
@@ -87,38 +89,38 @@ func (c *Transactions) unusedProducer(ctx context.Context) (int64, error) {
 
 func giveProducer(r fsm.TransactionResult, done func(int64, int16, int16)) {
 	if r.Code != 0 {
-		r.ProducerEpoch = fsm.NoProducer
+		r.ProducerEpoch = txnids.NoProducer
 	}
 	done(r.Producer, r.Epoch, r.Code)
 }
 
 // AddPartitions implements proxy.Transactions.
 func (c *Transactions) AddPartitions(p proxy.TransactionalProducer, partitions []proxy.TopicPartition, done func(int16)) {
-	add := fsm.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Partitions: make([]fsm.TP, len(partitions))}
+	add := txnids.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Partitions: make([]fsm.TP, len(partitions))}
 	for i, tp := range partitions {
 		add.Partitions[i] = fsm.TP(tp)
 	}
-	c.enqueue(p.ID, add.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+	c.enqueue(p.ID, fsm.Binary(&add), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
 // AddConsumerGroup implements proxy.Transactions.
 func (c *Transactions) AddConsumerGroup(p proxy.TransactionalProducer, group string, done func(int16)) {
-	add := fsm.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Groups: []string{group}}
-	c.enqueue(p.ID, add.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+	add := txnids.AddToTransaction{Requester: requester(p), NowMs: time.Now().UnixMilli(), Groups: []string{group}}
+	c.enqueue(p.ID, fsm.Binary(&add), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
 // EndTransaction implements proxy.Transactions. As Kafka, it answers when the decision is committed: the
 // outcome is certain then. The producer's next transaction waits for the markers.
 func (c *Transactions) EndTransaction(p proxy.TransactionalProducer, commit bool, done func(int16)) {
-	decide := fsm.DecideTransaction{Requester: requester(p), Commit: commit}
-	c.enqueue(p.ID, decide.Command(), func(r fsm.TransactionResult) { done(r.Code) })
+	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
+	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) { done(r.Code) })
 }
 
 // EndAndRaise implements proxy.Transactions. Without a takeover no producer speaks the second protocol.
 func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalProducer, commit bool, done func(int64, int16, int16)) {
-	decide := fsm.DecideTransaction{Requester: requester(p), Commit: commit}
+	decide := txnids.DecideTransaction{Requester: requester(p), Commit: commit}
 	code := c.unavailable() // first: only the leader's catalog is sure to have the takeover
-	c.read(func(g *fsm.Group, _ *fsm.Transactions) { decide.Raises = g.Catalog.Survey.Transactional })
+	c.read(func(g *fsm.Group, _ *txnids.Transactions) { decide.Raises = g.Catalog.Adoption.Transactional })
 	if code == 0 && decide.Raises && decide.Exhausted() {
 		var err error
 		if decide.Unused, err = c.unusedProducer(ctx); err != nil {
@@ -129,9 +131,9 @@ func (c *Transactions) EndAndRaise(ctx context.Context, p proxy.TransactionalPro
 		go done(-1, -1, code)
 		return
 	}
-	c.enqueue(p.ID, decide.Command(), func(r fsm.TransactionResult) {
+	c.enqueue(p.ID, fsm.Binary(&decide), func(r fsm.TransactionResult) {
 		if !decide.Raises {
-			r.ProducerEpoch = fsm.NoProducer
+			r.ProducerEpoch = txnids.NoProducer
 		}
 		giveProducer(r, done)
 	})
@@ -147,21 +149,21 @@ func (c *Transactions) StageOffsets(p proxy.TransactionalProducer, req *kmsg.Txn
 		go done(code, nil)
 		return
 	}
-	stage := fsm.StageOffsets{Requester: requester(p), Group: req.Group, Offsets: make([]fsm.OffsetToCommit, len(offsets))}
+	stage := txnids.StageOffsets{Requester: requester(p), Group: req.Group, Offsets: make([]consumers.OffsetToCommit, len(offsets))}
 	for i, o := range offsets {
-		stage.Offsets[i] = fsm.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: fsm.LeaderEpochOf(o.LeaderEpoch)}
+		stage.Offsets[i] = consumers.OffsetToCommit{TP: fsm.TP(o.Partition), Offset: o.Offset, Metadata: o.Metadata, LeaderEpoch: consumers.LeaderEpochOf(o.LeaderEpoch)}
 	}
 	by := coordinator.Committer{Generation: -1}
 	if req.Version >= 3 {
 		by = coordinator.Committer{MemberID: req.MemberID, Instance: req.InstanceID, Generation: req.Generation}
 	}
 	unasked := false
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { unasked = addsNothing(ts, p.ID) })
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) { unasked = addsNothing(ts, p.ID) })
 	if !unasked {
 		groups.Stage(by, stage, done)
 		return
 	}
-	c.addUnasked(fsm.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}, func(again int16) {
+	c.addUnasked(txnids.AddToTransaction{Requester: stage.Requester, Groups: []string{stage.Group}}, func(again int16) {
 		if again != 0 {
 			done(again, nil)
 			return

@@ -111,7 +111,7 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 		r.is("commit", ended.end(true), nil)
 		ended.becomes("CompleteCommit")
 		m := open.at
-		numbers := make(map[string]fsm.Transaction)
+		numbers := make(map[string]partlog.Transaction)
 		m.Node.Catalog().Read(func(g *fsm.Group) {
 			for id := range g.Catalog.Transactions.All() {
 				numbers[id.Name] = id.Current
@@ -121,7 +121,7 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 		r.Submit(m.Node, 1, fsm.KindEndTransaction, fsm.EndTransaction{Transaction: numbers["marked"], Outcome: partlog.Commit, Partitions: []fsm.TP{r.at(1)}})
 		lost := &client{r: r}
 		lost.Producer = 99
-		for c, number := range map[*client]fsm.Transaction{ended: numbers["ended"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
+		for c, number := range map[*client]partlog.Transaction{ended: numbers["ended"], lost: {Number: 99, Writer: partlog.NewWriter(99)}} {
 			done := make(chan fsm.Result, 1)
 			r.leader(2).Node.Group(2).Propose(fsm.AppendInTransactionCommand(r.at(2), number, c.batch(2)), func(res fsm.Result, _ error) { done <- res })
 			if res := <-done; res.Verdict != fsm.Appended {

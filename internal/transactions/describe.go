@@ -11,19 +11,20 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/proxy"
 )
 
-func stateOf(t *fsm.TransactionalID, partitions bool) proxy.TransactionState {
+func stateOf(t *txnids.TransactionalID, partitions bool) proxy.TransactionState {
 	s := proxy.TransactionState{ID: t.Name, Producer: t.Producer, Epoch: t.Epoch, Timeout: time.Duration(t.TimeoutMs) * time.Millisecond}
 	switch commit := t.Outcome == partlog.Commit; {
-	case t.State == fsm.TransactionEmpty:
+	case t.State == txnids.TransactionEmpty:
 		s.State = "Empty"
-	case t.State == fsm.TransactionOpen:
+	case t.State == txnids.TransactionOpen:
 		s.State = "Ongoing"
-	case t.State == fsm.TransactionEnding && commit:
+	case t.State == txnids.TransactionEnding && commit:
 		s.State = "PrepareCommit"
-	case t.State == fsm.TransactionEnding:
+	case t.State == txnids.TransactionEnding:
 		s.State = "PrepareAbort"
 	case commit:
 		s.State = "CompleteCommit"
@@ -52,7 +53,7 @@ func (c *Transactions) ListTransactions(ctx context.Context) (all []proxy.Transa
 	if !leads || c.requests.CatalogCurrent(ctx) != nil {
 		return nil, proxy.Errorf(kerr.CoordinatorLoadInProgress, "the transaction coordinator is not known yet")
 	}
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for t := range ts.All() {
 			all = append(all, stateOf(t, false))
 		}
@@ -67,7 +68,7 @@ func (c *Transactions) DescribeTransactions(ctx context.Context, ids []string) (
 		return nil, proxy.Errorf(kerr.NotCoordinator, "this node does not coordinate transactions")
 	}
 	found := make(map[string]proxy.TransactionState)
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for _, id := range ids {
 			if t := ts.Named(id); t != nil && found[id].ID == "" { // a request may repeat an id
 				found[id] = stateOf(t, true)
@@ -116,7 +117,7 @@ func (c *Transactions) OpenTransactions(ctx context.Context) (open []proxy.Trans
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("read the open transactions: %w", err)
 	}
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for t := range ts.Unended() {
 			open = append(open, stateOf(t, true))
 		}
@@ -131,20 +132,20 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 		return fmt.Errorf("read the open transactions: %w", err)
 	}
 	var numbers []uint64
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for t := range ts.Unended() {
 			numbers = append(numbers, t.Current.Number)
 		}
 	})
 	for _, number := range numbers {
-		if _, err := c.submit(ctx, fsm.KindAbortTransaction, fsm.AbortTransaction{Number: number}); err != nil {
+		if _, err := c.submit(ctx, fsm.KindAbortTransaction, txnids.AbortTransaction{Number: number}); err != nil {
 			return fmt.Errorf("abort a transaction: %w", err)
 		}
 	}
 	for len(numbers) > 0 {
 		_, applied := c.node.Catalog().Log().Applied().Changed()
 		var floor uint64
-		c.read(func(g *fsm.Group, _ *fsm.Transactions) { floor = g.TransactionFloor() })
+		c.read(func(g *fsm.Group, _ *txnids.Transactions) { floor = g.EndedBelow() })
 		if floor > numbers[len(numbers)-1] {
 			break
 		}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -40,7 +41,7 @@ type endAnswer struct {
 func (c *Transactions) end(ctx context.Context, e *ending) {
 	failpoint.Hit(failpoint.TransactionDecided)
 	var groups []uint32
-	c.read(func(g *fsm.Group, _ *fsm.Transactions) {
+	c.read(func(g *fsm.Group, _ *txnids.Transactions) {
 		for _, tp := range e.decided.Partitions {
 			if group, exists := groupOf(g.Catalog, tp); exists && !slices.Contains(groups, group) {
 				groups = append(groups, group)
@@ -51,7 +52,7 @@ func (c *Transactions) end(ctx context.Context, e *ending) {
 	if ctx.Err() != nil {
 		return
 	}
-	complete := fsm.CompleteTransaction{Number: e.decided.Number}
+	complete := txnids.CompleteTransaction{Number: e.decided.Number}
 	for _, group := range groups {
 		for _, tp := range answers[group].Differing {
 			complete.Differences = append(complete.Differences, c.difference(e.id, tp, e.decided.Outcome))
@@ -75,9 +76,9 @@ func groupOf(c *fsm.Catalog, tp fsm.TP) (group uint32, exists bool) {
 func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAnswer {
 	question := func() endQuestion {
 		q := endQuestion{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
-		c.read(func(g *fsm.Group, ts *fsm.Transactions) {
+		c.read(func(g *fsm.Group, ts *txnids.Transactions) {
 			if ts.Settled == g.Recovery { // until then only settleRecovery aborts by the floor: it names what it aborts
-				q.End.Floor = min(g.TransactionFloor(), q.End.Number)
+				q.End.EndedBelow = min(g.EndedBelow(), q.End.Number)
 			}
 			for _, tp := range e.decided.Partitions {
 				if in, exists := groupOf(g.Catalog, tp); exists && in == group {
@@ -101,7 +102,7 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAn
 
 // complete tells the catalog that a transaction has ended. A request that has waited for that is queued
 // right behind, so that both can share an entry.
-func (c *Transactions) complete(ctx context.Context, e *ending, complete fsm.CompleteTransaction) bool {
+func (c *Transactions) complete(ctx context.Context, e *ending, complete txnids.CompleteTransaction) bool {
 	done := make(chan bool, 1)
 	cmd := fsm.Control(fsm.KindCompleteTransaction, complete)
 	c.mu.Lock()
@@ -130,7 +131,7 @@ func (c *Transactions) complete(ctx context.Context, e *ending, complete fsm.Com
 
 func (c *Transactions) partitionName(tp fsm.TP) string {
 	name := tp.String()
-	c.read(func(g *fsm.Group, _ *fsm.Transactions) {
+	c.read(func(g *fsm.Group, _ *txnids.Transactions) {
 		if t := g.Catalog.Topics[tp.Topic]; t != nil {
 			name = fmt.Sprintf("%s/%d", t.Name, tp.Partition)
 		}

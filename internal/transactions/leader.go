@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/watch"
 )
 
@@ -64,7 +65,7 @@ func (c *Transactions) followAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leading != nil {
-		c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 			for t := range ts.Unended() {
 				c.track(t.Name)
 			}
@@ -78,15 +79,15 @@ func (c *Transactions) followAll() {
 
 // follow starts and stops an id's timeout and its end as the catalog says. c.mu is held.
 func (c *Transactions) follow(t *tracked) {
-	var now fsm.TransactionalID // stays zero without an unended transaction
+	var now txnids.TransactionalID // stays zero without an unended transaction
 	if c.leading != nil {
-		c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+		c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 			if known := ts.Named(t.id); known != nil && known.Unended() {
 				now = *known
 			}
 		})
 	}
-	if t.timeout != nil && (now.Current.Number != t.number || now.State != fsm.TransactionOpen) {
+	if t.timeout != nil && (now.Current.Number != t.number || now.State != txnids.TransactionOpen) {
 		t.timeout.Stop()
 		t.timeout = nil
 	}
@@ -94,7 +95,7 @@ func (c *Transactions) follow(t *tracked) {
 		t.number, t.ending = now.Current.Number, nil
 	}
 	switch ctx, number := c.leading, t.number; {
-	case now.State == fsm.TransactionOpen && t.timeout == nil:
+	case now.State == txnids.TransactionOpen && t.timeout == nil:
 		timeout := time.Duration(now.TimeoutMs) * time.Millisecond
 		t.timeout = time.AfterFunc(timeout, func() {
 			c.mu.Lock()
@@ -103,7 +104,7 @@ func (c *Transactions) follow(t *tracked) {
 				c.wg.Go(func() { c.timeOut(ctx, t.id, number, timeout) })
 			}
 		})
-	case now.State == fsm.TransactionEnding && t.ending == nil:
+	case now.State == txnids.TransactionEnding && t.ending == nil:
 		e := &ending{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
 		t.ending = e
 		c.wg.Go(func() { c.end(ctx, e) })
@@ -122,7 +123,7 @@ func (c *Transactions) followID(id string) {
 // timeOut aborts a transaction if it is still open.
 func (c *Transactions) timeOut(ctx context.Context, id string, number uint64, timeout time.Duration) {
 	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
-		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, fsm.AbortTransaction{Number: number, TimedOut: true})
+		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, txnids.AbortTransaction{Number: number, TimedOut: true})
 		if aborted {
 			c.counts.timeouts.Add(1)
 			c.log.Info("aborted a transaction at its timeout", "transactional-id", hclog.Quote(id), "timeout", timeout.String())
@@ -137,11 +138,11 @@ func (c *Transactions) timeOut(ctx context.Context, id string, number uint64, ti
 // setSwitch lets transactions begin if every member's broker can hold them, and stops that if one cannot.
 func (c *Transactions) setSwitch(ctx context.Context) {
 	able, known, why := c.view.TransactionSupport()
-	want, same := fsm.SwitchTransactions{On: able}, false
+	want, same := txnids.SwitchTransactions{On: able}, false
 	if !able {
 		want.WhyOff = cmp.Or(why, "a member's broker cannot hold them")
 	}
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) { same = ts.On == want.On && ts.WhyOff == want.WhyOff })
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) { same = ts.On == want.On && ts.WhyOff == want.WhyOff })
 	if !known || same {
 		return
 	}
@@ -160,14 +161,14 @@ func (c *Transactions) forgetAfter() time.Duration { return cmp.Or(c.cfg.ForgetA
 // forgetIdle lets the catalog forget transactional ids that nobody uses.
 func (c *Transactions) forgetIdle(ctx context.Context) {
 	some := false
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		ids, _ := ts.Count()
 		some = ids > 0 || len(ts.Differences) > 0
 	})
 	if !some {
 		return
 	}
-	if _, err := c.submit(ctx, fsm.KindForgetTransactionalIDs, fsm.ForgetTransactionalIDs{IdleMs: c.forgetAfter().Milliseconds()}); err != nil {
+	if _, err := c.submit(ctx, fsm.KindForgetTransactionalIDs, txnids.ForgetTransactionalIDs{IdleMs: c.forgetAfter().Milliseconds()}); err != nil {
 		c.log.Debug("cannot forget unused transactional ids now", "error", err)
 	}
 }

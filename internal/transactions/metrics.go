@@ -12,6 +12,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/watch"
 )
 
@@ -145,7 +146,7 @@ func (c *Transactions) Collect(ch chan<- prometheus.Metric) {
 	}
 	enabled, ids, open := 0.0, 0, 0
 	leads := c.node.Catalog().Leading.Get() != nil
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		if ts.On {
 			enabled = 1
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -16,8 +17,8 @@ import (
 // moved returns a producer that came with a broker.
 func (r *rig) moved(epoch int16) *client {
 	r.producer("another", clustertest.Wait) // transactions are on
-	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, fsm.AdoptTransactionalIDs{MaxIDs: 10,
-		IDs: []fsm.AdoptedTransactionalID{{Name: []byte("moved"), Producer: 3, Epoch: epoch, TimeoutMs: 600_000}}})
+	r.Submit(r.Members[1].Node, fsm.CatalogGroup, fsm.KindAdoptTransactionalIDs, txnids.AdoptTransactionalIDs{MaxIDs: 10,
+		IDs: []txnids.AdoptedTransactionalID{{Name: []byte("moved"), Producer: 3, Epoch: epoch, TimeoutMs: 600_000}}})
 	return &client{r: r, TransactionalProducer: proxy.TransactionalProducer{ID: "moved", Producer: 3, Epoch: epoch}}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 )
 
 // A partition that may have forgotten a producer takes any sequence from it. If its first batch is put
@@ -22,7 +23,7 @@ type putOff struct {
 }
 
 type sender struct {
-	fsm.ProducerEpoch
+	txnids.ProducerEpoch
 	tp fsm.TP
 }
 

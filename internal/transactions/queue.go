@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 )
 
 // The requests of a transactional id are proposed one at a time. While its transaction is ending, those
@@ -34,11 +35,11 @@ type request struct {
 // enqueue calls done once, without a lock and in another goroutine.
 func (c *Transactions) enqueue(id string, cmd fsm.Command, done func(fsm.TransactionResult)) {
 	code := c.unavailable()
-	if code == 0 && (cmd.Size() > c.cfg.MaxCommandBytes || len(id) > fsm.MaxTransactionalID) {
+	if code == 0 && (cmd.Size() > c.cfg.MaxCommandBytes || len(id) > txnids.MaxTransactionalID) {
 		code = kerr.InvalidRequest.Code
 	}
 	if code != 0 {
-		go done(fsm.TransactionResult{Code: code})
+		go done(fsm.TransactionResult{Result: txnids.Result{Code: code}})
 		return
 	}
 	c.mu.Lock()
@@ -80,7 +81,7 @@ func (c *Transactions) advance(t *tracked) {
 	}
 	t.proposed = true
 	c.node.Catalog().Propose(next.cmd, func(r fsm.Result, err error) {
-		answer := fsm.TransactionResult{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)} // also if the outcome is unknown
+		answer := fsm.TransactionResult{Result: txnids.Result{Code: cmp.Or(r.Code, kerr.NotCoordinator.Code)}} // also if the outcome is unknown
 		if err == nil && r.Transaction != nil {
 			answer = *r.Transaction
 		}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/proposer"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -31,11 +32,11 @@ type leftOpen struct {
 
 // settleRecovery gives every group the floor, if a recovery has made that necessary.
 func (c *Transactions) settleRecovery(ctx context.Context) {
-	var settle fsm.SettleTransactions
+	var settle txnids.SettleTransactions
 	var floor uint64
-	c.read(func(g *fsm.Group, ts *fsm.Transactions) {
+	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
 		if _, unended := ts.Count(); ts.Settled < g.Recovery && unended == 0 {
-			settle.Recovery, floor = g.Recovery, g.TransactionFloor()
+			settle.Recovery, floor = g.Recovery, g.EndedBelow()
 		}
 	})
 	if floor == 0 {
@@ -67,8 +68,8 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 	if len(aborted) == 0 {
 		return nil
 	}
-	known, newest := make(map[uint64]fsm.TransactionalID), uint64(0)
-	c.read(func(_ *fsm.Group, ts *fsm.Transactions) {
+	known, newest := make(map[uint64]txnids.TransactionalID), uint64(0)
+	c.read(func(_ *fsm.Group, ts *txnids.Transactions) {
 		for t := range ts.All() {
 			known[t.Current.Number], newest = *t, max(newest, t.Current.Number)
 		}
@@ -102,7 +103,7 @@ func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (abo
 		}
 	})
 	raised := newPending()
-	g.Propose(fsm.Control(fsm.KindRaiseTransactionFloor, fsm.RaiseTransactionFloor{Floor: q.Floor}), func(r fsm.Result, err error) { raised.end(failure(r, err)) })
+	g.Propose(fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.Floor}), func(r fsm.Result, err error) { raised.end(failure(r, err)) })
 	if err := raised.wait(ctx, proposer.ErrUnknownOutcome); err != nil {
 		return nil, c.inGroup(q.Group, err)
 	}

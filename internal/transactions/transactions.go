@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
@@ -49,7 +51,7 @@ type Requests interface {
 	CatalogCurrent(ctx context.Context) error
 	ProducerID(ctx context.Context) (int64, error)
 	GroupCoordinator() *coordinator.Coordinator
-	AppendIn(t fsm.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult))
+	AppendIn(t partlog.Transaction, topic *proxy.Topic, partition int32, batch kafkawire.Part, deadline time.Time, done func(proxy.AppendResult))
 }
 
 // Transactions implements proxy.Transactions.
@@ -131,7 +133,7 @@ func (c *Transactions) hasLevel() bool {
 }
 
 // read calls f with this node's catalog, which f must neither keep nor change.
-func (c *Transactions) read(f func(*fsm.Group, *fsm.Transactions)) {
+func (c *Transactions) read(f func(*fsm.Group, *txnids.Transactions)) {
 	c.node.Catalog().Read(func(g *fsm.Group) { f(g, g.Catalog.Transactions) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/monitor"
 	"lockstep/internal/testkit/clustertest"
 )
@@ -30,7 +31,7 @@ func TestTransactionsWithAWitness(t *testing.T) {
 		waiting(1)
 		r.LetWitnessLead()
 		witness := r.Members[3]
-		r.Submit(witness.Node, fsm.CatalogGroup, fsm.KindTouchGroups, fsm.TouchGroups{})
+		r.Submit(witness.Node, fsm.CatalogGroup, fsm.KindTouchGroups, consumers.TouchGroups{})
 		if problems, _ := witness.Cluster.Transactions.Findings(); problems != nil {
 			t.Errorf("the witness coordinates: %q", problems)
 		}

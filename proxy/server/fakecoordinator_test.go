@@ -94,7 +94,7 @@ func (c *fakeCatalog) Confirm(done func(error)) { go done(nil) }
 func (c *fakeCatalog) committed(group string) (out []proxy.CommittedOffset, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g := c.state.Catalog.ConsumerGroups[group]
+	g := c.state.Catalog.Consumers.Groups[group]
 	if g == nil {
 		return nil, false
 	}
@@ -165,5 +165,5 @@ func (c *fakeCluster) CommittedGroups(context.Context) ([]string, error) {
 	catalog := c.coordinated()
 	catalog.mu.Lock()
 	defer catalog.mu.Unlock()
-	return slices.Sorted(maps.Keys(catalog.state.Catalog.ConsumerGroups)), catalog.err
+	return slices.Sorted(maps.Keys(catalog.state.Catalog.Consumers.Groups)), catalog.err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/gather"
 	"lockstep/internal/hostrules"
@@ -159,7 +160,7 @@ func (n *stubNode) fill() {
 	n.transactions.ids = map[string]proxy.TransactionState{secretID: {ID: secretID, State: "Ongoing", Partitions: []proxy.TopicPartition{{Topic: 1}}}}
 	n.catalog = coordinateAt(n.t, n.cluster.fakeCluster)
 	committed := make(chan int16)
-	n.catalog.Commit(coordinator.Committer{Generation: -1}, fsm.OffsetCommit{Group: secretGroup, RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 40}}},
+	n.catalog.Commit(coordinator.Committer{Generation: -1}, consumers.OffsetCommit{Group: secretGroup, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 40}}},
 		func(code int16, _ []int16) { committed <- code })
 	if code := <-committed; code != 0 {
 		n.t.Fatalf("commit: code %d", code)

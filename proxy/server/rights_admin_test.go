@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/proxy"
 	"lockstep/proxy/rights"
 )
@@ -153,8 +154,8 @@ func TestGroupsOfTheCatalogAreListed(t *testing.T) {
 		f.ofCluster(ops)
 		f.cluster.coordinated().addTopic(&proxy.Topic{ID: 1, Name: "orders", Partitions: make([]proxy.Partition, 1)})
 		for _, group := range []string{"seen", "hidden"} {
-			commit := fsm.OffsetCommit{Group: group, Epoch: 1, RetentionMs: -1, Offsets: []fsm.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 5}}}
-			f.cluster.coordinated().Propose(fsm.CommitCommand([]fsm.OffsetCommit{commit}), func(fsm.Result, error) {})
+			commit := consumers.OffsetCommit{Group: group, Epoch: 1, RetentionMs: -1, Offsets: []consumers.OffsetToCommit{{TP: fsm.TP{Topic: 1}, Offset: 5}}}
+			f.cluster.coordinated().Propose(fsm.CommitCommand([]consumers.OffsetCommit{commit}), func(fsm.Result, error) {})
 		}
 		f.answer(kmsg.DescribeGroups, func(req kmsg.Request) kmsg.Response {
 			resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)

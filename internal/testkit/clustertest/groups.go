@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/coordinator"
 )
@@ -50,11 +51,11 @@ func (r *Rig) Coordinator() (m *Member, c *coordinator.Coordinator) {
 }
 
 // Commit commits offsets as a client that is no member of the consumer group.
-func (r *Rig) Commit(group string, offsets ...fsm.OffsetToCommit) {
+func (r *Rig) Commit(group string, offsets ...consumers.OffsetToCommit) {
 	r.T.Helper()
 	_, c := r.Coordinator()
 	done := make(chan int16, 1)
-	c.Commit(coordinator.Committer{Generation: -1, Version: 8}, fsm.OffsetCommit{Group: group, RetentionMs: -1, Offsets: offsets},
+	c.Commit(coordinator.Committer{Generation: -1, Version: 8}, consumers.OffsetCommit{Group: group, RetentionMs: -1, Offsets: offsets},
 		func(code int16, each []int16) { done <- cmp.Or(code, cmp.Or(each...)) })
 	if code := <-done; code != 0 {
 		r.T.Fatalf("commit of %s: code %d", group, code)

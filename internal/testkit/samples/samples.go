@@ -43,8 +43,8 @@ func batch(t testing.TB, producer int64, sequence int32) kafkawire.Batch {
 }
 
 // Transaction returns the transaction with a number. Each has a broker producer of its own.
-func Transaction(number uint64) fsm.Transaction {
-	return fsm.Transaction{Number: number, Writer: partlog.NewWriter(number)}
+func Transaction(number uint64) partlog.Transaction {
+	return partlog.Transaction{Number: number, Writer: partlog.NewWriter(number)}
 }
 
 // InTransaction appends the nth batch of a transaction, from 0. It has three records.
