@@ -1,7 +1,9 @@
 package treetest
 
 import (
+	"cmp"
 	"go/ast"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -14,11 +16,10 @@ const (
 	maxFile     = 400
 	maxFunction = 60
 	maxFields   = 20
-	// maxStateMachine is for fsm, which has every command that was ever released.
-	maxStateMachine = 7600
 )
 
-// TestSizes fails for a part that has outgrown its job. With -v it prints the lines of the tree.
+// TestSizes fails for a part that has outgrown its job. With -v it prints the five largest
+// packages, and all that are within a fifth of their limit.
 func TestSizes(t *testing.T) {
 	packages := make(map[string]int)
 	all := sources(t)
@@ -35,20 +36,21 @@ func TestSizes(t *testing.T) {
 			s.checkSize(t, n, structs[path.Dir(s.path)])
 		}
 	}
-	total, largest := 0, ""
-	for name, lines := range packages {
-		limit := maxPackage
-		if name == "fsm" {
-			limit = maxStateMachine
-		}
-		if lines > limit {
-			t.Errorf("package %s has %d lines, above %d: split it", name, lines, limit)
-		}
-		if total += lines; lines > packages[largest] {
-			largest = name
+	total := 0
+	bySize := slices.SortedFunc(maps.Keys(packages), func(a, b string) int { return cmp.Or(packages[b]-packages[a], cmp.Compare(a, b)) })
+	for i, name := range bySize {
+		lines := packages[name]
+		total += lines
+		switch {
+		case lines > maxPackage:
+			t.Errorf("package %s has %d lines, above %d: split it", name, lines, maxPackage)
+		case lines > maxPackage*4/5:
+			t.Logf("package %s has %d lines, within a fifth of its limit of %d", name, lines, maxPackage)
+		case i < 5:
+			t.Logf("package %s has %d lines", name, lines)
 		}
 	}
-	t.Logf("%d lines outside test files; the largest package is %s, with %d", total, largest, packages[largest])
+	t.Logf("%d lines outside test files", total)
 }
 
 func (s source) checkSize(t *testing.T, n ast.Node, structs map[string]*ast.StructType) {
