@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lockstep/fsm"
+	"lockstep/internal/testkit/testaddr"
 )
 
 // mapped returns another address of the same port.
@@ -29,6 +30,11 @@ func TestListedAddressHoldsUntilTheNodeMoves(t *testing.T) {
 			cfg.Peers = map[int32]string{1: cfg.Peers[1], 2: listed[2], 3: listed[3]}
 		}
 	})
+	c.net = nil // only TCP knows two spellings of one address
+	host := testaddr.New()
+	for id := range c.peers {
+		c.peers[id] = host.Free(t)
+	}
 	listed[2], listed[3] = mapped(t, c.peers[2]), mapped(t, c.peers[3])
 	dials := func(want string) {
 		t.Helper()
@@ -50,7 +56,7 @@ func TestListedAddressHoldsUntilTheNodeMoves(t *testing.T) {
 	// Node 2 moves.
 	c.stop(2)
 	old := c.peers[2]
-	c.peers[2] = newTestCluster(t, 1, nil).peers[1]
+	c.peers[2] = host.Free(t)
 	c.start(2)
 	c.leader(0)
 	dials(c.peers[2])

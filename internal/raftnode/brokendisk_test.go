@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -19,29 +20,31 @@ import (
 // A node with a damaged log starts no group, so it does not vote. Its peers go on.
 func TestDamagedNodeDoesNotVote(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.EntryBytes = 8 << 10 })
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	c.load(256<<10, 8<<10)
-	c.stop(3)
-	path, at := walEntry(t, groupDir(c.dataDir(3), 1), 10)
-	flip(t, path, at)
-	n := New(c.config(3))
-	if err := n.Init(); err != nil {
-		t.Fatal(err)
-	}
-	err := n.Open()
-	if !errors.Is(err, errDamaged) || !strings.Contains(err.Error(), "members replace") {
-		t.Fatalf("a node with a damaged log opens: %v", err)
-	}
-	if n.Group(1).Raft() != nil {
-		t.Fatal("the damaged group runs")
-	}
-	if err := n.Close(); err != nil {
-		t.Error(err)
-	}
-	c.load(64<<10, 8<<10)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.EntryBytes = 8 << 10 })
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
+		c.load(256<<10, 8<<10)
+		c.stop(3)
+		path, at := walEntry(t, groupDir(c.dataDir(3), 1), 10)
+		flip(t, path, at)
+		n := c.newNode(c.config(3))
+		if err := n.Init(); err != nil {
+			t.Fatal(err)
+		}
+		err := n.Open()
+		if !errors.Is(err, errDamaged) || !strings.Contains(err.Error(), "members replace") {
+			t.Fatalf("a node with a damaged log opens: %v", err)
+		}
+		if n.Group(1).Raft() != nil {
+			t.Fatal("the damaged group runs")
+		}
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+		c.load(64<<10, 8<<10)
+	})
 }
 
 // The layout of raft-wal's segments, for tests that damage them.
@@ -86,42 +89,44 @@ func walEntry(t *testing.T, dir string, nth int) (path string, at int64) {
 // If a running node finds damage in its log, it stops, because it must not vote on such a log.
 func TestDamageFoundWhileRunning(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.EntryBytes = 8 << 10 })
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	c.load(256<<10, 8<<10)
-	sick := c.leader(1)
-	id := sick.cfg.NodeID
-	c.stop(id)
-	c.start(id) // with an empty cache
-	sick = c.nodes[id]
-	path, at := walEntry(t, groupDir(c.dataDir(id), 1), 10)
-	flip(t, path, at)
-	log := sick.Group(1).Log()
-	var bad error
-	for i := uint64(1); i < 20 && bad == nil; i++ {
-		_, bad = log.Entry(i)
-	}
-	if !errors.Is(bad, errDamaged) || log.Gone(bad) {
-		t.Fatalf("a damaged entry reads as %v", bad)
-	}
-	select {
-	case <-sick.Failed():
-	case <-c.ctx().Done():
-		t.Fatal("the node goes on")
-	}
-	if err := sick.Err(); !strings.Contains(err.Error(), "members replace") {
-		t.Errorf("no next step: %v", err)
-	}
-	if err := sick.Group(1).running.Load().stores.stable.Set([]byte("k"), []byte("v")); err == nil {
-		t.Error("the node could still store a vote")
-	}
-	delete(c.nodes, id)
-	c.load(64<<10, 8<<10)
-	if err := sick.Close(); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.EntryBytes = 8 << 10 })
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
+		c.load(256<<10, 8<<10)
+		sick := c.leader(1)
+		id := sick.cfg.NodeID
+		c.stop(id)
+		c.start(id) // with an empty cache
+		sick = c.nodes[id]
+		path, at := walEntry(t, groupDir(c.dataDir(id), 1), 10)
+		flip(t, path, at)
+		log := sick.Group(1).Log()
+		var bad error
+		for i := uint64(1); i < 20 && bad == nil; i++ {
+			_, bad = log.Entry(i)
+		}
+		if !errors.Is(bad, errDamaged) || log.Gone(bad) {
+			t.Fatalf("a damaged entry reads as %v", bad)
+		}
+		select {
+		case <-sick.Failed():
+		case <-c.ctx().Done():
+			t.Fatal("the node goes on")
+		}
+		if err := sick.Err(); !strings.Contains(err.Error(), "members replace") {
+			t.Errorf("no next step: %v", err)
+		}
+		if err := sick.Group(1).running.Load().stores.stable.Set([]byte("k"), []byte("v")); err == nil {
+			t.Error("the node could still store a vote")
+		}
+		delete(c.nodes, id)
+		c.load(64<<10, 8<<10)
+		if err := sick.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // brokenSnaps fails to write a snapshot when err is set.
@@ -182,7 +187,9 @@ func TestBrokenDiskEndsTheNode(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s/%v", tc.what, tc.err), func(t *testing.T) {
 			t.Parallel()
-			testBrokenDisk(t, tc.what, tc.err, tc.advice)
+			synctest.Test(t, func(t *testing.T) {
+				testBrokenDisk(t, tc.what, tc.err, tc.advice)
+			})
 		})
 	}
 }
@@ -191,21 +198,23 @@ func TestBrokenDiskEndsTheNode(t *testing.T) {
 // Raft. Nothing keeps the files locked then.
 func TestBrokenDiskAtTheStart(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.start(1)
-	c.waitReady()
-	c.stop(1)
-	var disk breakableDisk
-	var full error = syscall.ENOSPC
-	disk.other.Store(&full)
-	c.startHooked(1, disk.hooks("vote"))
-	<-c.nodes[1].Failed()
-	if err := c.nodes[1].Err(); !errors.Is(err, full) {
-		t.Error(err)
-	}
-	c.stop(1)
-	c.start(1)
-	c.waitReady()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, nil)
+		c.start(1)
+		c.waitReady()
+		c.stop(1)
+		var disk breakableDisk
+		var full error = syscall.ENOSPC
+		disk.other.Store(&full)
+		c.startHooked(1, disk.hooks("vote"))
+		<-c.nodes[1].Failed()
+		if err := c.nodes[1].Err(); !errors.Is(err, full) {
+			t.Error(err)
+		}
+		c.stop(1)
+		c.start(1)
+		c.waitReady()
+	})
 }
 
 // breakableDisk is the disk of a node whose writes fail when told to.

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -10,40 +11,42 @@ import (
 // A node that starts before its broker still finds out that its data_dir was set back in place.
 func TestNodeWaitsForItsBrokerAtStart(t *testing.T) {
 	t.Parallel()
-	broker, wait := new(keepingBroker), time.Hour
-	broker.up.Set(true)
-	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker, cfg.Timing.BrokerWait = broker, wait })
-	c.start(1)
-	c.waitReady()
-	restart := func() *Node {
-		c.stop(1) // also while it waits
-		broker.up.Set(false)
+	synctest.Test(t, func(t *testing.T) {
+		broker, wait := new(keepingBroker), time.Hour
+		broker.up.Set(true)
+		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker, cfg.Timing.BrokerWait = broker, wait })
 		c.start(1)
-		return c.nodes[1]
-	}
-	takesPart := func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 }
+		c.waitReady()
+		restart := func() *Node {
+			c.stop(1) // also while it waits
+			broker.up.Set(false)
+			c.start(1)
+			return c.nodes[1]
+		}
+		takesPart := func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 }
 
-	c.waitProblem(restart(), "broker.wait_at_start")
-	n := restart()
-	c.waitProblem(n, "broker.wait_at_start")
-	broker.up.Set(true)
-	c.waitState(n.Catalog(), "it takes part once the broker has answered", takesPart)
+		c.waitProblem(restart(), "broker.wait_at_start")
+		n := restart()
+		c.waitProblem(n, "broker.wait_at_start")
+		broker.up.Set(true)
+		c.waitState(n.Catalog(), "it takes part once the broker has answered", takesPart)
 
-	broker.mu.Lock()
-	broker.end = 7
-	broker.mu.Unlock()
-	n = restart()
-	c.waitProblem(n, "broker.wait_at_start")
-	broker.up.Set(true)
-	c.waitProblem(n, "older than what this node's broker holds")
-	if n.Catalog().Raft() != nil {
-		t.Fatal("the node that was set back takes part")
-	}
+		broker.mu.Lock()
+		broker.end = 7
+		broker.mu.Unlock()
+		n = restart()
+		c.waitProblem(n, "broker.wait_at_start")
+		broker.up.Set(true)
+		c.waitProblem(n, "older than what this node's broker holds")
+		if n.Catalog().Raft() != nil {
+			t.Fatal("the node that was set back takes part")
+		}
 
-	wait = 50 * time.Millisecond
-	n = restart()
-	c.waitState(n.Catalog(), "it takes part beside a broken broker", takesPart)
-	if why := n.Problem(); why != "" {
-		t.Errorf("a problem is left: %s", why)
-	}
+		wait = 50 * time.Millisecond
+		n = restart()
+		c.waitState(n.Catalog(), "it takes part beside a broken broker", takesPart)
+		if why := n.Problem(); why != "" {
+			t.Errorf("a problem is left: %s", why)
+		}
+	})
 }

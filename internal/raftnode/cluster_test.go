@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,15 +14,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
-	"lockstep/internal/testkit/testaddr"
+	"lockstep/internal/testkit/simnet"
+	"lockstep/internal/testkit/testdir"
 )
 
 const testWait = 30 * time.Second
 
-// testCluster is a cluster of several nodes in one process, with real sockets and stores.
+// testCluster is a cluster of several nodes in one process, with real stores and a network in memory.
+// A test runs it inside synctest.Test, unless it needs real time.
 type testCluster struct {
 	t     *testing.T
 	dir   string
+	net   *simnet.Network // nil: TCP
 	peers map[int32]string
 	edit  func(*Config)
 	nodes map[int32]*Node
@@ -29,10 +33,9 @@ type testCluster struct {
 
 func newTestCluster(t *testing.T, size int, edit func(*Config)) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, dir: t.TempDir(), peers: make(map[int32]string), edit: edit, nodes: make(map[int32]*Node)}
-	host := testaddr.New()
+	c := &testCluster{t: t, dir: testdir.InMemory(t), net: simnet.New(rand.Uint64()), peers: make(map[int32]string), edit: edit, nodes: make(map[int32]*Node)}
 	for id := int32(1); int(id) <= size; id++ {
-		c.peers[id] = host.Free(t)
+		c.peers[id] = simnet.Address(id)
 	}
 	t.Cleanup(func() {
 		for id := range c.nodes {
@@ -64,11 +67,20 @@ func (c *testCluster) config(id int32) Config {
 	return cfg
 }
 
+// newNode returns a node on the cluster's network.
+func (c *testCluster) newNode(cfg Config) *Node {
+	n := New(cfg)
+	if c.net != nil {
+		n.UseNetwork(c.net.Host(cfg.NodeID))
+	}
+	return n
+}
+
 // open starts a node and returns its error.
 func (c *testCluster) open(id int32) (*Node, error) { return c.openAs(id, c.config(id)) }
 
 func (c *testCluster) openAs(id int32, cfg Config) (*Node, error) {
-	n := New(cfg)
+	n := c.newNode(cfg)
 	if err := n.Init(); err != nil {
 		return nil, err
 	}
@@ -94,7 +106,7 @@ func (c *testCluster) start(ids ...int32) {
 // startHooked starts a node with hooks below Raft.
 func (c *testCluster) startHooked(id int32, hooks testHooks) {
 	c.t.Helper()
-	n := New(c.config(id))
+	n := c.newNode(c.config(id))
 	n.hooks = hooks
 	if err := errors.Join(n.Init(), n.Open()); err != nil {
 		c.t.Fatalf("start node %d: %v", id, err)

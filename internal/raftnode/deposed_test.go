@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -55,52 +56,54 @@ func (s *slowRaft) Consumer() <-chan raft.RPC { return s.out }
 // answers that the record is in the log, all nodes must have it.
 func TestLeaderDeposedByAHeartbeat(t *testing.T) {
 	t.Parallel()
-	var late atomic.Int32 // the node whose requests are late
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		cfg.Timing.CommitTimeout, cfg.Timing.LeaseTimeout = 50*time.Millisecond, 400*time.Millisecond
-	})
-	for id := range c.peers {
-		c.startHooked(id, testHooks{trans: func(group uint32, inner raft.Transport) raft.Transport {
-			return newSlowRaft(t, inner, func() time.Duration {
-				if group == 1 && id == late.Load() {
-					return 400 * time.Millisecond
-				}
-				return 0
-			})
-		}})
-	}
-	c.waitReady()
-	c.openLoad()
-	for try := range 80 { // about one in twenty hits the moment
-		a := c.leader(1)
-		id := a.cfg.NodeID
-		g, b, third := a.Group(1), c.nodes[id%3+1], c.nodes[(id+1)%3+1]
-		r := g.Raft()
-		term := r.CurrentTerm()
-		late.Store(id)
-		if err := third.standForElection(b); err != nil {
-			t.Fatal(err)
-		}
-		// Propose when the term has risen and the old leader still counts as leading, if that
-		// happens.
-		for end := time.Now().Add(testWait); r.CurrentTerm() == term && g.Leading.Get() != nil && time.Now().Before(end); {
-			<-time.After(100 * time.Microsecond)
-		}
-		type outcome struct {
-			result fsm.Result
-			err    error
-		}
-		told := make(chan outcome, 1)
-		g.Propose(fsm.AppendCommand(loadTP, loadBatch(100+try)), func(r fsm.Result, err error) { told <- outcome{r, err} })
-		o := <-told
-		late.Store(0)
-		c.waitReady()
-		c.eventually("the same records everywhere", func() (bool, string) {
-			ends := c.loadEnds()
-			said := fmt.Sprintf("try %d: leader %d was deposed, and said verdict %d at offset %d, %v; the log ends at %v", try, id, o.result.Verdict, o.result.BaseOffset, o.err, ends)
-			return ends[0] == ends[2] && (o.err != nil || o.result.Verdict != fsm.Appended || ends[0] > o.result.BaseOffset), said
+	synctest.Test(t, func(t *testing.T) {
+		var late atomic.Int32 // the node whose requests are late
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			cfg.Timing.CommitTimeout, cfg.Timing.LeaseTimeout = 50*time.Millisecond, 400*time.Millisecond
 		})
-	}
+		for id := range c.peers {
+			c.startHooked(id, testHooks{trans: func(group uint32, inner raft.Transport) raft.Transport {
+				return newSlowRaft(t, inner, func() time.Duration {
+					if group == 1 && id == late.Load() {
+						return 400 * time.Millisecond
+					}
+					return 0
+				})
+			}})
+		}
+		c.waitReady()
+		c.openLoad()
+		for try := range 80 { // about one in twenty hits the moment
+			a := c.leader(1)
+			id := a.cfg.NodeID
+			g, b, third := a.Group(1), c.nodes[id%3+1], c.nodes[(id+1)%3+1]
+			r := g.Raft()
+			term := r.CurrentTerm()
+			late.Store(id)
+			if err := third.standForElection(b); err != nil {
+				t.Fatal(err)
+			}
+			// Propose when the term has risen and the old leader still counts as leading, if that
+			// happens.
+			for end := time.Now().Add(testWait); r.CurrentTerm() == term && g.Leading.Get() != nil && time.Now().Before(end); {
+				<-time.After(100 * time.Microsecond)
+			}
+			type outcome struct {
+				result fsm.Result
+				err    error
+			}
+			told := make(chan outcome, 1)
+			g.Propose(fsm.AppendCommand(loadTP, loadBatch(100+try)), func(r fsm.Result, err error) { told <- outcome{r, err} })
+			o := <-told
+			late.Store(0)
+			c.waitReady()
+			c.eventually("the same records everywhere", func() (bool, string) {
+				ends := c.loadEnds()
+				said := fmt.Sprintf("try %d: leader %d was deposed, and said verdict %d at offset %d, %v; the log ends at %v", try, id, o.result.Verdict, o.result.BaseOffset, o.err, ends)
+				return ends[0] == ends[2] && (o.err != nil || o.result.Verdict != fsm.Appended || ends[0] > o.result.BaseOffset), said
+			})
+		}
+	})
 }
 
 // loadEnd returns the log end offset of the load's partition, -1 if the node does not have it.

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	boltstore "github.com/hashicorp/raft-boltdb/v2"
@@ -197,19 +198,22 @@ func TestEachFileDamaged(t *testing.T) {
 
 // One start gives an older build's data_dir all checksums.
 func TestOldDataDirectoriesGetChecksums(t *testing.T) {
-	archives, err := filepath.Glob(filepath.Join(oldData, "*-"+StoreWAL+".tar.gz"))
-	if err != nil || len(archives) == 0 {
-		t.Fatalf("%d archives, %v", len(archives), err)
-	}
-	c := newTestCluster(t, 1, smallLogs(StoreWAL))
-	must(t, unpack(archives[0], c.dataDir(1)))
-	_, err = remembered(c.config(1))
-	must(t, err)
-	sums, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, "*", "meta.crc"))
-	if err != nil || len(sums) == 0 {
-		t.Fatalf("no snapshot has got a checksum: %v", err)
-	}
-	damageEachFile(t, c.config(1))
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		archives, err := filepath.Glob(filepath.Join(oldData, "*-"+StoreWAL+".tar.gz"))
+		if err != nil || len(archives) == 0 {
+			t.Fatalf("%d archives, %v", len(archives), err)
+		}
+		c := newTestCluster(t, 1, smallLogs(StoreWAL))
+		must(t, unpack(archives[0], c.dataDir(1)))
+		_, err = remembered(c.config(1))
+		must(t, err)
+		sums, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, "*", "meta.crc"))
+		if err != nil || len(sums) == 0 {
+			t.Fatalf("no snapshot has got a checksum: %v", err)
+		}
+		damageEachFile(t, c.config(1))
+	})
 }
 
 // After a downgrade, an older build may shorten the log. It does not lower the note of its end.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -42,106 +43,118 @@ func (c *testCluster) admits(via *Node, id int32) {
 // list, and found no second cluster, also while node 1 restarts.
 func TestRefusalStopsAFounding(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		if cfg.NodeID == 1 {
-			cfg.Peers = map[int32]string{1: cfg.Peers[1]}
-		}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			if cfg.NodeID == 1 {
+				cfg.Peers = map[int32]string{1: cfg.Peers[1]}
+			}
+		})
+		c.start(1)
+		c.waitReady()
+		c.start(2, 3)
+		c.foundsNothing("node 1 refused this node", 2, 3)
+		c.stop(1)
+		c.foundsNothing("lockstep members add", 2, 3)
+		c.start(1)
+		c.admits(c.leader(0), 2)
 	})
-	c.start(1)
-	c.waitReady()
-	c.start(2, 3)
-	c.foundsNothing("node 1 refused this node", 2, 3)
-	c.stop(1)
-	c.foundsNothing("lockstep members add", 2, 3)
-	c.start(1)
-	c.admits(c.leader(0), 2)
 }
 
 // Node 1 is a cluster of one that knows the addresses of the others, and does not let them in. They
 // do not forget it when it stops.
 func TestSilentMemberStopsAFounding(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		if cfg.NodeID == 1 {
-			cfg.Founders = []int32{1}
-		}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			if cfg.NodeID == 1 {
+				cfg.Founders = []int32{1}
+			}
+		})
+		c.start(1)
+		c.waitReady()
+		c.start(2, 3)
+		c.foundsNothing("no operator added", 2, 3)
+		c.stop(1)
+		c.foundsNothing("node 1 is a member of a cluster", 2, 3)
 	})
-	c.start(1)
-	c.waitReady()
-	c.start(2, 3)
-	c.foundsNothing("no operator added", 2, 3)
-	c.stop(1)
-	c.foundsNothing("node 1 is a member of a cluster", 2, 3)
 }
 
 // A peer with other settings stops the founding until they are corrected.
 func TestFoundingGoesOnAfterARefusal(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	wrong := c.config(1)
-	wrong.ClusterID, wrong.DataDir = "other", t.TempDir()
-	if _, err := c.openAs(1, wrong); err != nil {
-		t.Fatal(err)
-	}
-	c.start(2, 3)
-	c.foundsNothing("cluster ids differ", 2, 3)
-	c.stop(1)
-	c.start(1)
-	c.waitReady()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		wrong := c.config(1)
+		wrong.ClusterID, wrong.DataDir = "other", t.TempDir()
+		if _, err := c.openAs(1, wrong); err != nil {
+			t.Fatal(err)
+		}
+		c.start(2, 3)
+		c.foundsNothing("cluster ids differ", 2, 3)
+		c.stop(1)
+		c.start(1)
+		c.waitReady()
+	})
 }
 
 // All nodes have one configuration. Those that are no founders wait, however many they are, and
 // the cluster does not miss them until they are added.
 func TestOnlyFoundersFound(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Founders = []int32{1} })
-	c.start(2, 3)
-	c.foundsNothing("raft.founders", 2, 3)
-	c.start(1)
-	one := c.leader(0)
-	c.createTopic(one, "t")
-	c.foundsNothing("no operator added", 2, 3)
-	if voters, peers := one.Catalog().Voters(), one.Peers(); !slices.Equal(voters, []int32{1}) || !slices.Equal(peers, []int32{1}) {
-		t.Errorf("voters %v and peers %v, want node 1 alone", voters, peers)
-	}
-	c.admits(one, 2)
-	for _, id := range []int32{1, 2} {
-		c.eventually("both know each other", func() (bool, string) { return slices.Equal(c.nodes[id].Peers(), []int32{1, 2}), "" })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Founders = []int32{1} })
+		c.start(2, 3)
+		c.foundsNothing("raft.founders", 2, 3)
+		c.start(1)
+		one := c.leader(0)
+		c.createTopic(one, "t")
+		c.foundsNothing("no operator added", 2, 3)
+		if voters, peers := one.Catalog().Voters(), one.Peers(); !slices.Equal(voters, []int32{1}) || !slices.Equal(peers, []int32{1}) {
+			t.Errorf("voters %v and peers %v, want node 1 alone", voters, peers)
+		}
+		c.admits(one, 2)
+		for _, id := range []int32{1, 2} {
+			c.eventually("both know each other", func() (bool, string) { return slices.Equal(c.nodes[id].Peers(), []int32{1, 2}), "" })
+		}
+	})
 }
 
 // Nodes that disagree on the founders would write different first configurations.
 func TestFoundersMustAgree(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		if cfg.NodeID == 1 {
-			cfg.Founders = []int32{1, 2}
-		}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			if cfg.NodeID == 1 {
+				cfg.Founders = []int32{1, 2}
+			}
+		})
+		c.start(1, 2)
+		c.foundsNothing("raft.founders or raft.peers differ", 1, 2)
 	})
-	c.start(1, 2)
-	c.foundsNothing("raft.founders or raft.peers differ", 1, 2)
 }
 
 // Node 1 runs alone, and the others cannot even greet it.
 func TestTLSThatDoesNotFitStopsAFounding(t *testing.T) {
 	t.Parallel()
-	ours, theirs := testcert.NewCA(t, "ours"), testcert.NewCA(t, "theirs")
-	for reason, ofNodeOne := range map[string]*testcert.Cert{"unknown authority": ours, "it has no TLS": nil} {
-		c := newTestCluster(t, 3, func(cfg *Config) {
-			ca := theirs
-			if cfg.NodeID == 1 {
-				ca, cfg.Peers = ofNodeOne, map[int32]string{1: cfg.Peers[1]}
-			}
-			if ca == nil {
-				return
-			}
-			own := ca.Issue(t, fmt.Sprint("lockstep-node-", cfg.NodeID))
-			files := &tls.Config{Certificates: []tls.Certificate{own.Certificate}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
-			cfg.TLS = func() *tls.Config { return files }
-		})
-		c.start(1, 2, 3)
-		c.foundsNothing(reason, 2, 3)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := testcert.NewCA(t, "ours"), testcert.NewCA(t, "theirs")
+		for reason, ofNodeOne := range map[string]*testcert.Cert{"unknown authority": ours, "it has no TLS": nil} {
+			c := newTestCluster(t, 3, func(cfg *Config) {
+				ca := theirs
+				if cfg.NodeID == 1 {
+					ca, cfg.Peers = ofNodeOne, map[int32]string{1: cfg.Peers[1]}
+				}
+				if ca == nil {
+					return
+				}
+				own := ca.Issue(t, fmt.Sprint("lockstep-node-", cfg.NodeID))
+				files := &tls.Config{Certificates: []tls.Certificate{own.Certificate}, ClientCAs: ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
+				cfg.TLS = func() *tls.Config { return files }
+			})
+			c.start(1, 2, 3)
+			c.foundsNothing(reason, 2, 3)
+		}
+	})
 }
 
 // slowlyKnownBroker cannot say whether it has an old cluster's topics until up is set.
@@ -162,12 +175,14 @@ func (b slowlyKnownBroker) Objection(context.Context, bool) (string, error) {
 // Brokers start later than their nodes. A founder counts only when its broker has responded.
 func TestFoundersWaitForAMajorityOfBrokers(t *testing.T) {
 	t.Parallel()
-	var up [4]atomic.Bool
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Broker = slowlyKnownBroker{up: &up[cfg.NodeID]} })
-	up[1].Store(true)
-	c.start(1, 2, 3)
-	c.foundsNothing("the broker is down", 2, 3)
-	c.foundsNothing("1 of 3 are reached", 1)
-	up[2].Store(true)
-	c.waitReady()
+	synctest.Test(t, func(t *testing.T) {
+		var up [4]atomic.Bool
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Broker = slowlyKnownBroker{up: &up[cfg.NodeID]} })
+		up[1].Store(true)
+		c.start(1, 2, 3)
+		c.foundsNothing("the broker is down", 2, 3)
+		c.foundsNothing("1 of 3 are reached", 1)
+		up[2].Store(true)
+		c.waitReady()
+	})
 }

@@ -44,7 +44,8 @@ type Group struct {
 	wg      sync.WaitGroup
 	down    chan struct{} // closed by stop when Raft is down
 
-	hastening sync.Mutex // held by hastenElection
+	// hastening is full while hastenElection runs. A wait for a mutex would stop simulated time.
+	hastening chan struct{}
 
 	mu         sync.Mutex // guards what follows, and changes of Leading
 	mayNotLead bool       // this node failed
@@ -59,7 +60,7 @@ type instance struct {
 }
 
 func newGroup(n *Node, id uint32) *Group {
-	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}),
+	g := &Group{ID: id, n: n, log: n.log.Named(fmt.Sprintf("raft.g%d", id)), down: make(chan struct{}), hastening: make(chan struct{}, 1),
 		machine: newMachine(id, n.fail, n.life.ctx.Done())}
 	g.raftLog = repeatlog.New(g.log)
 	g.limiter = newRaftLogLimiter(g.log, n.cfg.Retention.SnapshotBytes, g.share(n.cfg.Retention.LogRetainBytes))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -102,97 +103,103 @@ func grownCluster(t *testing.T) *testCluster {
 // others are away. The founder with the same log does.
 func TestReplacementIsNotTheFounder(t *testing.T) {
 	t.Parallel()
-	c := grownCluster(t)
-	for g := range uint32(2) {
-		if lead := c.leader(g); lead == c.nodes[1] {
-			if err := lead.Group(g).Transfer(c.ctx(), 2, "test"); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		c := grownCluster(t)
+		for g := range uint32(2) {
+			if lead := c.leader(g); lead == c.nodes[1] {
+				if err := lead.Group(g).Transfer(c.ctx(), 2, "test"); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		c.stop(1)
+		c.submit(c.nodes[2], fsm.KindRemoveNode, fsm.RemoveNode{ID: 1, Replace: true})
+		for g := range uint32(2) {
+			if err := c.leader(g).Group(g).Remove("1"); err != nil {
 				t.Fatal(err)
 			}
 		}
-	}
-	c.stop(1)
-	c.submit(c.nodes[2], fsm.KindRemoveNode, fsm.RemoveNode{ID: 1, Replace: true})
-	for g := range uint32(2) {
-		if err := c.leader(g).Group(g).Remove("1"); err != nil {
+		c.submit(c.nodes[2], fsm.KindNodeLeft, fsm.NodeLeft{ID: 1, StateIndex: c.nodes[2].catalogNode(1).StateIndex})
+
+		// With its old disk the founder is told that it was removed.
+		c.start(1)
+		c.waitProblem(c.nodes[1], "empty it")
+		removed := transport.Hello{NodeID: 1, Incarnation: c.nodes[1].Incarnation(), Recovery: 1}
+		c.stop(1)
+		// After lockstep recover on that disk it is a cluster of its own, and stops no other node.
+		if err := c.nodes[2].Admit(removed, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+			t.Errorf("a node that was removed and then recovered hears %v", err)
+		}
+		if err := c.nodes[2].Err(); err != nil {
+			t.Fatalf("a node that was removed stops one of the cluster: %v", err)
+		}
+		founder := c.dataDir(1) + "-founder"
+		if err := os.Rename(c.dataDir(1), founder); err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.submit(c.nodes[2], fsm.KindNodeLeft, fsm.NodeLeft{ID: 1, StateIndex: c.nodes[2].catalogNode(1).StateIndex})
+		c.startJoining(1)
+		c.addLearner(c.nodes[2], 1)
+		if got := string(c.nodes[1].serverID()); !strings.HasPrefix(got, "1.") {
+			t.Fatalf("the new node is called %s", got)
+		}
+		c.stop(2, 3)
+		if c.leadsWithin(c.nodes[1], 3*time.Second) {
+			t.Error("a node without a vote elected itself, from a configuration that speaks of its predecessor")
+		}
+		c.stop(1)
 
-	// With its old disk the founder is told that it was removed.
-	c.start(1)
-	c.waitProblem(c.nodes[1], "empty it")
-	removed := transport.Hello{NodeID: 1, Incarnation: c.nodes[1].Incarnation(), Recovery: 1}
-	c.stop(1)
-	// After lockstep recover on that disk it is a cluster of its own, and stops no other node.
-	if err := c.nodes[2].Admit(removed, true); err == nil || !strings.Contains(err.Error(), "empty it") {
-		t.Errorf("a node that was removed and then recovered hears %v", err)
-	}
-	if err := c.nodes[2].Err(); err != nil {
-		t.Fatalf("a node that was removed stops one of the cluster: %v", err)
-	}
-	founder := c.dataDir(1) + "-founder"
-	if err := os.Rename(c.dataDir(1), founder); err != nil {
-		t.Fatal(err)
-	}
-	c.startJoining(1)
-	c.addLearner(c.nodes[2], 1)
-	if got := string(c.nodes[1].serverID()); !strings.HasPrefix(got, "1.") {
-		t.Fatalf("the new node is called %s", got)
-	}
-	c.stop(2, 3)
-	if c.leadsWithin(c.nodes[1], 3*time.Second) {
-		t.Error("a node without a vote elected itself, from a configuration that speaks of its predecessor")
-	}
-	c.stop(1)
-
-	// The control: in the same time the only voter does lead.
-	alone := newTestCluster(t, 1, nil)
-	alone.start(1)
-	if !alone.leadsWithin(alone.nodes[1], 3*time.Second) {
-		t.Error("a node that is alone does not lead within the time of this test")
-	}
+		// The control: in the same time the only voter does lead.
+		alone := newTestCluster(t, 1, nil)
+		alone.start(1)
+		if !alone.leadsWithin(alone.nodes[1], 3*time.Second) {
+			t.Error("a node that is alone does not lead within the time of this test")
+		}
+	})
 }
 
 // Nodes that know each other only from the catalog find each other after all restarted. They
 // cannot read the catalog before.
 func TestMembersMeetAfterARestart(t *testing.T) {
 	t.Parallel()
-	c := grownCluster(t)
-	c.eventually("node 1 has written down where the others are", func() (bool, string) {
-		id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
-		return err == nil && len(id.Peers) == 3, ""
+	synctest.Test(t, func(t *testing.T) {
+		c := grownCluster(t)
+		c.eventually("node 1 has written down where the others are", func() (bool, string) {
+			id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
+			return err == nil && len(id.Peers) == 3, ""
+		})
+		c.stop(1, 2, 3)
+		c.start(1, 2) // raft.peers of node 1 lists only itself, so it finds no peer
+		c.leader(0)
+		c.leader(1)
+		if got := c.nodes[1].Group(0).Voters(); len(got) != 3 {
+			t.Errorf("the voters are %v", got)
+		}
 	})
-	c.stop(1, 2, 3)
-	c.start(1, 2) // raft.peers of node 1 lists only itself, so it finds no peer
-	c.leader(0)
-	c.leader(1)
-	if got := c.nodes[1].Group(0).Voters(); len(got) != 3 {
-		t.Errorf("the voters are %v", got)
-	}
 }
 
 // A node that is killed before it finds a leader still knows the others' addresses.
 func TestMembersAreKnownAfterEarlyKill(t *testing.T) {
 	t.Parallel()
-	c := grownCluster(t)
-	wrote := func() (bool, string) {
-		id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
-		return err == nil && len(id.Peers) == 3, ""
-	}
-	c.eventually("node 1 has written down where the others are", wrote)
-	c.stop(1, 2, 3)
-	c.start(1)
-	if c.leadsWithin(c.nodes[1], time.Second) {
-		t.Fatal("a node leads without a majority")
-	}
-	c.stop(1)
-	if ok, _ := wrote(); !ok {
-		t.Error("node 1 has forgotten where the others are")
-	}
-	c.start(1, 2)
-	c.leader(0)
-	c.leader(1)
+	synctest.Test(t, func(t *testing.T) {
+		c := grownCluster(t)
+		wrote := func() (bool, string) {
+			id, err := loadIdentity(c.dataDir(1), "test", 1, 2)
+			return err == nil && len(id.Peers) == 3, ""
+		}
+		c.eventually("node 1 has written down where the others are", wrote)
+		c.stop(1, 2, 3)
+		c.start(1)
+		if c.leadsWithin(c.nodes[1], time.Second) {
+			t.Fatal("a node leads without a majority")
+		}
+		c.stop(1)
+		if ok, _ := wrote(); !ok {
+			t.Error("node 1 has forgotten where the others are")
+		}
+		c.start(1, 2)
+		c.leader(0)
+		c.leader(1)
+	})
 }
 
 // A node logs once which members its raft.peers lacks, unless it could not found a cluster
@@ -225,54 +232,58 @@ func TestUnlistedMembersAreLogged(t *testing.T) {
 // cluster.
 func TestUnexpectedNodeIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 2, func(cfg *Config) {
-		if cfg.NodeID == 1 {
-			cfg.Peers = map[int32]string{1: cfg.Peers[1]}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 2, func(cfg *Config) {
+			if cfg.NodeID == 1 {
+				cfg.Peers = map[int32]string{1: cfg.Peers[1]}
+			}
+		})
+		c.startJoining(2)
+		c.waitProblem(c.nodes[2], "raft.join")
+		c.start(1)
+		c.leader(0)
+		c.submit(c.nodes[1], fsm.KindAddNode, fsm.AddNode{ID: 2, Raft: c.peers[2]})
+		c.eventually("node 2 is a member", func() (bool, string) { return c.nodes[2].Member(), c.nodes[2].Problem() })
+		if n := c.nodes[1].catalogNode(2); n.State != fsm.NodeJoining || n.Incarnation != c.nodes[2].Incarnation() {
+			t.Errorf("the catalog has %+v", n)
 		}
 	})
-	c.startJoining(2)
-	c.waitProblem(c.nodes[2], "raft.join")
-	c.start(1)
-	c.leader(0)
-	c.submit(c.nodes[1], fsm.KindAddNode, fsm.AddNode{ID: 2, Raft: c.peers[2]})
-	c.eventually("node 2 is a member", func() (bool, string) { return c.nodes[2].Member(), c.nodes[2].Problem() })
-	if n := c.nodes[1].catalogNode(2); n.State != fsm.NodeJoining || n.Incarnation != c.nodes[2].Incarnation() {
-		t.Errorf("the catalog has %+v", n)
-	}
 }
 
 // A node that must wait until another one has entered or left is told so, and is not listed as
 // a stranger.
 func TestWaitingNodeIsNoStranger(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	one := c.nodes[1]
-	c.submit(one, fsm.KindAddNode, fsm.AddNode{ID: 4, Raft: "127.0.0.1:7"})
-	c.submit(one, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
-	for id := int32(1); id <= 2; id++ {
-		c.waitState(c.nodes[id].Catalog(), "node 3 leaves", func(s *fsm.Group) bool { return s.Catalog.Nodes[3].State == fsm.NodeLeaving })
-	}
-	ask := func(req joinRequest) (a joinAnswer) {
-		raw, err := json.Marshal(req)
-		if err == nil {
-			raw, err = one.handleJoin(c.ctx(), transport.Hello{NodeID: 4, Incarnation: "later"}, raw)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		one := c.nodes[1]
+		c.submit(one, fsm.KindAddNode, fsm.AddNode{ID: 4, Raft: "127.0.0.1:7"})
+		c.submit(one, fsm.KindRemoveNode, fsm.RemoveNode{ID: 3})
+		for id := int32(1); id <= 2; id++ {
+			c.waitState(c.nodes[id].Catalog(), "node 3 leaves", func(s *fsm.Group) bool { return s.Catalog.Nodes[3].State == fsm.NodeLeaving })
 		}
-		if err == nil {
-			err = json.Unmarshal(raw, &a)
+		ask := func(req joinRequest) (a joinAnswer) {
+			raw, err := json.Marshal(req)
+			if err == nil {
+				raw, err = one.handleJoin(c.ctx(), transport.Hello{NodeID: 4, Incarnation: "later"}, raw)
+			}
+			if err == nil {
+				err = json.Unmarshal(raw, &a)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return a
 		}
-		if err != nil {
-			t.Fatal(err)
+		req := joinRequest{Enter: true, Served: true, Node: fsm.CatalogNode{ID: 4, Incarnation: "later"}}
+		if a := ask(req); !strings.Contains(a.Problem, "empty it") || !strings.Contains(one.Strangers()[4], "empty it") {
+			t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
 		}
-		return a
-	}
-	req := joinRequest{Enter: true, Served: true, Node: fsm.CatalogNode{ID: 4, Incarnation: "later"}}
-	if a := ask(req); !strings.Contains(a.Problem, "empty it") || !strings.Contains(one.Strangers()[4], "empty it") {
-		t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
-	}
-	req.Served = false
-	if a := ask(req); a.Admitted || !strings.Contains(a.Problem, "node 3 is leaving: this one is let in after that") || len(one.Strangers()) > 0 {
-		t.Errorf("the waiting node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
-	}
+		req.Served = false
+		if a := ask(req); a.Admitted || !strings.Contains(a.Problem, "node 3 is leaving: this one is let in after that") || len(one.Strangers()) > 0 {
+			t.Errorf("the waiting node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
+		}
+	})
 }

@@ -123,8 +123,8 @@ func (g *Group) hastenElection(ctx context.Context, dead int32) {
 	if r == nil {
 		return
 	}
-	g.hastening.Lock() // else a second alarm would take the reduced timeout for the normal one
-	defer g.hastening.Unlock()
+	g.hastening <- struct{}{} // else a second alarm would take the reduced timeout for the normal one
+	defer func() { <-g.hastening }()
 	lease := g.n.cfg.Timing.LeaseTimeout
 	due := time.After(time.Until(r.LastContact().Add(lease + g.n.rank(dead)*electionStagger + time.Millisecond)))
 	end := time.After(hasteTimeout)

@@ -6,8 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	"lockstep/internal/testkit/testaddr"
+	"testing/synctest"
 
 	"lockstep/internal/testkit/simnet"
 )
@@ -16,7 +15,7 @@ import (
 func (c *testCluster) backUp(id int32) Config {
 	c.t.Helper()
 	cfg := c.config(id)
-	cfg.DataDir, cfg.Listen = c.t.TempDir(), testaddr.New().Free(c.t)
+	cfg.DataDir, cfg.Listen = c.t.TempDir(), "backup:7400"
 	c.stop(id)
 	if err := os.CopyFS(cfg.DataDir, os.DirFS(c.dataDir(id))); err != nil {
 		c.t.Fatal(err)
@@ -54,97 +53,105 @@ func (c *testCluster) refusesRecovered(ids ...int32) {
 
 func TestRecoverRefusesBesideAMajority(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	backup := c.backUp(1)
-	refused := func(want string) {
-		t.Helper()
-		if _, err := Recover(backup); err == nil || !strings.Contains(err.Error(), want) {
-			t.Fatalf("want a refusal with %q, got %v", want, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		backup := c.backUp(1)
+		refused := func(want string) {
+			t.Helper()
+			if _, err := c.newNode(backup).recover(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Fatalf("want a refusal with %q, got %v", want, err)
+			}
+			if id, err := loadIdentity(backup.DataDir, "test", 1, 2); err != nil || id.Recovery != 0 {
+				t.Fatalf("the identity is %+v, %v", id, err)
+			}
 		}
-		if id, err := loadIdentity(backup.DataDir, "test", 1, 2); err != nil || id.Recovery != 0 {
-			t.Fatalf("the identity is %+v, %v", id, err)
+		refused("nodes [1 2 3] of this cluster respond")
+		c.stop(3)
+		refused("nodes [1 2] of this cluster respond") // the original counts
+		c.stop(1)
+		if _, err := c.newNode(c.config(3)).recover(); err != nil {
+			t.Fatalf("one node of three responds: %v", err)
 		}
-	}
-	refused("nodes [1 2 3] of this cluster respond")
-	c.stop(3)
-	refused("nodes [1 2] of this cluster respond") // the original counts
-	c.stop(1)
-	if _, err := Recover(c.config(3)); err != nil {
-		t.Fatalf("one node of three responds: %v", err)
-	}
-	c.start(3)
-	refused("node 3 at " + c.peers[3] + " belongs to a cluster that was recovered")
+		c.start(3)
+		refused("node 3 at " + c.peers[3] + " belongs to a cluster that was recovered")
+	})
 }
 
 // The copy runs at another address. It stops no node, not even one without a majority.
 func TestRecoveredCopyIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	backup := c.backUp(1)
-	c.recoverUnheard(backup)
-	c.stop(1, 2, 3)
-	c.start(2)
-	drill := &testCluster{t: t, nodes: map[int32]*Node{}}
-	if _, err := drill.openAs(1, backup); err != nil {
-		t.Fatal(err)
-	}
-	defer drill.stop(1)
-	c.eventually("the copy knocks", func() (bool, string) { _, w := c.nodes[2].Findings(); return len(w) > 0, "" })
-	c.start(1, 3)
-	c.refusesRecovered(2)
-	if strangers := c.nodes[2].Strangers(); len(strangers) > 0 {
-		t.Errorf("the real node 1 is blamed: %v", strangers)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
+		backup := c.backUp(1)
+		c.recoverUnheard(backup)
+		c.stop(1, 2, 3)
+		c.start(2)
+		drill := &testCluster{t: t, net: c.net, nodes: map[int32]*Node{}}
+		if _, err := drill.openAs(1, backup); err != nil {
+			t.Fatal(err)
+		}
+		defer drill.stop(1)
+		c.eventually("the copy knocks", func() (bool, string) { _, w := c.nodes[2].Findings(); return len(w) > 0, "" })
+		c.start(1, 3)
+		c.refusesRecovered(2)
+		if strangers := c.nodes[2].Strangers(); len(strangers) > 0 {
+			t.Errorf("the real node 1 is blamed: %v", strangers)
+		}
+	})
 }
 
 // Node 1 was recovered while it was cut off. The two others go on, also when they restart in turn.
 func TestMajorityOutvotesARecoveredMember(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	c.stop(1)
-	c.recoverUnheard(c.config(1))
-	c.leader(0)
-	alone := &testCluster{t: t, dir: c.dir, peers: maps.Clone(c.peers), nodes: map[int32]*Node{}}
-	alone.start(1)
-	defer alone.stop(1)
-	c.refusesRecovered(2, 3)
-	for _, id := range []int32{2, 3} {
-		c.stop(id)
-		c.start(id)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
+		c.stop(1)
+		c.recoverUnheard(c.config(1))
+		c.leader(0)
+		alone := &testCluster{t: t, net: c.net, dir: c.dir, peers: maps.Clone(c.peers), nodes: map[int32]*Node{}}
+		alone.start(1)
+		defer alone.stop(1)
 		c.refusesRecovered(2, 3)
-	}
+		for _, id := range []int32{2, 3} {
+			c.stop(id)
+			c.start(id)
+			c.refusesRecovered(2, 3)
+		}
+	})
 }
 
 // Both lost nodes come back after a real recovery. They must not become a second cluster.
 func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.stop(1, 2, 3)
-	if _, err := Recover(c.config(1)); err != nil {
-		t.Fatal(err)
-	}
-	c.start(1)
-	// No election before they have met node 1, however slow the machine is.
-	c.edit = func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = testWait, testWait }
-	c.start(2, 3)
-	for _, id := range []int32{2, 3} {
-		select {
-		case <-c.nodes[id].Failed():
-		case <-c.ctx().Done():
-			t.Fatalf("node %d goes on", id)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(1, 2, 3)
+		if _, err := c.newNode(c.config(1)).recover(); err != nil {
+			t.Fatal(err)
 		}
-		if n := c.nodes[id]; !strings.Contains(n.Err().Error(), "recovered without this node") {
-			t.Errorf("node %d: %v", id, n.Err())
+		c.start(1)
+		// No election before they have met node 1, however slow the machine is.
+		c.edit = func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = testWait, testWait }
+		c.start(2, 3)
+		for _, id := range []int32{2, 3} {
+			select {
+			case <-c.nodes[id].Failed():
+			case <-c.ctx().Done():
+				t.Fatalf("node %d goes on", id)
+			}
+			if n := c.nodes[id]; !strings.Contains(n.Err().Error(), "recovered without this node") {
+				t.Errorf("node %d: %v", id, n.Err())
+			}
 		}
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
@@ -44,7 +45,10 @@ func (s sentSnapshots) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, 
 func TestSnapshotSentTwice(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{StoreWAL, StoreBoltDB} {
-		t.Run(kind, func(t *testing.T) { testSnapshotTwice(t, kind) })
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { testSnapshotTwice(t, kind) })
+		})
 	}
 }
 

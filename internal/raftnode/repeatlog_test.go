@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -34,24 +35,27 @@ func (w *loggedLines) with(part string) []string {
 }
 
 func TestRepeatedElectionsOfAnIsolatedNodeAreCounted(t *testing.T) {
-	const line = "Election timeout reached"
-	var out loggedLines
-	c := newTestCluster(t, 3, func(cfg *Config) {
-		if cfg.NodeID == 1 {
-			cfg.Logger = out.logger(hclog.Info)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const line = "Election timeout reached"
+		var out loggedLines
+		c := newTestCluster(t, 3, func(cfg *Config) {
+			if cfg.NodeID == 1 {
+				cfg.Logger = out.logger(hclog.Info)
+			}
+		})
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.stop(2, 3)
+		for _, g := range c.nodes[1].groups {
+			c.eventually("elections are counted", func() (bool, string) { return g.raftLog.Repeats(line) >= 2, fmt.Sprint(out.with(line)) })
+		}
+		c.stop(1)
+		for group := range 2 {
+			got := out.with(fmt.Sprintf("raft.g%d: %s", group, line))
+			if n := len(got); n < 2 || strings.Contains(got[0], "repeated=") || !strings.Contains(got[n-1], "repeated=") {
+				t.Errorf("group %d: want the line, and its count when the node stops: %q", group, got)
+			}
 		}
 	})
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.stop(2, 3)
-	for _, g := range c.nodes[1].groups {
-		c.eventually("elections are counted", func() (bool, string) { return g.raftLog.Repeats(line) >= 2, fmt.Sprint(out.with(line)) })
-	}
-	c.stop(1)
-	for group := range 2 {
-		got := out.with(fmt.Sprintf("raft.g%d: %s", group, line))
-		if n := len(got); n < 2 || strings.Contains(got[0], "repeated=") || !strings.Contains(got[n-1], "repeated=") {
-			t.Errorf("group %d: want the line, and its count when the node stops: %q", group, got)
-		}
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -30,45 +31,47 @@ func encoded(g *Group) (raw []byte) {
 // remaining log give the same state.
 func TestLogIsTrimmedToCheckpoint(t *testing.T) {
 	bothStores(t, func(t *testing.T, kind string) {
-		c := newTestCluster(t, 1, smallLogs(kind))
-		c.start(1)
-		c.waitReady()
-		c.openLoad()
-		g := c.nodes[1].Group(1)
-		early := newLogReader(t, g)
-		c.load(2<<20, 8<<10)
-		c.eventually("a snapshot is taken", func() (bool, string) { return g.LogStatus().SnapshotIndex > 0, "none" })
-		if st := g.LogStatus(); st.FirstIndex != 1 || st.HeldBytes < 2<<20 || st.CheckpointIndex != 0 {
-			t.Fatalf("without a checkpoint the log is %+v", st)
-		}
-		half := g.Log().Applied().Get() / 2
-		early.follow(half)
-		early.setCheckpoint()
-		c.load(2<<20, 8<<10)
-		c.eventually("the log is trimmed", func() (bool, string) {
-			st := g.LogStatus()
-			return st.FirstIndex == half+1, fmt.Sprintf("%+v", st)
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 1, smallLogs(kind))
+			c.start(1)
+			c.waitReady()
+			c.openLoad()
+			g := c.nodes[1].Group(1)
+			early := newLogReader(t, g)
+			c.load(2<<20, 8<<10)
+			c.eventually("a snapshot is taken", func() (bool, string) { return g.LogStatus().SnapshotIndex > 0, "none" })
+			if st := g.LogStatus(); st.FirstIndex != 1 || st.HeldBytes < 2<<20 || st.CheckpointIndex != 0 {
+				t.Fatalf("without a checkpoint the log is %+v", st)
+			}
+			half := g.Log().Applied().Get() / 2
+			early.follow(half)
+			early.setCheckpoint()
+			c.load(2<<20, 8<<10)
+			c.eventually("the log is trimmed", func() (bool, string) {
+				st := g.LogStatus()
+				return st.FirstIndex == half+1, fmt.Sprintf("%+v", st)
+			})
+			c.load(1<<20, 8<<10) // more snapshots are taken
+			if st := g.LogStatus(); st.FirstIndex != half+1 || st.CheckpointIndex != half {
+				t.Fatalf("the checkpoint is at %d, and the log is %+v", half, st)
+			}
+			want := encoded(g)
+			c.stop(1)
+			c.start(1)
+			g = c.nodes[1].Group(1)
+			c.leader(1)
+			if got := encoded(g); !bytes.Equal(withIndex(t, got), withIndex(t, want)) {
+				t.Error("the state after the restart is another one")
+			}
+			late := newLogReader(t, g)
+			if late.at != half {
+				t.Fatalf("the checkpoint is at %d, want %d", late.at, half)
+			}
+			late.compareState()
+			if late.checkpoints != 1 {
+				t.Errorf("the log does not reach back to the checkpoint")
+			}
 		})
-		c.load(1<<20, 8<<10) // more snapshots are taken
-		if st := g.LogStatus(); st.FirstIndex != half+1 || st.CheckpointIndex != half {
-			t.Fatalf("the checkpoint is at %d, and the log is %+v", half, st)
-		}
-		want := encoded(g)
-		c.stop(1)
-		c.start(1)
-		g = c.nodes[1].Group(1)
-		c.leader(1)
-		if got := encoded(g); !bytes.Equal(withIndex(t, got), withIndex(t, want)) {
-			t.Error("the state after the restart is another one")
-		}
-		late := newLogReader(t, g)
-		if late.at != half {
-			t.Fatalf("the checkpoint is at %d, want %d", late.at, half)
-		}
-		late.compareState()
-		if late.checkpoints != 1 {
-			t.Errorf("the log does not reach back to the checkpoint")
-		}
 	})
 }
 
@@ -100,56 +103,58 @@ func wantGap(t *testing.T, g *Group, after, upTo uint64) {
 // snapshot, whose state becomes its checkpoint, and reports the gap. It can restart at once.
 func TestFollowerBeyondTheLog(t *testing.T) {
 	bothStores(t, func(t *testing.T, kind string) {
-		c := newTestCluster(t, 3, smallLogs(kind))
-		c.start(1, 2, 3)
-		c.waitReady()
-		c.openLoad()
-		c.load(128<<10, 8<<10)
-		stale, err := c.nodes[3].Group(1).Log().Applied().Wait(c.ctx(), 10)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.stop(3)
-		stop := c.moveCheckpoints(1, 2)
-		defer stop()
-		c.load(4<<20, 8<<10)
-		lead := c.leader(1).Group(1)
-		c.eventually("the log is trimmed", func() (bool, string) {
-			st := lead.LogStatus()
-			return st.FirstIndex > stale+1, fmt.Sprintf("%+v", st)
-		})
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 3, smallLogs(kind))
+			c.start(1, 2, 3)
+			c.waitReady()
+			c.openLoad()
+			c.load(128<<10, 8<<10)
+			stale, err := c.nodes[3].Group(1).Log().Applied().Wait(c.ctx(), 10)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.stop(3)
+			stop := c.moveCheckpoints(1, 2)
+			defer stop()
+			c.load(4<<20, 8<<10)
+			lead := c.leader(1).Group(1)
+			c.eventually("the log is trimmed", func() (bool, string) {
+				st := lead.LogStatus()
+				return st.FirstIndex > stale+1, fmt.Sprintf("%+v", st)
+			})
 
-		c.start(3)
-		g := c.nodes[3].Group(1)
-		ctx := c.ctx()
-		if _, err := g.Log().SnapshotsInstalled().Wait(ctx, 1); err != nil {
-			t.Fatal("no snapshot was installed")
-		}
-		base, err := g.Log().Checkpoint()
-		if err != nil || base.Index <= stale {
-			t.Fatalf("the checkpoint is at %d, %v; the snapshot is above %d", base.Index, err, stale)
-		}
-		c.eventually("the old log is removed", func() (bool, string) {
-			st := g.LogStatus()
-			return st.CheckpointIndex >= base.Index && (st.FirstIndex == 0 || st.FirstIndex > base.Index), fmt.Sprintf("%+v", st)
-		})
-		wantGap(t, g, stale, base.Index)
-		c.load(64<<10, 8<<10)
-		want := lead.Log().Applied().Get()
-		if _, err := g.Log().Applied().Wait(ctx, want); err != nil {
-			t.Fatal("node 3 does not follow")
-		}
-		newLogReader(t, g).compareState()
+			c.start(3)
+			g := c.nodes[3].Group(1)
+			ctx := c.ctx()
+			if _, err := g.Log().SnapshotsInstalled().Wait(ctx, 1); err != nil {
+				t.Fatal("no snapshot was installed")
+			}
+			base, err := g.Log().Checkpoint()
+			if err != nil || base.Index <= stale {
+				t.Fatalf("the checkpoint is at %d, %v; the snapshot is above %d", base.Index, err, stale)
+			}
+			c.eventually("the old log is removed", func() (bool, string) {
+				st := g.LogStatus()
+				return st.CheckpointIndex >= base.Index && (st.FirstIndex == 0 || st.FirstIndex > base.Index), fmt.Sprintf("%+v", st)
+			})
+			wantGap(t, g, stale, base.Index)
+			c.load(64<<10, 8<<10)
+			want := lead.Log().Applied().Get()
+			if _, err := g.Log().Applied().Wait(ctx, want); err != nil {
+				t.Fatal("node 3 does not follow")
+			}
+			newLogReader(t, g).compareState()
 
-		c.stop(3)
-		c.start(3)
-		g = c.nodes[3].Group(1)
-		wantGap(t, g, stale, base.Index)
-		c.load(2<<20, 8<<10)
-		if _, err := g.Log().Applied().Wait(ctx, lead.Log().Applied().Get()); err != nil {
-			t.Fatal("node 3 does not follow after its restart")
-		}
-		newLogReader(t, g).compareState()
+			c.stop(3)
+			c.start(3)
+			g = c.nodes[3].Group(1)
+			wantGap(t, g, stale, base.Index)
+			c.load(2<<20, 8<<10)
+			if _, err := g.Log().Applied().Wait(ctx, lead.Log().Applied().Get()); err != nil {
+				t.Fatal("node 3 does not follow after its restart")
+			}
+			newLogReader(t, g).compareState()
+		})
 	})
 }
 
@@ -157,48 +162,50 @@ func TestFollowerBeyondTheLog(t *testing.T) {
 // reaches back to that.
 func TestDamagedSnapshot(t *testing.T) {
 	bothStores(t, func(t *testing.T, kind string) {
-		c := newTestCluster(t, 1, smallLogs(kind))
-		c.start(1)
-		c.waitReady()
-		c.openLoad()
-		stop := c.moveCheckpoints(1)
-		c.load(3<<20, 8<<10)
-		g := c.nodes[1].Group(1)
-		c.eventually("the log is trimmed", func() (bool, string) {
-			st := g.LogStatus()
-			return st.FirstIndex > 20, fmt.Sprintf("%+v", st)
-		})
-		stop()
-		want := encoded(g)
-		c.stop(1)
-		newest := g.running.Load().stores.snaps.Last()
-		flip(t, filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, newest.ID, "state.bin"), 60)
-		c.start(1)
-		c.leader(1)
-		g = c.nodes[1].Group(1)
-		if now := g.running.Load().stores.snaps.Last(); now.Index >= newest.Index {
-			t.Fatalf("the damaged snapshot at %d counts: %+v", newest.Index, now)
-		}
-		if !bytes.Equal(withIndex(t, encoded(g)), withIndex(t, want)) {
-			t.Error("the state from the older snapshot is another one")
-		}
-		f := newLogReader(t, g)
-		if f.compareState(); f.checkpoints != 1 {
-			t.Error("the log does not reach back to the older snapshot's checkpoint")
-		}
-		c.stop(1)
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 1, smallLogs(kind))
+			c.start(1)
+			c.waitReady()
+			c.openLoad()
+			stop := c.moveCheckpoints(1)
+			c.load(3<<20, 8<<10)
+			g := c.nodes[1].Group(1)
+			c.eventually("the log is trimmed", func() (bool, string) {
+				st := g.LogStatus()
+				return st.FirstIndex > 20, fmt.Sprintf("%+v", st)
+			})
+			stop()
+			want := encoded(g)
+			c.stop(1)
+			newest := g.running.Load().stores.snaps.Last()
+			flip(t, filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, newest.ID, "state.bin"), 60)
+			c.start(1)
+			c.leader(1)
+			g = c.nodes[1].Group(1)
+			if now := g.running.Load().stores.snaps.Last(); now.Index >= newest.Index {
+				t.Fatalf("the damaged snapshot at %d counts: %+v", newest.Index, now)
+			}
+			if !bytes.Equal(withIndex(t, encoded(g)), withIndex(t, want)) {
+				t.Error("the state from the older snapshot is another one")
+			}
+			f := newLogReader(t, g)
+			if f.compareState(); f.checkpoints != 1 {
+				t.Error("the log does not reach back to the older snapshot's checkpoint")
+			}
+			c.stop(1)
 
-		// The log alone is not enough.
-		snaps, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, "*", "state.bin"))
-		if err != nil || len(snaps) == 0 {
-			t.Fatal(snaps, err)
-		}
-		for _, s := range snaps {
-			flip(t, s, 60)
-		}
-		if _, err := c.open(1); !errors.Is(err, errDamaged) {
-			t.Fatalf("a node whose snapshots are all damaged starts: %v", err)
-		}
+			// The log alone is not enough.
+			snaps, err := filepath.Glob(filepath.Join(groupDir(c.dataDir(1), 1), snapstore.Dir, "*", "state.bin"))
+			if err != nil || len(snaps) == 0 {
+				t.Fatal(snaps, err)
+			}
+			for _, s := range snaps {
+				flip(t, s, 60)
+			}
+			if _, err := c.open(1); !errors.Is(err, errDamaged) {
+				t.Fatalf("a node whose snapshots are all damaged starts: %v", err)
+			}
+		})
 	})
 }
 
@@ -256,108 +263,112 @@ func TestDiskIsBounded(t *testing.T) {
 // the broker has synced.
 func TestFullLogHoldsRecords(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, func(cfg *Config) {
-		smallLogs(StoreWAL)(cfg)
-		cfg.Retention.LogLimitBytes = 1 << 20 // half of it for each group
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(cfg *Config) {
+			smallLogs(StoreWAL)(cfg)
+			cfg.Retention.LogLimitBytes = 1 << 20 // half of it for each group
+		})
+		c.start(1)
+		c.waitReady()
+		c.openLoad()
+		g := c.nodes[1].Group(1)
+		full := func() bool { return g.limiter.full.Get() }
+		if full() {
+			t.Fatal("an empty log is full")
+		}
+		f := newLogReader(t, g)
+		c.load(400<<10, 8<<10)
+		const more = 40 // more than fits
+		stored := make(chan error, more+1)
+		propose := func(n int) {
+			for range n {
+				g.Propose(fsm.AppendCommand(loadTP, loadBatch(8<<10)), func(_ fsm.Result, err error) { stored <- err })
+			}
+		}
+		propose(more)
+		c.eventually("the log is full", func() (bool, string) { return full(), "not full" })
+		if held, limit := g.Log().Bytes(); held <= limit || limit != 512<<10 {
+			t.Fatalf("%d bytes are held, the limit is %d", held, limit)
+		}
+		// a record waits, a control command does not
+		propose(1)
+		c.openLoad()
+		if len(stored) >= more {
+			t.Fatalf("%d records were accepted", len(stored))
+		}
+		f.follow(g.Log().Applied().Get())
+		f.setCheckpoint()
+		c.eventually("the log has room", func() (bool, string) { return !full(), "full" })
+		for range more + 1 {
+			if err := <-stored; err != nil {
+				t.Fatalf("a record that waited: %v", err)
+			}
+		}
+		f.follow(g.Log().Applied().Get())
+		f.setCheckpoint()
+		if held, _ := g.Log().Bytes(); held > logsize.BlockBytes {
+			t.Errorf("%d bytes are held although the checkpoint has everything", held)
+		}
 	})
-	c.start(1)
-	c.waitReady()
-	c.openLoad()
-	g := c.nodes[1].Group(1)
-	full := func() bool { return g.limiter.full.Get() }
-	if full() {
-		t.Fatal("an empty log is full")
-	}
-	f := newLogReader(t, g)
-	c.load(400<<10, 8<<10)
-	const more = 40 // more than fits
-	stored := make(chan error, more+1)
-	propose := func(n int) {
-		for range n {
-			g.Propose(fsm.AppendCommand(loadTP, loadBatch(8<<10)), func(_ fsm.Result, err error) { stored <- err })
-		}
-	}
-	propose(more)
-	c.eventually("the log is full", func() (bool, string) { return full(), "not full" })
-	if held, limit := g.Log().Bytes(); held <= limit || limit != 512<<10 {
-		t.Fatalf("%d bytes are held, the limit is %d", held, limit)
-	}
-	// a record waits, a control command does not
-	propose(1)
-	c.openLoad()
-	if len(stored) >= more {
-		t.Fatalf("%d records were accepted", len(stored))
-	}
-	f.follow(g.Log().Applied().Get())
-	f.setCheckpoint()
-	c.eventually("the log has room", func() (bool, string) { return !full(), "full" })
-	for range more + 1 {
-		if err := <-stored; err != nil {
-			t.Fatalf("a record that waited: %v", err)
-		}
-	}
-	f.follow(g.Log().Applied().Get())
-	f.setCheckpoint()
-	if held, _ := g.Log().Bytes(); held > logsize.BlockBytes {
-		t.Errorf("%d bytes are held although the checkpoint has everything", held)
-	}
 }
 
 // Nodes restart while their checkpoints are at different positions. Each log always reaches
 // back to the checkpoint, and all nodes have the same state at the end.
 func TestRestartsWithDifferentCheckpoints(t *testing.T) {
 	bothStores(t, func(t *testing.T, kind string) {
-		rng := rand.New(rand.NewPCG(3, uint64(len(kind))))
-		c := newTestCluster(t, 3, smallLogs(kind))
-		c.start(1, 2, 3)
-		c.waitReady()
-		c.openLoad()
-		tails := make(map[int32]*logReader)
-		for id := range c.peers {
-			tails[id] = newLogReader(t, c.nodes[id].Group(1))
-		}
-		rebased := uint64(0)
-		for range 6 {
-			away := 1 + rng.Int32N(3)
-			rebased += c.nodes[away].Group(1).Log().SnapshotsInstalled().Get()
-			c.stop(away)
-			delete(tails, away)
-			for range 1 + rng.IntN(6) {
-				c.load(256<<10, 8<<10)
-				for _, f := range tails {
-					applied := f.log.Applied().Get()
-					f.follow(applied - min(applied, rng.Uint64N(60)))
-					f.setCheckpoint()
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(3, uint64(len(kind))))
+			c := newTestCluster(t, 3, smallLogs(kind))
+			c.start(1, 2, 3)
+			c.waitReady()
+			c.openLoad()
+			tails := make(map[int32]*logReader)
+			for id := range c.peers {
+				tails[id] = newLogReader(t, c.nodes[id].Group(1))
+			}
+			rebased := uint64(0)
+			for range 6 {
+				away := 1 + rng.Int32N(3)
+				rebased += c.nodes[away].Group(1).Log().SnapshotsInstalled().Get()
+				c.stop(away)
+				delete(tails, away)
+				for range 1 + rng.IntN(6) {
+					c.load(256<<10, 8<<10)
+					for _, f := range tails {
+						applied := f.log.Applied().Get()
+						f.follow(applied - min(applied, rng.Uint64N(60)))
+						f.setCheckpoint()
+					}
+				}
+				c.start(away)
+				log := c.nodes[away].Group(1).Log()
+				want := c.leader(1).Group(1).Log().Applied().Get()
+				if _, err := log.Applied().Wait(c.ctx(), want); err != nil {
+					t.Fatalf("node %d does not follow", away)
+				}
+				tails[away] = newLogReader(t, c.nodes[away].Group(1))
+			}
+			c.load(8<<10, 8<<10)
+			lead := c.leader(1).Group(1)
+			var want []byte
+			for id, f := range tails {
+				if _, err := f.log.Applied().Wait(c.ctx(), lead.Log().Applied().Get()); err != nil {
+					t.Fatal(err)
+				}
+				f.compareState()
+				rebased += f.log.SnapshotsInstalled().Get()
+				got := withIndex(t, encoded(c.nodes[id].Group(1)))
+				if want == nil {
+					want = got
+				}
+				if !bytes.Equal(got, want) {
+					t.Errorf("node %d has another state", id)
 				}
 			}
-			c.start(away)
-			log := c.nodes[away].Group(1).Log()
-			want := c.leader(1).Group(1).Log().Applied().Get()
-			if _, err := log.Applied().Wait(c.ctx(), want); err != nil {
-				t.Fatalf("node %d does not follow", away)
+			t.Logf("%d snapshots of leaders were installed", rebased)
+			if rebased == 0 {
+				t.Error("no node was ever beyond the log")
 			}
-			tails[away] = newLogReader(t, c.nodes[away].Group(1))
-		}
-		c.load(8<<10, 8<<10)
-		lead := c.leader(1).Group(1)
-		var want []byte
-		for id, f := range tails {
-			if _, err := f.log.Applied().Wait(c.ctx(), lead.Log().Applied().Get()); err != nil {
-				t.Fatal(err)
-			}
-			f.compareState()
-			rebased += f.log.SnapshotsInstalled().Get()
-			got := withIndex(t, encoded(c.nodes[id].Group(1)))
-			if want == nil {
-				want = got
-			}
-			if !bytes.Equal(got, want) {
-				t.Errorf("node %d has another state", id)
-			}
-		}
-		t.Logf("%d snapshots of leaders were installed", rebased)
-		if rebased == 0 {
-			t.Error("no node was ever beyond the log")
-		}
+		})
 	})
 }

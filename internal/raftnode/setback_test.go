@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lockstep/fsm"
@@ -87,82 +88,86 @@ func copyData(t *testing.T, to, from string) {
 // the newest records is down.
 func TestOldDataDirDoesNotVote(t *testing.T) {
 	t.Parallel()
-	c, brokers := newClusterWithBrokers(t)
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	c.load(64<<10, 8<<10)
-	c.stop(1)
-	old := t.TempDir()
-	copyData(t, old, c.dataDir(1))
-	c.start(1)
-	c.waitReady()
-	c.stop(3)
-	c.load(64<<10, 8<<10)
-	end := c.loadEnds()[1]
-	c.waitState(c.nodes[1].Group(1), "node 1 has everything", func(s *fsm.Group) bool {
-		p := s.Partitions[loadTP] // nil until the node has read its log again
-		return p != nil && p.NextOffset == end
-	})
-	brokers[1].follow(c.nodes[1])
-	c.stop(1, 2)
-	copyData(t, c.dataDir(1), old)
+	synctest.Test(t, func(t *testing.T) {
+		c, brokers := newClusterWithBrokers(t)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
+		c.load(64<<10, 8<<10)
+		c.stop(1)
+		old := t.TempDir()
+		copyData(t, old, c.dataDir(1))
+		c.start(1)
+		c.waitReady()
+		c.stop(3)
+		c.load(64<<10, 8<<10)
+		end := c.loadEnds()[1]
+		c.waitState(c.nodes[1].Group(1), "node 1 has everything", func(s *fsm.Group) bool {
+			p := s.Partitions[loadTP] // nil until the node has read its log again
+			return p != nil && p.NextOffset == end
+		})
+		brokers[1].follow(c.nodes[1])
+		c.stop(1, 2)
+		copyData(t, c.dataDir(1), old)
 
-	c.start(1, 3)
-	c.waitProblem(c.nodes[1], "older than what this node's broker holds")
-	if why := c.nodes[1].Problem(); !strings.Contains(why, "members replace") {
-		t.Errorf("no next step: %s", why)
-	}
-	if c.nodes[1].Group(1).Raft() != nil || c.nodes[1].Catalog().Raft() != nil {
-		t.Fatal("the node that was set back takes part")
-	}
-	// The third node comes back, and nothing is lost.
-	c.start(2)
-	c.load(8<<10, 8<<10)
-	if got := c.leader(1).Group(1); got.n.cfg.NodeID == 1 {
-		t.Error("the node that was set back leads")
-	}
-	c.waitState(c.nodes[3].Group(1), "node 3 has everything", func(s *fsm.Group) bool {
-		p := s.Partitions[loadTP] // nil until the node has read its log again
-		return p != nil && p.NextOffset >= end+1
+		c.start(1, 3)
+		c.waitProblem(c.nodes[1], "older than what this node's broker holds")
+		if why := c.nodes[1].Problem(); !strings.Contains(why, "members replace") {
+			t.Errorf("no next step: %s", why)
+		}
+		if c.nodes[1].Group(1).Raft() != nil || c.nodes[1].Catalog().Raft() != nil {
+			t.Fatal("the node that was set back takes part")
+		}
+		// The third node comes back, and nothing is lost.
+		c.start(2)
+		c.load(8<<10, 8<<10)
+		if got := c.leader(1).Group(1); got.n.cfg.NodeID == 1 {
+			t.Error("the node that was set back leads")
+		}
+		c.waitState(c.nodes[3].Group(1), "node 3 has everything", func(s *fsm.Group) bool {
+			p := s.Partitions[loadTP] // nil until the node has read its log again
+			return p != nil && p.NextOffset >= end+1
+		})
 	})
 }
 
 // A node with a copied data_dir waits for its broker. Any other node starts without it.
 func TestCopiedDataDirWaitsForItsBroker(t *testing.T) {
 	t.Parallel()
-	c, brokers := newClusterWithBrokers(t)
-	c.start(1, 2, 3)
-	c.waitReady()
-	c.openLoad()
-	c.stop(1)
-	brokers[1].up.Set(false)
-	c.start(1)
-	if c.nodes[1].Group(1).Raft() == nil {
-		t.Fatalf("a node whose data_dir did not move waits for its broker: %s", c.nodes[1].Problem())
-	}
-	for range 2 { // a node that did not start still knows that its data_dir was copied
+	synctest.Test(t, func(t *testing.T) {
+		c, brokers := newClusterWithBrokers(t)
+		c.start(1, 2, 3)
+		c.waitReady()
+		c.openLoad()
 		c.stop(1)
-		kept := t.TempDir()
-		copyData(t, kept, c.dataDir(1))
-		copyData(t, c.dataDir(1), kept)
+		brokers[1].up.Set(false)
 		c.start(1)
-		c.waitProblem(c.nodes[1], "waiting for the broker")
-		if c.nodes[1].Group(1).Raft() != nil {
-			t.Fatal("a copied data_dir takes part before the broker has answered")
+		if c.nodes[1].Group(1).Raft() == nil {
+			t.Fatalf("a node whose data_dir did not move waits for its broker: %s", c.nodes[1].Problem())
 		}
-	}
-	brokers[1].up.Set(true)
-	c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 3 })
-	if why := c.nodes[1].Problem(); why != "" {
-		t.Errorf("a problem is left: %s", why)
-	}
-	c.stop(1)
-	brokers[1].up.Set(false)
-	c.start(1) // the copy is the known place now
-	if c.nodes[1].Group(1).Raft() == nil {
-		t.Error("the place was not noted")
-	}
+		for range 2 { // a node that did not start still knows that its data_dir was copied
+			c.stop(1)
+			kept := t.TempDir()
+			copyData(t, kept, c.dataDir(1))
+			copyData(t, c.dataDir(1), kept)
+			c.start(1)
+			c.waitProblem(c.nodes[1], "waiting for the broker")
+			if c.nodes[1].Group(1).Raft() != nil {
+				t.Fatal("a copied data_dir takes part before the broker has answered")
+			}
+		}
+		brokers[1].up.Set(true)
+		c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 3 })
+		if why := c.nodes[1].Problem(); why != "" {
+			t.Errorf("a problem is left: %s", why)
+		}
+		c.stop(1)
+		brokers[1].up.Set(false)
+		c.start(1) // the copy is the known place now
+		if c.nodes[1].Group(1).Raft() == nil {
+			t.Error("the place was not noted")
+		}
+	})
 }
 
 // slowBroker is a broker with so many topics that it cannot answer within brokerTimeout.
@@ -182,15 +187,17 @@ func (slowBroker) Ahead(ctx context.Context, _ []*fsm.Group, _ bool) (string, er
 // A node with a copied data_dir starts even if its broker needs long for the answer.
 func TestCopiedDataDirBesideASlowBroker(t *testing.T) {
 	t.Parallel()
-	var broker LocalBroker
-	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker = broker })
-	c.start(1)
-	c.waitReady()
-	c.stop(1)
-	kept := t.TempDir()
-	copyData(t, kept, c.dataDir(1))
-	copyData(t, c.dataDir(1), kept)
-	broker = slowBroker{}
-	c.start(1)
-	c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 })
+	synctest.Test(t, func(t *testing.T) {
+		var broker LocalBroker
+		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Broker = broker })
+		c.start(1)
+		c.waitReady()
+		c.stop(1)
+		kept := t.TempDir()
+		copyData(t, kept, c.dataDir(1))
+		copyData(t, c.dataDir(1), kept)
+		broker = slowBroker{}
+		c.start(1)
+		c.waitState(c.nodes[1].Catalog(), "node 1 takes part", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) == 1 })
+	})
 }

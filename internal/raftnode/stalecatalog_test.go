@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -54,98 +55,104 @@ func (c *testCluster) waitIdentity(id int32, what string, ok func(*identity) boo
 // refuse each other and never catch up.
 func TestSnapshotOlderThanIdentity(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
-	c.start(1, 2, 3)
-	c.waitReady()
-	if err := c.nodes[1].Catalog().Raft().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	c.replaceNode(c.nodes[2], 3)
-	incarnation := c.nodes[3].Incarnation()
-	c.waitIdentity(1, "node 1 has written down who node 3 is now", func(id *identity) bool { return id.Known[3] == incarnation })
-	c.stop(1, 2, 3)
-	c.start(1, 3)
-	for g := range uint32(2) {
-		c.leader(g)
-	}
-	c.waitIdentity(1, "node 1 still knows who node 3 is", func(id *identity) bool { return id.Known[3] == incarnation })
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
+		c.start(1, 2, 3)
+		c.waitReady()
+		if err := c.nodes[1].Catalog().Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.replaceNode(c.nodes[2], 3)
+		incarnation := c.nodes[3].Incarnation()
+		c.waitIdentity(1, "node 1 has written down who node 3 is now", func(id *identity) bool { return id.Known[3] == incarnation })
+		c.stop(1, 2, 3)
+		c.start(1, 3)
+		for g := range uint32(2) {
+			c.leader(g)
+		}
+		c.waitIdentity(1, "node 1 still knows who node 3 is", func(id *identity) bool { return id.Known[3] == incarnation })
+	})
 }
 
 // This node has the registration of another node in its log, but has not applied it. It admits
 // the node, because the group's configuration has it.
 func TestUnappliedRegistrationIsAdmitted(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
-	c.start(1, 2, 3)
-	c.waitReady()
-	before, err := loadIdentity(c.dataDir(1), "test", 1, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.replaceNode(c.nodes[2], 3)
-	newest := c.nodes[3].Catalog().Log().Applied().Get()
-	c.waitState(c.nodes[1].Catalog(), "node 1 has the log", func(s *fsm.Group) bool { return s.Index >= newest })
-	c.stop(1, 2, 3)
-	if err := before.save(c.dataDir(1)); err != nil { // it was killed before it applied the registration
-		t.Fatal(err)
-	}
-	c.start(1, 3)
-	for g := range uint32(2) {
-		c.leader(g)
-	}
-	incarnation := c.nodes[3].Incarnation()
-	c.waitState(c.nodes[1].Catalog(), "node 1 reads of it", func(s *fsm.Group) bool { n := s.Catalog.Nodes[3]; return n != nil && n.Incarnation == incarnation })
-	old := transport.Hello{NodeID: 3, Incarnation: before.Known[3]}
-	if err := c.nodes[1].Admit(old, true); err == nil {
-		t.Error("the old incarnation is admitted")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
+		c.start(1, 2, 3)
+		c.waitReady()
+		before, err := loadIdentity(c.dataDir(1), "test", 1, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.replaceNode(c.nodes[2], 3)
+		newest := c.nodes[3].Catalog().Log().Applied().Get()
+		c.waitState(c.nodes[1].Catalog(), "node 1 has the log", func(s *fsm.Group) bool { return s.Index >= newest })
+		c.stop(1, 2, 3)
+		if err := before.save(c.dataDir(1)); err != nil { // it was killed before it applied the registration
+			t.Fatal(err)
+		}
+		c.start(1, 3)
+		for g := range uint32(2) {
+			c.leader(g)
+		}
+		incarnation := c.nodes[3].Incarnation()
+		c.waitState(c.nodes[1].Catalog(), "node 1 reads of it", func(s *fsm.Group) bool { n := s.Catalog.Nodes[3]; return n != nil && n.Incarnation == incarnation })
+		old := transport.Hello{NodeID: 3, Incarnation: before.Known[3]}
+		if err := c.nodes[1].Admit(old, true); err == nil {
+			t.Error("the old incarnation is admitted")
+		}
+	})
 }
 
 // A node that was replaced twice is refused. It is not admitted when its place is free again.
 // Recovered into a cluster of its own, it stops no other node.
 func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
-	c.start(1, 2, 3)
-	c.waitReady()
-	oldest := c.nodes[3].Incarnation()
-	c.replaceNode(c.nodes[2], 3)
-	c.replaceNode(c.nodes[2], 3)
-	via := c.nodes[2]
-	last := via.catalogNode(3)
-	if last.PreviousIncarnation == oldest {
-		t.Fatal("the test wants the catalog to remember another one")
-	}
-	c.waitIdentity(2, "node 2 has written down who was put out", func(id *identity) bool { return len(id.Former[3]) == 2 })
-	if id, err := loadIdentity(c.dataDir(3), "test", 3, 2); err != nil || !id.wasRemoved(3, oldest) || id.Catalog == 0 {
-		t.Errorf("the newest node knows %+v, %v", id, err)
-	}
-	for _, h := range []transport.Hello{{NodeID: 3, Incarnation: oldest}, {NodeID: 3, Incarnation: oldest, Recovery: 1}} {
-		if err := via.Admit(h, true); err == nil || !strings.Contains(err.Error(), "empty it") {
-			t.Errorf("%+v hears %v", h, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Raft = cfg.Peers[cfg.NodeID] })
+		c.start(1, 2, 3)
+		c.waitReady()
+		oldest := c.nodes[3].Incarnation()
+		c.replaceNode(c.nodes[2], 3)
+		c.replaceNode(c.nodes[2], 3)
+		via := c.nodes[2]
+		last := via.catalogNode(3)
+		if last.PreviousIncarnation == oldest {
+			t.Fatal("the test wants the catalog to remember another one")
 		}
-	}
-	if err := via.Err(); err != nil {
-		t.Fatalf("it stops a member: %v", err)
-	}
-	c.stop(3)
-	c.removeNode(via, last)
-	from := transport.Hello{NodeID: 3, Incarnation: oldest}
-	raw, err := json.Marshal(joinRequest{Enter: true, Node: fsm.CatalogNode{ID: 3, Incarnation: oldest, Raft: c.peers[3]}, Served: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var answer joinAnswer
-	if body, err := via.handleJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &answer) != nil || !answer.Refused {
-		t.Errorf("it asks for the place that is kept, and hears %+v, %v", answer, err)
-	}
-	// A member that no longer remembers it refuses a data_dir that is not empty.
-	if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "empty it") {
-		t.Errorf("a data_dir of a removed member is admitted: %v", err)
-	}
-	if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, false); err != nil {
-		t.Errorf("a new one is not: %v", err)
-	}
+		c.waitIdentity(2, "node 2 has written down who was put out", func(id *identity) bool { return len(id.Former[3]) == 2 })
+		if id, err := loadIdentity(c.dataDir(3), "test", 3, 2); err != nil || !id.wasRemoved(3, oldest) || id.Catalog == 0 {
+			t.Errorf("the newest node knows %+v, %v", id, err)
+		}
+		for _, h := range []transport.Hello{{NodeID: 3, Incarnation: oldest}, {NodeID: 3, Incarnation: oldest, Recovery: 1}} {
+			if err := via.Admit(h, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+				t.Errorf("%+v hears %v", h, err)
+			}
+		}
+		if err := via.Err(); err != nil {
+			t.Fatalf("it stops a member: %v", err)
+		}
+		c.stop(3)
+		c.removeNode(via, last)
+		from := transport.Hello{NodeID: 3, Incarnation: oldest}
+		raw, err := json.Marshal(joinRequest{Enter: true, Node: fsm.CatalogNode{ID: 3, Incarnation: oldest, Raft: c.peers[3]}, Served: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var answer joinAnswer
+		if body, err := via.handleJoin(c.ctx(), from, raw); err != nil || json.Unmarshal(body, &answer) != nil || !answer.Refused {
+			t.Errorf("it asks for the place that is kept, and hears %+v, %v", answer, err)
+		}
+		// A member that no longer remembers it refuses a data_dir that is not empty.
+		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+			t.Errorf("a data_dir of a removed member is admitted: %v", err)
+		}
+		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, false); err != nil {
+			t.Errorf("a new one is not: %v", err)
+		}
+	})
 }
 
 // The answer from the newest catalog decides whether a node may enter.
@@ -207,29 +214,31 @@ func TestWrongServerIDIsReported(t *testing.T) {
 // would stop every member that it meets.
 func TestRecoveryNumberOfNewNode(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, nil)
-	c.start(1, 2)
-	c.leader(0)
-	n := New(c.config(3))
-	if err := n.Init(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := n.Close(); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2)
+		c.leader(0)
+		n := c.newNode(c.config(3))
+		if err := n.Init(); err != nil {
+			t.Fatal(err)
 		}
-	}()
-	answers := make(map[int32]joinAnswer)
-	c.eventually("node 3 is admitted", func() (bool, string) {
-		answers = n.askAll(c.ctx(), true)
-		in, problem := admissionFrom(answers)
-		return in != nil, problem
+		defer func() {
+			if err := n.Close(); err != nil {
+				t.Error(err)
+			}
+		}()
+		answers := make(map[int32]joinAnswer)
+		c.eventually("node 3 is admitted", func() (bool, string) {
+			answers = n.askAll(c.ctx(), true)
+			in, problem := admissionFrom(answers)
+			return in != nil, problem
+		})
+		answers[9] = joinAnswer{Member: true, Recovery: 4, Incarnation: "of another cluster"}
+		if done, err := n.enterExisting(c.ctx(), answers); !done || err != nil {
+			t.Fatalf("it does not enter: %v; %s", err, n.Problem())
+		}
+		if got := n.identity.Load().Recovery; got != 0 {
+			t.Errorf("it enters as of recovery %d", got)
+		}
 	})
-	answers[9] = joinAnswer{Member: true, Recovery: 4, Incarnation: "of another cluster"}
-	if done, err := n.enterExisting(c.ctx(), answers); !done || err != nil {
-		t.Fatalf("it does not enter: %v; %s", err, n.Problem())
-	}
-	if got := n.identity.Load().Recovery; got != 0 {
-		t.Errorf("it enters as of recovery %d", got)
-	}
 }

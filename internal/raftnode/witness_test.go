@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -70,32 +71,34 @@ func TestWitnessInEveryOrderOfFirstStarts(t *testing.T) {
 	for _, order := range [][3]int32{{1, 2, 3}, {1, 3, 2}, {3, 2, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			t.Parallel()
-			c := newWitnessCluster(t)
-			c.start(order[0], order[1])
-			c.leader(fsm.CatalogGroup)
-			c.start(order[2])
-			if order[2] == 3 {
-				c.waitProblem(c.nodes[3], "a witness needs feature level 8")
-			} else {
-				c.eventually("a founding witness has three voters", func() (bool, string) {
-					got := c.nodes[3].Catalog().Voters()
-					return len(got) == 3, fmt.Sprint(got)
-				})
-			}
-			lead := c.leader(fsm.CatalogGroup).Catalog()
-			c.waitState(lead, "the nodes with a broker register", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) >= 2 })
-			for i := uint64(1); i <= lead.Log().Applied().Get(); i++ {
-				if entry, err := lead.Log().Entry(i); err != nil || strings.Contains(string(entry), "witness") {
-					t.Fatalf("an older build would stop at entry %d: %q, %v", i, entry, err)
+			synctest.Test(t, func(t *testing.T) {
+				c := newWitnessCluster(t)
+				c.start(order[0], order[1])
+				c.leader(fsm.CatalogGroup)
+				c.start(order[2])
+				if order[2] == 3 {
+					c.waitProblem(c.nodes[3], "a witness needs feature level 8")
+				} else {
+					c.eventually("a founding witness has three voters", func() (bool, string) {
+						got := c.nodes[3].Catalog().Voters()
+						return len(got) == 3, fmt.Sprint(got)
+					})
 				}
-			}
-			c.raiseLevel()
-			c.waitReady()
-			for id, n := range c.nodes {
-				if n.Witness() != 3 || !slices.Equal(n.WithBroker(n.Peers()), []int32{1, 2}) {
-					t.Errorf("node %d takes node %d for the witness", id, n.Witness())
+				lead := c.leader(fsm.CatalogGroup).Catalog()
+				c.waitState(lead, "the nodes with a broker register", func(s *fsm.Group) bool { return len(s.Catalog.Nodes) >= 2 })
+				for i := uint64(1); i <= lead.Log().Applied().Get(); i++ {
+					if entry, err := lead.Log().Entry(i); err != nil || strings.Contains(string(entry), "witness") {
+						t.Fatalf("an older build would stop at entry %d: %q, %v", i, entry, err)
+					}
 				}
-			}
+				c.raiseLevel()
+				c.waitReady()
+				for id, n := range c.nodes {
+					if n.Witness() != 3 || !slices.Equal(n.WithBroker(n.Peers()), []int32{1, 2}) {
+						t.Errorf("node %d takes node %d for the witness", id, n.Witness())
+					}
+				}
+			})
 		})
 	}
 }
@@ -103,22 +106,24 @@ func TestWitnessInEveryOrderOfFirstStarts(t *testing.T) {
 // A member of an older build reads Enter, and drops the fields that it does not know.
 func TestWitnessDoesNotAskOlderBuildsToRegisterIt(t *testing.T) {
 	t.Parallel()
-	c := newWitnessCluster(t)
-	older := transport.New(transport.Config{Self: transport.Hello{ClusterID: "test", NodeID: 1, Incarnation: "older", Groups: 2, Version: "older"},
-		Listen: c.peers[1], Peers: c.peers, Logger: hclog.NewNullLogger()}, openGate{})
-	asked := make(chan joinRequest, 100)
-	older.Handle(transport.MethodJoin, answerAsMember(asked))
-	if err := older.Open(); err != nil {
-		t.Fatal(err)
-	}
-	defer older.Close()
-	c.start(3)
-	c.waitProblem(c.nodes[3], "too old for a witness")
-	for len(asked) > 0 {
-		if req := <-asked; req.Enter {
-			t.Fatalf("it asks %+v", req)
+	synctest.Test(t, func(t *testing.T) {
+		c := newWitnessCluster(t)
+		older := transport.New(transport.Config{Self: transport.Hello{ClusterID: "test", NodeID: 1, Incarnation: "older", Groups: 2, Version: "older"},
+			Listen: c.peers[1], Peers: c.peers, Network: c.net.Host(1), Logger: hclog.NewNullLogger()}, openGate{})
+		asked := make(chan joinRequest, 100)
+		older.Handle(transport.MethodJoin, answerAsMember(asked))
+		if err := older.Open(); err != nil {
+			t.Fatal(err)
 		}
-	}
+		defer older.Close()
+		c.start(3)
+		c.waitProblem(c.nodes[3], "too old for a witness")
+		for len(asked) > 0 {
+			if req := <-asked; req.Enter {
+				t.Fatalf("it asks %+v", req)
+			}
+		}
+	})
 }
 
 type openGate struct{}
@@ -141,52 +146,58 @@ func answerAsMember(asked chan<- joinRequest) transport.Handler {
 
 func TestTwoWitnessesFoundNothing(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Witness = cfg.NodeID > 1 })
-	c.start(2, 3)
-	for _, n := range c.nodes {
-		if c.waitProblem(n, "nodes [2 3] have node.witness: true"); n.Member() {
-			t.Error("a cluster without a broker was founded")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Self.Witness = cfg.NodeID > 1 })
+		c.start(2, 3)
+		for _, n := range c.nodes {
+			if c.waitProblem(n, "nodes [2 3] have node.witness: true"); n.Member() {
+				t.Error("a cluster without a broker was founded")
+			}
 		}
-	}
+	})
 }
 
 func TestRoleIsFixed(t *testing.T) {
 	t.Parallel()
-	c := runningWitnessCluster(t)
-	c.eventually("the identity has the witness", func() (bool, string) { return c.nodes[1].identity.Load().KnownWitness == 3, "none" })
-	c.stop(1, 2, 3)
-	for _, id := range []int32{1, 3} {
-		cfg := c.config(id)
-		cfg.Self.Witness = !cfg.Self.Witness
-		if _, err := c.openAs(id, cfg); err == nil || !strings.Contains(err.Error(), "the role is fixed") {
-			t.Errorf("node %d starts in the other role: %v", id, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := runningWitnessCluster(t)
+		c.eventually("the identity has the witness", func() (bool, string) { return c.nodes[1].identity.Load().KnownWitness == 3, "none" })
+		c.stop(1, 2, 3)
+		for _, id := range []int32{1, 3} {
+			cfg := c.config(id)
+			cfg.Self.Witness = !cfg.Self.Witness
+			if _, err := c.openAs(id, cfg); err == nil || !strings.Contains(err.Error(), "the role is fixed") {
+				t.Errorf("node %d starts in the other role: %v", id, err)
+			}
 		}
-	}
-	cfg := c.config(3)
-	cfg.Self.Witness = false
-	if _, err := Recover(cfg); err == nil || !strings.Contains(err.Error(), "recover on a node with a broker") {
-		t.Errorf("the witness is recovered: %v", err)
-	}
-	c.start(1) // alone, so it cannot read its catalog
-	if got := c.nodes[1].Witness(); got != 3 {
-		t.Errorf("after a restart the witness is node %d", got)
-	}
+		cfg := c.config(3)
+		cfg.Self.Witness = false
+		if _, err := c.newNode(cfg).recover(); err == nil || !strings.Contains(err.Error(), "recover on a node with a broker") {
+			t.Errorf("the witness is recovered: %v", err)
+		}
+		c.start(1) // alone, so it cannot read its catalog
+		if got := c.nodes[1].Witness(); got != 3 {
+			t.Errorf("after a restart the witness is node %d", got)
+		}
+	})
 }
 
 func TestMovedWitnessDoesNotVote(t *testing.T) {
 	t.Parallel()
-	c := runningWitnessCluster(t)
-	c.stop(3)
-	kept := t.TempDir()
-	copyData(t, kept, c.dataDir(3))
-	copyData(t, c.dataDir(3), kept)
-	for range 2 {
-		c.start(3)
-		if c.waitProblem(c.nodes[3], "lockstep members replace"); c.nodes[3].Catalog().Raft() != nil {
-			t.Fatal("a copied witness votes")
-		}
+	synctest.Test(t, func(t *testing.T) {
+		c := runningWitnessCluster(t)
 		c.stop(3)
-	}
+		kept := t.TempDir()
+		copyData(t, kept, c.dataDir(3))
+		copyData(t, c.dataDir(3), kept)
+		for range 2 {
+			c.start(3)
+			if c.waitProblem(c.nodes[3], "lockstep members replace"); c.nodes[3].Catalog().Raft() != nil {
+				t.Fatal("a copied witness votes")
+			}
+			c.stop(3)
+		}
+	})
 }
 
 // caughtUp waits until a node has applied all that the load's leader has.
@@ -211,42 +222,44 @@ func snapshotNow(t *testing.T, g *Group) {
 // snapshots when it must fill node 2, so Raft no longer knows the term of that entry.
 func TestWitnessRemembersTheTermOfItsFirstSnapshot(t *testing.T) {
 	t.Parallel()
-	c := runningWitnessCluster(t)
-	c.openLoad()
-	c.stop(3)
-	c.load(256<<10, 8<<10)
-	for _, id := range []int32{1, 2} {
-		f := newLogReader(t, c.caughtUp(id))
-		f.follow(f.log.Applied().Get())
-		f.setCheckpoint()
-	}
-	c.exchange()
-	a, b := c.nodes[1].Group(1), c.nodes[2].Group(1)
-	c.eventually("node 1's snapshot ends where node 2's log does", func() (bool, string) {
-		for range 2 {
-			snapshotNow(t, a)
+	synctest.Test(t, func(t *testing.T) {
+		c := runningWitnessCluster(t)
+		c.openLoad()
+		c.stop(3)
+		c.load(256<<10, 8<<10)
+		for _, id := range []int32{1, 2} {
+			f := newLogReader(t, c.caughtUp(id))
+			f.follow(f.log.Applied().Get())
+			f.setCheckpoint()
 		}
-		return a.LogStatus().SnapshotIndex == b.LogStatus().LastIndex, fmt.Sprintf("%+v, %+v", a.LogStatus(), b.LogStatus())
+		c.exchange()
+		a, b := c.nodes[1].Group(1), c.nodes[2].Group(1)
+		c.eventually("node 1's snapshot ends where node 2's log does", func() (bool, string) {
+			for range 2 {
+				snapshotNow(t, a)
+			}
+			return a.LogStatus().SnapshotIndex == b.LogStatus().LastIndex, fmt.Sprintf("%+v, %+v", a.LogStatus(), b.LogStatus())
+		})
+		c.stop(2)
+		end := b.LogStatus().LastIndex
+		c.start(3)
+		c.load(256<<10, 8<<10)
+		w := c.caughtUp(3)
+		if w.Log().SnapshotsInstalled().Get() != 1 || w.Log().Missing() != end {
+			t.Fatalf("the witness began after entry %d, and node 2's log ends at %d", w.Log().Missing(), end)
+		}
+		snapshotNow(t, w)
+		c.stop(1, 3)
+		if err := os.RemoveAll(c.dataDir(1)); err != nil {
+			t.Fatal(err)
+		}
+		c.start(2, 3)
+		if g := c.caughtUp(2); g.Log().SnapshotsInstalled().Get() > 0 {
+			t.Error("node 2 got a snapshot, and its broker has nobody to copy from")
+		}
+		var l raft.Log
+		if err := c.nodes[3].Group(1).running.Load().stores.logs.GetLog(end, &l); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("the witness has entry %d, so the test shows nothing: %v", end, err)
+		}
 	})
-	c.stop(2)
-	end := b.LogStatus().LastIndex
-	c.start(3)
-	c.load(256<<10, 8<<10)
-	w := c.caughtUp(3)
-	if w.Log().SnapshotsInstalled().Get() != 1 || w.Log().Missing() != end {
-		t.Fatalf("the witness began after entry %d, and node 2's log ends at %d", w.Log().Missing(), end)
-	}
-	snapshotNow(t, w)
-	c.stop(1, 3)
-	if err := os.RemoveAll(c.dataDir(1)); err != nil {
-		t.Fatal(err)
-	}
-	c.start(2, 3)
-	if g := c.caughtUp(2); g.Log().SnapshotsInstalled().Get() > 0 {
-		t.Error("node 2 got a snapshot, and its broker has nobody to copy from")
-	}
-	var l raft.Log
-	if err := c.nodes[3].Group(1).running.Load().stores.logs.GetLog(end, &l); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("the witness has entry %d, so the test shows nothing: %v", end, err)
-	}
 }
