@@ -35,7 +35,7 @@ type consumers struct {
 	mu        sync.Mutex
 	processed map[int32]map[int64]time.Time // first time, by offset
 	commits   map[int32][]time.Time         // when a commit was acknowledged
-	floor     map[int32]int64               // what a read of the committed offset must not be below
+	atLeast   map[int32]int64               // what a read of the committed offset must not be below
 	repeats   int
 	reads     int
 	changed   chan struct{}
@@ -45,7 +45,7 @@ func startGroup(t *testing.T, c *harness.Cluster, topic, group string, partition
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	g := &consumers{t: t, c: c, topic: topic, group: group, partitions: partitions, cancel: cancel,
-		processed: make(map[int32]map[int64]time.Time), floor: make(map[int32]int64), commits: make(map[int32][]time.Time), changed: make(chan struct{})}
+		processed: make(map[int32]map[int64]time.Time), atLeast: make(map[int32]int64), commits: make(map[int32][]time.Time), changed: make(chan struct{})}
 	for n := range groupMembers {
 		cl, err := kgo.NewClient(append(harness.ClientOpts(c.Bootstrap()),
 			kgo.ClientID(fmt.Sprint("member-", n)), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
@@ -142,7 +142,7 @@ func (g *consumers) noteCommitted(records []*kgo.Record) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, r := range records {
-		g.floor[r.Partition] = max(g.floor[r.Partition], r.Offset+1)
+		g.atLeast[r.Partition] = max(g.atLeast[r.Partition], r.Offset+1)
 		if n := len(g.commits[r.Partition]); n == 0 || g.commits[r.Partition][n-1] != now {
 			g.commits[r.Partition] = append(g.commits[r.Partition], now)
 		}
@@ -162,9 +162,9 @@ func (g *consumers) observe(ctx context.Context) {
 			return
 		}
 		g.mu.Lock()
-		floor := make(map[int32]int64, len(g.floor))
-		for p, o := range g.floor {
-			floor[p] = o
+		atLeast := make(map[int32]int64, len(g.atLeast))
+		for p, o := range g.atLeast {
+			atLeast[p] = o
 		}
 		g.mu.Unlock()
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -172,7 +172,7 @@ func (g *consumers) observe(ctx context.Context) {
 		if err == nil {
 			var got map[int32]int64
 			if got, err = harness.CommittedOffsets(ctx, g.c.Node(node).KafkaAddr(), g.group, g.topic, g.partitions); err == nil {
-				g.check(node, got, floor)
+				g.check(node, got, atLeast)
 			}
 		}
 		cancel()
@@ -180,18 +180,18 @@ func (g *consumers) observe(ctx context.Context) {
 }
 
 // check holds what was read to what had been committed, or read, before.
-func (g *consumers) check(node int, got, floor map[int32]int64) {
+func (g *consumers) check(node int, got, atLeast map[int32]int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reads++
-	for p, least := range floor {
+	for p, least := range atLeast {
 		if got[p] < least {
 			g.t.Errorf("node %d says that partition %d is committed up to %d; it was %d before", node, p, got[p], least)
 		}
 	}
 	for p, o := range got {
 		if o > 0 {
-			g.floor[p] = max(g.floor[p], o)
+			g.atLeast[p] = max(g.atLeast[p], o)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (b *bench) catchUp(s *side, row report.Row) {
 		b.must(harness.WaitUntil(ctx, moment, func(ctx context.Context) error {
 			acked := p.acked.Load()
 			pause(ctx, moment)
-			held, err := l.heldBy(ctx, away.ID)
+			held, err := l.recordsOn(ctx, away.ID)
 			if err == nil && held < acked {
 				err = fmt.Errorf("the broker of the node that was away holds %d of %d records", held, acked)
 			}

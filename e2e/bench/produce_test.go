@@ -134,7 +134,7 @@ func (b *bench) perfTest(s *side, row report.Row) (sample report.Sample) {
 		var before int64
 		if err := harness.WaitUntil(running, 200*time.Millisecond, func(ctx context.Context) (err error) {
 			from = time.Now()
-			if before, err = l.heldAnywhere(ctx); err == nil && (before < half || before == 2*half) {
+			if before, err = l.recordsAnywhere(ctx); err == nil && (before < half || before == 2*half) {
 				err = fmt.Errorf("%d of %d records are written", before, 2*half)
 			}
 			return err

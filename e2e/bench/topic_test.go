@@ -92,13 +92,13 @@ func (l *topicLog) endsAt(ctx context.Context, id int) ([]int64, error) {
 	return ends, nil
 }
 
-func (l *topicLog) heldBy(ctx context.Context, id int) (int64, error) {
+func (l *topicLog) recordsOn(ctx context.Context, id int) (int64, error) {
 	ends, err := l.endsAt(ctx, id)
 	return total(ends), err
 }
 
-// heldAnywhere counts the records that some broker serves.
-func (l *topicLog) heldAnywhere(ctx context.Context) (int64, error) {
+// recordsAnywhere counts the records that some broker serves.
+func (l *topicLog) recordsAnywhere(ctx context.Context) (int64, error) {
 	furthest := make([]int64, l.partitions)
 	for i := range l.conns {
 		ends, err := l.endsAt(ctx, i+1)
@@ -124,7 +124,7 @@ func total(counts []int64) (sum int64) {
 func (l *topicLog) held(ctx context.Context) (int64, error) {
 	var each []int64
 	for i := range l.conns {
-		n, err := l.heldBy(ctx, i+1)
+		n, err := l.recordsOn(ctx, i+1)
 		if err != nil {
 			return 0, err
 		}

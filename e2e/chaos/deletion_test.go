@@ -180,14 +180,14 @@ func shortLives(step int) (key string, tombstone bool) {
 	return fmt.Sprint("key-", n), tombstone
 }
 
-// heldKeys are some keys that are written first, and deleted when they are released.
-type heldKeys struct {
+// pendingKeys are some keys that are written first, and deleted when they are released.
+type pendingKeys struct {
 	written, released, deleted atomic.Bool
 	from                       int // the step of the first tombstone
 }
 
 // keys is shortLives around them.
-func (h *heldKeys) keys(step int) (key string, tombstone bool) {
+func (h *pendingKeys) keys(step int) (key string, tombstone bool) {
 	const count = 3
 	if step <= count {
 		return fmt.Sprint("held-", step), false

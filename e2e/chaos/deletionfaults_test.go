@@ -138,7 +138,7 @@ func (x *chaos) stopAcrossChange(n *harness.Node) (undo func(), landed func() bo
 type loss struct {
 	node     *harness.Node
 	backup   string         // its directory
-	held     heldKeys       // until the backup has them
+	held     pendingKeys    // until the backup has them
 	commits  map[int]uint64 // by Raft group: an index after their tombstones
 	passed   bool           // the node's checkpoints are beyond those: it replays none of them
 	outdated bool           // the broker was wiped since, and has made its topics again

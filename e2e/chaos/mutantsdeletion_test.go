@@ -43,7 +43,7 @@ var brokersDelete = mutantCase{name: "brokers-delete", seed: eagerEmbedded, sett
 var continueCopy = mutantCase{name: "continue-copy", quarantine: true, seed: eagerEmbedded, settings: func(n *harness.Node) []string {
 	return []string{"recovery.rebuild=auto", "raft.snapshot_bytes=64KiB", "raft.log_retain_bytes=1", "broker.log_dirs=" + n.Broker.DataDir(), "log.level=debug"}
 }, prepare: func(m *mutantRun) {
-	held := new(heldKeys)
+	held := new(pendingKeys)
 	topic := &agingTopic{name: "aging", first: check.Settings{Compact: true, Tombstones: time.Second}, keys: held.keys}
 	m.age(topic)
 	leader := m.leader()

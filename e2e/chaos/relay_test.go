@@ -23,7 +23,7 @@ import (
 type relay struct {
 	mu     sync.Mutex
 	order  *delay // for the next request of its API
-	held   []heldRequest
+	held   []delayedRequest
 	closed bool
 }
 
@@ -35,7 +35,7 @@ type delay struct {
 	taken  chan struct{}
 }
 
-type heldRequest struct {
+type delayedRequest struct {
 	api   kmsg.Key
 	frame []byte
 	link  *relayed
@@ -183,7 +183,7 @@ func (r *relay) take(link *relayed, frame []byte) *delay {
 	if d == nil || r.closed || kmsg.Key(binary.BigEndian.Uint16(frame)) != d.api {
 		return nil
 	}
-	r.order, r.held = nil, append(r.held, heldRequest{d.api, frame, link})
+	r.order, r.held = nil, append(r.held, delayedRequest{d.api, frame, link})
 	link.awaited <- binary.BigEndian.Uint32(frame[4:])
 	close(d.taken)
 	return d

@@ -55,11 +55,11 @@ const (
 
 type op struct {
 	ref
-	tp     tp
-	state  outcome
-	sends  int
-	offset int64
-	floor  int64 // highest offset that the partition had acknowledged before the first send, -1 if none
+	tp      tp
+	state   outcome
+	sends   int
+	offset  int64
+	atLeast int64 // highest offset that the partition had acknowledged before the first send, -1 if none
 
 	sent, ackedAt time.Duration
 	key           string
@@ -243,7 +243,7 @@ func (c *Checker) send(k tp, e Event) {
 	}
 	o := p.ops[e.Seq]
 	if o == nil {
-		o = &op{ref: ref{e.Producer, e.Seq}, tp: k, floor: c.part(k).maxAcked, sent: e.At, key: e.Key, tombstone: e.Tombstone, bytes: e.Bytes}
+		o = &op{ref: ref{e.Producer, e.Seq}, tp: k, atLeast: c.part(k).maxAcked, sent: e.At, key: e.Key, tombstone: e.Tombstone, bytes: e.Bytes}
 		p.ops[e.Seq] = o
 		if a := c.aging(k); a != nil {
 			a.sent(o)
@@ -268,8 +268,8 @@ func (c *Checker) outcome(k tp, e Event) {
 		}
 	default:
 		o.state, o.ackedAt = acked, e.At
-		if e.Offset <= o.floor {
-			c.r.add("real-time", "%s record %d got offset %d of %s/%d, when %d had been acknowledged before it was sent", e.Producer, e.Seq, e.Offset, k.topic, k.partition, o.floor)
+		if e.Offset <= o.atLeast {
+			c.r.add("real-time", "%s record %d got offset %d of %s/%d, when %d had been acknowledged before it was sent", e.Producer, e.Seq, e.Offset, k.topic, k.partition, o.atLeast)
 		}
 		p := c.part(k)
 		p.maxAcked = max(p.maxAcked, e.Offset)

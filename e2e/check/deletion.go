@@ -14,7 +14,7 @@ type aging struct {
 	unplaced int64 // records that were sent, not refused, and never seen
 	deleteTo int64 // the highest offset in a DeleteRecords
 	told     int64 // the highest log start that anybody was told
-	floor    int64 // the highest that a leader told, or that DeleteRecords acknowledged
+	atLeast  int64 // the highest that a leader told, or that DeleteRecords acknowledged
 	due      int64 // what the log start must reach in the end
 	readers  map[string]*scanner
 	orphans  map[copyOf]map[int64]bool // values without their tombstone, in the last scan
@@ -23,8 +23,8 @@ type aging struct {
 
 // scanner is a reader of one partition. It talks to one process.
 type scanner struct {
-	floor int64 // the partition's, when the reader last began to ask
-	told  int64 // the highest log start that it was told
+	atLeast int64 // the partition's, when the reader last began to ask
+	told    int64 // the highest log start that it was told
 }
 
 // aging returns nil for a topic without settings, which keeps everything.
@@ -56,7 +56,7 @@ func (c *Checker) deletionRow(k tp, e Event) {
 	}
 	switch e.Kind {
 	case Look:
-		a.reader(e.By).floor = a.floor
+		a.reader(e.By).atLeast = a.atLeast
 	case Start:
 		c.start(k, a, e)
 	case Seen:
@@ -67,7 +67,7 @@ func (c *Checker) deletionRow(k tp, e Event) {
 		a.deleteTo = max(a.deleteTo, e.Offset)
 	case Deleted:
 		c.goneBelow(k, a, e)
-		a.floor = max(a.floor, e.Offset)
+		a.atLeast = max(a.atLeast, e.Offset)
 	case Due:
 		c.noteDue(k, a, e.At)
 	}
@@ -121,7 +121,7 @@ func (c *Checker) refusedStands(o *op, offset int64) {
 func (a *aging) bound(e Event) int64 {
 	s := a.reader(e.By)
 	if e.Current {
-		return max(s.told, s.floor)
+		return max(s.told, s.atLeast)
 	}
 	return s.told
 }
@@ -133,7 +133,7 @@ func (c *Checker) start(k tp, a *aging, e Event) {
 	s := a.reader(e.By)
 	s.told = max(s.told, e.Offset)
 	if e.Leading {
-		a.floor = max(a.floor, e.Offset)
+		a.atLeast = max(a.atLeast, e.Offset)
 	}
 	c.goneBelow(k, a, e)
 }
@@ -225,16 +225,16 @@ func (c *Checker) noteDue(k tp, a *aging, now time.Duration) {
 
 // Starts returns the log start that every current answer must have from now on, and the one
 // that the partition must reach after its Due row.
-func (c *Checker) Starts(topic string, partition int32) (floor, due int64) {
+func (c *Checker) Starts(topic string, partition int32) (atLeast, due int64) {
 	if a := c.aging(tp{topic, partition}); a != nil {
-		return a.floor, a.due
+		return a.atLeast, a.due
 	}
 	return 0, 0
 }
 
 func (c *Checker) finishAging(k tp, a *aging) {
-	if a.floor < a.due {
-		c.r.add("overdue", "%s/%d starts at %d in the end, and its retention ends at %d", k.topic, k.partition, a.floor, a.due)
+	if a.atLeast < a.due {
+		c.r.add("overdue", "%s/%d starts at %d in the end, and its retention ends at %d", k.topic, k.partition, a.atLeast, a.due)
 	}
 	if len(a.finals) == 0 {
 		c.r.doubt("%s/%d was not read in the end", k.topic, k.partition)

@@ -26,14 +26,14 @@ func (c *Checker) finishPart(k tp, p *part) {
 		if h.end < 0 {
 			c.r.doubt("%s/%d was not read to its end from %s", k.topic, k.partition, nodeName(n))
 		}
-		c.finishHeld(k, n, h)
+		c.finishReplica(k, n, h)
 		if n != nodes[0] {
 			c.compare(k, nodes[0], p.held[nodes[0]], n, h)
 		}
 	}
 }
 
-func (c *Checker) finishHeld(k tp, node int, h *held) {
+func (c *Checker) finishReplica(k tp, node int, h *held) {
 	count := make(map[ref]int)
 	lastSeq := make(map[string]int)
 	for i, off := range h.offsets {

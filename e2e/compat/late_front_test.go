@@ -28,11 +28,11 @@ type lateFront struct {
 	wg  sync.WaitGroup
 
 	mu    sync.Mutex
-	held  map[string]*heldCommit // by transactional id
+	held  map[string]*delayedCommit // by transactional id
 	tries map[string][]lateTry
 }
 
-type heldCommit struct {
+type delayedCommit struct {
 	conn     *lateConn
 	frame    []byte
 	repeated bool // the client's repetition has succeeded
@@ -57,7 +57,7 @@ type lateConn struct {
 type keptRequest struct{}
 
 func newLateFront(t *testing.T) *lateFront {
-	f := &lateFront{ctx: t.Context(), held: map[string]*heldCommit{}, tries: map[string][]lateTry{}}
+	f := &lateFront{ctx: t.Context(), held: map[string]*delayedCommit{}, tries: map[string][]lateTry{}}
 	t.Cleanup(f.wg.Wait) // the context has ended by then
 	return f
 }
@@ -126,7 +126,7 @@ func (f *lateFront) hold(c *lateConn, req kmsg.Request, frame []byte) bool {
 	if !ok || !end.Commit || f.held[end.TransactionalID] != nil {
 		return false
 	}
-	f.held[end.TransactionalID] = &heldCommit{conn: c, frame: frame}
+	f.held[end.TransactionalID] = &delayedCommit{conn: c, frame: frame}
 	return true
 }
 
@@ -156,7 +156,7 @@ func (f *lateFront) responses(c *lateConn) {
 
 // due follows the responses, and returns the kept commit at the first acknowledged record
 // after its repetition.
-func (f *lateFront) due(asked any, frame []byte) (string, *heldCommit) {
+func (f *lateFront) due(asked any, frame []byte) (string, *delayedCommit) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch req := asked.(type) {
@@ -178,7 +178,7 @@ func (f *lateFront) due(asked any, frame []byte) (string, *heldCommit) {
 	return "", nil
 }
 
-func (h *heldCommit) deliver(ctx context.Context, id string) (try lateTry) {
+func (h *delayedCommit) deliver(ctx context.Context, id string) (try lateTry) {
 	defer h.conn.node.Close()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

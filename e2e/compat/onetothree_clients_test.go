@@ -26,14 +26,14 @@ type ordinaryEvent struct {
 // ordinary is an application that runs through the move. It belongs to the test's goroutine.
 type ordinary struct {
 	*runningApp
-	roles  []string
-	parsed int                        // lines
-	events map[string][]ordinaryEvent // by role
-	floors []committedFloor
+	roles       []string
+	parsed      int                        // lines
+	events      map[string][]ordinaryEvent // by role
+	commitsSeen []commitSeen
 }
 
-// committedFloor is what a consumer group had committed at some time.
-type committedFloor struct {
+// commitSeen is what a consumer group had committed at some time.
+type commitSeen struct {
 	at      time.Time
 	offsets map[int32]int64
 }
@@ -133,7 +133,7 @@ func (o *ordinary) commitsPast(ctx context.Context, seeds []string, then time.Ti
 			return fmt.Errorf("%s has committed %v, and had read %v", o.name, committed, read)
 		}
 	}
-	o.floors = append(o.floors, committedFloor{time.Now(), committed})
+	o.commitsSeen = append(o.commitsSeen, commitSeen{time.Now(), committed})
 	return nil
 }
 
@@ -180,7 +180,7 @@ func (o *ordinary) judgeConsumer(read []ordinaryEvent, log *orderLog) (summary s
 		case began && e.offset < want:
 			again++
 		}
-		for _, f := range o.floors {
+		for _, f := range o.commitsSeen {
 			if e.at.After(f.at) && e.offset < f.offsets[e.partition] {
 				return "", fmt.Errorf("at %s it went back to %d/%d, below its commit of %d", e.at.Format(time.TimeOnly), e.partition, e.offset, f.offsets[e.partition])
 			}

@@ -44,8 +44,8 @@ func (h *History) Check(dumps map[int]Dump, partitions int32) Findings {
 	for producer, ops := range h.Ops {
 		for counter, o := range ops {
 			sentAt[Payload(producer, counter, o.Partition)] = o.Partition
-			if o.State == OpAcked && o.offset <= o.floor {
-				f.add("real-time", "%s record %d got offset %d/%d, when %d had been acknowledged before", producer, counter, o.Partition, o.offset, o.floor)
+			if o.State == OpAcked && o.offset <= o.atLeast {
+				f.add("real-time", "%s record %d got offset %d/%d, when %d had been acknowledged before", producer, counter, o.Partition, o.offset, o.atLeast)
 			}
 		}
 	}

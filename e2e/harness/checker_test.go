@@ -57,7 +57,7 @@ func TestCheckerFindsPlantedFaults(t *testing.T) {
 			return d
 		}},
 		"an offset below one acknowledged before": {"real-time", func(h *History, d Dump) Dump {
-			h.Ops["p1"][3].floor = 3
+			h.Ops["p1"][3].atLeast = 3
 			return d
 		}},
 		"the consumer saw a record twice": {"consumer", func(h *History, d Dump) Dump {

@@ -24,7 +24,7 @@ type Op struct {
 	Sent      time.Time
 	State     OpState
 	offset    int64     // valid when acked
-	floor     int64     // highest offset of the partition acked before this was sent, or -1
+	atLeast   int64     // highest offset of the partition acked before this was sent, or -1
 	acked     time.Time // when the acknowledgement arrived
 }
 
@@ -56,11 +56,11 @@ const Padding = "...............................................................
 func (h *History) Sent(producer string, partition int32) (counter int) {
 	h.Mu.Lock()
 	defer h.Mu.Unlock()
-	floor, ok := h.maxAcked[partition]
+	atLeast, ok := h.maxAcked[partition]
 	if !ok {
-		floor = -1
+		atLeast = -1
 	}
-	h.Ops[producer] = append(h.Ops[producer], Op{Partition: partition, Sent: time.Now(), floor: floor})
+	h.Ops[producer] = append(h.Ops[producer], Op{Partition: partition, Sent: time.Now(), atLeast: atLeast})
 	return len(h.Ops[producer]) - 1
 }
 

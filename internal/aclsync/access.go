@@ -103,7 +103,7 @@ type Enforcer struct {
 	confirmed             watch.Value[*confirmation] // the newest; nil before the first
 	aclsLease, usersLease lease
 
-	surveyed atomic.Pointer[survey]
+	compared atomic.Pointer[comparison]
 	peers    watch.Value[map[int32]*Holdings]
 	lacking  atomic.Pointer[findings]
 
@@ -185,7 +185,7 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	if err := a.cfg.Broker.WaitUp(ctx); err != nil {
 		return err
 	}
-	s := &survey{run: a.cfg.BrokerChanged()}
+	s := &comparison{run: a.cfg.BrokerChanged()}
 	var want *fsm.Access
 	a.cfg.Catalog.Read(func(g *fsm.Group) { want = g.Catalog.Access.Clone() })
 	err := a.enforceUsers(ctx, want, s)
@@ -200,7 +200,7 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	}
 	// None of the three depends on another that cannot be set.
 	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
-	a.surveyed.Store(s)
+	a.compared.Store(s)
 	if err == nil {
 		a.applied.Set(want.Revision)
 	}

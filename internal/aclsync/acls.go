@@ -59,7 +59,7 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 }
 
 // enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
-func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey) error {
+func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *survey)
 
 // changeACLs creates ACLs before it deletes any, in the order of the log: if one right replaces
 // another, the client always has one. It returns the broker's ACLs afterwards.
-func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *survey) ([]kafkawire.ACL, error) {
+func (a *Enforcer) changeACLs(ctx context.Context, want *fsm.Access, acls []kafkawire.ACL, s *comparison) ([]kafkawire.ACL, error) {
 	has := make(map[kafkawire.ACL]bool, len(acls))
 	for _, acl := range acls {
 		has[acl] = true

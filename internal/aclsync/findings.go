@@ -23,18 +23,18 @@ func (f *findings) warn(format string, args ...any) {
 	f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
 }
 
-// survey is what one comparison of the broker with the catalog has found.
-type survey struct {
+// comparison is the result of comparing the broker with the catalog once.
+type comparison struct {
 	Holdings
 	findings
 	run <-chan struct{} // closed when the broker goes down: it may come back from a backup
 }
 
-func (s *survey) current() bool { return s != nil && !watch.Closed(s.run) }
+func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }
 
 // Findings returns what the operator must mend, and should.
 func (a *Enforcer) Findings() (problems, warnings []string) {
-	s := a.surveyed.Load()
+	s := a.compared.Load()
 	if !s.current() {
 		return nil, nil
 	}

@@ -75,7 +75,7 @@ func lacks(own, theirs []string) string {
 // HandleCall tells another node this node's Holdings, or nothing if it names their digest.
 func (a *Enforcer) HandleCall(known []byte) ([]byte, error) {
 	h := Holdings{User: a.cfg.User, Keys: a.cfg.Keys.ids()}
-	if s := a.surveyed.Load(); s.current() {
+	if s := a.compared.Load(); s.current() {
 		h.Users, h.ACLs, h.Quotas = s.Users, s.ACLs, s.Quotas
 	}
 	raw, err := json.Marshal(h)
@@ -128,7 +128,7 @@ func (a *Enforcer) compareWithPeers(ctx context.Context) {
 }
 
 func (a *Enforcer) findLacking(peers map[int32]*Holdings) *findings {
-	f, own := new(findings), a.surveyed.Load()
+	f, own := new(findings), a.compared.Load()
 	if !own.current() {
 		return f
 	}

@@ -18,7 +18,7 @@ import (
 func (a *Enforcer) Quotas() *quota.Table { return a.quotas.Load() }
 
 // enforceQuotas gives the broker the catalog's quotas, and publishes all that it has then.
-func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *survey) error {
+func (a *Enforcer) enforceQuotas(ctx context.Context, want *fsm.Access, s *comparison) error {
 	has, err := a.cfg.Broker.Quotas(ctx)
 	switch {
 	case err != nil && len(want.Quotas) == 0: // the broker may have none at all

@@ -21,7 +21,7 @@ type written struct {
 }
 
 // enforceUsers gives the broker the catalog's users, and removes the deleted ones.
-func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *survey) error {
+func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.Users) == 0 && !a.cfg.Authenticates {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (a *Enforcer) enforceUsers(ctx context.Context, want *fsm.Access, s *survey
 	return err
 }
 
-func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *survey) error {
+func (a *Enforcer) changeUsers(ctx context.Context, want *fsm.Access, users []kafkawire.User, s *comparison) error {
 	if a.written.run != s.run {
 		a.written = written{s.run, make(map[kafkawire.User]uint64)}
 	}

@@ -73,11 +73,11 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
-	return c.report(c.brokers.held(ctx, "")), nil
+	return c.report(c.brokers.byNode(ctx, "")), nil
 }
 
-func (c *Adopter) report(held map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
-	out := &ForeignReport{Topics: CompareForeign(held), Silent: silent}
+func (c *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
+	out := &ForeignReport{Topics: CompareForeign(byNode), Silent: silent}
 	for i := range out.Topics {
 		if f := &out.Topics[i]; monitor.TopicNamed(c.node, f.Name) != nil {
 			f.State = CopyAside
@@ -90,10 +90,10 @@ func (c *Adopter) report(held map[int32][]foreigntopics.ForeignTopic, silent map
 
 // CompareForeign groups the foreign topics of all brokers by name, and compares the copies. The
 // key of held is the node.
-func CompareForeign(held map[int32][]foreigntopics.ForeignTopic) []ForeignTopic {
+func CompareForeign(byNode map[int32][]foreigntopics.ForeignTopic) []ForeignTopic {
 	copies := make(map[string][]ForeignCopy)
-	for _, id := range slices.Sorted(maps.Keys(held)) {
-		for _, t := range held[id] {
+	for _, id := range slices.Sorted(maps.Keys(byNode)) {
+		for _, t := range byNode[id] {
 			copies[t.Name] = append(copies[t.Name], copyOf(id, t))
 		}
 	}

@@ -52,9 +52,9 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 		return nil, ErrNothingForeign
 	}
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
-	held, silent := c.brokers.held(ask, o.Topic)
+	byNode, silent := c.brokers.byNode(ask, o.Topic)
 	cancel()
-	p := &adoptPlan{order: o, copies: worthAdopting(held), silent: silent, served: c.served()}
+	p := &adoptPlan{order: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
 	if err := p.choose(); err != nil {
 		return nil, err
 	}
@@ -109,9 +109,9 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 
 // worthAdopting returns the copies with records, by node. If there is none, it returns the empty ones:
 // partitions and settings are data, too.
-func worthAdopting(held map[int32][]foreigntopics.ForeignTopic) map[int32]foreigntopics.ForeignTopic {
+func worthAdopting(byNode map[int32][]foreigntopics.ForeignTopic) map[int32]foreigntopics.ForeignTopic {
 	written, empty := make(map[int32]foreigntopics.ForeignTopic), make(map[int32]foreigntopics.ForeignTopic)
-	for id, ts := range held {
+	for id, ts := range byNode {
 		if len(ts) > 0 && ts[0].Empty() {
 			empty[id] = ts[0]
 		} else if len(ts) > 0 {

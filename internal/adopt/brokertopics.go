@@ -100,9 +100,9 @@ func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([
 	return []foreigntopics.ForeignTopic{*t}, nil
 }
 
-// held asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
+// byNode asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
-func (c *BrokerTopics) held(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
+func (c *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
 	return askBrokers(ctx, c, transport.MethodForeignTopics, surveyQuery{Name: name}, c.localForeignTopics)
 }
 
@@ -149,10 +149,10 @@ func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreignt
 
 // CheckName refuses a name under which a broker holds a topic, or may hold one.
 func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaError {
-	held, silent := c.held(ctx, name)
+	byNode, silent := c.byNode(ctx, name)
 	var nodes []string
-	for _, id := range slices.Sorted(maps.Keys(held)) {
-		if len(held[id]) > 0 && c.inTheWay(&held[id][0]) {
+	for _, id := range slices.Sorted(maps.Keys(byNode)) {
+		if len(byNode[id]) > 0 && c.inTheWay(&byNode[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}
 	}
@@ -176,8 +176,8 @@ func (c *BrokerTopics) Obstacle(ctx context.Context, spec proxy.TopicSpec) *prox
 			continue
 		}
 		msg := fmt.Sprintf("the broker of node %d refuses the topic: %s", id, o.Message)
-		if o.Held != "" {
-			msg = fmt.Sprintf("the broker of node %d holds a topic %q from before lockstep, and Kafka treats the two names as colliding: choose another name, or delete %q on that broker", id, o.Held, o.Held)
+		if o.CollidesWith != "" {
+			msg = fmt.Sprintf("the broker of node %d holds a topic %q from before lockstep, and Kafka treats the two names as colliding: choose another name, or delete %q on that broker", id, o.CollidesWith, o.CollidesWith)
 		}
 		return &proxy.KafkaError{Code: o.Code, Message: msg}
 	}

@@ -39,9 +39,9 @@ func (c *Adopter) refuseDeleted(ctx context.Context, o AdoptOrder) error {
 
 // deletedWarnings says what deleted topics have left behind.
 func (c *Adopter) deletedWarnings() (warnings []string) {
-	if held := c.deleted.Get(); len(held) > 0 {
+	if names := c.deleted.Get(); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("brokers hold %d topics that may have been deleted, such as %s: `lockstep adopt` lists them; "+
-			"delete each directly on its broker, or bring it back with `lockstep adopt NAME`", len(held), held[0]))
+			"delete each directly on its broker, or bring it back with `lockstep adopt NAME`", len(names), names[0]))
 	}
 	var names int
 	c.node.Catalog().Read(func(g *fsm.Group) { names = g.Catalog.DeletedNames() })

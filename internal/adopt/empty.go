@@ -33,9 +33,9 @@ func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error
 		return false, nil
 	}
 	ask, cancel := context.WithTimeout(ctx, emptyTimeout)
-	held, _ := c.held(ask, name)
+	byNode, _ := c.byNode(ask, name)
 	cancel()
-	copies := worthAdopting(held)
+	copies := worthAdopting(byNode)
 	// Without an id, the question itself may have created it.
 	maps.DeleteFunc(copies, func(_ int32, t foreigntopics.ForeignTopic) bool { return !t.Empty() || t.CopyID == "" })
 	if len(copies) == 0 {

@@ -19,7 +19,7 @@ func TestCreateTopicAsksTheBrokers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
-		held[2].Refuse("orders_eu", &foreigntopics.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", Held: "orders.eu"})
+		held[2].Refuse("orders_eu", &foreigntopics.Obstacle{Code: kerr.InvalidTopicException.Code, Message: "collides", CollidesWith: "orders.eu"})
 		err := r.Members[1].Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "orders_eu", Partitions: 3})
 		var ke *proxy.KafkaError
 		if !errors.As(err, &ke) || ke.Code != kerr.InvalidTopicException.Code || !strings.Contains(ke.Message, `node 2 holds a topic "orders.eu"`) {

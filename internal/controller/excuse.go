@@ -87,9 +87,9 @@ func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement
 // excuses is what the catalog's leader remembers between two looks. It belongs to reconcileLoop's
 // goroutine.
 type excuses struct {
-	heldBy    int32 // the node that producers wait for, 0: none
-	heldSince time.Time
-	logged    string // why it cannot be excused
+	waitedFor    int32 // the node that producers wait for, 0: none
+	waitingSince time.Time
+	logged       string // why it cannot be excused
 
 	applied   []uint64 // by group: what its leader had applied at appliedAt
 	appliedAt time.Time
@@ -149,13 +149,13 @@ func hasEverything(n *fsm.CatalogNode, a *monitor.Announcement, applied []uint64
 
 func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 	id := holdsProducers(len(c.node.Groups()), c.view.Known())
-	if id != e.heldBy {
-		e.heldBy, e.heldSince, e.logged = id, time.Now(), ""
+	if id != e.waitedFor {
+		e.waitedFor, e.waitingSince, e.logged = id, time.Now(), ""
 	}
-	if id == 0 || time.Since(e.heldSince) < excuseAfter {
+	if id == 0 || time.Since(e.waitingSince) < excuseAfter {
 		return
 	}
-	e.heldSince = time.Now()
+	e.waitingSince = time.Now()
 	if _, err := c.Excuse(ctx, id); err == nil {
 		c.log.Warn("excused a node, because the raft log is at its limit: new records have one copy until that node's broker has everything again",
 			"node", id, "raft.excuse_at_limit", true, "next", "bring back that node and its broker")

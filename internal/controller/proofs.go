@@ -20,11 +20,11 @@ import (
 // othersComplete returns nil as soon as the other nodes have verified enough of their copies, up to
 // the present log end offsets. tally says what is enough.
 func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bool) error {
-	held, err := c.heldPartitions(d.Topic)
+	local, err := c.localPartitions(d.Topic)
 	if err != nil {
 		return err
 	}
-	t := newTally(held, d, c.applier.Dispensable(ctx, d.Topic), force)
+	t := newTally(local, d, c.applier.Dispensable(ctx, d.Topic), force)
 	c.askProofs(ctx, d.Topic, t)
 	why, stuck := t.result()
 	if stuck {
@@ -38,8 +38,8 @@ func (c *rebuilder) othersComplete(ctx context.Context, d apply.Damage, force bo
 // askProofs asks each node about the partitions that it shares with this one. It does not wait for
 // a node that is not needed: one whose broker is down never answers.
 func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
-	shared := make(map[int32][]heldPartition)
-	for _, p := range t.held {
+	shared := make(map[int32][]localPartition)
+	for _, p := range t.local {
 		for _, id := range p.others {
 			shared[id] = append(shared[id], p)
 		}
@@ -64,7 +64,7 @@ func (c *rebuilder) askProofs(ctx context.Context, topic uint64, t *tally) {
 
 // askProof asks a node until each of its copies is verified up to the given log end, or has a reason
 // that stays.
-func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []heldPartition) map[int32]peerCopy {
+func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partitions []localPartition) map[int32]peerCopy {
 	copies := make(map[int32]peerCopy)
 	for try := 0; ; try++ {
 		proofs, err := c.callProofs(ctx, id, topic)
@@ -101,7 +101,7 @@ func (c *rebuilder) callProofs(ctx context.Context, id int32, topic uint64) (map
 }
 
 // judgeProof compares what a node has verified with the committed log end.
-func judgeProof(proofs map[int32]repair.PartitionProof, want heldPartition) peerCopy {
+func judgeProof(proofs map[int32]repair.PartitionProof, want localPartition) peerCopy {
 	p, has := proofs[want.number]
 	switch {
 	case !has:
@@ -120,23 +120,23 @@ func judgeProof(proofs map[int32]repair.PartitionProof, want heldPartition) peer
 	return out
 }
 
-// heldPartition is a partition whose group this node holds.
-type heldPartition struct {
+// localPartition is a partition whose group this node holds.
+type localPartition struct {
 	number int32
 	end    int64   // its log end offset in this node's state machine
 	others []int32 // the other voters of its group that have a broker
 }
 
-// heldPartitions returns what this node holds of a topic. It reads the catalog, because the view
+// localPartitions returns what this node holds of a topic. It reads the catalog, because the view
 // may not have the topic yet.
-func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
+func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 	var groups []uint32
 	c.node.Catalog().Read(func(g *fsm.Group) {
 		if t := g.Catalog.Topics[topic]; t != nil && t.State != fsm.TopicDeleting {
 			groups = t.Groups[:t.Opened]
 		}
 	})
-	var held []heldPartition
+	var local []localPartition
 	for n, group := range groups {
 		g := c.node.Group(group)
 		if g == nil {
@@ -145,18 +145,18 @@ func (c *rebuilder) heldPartitions(topic uint64) ([]heldPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := heldPartition{number: int32(n), others: monitor.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
+		h := localPartition{number: int32(n), others: monitor.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.end = p.NextOffset
 			}
 		})
-		held = append(held, h)
+		local = append(local, h)
 	}
-	if len(held) == 0 {
+	if len(local) == 0 {
 		return nil, errors.New("the catalog has no partition of the topic on this node")
 	}
-	return held, nil
+	return local, nil
 }
 
 // handleVerified answers transport.MethodVerified.

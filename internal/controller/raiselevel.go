@@ -36,7 +36,7 @@ func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
 	announced := c.view.Announcements()
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
 	// Below this level there are no consumer groups, so it does not wait for ever.
-	early := max(now, level) < fsm.CoordinatorLevel && w.heldLong(monitor.MajorityCoordinates(c.node, announced))
+	early := max(now, level) < fsm.CoordinatorLevel && w.lasted(monitor.MajorityCoordinates(c.node, announced))
 	if early {
 		level = fsm.CoordinatorLevel
 	}
@@ -73,8 +73,8 @@ func (w *levelRaise) logWaiting(c *Controller, why string) {
 	}
 }
 
-// heldLong notes whether the majority is there, and says whether it has been for coordinateAfter.
-func (w *levelRaise) heldLong(holds bool) bool {
+// lasted notes whether the majority is there, and says whether it has been for coordinateAfter.
+func (w *levelRaise) lasted(holds bool) bool {
 	if !holds {
 		w.majoritySince = time.Time{}
 	} else if w.majoritySince.IsZero() {

@@ -158,7 +158,7 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		damaged := c.heldDamage(c.applier.Damaged())
+		damaged := c.localDamage(c.applier.Damaged())
 		if stop != nil && !slices.ContainsFunc(damaged, func(d apply.Damage) bool { return d.Topic == trying }) {
 			stop() // its lock is released next
 		}
@@ -183,7 +183,7 @@ func (c *rebuilder) rebuildLoop(ctx context.Context) {
 func (c *rebuilder) refillLoop(ctx context.Context) {
 	for watch.Pause(ctx, refillEvery) {
 		c.endLosses(ctx)
-		for _, d := range c.heldDamage(c.applier.Damaged()) {
+		for _, d := range c.localDamage(c.applier.Damaged()) {
 			if err := c.applier.ReleaseEmpty(ctx, d.Topic); err != nil {
 				c.log.Debug("cannot tell whether a quarantined replica is empty", "topic", d.Name, "reason", err)
 			}
@@ -197,9 +197,9 @@ func (c *rebuilder) holds(topic uint64, partition int32) bool {
 	return g == nil || !c.view.Away(g)
 }
 
-// heldDamage drops the topics of which this node holds no damaged partition. Its broker keeps
+// localDamage drops the topics of which this node holds no damaged partition. Its broker keeps
 // what it has of them.
-func (c *rebuilder) heldDamage(all []apply.Damage) []apply.Damage {
+func (c *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
 	if len(monitor.Placements(c.node)) == 0 {
 		return all
 	}

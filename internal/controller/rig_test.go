@@ -171,7 +171,7 @@ func refusedBatchWith(t *testing.T, r *clustertest.Rig, code int16, say map[int3
 	group = r.Members[1].Cluster.GroupOf(topic.ID, 0).ID
 	lead := r.LeaderOf(group)
 	for _, m := range r.Members {
-		m.Applier.Edit(func() { m.Applier.Held = true })
+		m.Applier.Edit(func() { m.Applier.Stalled = true })
 	}
 	lead.Node.Group(group).Propose(fsm.AppendCommand(tp, clustertest.Batch(-1, -1, "poison")), func(r fsm.Result, err error) {
 		if err != nil || r.Verdict != fsm.Appended {

@@ -49,8 +49,8 @@ func TestTransferTargetByLag(t *testing.T) {
 			return report{LagReport: monitor.LagReport{LagSeconds: now}, Pace: monitor.PaceReport{Peak: peak, Slow: slow}}
 		}
 		slowBy := func(s float64) report { return lags(s, s, true) }
-		resting := report{Pace: monitor.PaceReport{Resting: true}}
-		unsteady := report{Pace: monitor.PaceReport{Unsteady: true}}
+		backingOff := report{Pace: monitor.PaceReport{BackingOff: true}}
+		recentlyLate := report{Pace: monitor.PaceReport{RecentlyLate: true}}
 		ahead := slowBy(1)
 		ahead.Pace.AppliedBefore = 1 << 40
 		long := time.Now().Add(-time.Hour)
@@ -65,11 +65,11 @@ func TestTransferTargetByLag(t *testing.T) {
 			{"was slow, has caught up", 0, lags(0, 5, true), report{}, report{}, 0},
 			{"all are slow", 0, slowBy(38), slowBy(20), slowBy(12), 0},
 			{"all are slow, others between two requests", 0, slowBy(1), lags(0, .6, true), lags(0, .6, false), 0},
-			{"all are overloaded, and late in turn", 0, slowBy(3), unsteady, unsteady, 0},
-			{"others were late, but here it is worse", 0, slowBy(38), unsteady, slowBy(38), 2},
+			{"all are overloaded, and late in turn", 0, slowBy(3), recentlyLate, recentlyLate, 0},
+			{"others were late, but here it is worse", 0, slowBy(38), recentlyLate, slowBy(38), 2},
 			{"others are far less slow", 0, slowBy(38), slowBy(2), slowBy(1), 3},
-			{"others were slow when they led", 0, slowBy(2), resting, resting, 0},
-			{"one was, but here it is worse", 0, slowBy(38), resting, slowBy(38), 2},
+			{"others were slow when they led", 0, slowBy(2), backingOff, backingOff, 0},
+			{"one was, but here it is worse", 0, slowBy(38), backingOff, slowBy(38), 2},
 			{"others lack partitions", 0, slowBy(2), report{Unsound: 1}, report{Unsound: 1}, 0},
 			{"others lack the Raft log", 0, ahead, report{}, report{}, 0},
 			{"home is current", 1, report{}, report{}, report{}, 2},
@@ -77,7 +77,7 @@ func TestTransferTargetByLag(t *testing.T) {
 			{"home was behind a moment ago", 1, report{}, lags(0, .7, false), report{}, 0},
 			{"home is slow", 1, report{}, lags(0, 0, true), report{}, 0},
 			{"home lacks the Raft log", 1, report{Pace: monitor.PaceReport{AppliedBefore: 1 << 40}}, report{}, report{}, 0},
-			{"home rests", 1, report{}, resting, report{}, 0},
+			{"home rests", 1, report{}, backingOff, report{}, 0},
 		} {
 			g := m.Node.Group(c.group)
 			for i, rep := range []report{c.self, c.two, c.three} {

@@ -44,15 +44,15 @@ var errNoAnswer = errors.New("it has not answered")
 
 // tally decides whether this node may delete its copy of a topic.
 type tally struct {
-	held        []heldPartition
+	local       []localPartition
 	quarantined map[int32]bool // partitions of this node
 	dispensable map[int32]bool // the same
 	force       bool
 	copies      map[int32]map[int32]peerCopy // by node and partition
 }
 
-func newTally(held []heldPartition, d apply.Damage, dispensable []int32, force bool) *tally {
-	t := &tally{held: held, quarantined: make(map[int32]bool), dispensable: make(map[int32]bool), force: force,
+func newTally(local []localPartition, d apply.Damage, dispensable []int32, force bool) *tally {
+	t := &tally{local: local, quarantined: make(map[int32]bool), dispensable: make(map[int32]bool), force: force,
 		copies: make(map[int32]map[int32]peerCopy)}
 	for _, p := range d.Partitions {
 		t.quarantined[p.Partition] = true
@@ -66,7 +66,7 @@ func newTally(held []heldPartition, d apply.Damage, dispensable []int32, force b
 // result returns why the topic must not be deleted, or nil. If stuck is true, waiting does not help.
 func (t *tally) result() (why error, stuck bool) {
 	othersFirst := t.anotherMayRebuild()
-	for _, p := range t.held {
+	for _, p := range t.local {
 		if len(p.others) == 0 {
 			return errOnlyCopy, true
 		}
@@ -94,7 +94,7 @@ func (t *tally) result() (why error, stuck bool) {
 }
 
 // count counts the other nodes' copies of a partition.
-func (t *tally) count(p heldPartition) (n [copyStates]int) {
+func (t *tally) count(p localPartition) (n [copyStates]int) {
 	for _, id := range p.others {
 		n[t.copies[id][p.number].is]++
 	}
@@ -105,7 +105,7 @@ func (t *tally) count(p heldPartition) (n [copyStates]int) {
 // one, none can go first.
 func (t *tally) anotherMayRebuild() bool {
 	needed := make(map[int32]bool)
-	for _, p := range t.held {
+	for _, p := range t.local {
 		last := t.quarantined[p.number] && t.count(p)[copyVerified] == 1
 		for _, id := range p.others {
 			needed[id] = needed[id] || last && t.copies[id][p.number].is == copyVerified
@@ -115,7 +115,7 @@ func (t *tally) anotherMayRebuild() bool {
 }
 
 // reasons names the copies of a partition that are not verified.
-func (t *tally) reasons(p heldPartition) error {
+func (t *tally) reasons(p localPartition) error {
 	var all []error
 	for _, id := range p.others {
 		if c := t.copies[id][p.number]; c.is != copyVerified {

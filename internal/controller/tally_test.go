@@ -17,11 +17,11 @@ var proofByLetter = map[byte]repair.PartitionProof{
 
 // verdictOf says what one of the nodes does about its copy.
 func verdictOf(nodes []string, self int, force bool) string {
-	var held []heldPartition
+	var held []localPartition
 	var d apply.Damage
 	var dispensable []int32
 	for n, letter := range nodes[self] {
-		p := heldPartition{number: int32(n)}
+		p := localPartition{number: int32(n)}
 		for id := range nodes {
 			if id != self {
 				p.others = append(p.others, int32(id))

@@ -23,7 +23,7 @@ func TestJudge(t *testing.T) {
 		{&Node{BrokerUp: true, ClockOff: year}, HasBroker, "has a clock that is 365 days ahead"},
 		{&Node{BrokerUp: true, ClockOff: -time.Hour, Unsound: 1}, HasBroker, "has a clock that is 1h0m0s behind"},
 		{&Node{BrokerUp: true, Unsound: 2, UnsoundGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
-		{&Node{BrokerUp: true, Unsteady: true}, Healthy, ""},
+		{&Node{BrokerUp: true, RecentlyLate: true}, Healthy, ""},
 	} {
 		if level, why := Judge(c.node); level != c.level || why != c.why || c.node.Is(Healthy) != (why == "") {
 			t.Errorf("%+v: level %d, %q; want %d, %q", c.node, level, why, c.level, c.why)
@@ -47,7 +47,7 @@ func TestHowCloseABrokerMustBe(t *testing.T) {
 		"late a moment ago":        {func(r *Replica) { r.RecentLag = Late }, "c-svhd"},
 		"seconds behind":           {func(r *Replica) { r.Lag, r.RecentLag = 4*time.Second, 4*time.Second }, "c--vhd"},
 		"slow":                     {func(r *Replica) { r.Slow = true }, "c-svhd"},
-		"resting":                  {func(r *Replica) { r.Resting = true }, "c-svhd"},
+		"resting":                  {func(r *Replica) { r.BackingOff = true }, "c-svhd"},
 		"a partition attaches":     {func(r *Replica) { r.Troubled = 1 }, "cus---"},
 		"one is quarantined":       {func(r *Replica) { r.Troubled, r.Unsound = 1, 1 }, "c-s---"},
 		"not on disk":              {func(r *Replica) { r.Checkpoint = 1 }, "cusvh-"},
@@ -100,8 +100,8 @@ func TestSuccessor(t *testing.T) {
 		"as unsound":          {func(c *Candidate) { c.Replica.Unsound = 1 }, "33333233", "22202200"},
 		"more unsound":        {func(c *Candidate) { c.Replica.Unsound = 2 }, "33333333", "22200000"},
 		"only just up":        {func(c *Candidate) { c.UpSince = start }, "22232322", "22202022"},
-		"unsteady":            {func(c *Candidate) { c.Unsteady = true }, "22222322", "22222022"},
-		"resting":             {func(c *Candidate) { c.Replica.Resting = true }, "22222333", "22222000"},
+		"unsteady":            {func(c *Candidate) { c.RecentlyLate = true }, "22222322", "22222022"},
+		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "22222333", "22222000"},
 		"late":                {func(c *Candidate) { c.Replica.RecentLag = Late }, "22222333", "22222000"},
 		"contacts, only just": {func(c *Candidate) { c.MoreContactsSince = start }, "22222232", "22222202"},
 		"fewer contacts":      {func(c *Candidate) { c.Contacts = 3 }, "22222232", "22222222"},

@@ -19,7 +19,7 @@ type Node struct {
 	// Unsound counts the partitions without a sound copy in UnsoundGroup, the first group that has any.
 	Unsound      int
 	UnsoundGroup uint32
-	Unsteady     bool // its broker was late a moment ago, in any group
+	RecentlyLate bool // its broker was late a moment ago, in any group
 }
 
 // Level is what a node is fit for. Each level includes those before it.

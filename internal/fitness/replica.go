@@ -37,10 +37,10 @@ type Replica struct {
 	Durable    uint64 // and up to this one on disk
 	Checkpoint uint64 // its log may lack the entries up to this one; 0 without a witness
 
-	Lag       time.Duration // the age of the oldest entry that its broker lacks
-	RecentLag time.Duration // the same, now or a moment ago
-	Slow      bool
-	Resting   bool // it led with a slow broker, and is not to lead again yet
+	Lag        time.Duration // the age of the oldest entry that its broker lacks
+	RecentLag  time.Duration // the same, now or a moment ago
+	Slow       bool
+	BackingOff bool // it led with a slow broker, and is not to lead again yet
 
 	Troubled int // partitions that are not ready
 	Unsound  int // those of them that will not be soon
@@ -68,7 +68,7 @@ func (r Replica) keepsUpWith(l Leader) bool { return r.Follows() && r.Applied >=
 // Current says whether a broker is so close behind that no client would notice if its node took the
 // group over. Few entries may be a long time.
 func (r Replica) Current(l Leader) bool {
-	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Unsound == 0 && !r.Slow && !r.Resting && r.RecentLag < Late
+	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Unsound == 0 && !r.Slow && !r.BackingOff && r.RecentLag < Late
 }
 
 // StandIn returns why a node is too far behind to stand in for another, nil if it is not. applied is

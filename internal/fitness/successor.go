@@ -37,7 +37,7 @@ const (
 	// fasterBy is how many times less lag a node must have to take over from a slow one. So a group
 	// stays where it is while all brokers are about as slow.
 	fasterBy = 4
-	// unbearableLag is the leader's lag from which a node takes over although it is resting, or has been
+	// unbearableLag is the leader's lag from which a node takes over although it is backing off, or has been
 	// late itself.
 	unbearableLag = 10 * time.Second
 )
@@ -86,7 +86,7 @@ func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Unsound <= l.Unsound
 	case Faster:
 		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.
-		worthIt := !r.Resting && c.Node != nil && !c.Unsteady || l.Lag >= unbearableLag
+		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Lag >= unbearableLag
 		return l.Slow && l.Lag >= Late && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
 			r.keepsUpWith(l) && r.Unsound <= l.Unsound && r.RecentLag < l.Lag/fasterBy && worthIt
 	case BetterConnected:

@@ -14,8 +14,8 @@ import (
 type Obstacle struct {
 	Code    int16  `json:"code"` // Kafka error code
 	Message string `json:"message"`
-	// Held is a foreign topic on that broker whose name is the same to Kafka.
-	Held string `json:"held,omitempty"`
+	// CollidesWith is a foreign topic on that broker whose name is the same to Kafka.
+	CollidesWith string `json:"held,omitempty"`
 }
 
 // Judge asks the broker whether it would create a topic. It returns nil if it would, or if the
@@ -44,7 +44,7 @@ func (s *Surveyor) Judge(ctx context.Context, name string, partitions int32, con
 		}
 		collides = true
 		if !s.owner.IsBound(info) {
-			out.Held = info.Name
+			out.CollidesWith = info.Name
 			return out, nil
 		}
 	}

@@ -57,7 +57,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 	}
 	a.Broker.Topics = c.applier.BoundTopics(maxBoundTopics)
 	announced := c.Announcements()
-	announced[c.cfg.Self] = a // the roster has none before the first announcement and after a suspension
+	announced[c.cfg.Self] = a // the store has none before the first announcement and after a suspension
 	if a.Problem == "" {
 		a.Problem = c.outdatedProblem(announced)
 	}
@@ -143,7 +143,7 @@ func (c *Monitor) sendAnnouncement() {
 		c.log.Error("cannot encode an announcement", "error", err)
 		return
 	}
-	c.roster.add(a)
+	c.store.add(a)
 	c.noteLeadersApplied(a)
 	c.noteFollowers()
 	for _, box := range c.peerOutboxes() {
@@ -211,8 +211,8 @@ func (c *Monitor) handleAnnouncement(_ context.Context, from transport.Hello, pa
 		return nil, err
 	}
 	a.noted.applied = c.appliedIndexes()
-	fresh := c.roster.add(a)
-	if why := c.roster.duplicate(a.Node); why != "" {
+	fresh := c.store.add(a)
+	if why := c.store.duplicate(a.Node); why != "" {
 		c.node.KeepOut(a.Node, why)
 	}
 	if fresh {

@@ -141,8 +141,8 @@ type Announcement struct {
 	Keeping      Keeping     `json:"keeping,omitzero"`
 	Clock        ClockReport `json:"clock,omitzero"`
 
-	receivedAt time.Time // owned by the roster
-	noted      receipt   // owned by the roster
+	receivedAt time.Time // owned by the store
+	noted      receipt   // owned by the store
 }
 
 // receipt is what the receiver of an announcement notes about it.

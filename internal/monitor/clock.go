@@ -95,8 +95,8 @@ func (c *Monitor) addClock(a *Announcement) {
 	if !judged.Agreed && !judged.Confirmed && !judged.Wrong() && judged.Spread > fitness.MaxClockOff {
 		a.Clock.OffsetSeconds = judged.Spread.Seconds() // it is not known whose clock that is
 	}
-	for g := range a.Groups { // older builds read no clock, and give no group back to a node that rests
-		a.Groups[g].Pace.Resting = a.Groups[g].Pace.Resting || judged.Wrong()
+	for g := range a.Groups { // older builds read no clock, and give no group back to a node that backs off
+		a.Groups[g].Pace.BackingOff = a.Groups[g].Pace.BackingOff || judged.Wrong()
 	}
 	if p := clockProblem(judged); p != "" {
 		a.Findings.Problems = append(a.Findings.Problems, p)

@@ -84,6 +84,6 @@ func TestClocksOfOlderBuilds(t *testing.T) {
 			return len(s.Nodes) == 3 && s.Nodes[0].Alive && s.Nodes[0].ClockOffset == nil &&
 				slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is 365 days ahead") })
 		})
-		r.Until("it rests, which older builds understand", func() bool { return r.Members[1].Cluster.Announcements()[2].Replica(1).Resting })
+		r.Until("it rests, which older builds understand", func() bool { return r.Members[1].Cluster.Announcements()[2].Replica(1).BackingOff })
 	})
 }

@@ -18,16 +18,16 @@ const (
 
 // FirstAnnouncement is the announcement that a new process would make.
 func (c *Monitor) FirstAnnouncement() *Announcement {
-	c.roster.mu.Lock()
-	clear(c.roster.announcements)
-	c.roster.mu.Unlock()
+	c.store.mu.Lock()
+	clear(c.store.announcements)
+	c.store.mu.Unlock()
 	return c.ownAnnouncement()
 }
 
 func (c *Monitor) OwnGroupReport(g *raftnode.Group) GroupReport { return c.ownGroupReport(g) }
 
-func (c *Monitor) HeldGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
-	return c.heldGroupLeader(g, announced)
+func (c *Monitor) LocalGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+	return c.localGroupLeader(g, announced)
 }
 
 func (c *Monitor) HandleAnnouncement(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {

@@ -20,7 +20,7 @@ func (a *Announcement) Fitness() *fitness.Node {
 		if n.Unsound == 0 {
 			n.Unsound, n.UnsoundGroup = rep.Unsound, uint32(i)
 		}
-		n.Unsteady = n.Unsteady || rep.Pace.Unsteady
+		n.RecentlyLate = n.RecentlyLate || rep.Pace.RecentlyLate
 	}
 	return n
 }
@@ -32,7 +32,7 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 	}
 	rep := &a.Groups[group]
 	r := fitness.Replica{Group: group, Role: rep.Role, Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Durable: rep.DurableIndex,
-		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, Resting: rep.Pace.Resting,
+		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, BackingOff: rep.Pace.BackingOff,
 		Troubled: len(rep.Troubled), Unsound: rep.Unsound}
 	if f := rep.Pace.Floor; f != nil {
 		r.Checkpoint = f.Checkpoint

@@ -44,7 +44,7 @@ func (c *Monitor) moveFloors() {
 	if c.node.Witness() == 0 && !slices.ContainsFunc(groups, func(g *raftnode.Group) bool { return g.Floor() != nil }) {
 		return
 	}
-	last := c.roster.lastKnown()
+	last := c.store.lastKnown()
 	_, leader := AnnouncedLeader(fsm.CatalogGroup, c.Known())
 	current := leader != nil && c.node.Catalog().Log().Applied().Get() >= leader.AppliedIndex
 	for _, g := range groups {

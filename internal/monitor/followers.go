@@ -110,7 +110,7 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 
 // Gone implements proxy.ConsumerGroups.
 func (c *Monitor) Gone(node int32) bool {
-	died, last := c.node.DiedAt(node), c.roster.lastKnown()[node] // a firewall refuses connections too
+	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a firewall refuses connections too
 	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
 }
 

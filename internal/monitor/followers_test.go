@@ -45,7 +45,7 @@ func TestReplicaProgress(t *testing.T) {
 // entry on disk. A node that lacks a partition does not count.
 func TestOthersDurable(t *testing.T) {
 	t.Parallel()
-	c := &Monitor{cfg: Config{Self: 1}, roster: newRoster()}
+	c := &Monitor{cfg: Config{Self: 1}, store: newStore()}
 	var number uint64
 	say := func(id int32, trusted uint64, edit func(*Announcement)) {
 		number++
@@ -53,7 +53,7 @@ func TestOthersDurable(t *testing.T) {
 		if edit != nil {
 			edit(a)
 		}
-		c.roster.add(a)
+		c.store.add(a)
 	}
 	say(1, 1000, nil)
 	if c.othersDurable([]int32{1, 2, 3}, 1, 0) {
@@ -82,7 +82,7 @@ func TestOthersDurable(t *testing.T) {
 	if c.othersDurable([]int32{2, 4}, 1, 50) {
 		t.Error("one of two others holds it, this node is a learner")
 	}
-	c.roster.announcements[3].receivedAt = time.Now().Add(-announcementTTL)
+	c.store.announcements[3].receivedAt = time.Now().Add(-announcementTTL)
 	if c.othersDurable([]int32{1, 2, 3}, 1, 50) {
 		t.Error("old announced count")
 	}

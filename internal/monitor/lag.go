@@ -44,21 +44,21 @@ func (m *commitMarks) thin(now time.Time) {
 	m.marks = slices.Delete(m.marks, at, at+1)
 }
 
-// age returns the minimum age of the oldest committed entry after held, 0 if there is none.
-func (m *commitMarks) age(now time.Time, held uint64) time.Duration {
-	i := sort.Search(len(m.marks), func(i int) bool { return m.marks[i].applied > held })
+// age returns the minimum age of the oldest committed entry after onBroker, 0 if there is none.
+func (m *commitMarks) age(now time.Time, onBroker uint64) time.Duration {
+	i := sort.Search(len(m.marks), func(i int) bool { return m.marks[i].applied > onBroker })
 	if i == len(m.marks) {
 		return 0
 	}
 	return now.Sub(m.marks[i].at)
 }
 
-// lagSeconds returns how far a broker with a group's entries up to held is behind the applied
+// lagSeconds returns how far a broker with a group's entries up to onBroker is behind the applied
 // index.
-func (c *Monitor) lagSeconds(group uint32, held, applied uint64) (seconds float64) {
+func (c *Monitor) lagSeconds(group uint32, onBroker, applied uint64) (seconds float64) {
 	m, now := &c.own.commitMarks[group], time.Now()
 	m.note(now, applied)
-	return m.age(now, held).Seconds()
+	return m.age(now, onBroker).Seconds()
 }
 
 // appliedAt returns an index that was applied at a time, 0 if none is known.

@@ -10,7 +10,7 @@ import (
 // noteFollowers tells the groups that this node leads how much room their followers' logs have. An
 // expired announcement counts, because its node may still be storing entries. Any goroutine.
 func (c *Monitor) noteFollowers() {
-	announced := c.roster.latest()
+	announced := c.store.latest()
 	for _, g := range c.node.Groups() {
 		if g.Leading.Get() == nil {
 			continue

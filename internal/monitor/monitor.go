@@ -91,7 +91,7 @@ type Monitor struct {
 
 	own        announcer
 	views      publisher
-	roster     *roster
+	store      *store
 	readiness  readiness
 	suspension suspendGuard
 	outdated   outdatedNodes
@@ -120,7 +120,7 @@ type publisher struct {
 
 	catalogSeen catalogMark
 	lastTopics  *publishedTopics
-	presence    presence
+	visibility  visibility
 	wasCutOff   bool // after it had been in touch
 }
 
@@ -131,8 +131,8 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	c := &Monitor{cfg: cfg, log: cfg.Logger.Named("cluster"), node: n, applier: a,
 		own: announcer{host: host, process: rand.Text(), announceDue: make(chan struct{}, 1), outboxes: make(map[int32]*outbox),
 			commitMarks: make([]commitMarks, len(n.Groups())), paces: make([]pace, len(n.Groups()))},
-		views:     publisher{viewStale: make(chan struct{}, 1), presence: presence{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerPresence)}},
-		roster:    newRoster(),
+		views:     publisher{viewStale: make(chan struct{}, 1), visibility: visibility{hideAfter: cfg.UnreachableAfter, nodes: make(map[int32]*brokerVisibility)}},
+		store:     newStore(),
 		readiness: readiness{known: make(map[uint32]*groupReadiness)}}
 	if cfg.Clock == nil {
 		c.cfg.Clock = failpoint.Now
@@ -275,7 +275,7 @@ func roleName(s raft.RaftState) string {
 
 // Announcements returns the valid announcements by node. Any goroutine.
 func (c *Monitor) Announcements() map[int32]*Announcement {
-	announced, _ := c.roster.unexpired()
+	announced, _ := c.store.unexpired()
 	return announced
 }
 

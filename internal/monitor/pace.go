@@ -21,26 +21,26 @@ const (
 	// slowAfter: a broker is slow if it is late again and again for so long, and until it has not
 	// been late for as long. One pause does not make it slow.
 	slowAfter = 3 * time.Second
-	// steadyAfter: a broker is unsteady until it has not been late for so long.
-	steadyAfter = 10 * time.Second
+	// recentFor: a broker is recently late until it has not been late for so long.
+	recentFor = 10 * time.Second
 	// peakHalfLife is how fast a lag is forgotten. A broker that is slow at every request has
 	// no lag just after each response.
 	peakHalfLife = time.Second
 
-	// A node that gave up a group for a slow broker rests before it leads it again, twice as long
+	// A node that gave up a group for a slow broker backs off before it leads it again, twice as long
 	// each time. Its broker may keep up only while it serves no consumers, or nobody writes.
-	firstRest   = 5 * time.Second
-	longestRest = 5 * time.Minute
-	forgetRests = 15 * time.Minute // after the end of the last one
+	firstBackoff   = 5 * time.Second
+	longestBackoff = 5 * time.Minute
+	forgetBackoffs = 15 * time.Minute // after the end of the last one
 )
 
 // PaceReport says how well a node keeps up with a group: its broker in time, and its Raft log in
 // bytes. Older builds do not send it.
 type PaceReport struct {
-	Slow     bool    `json:"slow,omitempty"`
-	Unsteady bool    `json:"unsteady,omitempty"`
-	Resting  bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
-	Peak     float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
+	Slow         bool    `json:"slow,omitempty"`
+	RecentlyLate bool    `json:"unsteady,omitempty"`
+	BackingOff   bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
+	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
 
 	Room *raftnode.LogRoom `json:"room,omitempty"`
 	// HeldFor are the followers for whose full logs this leader holds records.
@@ -64,8 +64,8 @@ type pace struct {
 
 	firstLate, lastLate time.Time
 	ledSlowly           bool // at the last sample
-	rest                time.Duration
-	restEnds            time.Time
+	backoff             time.Duration
+	backoffEnds         time.Time
 
 	logEnds commitMarks // how fast the Raft log grows; only with a floor
 }
@@ -87,14 +87,14 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 	}
 	slow := lately && p.lastLate.Sub(p.firstLate) >= slowAfter
 	if p.ledSlowly && !leading {
-		if now.Sub(p.restEnds) > forgetRests {
-			p.rest = 0
+		if now.Sub(p.backoffEnds) > forgetBackoffs {
+			p.backoff = 0
 		}
-		p.rest = min(max(2*p.rest, firstRest), longestRest)
-		p.restEnds = now.Add(p.rest)
+		p.backoff = min(max(2*p.backoff, firstBackoff), longestBackoff)
+		p.backoffEnds = now.Add(p.backoff)
 	}
 	p.ledSlowly = slow && leading
-	return PaceReport{Slow: slow, Unsteady: now.Sub(p.lastLate) < steadyAfter, Resting: now.Before(p.restEnds), Peak: p.peak}
+	return PaceReport{Slow: slow, RecentlyLate: now.Sub(p.lastLate) < recentFor, BackingOff: now.Before(p.backoffEnds), Peak: p.peak}
 }
 
 // ownPace completes this node's report on a group.

@@ -62,24 +62,24 @@ func TestPeakOutlastsTheLag(t *testing.T) {
 }
 
 // A broker that is slow only while its node leads gets the group back less and less often.
-func TestRestsGrow(t *testing.T) {
+func TestBackoffGrows(t *testing.T) {
 	r := paceRun{now: time.Now()}
-	rest := func() time.Duration {
+	backoff := func() time.Duration {
 		r.run(5*time.Second, true, true, growingLag)
 		for d := time.Duration(0); ; d += announceEvery {
-			if last, _ := r.run(announceEvery, true, false, noLag); !last.Resting {
+			if last, _ := r.run(announceEvery, true, false, noLag); !last.BackingOff {
 				return d
 			}
 		}
 	}
 	for _, want := range []time.Duration{5, 10, 20, 40, 80, 160, 300, 300} {
-		if got := rest(); got != want*time.Second {
+		if got := backoff(); got != want*time.Second {
 			t.Errorf("rests for %s, want %s", got, want*time.Second)
 		}
 	}
-	r.run(forgetRests, true, true, noLag)
-	if got := rest(); got != firstRest {
-		t.Errorf("rests for %s after a long good time, want %s", got, firstRest)
+	r.run(forgetBackoffs, true, true, noLag)
+	if got := backoff(); got != firstBackoff {
+		t.Errorf("rests for %s after a long good time, want %s", got, firstBackoff)
 	}
 }
 

@@ -17,7 +17,7 @@ func (c *Monitor) Quorum() proxy.Quorum {
 		return q
 	}
 	q.Term, q.Commit = said.Term, said.CommitIndex
-	last := c.roster.latest()
+	last := c.store.latest()
 	for _, id := range slices.Sorted(maps.Keys(said.Servers)) {
 		m := proxy.QuorumMember{Node: id}
 		if a := last[id]; a != nil && int(fsm.CatalogGroup) < len(a.Groups) {

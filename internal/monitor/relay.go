@@ -67,7 +67,7 @@ func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 			return err
 		}
 		a.receivedAt, a.noted.relayed = asked.Add(-r.Age), true
-		c.roster.addRelayed(a)
+		c.store.addRelayed(a)
 	}
 	c.refreshView()
 	return nil
@@ -81,7 +81,7 @@ func (a *Announcement) newerThan(old *Announcement) bool {
 	return old == nil || a.receivedAt.After(old.receivedAt)
 }
 
-func (r *roster) addRelayed(a *Announcement) {
+func (r *store) addRelayed(a *Announcement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a.newerThan(r.relayed[a.Node]) {
@@ -90,7 +90,7 @@ func (r *roster) addRelayed(a *Announcement) {
 }
 
 // lastKnown returns the newest announcement of every node, relayed and expired ones included.
-func (r *roster) lastKnown() map[int32]*Announcement {
+func (r *store) lastKnown() map[int32]*Announcement {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := maps.Clone(r.announcements)
@@ -104,6 +104,6 @@ func (r *roster) lastKnown() map[int32]*Announcement {
 
 // Known is Announcements with those that other nodes have relayed. Any goroutine.
 func (c *Monitor) Known() map[int32]*Announcement {
-	known, _ := unexpired(c.roster.lastKnown())
+	known, _ := unexpired(c.store.lastKnown())
 	return known
 }

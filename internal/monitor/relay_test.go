@@ -10,7 +10,7 @@ import (
 
 // A relayed announcement counts only if it is newer, and for nothing but the view.
 func TestRelayedAnnouncements(t *testing.T) {
-	r := newRoster()
+	r := newStore()
 	r.add(&Announcement{Node: 2, Process: "a", Number: 5})
 	for _, step := range []struct {
 		process string

@@ -34,7 +34,7 @@ type lastSeen struct {
 }
 
 // noteProcess stores which process sent an announcement. The caller holds r.mu.
-func (r *roster) noteProcess(a *Announcement) {
+func (r *store) noteProcess(a *Announcement) {
 	n := r.processes[a.Node]
 	if n == nil {
 		n = &nodeProcesses{seen: make(map[string]lastSeen)}
@@ -54,7 +54,7 @@ func (r *roster) noteProcess(a *Announcement) {
 }
 
 // duplicate describes a node that runs twice, empty if it does not.
-func (r *roster) duplicate(id int32) string {
+func (r *store) duplicate(id int32) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.processes[id]

@@ -13,7 +13,7 @@ import (
 // processes that both go on count as two, until one has been silent for a while.
 func TestNodeRunsTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRoster()
+		r := newStore()
 		numbers := make(map[string]uint64)
 		say := func(boot string) {
 			numbers[boot]++

@@ -290,7 +290,7 @@ func groupStatus(id uint32, leader int32, announced map[int32]*Announcement) Gro
 // what all of them have.
 func (c *Monitor) BrokerAPIs() [][][3]int16 {
 	var out [][][3]int16
-	for _, a := range c.roster.latest() {
+	for _, a := range c.store.latest() {
 		if len(a.Broker.APIs) > 0 {
 			out = append(out, a.Broker.APIs)
 		}
@@ -311,7 +311,7 @@ func (c *Monitor) Authorizers() (with, without bool) {
 
 // Heard returns when a node's last announcement arrived; zero if there was none.
 func (c *Monitor) Heard(node int32) time.Time {
-	if a := c.roster.latest()[node]; a != nil {
+	if a := c.store.latest()[node]; a != nil {
 		return a.receivedAt
 	}
 	return time.Time{}

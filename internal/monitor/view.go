@@ -93,7 +93,7 @@ func (c *Monitor) Changed() (*proxy.View, <-chan struct{}) {
 // buildView builds a view from the catalog and the announcements. Only New calls it, and then
 // the goroutine of publishLoop.
 func (c *Monitor) buildView() *Published {
-	last := c.roster.lastKnown()
+	last := c.store.lastKnown()
 	announced, expires := unexpired(last)
 	s := &Published{expires: expires, heard: len(c.Announcements())}
 	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1}
@@ -122,7 +122,7 @@ func (c *Monitor) buildView() *Published {
 	for i := range v.Nodes {
 		from.replicas = append(from.replicas, v.Nodes[i].ID)
 	}
-	c.views.presence.hideNodes(v.Nodes, announced)
+	c.views.visibility.hideNodes(v.Nodes, announced)
 	c.addGroups(s, &from, places, last, announced)
 	c.addWitness(s, &from, nodes)
 	from.noteMembers(nodes)
@@ -329,13 +329,13 @@ func (c *Monitor) groupLeader(g *raftnode.Group, p *fsm.Placement, announced map
 		return leader, said
 	}
 	g.NoteAnnouncedLeader(0)
-	return c.heldGroupLeader(g, announced)
+	return c.localGroupLeader(g, announced)
 }
 
-// heldGroupLeader returns the leader of a group that this node holds, with its report. Of all
+// localGroupLeader returns the leader of a group that this node holds, with its report. Of all
 // nodes that announce themselves as the leader, the one with the highest term counts, and this
 // node's own Raft must agree. If that knows no leader, it is enough that another node hears one.
-func (c *Monitor) heldGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
+func (c *Monitor) localGroupLeader(g *raftnode.Group, announced map[int32]*Announcement) (int32, *GroupReport) {
 	leader, said := AnnouncedLeader(g.ID, announced)
 	if r := g.Raft(); r != nil && !mutant.On(mutant.ServeWhenDeposed) {
 		own := g.Leading.Get() != nil

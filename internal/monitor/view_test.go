@@ -192,11 +192,11 @@ func TestOnlyTheLeaderOfTheTermIsBelieved(t *testing.T) {
 			m.Applier.Mu.Unlock()
 		}
 		announced := map[int32]*monitor.Announcement{other: {Node: other, Groups: groups(term + 1)}}
-		if got, _ := m.Cluster.HeldGroupLeader(g, announced); got != -1 {
+		if got, _ := m.Cluster.LocalGroupLeader(g, announced); got != -1 {
 			t.Errorf("node %d is shown as leader although Raft knows %d", got, lead.ID)
 		}
 		announced = map[int32]*monitor.Announcement{lead.ID: {Node: lead.ID, Stopping: true, Groups: groups(term)}}
-		if got, _ := m.Cluster.HeldGroupLeader(g, announced); got != -1 {
+		if got, _ := m.Cluster.LocalGroupLeader(g, announced); got != -1 {
 			t.Errorf("node %d is shown although it stops", got)
 		}
 	})

@@ -47,7 +47,7 @@ func (g *GroupStatus) witnessLeads() string {
 // addWitnessStatus adds what only a cluster with a witness has. s has its nodes.
 func (c *Monitor) addWitnessStatus(s *Status, announced map[int32]*Announcement) {
 	if c.node.Witness() != 0 {
-		s.addOneCopy(c.roster.latest())
+		s.addOneCopy(c.store.latest())
 		s.addLogWait(announced)
 	}
 }

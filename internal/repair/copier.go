@@ -55,10 +55,10 @@ const (
 	copyingLanes  = 4 // copying at the same time; others wait in order
 	answersAtOnce = 2 // requests of other nodes answered at the same time
 
-	// heldBytes may wait in memory for the hash point that proves them. In a large partition,
+	// maxBufferedBytes may wait in memory for the hash point that proves them. In a large partition,
 	// hash points are further apart. Then batches are appended before they are proved, and the
 	// partition is quarantined if the copy turns out wrong.
-	heldBytes = 4 << 20
+	maxBufferedBytes = 4 << 20
 
 	copyCallTimeout = 30 * time.Second
 )

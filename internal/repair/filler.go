@@ -114,7 +114,7 @@ const runBytes = 1 << 20
 
 // flushIfLarge pushes the held batches if they are many. Nothing will prove them.
 func (s *peerCopy) flushIfLarge() error {
-	if s.bytes > heldBytes {
+	if s.bytes > maxBufferedBytes {
 		return s.flush()
 	}
 	return nil

@@ -17,12 +17,12 @@ type peerCopy struct {
 	nextAsk int64    // offset of the next request, at or above at.Offset
 	hole    bool     // the peer's log begins at nextAsk and has nothing below it
 
-	held  []heldBatch
-	bytes int64
-	open  openWriters
+	buffered []bufferedBatch
+	bytes    int64
+	open     openWriters
 }
 
-type heldBatch struct {
+type bufferedBatch struct {
 	partlog.Item
 	after logPoint
 }
@@ -121,7 +121,7 @@ func (s *peerCopy) take(ctx context.Context, it partlog.Item) error {
 			return badPeerLogf("the batch at offset %d+%d passes over offset %d, where one ends", b.BaseOffset(), b.LastOffsetDelta(), cp.Offset)
 		}
 	}
-	if s.bytes > heldBytes && s.at.Offset < s.r.want.NextOffset {
+	if s.bytes > maxBufferedBytes && s.at.Offset < s.r.want.NextOffset {
 		s.r.proved = false
 		return s.flush()
 	}
@@ -153,7 +153,7 @@ func (s *peerCopy) advanceTo(ctx context.Context, to partlog.Position) error {
 // hold appends a complete item, which begins at s.at, to the held ones.
 func (s *peerCopy) hold(it partlog.Item) {
 	s.at.Position = s.at.Advance(it)
-	s.held = append(s.held, heldBatch{it, s.at})
+	s.buffered = append(s.buffered, bufferedBatch{it, s.at})
 	s.bytes += int64(it.Length)
 	s.open.note(it)
 }
@@ -174,16 +174,16 @@ func (s *peerCopy) compareHash(ctx context.Context, cp partlog.HashPoint) error 
 
 // flush pushes the held batches.
 func (s *peerCopy) flush() error {
-	for i := range s.held {
-		h := &s.held[i]
+	for i := range s.buffered {
+		h := &s.buffered[i]
 		if err := s.r.push(h.Base, h.Batch); err != nil {
 			return &pushError{err}
 		}
 		s.r.at = h.after
 		s.r.showAt(h.after.Offset)
 	}
-	clear(s.held)
-	s.held, s.bytes = s.held[:0], 0
+	clear(s.buffered)
+	s.buffered, s.bytes = s.buffered[:0], 0
 	return nil
 }
 
@@ -202,8 +202,8 @@ func (s *peerCopy) finish(ctx context.Context) error {
 	if s.at.anchored && s.at.Hash != w.Hash {
 		return s.r.findFault(ctx, s.node, w.End().Point())
 	}
-	if n := len(s.held); n > 0 && w.LastBatch.Count > 0 && s.held[n-1].Kind.Committed() {
-		if got := s.held[n-1].Header; got != w.LastBatch && (s.at.anchored || !got.IsRestOf(w.LastBatch)) {
+	if n := len(s.buffered); n > 0 && w.LastBatch.Count > 0 && s.buffered[n-1].Kind.Committed() {
+		if got := s.buffered[n-1].Header; got != w.LastBatch && (s.at.anchored || !got.IsRestOf(w.LastBatch)) {
 			return badPeerLogf("its last batch, at offset %d+%d, is not the one committed at %d+%d", got.Base, got.Count, w.LastBatch.Base, w.LastBatch.Count)
 		}
 	}

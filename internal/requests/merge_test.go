@@ -28,7 +28,7 @@ func newMerging(t *testing.T, r *clustertest.Rig, name string) *merging {
 	m := &merging{Rig: r, t: t, topic: r.Create(r.Members[1], name, 1)}
 	m.lead = r.LeaderOf(clustertest.TopicGroup(m.topic, 0))
 	r.Sees(m.lead, "the topic", func(s *monitor.Published) bool { return s.View.Topics[name] != nil })
-	m.lead.Applier.Edit(func() { m.lead.Applier.Held = true })
+	m.lead.Applier.Edit(func() { m.lead.Applier.Stalled = true })
 	return m
 }
 

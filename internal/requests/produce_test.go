@@ -73,7 +73,7 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 		topic := r.Create(r.Members[1], "t", 1)
 		lead := r.LeaderOf(clustertest.TopicGroup(topic, 0))
 		lead.Applier.Mu.Lock()
-		lead.Applier.Held = true
+		lead.Applier.Stalled = true
 		lead.Applier.Mu.Unlock()
 		var answers atomic.Int32
 		got := make(chan proxy.AppendResult, 8)
@@ -107,7 +107,7 @@ func TestAppendWaitsUntilVisible(t *testing.T) {
 			t.Errorf("visible: %+v", a)
 		}
 		lead.Applier.Mu.Lock()
-		lead.Applier.Held = true
+		lead.Applier.Stalled = true
 		lead.Applier.Mu.Unlock()
 		lead.Cluster.Append(topic, 0, kafkawire.Part{Batch: clustertest.Batch(-1, 0, "closed")}, time.Now().Add(clustertest.Wait), take)
 		for waiting() < 1 {
@@ -269,7 +269,7 @@ func TestProducerIsToldOfTheTruncation(t *testing.T) {
 		lead := r.LeaderOf(clustertest.TopicGroup(topic, 0))
 		for i, c := range []struct{ said, first int16 }{{87, 87}, {32, 32}, {-1, -1}, {kerr.CorruptMessage.Code, kerr.InvalidRecord.Code}, {0, kerr.NotLeaderForPartition.Code}} {
 			lead.Applier.Mu.Lock()
-			lead.Applier.Held = true
+			lead.Applier.Stalled = true
 			lead.Applier.Mu.Unlock()
 			at := int64(2 * i)
 			first, later := make(chan proxy.AppendResult, 1), make(chan proxy.AppendResult, 1)

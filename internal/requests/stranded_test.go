@@ -33,7 +33,7 @@ func strand(t *testing.T, idempotent bool) *stranding {
 	}
 	r.Produce(s.lead, s.topic, 0, clustertest.Batch(pid, 0, "first"))
 	s.brokersEndAt(1)
-	s.lead.Applier.Edit(func() { s.lead.Applier.Held = true })
+	s.lead.Applier.Edit(func() { s.lead.Applier.Stalled = true })
 	s.lead.Cluster.Append(s.topic, 0, kafkawire.Part{Batch: clustertest.Batch(pid, 1, "stranded")}, time.Now().Add(time.Hour), func(a proxy.AppendResult) { s.got <- a })
 	r.Until("the batch is committed", func() bool {
 		s.lead.Applier.Mu.Lock()

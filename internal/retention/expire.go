@@ -52,7 +52,7 @@ type readings struct {
 	sizing sizing  // for which they were read
 	stale  bool    // compaction may have made them smaller since
 
-	heldSinceMs int64 // since when retention waits for a copy; 0: it does not
+	waitingSinceMs int64 // since when retention waits for a copy; 0: it does not
 }
 
 type sizing struct {
@@ -84,11 +84,11 @@ const maxHoldMs = 60 * 60 * 1000
 // once the log start has passed it, and its whole topic would be copied again.
 func (x *expiry) waitsForCopy(beingCopied func(fsm.TP) bool) bool {
 	if !x.transactions || !beingCopied(x.tp) {
-		x.heldSinceMs = 0
+		x.waitingSinceMs = 0
 		return false
 	}
-	x.heldSinceMs = cmp.Or(x.heldSinceMs, x.now.wallMs)
-	return x.now.wallMs-x.heldSinceMs < maxHoldMs
+	x.waitingSinceMs = cmp.Or(x.waitingSinceMs, x.now.wallMs)
+	return x.now.wallMs-x.waitingSinceMs < maxHoldMs
 }
 
 // newStart returns the offset below which everything has expired. It is valid with an error, too. It

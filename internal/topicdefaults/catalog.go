@@ -156,8 +156,8 @@ func (d *Defaults) Warnings() (warnings []string) {
 	if refused := d.refused.Get(); refused != "" {
 		warnings = append(warnings, "its broker refuses defaults of the cluster: "+refused+": change or delete them with kafka-configs.sh --entity-type brokers --entity-default")
 	}
-	if s := d.State(); s.Complete && len(s.Held) > 0 {
-		warnings = append(warnings, "topics keep their earlier "+strings.Join(s.Held, ", ")+", because no majority of the brokers has told another value: "+
+	if s := d.State(); s.Complete && len(s.Deferred) > 0 {
+		warnings = append(warnings, "topics keep their earlier "+strings.Join(s.Deferred, ", ")+", because no majority of the brokers has told another value: "+
 			"start the other brokers, or set it with kafka-configs.sh --entity-type brokers --entity-default")
 	}
 	return warnings

@@ -245,7 +245,7 @@ func TestOneBrokersFileShortensNothing(t *testing.T) {
 	}
 	c.start(2)
 	c.awaitInForce(week)
-	until(t, c.node(2), "shorter", func(s *State) bool { return s.Merged["retention.ms"] == week && len(s.Held) == 0 })
+	until(t, c.node(2), "shorter", func(s *State) bool { return s.Merged["retention.ms"] == week && len(s.Deferred) == 0 })
 }
 
 // Two brokers have lost the setting before the upgrade.

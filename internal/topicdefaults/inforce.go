@@ -83,7 +83,7 @@ func keepAtLeast(settings map[string]string, name, value string) {
 
 // defaults returns the defaults of topics. held names the brokers' settings in which the catalog
 // overrules the brokers, because too few of them are known.
-func (k knowledge) defaults() (all map[string]string, held []string) {
+func (k knowledge) defaults() (all map[string]string, deferred []string) {
 	all = k.said()
 	for _, name := range guarded {
 		value, ok := k.kept.InForce[name]
@@ -93,10 +93,10 @@ func (k knowledge) defaults() (all map[string]string, held []string) {
 		said := all[name]
 		keepAtLeast(all, name, value)
 		if all[name] != said && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
-			held = append(held, broker.BrokerSettingOf(name))
+			deferred = append(deferred, broker.BrokerSettingOf(name))
 		}
 	}
-	return all, held
+	return all, deferred
 }
 
 func (k knowledge) tells(node int32, name string) bool {

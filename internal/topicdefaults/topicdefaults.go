@@ -81,8 +81,8 @@ type State struct {
 	Nodes  map[int32]map[string]string // settings by node, as far as they are known
 	Own    map[string]string           // settings of the local broker; nil until it has answered
 	Merged map[string]string           // the defaults of topics, equal on all nodes
-	// Held names the settings that keep an earlier value until more brokers are known.
-	Held []string
+	// Deferred names the settings that keep an earlier value until more brokers are known.
+	Deferred []string
 	// RefusedCodecs are the compression codecs that at least one broker refuses.
 	RefusedCodecs kafkawire.Codecs
 	// Complete says that no other node's settings are awaited. Before that, Merged may
@@ -383,7 +383,7 @@ func (d *Defaults) publish() {
 		s.Own = maps.Clone(own)
 		delete(s.Own, refusedCodecs)
 	}
-	s.Merged, s.Held = k.defaults()
+	s.Merged, s.Deferred = k.defaults()
 	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })
 	s.Complete = s.Own != nil && (d.caughtUp || d.cfg.Catalog == nil) && (all || 2*len(s.Nodes) > len(members) && time.Since(d.began) > nodeTimeout)
 	if !reflect.DeepEqual(d.state.Get(), s) {

@@ -75,7 +75,7 @@ func (r *rig) leader(group uint32) (m *clustertest.Member) {
 // hold keeps what is committed from a node's broker. It returns a function that waits until n markers or
 // batches wait there.
 func (r *rig) hold(m *clustertest.Member) (waiting func(n int)) {
-	m.Applier.Edit(func() { m.Applier.Held = true })
+	m.Applier.Edit(func() { m.Applier.Stalled = true })
 	return func(n int) {
 		r.T.Helper()
 		r.Until("the wait for a broker", func() bool {

@@ -39,7 +39,7 @@ func (r *Request) AskRights(ctx context.Context, req kmsg.Request) (kmsg.Respons
 
 // Denied returns Kafka's error for a no, and nil for a yes. Else the error closes the connection,
 // so that the client asks another node.
-func (r *Request) Denied(v rights.Verdict) (*proxy.KafkaError, error) {
+func (r *Request) Denied(v rights.Decision) (*proxy.KafkaError, error) {
 	if err := v.Unknown(); err != nil {
 		return nil, r.Unanswered(err)
 	}

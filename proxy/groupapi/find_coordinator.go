@@ -25,7 +25,7 @@ func findCoordinators(r *client.Request, req *kmsg.FindCoordinatorRequest) (kmsg
 	if r.Version < 4 {
 		keys = []string{req.CoordinatorKey}
 	}
-	var allowed rights.Verdicts
+	var allowed rights.Decisions
 	var find finder
 	switch req.CoordinatorType {
 	case coordinatorOfGroup:
@@ -120,7 +120,7 @@ func reachable(v *proxy.View, nodes map[int32]proxy.Endpoint, id int32) (int32, 
 // errHidden is the error while the broker does not say whether the client may know a coordinator.
 var errHidden = proxy.Errorf(kerr.CoordinatorNotAvailable, "this node's broker is unavailable to authorize this request; try another node")
 
-func hiddenCoordinator(may rights.Verdict) *proxy.KafkaError {
+func hiddenCoordinator(may rights.Decision) *proxy.KafkaError {
 	if may.Unknown() != nil {
 		return errHidden
 	}

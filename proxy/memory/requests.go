@@ -37,7 +37,7 @@ type Requests struct {
 type RequestHold struct {
 	m    *Requests
 	size int64 // of the request
-	held int64 // guarded by m.mu
+	used int64 // guarded by m.mu
 }
 
 // memoryWaiter waits for a hold to grow.
@@ -62,13 +62,13 @@ func NewRequests(capacity, largest int64) *Requests {
 func (m *Requests) Begin(size int) *RequestHold { return &RequestHold{m: m, size: int64(size)} }
 
 func (h *RequestHold) isSmall() bool { return h.size <= SmallRequest }
-func (h *RequestHold) wants() int64  { return h.size - h.held }
+func (h *RequestHold) wants() int64  { return h.size - h.used }
 
 // Grow waits until the request may hold n bytes, or the context ends.
 func (h *RequestHold) Grow(ctx context.Context, n int) error {
 	m, to := h.m, min(int64(n), h.size)
 	m.mu.Lock()
-	if h.held >= to || len(m.waiters) == 0 && m.grantLocked(h, to, false, false) {
+	if h.used >= to || len(m.waiters) == 0 && m.grantLocked(h, to, false, false) {
 		m.mu.Unlock()
 		return nil
 	}
@@ -96,15 +96,15 @@ func (h *RequestHold) release() {
 	m := h.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if h.held == 0 {
+	if h.used == 0 {
 		return
 	}
 	m.forget(h)
-	m.used -= h.held
+	m.used -= h.used
 	if h.isSmall() {
-		m.small -= h.held
+		m.small -= h.used
 	}
-	h.held = 0
+	h.used = 0
 	m.serveLocked()
 }
 
@@ -125,19 +125,19 @@ func (m *Requests) serveLocked() {
 // what waits before it. A request that has nothing yet overtakes only large ones, and only within the
 // share of small ones. Otherwise others could wait for ever. m.mu is held.
 func (m *Requests) grantLocked(h *RequestHold, to int64, smallWaits, largeWaits bool) bool {
-	n := to - h.held
+	n := to - h.used
 	switch {
 	case h.isSmall():
 		if smallWaits || m.small+n > m.reserved && (largeWaits || m.used+n > m.capacity) {
 			return false
 		}
 		m.small += n
-	case h.held == 0 && (smallWaits || largeWaits), !m.fits(h, n):
+	case h.used == 0 && (smallWaits || largeWaits), !m.fits(h, n):
 		return false
 	}
 	m.used += n
 	m.forget(h)
-	h.held = to
+	h.used = to
 	m.remember(h)
 	return true
 }
@@ -152,13 +152,13 @@ func (m *Requests) fits(h *RequestHold, n int64) bool {
 	// with it then gives back what it holds. Those that want least come first.
 	left := room - n
 	for _, r := range m.reading {
-		left -= r.held
+		left -= r.used
 	}
 	own := false // h was read
 	for _, r := range m.reading {
 		if !own && h.wants()-n <= left {
 			own = true
-			left += h.held + n
+			left += h.used + n
 		}
 		switch {
 		case left >= m.largest:
@@ -167,7 +167,7 @@ func (m *Requests) fits(h *RequestHold, n int64) bool {
 		case r.wants() > left:
 			return false
 		default:
-			left += r.held
+			left += r.used
 		}
 	}
 	return own || h.wants()-n <= left

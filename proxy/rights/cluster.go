@@ -61,10 +61,10 @@ func (j Judge) ClusterOperations(ctx context.Context) (Operations, error) {
 }
 
 // DescribeCluster asks for DESCRIBE on the cluster.
-func (j Judge) DescribeCluster(ctx context.Context) Verdict {
+func (j Judge) DescribeCluster(ctx context.Context) Decision {
 	switch allowed, err := j.ClusterOperations(ctx); {
 	case err != nil:
-		return Verdict{cause: err}
+		return Decision{cause: err}
 	case allowed == NoOperations:
 		return j.unknown(errLeftOut)
 	case allowed&Describe == 0:
@@ -75,7 +75,7 @@ func (j Judge) DescribeCluster(ctx context.Context) Verdict {
 
 // AlterCluster asks for ALTER on the cluster. Clients that may not DESCRIBE it are not told its
 // operations, so the question is that of AlterACLs, which needs the same right.
-func (j Judge) AlterCluster(ctx context.Context) Verdict {
+func (j Judge) AlterCluster(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -87,7 +87,7 @@ func (j Judge) AlterCluster(ctx context.Context) Verdict {
 }
 
 // AlterACLs asks whether the client may alter ACLs. A broker without an authorizer says no.
-func (j Judge) AlterACLs(ctx context.Context) Verdict {
+func (j Judge) AlterACLs(ctx context.Context) Decision {
 	req := kafkawire.MayIAlterACLs()
 	resp, err := ask[*kmsg.DeleteACLsResponse](ctx, j, req.Version, req)
 	switch {
@@ -98,14 +98,14 @@ func (j Judge) AlterACLs(ctx context.Context) Verdict {
 	}
 	r := resp.Results[0]
 	if r.ErrorCode == kerr.SecurityDisabled.Code {
-		return Verdict{refusal: proxy.ReadError(r.ErrorCode, r.ErrorMessage)}
+		return Decision{refusal: proxy.ReadError(r.ErrorCode, r.ErrorMessage)}
 	}
 	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(Alter))
 }
 
 // DescribeBrokers asks for DESCRIBE_CONFIGS on the cluster. The broker is asked for none of the
 // settings that all brokers have in common.
-func (j Judge) DescribeBrokers(ctx context.Context) Verdict {
+func (j Judge) DescribeBrokers(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}

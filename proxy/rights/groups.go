@@ -23,7 +23,7 @@ var (
 )
 
 // Group asks whether the client may Read, Describe or Delete a consumer group.
-func (j Judge) Group(ctx context.Context, op Operations, name string) Verdict {
+func (j Judge) Group(ctx context.Context, op Operations, name string) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -31,12 +31,12 @@ func (j Judge) Group(ctx context.Context, op Operations, name string) Verdict {
 }
 
 // Groups is Group for several. It stops asking when the broker is silent.
-func (j Judge) Groups(ctx context.Context, op Operations, names []string) Verdicts {
+func (j Judge) Groups(ctx context.Context, op Operations, names []string) Decisions {
 	if !j.Authorizes {
 		return allYes
 	}
 	now := time.Now()
-	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	vs := Decisions{each: make(map[string]Decision, len(names))}
 	var missing []string
 	for _, name := range distinct(names) {
 		if _, ok := j.groups.get(groupRight{op, name}, now); ok {
@@ -64,15 +64,15 @@ func (j Judge) Groups(ctx context.Context, op Operations, names []string) Verdic
 	return vs
 }
 
-// askGroups fills in the broker's verdicts, as far as it answers.
-func (j Judge) askGroups(ctx context.Context, op Operations, names []string, verdicts map[string]Verdict) error {
+// askGroups fills in the broker's decisions, as far as it answers.
+func (j Judge) askGroups(ctx context.Context, op Operations, names []string, decisions map[string]Decision) error {
 	if op == Describe && len(names) > 0 {
 		resp, err := ask[*kmsg.DescribeGroupsResponse](ctx, j, 3, &kmsg.DescribeGroupsRequest{Groups: names})
 		if err != nil {
 			return err
 		}
 		for _, g := range resp.Groups {
-			verdicts[g.Group] = j.read(g.ErrorCode, nil, afterGroup)
+			decisions[g.Group] = j.read(g.ErrorCode, nil, afterGroup)
 		}
 		return nil
 	}
@@ -82,14 +82,14 @@ func (j Judge) askGroups(ctx context.Context, op Operations, names []string, ver
 			if err != nil {
 				return err
 			}
-			verdicts[name] = j.read(resp.ErrorCode, nil, afterDelete)
+			decisions[name] = j.read(resp.ErrorCode, nil, afterDelete)
 			continue
 		}
 		resp, err := ask[*kmsg.HeartbeatResponse](ctx, j, 0, &kmsg.HeartbeatRequest{Group: name, Generation: -1}) // of no member
 		if err != nil {
 			return err
 		}
-		verdicts[name] = j.read(resp.ErrorCode, nil, afterHeartbeat)
+		decisions[name] = j.read(resp.ErrorCode, nil, afterHeartbeat)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (j Judge) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Hosts returns the verdicts of the ACLs that name hosts.
+// Hosts returns the decisions of the ACLs that name hosts.
 func (j Judge) Hosts(ctx context.Context) Hosts {
 	if !j.Authorizes {
 		return Hosts{}
@@ -72,26 +72,26 @@ func (j Judge) Principal(ctx context.Context) (string, error) {
 	return principal, nil
 }
 
-// None reports whether every verdict is yes.
+// None reports whether every decision is yes.
 func (h Hosts) None() bool { return h.rules == nil && h.cause == nil }
 
-// Topic returns the verdict about operations on a topic.
-func (h Hosts) Topic(ops Operations, name string) Verdict {
-	return h.verdict(h.barred(kmsg.ACLResourceTypeTopic, name)&ops != 0, noTopic)
+// Topic returns the decision about operations on a topic.
+func (h Hosts) Topic(ops Operations, name string) Decision {
+	return h.decision(h.barred(kmsg.ACLResourceTypeTopic, name)&ops != 0, noTopic)
 }
 
-// Group returns the verdict about operations on a consumer group.
-func (h Hosts) Group(ops Operations, name string) Verdict {
-	return h.verdict(h.barred(kmsg.ACLResourceTypeGroup, name)&ops != 0, noGroup)
+// Group returns the decision about operations on a consumer group.
+func (h Hosts) Group(ops Operations, name string) Decision {
+	return h.decision(h.barred(kmsg.ACLResourceTypeGroup, name)&ops != 0, noGroup)
 }
 
-// Cluster returns the verdict about operations on the cluster.
-func (h Hosts) Cluster(ops Operations) Verdict {
-	return h.verdict(h.barred(kmsg.ACLResourceTypeCluster, ClusterName)&ops != 0, noCluster)
+// Cluster returns the decision about operations on the cluster.
+func (h Hosts) Cluster(ops Operations) Decision {
+	return h.decision(h.barred(kmsg.ACLResourceTypeCluster, ClusterName)&ops != 0, noCluster)
 }
 
-// Settings returns the verdict about DescribeConfigs or AlterConfigs on a resource.
-func (h Hosts) Settings(op Operations, kind kmsg.ConfigResourceType, name string) Verdict {
+// Settings returns the decision about DescribeConfigs or AlterConfigs on a resource.
+func (h Hosts) Settings(op Operations, kind kmsg.ConfigResourceType, name string) Decision {
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic:
 		return h.Topic(op, name)
@@ -103,12 +103,12 @@ func (h Hosts) Settings(op Operations, kind kmsg.ConfigResourceType, name string
 	return h.Cluster(op)
 }
 
-func (h Hosts) transaction(op Operations, id string) Verdict {
-	return h.verdict(h.barred(kmsg.ACLResourceTypeTransactionalId, id)&op != 0, noTransaction)
+func (h Hosts) transaction(op Operations, id string) Decision {
+	return h.decision(h.barred(kmsg.ACLResourceTypeTransactionalId, id)&op != 0, noTransaction)
 }
 
-func (h Hosts) producerID() Verdict {
-	return h.verdict(h.rules != nil && h.rules.BarsProducerID(h.client), noCluster)
+func (h Hosts) producerID() Decision {
+	return h.decision(h.rules != nil && h.rules.BarsProducerID(h.client), noCluster)
 }
 
 func (h Hosts) barred(kind kmsg.ACLResourceType, name string) Operations {
@@ -118,10 +118,10 @@ func (h Hosts) barred(kind kmsg.ACLResourceType, name string) Operations {
 	return h.rules.Barred(h.client, kind, name)
 }
 
-func (h Hosts) verdict(barred bool, refusal Verdict) Verdict {
+func (h Hosts) decision(barred bool, refusal Decision) Decision {
 	switch {
 	case h.cause != nil:
-		return Verdict{cause: h.cause}
+		return Decision{cause: h.cause}
 	case barred:
 		return refusal
 	}
@@ -129,7 +129,7 @@ func (h Hosts) verdict(barred bool, refusal Verdict) Verdict {
 }
 
 // and is yes if both are. A no comes before an unknown.
-func (v Verdict) and(o Verdict) Verdict {
+func (v Decision) and(o Decision) Decision {
 	if v.yes || !v.No() && o.No() {
 		return o
 	}

@@ -24,7 +24,7 @@ func (*fixedBroker) NoteBroker(error) {}
 func TestOutdatedACLsDecideNothing(t *testing.T) {
 	rules, b := new(hostrules.Rules), new(fixedBroker)
 	j := Judge{Broker: b, Authorizes: true, Client: &Client{HostRules: func(context.Context) *hostrules.Rules { return rules }}}
-	may := func(group string) Verdict { return j.Group(t.Context(), Read, group) }
+	may := func(group string) Decision { return j.Group(t.Context(), Read, group) }
 	if v := may("remembered"); !v.Yes() {
 		t.Fatalf("with current ACLs: %+v", v)
 	}

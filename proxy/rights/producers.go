@@ -14,7 +14,7 @@ import (
 
 // ProducerID asks whether the client may have a producer id. That needs IDEMPOTENT_WRITE on the
 // cluster or WRITE on any topic, which no other question covers. The broker's id is never used.
-func (j Judge) ProducerID(ctx context.Context) Verdict {
+func (j Judge) ProducerID(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -38,7 +38,7 @@ var (
 var ErrNoTransactionalID = proxy.Errorf(kerr.TransactionalIDAuthorizationFailed, "a transactional batch needs a transactional id")
 
 // WriteTransaction asks for WRITE on a transactional id, by ending the transaction of no producer.
-func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {
+func (j Judge) WriteTransaction(ctx context.Context, id string) Decision {
 	if !j.Authorizes {
 		return yes
 	}
@@ -61,11 +61,11 @@ func (j Judge) WriteTransaction(ctx context.Context, id string) Verdict {
 const maxAskedBytes = 1 << 20
 
 // DescribeTransactions asks for DESCRIBE on transactional ids. It stops asking when the broker is silent.
-func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Verdicts {
+func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions {
 	if !j.Authorizes || len(ids) == 0 {
 		return allYes
 	}
-	vs := Verdicts{each: make(map[string]Verdict, len(ids))}
+	vs := Decisions{each: make(map[string]Decision, len(ids))}
 	var missing []string
 	for _, id := range distinct(ids) {
 		if utf8.ValidString(id) {

@@ -80,21 +80,21 @@ type Judge struct {
 	Authorizes bool
 }
 
-// A Verdict is yes, no or unknown. The zero value is unknown.
-type Verdict struct {
+// A Decision is yes, no or unknown. The zero value is unknown.
+type Decision struct {
 	yes     bool
 	refusal *proxy.KafkaError
 	cause   error
 }
 
-var yes = Verdict{yes: true}
+var yes = Decision{yes: true}
 
 // The refusals of the node's own, in Kafka's words.
 var (
-	noTopic       = Verdict{refusal: proxy.ReadError(kerr.TopicAuthorizationFailed.Code, nil)}
-	noGroup       = Verdict{refusal: proxy.ReadError(kerr.GroupAuthorizationFailed.Code, nil)}
-	noCluster     = Verdict{refusal: proxy.ReadError(kerr.ClusterAuthorizationFailed.Code, nil)}
-	noTransaction = Verdict{refusal: proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)}
+	noTopic       = Decision{refusal: proxy.ReadError(kerr.TopicAuthorizationFailed.Code, nil)}
+	noGroup       = Decision{refusal: proxy.ReadError(kerr.GroupAuthorizationFailed.Code, nil)}
+	noCluster     = Decision{refusal: proxy.ReadError(kerr.ClusterAuthorizationFailed.Code, nil)}
+	noTransaction = Decision{refusal: proxy.ReadError(kerr.TransactionalIDAuthorizationFailed.Code, nil)}
 )
 
 // errLeftOut is the cause when the broker's answer lacks what it was asked about.
@@ -105,13 +105,13 @@ var errLeftOut = fmt.Errorf("%w: it does not report the client's permissions", u
 var ErrNotSaid = &proxy.KafkaError{Code: kerr.NotController.Code, Message: "this node's broker is unavailable to authorize this request; try another node"}
 
 // Yes reports whether the client has the right.
-func (v Verdict) Yes() bool { return v.yes }
+func (v Decision) Yes() bool { return v.yes }
 
 // No reports whether the client is known to lack the right.
-func (v Verdict) No() bool { return v.refusal != nil }
+func (v Decision) No() bool { return v.refusal != nil }
 
-// Unknown returns why the verdict is neither yes nor no, or nil.
-func (v Verdict) Unknown() error {
+// Unknown returns why the decision is neither yes nor no, or nil.
+func (v Decision) Unknown() error {
 	if v.yes || v.refusal != nil || v.cause != nil {
 		return v.cause
 	}
@@ -120,7 +120,7 @@ func (v Verdict) Unknown() error {
 
 // Code returns 0 for yes, Kafka's error for no, and else unsure. It comes before every other error:
 // those tell what exists.
-func (v Verdict) Code(unsure *kerr.Error) int16 {
+func (v Decision) Code(unsure *kerr.Error) int16 {
 	switch {
 	case v.yes:
 		return 0
@@ -131,31 +131,31 @@ func (v Verdict) Code(unsure *kerr.Error) int16 {
 }
 
 // Problem is Code with a text, and with ErrNotSaid.
-func (v Verdict) Problem() *proxy.KafkaError {
+func (v Decision) Problem() *proxy.KafkaError {
 	if v.yes || v.No() {
 		return v.refusal
 	}
 	return ErrNotSaid
 }
 
-// Verdicts are about several names. A name that was not asked about is unknown.
-type Verdicts struct {
-	each map[string]Verdict
-	rest Verdict
+// Decisions are about several names. A name that was not asked about is unknown.
+type Decisions struct {
+	each map[string]Decision
+	rest Decision
 }
 
-var allYes = Verdicts{rest: yes}
+var allYes = Decisions{rest: yes}
 
-// Of returns the verdict about a name.
-func (vs Verdicts) Of(name string) Verdict {
+// Of returns the decision about a name.
+func (vs Decisions) Of(name string) Decision {
 	if v, ok := vs.each[name]; ok {
 		return v
 	}
 	return vs.rest
 }
 
-// Unknown returns why the verdict about one of the names is unknown, or nil.
-func (vs Verdicts) Unknown(names []string) error {
+// Unknown returns why the decision about one of the names is unknown, or nil.
+func (vs Decisions) Unknown(names []string) error {
 	for _, name := range names {
 		if err := vs.Of(name).Unknown(); err != nil {
 			return err
@@ -173,14 +173,14 @@ func has(code int16, codes ...*kerr.Error) bool {
 	return slices.ContainsFunc(codes, func(e *kerr.Error) bool { return e.Code == code })
 }
 
-// read turns the code of an answer into a verdict. granted are the errors that Kafka gives only
+// read turns the code of an answer into a decision. granted are the errors that Kafka gives only
 // after it has checked the right.
-func (j Judge) read(code int16, message *string, granted []*kerr.Error) Verdict {
+func (j Judge) read(code int16, message *string, granted []*kerr.Error) Decision {
 	switch {
 	case code == 0 || has(code, granted...):
 		return yes
 	case IsRefusal(code):
-		return Verdict{refusal: proxy.ReadError(code, message)}
+		return Decision{refusal: proxy.ReadError(code, message)}
 	}
 	return j.unknown(unclear(code))
 }
@@ -194,9 +194,9 @@ func unclear(code int16) error {
 	return fmt.Errorf("%w: error code %d while checking the client's permissions", upstream.ErrGarbage, code)
 }
 
-func (j Judge) unknown(cause error) Verdict {
+func (j Judge) unknown(cause error) Decision {
 	j.Broker.NoteBroker(cause)
-	return Verdict{cause: cause}
+	return Decision{cause: cause}
 }
 
 // ask asks about a right. What a broker with outdated ACLs says is neither used nor remembered.

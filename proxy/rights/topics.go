@@ -30,19 +30,19 @@ type Topics struct {
 	cause   error // why topics are missing from allowed
 }
 
-// May returns the verdict about an operation on one of the topics.
-func (t Topics) May(op Operations, name string) Verdict {
+// May returns the decision about an operation on one of the topics.
+func (t Topics) May(op Operations, name string) Decision {
 	switch allowed, known := t.allowed[name]; {
 	case t.open, known && allowed&op != 0:
 		return yes
 	case known:
 		return noTopic
 	}
-	return Verdict{cause: t.cause}
+	return Decision{cause: t.cause}
 }
 
 // MayAll is May for several topics together: no if one is refused, yes if all are granted.
-func (t Topics) MayAll(op Operations, names []string) Verdict {
+func (t Topics) MayAll(op Operations, names []string) Decision {
 	all := yes
 	for _, name := range names {
 		all = all.and(t.May(op, name))
@@ -142,7 +142,7 @@ func readOperations(t *kmsg.MetadataResponseTopic) operations {
 
 // CreateTopics asks whether the client may create topics. The broker only validates: it checks the
 // rights on the cluster and on the topic, and create.topic.policy.
-func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Verdicts {
+func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Duration) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
 	}
@@ -152,13 +152,13 @@ func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Du
 	}
 	resp, err := ask[*kmsg.CreateTopicsResponse](ctx, j, 2, req)
 	if err != nil {
-		return Verdicts{rest: j.unknown(err)}
+		return Decisions{rest: j.unknown(err)}
 	}
 	counts := j.eitherCounts(ctx, Create, Create, names)
-	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.PolicyViolation.Code || t.ErrorCode == kerr.InvalidRequest.Code {
-			vs.each[t.Topic] = Verdict{refusal: proxy.ReadError(t.ErrorCode, t.ErrorMessage)}
+			vs.each[t.Topic] = Decision{refusal: proxy.ReadError(t.ErrorCode, t.ErrorMessage)}
 			continue
 		}
 		vs.each[t.Topic] = j.read(t.ErrorCode, t.ErrorMessage, afterCreate).and(counts(t.Topic))
@@ -169,14 +169,14 @@ func (j Judge) CreateTopics(ctx context.Context, names []string, timeout time.Du
 // eitherCounts judges by hosts a yes that rests on a right on the cluster or on one on the topic.
 // The broker does not say on which. So if the first does not count, the client must be known to
 // have the second.
-func (j Judge) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Verdict {
+func (j Judge) eitherCounts(ctx context.Context, onCluster, onTopic Operations, names []string) func(topic string) Decision {
 	hosts := j.Hosts(ctx)
 	ofCluster := hosts.Cluster(onCluster)
 	if !ofCluster.No() {
-		return func(topic string) Verdict { return ofCluster.and(hosts.Topic(onTopic, topic)) }
+		return func(topic string) Decision { return ofCluster.and(hosts.Topic(onTopic, topic)) }
 	}
 	ofTopics := j.Topics(ctx, names)
-	return func(topic string) Verdict { return ofTopics.May(onTopic, topic) }
+	return func(topic string) Decision { return ofTopics.May(onTopic, topic) }
 }
 
 // afterCreate follows ControllerApis.createTopics and ReplicationControlManager. NOT_CONTROLLER, of
@@ -186,7 +186,7 @@ var afterCreate = []*kerr.Error{kerr.TopicAlreadyExists, kerr.InvalidTopicExcept
 
 // LogEnds asks whether the client may learn where the logs of topics end. CLUSTER_ACTION on the
 // cluster is enough for that, and so is DESCRIBE on the topic.
-func (j Judge) LogEnds(ctx context.Context, names []string) Verdicts {
+func (j Judge) LogEnds(ctx context.Context, names []string) Decisions {
 	if !j.Authorizes || len(names) == 0 {
 		return allYes
 	}
@@ -197,10 +197,10 @@ func (j Judge) LogEnds(ctx context.Context, names []string) Verdicts {
 	}
 	resp, err := ask[*kmsg.OffsetForLeaderEpochResponse](ctx, j, 3, req)
 	if err != nil {
-		return Verdicts{rest: j.unknown(err)}
+		return Decisions{rest: j.unknown(err)}
 	}
 	counts := j.eitherCounts(ctx, ClusterAction, Describe, names)
-	vs := Verdicts{each: make(map[string]Verdict, len(names))}
+	vs := Decisions{each: make(map[string]Decision, len(names))}
 	for _, t := range resp.Topics {
 		if len(t.Partitions) > 0 {
 			vs.each[t.Topic] = j.read(t.Partitions[0].ErrorCode, nil, afterLogEnd).and(counts(t.Topic))

@@ -24,7 +24,7 @@ func (javaNames) AskRights(_ context.Context, req kmsg.Request) (kmsg.Response, 
 	return resp, nil
 }
 
-// One unknown verdict would keep every user from listing consumer groups.
+// One unknown decision would keep every user from listing consumer groups.
 func TestGroupNameThatIsNoText(t *testing.T) {
 	j := rights.Judge{Broker: javaNames{}, Authorizes: true, Client: &rights.Client{HostRules: func(context.Context) *hostrules.Rules { return new(hostrules.Rules) }}}
 	names := []string{"app", "app-\xff"}

@@ -150,7 +150,7 @@ func setProduceError(out *kmsg.ProduceResponseTopicPartition, code int16, messag
 
 // rejection says why a partition takes no batch now, or returns nil; code is the error that the
 // client may be told of the partition.
-func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Verdict, code int16) *proxy.KafkaError {
+func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.Decision, code int16) *proxy.KafkaError {
 	switch {
 	case p.refused != nil:
 		return p.refused

@@ -42,19 +42,19 @@ func survivors(b kafkawire.Batch, d BatchDigest, h *hasher, emit func(BatchDiges
 		return emit(d)
 	}
 	var line []byte
-	held, failed := 0, error(nil)
+	n, failed := 0, error(nil)
 	err := kafkawire.VisitRecords(b, survivorBytes, func(r kafkawire.Record) bool {
-		if held == survivorsPerLine {
+		if n == survivorsPerLine {
 			part := d
 			part.More, part.Records = true, base64.StdEncoding.EncodeToString(line)
 			if failed = emit(part); failed != nil {
 				return false
 			}
-			line, held = line[:0], 0
+			line, n = line[:0], 0
 		}
 		line = binary.AppendUvarint(line, uint64(r.OffsetDelta))
 		line = binary.BigEndian.AppendUint64(line, h.record(d.Base+int64(r.OffsetDelta), r.TimestampMs, r.Payload))
-		held++
+		n++
 		return true
 	})
 	if err = errors.Join(failed, err); err != nil {

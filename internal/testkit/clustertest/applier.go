@@ -25,7 +25,7 @@ type FakeApplier struct {
 	Stuck         map[uint32]uint64 // applied indexes at which the broker stops
 	Behind        uint64            // entries that the broker always lacks
 	Durable       uint64            // index that the broker has on disk
-	Held          bool              // committed batches do not become visible
+	Stalled       bool              // committed batches do not become visible
 	Waiters       []func(error)
 	LeaderApplied map[uint32]uint64 // by group, from NoteLeaderApplied
 	FollowerRead  fsm.TP            // the newest NoteFollowerRead
@@ -80,7 +80,7 @@ func (a *FakeApplier) Ready(tp fsm.TP, required int64) bool {
 
 func (a *FakeApplier) WhenVisible(_ fsm.TP, _ int64, fn func(error)) {
 	a.Mu.Lock()
-	if a.Held {
+	if a.Stalled {
 		a.Waiters = append(a.Waiters, fn)
 		a.Mu.Unlock()
 		return
@@ -104,7 +104,7 @@ func (a *FakeApplier) WhenStarted(_ fsm.TP, _ int64, fn func(error)) { fn(nil) }
 // Release makes held batches visible or, with err, ends their wait.
 func (a *FakeApplier) Release(err error) {
 	a.Mu.Lock()
-	a.Held = false
+	a.Stalled = false
 	w := a.Waiters
 	a.Waiters = nil
 	a.Mu.Unlock()

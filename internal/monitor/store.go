@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// roster holds the newest announcement of every node, this one included.
-type roster struct {
+// store holds the newest announcement of every node, this one included.
+type store struct {
 	mu            sync.Mutex
 	announcements map[int32]*Announcement
 	relayed       map[int32]*Announcement // by other nodes
 	processes     map[int32]*nodeProcesses
 }
 
-func newRoster() *roster {
-	return &roster{announcements: make(map[int32]*Announcement), relayed: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
+func newStore() *store {
+	return &store{announcements: make(map[int32]*Announcement), relayed: make(map[int32]*Announcement), processes: make(map[int32]*nodeProcesses)}
 }
 
 // add stores an announcement. It returns false if it already has a newer one of the same
 // process.
-func (r *roster) add(a *Announcement) bool {
+func (r *store) add(a *Announcement) bool {
 	a.receivedAt = time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,7 +38,7 @@ func (r *roster) add(a *Announcement) bool {
 }
 
 // unexpired returns the valid announcements by node, and when the first of them expires.
-func (r *roster) unexpired() (map[int32]*Announcement, time.Time) {
+func (r *store) unexpired() (map[int32]*Announcement, time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return unexpired(r.announcements)
@@ -61,7 +61,7 @@ func unexpired(all map[int32]*Announcement) (map[int32]*Announcement, time.Time)
 }
 
 // latest returns the newest announcement of every node, expired ones included.
-func (r *roster) latest() map[int32]*Announcement {
+func (r *store) latest() map[int32]*Announcement {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.announcements)

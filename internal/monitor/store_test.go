@@ -8,7 +8,7 @@ import (
 // An announcement changes nothing if a newer one of the same process has arrived, or if it has
 // the wrong shape.
 func TestStaleAnnouncements(t *testing.T) {
-	r := newRoster()
+	r := newStore()
 	if !r.add(&Announcement{Node: 1, Process: "a", Number: 2, Version: "new"}) {
 		t.Fatal("the first is no announced")
 	}

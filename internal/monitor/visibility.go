@@ -7,15 +7,15 @@ import (
 	"lockstep/proxy"
 )
 
-// presence decides which nodes clients see, as far as that depends on the nodes' brokers. A
+// visibility decides which nodes clients see, as far as that depends on the nodes' brokers. A
 // node whose broker is down cannot serve clients, so they do not see it, as with a dead broker
 // in Kafka. A short failure or a short recovery changes nothing.
-type presence struct {
+type visibility struct {
 	hideAfter time.Duration // a broker may be down for this long
-	nodes     map[int32]*brokerPresence
+	nodes     map[int32]*brokerVisibility
 }
 
-type brokerPresence struct {
+type brokerVisibility struct {
 	up     bool
 	since  time.Time // of the last change of up
 	wasUp  bool      // in any announcement
@@ -23,10 +23,10 @@ type brokerPresence struct {
 }
 
 // update takes the state of a node's broker. It returns whether clients see the node.
-func (p *presence) update(id int32, up bool, now time.Time) bool {
+func (p *visibility) update(id int32, up bool, now time.Time) bool {
 	n := p.nodes[id]
 	if n == nil {
-		n = &brokerPresence{up: up, since: now}
+		n = &brokerVisibility{up: up, since: now}
 		p.nodes[id] = n
 	}
 	if n.up != up {
@@ -46,7 +46,7 @@ func (p *presence) update(id int32, up bool, now time.Time) bool {
 
 // hideNodes marks the nodes that clients are not to see as not alive. If no broker is up, all
 // live nodes stay visible: a client without any address could not come back.
-func (p *presence) hideNodes(nodes []proxy.Node, announced map[int32]*Announcement) {
+func (p *visibility) hideNodes(nodes []proxy.Node, announced map[int32]*Announcement) {
 	now := time.Now()
 	hidden := make(map[int32]bool)
 	alive := 0

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPresence(t *testing.T) {
+func TestVisibility(t *testing.T) {
 	begin := time.Now()
 	type step struct {
 		at   time.Duration
@@ -23,7 +23,7 @@ func TestPresence(t *testing.T) {
 		{"back for a moment", []step{{0, true, true}, {time.Second, false, true}, {3 * time.Second, false, false}, {4 * time.Second, true, false}, {4500 * time.Millisecond, false, false}, {5 * time.Second, true, false}, {6 * time.Second, true, true}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			p := presence{hideAfter: 2 * time.Second, nodes: make(map[int32]*brokerPresence)}
+			p := visibility{hideAfter: 2 * time.Second, nodes: make(map[int32]*brokerVisibility)}
 			for _, s := range tt.steps {
 				if got := p.update(7, s.up, begin.Add(s.at)); got != s.want {
 					t.Fatalf("after %s, broker up %t: shown %t", s.at, s.up, got)
