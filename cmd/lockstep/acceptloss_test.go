@@ -65,6 +65,7 @@ func smallLogs(cfg *configs.Config) {
 
 // One machine is lost, and a partition of the other broker gets a foreign record.
 func TestOneBadPartitionOnTheLastBroker(t *testing.T) {
+	t.Parallel()
 	t.Run("the logs still have the batch", func(t *testing.T) { oneBadPartition(t, false, "2 retried") })
 	t.Run("the logs have dropped it", func(t *testing.T) { oneBadPartition(t, true, "3 retried") })
 }

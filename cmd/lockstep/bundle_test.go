@@ -18,7 +18,6 @@ import (
 // A bundle has what every node says, found from one of them; neither records nor
 // secrets are in it.
 func TestBundle(t *testing.T) {
-	t.Parallel()
 	c := startInCluster(t)
 	c.createTopic(1, "orders", 3)
 	c.led(1, "orders")

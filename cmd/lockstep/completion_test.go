@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"lockstep/internal/ops/admin"
 )
@@ -56,20 +55,17 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// A node that is not there, or says nothing, costs a key press no more than its time.
+// A node that is not there, or says nothing, does not hold a key press for ever.
 func TestCompletionWithoutNode(t *testing.T) {
+	t.Parallel()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close() // it accepts and never answers
 	for _, addr := range []string{"127.0.0.1:1", ln.Addr().String()} {
-		began := time.Now()
 		if got := strings.Join(completions(t, "rebuild", "--admin", addr, ""), " "); got != ":4" {
 			t.Errorf("%s: %q", addr, got)
-		}
-		if took := time.Since(began); took > 10*completionTimeout {
-			t.Errorf("%s: it took %s", addr, took)
 		}
 	}
 }

@@ -24,16 +24,6 @@ import (
 	"lockstep/internal/ops/verify"
 )
 
-// buildLockstep builds the program once for a test.
-func buildLockstep(t *testing.T) string {
-	t.Helper()
-	bin := filepath.Join(t.TempDir(), "lockstep")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, ".").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return bin
-}
-
 func commas(ports []int) string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(ports), " ", ","), "[]")
 }
@@ -93,8 +83,8 @@ func (d *runningDemo) stop() {
 		if err != nil {
 			d.t.Errorf("stopped by SIGTERM: %v\n%s", err, d.out)
 		}
-	case <-time.After(30 * time.Second):
-		d.t.Fatalf("not stopped after 30 s\n%s", d.out)
+	case <-time.After(patience):
+		d.t.Fatalf("not stopped by SIGTERM\n%s", d.out)
 	}
 }
 
@@ -150,20 +140,17 @@ func (d *runningDemo) createTopic(ctx context.Context, cl *kgo.Client, name stri
 	asked.Topic = kmsg.StringPtr(name)
 	ask.Topics = append(ask.Topics, asked)
 	leaders := make(map[int32]int32)
-	d.eventually("every partition has a leader", func() bool {
+	d.eventually("every node is listed, and every partition has a leader", func() bool {
 		md, err := ask.RequestWith(ctx, cl)
 		if err != nil {
 			d.t.Fatal(err)
-		}
-		if len(md.Brokers) != demo.Nodes {
-			d.t.Errorf("brokers %+v", md.Brokers)
 		}
 		for _, p := range md.Topics[0].Partitions {
 			if p.Leader > 0 {
 				leaders[p.Partition] = p.Leader
 			}
 		}
-		return len(leaders) == partitions
+		return len(md.Brokers) == demo.Nodes && len(leaders) == partitions
 	})
 	return leaders
 }
@@ -200,13 +187,14 @@ func consume(ctx context.Context, t *testing.T, cl *kgo.Client, n int) {
 
 // TestDemo is the first five minutes of an operator.
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	bin := buildLockstep(t)
 	ports := testPorts(t, 6)
 	dir := filepath.Join(t.TempDir(), "demo")
 	d := startDemo(t, bin, dir, ports[:3], ports[3:])
-	d.out.await(t, 60*time.Second, `(?m)^ready .*`)
+	d.out.await(t, patience, `(?m)^ready .*`)
 	nodes, brokers := d.pids()
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 
 	producer := d.client(ports[0], kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -231,7 +219,7 @@ func TestDemo(t *testing.T) {
 		t.Fatal(err)
 	}
 	produce(ctx, t, producer, "six", 600, 1200)
-	again := d.out.await(t, 5*time.Second, `(?m)^node 2 .* start it again with: (.*)$`)[1]
+	again := d.out.await(t, patience, `(?m)^node 2 .* start it again with: (.*)$`)[1]
 	consume(ctx, t, d.client(ports[0], kgo.ConsumeTopics("six"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())), 1200)
 	d.statusSays(false)
 	d.verifySays(false, 6)
@@ -248,7 +236,7 @@ func TestDemo(t *testing.T) {
 	// The same directory goes on where it was; a demo that is killed takes its
 	// children along.
 	d = startDemo(t, bin, dir, ports[:3], ports[3:])
-	d.out.await(t, 60*time.Second, `(?m)^ready .*`)
+	d.out.await(t, patience, `(?m)^ready .*`)
 	consume(ctx, t, d.client(ports[1], kgo.ConsumeTopics("six"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())), 1200)
 	nodes, brokers = d.pids()
 	d.goAround(ctx, "six")
@@ -260,7 +248,7 @@ func TestDemo(t *testing.T) {
 	}
 	// Started again at once, it waits for them instead of complaining.
 	next := startDemo(t, bin, dir, ports[:3], ports[3:])
-	next.out.await(t, 60*time.Second, `(?m)^waiting for leaders`)
+	next.out.await(t, patience, `(?m)^waiting for leaders`)
 	for _, pid := range append(nodes, brokers...) {
 		d.eventually(fmt.Sprintf("process %d has ended with its parent", pid), func() bool {
 			return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH)
@@ -314,13 +302,13 @@ func (d *runningDemo) restart(command string) (stop func()) {
 // eventually asks again for what nothing tells: the state of other processes.
 func (d *runningDemo) eventually(what string, ok func() bool) {
 	d.t.Helper()
-	tick, timeout := time.NewTicker(50*time.Millisecond), time.After(20*time.Second)
+	tick, timeout := time.NewTicker(50*time.Millisecond), time.After(patience)
 	defer tick.Stop()
 	for !ok() {
 		select {
 		case <-tick.C:
 		case <-timeout:
-			d.t.Fatalf("not within 20 s: %s", what)
+			d.t.Fatalf("waited in vain: %s", what)
 		}
 	}
 }
@@ -329,12 +317,16 @@ func (d *runningDemo) eventually(what string, ok func() bool) {
 func (d *runningDemo) statusSays(healthy bool) {
 	d.t.Helper()
 	want := map[bool]int{true: 0, false: 1}[healthy]
-	out, code := d.run("status", "-o", "json")
+	status := []string{"status"}
+	if healthy { // a broker may still lag behind the last write
+		status = append(status, "--wait", "1m")
+	}
+	out, code := d.run(append(status, "-o", "json")...)
 	var st monitor.Status
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {
 		d.t.Errorf("status -o json: exit %d, %v", code, err)
 	}
-	out, code = d.run("status")
+	out, code = d.run(status...)
 	line, _, _ := strings.Cut(out, "\n")
 	if code != want || strings.Contains(line, "NOT HEALTHY") == healthy || !strings.Contains(out, "GROUP") {
 		d.t.Errorf("status: exit %d\n%s", code, out)

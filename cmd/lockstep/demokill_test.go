@@ -27,11 +27,12 @@ func (d *runningDemo) killLeaderArgs(more ...string) []string {
 // TestKillLeader is what the first five minutes end with: on a demo that runs,
 // and on one of its own, which is interrupted in the middle.
 func TestKillLeader(t *testing.T) {
+	t.Parallel()
 	bin := buildLockstep(t)
 	ports := testPorts(t, 6)
 	dir := filepath.Join(t.TempDir(), "demo")
 	d := startDemo(t, bin, dir, ports[:3], ports[3:])
-	d.out.await(t, 60*time.Second, `(?m)^ready .*`)
+	d.out.await(t, patience, `(?m)^ready .*`)
 	nodes, brokers := d.pids()
 	if fi, err := os.Stat(filepath.Join(dir, "control.json")); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("the control file: %v, %v", fi, err)
@@ -41,7 +42,7 @@ func TestKillLeader(t *testing.T) {
 	if err := syscall.Kill(nodes[1], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	d.out.await(t, 10*time.Second, `(?m)^node 2 .* start it again with: `)
+	d.out.await(t, patience, `(?m)^node 2 .* start it again with: `)
 	second := mistake{args: []string{"demo", "--data-dir", dir, "--kafka-ports", commas(d.kafka), "--admin-ports", commas(d.admin)},
 		code: exitFailed, says: []string{"a demo runs there already: " + dir, loopback(d.kafka[0]), "or name another --data-dir"}}
 	second.check(t, bin)
@@ -88,18 +89,19 @@ func TestKillLeader(t *testing.T) {
 
 // TestKillLeaderWithAWitness: the witness that was dead is started, and with it one broker goes on.
 func TestKillLeaderWithAWitness(t *testing.T) {
+	t.Parallel()
 	bin := buildLockstep(t)
 	ports := testPorts(t, 6)
 	d := startDemo(t, bin, filepath.Join(t.TempDir(), "demo"), ports[:3], ports[3:], "--witness")
-	d.out.await(t, 60*time.Second, `(?m)^ready .*Kafka on [^,]*, [^,]*$`)
-	pid, err := strconv.Atoi(d.out.await(t, 60*time.Second, `(?m)^  node 3 +witness .* pid (\d+)$`)[1])
+	d.out.await(t, patience, `(?m)^ready .*Kafka on [^,]*, [^,]*$`)
+	pid, err := strconv.Atoi(d.out.await(t, patience, `(?m)^  node 3 +witness .* pid (\d+)$`)[1])
 	if err == nil {
 		err = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.out.await(t, 60*time.Second, `(?m)^node 3 .* start it again with: `)
+	d.out.await(t, patience, `(?m)^node 3 .* start it again with: `)
 	cmd := exec.CommandContext(t.Context(), bin, d.killLeaderArgs("-o", "json")...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -127,16 +129,16 @@ func (d *runningDemo) interruptedDrill() {
 		defer close(exited)
 		_ = cmd.Wait() // the exit code says it
 	}()
-	d.out.await(d.t, 90*time.Second, `ended: signal: killed`)
+	d.out.await(d.t, patience, `ended: signal: killed`)
 	nodes, brokers := d.pids()
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		d.t.Fatal(err)
 	}
 	select {
 	case <-exited:
-	case <-time.After(60 * time.Second):
+	case <-time.After(patience):
 		_ = cmd.Process.Kill()
-		d.t.Fatalf("not ended 60 s after Ctrl-C\n%s", d.out)
+		d.t.Fatalf("not ended after Ctrl-C\n%s", d.out)
 	}
 	if code := cmd.ProcessState.ExitCode(); code != exitFailed || !strings.Contains(d.out.String(), "not finished") {
 		d.t.Errorf("exit %d\n%s", code, d.out)

@@ -24,7 +24,7 @@ type founderCluster struct{ *inCluster }
 
 func newFounderCluster(t *testing.T, nodes int32, sets []string, weak ...weakbroker.Weakness) founderCluster {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*inclusterWait)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	c, host, dir := founderCluster{&inCluster{t: t, ctx: ctx, weak: weak, nodes: map[int32]*testNode{}}}, testaddr.New(), t.TempDir()
 	var peers []string
@@ -194,6 +194,7 @@ func TestLoneFounderWaitsBeforeAnEmptyOrSilentBroker(t *testing.T) {
 // Every node has lost its data_dir, and all respond. Only the broker of node 1 has the old topic, as
 // after the restore of a backup: the two others are a majority, and wait too.
 func TestFoundersWaitAfterTheLossOfAllDataDirs(t *testing.T) {
+	t.Parallel()
 	for _, nodes := range []int32{1, 3} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
 			c := newFounderCluster(t, nodes, nil)

@@ -27,8 +27,6 @@ import (
 	"lockstep/proxy"
 )
 
-const inclusterWait = 60 * time.Second
-
 // testNode is one node of a cluster in this process: the real thing, put
 // together as serve does, before an embedded broker.
 type testNode struct {
@@ -56,10 +54,11 @@ func startWithWitness(t *testing.T, witness int32, weak ...weakbroker.Weakness) 
 	return startConfigured(t, witness, func(*configs.Config) {}, weak...)
 }
 
-// startConfigured is startWithWitness, with other settings on every node.
+// startConfigured is startWithWitness, with other settings on every node. The test becomes parallel.
 func startConfigured(t *testing.T, witness int32, edit func(*configs.Config), weak ...weakbroker.Weakness) *inCluster {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), inclusterWait)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	t.Cleanup(cancel)
 	c := &inCluster{t: t, ctx: ctx, weak: weak, nodes: make(map[int32]*testNode)}
 	host := testaddr.New()
@@ -74,7 +73,7 @@ func startConfigured(t *testing.T, witness int32, edit func(*configs.Config), we
 		cfg, err := configs.Load("", []string{
 			"node.id=" + strconv.Itoa(int(id)), "cluster.id=test", "data_dir=" + filepath.Join(dir, fmt.Sprint("node", id)),
 			"listeners=PLAINTEXT://" + a[0], "broker.bootstrap_server=" + a[1], "admin.listen=" + a[2],
-			"raft.peers=" + peers, "broker.unreachable_after=300ms", fmt.Sprint("node.witness=", id == witness),
+			"raft.peers=" + peers, fmt.Sprint("node.witness=", id == witness),
 		}, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -296,7 +295,7 @@ func (c *inCluster) identical() {
 	client := admin.NewClient(nil)
 	defer client.Close()
 	var out strings.Builder
-	if err := runVerify(c.ctx, client, verify.Config{Addrs: addrs, Wait: 20 * time.Second}, outputTable, &out, io.Discard); err != nil {
+	if err := runVerify(c.ctx, client, verify.Config{Addrs: addrs, Wait: patience}, outputTable, &out, io.Discard); err != nil {
 		c.t.Fatalf("verify: %v\n%s", err, out.String())
 	}
 }
@@ -310,6 +309,7 @@ func join(want, more map[int32][]string) {
 // The whole of a node, three times over: what clients of any proxy were told
 // is on every broker, whatever node or broker went away meanwhile.
 func TestThreeNodesReplicate(t *testing.T) {
+	t.Parallel()
 	t.Run("as Kafka", func(t *testing.T) { replicate(t, startInCluster(t)) })
 	t.Run("weak brokers", func(t *testing.T) {
 		replicate(t, startInCluster(t, weakbroker.Sequences, weakbroker.Silent, weakbroker.Disorder,

@@ -71,7 +71,7 @@ func (c *initCluster) shownAtAdmin(id int32) string {
 // A broker with records becomes two nodes and a witness, and then three nodes. After init, no
 // command is told an address, a CA or a token.
 func TestInitMovesABroker(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*inclusterWait)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	c := &initCluster{&inCluster{t: t, ctx: ctx, nodes: map[int32]*testNode{}}, filepath.Join(t.TempDir(), "cluster"), t.TempDir()}
 	t.Cleanup(c.close)

@@ -74,7 +74,7 @@ func (n *loneNode) wait() {
 	n.t.Helper()
 	select {
 	case <-n.exited:
-	case <-time.After(60 * time.Second):
+	case <-time.After(patience):
 		n.t.Fatal("the node did not end")
 	}
 	if code := n.cmd.ProcessState.ExitCode(); code != 0 {

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // mistake is what an operator does wrong, and what the program must say.
@@ -27,7 +26,7 @@ type mistake struct {
 // check runs the program and checks what it says.
 func (m *mistake) check(t *testing.T, bin string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, m.args...)
 	var stderr bytes.Buffer
@@ -64,10 +63,11 @@ func (n *loneNode) with(t *testing.T, sets ...string) []string {
 
 // TestErrorsSayTheNextStep provokes each with the real program.
 func TestErrorsSayTheNextStep(t *testing.T) {
+	t.Parallel()
 	bin := buildLockstep(t)
 	n := newLoneNode(t, bin)
 	n.start()
-	n.out.await(t, 30*time.Second, `leader changed: group=0`)
+	n.out.await(t, patience, `leader changed: group=0`)
 	free := loopback(testPorts(t, 1)[0])
 	dir := t.TempDir()
 	file := func(name, text string) string {
@@ -136,10 +136,11 @@ func TestErrorsSayTheNextStep(t *testing.T) {
 
 // A node that its peers refuse says so in its log, and why.
 func TestRefusedByPeersSaysTheNextStep(t *testing.T) {
+	t.Parallel()
 	bin := buildLockstep(t)
 	first := newLoneNode(t, bin)
 	first.start()
-	first.out.await(t, 30*time.Second, `leader changed: group=0`)
+	first.out.await(t, patience, `leader changed: group=0`)
 	for _, tt := range []struct{ name, set, says string }{
 		{"another cluster", "cluster.id=other", `cluster ids differ.*check cluster\.id`},
 		{"other groups", "raft.groups=5", `numbers of raft groups differ.*check raft\.groups`},
@@ -148,7 +149,7 @@ func TestRefusedByPeersSaysTheNextStep(t *testing.T) {
 			second := newLoneNode(t, bin)
 			args := second.with(t, "node.id=2", "raft.listen="+second.raft, "raft.peers=1="+first.raft+",2="+second.raft, tt.set)
 			second.startWith(args)
-			second.out.await(t, 30*time.Second, tt.says)
+			second.out.await(t, patience, tt.says)
 			second.stop()
 		})
 	}

@@ -44,7 +44,7 @@ func TestNotifyManager(t *testing.T) {
 		if err := notifyManager(notifyReady, "node 1\nserves"); err != nil {
 			t.Fatal(err)
 		}
-		if got := heard(t, conn, time.Second); got != "READY=1\nSTATUS=node 1 serves\n" {
+		if got := heard(t, conn, patience); got != "READY=1\nSTATUS=node 1 serves\n" {
 			t.Errorf("%s: heard %q", name, got)
 		}
 	}
@@ -72,21 +72,22 @@ func shortDir(t *testing.T) string {
 // A node tells its service manager when it serves and when it stops, which is
 // before it has stopped. A hangup in between ends nothing.
 func TestServeNotifies(t *testing.T) {
+	t.Parallel()
 	name := filepath.Join(shortDir(t), "n")
 	conn := manager(t, name)
 	n := newLoneNode(t, buildLockstep(t))
 	n.start(notifyEnv + "=" + name)
-	if got := heard(t, conn, 30*time.Second); !strings.HasPrefix(got, "READY=1\nSTATUS=node 1 ") {
+	if got := heard(t, conn, patience); !strings.HasPrefix(got, "READY=1\nSTATUS=node 1 ") {
 		t.Errorf("first message %q", got)
 	}
 	if err := n.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	n.out.await(t, 10*time.Second, "ignoring SIGHUP")
+	n.out.await(t, patience, "ignoring SIGHUP")
 	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if got := heard(t, conn, 30*time.Second); !strings.HasPrefix(got, "STOPPING=1\n") {
+	if got := heard(t, conn, patience); !strings.HasPrefix(got, "STOPPING=1\n") {
 		t.Errorf("message at the stop %q", got)
 	}
 	n.wait()

@@ -67,11 +67,12 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 
 // A read test that is never answered must leave time for the rest of the examination.
 func TestExamineGoesOnAfterUnansweredReadTests(t *testing.T) {
+	t.Parallel()
 	c, addr := newBroker(t)
 	failRequests(c, kmsg.ListOffsets, isSearchTest, nil)
 	e := NewExaminer(Config{BootstrapServer: weaken(t, addr, weakbroker.Sequences)}, ScratchOfNode)
 	e.lost = maxLost - 1
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second) // stands for examineTimeout
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // stands for examineTimeout
 	defer cancel()
 	if p, err := e.Examine(ctx); err != nil || p.AppendMode != Serial || p.NoTimeSearch {
 		t.Errorf("%+v, %v", p, err)

@@ -13,6 +13,7 @@ import (
 )
 
 func TestLimitations(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		weak []weakbroker.Weakness
@@ -28,7 +29,11 @@ func TestLimitations(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			_, addr := newBroker(t)
-			a := NewAdmin(Config{BootstrapServer: weaken(t, addr, c.weak...), RequestTimeout: 500 * time.Millisecond})
+			cfg := Config{BootstrapServer: weaken(t, addr, c.weak...)}
+			if slices.Contains(c.want, NoDeletion) { // it waits that long for a deletion
+				cfg.RequestTimeout = 3 * time.Second
+			}
+			a := NewAdmin(cfg)
 			defer a.Close()
 			for _, attempt := range []string{"the first process", "the next one"} {
 				got, err := a.Limitations(testContext(t), "test")
