@@ -140,6 +140,13 @@ linters:
           deny:
             - {pkg: lockstep/proxy, desc: "raftnode runs Raft groups and knows no clients"}
             - {pkg: github.com/IBM/sarama, desc: "raftnode runs Raft groups and knows no broker"}
+        proposer:
+          list-mode: lax
+          files: ["${base-path}/internal/proposer/**"]
+          deny:
+            - {pkg: lockstep/internal/raftnode, desc: "proposer reaches its Raft group through its Config"}
+            - {pkg: lockstep/proxy, desc: "proposer answers through a Sink and knows no clients"}
+            - {pkg: github.com/IBM/sarama, desc: "proposer is told what the broker has"}
         broker:
           list-mode: lax
           files: ["${base-path}/internal/broker/**"]

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -45,9 +46,9 @@ type BrokerTopics struct {
 // one. So the node must not be open yet.
 func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View) *BrokerTopics {
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
-	n.Handle(transport.MethodForeignTopics, answerJSON(c.localForeignTopics))
-	n.Handle(transport.MethodCheckTopic, answerJSON(c.localObstacle))
-	n.Handle(transport.MethodSurveyTopic, answerJSON(c.handleSurvey))
+	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
+	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
+	n.Handle(transport.MethodSurveyTopic, peercall.Handler("a request about the broker's topics", c.handleSurvey))
 	return c
 }
 
@@ -118,7 +119,7 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 		case id == c.self:
 			return here(ctx, q)
 		}
-		return callJSON[A](ctx, c.node, id, method, q)
+		return peercall.Ask[A](ctx, c.node, id, method, q)
 	})
 	silent = make(map[int32]string)
 	for id, err := range errs {
@@ -132,7 +133,7 @@ func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*fo
 	if id == c.self {
 		return c.handleSurvey(ctx, q)
 	}
-	content, err := callJSON[foreigntopics.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
+	content, err := peercall.Ask[foreigntopics.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
 	return &content, err
 }
 

@@ -3,7 +3,6 @@ package adopt
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/peercall"
 	"lockstep/transport"
 )
 
@@ -68,7 +68,7 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport
 		case announced[id] == nil:
 			return LeaveReport{}, errors.New("the node is unreachable: start it")
 		}
-		return callJSON[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
+		return peercall.Ask[LeaveReport](ctx, c.node, id, transport.MethodLeave, o)
 	})
 	for id, err := range errs {
 		reports[id] = LeaveReport{Error: err.Error()}
@@ -83,14 +83,12 @@ func (c *Adopter) Leave(ctx context.Context, o LeaveOrder) map[int32]LeaveReport
 }
 
 // handleLeave answers transport.MethodLeave. Builds without transactions send no order.
-func (c *Adopter) handleLeave(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-	var o LeaveOrder
-	if len(payload) > 0 {
-		if err := json.Unmarshal(payload, &o); err != nil {
-			return nil, fmt.Errorf("read the order to leave: %w", err)
-		}
+func (c *Adopter) handleLeave(ctx context.Context, from transport.Hello, payload []byte) ([]byte, error) {
+	if len(payload) == 0 {
+		payload = []byte("{}")
 	}
-	return json.Marshal(c.leaveHere(ctx, o))
+	leave := func(ctx context.Context, o LeaveOrder) (LeaveReport, error) { return c.leaveHere(ctx, o), nil }
+	return peercall.Handler("the order to leave", leave)(ctx, from, payload)
 }
 
 func (c *Adopter) leaveHere(ctx context.Context, o LeaveOrder) LeaveReport {

@@ -14,6 +14,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/transport"
@@ -121,11 +122,20 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, requests Proposer) *Co
 		rebuilder:        &rebuilder{links: l, rebuilds: newRebuilds()},
 		refusalResolver:  &refusalResolver{links: l, refusals: refusals{byPeers: make(map[fsm.TP]peerRefusal), truncations: make(map[fsm.TP]apply.Batch)}}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	n.Handle(transport.MethodBatchStatus, c.handleBatchStatus)
-	n.Handle(transport.MethodVerified, c.handleVerified)
-	n.Handle(transport.MethodTransfer, c.handleTransfer)
+	for method, h := range c.peerHandlers() {
+		n.Handle(method, h)
+	}
 	n.HandleStrangers(transport.MethodReplace, c.handleReplace)
 	return c
+}
+
+// peerHandlers answer the calls of members, by method.
+func (c *Controller) peerHandlers() map[uint8]transport.Handler {
+	return map[uint8]transport.Handler{
+		transport.MethodBatchStatus: peercall.HandlerFrom("a request for a batch's status", c.handleBatchStatus),
+		transport.MethodVerified:    peercall.Handler("a request for a proof", c.handleVerified),
+		transport.MethodTransfer:    peercall.Handler("a request to transfer leadership", c.handleTransfer),
+	}
 }
 
 const (

@@ -24,7 +24,8 @@ type (
 
 // Handlers are the handlers of peer calls.
 func (c *Controller) Handlers() []transport.Handler {
-	return []transport.Handler{c.handleBatchStatus, c.handleVerified, c.handleTransfer}
+	h := c.peerHandlers()
+	return []transport.Handler{h[transport.MethodBatchStatus], h[transport.MethodVerified], h[transport.MethodTransfer]}
 }
 
 // NextChange returns the next change of a group's configuration, and what says why it must wait; empty if

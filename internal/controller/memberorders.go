@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/transport"
 )
 
@@ -176,13 +176,9 @@ func (c *Controller) Transfer(ctx context.Context, group uint32, to int32) error
 	case c.cfg.Self:
 		return c.transferHere(ctx, transferOrder{group, to})
 	}
-	raw, err := json.Marshal(transferOrder{group, to})
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	_, err = c.node.Call(ctx, leader, transport.MethodTransfer, raw)
+	_, err := peercall.Ask[peercall.None](ctx, c.node, leader, transport.MethodTransfer, transferOrder{group, to})
 	return err
 }
 
@@ -209,12 +205,8 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 }
 
 // handleTransfer answers transport.MethodTransfer.
-func (c *Controller) handleTransfer(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-	var o transferOrder
-	if err := json.Unmarshal(payload, &o); err != nil {
-		return nil, fmt.Errorf("read a request to transfer leadership: %w", err)
-	}
-	return nil, c.transferHere(ctx, o)
+func (c *Controller) handleTransfer(ctx context.Context, o transferOrder) (peercall.None, error) {
+	return peercall.None{}, c.transferHere(ctx, o)
 }
 
 // soundWithout returns false and a placed group if the removal of a node would leave that group

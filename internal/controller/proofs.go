@@ -2,16 +2,15 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -85,12 +84,8 @@ func (c *rebuilder) askProof(ctx context.Context, id int32, topic uint64, partit
 
 // callProofs returns what a node has verified of a topic, by partition.
 func (c *rebuilder) callProofs(ctx context.Context, id int32, topic uint64) (map[int32]repair.PartitionProof, error) {
-	raw, err := c.node.Call(ctx, id, transport.MethodVerified, strconv.AppendUint(nil, topic, 10))
+	proofs, err := peercall.Ask[[]repair.PartitionProof](ctx, c.node, id, transport.MethodVerified, topic)
 	if err != nil {
-		return nil, err
-	}
-	var proofs []repair.PartitionProof
-	if err := json.Unmarshal(raw, &proofs); err != nil {
 		return nil, err
 	}
 	by := make(map[int32]repair.PartitionProof)
@@ -160,10 +155,6 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 }
 
 // handleVerified answers transport.MethodVerified.
-func (c *rebuilder) handleVerified(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-	var topic uint64
-	if err := json.Unmarshal(payload, &topic); err != nil {
-		return nil, fmt.Errorf("read a request for a proof: %w", err)
-	}
-	return json.Marshal(c.applier.Verified(ctx, topic))
+func (c *rebuilder) handleVerified(ctx context.Context, topic uint64) ([]repair.PartitionProof, error) {
+	return c.applier.Verified(ctx, topic), nil
 }

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
@@ -169,7 +169,7 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 	defer cancel()
 	c.refusals.noteTruncation(r.Batch())
 	cut := fsm.Control(fsm.KindTruncate, fsm.Truncate{TP: r.TP, Index: r.Index, Offset: r.Offset, Hash: r.Hash, Sequence: r.Sequence})
-	done := make(chan error, 1)
+	truncated := proposer.NewFuture()
 	g.Propose(cut, func(res fsm.Result, err error) {
 		if err == nil && res.Verdict == fsm.Rejected {
 			err = &proxy.KafkaError{Code: res.Code, Message: res.Message}
@@ -177,14 +177,10 @@ func (c *refusalResolver) proposeTruncation(ctx context.Context, g *raftnode.Gro
 		if !errors.Is(err, proposer.ErrUnknownOutcome) {
 			c.refusals.truncationResolved(r.Batch())
 		}
-		done <- err
+		truncated.Answer(res, err)
 	})
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return errors.Join(proposer.ErrUnknownOutcome, context.Cause(ctx))
-	}
+	_, err := truncated.Wait(ctx)
+	return err
 }
 
 // allowsTruncation says whether a node's answer allows the truncation.
@@ -197,14 +193,10 @@ func allowsTruncation(said string) bool {
 func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder int32, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
-	payload, err := json.Marshal(q)
-	if err != nil {
-		return 0, false
-	}
 	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	answers := watch.Gather(monitor.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) (said string) {
-		raw, err := c.node.Call(ctx, id, transport.MethodBatchStatus, payload)
-		if err != nil || json.Unmarshal(raw, &said) != nil {
+	answers := watch.Gather(monitor.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
+		said, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
+		if err != nil {
 			return apply.BatchUnknown
 		}
 		return said
@@ -229,16 +221,12 @@ func (c *refusalResolver) batchStatus(asks int32, q batchQuery) string {
 }
 
 // handleBatchStatus answers transport.MethodBatchStatus.
-func (c *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, payload []byte) ([]byte, error) {
-	var q batchQuery
-	if err := json.Unmarshal(payload, &q); err != nil {
-		return nil, fmt.Errorf("read a request for a batch's status: %w", err)
-	}
+func (c *refusalResolver) handleBatchStatus(_ context.Context, from transport.Hello, q batchQuery) (string, error) {
 	said := c.batchStatus(from.NodeID, q)
 	if r := q.Refusal; r != nil && r.Index != 0 && r.Batch() == q.Batch && said == apply.BatchMissing {
 		c.refusals.notePeerRefusal(*r)
 	}
-	return json.Marshal(said)
+	return said, nil
 }
 
 // replicaNodes returns the voters and learners of a partition's group.

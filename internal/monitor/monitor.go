@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/fitness"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
@@ -143,7 +144,7 @@ func New(cfg Config, n *raftnode.Node, a Applier) *Monitor {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.views.published.Set(c.buildView())
 	n.Handle(transport.MethodAnnounce, c.handleAnnouncement)
-	n.Handle(transport.MethodReach, c.handleReach)
+	n.Handle(transport.MethodReach, peercall.HandlerFrom("a request to dial the caller", c.handleReach))
 	return c
 }
 

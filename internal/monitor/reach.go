@@ -2,12 +2,12 @@ package monitor
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/peercall"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -62,15 +62,11 @@ func (c *Monitor) reachFrom(ctx context.Context, id int32) PeerReach {
 func (c *Monitor) askReach(ctx context.Context, id int32) (a reachAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	raw, err := c.node.Call(ctx, id, transport.MethodReach, nil)
-	if err == nil {
-		err = json.Unmarshal(raw, &a)
-	}
-	return a, err
+	return peercall.Ask[reachAnswer](ctx, c.node, id, transport.MethodReach, peercall.None{})
 }
 
 // handleReach answers transport.MethodReach.
-func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ []byte) ([]byte, error) {
+func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ peercall.None) (reachAnswer, error) {
 	a := reachAnswer{Received: c.suspension.now().UnixNano()}
 	addrs := []string{c.node.Address(from.NodeID)}
 	c.node.Catalog().Read(func(g *fsm.Group) {
@@ -84,7 +80,7 @@ func (c *Monitor) handleReach(ctx context.Context, from transport.Hello, _ []byt
 	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == "" })
 	a.Dialed = watch.Gather(addrs, func(addr string) string { return c.dialOnce(ctx, addr) })
 	a.Sent = c.suspension.now().UnixNano()
-	return json.Marshal(a)
+	return a, nil
 }
 
 // dialOnce connects and closes the connection without sending anything.

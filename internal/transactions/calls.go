@@ -2,13 +2,12 @@ package transactions
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"time"
 
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
-	"lockstep/transport"
 )
 
 const (
@@ -45,21 +44,6 @@ func (s *callSlots) of(node int32, repeat bool) chan struct{} {
 		s.byNode[slotKey{node, true}] = make(chan struct{}, repeatedCalls)
 	}
 	return s.byNode[slotKey{node, repeat}]
-}
-
-// handle registers a peer call whose question and answer are JSON.
-func handle[Q, A any](n *raftnode.Node, method uint8, here func(context.Context, Q) (A, error)) {
-	n.Handle(method, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
-		var question Q
-		if err := json.Unmarshal(payload, &question); err != nil {
-			return nil, fmt.Errorf("read a question about a transaction: %w", err)
-		}
-		answer, err := here(ctx, question)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(answer)
-	})
 }
 
 // leaderCall is a question to the leader of a group, which may be this node.
@@ -109,12 +93,5 @@ func (l leaderCall[Q, A]) try(ctx context.Context, c *Transactions, leader int32
 	if leader == c.cfg.Self {
 		return l.here(ctx, l.question())
 	}
-	raw, err := json.Marshal(l.question())
-	if err == nil {
-		raw, err = c.node.Call(ctx, leader, l.method, raw)
-	}
-	if err == nil {
-		err = json.Unmarshal(raw, &answer)
-	}
-	return answer, err
+	return peercall.Ask[A](ctx, c.node, leader, l.method, l.question())
 }

@@ -9,6 +9,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
+	"lockstep/internal/proposer"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -103,30 +104,30 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAn
 // complete tells the catalog that a transaction has ended. A request that has waited for that is queued
 // right behind, so that both can share an entry.
 func (c *Transactions) complete(ctx context.Context, e *ending, complete txnids.CompleteTransaction) bool {
-	done := make(chan bool, 1)
+	completed := proposer.NewFuture()
 	cmd := fsm.Control(fsm.KindCompleteTransaction, complete)
 	c.mu.Lock()
 	c.node.Catalog().Propose(cmd, func(r fsm.Result, err error) {
 		if err == nil && r.Transaction != nil && r.Transaction.Changed {
 			c.counts.ended(e.decided.Outcome).Add(1)
 		}
-		done <- err == nil && r.Transaction != nil
+		completed.Answer(r, err)
 	})
 	e.marked = true
 	if t := c.tracked[e.id]; t != nil {
 		c.advance(t)
 	}
 	c.mu.Unlock()
-	select {
-	case ok := <-done:
-		c.mu.Lock()
-		e.marked = ok
-		c.mu.Unlock()
-		c.followID(e.id)
-		return ok
-	case <-ctx.Done():
+	r, err := completed.Wait(ctx)
+	if err != nil && ctx.Err() != nil {
 		return false
 	}
+	ok := err == nil && r.Transaction != nil
+	c.mu.Lock()
+	e.marked = ok
+	c.mu.Unlock()
+	c.followID(e.id)
+	return ok
 }
 
 func (c *Transactions) partitionName(tp fsm.TP) string {

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"lockstep/fsm"
 	"lockstep/fsm/txnids"
 	"lockstep/internal/watch"
@@ -94,16 +92,9 @@ func (c *Transactions) follow(t *tracked) {
 	if now.Current.Number != t.number {
 		t.number, t.ending = now.Current.Number, nil
 	}
-	switch ctx, number := c.leading, t.number; {
+	switch ctx := c.leading; {
 	case now.State == txnids.TransactionOpen && t.timeout == nil:
-		timeout := time.Duration(now.TimeoutMs) * time.Millisecond
-		t.timeout = time.AfterFunc(timeout, func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if c.leading == ctx {
-				c.wg.Go(func() { c.timeOut(ctx, t.id, number, timeout) })
-			}
-		})
+		c.startTimeout(t, time.Duration(now.TimeoutMs)*time.Millisecond)
 	case now.State == txnids.TransactionEnding && t.ending == nil:
 		e := &ending{id: t.id, since: time.Now(), decided: fsm.EndTransaction{Transaction: now.Current, Outcome: now.Outcome, Partitions: now.Partitions}}
 		t.ending = e
@@ -118,21 +109,6 @@ func (c *Transactions) followID(id string) {
 	t := c.track(id)
 	c.follow(t)
 	c.advance(t)
-}
-
-// timeOut aborts a transaction if it is still open.
-func (c *Transactions) timeOut(ctx context.Context, id string, number uint64, timeout time.Duration) {
-	for ok := true; ok; ok = watch.Pause(ctx, retryEvery) {
-		aborted, err := c.submit(ctx, fsm.KindAbortTransaction, txnids.AbortTransaction{Number: number, TimedOut: true})
-		if aborted {
-			c.counts.timeouts.Add(1)
-			c.log.Info("aborted a transaction at its timeout", "transactional-id", hclog.Quote(id), "timeout", timeout.String())
-		}
-		if err == nil {
-			c.followID(id)
-			return
-		}
-	}
 }
 
 // setSwitch lets transactions begin if every member's broker can hold them, and stops that if one cannot.

@@ -9,7 +9,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/fsm/txnids"
-	"lockstep/internal/proposer"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -102,9 +101,7 @@ func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (abo
 			}
 		}
 	})
-	raised := newPending()
-	g.Propose(fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.Floor}), func(r fsm.Result, err error) { raised.end(failure(r, err)) })
-	if err := raised.wait(ctx, proposer.ErrUnknownOutcome); err != nil {
+	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.Floor}))); err != nil {
 		return nil, c.inGroup(q.Group, err)
 	}
 	return aborted, nil

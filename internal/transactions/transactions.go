@@ -16,6 +16,7 @@ import (
 	"lockstep/fsm/txnids"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -102,9 +103,9 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 	c := &Transactions{cfg: cfg, log: cfg.Logger.Named("transactions"), node: n, applier: a, view: v, requests: r,
 		tracked: make(map[string]*tracked)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	handle(n, transport.MethodEndTransaction, c.endHere)
-	handle(n, transport.MethodTransactionFloor, c.raiseFloorHere)
-	handle(n, transport.MethodVerifyTransaction, c.verifyHere)
+	n.Handle(transport.MethodEndTransaction, peercall.Handler("a question about a transaction", c.endHere))
+	n.Handle(transport.MethodTransactionFloor, peercall.Handler("a question about a transaction", c.raiseFloorHere))
+	n.Handle(transport.MethodVerifyTransaction, peercall.Handler("a question about a transaction", c.verifyHere))
 	return c
 }
 
