@@ -206,6 +206,7 @@ linters:
             - {pkg: lockstep/internal/requests, desc: "monitor knows the other nodes, and none of its users"}
             - {pkg: lockstep/internal/controller, desc: "monitor reports changes through an interface of its own"}
             - {pkg: lockstep/internal/adopt, desc: "monitor knows the other nodes, and none of its users"}
+            - {pkg: lockstep/internal/status, desc: "monitor knows the other nodes, and none of its users"}
             - {pkg: github.com/IBM/sarama, desc: "monitor is handed reports on the broker"}
         controller:
           list-mode: lax
@@ -273,7 +274,7 @@ linters:
         doctor:
           list-mode: lax
           files: ["${base-path}/internal/ops/doctor/**"]
-          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/monitor, lockstep/internal/topicdefaults, lockstep/internal/testkit/testaddr,
+          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/monitor, lockstep/internal/status, lockstep/internal/topicdefaults, lockstep/internal/testkit/testaddr,
             lockstep/internal/aclsync, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "doctor shares types with other packages; cmd/lockstep gives it what to look at"}
@@ -325,6 +326,8 @@ linters:
           deny:
             - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
             - {pkg: lockstep/internal/testkit/samples, desc: "samples are for tests"}
+            - {pkg: lockstep/internal/testkit/simnet, desc: "simnet is for tests"}
+            - {pkg: lockstep/internal/testkit/testdir, desc: "testdir is for tests"}
             - {pkg: lockstep/internal/testkit/testaddr, desc: "testaddr is for tests"}
             - {pkg: lockstep/internal/testkit/clustertest, desc: "clustertest is for tests"}
     errcheck:

@@ -76,7 +76,7 @@ func (c *inCluster) fillUntilTrimmed(id int32, topic string) (written int64) {
 	c.t.Helper()
 	cl := c.client(c.kafka(id), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for ; ; written++ {
-		if witness := c.nodes[3].app.Monitor().Status().Nodes[2].Recovery; written > 100 && witness != nil && witness.Log.Bytes < written*50<<10 {
+		if witness := c.nodes[3].app.Status().Nodes[2].Recovery; written > 100 && witness != nil && witness.Log.Bytes < written*50<<10 {
 			return written
 		}
 		if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: topic, Value: make([]byte, 100<<10)}).FirstErr(); err != nil {

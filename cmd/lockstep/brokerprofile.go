@@ -5,11 +5,11 @@ import (
 	"io"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // printProfiles writes a line for each difference between a broker and Kafka.
-func printProfiles(w io.Writer, st *monitor.Status) {
+func printProfiles(w io.Writer, st *status.Cluster) {
 	for _, n := range st.Nodes {
 		p := n.Broker.Profile
 		if p == nil {

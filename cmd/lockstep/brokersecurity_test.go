@@ -118,7 +118,7 @@ func TestClientsNeverActByTheNodesCertificate(t *testing.T) {
 			}
 			cfg := loneConfig(t, sets...)
 			n, _ := runNode(t, cfg)
-			for st := n.Monitor().Status(); len(st.Nodes) == 0 || st.Nodes[0].Broker.State != "up"; st = n.Monitor().Status() {
+			for st := n.Status(); len(st.Nodes) == 0 || st.Nodes[0].Broker.State != "up"; st = n.Status() {
 				if !watch.Pause(t.Context(), 10*time.Millisecond) {
 					t.Fatal("the broker is not up")
 				}

@@ -38,8 +38,8 @@ func TestEveryCertificateIsWatched(t *testing.T) {
 	n, _ := runNode(t, cfg)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	st := n.Monitor().Status()
-	for ; !st.Healthy || len(st.Warnings) < len(watched); st = n.Monitor().Status() {
+	st := n.Status()
+	for ; !st.Healthy || len(st.Warnings) < len(watched); st = n.Status() {
 		if !watch.Pause(ctx, 50*time.Millisecond) {
 			t.Fatalf("problems %q, warnings %q", st.Problems, st.Warnings)
 		}

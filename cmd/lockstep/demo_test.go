@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/demo"
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/verify"
 )
 
@@ -322,7 +321,7 @@ func (d *runningDemo) statusSays(healthy bool) {
 		status = append(status, "--wait", "1m")
 	}
 	out, code := d.run(append(status, "-o", "json")...)
-	var st monitor.Status
+	var st status.Cluster
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {
 		d.t.Errorf("status -o json: exit %d, %v", code, err)
 	}

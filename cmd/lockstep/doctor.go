@@ -17,14 +17,7 @@ import (
 // errFindings ends doctor with exit code 1. The output has the findings.
 var errFindings = errors.New("errors were found: follow the lines that begin with next, then run doctor again")
 
-func doctorCommand() *cobra.Command {
-	var file, output string
-	var sets, others []string
-	var running doctor.RunningBroker
-	cmd := &cobra.Command{
-		Use:   "doctor --config FILE",
-		Short: "Check a node's environment, before it starts and while it runs",
-		Long: `Check a node's environment, before it starts and while it runs: settings that are probably
+const doctorHelp = `Check a node's environment, before it starts and while it runs: settings that are probably
 mistakes, the broker with its settings and quotas, topics from before lockstep, ways to bypass
 the proxy, disks and the duration of an fsync, names, peers, ports, limits and certificates,
 what a client without a login may do, ACLs that name a host, and SCRAM users.
@@ -43,8 +36,17 @@ nodes, and warns if one of them is on the same machine or in the same rack.
 
 With topics.adopt: all, the broker may still run at the port that the node is to take. The doctor
 finds it there, reads every topic, and names what stands in the way of the move and how long
-clients will wait.`,
-		Args: cobra.NoArgs,
+clients will wait.`
+
+func doctorCommand() *cobra.Command {
+	var file, output string
+	var sets, others []string
+	var running doctor.RunningBroker
+	cmd := &cobra.Command{
+		Use:   "doctor --config FILE",
+		Short: "Check a node's environment, before it starts and while it runs",
+		Long:  doctorHelp,
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
 				return err

@@ -79,7 +79,7 @@ func (c founderCluster) waits(why string) {
 func (c founderCluster) waitsAt(id int32, why string) {
 	c.t.Helper()
 	for m := c.nodes[id].app.Monitor(); ; {
-		problems := m.Status().Problems
+		problems := c.nodes[id].app.Status().Problems
 		if slices.ContainsFunc(problems, func(p string) bool { return strings.Contains(p, why) }) {
 			return
 		}

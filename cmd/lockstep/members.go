@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 func membersCommand() *cobra.Command {
@@ -68,7 +68,7 @@ func membersListCommand() *cobra.Command {
 	return cmd
 }
 
-func printMembers(w io.Writer, ms []monitor.MemberReport) error {
+func printMembers(w io.Writer, ms []status.Member) error {
 	t := newTable(w, "NODE\tSTATE\tALIVE\tRAFT\tINCARNATION\tLEADS\tVOTES\tLEARNS\tLAG\tUNSOUND\tPROBLEM")
 	for _, m := range ms {
 		alive := "no"

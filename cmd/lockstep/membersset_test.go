@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 func TestMembersSetRefusesBadLists(t *testing.T) {
@@ -30,9 +30,9 @@ func TestMembersSetRefusesBadLists(t *testing.T) {
 func TestMembersSetKeepsTheOwnPeersFromAnotherCluster(t *testing.T) {
 	var orders atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = []monitor.MemberReport{{ID: 1, State: "member", Raft: "127.0.0.1:7400", Incarnation: "i", Leads: []uint32{0}}}
+		var answer any = []status.Member{{ID: 1, State: "member", Raft: "127.0.0.1:7400", Incarnation: "i", Leads: []uint32{0}}}
 		if r.URL.Path == "/status" {
-			answer = monitor.Status{ClusterID: "theirs", Healthy: true}
+			answer = status.Cluster{ClusterID: "theirs", Healthy: true}
 		} else if r.Method == http.MethodPost {
 			orders.Add(1)
 			w.WriteHeader(http.StatusForbidden) // ends the command

@@ -17,6 +17,7 @@ import (
 	"lockstep/configs"
 	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
@@ -162,7 +163,7 @@ func showStatus(ctx context.Context, client *admin.Client, f *adminFlags, w io.W
 }
 
 // anyStatus asks the nodes one after the other until one answers.
-func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (monitor.Status, []byte, error) {
+func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (status.Cluster, []byte, error) {
 	var errs []error
 	for _, addr := range addrs {
 		st, raw, err := client.Status(ctx, addr)
@@ -171,11 +172,11 @@ func anyStatus(ctx context.Context, client *admin.Client, addrs []string) (monit
 		}
 		errs = append(errs, err)
 	}
-	return monitor.Status{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
+	return status.Cluster{}, nil, fmt.Errorf("no node responds\n%w", errors.Join(errs...))
 }
 
 // printStatus writes the tables for people.
-func printStatus(w io.Writer, st *monitor.Status) error {
+func printStatus(w io.Writer, st *status.Cluster) error {
 	fmt.Fprintln(w, headline(st))
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  ! %s\n", p)
@@ -213,7 +214,7 @@ func printStatus(w io.Writer, st *monitor.Status) error {
 }
 
 // printTransactions prints nothing for a node whose build has none.
-func printTransactions(w io.Writer, t monitor.TransactionStatus) {
+func printTransactions(w io.Writer, t status.Transactions) {
 	switch {
 	case t.On:
 		fmt.Fprintf(w, "  transactions: on, %d open, %d transactional ids\n", t.Open, t.IDs)
@@ -222,7 +223,7 @@ func printTransactions(w io.Writer, t monitor.TransactionStatus) {
 	}
 }
 
-func brokerIndex(m *monitor.MemberStatus) string {
+func brokerIndex(m *status.Replica) string {
 	if m.Witness {
 		return "-"
 	}
@@ -230,7 +231,7 @@ func brokerIndex(m *monitor.MemberStatus) string {
 }
 
 // behind returns how far a broker is behind, in time and bytes.
-func behind(m *monitor.MemberStatus) string {
+func behind(m *status.Replica) string {
 	if m.LagSeconds == 0 && m.LagBytes == 0 {
 		return "-"
 	}
@@ -238,7 +239,7 @@ func behind(m *monitor.MemberStatus) string {
 }
 
 // printRecovery prints the size of each node's log and the progress of its copies.
-func printRecovery(w io.Writer, st *monitor.Status) error {
+func printRecovery(w io.Writer, st *status.Cluster) error {
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tRAFT LOG\tUNFLUSHED/LIMIT\tDISK\tCOPYING\tVERIFIED")
 	for _, n := range st.Nodes {
@@ -271,7 +272,7 @@ func copyText(c *monitor.CopyReport) string {
 	return fmt.Sprintf("%.0f%% of %d partitions, %.1fMiB/s, %s", c.Percent, c.Partitions, c.BytesPerSecond/(1<<20), left)
 }
 
-func headline(st *monitor.Status) string {
+func headline(st *status.Cluster) string {
 	health := "healthy"
 	if !st.Healthy {
 		health = "NOT HEALTHY"
@@ -288,7 +289,7 @@ func headline(st *monitor.Status) string {
 }
 
 // tolerance returns how many more nodes may fail before writes to a group stop.
-func tolerance(st *monitor.Status) string {
+func tolerance(st *status.Cluster) string {
 	t := st.Tolerance()
 	of := fmt.Sprintf("%d/%d nodes", t.Up, len(st.Nodes))
 	switch {
@@ -302,9 +303,9 @@ func tolerance(st *monitor.Status) string {
 	return fmt.Sprintf("%s, tolerates %d failures", of, t.Spare)
 }
 
-func listeners(n *monitor.NodeStatus) string { return strings.Join(admin.KafkaAddresses(n), ",") }
+func listeners(n *status.Node) string { return strings.Join(admin.KafkaAddresses(n), ",") }
 
-func brokerText(b monitor.BrokerStatus) string {
+func brokerText(b status.Broker) string {
 	text := b.State
 	if b.Kind != "" {
 		text += " (" + b.Kind + ")"
@@ -315,7 +316,7 @@ func brokerText(b monitor.BrokerStatus) string {
 	return text
 }
 
-func nodeState(n *monitor.NodeStatus) string {
+func nodeState(n *status.Node) string {
 	state := "unreachable"
 	if n.Alive {
 		state = "alive"

@@ -15,27 +15,28 @@ import (
 
 	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
+	"lockstep/internal/status"
 )
 
-func sampleStatus() monitor.Status {
-	return monitor.Status{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4,
-		Nodes: []monitor.NodeStatus{
-			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: monitor.BrokerStatus{State: "up", Kind: "kafka"}},
-			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: monitor.BrokerStatus{State: "up"}},
-			{ID: 3, Alive: true, Raft: "c:7400", Broker: monitor.BrokerStatus{State: "up"}, Recovery: &monitor.RecoveryReport{
+func sampleStatus() status.Cluster {
+	return status.Cluster{ClusterID: "demo", NodeID: 2, Healthy: true, Topics: 4,
+		Nodes: []status.Node{
+			{ID: 1, Alive: true, Kafka: map[string]string{"PLAINTEXT": "a:9092"}, Raft: "a:7400", Incarnation: "0123456789abcdef", Broker: status.Broker{State: "up", Kind: "kafka"}},
+			{ID: 2, Alive: true, Kafka: map[string]string{"IN": "b:1", "EX": "b:2"}, Raft: "b:7400", Broker: status.Broker{State: "up"}},
+			{ID: 3, Alive: true, Raft: "c:7400", Broker: status.Broker{State: "up"}, Recovery: &monitor.RecoveryReport{
 				Log:   monitor.LogReport{Bytes: 700 << 20, Held: 3 << 20, Limit: 4 << 30, Disk: 900 << 20},
 				Copy:  &monitor.CopyReport{Partitions: 5, Percent: 41.6, BytesPerSecond: 32 << 20, Seconds: 75},
 				Scrub: repair.ScrubStatus{Partitions: 9, Verified: 4}}},
 		},
-		Groups: []monitor.GroupStatus{
-			{Group: 0, Leader: 1, Term: 7, Members: []monitor.MemberStatus{
+		Groups: []status.Group{
+			{Group: 0, Leader: 1, Term: 7, Members: []status.Replica{
 				{Node: 1, Role: "leader", Commit: 100, Applied: 99, Broker: 98, Lag: 1}, {Node: 2, Role: "follower", Commit: 90, Applied: 90, Broker: 90, Lag: 9, LagReport: monitor.LagReport{LagBytes: 5 << 20, LagSeconds: 12.34}}}},
 			{Group: 1, Term: 3},
 		}}
 }
 
 // serveStatus answers like a node's admin port.
-func serveStatus(t *testing.T, st *monitor.Status) (addr string) {
+func serveStatus(t *testing.T, st *status.Cluster) (addr string) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/status" {
@@ -109,7 +110,7 @@ func TestStatusOfAnUnhealthyCluster(t *testing.T) {
 		}
 	}
 	out, code, _ = runCommand(statusCommand(), "--admin", "127.0.0.1:1,"+addr, "-o", "json")
-	var back monitor.Status
+	var back status.Cluster
 	if err := json.Unmarshal([]byte(out), &back); err != nil || code != exitFailed || back.Problems[0] != st.Problems[0] {
 		t.Errorf("-o json: exit %d, %v\n%s", code, err, out)
 	}

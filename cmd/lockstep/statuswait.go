@@ -6,9 +6,9 @@ import (
 	"io"
 	"time"
 
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
+	"lockstep/internal/status"
 )
 
 const (
@@ -52,7 +52,7 @@ func awaitHealthy(ctx context.Context, client *admin.Client, f *adminFlags, wait
 }
 
 // unfinished returns what the command waits for, "" if the cluster is healthy and complete.
-func unfinished(st *monitor.Status) (percent int64, what string) {
+func unfinished(st *status.Cluster) (percent int64, what string) {
 	for _, n := range st.Nodes {
 		if n.Recovery != nil && n.Recovery.Copy != nil {
 			return int64(n.Recovery.Copy.Percent), fmt.Sprintf("node %d copies %s", n.ID, copyText(n.Recovery.Copy))

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // The group with the fewest voters to spare decides how many nodes may fail.
@@ -23,9 +23,9 @@ func TestToleranceCountsVoters(t *testing.T) {
 		{nil, nil, "joining", "4/5 nodes, tolerates 1 failure"},
 		{[]int32{3, 4, 5}, nil, "joining", "4/5 nodes, tolerates 1 failure"},
 	} {
-		st := monitor.Status{Groups: []monitor.GroupStatus{{}, {Group: 1, Placed: tt.placed}}}
+		st := status.Cluster{Groups: []status.Group{{}, {Group: 1, Placed: tt.placed}}}
 		for id := int32(1); id <= 5; id++ {
-			st.Nodes = append(st.Nodes, monitor.NodeStatus{ID: id, Alive: !slices.Contains(tt.down, id)})
+			st.Nodes = append(st.Nodes, status.Node{ID: id, Alive: !slices.Contains(tt.down, id)})
 		}
 		st.Nodes[4].Membership, st.Nodes[4].Problem = tt.fifth, tt.fifth
 		if got := tolerance(&st); got != tt.want {
@@ -33,7 +33,7 @@ func TestToleranceCountsVoters(t *testing.T) {
 		}
 	}
 	st := sampleStatus()
-	st.Nodes = append(st.Nodes, monitor.NodeStatus{ID: 4, Membership: "awaited"})
+	st.Nodes = append(st.Nodes, status.Node{ID: 4, Membership: "awaited"})
 	if got := tolerance(&st); got != "3/4 nodes, tolerates 1 failure" {
 		t.Errorf("with an awaited node: %s", got)
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
 )
 
 // Brokers may hold topics from before Lockstep. Each node can list those of its own broker. An
@@ -79,7 +78,7 @@ func (c *Adopter) Foreign(ctx context.Context) (*ForeignReport, error) {
 func (c *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) *ForeignReport {
 	out := &ForeignReport{Topics: CompareForeign(byNode), Silent: silent}
 	for i := range out.Topics {
-		if f := &out.Topics[i]; monitor.TopicNamed(c.node, f.Name) != nil {
+		if f := &out.Topics[i]; c.node.TopicNamed(f.Name) != nil {
 			f.State = CopyAside
 		} else if mayBeDeleted(c.node, f.Name) {
 			f.State = CopyDeleted

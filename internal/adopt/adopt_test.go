@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 	"lockstep/transport"
@@ -210,7 +211,7 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 		held[2].Put("earlier", 5, 99)
 		r := clustertest.Running(t, func(c *clustertest.Config) { c.Auto.Foreign, c.Auto.AdoptEvery = held[c.Self], 50*time.Millisecond })
 		m := r.Members[3]
-		problem := func(s monitor.Status) string {
+		problem := func(s status.Cluster) string {
 			for _, p := range s.Problems {
 				if strings.Contains(p, "an earlier lockstep cluster") {
 					return p
@@ -218,13 +219,13 @@ func TestNewClusterBesideAnEarlierOnesTopics(t *testing.T) {
 			}
 			return ""
 		}
-		r.Reports(m, "the earlier cluster's topic", func(s monitor.Status) bool {
+		r.Reports(m, "the earlier cluster's topic", func(s status.Cluster) bool {
 			return !s.Healthy && strings.Contains(problem(s), "the broker of node 2 holds 1 topics") && strings.Contains(problem(s), "(earlier)")
 		})
 		if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "earlier"}); err != nil {
 			t.Fatal(err)
 		}
-		r.Reports(m, "that it was adopted", func(s monitor.Status) bool { return problem(s) == "" })
+		r.Reports(m, "that it was adopted", func(s status.Cluster) bool { return problem(s) == "" })
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 )
 
@@ -69,7 +68,7 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	var names, former []string
 	for i := range topics {
 		t := &topics[i]
-		if monitor.TopicNamed(c.node, t.Name) != nil {
+		if c.node.TopicNamed(t.Name) != nil {
 			continue
 		}
 		names = append(names, t.Name)

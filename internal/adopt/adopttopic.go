@@ -10,7 +10,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
 	"lockstep/proxy/topicsettings"
 )
 
@@ -88,7 +87,7 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
 	r := &p.result
 	order := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.survey.Offsets}
-	if monitor.FeatureLevel(c.node) >= fsm.WitnessLevel {
+	if c.node.FeatureLevel() >= fsm.WitnessLevel {
 		order.KnownAs, order.LastProducer = &p.survey.KnownAs, p.survey.LastProducer
 	}
 	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, order); err != nil {

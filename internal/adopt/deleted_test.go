@@ -10,7 +10,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/adopt"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -33,8 +33,8 @@ func deleteTopics(r *clustertest.Rig, names ...string) {
 	}
 }
 
-func warns(text string) func(monitor.Status) bool {
-	return func(s monitor.Status) bool {
+func warns(text string) func(status.Cluster) bool {
+	return func(s status.Cluster) bool {
 		return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
@@ -29,7 +28,7 @@ func upgraded(n *raftnode.Node) (is bool) {
 
 // AdoptEmpty implements requests.TopicChecker. A topic that can never be adopted is left to be replaced.
 func (c *BrokerTopics) AdoptEmpty(ctx context.Context, name string) (bool, error) {
-	if !upgraded(c.node) || mayBeDeleted(c.node, name) || monitor.TopicNamed(c.node, name) != nil {
+	if !upgraded(c.node) || mayBeDeleted(c.node, name) || c.node.TopicNamed(name) != nil {
 		return false, nil
 	}
 	ask, cancel := context.WithTimeout(ctx, emptyTimeout)

@@ -12,7 +12,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/proxy"
 )
@@ -47,14 +46,14 @@ type surveyor struct {
 // due reports whether the brokers must be asked.
 func (s *surveyor) due() bool {
 	known, _ := surveyOf(s.c.node)
-	announced, level := s.c.view.Announcements(), monitor.FeatureLevel(s.c.node)
+	announced, level := s.c.view.Announcements(), s.c.node.FeatureLevel()
 	return level >= fsm.WitnessLevel && (!known.Done || s.level != level) || len(known.Waiting) > 0 || time.Since(s.at) > quietSurveyEvery ||
 		slices.ContainsFunc(s.silent, func(id int32) bool { return announced[id] != nil && announced[id].Broker.Up })
 }
 
 // note proposes what the brokers have answered, if it is news.
 func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
-	s.at, s.silent, s.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), monitor.FeatureLevel(s.c.node)
+	s.at, s.silent, s.level = time.Now(), slices.Collect(maps.Keys(r.Silent)), s.c.node.FeatureLevel()
 	known, _ := surveyOf(s.c.node)
 	missing := s.c.brokers.unsurveyed(r.Silent)
 	s.c.unsurveyed.Set(missing)

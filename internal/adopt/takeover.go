@@ -16,7 +16,6 @@ import (
 	"lockstep/fsm/txnids"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
-	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
@@ -67,7 +66,7 @@ func (c *Adopter) AwaitTakeOver(ctx context.Context) {
 func (c *Adopter) mustTakeOver() bool {
 	unsurveyed := false
 	c.node.Catalog().Read(func(g *fsm.Group) { unsurveyed = g.Catalog.BrokersUnasked() })
-	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || monitor.FeatureLevel(c.node) > 0)
+	return unsurveyed && (len(c.node.Catalog().Servers()) <= 1 || c.node.FeatureLevel() > 0)
 }
 
 // served reports whether clients may be there, so that a topic gets batches as soon as it is adopted.
@@ -113,7 +112,7 @@ func (c *Adopter) mayTakeOver(ctx context.Context) error {
 	switch a := c.view.Announcements()[c.cfg.Self]; {
 	case a == nil || !a.Broker.Up:
 		return errors.New("the broker does not respond yet")
-	case monitor.FeatureLevel(c.node) < fsm.WitnessLevel:
+	case c.node.FeatureLevel() < fsm.WitnessLevel:
 		return errors.New("the cluster has not begun yet")
 	}
 	return c.requests.CatalogCurrent(ctx)
@@ -201,13 +200,13 @@ func (c *Adopter) takeTopics(ctx context.Context, whole *sync.Map) error {
 }
 
 func (c *Adopter) takeTopic(ctx context.Context, name string, whole *sync.Map) error {
-	for attempt := 1; monitor.TopicNamed(c.node, name) == nil; attempt++ {
+	for attempt := 1; c.node.TopicNamed(name) == nil; attempt++ {
 		_, err := c.Adopt(ctx, AdoptOrder{Topic: name, From: c.cfg.Self, AbortOpen: true})
 		switch {
 		case err == nil:
 			whole.Store(name, true)
 			return nil
-		case ctx.Err() != nil || !c.cfg.Broker().Up || monitor.TopicNamed(c.node, name) != nil:
+		case ctx.Err() != nil || !c.cfg.Broker().Up || c.node.TopicNamed(name) != nil:
 			return err // the next round goes on with its producers
 		case lasts(err) || attempt == topicAttempts:
 			c.log.Error("a topic was not adopted, and its clients wait", "topic", name, "error", err, "next", "lockstep doctor names the remedy")
@@ -249,7 +248,7 @@ func (c *Adopter) resumeProducers(ctx context.Context, whole *sync.Map) error {
 
 // adoptProducers tells the partitions of an adopted topic which batches may come again.
 func (c *Adopter) adoptProducers(ctx context.Context, name string, content *foreigntopics.Content) error {
-	t := monitor.TopicNamed(c.node, name)
+	t := c.node.TopicNamed(name)
 	var all errgroup.Group
 	all.SetLimit(64) // they share entries
 	for n, batches := range content.Senders {

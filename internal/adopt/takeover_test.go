@@ -18,6 +18,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
@@ -69,7 +70,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 			}
 		}
 		refused("orders", kerr.NotController)
-		r.Reports(m, "which broker it waits for", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
+		r.Reports(m, "which broker it waits for", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems, ""), "node 3: ") })
 		if !m.Cluster.View().MayLack("any") {
 			t.Error("a topic is unknown before the survey")
 		}
@@ -150,7 +151,7 @@ func TestTakeOver(t *testing.T) {
 			}
 		})
 		m := r.Members[1]
-		r.Reports(m, "that clients wait", func(s monitor.Status) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
+		r.Reports(m, "that clients wait", func(s status.Cluster) bool { return strings.Contains(strings.Join(s.Problems, ""), "it reads ACLs") })
 		enter := func(name string) {
 			id := r.Submit(m.Node, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}).Topic
 			r.Submit(m.Node, fsm.CatalogGroup, fsm.KindAdoptTopic, fsm.AdoptTopic{Topic: id, Name: name, Groups: clustertest.Groups,
@@ -174,7 +175,7 @@ func TestTakeOver(t *testing.T) {
 				t.Errorf("a batch that the broker has in %s: %+v", name, a)
 			}
 		}
-		r.Reports(m, "what is left", func(s monitor.Status) bool {
+		r.Reports(m, "what is left", func(s status.Cluster) bool {
 			return strings.Contains(strings.Join(s.Problems, ""), "lockstep adopt damaged")
 		})
 	})

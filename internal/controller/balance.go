@@ -107,7 +107,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 		}
 		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Unsound)
 	}
-	if place := monitor.Placements(c.node)[g.ID]; !place.Includes(c.cfg.Self) {
+	if place := c.node.Placements()[g.ID]; !place.Includes(c.cfg.Self) {
 		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"
 	}
 	if to := c.betterConnected(g); to != 0 {
@@ -132,7 +132,7 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 
 // leaving says whether this node is leaving the cluster.
 func (c *balancer) leaving() bool {
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	n := nodes[c.cfg.Self]
 	return n != nil && n.State == fsm.NodeLeaving
 }
@@ -140,7 +140,7 @@ func (c *balancer) leaving() bool {
 // preferredLeader returns the node that leads the group when all nodes are healthy, 0 if none
 // can.
 func (c *balancer) preferredLeader(g *raftnode.Group) int32 {
-	ids := c.onlyPlaced(g.ID, monitor.Remaining(c.node, c.node.WithBroker(g.Voters())))
+	ids := c.onlyPlaced(g.ID, c.node.Remaining(c.node.WithBroker(g.Voters())))
 	if len(ids) == 0 {
 		return 0
 	}
@@ -170,7 +170,7 @@ func (c *balancer) HandOver(ctx context.Context) {
 // onlyPlaced drops the nodes from ids that are not to hold the group. If that would drop all,
 // it returns ids.
 func (c *balancer) onlyPlaced(group uint32, ids []int32) []int32 {
-	p := monitor.Placements(c.node)[group]
+	p := c.node.Placements()[group]
 	out := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !p.Includes(id) })
 	if len(out) == 0 {
 		return ids

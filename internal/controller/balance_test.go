@@ -8,8 +8,10 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -27,7 +29,7 @@ func TestLeadershipFollowsTheBroker(t *testing.T) {
 			r.Sees(m, "another leader of group 1", func(s *monitor.Published) bool {
 				return s.Leaders[1] > 0 && s.Leaders[1] != 2 && s.Leaders[0] == 1 && s.Leaders[2] == 3
 			})
-			r.Reports(m, "the broker that is away", func(s monitor.Status) bool { return s.Nodes[1].Broker.State == "down" && !s.Healthy })
+			r.Reports(m, "the broker that is away", func(s status.Cluster) bool { return s.Nodes[1].Broker.State == "down" && !s.Healthy })
 		}
 		if took := time.Since(away); took < 100*time.Millisecond {
 			t.Errorf("handed over after %s: a broker may be away for unreachable_after", took)
@@ -54,7 +56,7 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 			m.Broker.Set(monitor.BrokerReport{Up: false, Since: long})
 		}
 		for _, m := range r.Members {
-			r.Reports(m, "three dead brokers", func(s monitor.Status) bool {
+			r.Reports(m, "three dead brokers", func(s status.Cluster) bool {
 				for _, n := range s.Nodes {
 					if n.Broker.State != "down" {
 						return false
@@ -157,7 +159,7 @@ func TestTransferTarget(t *testing.T) {
 				func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Role = "candidate" }, 0, well},
 		} {
 			// Otherwise a broker without any entry would count as caught up.
-			for g.Log().Applied().Get() <= monitor.FarBehind {
+			for g.Log().Applied().Get() <= fitness.FarBehind {
 				r.Submit(m.Node, 0, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: 1})
 			}
 			say(1, tc.self)

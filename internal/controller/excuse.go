@@ -35,10 +35,10 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 
 // checkWitnessLevel returns an error if a member's build would stop at a command about a witness.
 func (c *Controller) checkWitnessLevel() error {
-	if monitor.FeatureLevel(c.node) >= fsm.WitnessLevel {
+	if c.node.FeatureLevel() >= fsm.WitnessLevel {
 		return nil
 	}
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
 		return fmt.Errorf("the cluster cannot have a witness yet: %s; upgrade every node, and have all of them up once", why)
 	}
@@ -72,7 +72,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 // checkExcuse refuses an excuse unless another broker takes everything. A quarantined partition holds
 // no checkpoint back, so its records may be in the logs alone. That matters unless it is settled.
 func (c *Controller) checkExcuse(id int32, known map[int32]*monitor.Announcement) error {
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(other int32) bool {
 		n := nodes[other]
 		return other == id || n.State != fsm.NodeMember || n.Witness || n.Excused
@@ -98,7 +98,7 @@ type excuses struct {
 // reviewExcuses ends the excuses that are over, and gives the order of raft.excuse_at_limit. Only the
 // catalog's leader calls it.
 func (c *Controller) reviewExcuses(ctx context.Context, e *excuses) {
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	for _, id := range c.node.Excused() {
 		n, known := nodes[id], c.view.Known()
 		if n == nil || !e.noteApplied(len(c.node.Groups()), known) || !hasEverything(n, known[id], e.applied) {
@@ -170,10 +170,10 @@ func (c *Controller) excuseAtLimit(ctx context.Context, e *excuses) {
 func holdsProducers(groups int, known map[int32]*monitor.Announcement) int32 {
 	for g := range groups {
 		_, leader := monitor.AnnouncedLeader(uint32(g), known)
-		if leader == nil || leader.Pace.Floor == nil || !leader.Pace.Floor.Full {
+		if leader == nil || leader.Log.Floor == nil || !leader.Log.Floor.Full {
 			continue
 		}
-		f := leader.Pace.Floor
+		f := leader.Log.Floor
 		for _, other := range f.Checkpoints {
 			if a := known[f.WaitsFor]; other > f.Index && (!monitor.HasBroker(a) || a.Groups[g].BrokerIndex < other) {
 				return f.WaitsFor

@@ -20,7 +20,7 @@ func TestHasEverything(t *testing.T) {
 		"it attaches":         func(_ *monitor.Announcement, g *monitor.GroupReport) { g.Troubled = []apply.PartitionStatus{{}} },
 	} {
 		a := &monitor.Announcement{Incarnation: "b", Broker: monitor.BrokerReport{Up: true},
-			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Pace: monitor.PaceReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
+			Groups: []monitor.GroupReport{{AppliedIndex: 100, BrokerIndex: 100, DurableIndex: 70, Log: monitor.GroupLogReport{Floor: &monitor.FloorReport{Checkpoint: 70}}}}}
 		spoil(a, &a.Groups[0])
 		if got := hasEverything(n, a, []uint64{80}); got != (name == "") {
 			t.Errorf("%q: the excuse ends: %t", name, got)
@@ -42,7 +42,7 @@ func TestWhoHoldsProducers(t *testing.T) {
 	} {
 		floor := &monitor.FloorReport{Full: c.full, Index: 50, WaitsFor: 2, Checkpoints: map[int32]uint64{1: c.other, 2: 50}}
 		known := map[int32]*monitor.Announcement{
-			1: {Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{{Leading: true, Pace: monitor.PaceReport{Floor: floor}}}},
+			1: {Broker: monitor.BrokerReport{Up: true}, Groups: []monitor.GroupReport{{Leading: true, Log: monitor.GroupLogReport{Floor: floor}}}},
 			2: {Broker: monitor.BrokerReport{Up: c.up}, Groups: []monitor.GroupReport{{BrokerIndex: c.broker}}},
 		}
 		if got := holdsProducers(1, known); got != c.want {

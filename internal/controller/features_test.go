@@ -11,6 +11,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -57,7 +58,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 		stays := func(why string) {
 			t.Helper()
 			for _, m := range r.Members {
-				_, nodes := monitor.CatalogNodes(m.Node)
+				_, nodes := m.Node.CatalogNodes()
 				announced := m.Cluster.Announcements()
 				if level, said := monitor.CommonFeatureLevel(m.Node, nodes, announced); level != 0 || !strings.Contains(said, why) {
 					t.Errorf("node %d would raise the level to %d: %q, want %q", m.ID, level, said, why)
@@ -67,7 +68,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			one.Cluster.RaiseFeatureLevel(r.Ctx())
 			// When this is applied, everything that the leader proposed earlier is, too.
 			r.Create(one, "after-"+strings.ReplaceAll(why, " ", "-"), 1)
-			if got := monitor.FeatureLevel(one.Node); got != 0 {
+			if got := one.Node.FeatureLevel(); got != 0 {
 				t.Fatalf("the level is %d", got)
 			}
 		}
@@ -75,7 +76,7 @@ func TestMixedBuildsKeepTheFeatureLevel(t *testing.T) {
 			r.Until("everybody is heard of", func() bool { return len(m.Cluster.Announcements()) == 3 })
 		}
 		begun := time.Now()
-		r.Reports(r.Members[1], "both ways to upgrade", func(s monitor.Status) bool {
+		r.Reports(r.Members[1], "both ways to upgrade", func(s status.Cluster) bool {
 			said := strings.Join(s.Problems, "\n")
 			return strings.Contains(said, "node 3 runs a build that is too old") && strings.Contains(said, "stop all nodes") && strings.Contains(said, "5ecf3f4")
 		})
@@ -133,12 +134,12 @@ func TestConsumerGroupsDoNotWaitForAMemberThatIsDown(t *testing.T) {
 		r.Stop(1, 2, 3)
 		unknown = 0
 		r.Start(1, 2)
-		r.Reports(r.Members[1], "why there are no consumer groups", func(s monitor.Status) bool {
+		r.Reports(r.Members[1], "why there are no consumer groups", func(s status.Cluster) bool {
 			return strings.Contains(strings.Join(s.Problems, "\n"), "no consumer groups until the cluster has feature level 2: node 3")
 		})
 		leader, _ := r.Coordinator()
 		leader.Cluster.RaiseFeatureLevel(r.Ctx())
-		if got := monitor.FeatureLevel(leader.Node); got != fsm.CoordinatorLevel {
+		if got := leader.Node.FeatureLevel(); got != fsm.CoordinatorLevel {
 			t.Errorf("without node 3 the level is %d", got)
 		}
 		r.Start(3)

@@ -49,8 +49,8 @@ func newFloorRig(t *testing.T, edit func(*clustertest.Config)) *floorRig {
 func (r *floorRig) group(id int32) *raftnode.Group { return r.Members[id].Node.Group(floorGroup) }
 
 func (r *floorRig) floor(id int32) *monitor.FloorReport {
-	if a := r.Members[id].Cluster.Announcements()[id]; a != nil && a.Groups[floorGroup].Pace.Floor != nil {
-		return a.Groups[floorGroup].Pace.Floor
+	if a := r.Members[id].Cluster.Announcements()[id]; a != nil && a.Groups[floorGroup].Log.Floor != nil {
+		return a.Groups[floorGroup].Log.Floor
 	}
 	return &monitor.FloorReport{}
 }
@@ -230,7 +230,7 @@ func TestNoFloorWithoutAWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		for _, a := range r.Members[1].Cluster.Announcements() {
-			if f := a.Groups[0].Pace.Floor; f != nil || a.IsWitness() {
+			if f := a.Groups[0].Log.Floor; f != nil || a.IsWitness() {
 				t.Errorf("node %d announces %+v", a.Node, f)
 			}
 		}

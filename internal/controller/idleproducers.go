@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 )
 
@@ -20,7 +19,7 @@ func (c *Controller) producerLoop(ctx context.Context) {
 
 // expireProducers drops the idle producers of the groups that this node leads.
 func (c *Controller) expireProducers(ctx context.Context) {
-	if monitor.FeatureLevel(c.node) < fsm.IdentityLevel {
+	if c.node.FeatureLevel() < fsm.IdentityLevel {
 		return
 	}
 	for _, g := range c.node.Groups() {

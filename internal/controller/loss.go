@@ -23,7 +23,7 @@ func (c *Controller) AcceptLoss(ctx context.Context, topic string, partition int
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
-	if level := monitor.FeatureLevel(c.node); level < fsm.MajorityLevel {
+	if level := c.node.FeatureLevel(); level < fsm.MajorityLevel {
 		return fmt.Errorf("accepting a loss needs feature level %d, and the cluster has %d: upgrade every node, and have all of them up once", fsm.MajorityLevel, level)
 	}
 	last := c.view.LastReplicas()
@@ -64,7 +64,7 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 // checkLost also counts the nodes that only others hear, and those whose broker is down.
 func (c *Controller) checkLost(g *raftnode.Group, topic string, tp fsm.TP) error {
 	known := c.view.Known()
-	for _, id := range monitor.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(known)), c.cfg.Self) {
 		if slices.Contains(g.Voters(), id) && !known[id].Lacks(g.ID, tp) {
 			return fmt.Errorf("node %d is up, and its broker may have all of %s/%d: start that broker and check the network, or stop that node if its broker is lost", id, topic, tp.Partition)
 		}

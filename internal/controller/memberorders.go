@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
 	"lockstep/internal/peercall"
+	"lockstep/internal/raftnode"
 	"lockstep/transport"
 )
 
@@ -32,7 +33,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	n := nodes[id]
 	switch leaving := n != nil && n.State == fsm.NodeLeaving; {
 	case leaving && address != "":
@@ -56,7 +57,7 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 
 // nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.
 func (c *Controller) nodeAt(address string, id int32, nodes map[int32]*fsm.CatalogNode) int32 {
-	for _, other := range monitor.ListedNodes(c.node, nodes) {
+	for _, other := range c.node.ListedNodes(nodes) {
 		at := c.node.Address(other)
 		if n := nodes[other]; n != nil && n.Raft != "" {
 			at = n.Raft
@@ -115,12 +116,12 @@ func (c *Controller) refusedPartitions(id int32) []string {
 }
 
 func (c *Controller) checkLeave(id int32) error {
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	if n := nodes[id]; n == nil || n.State == fsm.NodeAwaited || n.State == fsm.NodeGone {
 		return nil // the catalog refuses the order with the right reason
 	}
 	announced := c.view.Announcements()
-	stay := monitor.Without(monitor.Remaining(c.node, c.node.Catalog().Voters()), id)
+	stay := raftnode.Without(c.node.Remaining(c.node.Catalog().Voters()), id)
 	unfit := func(ids []int32) []error { return c.unfit(ids, announced) }
 	if c.view.Known()[id] == nil { // one that is up can still mend what is settled
 		unfit = func(ids []int32) []error { return c.unfit(c.needing(ids, announced), announced) }
@@ -212,10 +213,10 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferOrder) (peerc
 // soundWithout returns false and a placed group if the removal of a node would leave that group
 // without a majority of sound copies.
 func (c *Controller) soundWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
-	places := monitor.Placements(c.node)
+	places := c.node.Placements()
 	for _, group := range slices.Sorted(maps.Keys(places)) {
 		p := places[group]
-		others := monitor.Without(p.Nodes, id)
+		others := raftnode.Without(p.Nodes, id)
 		if p.Includes(id) && len(others) > 0 && 2*len(unhealthy(others, announced)) >= len(others) {
 			return group, false
 		}

@@ -13,6 +13,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/internal/watch"
 )
@@ -42,7 +43,7 @@ func TestReplaceANode(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitMember(r, r.Members[1], 3, "joining")
-		var got monitor.MemberReport
+		var got status.Member
 		if !r.Poll(func() bool {
 			got = awaitMember(r, r.Members[1], 3, "joining")
 			return len(got.Votes) == 2 && len(got.Learns) == 1

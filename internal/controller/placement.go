@@ -39,8 +39,8 @@ type GroupPlacement struct {
 // Placement reports on every group except the catalog's. Any goroutine.
 func (c *Controller) Placement() PlacementReport {
 	out := PlacementReport{Factor: c.cfg.ReplicationFactor, Groups: []GroupPlacement{}, Witness: c.node.Witness()}
-	_, nodes := monitor.CatalogNodes(c.node)
-	places := monitor.Placements(c.node)
+	_, nodes := c.node.CatalogNodes()
+	places := c.node.Placements()
 	announced := c.view.Announcements()
 	var members []int32
 	racks := make(map[int32]string)

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -39,7 +40,7 @@ func TestPlaceAGroup(t *testing.T) {
 				if away := m.Cluster.Away(m.Node.Group(group)); away != (m.ID != to) {
 					t.Errorf("node %d is away from a group of node %d: %v", m.ID, to, away)
 				}
-				r.Reports(m, "a healthy cluster", func(s monitor.Status) bool {
+				r.Reports(m, "a healthy cluster", func(s status.Cluster) bool {
 					return s.Healthy && len(s.Groups[group].Members) == 1 && slices.Equal(s.Groups[group].Placed, []int32{to})
 				})
 				if m.ID == to {

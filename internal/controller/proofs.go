@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
 	"lockstep/internal/peercall"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -140,7 +141,7 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 		if c.view.Away(g) {
 			continue
 		}
-		h := localPartition{number: int32(n), others: monitor.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
+		h := localPartition{number: int32(n), others: raftnode.Without(c.node.WithBroker(g.Voters()), c.cfg.Self)}
 		g.Read(func(s *fsm.Group) {
 			if p := s.Partitions[fsm.TP{Topic: topic, Partition: h.number}]; p != nil {
 				h.end = p.NextOffset

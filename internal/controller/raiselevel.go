@@ -31,8 +31,8 @@ type levelRaise struct {
 // raiseFeatureLevel raises the catalog's feature level to what every member knows. Only the
 // catalog's leader calls it.
 func (c *Controller) raiseFeatureLevel(ctx context.Context, w *levelRaise) {
-	now := monitor.FeatureLevel(c.node)
-	_, nodes := monitor.CatalogNodes(c.node)
+	now := c.node.FeatureLevel()
+	_, nodes := c.node.CatalogNodes()
 	announced := c.view.Announcements()
 	level, why := monitor.CommonFeatureLevel(c.node, nodes, announced)
 	// Below this level there are no consumer groups, so it does not wait for ever.

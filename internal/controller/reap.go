@@ -103,7 +103,7 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 	if r.after <= 0 {
 		return
 	}
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	now := time.Now()
 	announced := c.view.Announcements()
 	dead := r.count(now, nodes, heardBySome(announced))

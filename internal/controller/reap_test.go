@@ -81,7 +81,7 @@ func TestSilentMembersStayByDefault(t *testing.T) {
 		r.Settle()
 		soon.SetSilence(3, 2*time.Hour)
 		one.Reap(r.Ctx(), soon)
-		if _, nodes := monitor.CatalogNodes(r.Members[1].Node); nodes[3].State == fsm.NodeMember {
+		if _, nodes := r.Members[1].Node.CatalogNodes(); nodes[3].State == fsm.NodeMember {
 			t.Error("node 3 stays")
 		}
 	})

@@ -200,7 +200,7 @@ func (c *rebuilder) holds(topic uint64, partition int32) bool {
 // localDamage drops the topics of which this node holds no damaged partition. Its broker keeps
 // what it has of them.
 func (c *rebuilder) localDamage(all []apply.Damage) []apply.Damage {
-	if len(monitor.Placements(c.node)) == 0 {
+	if len(c.node.Placements()) == 0 {
 		return all
 	}
 	return slices.DeleteFunc(all, func(d apply.Damage) bool {

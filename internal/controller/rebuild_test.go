@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -50,7 +51,7 @@ func TestRebuild(t *testing.T) {
 		}
 		m.Applier.Edit(func() { clear(m.Applier.Unready) })
 		r.Holds(r.Members[1], 0, "no lock", lockOf(topic, 0))
-		r.Reports(m, "no rebuild", func(s monitor.Status) bool { return len(s.Rebuilds) == 0 })
+		r.Reports(m, "no rebuild", func(s status.Cluster) bool { return len(s.Rebuilds) == 0 })
 	})
 }
 
@@ -75,7 +76,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r, topic := damagedRig(t, func(c *clustertest.Config) { c.Auto.AutoRebuild = true }, func(r *clustertest.Rig, _ uint64) { c.spoil(r) })
 				m := r.Members[3]
-				r.Reports(m, name, func(s monitor.Status) bool {
+				r.Reports(m, name, func(s status.Cluster) bool {
 					return len(s.Rebuilds) == 1 && s.Rebuilds[0].Stage == c.stage && strings.Contains(s.Rebuilds[0].Reason, c.words)
 				})
 				r.Holds(m, 0, "the lock was given back", lockOf(topic, 0))
@@ -89,7 +90,7 @@ func TestRebuildNeedsTheOthers(t *testing.T) {
 				if err := m.Cluster.Rebuild("t", true); err != nil {
 					t.Fatal(err)
 				}
-				r.Reports(m, "the rebuild by force", func(monitor.Status) bool {
+				r.Reports(m, "the rebuild by force", func(status.Cluster) bool {
 					_, rebuilt := rebuildCalls(m.Applier)
 					return len(rebuilt) == 1 && rebuilt[0]
 				})
@@ -114,7 +115,7 @@ func TestRebuildWithPlacements(t *testing.T) {
 		m := r.Members[3]
 		r.Until("the rebuild", func() bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) > 0 })
 		r.Holds(r.LeaderOf(0), 0, "no lock", lockOf(topic, 0)) // a follower may not have seen it yet
-		r.Reports(m, "no rebuild", func(s monitor.Status) bool { return len(s.Rebuilds) == 0 })
+		r.Reports(m, "no rebuild", func(s status.Cluster) bool { return len(s.Rebuilds) == 0 })
 	})
 }
 
@@ -155,7 +156,7 @@ func TestOneRebuildAtATime(t *testing.T) {
 			t.Fatal("rebuilt without the lock")
 		}
 		two.Edit(func() { two.OnRebuild = nil })
-		r.Reports(m, "its own turn", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+		r.Reports(m, "its own turn", func(status.Cluster) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 	})
 }
 
@@ -184,7 +185,7 @@ func TestRebuildLockOfADeadNode(t *testing.T) {
 			t.Fatal("a living node's lease was broken")
 		}
 		r.Stop(2)
-		r.Reports(m, "the rebuild", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+		r.Reports(m, "the rebuild", func(status.Cluster) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 	})
 }
 
@@ -201,7 +202,7 @@ func TestRebuildGoesOn(t *testing.T) {
 		})
 		m := r.Members[3]
 		m.Applier.Edit(func() { m.Applier.Damage[0].Begun = true })
-		r.Reports(m, "the rebuild", func(monitor.Status) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
+		r.Reports(m, "the rebuild", func(status.Cluster) bool { _, rebuilt := rebuildCalls(m.Applier); return len(rebuilt) == 1 })
 		r.Holds(m, 0, "no lock", lockOf(topic, 0))
 	})
 }
@@ -222,7 +223,7 @@ func TestRebuildByOrder(t *testing.T) {
 		if err := m.Cluster.Rebuild("t", false); err != nil {
 			t.Fatal(err)
 		}
-		r.Reports(m, "the rebuild", func(s monitor.Status) bool {
+		r.Reports(m, "the rebuild", func(s status.Cluster) bool {
 			_, rebuilt := rebuildCalls(m.Applier)
 			return len(rebuilt) == 1 && len(s.Rebuilds) == 0
 		})
@@ -293,7 +294,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 			tp, group, _ := refusedBatch(t, r, with(2, apply.BatchHeld))
 			for _, id := range []int32{1, 3} {
 				a := r.Members[id].Applier
-				r.Reports(r.Members[id], "its own fault", func(monitor.Status) bool {
+				r.Reports(r.Members[id], "its own fault", func(status.Cluster) bool {
 					a.Mu.Lock()
 					defer a.Mu.Unlock()
 					return len(a.Refused.Guilty) == 1 && strings.Contains(a.Refused.Guilty[0], "the broker of node 2 holds it")
@@ -342,7 +343,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 			r.Members[2].Applier.Edit(func() { r.Members[2].Applier.Refused.NoPledge = true })
 			tp, group, _ := refusedBatch(t, r, all)
 			lead := r.LeaderOf(group).Applier
-			r.Reports(r.LeaderOf(group), "pledges given back", func(monitor.Status) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Refused.Released > 1 })
+			r.Reports(r.LeaderOf(group), "pledges given back", func(status.Cluster) bool { lead.Mu.Lock(); defer lead.Mu.Unlock(); return lead.Refused.Released > 1 })
 			stays(t, r, tp, group)
 		})
 	})
@@ -378,23 +379,23 @@ func TestStatusTellsOfOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := damagedRig(t, nil, nil)
 		asked, other := r.Members[1], r.Members[3]
-		r.Reports(asked, "node 3 with its rebuild", func(s monitor.Status) bool {
+		r.Reports(asked, "node 3 with its rebuild", func(s status.Cluster) bool {
 			n, slots := s.Nodes[2], 0
 			for _, n := range s.Nodes {
 				slots += n.Coordinators
 			}
-			return n.State == monitor.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
+			return n.State == status.NodeUp && n.Silent >= 0 && n.Silent < 1500*time.Millisecond && slots == fsm.CoordinatorSlots &&
 				len(n.Rebuilds) == 1 && n.Rebuilds[0].Stage == monitor.StageOrder && len(s.Rebuilds) == 0
 		})
 		r.Stop(other.ID)
-		r.Reports(asked, "node 3 not up", func(s monitor.Status) bool {
+		r.Reports(asked, "node 3 not up", func(s status.Cluster) bool {
 			n := s.Nodes[2]
-			return (n.State == monitor.NodeSuspect || n.State == monitor.NodeDown) && n.Silent > 1500*time.Millisecond && len(n.Rebuilds) == 0
+			return (n.State == status.NodeSuspect || n.State == status.NodeDown) && n.Silent > 1500*time.Millisecond && len(n.Rebuilds) == 0
 		})
-		r.Reports(asked, "a leader's reason", func(s monitor.Status) bool {
+		r.Reports(asked, "a leader's reason", func(s status.Cluster) bool {
 			return slices.ContainsFunc(s.LeaderChanges, func(l raftnode.LeaderChange) bool { return l.From == other.ID && l.To != 0 && l.Why != "" })
 		})
 		r.Start(other.ID)
-		r.Reports(asked, "node 3 up again", func(s monitor.Status) bool { return s.Nodes[2].State == monitor.NodeUp })
+		r.Reports(asked, "node 3 up again", func(s status.Cluster) bool { return s.Nodes[2].State == status.NodeUp })
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
@@ -199,7 +198,7 @@ func (c *Controller) inGroups(ctx context.Context, groups []uint32, kind fsm.Kin
 // advanceMembers moves joining and leaving nodes to their next state when all groups are
 // reconciled. Only the catalog's leader calls it.
 func (c *Controller) advanceMembers(ctx context.Context) {
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	for _, n := range nodes {
 		if n.State != fsm.NodeJoining && n.State != fsm.NodeLeaving || !c.reconciledSince(n.StateIndex) {
 			continue

@@ -10,7 +10,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
 	"lockstep/internal/peercall"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
@@ -194,7 +193,7 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 	ctx, cancel := context.WithTimeout(ctx, batchStatusTimeout)
 	defer cancel()
 	all = allowsTruncation(c.batchStatus(c.cfg.Self, q))
-	answers := watch.Gather(monitor.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
+	answers := watch.Gather(raftnode.Without(c.node.WithBroker(c.replicaNodes(q.TP)), c.cfg.Self), func(id int32) string {
 		said, err := peercall.Ask[string](ctx, c.node, id, transport.MethodBatchStatus, q)
 		if err != nil {
 			return apply.BatchUnknown

@@ -7,6 +7,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -69,8 +70,8 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 		for _, m := range r.Members {
 			setBatchStatus(m, group, b, apply.BatchRefused)
 		}
-		asked := func(n int) func(monitor.Status) bool {
-			return func(monitor.Status) bool {
+		asked := func(n int) func(status.Cluster) bool {
+			return func(status.Cluster) bool {
 				waverer.Mu.Lock()
 				defer waverer.Mu.Unlock()
 				return waverer.Refused.Pledges >= n
@@ -83,7 +84,7 @@ func TestPledgesOutliveAnUnknownOutcome(t *testing.T) {
 			}
 		})
 		rs.TruncationResolved(b)
-		r.Reports(lead, "pledges given back", func(monitor.Status) bool {
+		r.Reports(lead, "pledges given back", func(status.Cluster) bool {
 			lead.Applier.Mu.Lock()
 			defer lead.Applier.Mu.Unlock()
 			return lead.Applier.Refused.Released > 0
@@ -107,7 +108,7 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		lead := r.Members[next]
-		r.Reports(lead, "office", func(monitor.Status) bool { return lead.Node.Group(group).Leading.Get() != nil })
+		r.Reports(lead, "office", func(status.Cluster) bool { return lead.Node.Group(group).Leading.Get() != nil })
 		office := lead.Node.Group(group).Leading.Get()
 		if office.Required[tp] != 1 {
 			t.Fatalf("the next leader begins at offset %d", office.Required[tp])
@@ -167,7 +168,7 @@ func TestPeerRefusalsExpire(t *testing.T) {
 			if id == 1 && len(rs.PeerRefusals()) != 1 {
 				t.Error("what was just said is forgotten")
 			}
-			r.Reports(r.Members[id], "nothing that is refused", func(monitor.Status) bool { return len(rs.PeerRefusals()) == 0 })
+			r.Reports(r.Members[id], "nothing that is refused", func(status.Cluster) bool { return len(rs.PeerRefusals()) == 0 })
 		}
 	})
 }

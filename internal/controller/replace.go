@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -59,7 +59,7 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 	}
 	request := []byte(post(c.node.Address(c.cfg.Self), witness))
 	answers := make(chan string)
-	peers := monitor.Without(c.node.Peers(), c.cfg.Self)
+	peers := raftnode.Without(c.node.Peers(), c.cfg.Self)
 	for _, id := range peers {
 		go func() {
 			answer, _ := c.node.Call(ctx, id, transport.MethodReplace, request) // the join reports a silent peer
@@ -94,7 +94,7 @@ func (c *Controller) handleReplace(ctx context.Context, from transport.Hello, as
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	_, nodes := monitor.CatalogNodes(c.node)
+	_, nodes := c.node.CatalogNodes()
 	old := nodes[from.NodeID]
 	if old == nil || !old.BelongsInGroups() || old.Incarnation == from.Incarnation {
 		return nil, nil // there is nobody to replace
@@ -131,7 +131,7 @@ func (c *Controller) checkReplace(old *fsm.CatalogNode, asker string, nodes map[
 		c.replacer.marks.markedNode = 0
 		return fmt.Errorf("the old node %d still runs", old.ID)
 	}
-	others := monitor.Without(monitor.Remaining(c.node, monitor.ListedNodes(c.node, nodes)), old.ID)
+	others := raftnode.Without(c.node.Remaining(c.node.ListedNodes(nodes)), old.ID)
 	if bad := c.unfit(others, announced); len(bad) > 0 {
 		return fmt.Errorf("all other members must be healthy: %w", bad[0])
 	}

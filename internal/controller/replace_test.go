@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -114,7 +115,7 @@ func TestEmptyNodesBesideAWitness(t *testing.T) {
 					t.Fatal(err)
 				}
 				r.Start(id)
-				r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.Shortfalls() == monitor.Shortfalls{} })
+				r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.Shortfalls() == status.Shortfalls{} })
 			})
 		})
 	}

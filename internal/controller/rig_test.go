@@ -13,12 +13,13 @@ import (
 	"lockstep/internal/controller"
 	"lockstep/internal/monitor"
 	"lockstep/internal/repair"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
 // awaitMember waits until a node reports another one in a state.
-func awaitMember(r *clustertest.Rig, m *clustertest.Member, id int32, state string) (got monitor.MemberReport) {
+func awaitMember(r *clustertest.Rig, m *clustertest.Member, id int32, state string) (got status.Member) {
 	r.T.Helper()
 	is := func() bool {
 		for _, got = range m.Cluster.Members() {
@@ -53,7 +54,7 @@ func awaitVotes(r *clustertest.Rig, m *clustertest.Member, id int32) {
 func moveGroup(r *clustertest.Rig, m *clustertest.Member, group uint32, to int32) {
 	r.T.Helper()
 	var since uint64
-	if p := monitor.Placements(m.Node)[group]; p != nil {
+	if p := m.Node.Placements()[group]; p != nil {
 		since = p.ChangeIndex
 	}
 	if err := m.Cluster.PlaceGroup(r.Ctx(), group, []int32{to}, since); err != nil {
@@ -69,7 +70,7 @@ func moveGroup(r *clustertest.Rig, m *clustertest.Member, group uint32, to int32
 func awaitStage(r *clustertest.Rig, m *clustertest.Member, stage string) monitor.RebuildStatus {
 	r.T.Helper()
 	var found monitor.RebuildStatus
-	r.Reports(m, "stage "+stage, func(s monitor.Status) bool {
+	r.Reports(m, "stage "+stage, func(s status.Cluster) bool {
 		i := slices.IndexFunc(s.Rebuilds, func(b monitor.RebuildStatus) bool { return b.Stage == stage })
 		if i >= 0 {
 			found = s.Rebuilds[i]

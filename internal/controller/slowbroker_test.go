@@ -9,6 +9,7 @@ import (
 
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -25,13 +26,13 @@ func TestSlowBrokerHandsOver(t *testing.T) {
 		slow.Applier.Edit(func() { slow.Applier.Stuck = map[uint32]uint64{group: at} })
 		r.Produce(slow, topic, 0, clustertest.Batch(-1, 0, "late"))
 		r.Sees(other, "another leader", func(s *monitor.Published) bool { return s.Leaders[group] > 0 && s.Leaders[group] != slow.ID })
-		r.Reports(other, "the slow broker", func(s monitor.Status) bool {
+		r.Reports(other, "the slow broker", func(s status.Cluster) bool {
 			return !s.Healthy && s.Groups[group].Members[slow.ID-1].Slow && slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "is slow") })
 		})
 		r.Until("it may give up entries", func() bool { return slow.Cluster.LagsAsFollower(group) })
 		slow.Applier.Edit(func() { slow.Applier.Stuck = nil })
 		r.Sees(other, "the preferred leader", func(s *monitor.Published) bool { return s.Leaders[group] == slow.ID })
-		r.Reports(other, "health", func(s monitor.Status) bool { return s.Healthy })
+		r.Reports(other, "health", func(s status.Cluster) bool { return s.Healthy })
 	})
 }
 

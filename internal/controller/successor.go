@@ -17,7 +17,7 @@ type succession struct {
 // succession lists the other voters that stay and are to hold the group. upSince may be nil.
 func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.Announcement, upSince map[int32]time.Time) succession {
 	s := succession{own: announced[c.cfg.Self].AsLeader(g)}
-	for _, id := range c.onlyPlaced(g.ID, monitor.Without(monitor.Remaining(c.node, g.Voters()), c.cfg.Self)) {
+	for _, id := range c.onlyPlaced(g.ID, raftnode.Without(c.node.Remaining(g.Voters()), c.cfg.Self)) {
 		a := announced[id]
 		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID), UpSince: upSince[id]})
 	}

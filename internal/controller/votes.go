@@ -93,7 +93,7 @@ func (c *memberReconciler) checkRemove(g *raftnode.Group, servers []raftnode.Ser
 // removed it. Without the catalog the node would not learn that it has to hand over its
 // leaderships.
 func (c *memberReconciler) checkCatalogLast(g *raftnode.Group, id int32, announced map[int32]*monitor.Announcement) error {
-	if _, nodes := monitor.CatalogNodes(c.node); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
+	if _, nodes := c.node.CatalogNodes(); g.ID != fsm.CatalogGroup || nodes[id] == nil || nodes[id].State != fsm.NodeLeaving {
 		return nil
 	}
 	for _, other := range c.node.Groups() {

@@ -34,7 +34,7 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			}
 			continue
 		}
-		if to := successor(g.ID, c.node.WithBroker(g.Voters()), monitor.Remaining(c.node, g.Voters()), c.view.Announcements()); to != 0 {
+		if to := successor(g.ID, c.node.WithBroker(g.Voters()), c.node.Remaining(g.Voters()), c.view.Announcements()); to != 0 {
 			err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" is a witness")
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l

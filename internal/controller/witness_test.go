@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/controller"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -42,7 +43,7 @@ func TestWitnessWinsAndHandsOver(t *testing.T) {
 			return slices.Equal(s.Leaders, []int32{2, 2, 2}) && clustertest.Leads(s, "t", 0) == 2
 		})
 		r.Holds(two, group, "the record", func(g *fsm.Group) bool { return g.Partitions[fsm.TP{Topic: topic.ID}].NextOffset == 1 })
-		r.Reports(r.Members[3], "that it handed over", func(s monitor.Status) bool {
+		r.Reports(r.Members[3], "that it handed over", func(s status.Cluster) bool {
 			return slices.ContainsFunc(s.LeaderChanges, func(c raftnode.LeaderChange) bool { return c.Group == group && c.From == 3 && c.To == 2 })
 		})
 	})
@@ -199,10 +200,10 @@ func TestRebuildBesideAWitness(t *testing.T) {
 		two.Applier.Edit(func() {
 			two.Applier.Damage, two.Applier.Trouble[0] = []apply.Damage{{Topic: topic, Name: "t", Partitions: quarantined}}, quarantined
 		})
-		r.Reports(two, "that it waits for node 1 alone", func(s monitor.Status) bool {
+		r.Reports(two, "that it waits for node 1 alone", func(s status.Cluster) bool {
 			return len(s.Rebuilds) == 1 && s.Rebuilds[0].Reason == "node 1: partition 2: it does not have it yet"
 		})
-		r.Reports(one, "one copy", func(s monitor.Status) bool {
+		r.Reports(one, "one copy", func(s status.Cluster) bool {
 			return slices.Contains(s.Problems, "one copy: the broker of node 2 has no complete replica of 1 partitions")
 		})
 		one.Applier.Edit(func() { one.Applier.Proofs = proofsOf(0, 0, 0) })

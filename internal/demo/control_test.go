@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"lockstep/internal/demo/drill"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // What is printed to be pasted into a shell is one command there.
@@ -94,7 +94,7 @@ func TestKillLeaderReportsLoss(t *testing.T) {
 	}
 	defer c.close()
 	status := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(monitor.Status{Healthy: true})
+		_ = json.NewEncoder(w).Encode(status.Cluster{Healthy: true})
 	}))
 	defer status.Close()
 	var members []demoMember

@@ -16,10 +16,10 @@ import (
 
 	"lockstep/internal/demo/child"
 	"lockstep/internal/demo/embedded"
-	"lockstep/internal/monitor"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/progress"
+	"lockstep/internal/status"
 )
 
 const (
@@ -283,7 +283,7 @@ func notServing(ctx context.Context, client *admin.Client, n demoMember, brokers
 	return conn.Close()
 }
 
-func spreadAndHealthy(st *monitor.Status, brokers int) error {
+func spreadAndHealthy(st *status.Cluster, brokers int) error {
 	if !st.Healthy {
 		return errors.New(strings.Join(st.Problems, "; "))
 	}

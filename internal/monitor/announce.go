@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/fitness"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -85,16 +86,16 @@ func (c *Monitor) ownGroupReport(g *raftnode.Group) GroupReport {
 	rep.addTroubled(st.Troubled, c.cfg.Broker())
 	rep.Settled = c.countSettled(g, st.Troubled)
 	l := g.Leading.Get()
-	if delay := g.BrokerDelay(); l != nil && delay >= Late {
+	if delay := g.BrokerDelay(); l != nil && delay >= fitness.Late {
 		rep.LagSeconds = max(rep.LagSeconds, delay.Seconds())
 	}
 	rep.Pace = c.ownPace(&rep, l != nil)
-	rep.Pace.Room, rep.Pace.Floor = new(g.LogRoom()), c.ownFloor(g)
+	rep.Log.Room, rep.Log.Floor = new(g.LogRoom()), c.ownFloor(g)
 	if l == nil {
 		return rep
 	}
 	rep.Leading, rep.Term = true, l.Term
-	rep.Pace.HeldFor = g.HeldFor()
+	rep.Log.FullFollowers = g.HeldFor()
 	rep.NotReady = c.ownNotReady(g, l)
 	rep.ReconciledIndex = c.changes.ReconciledIndex(g.ID)
 	rep.Servers = make(map[int32]bool)

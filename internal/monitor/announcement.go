@@ -49,10 +49,13 @@ type GroupReport struct {
 	BrokerIndex  uint64 `json:"broker"`  // the broker has every entry up to this one
 	DurableIndex uint64 `json:"trusted"` // the broker holds every entry up to this one on disk
 	LagReport
-	Pace PaceReport `json:"pace,omitzero"`
+	Pace PaceReport     `json:"-"` // see wireGroupReport
+	Log  GroupLogReport `json:"-"` // the same
 	// NotReady are the partitions that this leader cannot serve.
 	NotReady    []fsm.TP `json:"not_ready,omitempty"`
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
+	// QuarantinedCount is not bounded by maxTroubled. A node knows only its own.
+	QuarantinedCount int `json:"-"`
 	// Unsound counts the partitions without a sound copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
 	Unsound int `json:"unsound,omitempty"`
@@ -197,11 +200,15 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
 			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)
 		}
+		quarantined := apply.State(p.State) == apply.StateQuarantined
+		if quarantined {
+			rep.QuarantinedCount++
+		}
 		if len(rep.Troubled) == maxTroubled {
 			continue
 		}
 		rep.Troubled = append(rep.Troubled, *p)
-		if apply.State(p.State) == apply.StateQuarantined {
+		if quarantined {
 			rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -44,18 +45,18 @@ func TestANodeWhoseClockIsOff(t *testing.T) {
 				ms, _ := two.Cluster.DeleteByMs()
 				return isNow(ms) && isNow(two.Cluster.NowMs())
 			})
-			r.Reports(one, "the clock, and other leaders", func(s monitor.Status) bool {
+			r.Reports(one, "the clock, and other leaders", func(s status.Cluster) bool {
 				offset := s.Nodes[1].ClockOffset
 				return !s.Healthy && offset != nil && (time.Duration(*offset)*time.Second-by).Abs() < time.Hour &&
 					slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is "+words) }) &&
-					!slices.ContainsFunc(s.Groups, func(g monitor.GroupStatus) bool { return g.Leader == 2 || g.Leader == 0 })
+					!slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == 2 || g.Leader == 0 })
 			})
 			r.Until("a transfer to it is refused", func() bool {
 				err := one.Cluster.Transfer(r.Ctx(), 0, 2)
 				return err != nil && strings.Contains(err.Error(), words)
 			})
 			off.Store(0)
-			r.Reports(one, "health", func(s monitor.Status) bool { return s.Healthy })
+			r.Reports(one, "health", func(s status.Cluster) bool { return s.Healthy })
 		}
 	})
 }
@@ -80,7 +81,7 @@ func TestClocksOfOlderBuilds(t *testing.T) {
 			}
 			return known && isNow(ms)
 		})
-		r.Reports(two, "its own clock, and no other", func(s monitor.Status) bool {
+		r.Reports(two, "its own clock, and no other", func(s status.Cluster) bool {
 			return len(s.Nodes) == 3 && s.Nodes[0].Alive && s.Nodes[0].ClockOffset == nil &&
 				slices.ContainsFunc(s.Problems, func(p string) bool { return strings.HasPrefix(p, "node 2: its clock is 365 days ahead") })
 		})

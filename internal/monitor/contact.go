@@ -1,8 +1,6 @@
 package monitor
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 
 	"lockstep/fsm"
@@ -114,26 +112,9 @@ func Contacts(known map[int32]*Announcement) map[int32]int {
 	return out
 }
 
-// brokenLinks describes the nodes that do not hear each other, although this node has heard both
-// for so long that they should.
-func brokenLinks(announced map[int32]*Announcement, self int32) (problems []string) {
-	ids := Without(slices.Sorted(maps.Keys(announced)), self)
-	for _, id := range ids {
-		a := announced[id]
-		for _, other := range slices.Sorted(maps.Keys(announced)) {
-			b := announced[other]
-			together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
-			if len(a.Hears) > 0 && !slices.Contains(a.Hears, other) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter {
-				problems = append(problems, fmt.Sprintf("node %d does not hear node %d, which is up: check the network between them", id, other))
-			}
-		}
-	}
-	return problems
-}
-
-// unserved counts the partitions that have no leader as far as this node knows. Clients may be
+// Unserved counts the partitions that have no leader as far as this node knows. Clients may be
 // told a former one.
-func (s *Published) unserved() (n int) {
+func (s *Published) Unserved() (n int) {
 	for _, t := range s.View.Topics {
 		for i, p := range t.Partitions {
 			if g := s.topics.routes[t.ID][i]; p.Leader < 0 || s.Leaders[g] < 0 {
@@ -161,12 +142,12 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 		isr := c.inSync(from.isr, leader, known, direct)
 		if leader < 0 && cutOff {
 			if leader, report = c.formerLeader(g, last, known); leader >= 0 {
-				isr = c.inSync(Without(from.replicas, c.cfg.Self), leader, last, nil)
+				isr = c.inSync(raftnode.Without(from.replicas, c.cfg.Self), leader, last, nil)
 			}
 		}
 		replicas := from.replicas
 		if p := places[g.ID]; p != nil {
-			replicas = placedReplicas(p, report, replicas)
+			replicas = PlacedReplicas(p, report, replicas)
 		}
 		v.Replicas = max(v.Replicas, int32(len(replicas)))
 		from.leaders, from.groupISR = append(from.leaders, leader), append(from.groupISR, isr)
@@ -176,4 +157,11 @@ func (c *Monitor) addGroups(s *Published, from *topicInputs, places map[uint32]*
 	if cutOff {
 		c.pointToOthers(v.Nodes, last, known, s.Leaders)
 	}
+}
+
+// FailsToHear says whether a's node does not hear b's, although this node has heard both for so long
+// that it should.
+func (a *Announcement) FailsToHear(b *Announcement) bool {
+	together := min(a.receivedAt.Sub(b.noted.heardSince), b.receivedAt.Sub(a.noted.heardSince))
+	return len(a.Hears) > 0 && !slices.Contains(a.Hears, b.Node) && together > 2*announcementTTL && b.receivedAt.Sub(a.receivedAt) > -missedAfter
 }

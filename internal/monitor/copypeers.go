@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
+	"lockstep/internal/raftnode"
 )
 
 // Complete returns the other nodes that may have all of a partition: healthy, and not in
@@ -19,7 +20,7 @@ func (c *Monitor) Complete(tp fsm.TP) []int32 {
 	}
 	announced := c.Announcements()
 	var followers, leaders []int32
-	for _, id := range Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
+	for _, id := range raftnode.Without(slices.Sorted(maps.Keys(announced)), c.cfg.Self) {
 		switch rep := &announced[id].Groups[g.ID]; {
 		case !HasBroker(announced[id]), rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
 		case rep.Leading:

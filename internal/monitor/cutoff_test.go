@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -98,7 +100,7 @@ func TestCutLinkIsBridged(t *testing.T) {
 		third := r.Members[3]
 		third.Applier.Edit(func() { third.Applier.Behind = 1 << 20 })
 		for g := range uint32(2) {
-			for range monitor.FarBehind + 1 {
+			for range fitness.FarBehind + 1 {
 				r.Produce(r.LeaderOf(g), topic, int32(g), clustertest.Batch(-1, 0, "x"))
 			}
 		}
@@ -120,7 +122,7 @@ func TestCutLinkIsBridged(t *testing.T) {
 			v := s.View
 			return v.Coordinator == 3 || v.Coordinator == 1 && v.Controller == 1 && v.Contact == proxy.CatalogOutOfReach && !v.CatalogReady
 		})
-		r.Reports(third, "the link", func(s monitor.Status) bool {
+		r.Reports(third, "the link", func(s status.Cluster) bool {
 			return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "node 1 does not hear node 2") })
 		})
 	})

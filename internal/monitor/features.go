@@ -2,6 +2,9 @@ package monitor
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strconv"
 	"time"
 
 	"lockstep/fsm"
@@ -11,10 +14,6 @@ import (
 // featureLevelTimeout bounds the wait until the catalog has a feature level that all members announce.
 const featureLevelTimeout = 5 * time.Second
 
-// KnowsHoles says whether every member accepts that the batches of a copied log may have holes
-// between them (feature level 1). Any goroutine.
-func (c *Monitor) KnowsHoles() bool { return FeatureLevel(c.node) >= 1 }
-
 // AwaitFeatureLevel says whether every member knows a feature level. If all have announced it,
 // it waits until the catalog has the level.
 func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
@@ -22,10 +21,10 @@ func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 	defer cancel()
 	for {
 		_, changed := c.node.Catalog().CatalogChanged().Changed()
-		if FeatureLevel(c.node) >= level {
+		if c.node.FeatureLevel() >= level {
 			return true
 		}
-		_, nodes := CatalogNodes(c.node)
+		_, nodes := c.node.CatalogNodes()
 		announced := c.Announcements()
 		if known, _ := CommonFeatureLevel(c.node, nodes, announced); known < level {
 			return false
@@ -44,7 +43,7 @@ func (c *Monitor) AwaitFeatureLevel(ctx context.Context, level int) bool {
 // to be older, it stops at the entry that raised the level.
 func CommonFeatureLevel(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (level int, why string) {
 	level = fsm.FeatureLevel
-	for _, id := range ListedNodes(n, nodes) {
+	for _, id := range n.ListedNodes(nodes) {
 		a, known := announced[id], nodes[id]
 		switch {
 		case known != nil && known.State == fsm.NodeAwaited:
@@ -77,3 +76,16 @@ func MajorityCoordinates(n *raftnode.Node, announced map[int32]*Announcement) bo
 	}
 	return 2*up > len(voters)
 }
+
+// outdatedForTransactions returns what clients are told below fsm.TransactionLevel: the node that holds the
+// level back. Without one it is about to rise, and clients shall try again.
+func outdatedForTransactions(announced map[int32]*Announcement) string {
+	for _, id := range slices.Sorted(maps.Keys(announced)) {
+		if a := announced[id]; a.FeatureLevel < fsm.TransactionLevel {
+			return "node " + itoa(id) + " runs an older build: " + a.Version
+		}
+	}
+	return ""
+}
+
+func itoa(n int32) string { return strconv.Itoa(int(n)) }

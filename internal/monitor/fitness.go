@@ -34,7 +34,7 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 	r := fitness.Replica{Group: group, Role: rep.Role, Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Durable: rep.DurableIndex,
 		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, BackingOff: rep.Pace.BackingOff,
 		Troubled: len(rep.Troubled), Unsound: rep.Unsound}
-	if f := rep.Pace.Floor; f != nil {
+	if f := rep.Log.Floor; f != nil {
 		r.Checkpoint = f.Checkpoint
 	}
 	return r

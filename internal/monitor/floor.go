@@ -53,7 +53,7 @@ func (c *Monitor) moveFloors() {
 		for id, a := range last {
 			rep := &a.Groups[g.ID]
 			heard[id] = max(heard[id], rep.DurableIndex) // all that an older build tells
-			f := rep.Pace.Floor
+			f := rep.Log.Floor
 			if f == nil {
 				continue
 			}

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"slices"
 	"time"
 
 	"lockstep/fsm"
@@ -95,7 +94,7 @@ func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 
 func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool {
 	announced := c.Announcements()
-	others, durable := Without(voters, c.cfg.Self), 0
+	others, durable := raftnode.Without(voters, c.cfg.Self), 0
 	for _, id := range others {
 		a := announced[id]
 		if !HasBroker(a) || int(group) >= len(a.Groups) {
@@ -112,9 +111,4 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 func (c *Monitor) Gone(node int32) bool {
 	died, last := c.node.DiedAt(node), c.store.lastKnown()[node] // a firewall refuses connections too
 	return !died.IsZero() && (last == nil || died.After(last.receivedAt))
-}
-
-// Without returns a copy of ids without one node, which need not be among them.
-func Without(ids []int32, node int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == node })
 }

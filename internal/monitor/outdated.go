@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
 )
 
 // Builds below fsm.CoordinatorLevel have their brokers manage the members of consumer groups, and
@@ -43,7 +42,7 @@ func (c *Monitor) outdatedReason(a *Announcement) string {
 	if a.FeatureLevel >= fsm.CoordinatorLevel || fsm.FeatureLevel-c.cfg.UnknownLevels < fsm.CoordinatorLevel {
 		return ""
 	}
-	if FeatureLevel(c.node) >= fsm.CoordinatorLevel {
+	if c.node.FeatureLevel() >= fsm.CoordinatorLevel {
 		return "node " + itoa(a.Node) + " runs a build that is too old for this cluster: start it with the build of the other nodes"
 	}
 	return "node " + itoa(a.Node) + " runs a build that is too old to serve consumer groups together with the new build of node " +
@@ -61,7 +60,7 @@ func (c *Monitor) tellIfOutdated(a *Announcement) {
 // outdatedProblem is this node's problem while an older build holds the feature level back. The
 // older build shows it in its status, and gives this node no consumer groups.
 func (c *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
-	if FeatureLevel(c.node) >= fsm.CoordinatorLevel {
+	if c.node.FeatureLevel() >= fsm.CoordinatorLevel {
 		return ""
 	}
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
@@ -70,16 +69,4 @@ func (c *Monitor) outdatedProblem(announced map[int32]*Announcement) string {
 		}
 	}
 	return ""
-}
-
-// addLevelProblem says why consumer groups have no coordinator yet.
-func (s *Status) addLevelProblem(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) {
-	if s.FeatureLevel >= fsm.CoordinatorLevel {
-		return
-	}
-	problem := "this build serves no consumer groups until the cluster has feature level " + itoa(fsm.CoordinatorLevel)
-	if level, why := CommonFeatureLevel(n, nodes, announced); level < fsm.CoordinatorLevel {
-		problem += ": " + why + "; the level rises by itself once a majority is up, and every node that is up runs this build"
-	}
-	s.Problems = append(s.Problems, problem)
 }

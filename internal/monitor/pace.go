@@ -1,26 +1,18 @@
 package monitor
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"time"
 
 	"lockstep/internal/apply"
 	"lockstep/internal/fitness"
-	"lockstep/internal/raftnode"
-)
-
-// The limits that status shares with package fitness.
-const (
-	Late      = fitness.Late
-	FarBehind = fitness.FarBehind
 )
 
 const (
-	// slowAfter: a broker is slow if it is late again and again for so long, and until it has not
+	// SlowAfter: a broker is slow if it is late again and again for so long, and until it has not
 	// been late for as long. One pause does not make it slow.
-	slowAfter = 3 * time.Second
+	SlowAfter = 3 * time.Second
 	// recentFor: a broker is recently late until it has not been late for so long.
 	recentFor = 10 * time.Second
 	// peakHalfLife is how fast a lag is forgotten. A broker that is slow at every request has
@@ -34,19 +26,12 @@ const (
 	forgetBackoffs = 15 * time.Minute // after the end of the last one
 )
 
-// PaceReport says how well a node keeps up with a group: its broker in time, and its Raft log in
-// bytes. Older builds do not send it.
+// PaceReport says how well a node's broker keeps up with a group. Older builds do not send it.
 type PaceReport struct {
 	Slow         bool    `json:"slow,omitempty"`
 	RecentlyLate bool    `json:"unsteady,omitempty"`
 	BackingOff   bool    `json:"resting,omitempty"`      // it led with a slow broker, and is not to lead again yet
 	Peak         float64 `json:"peak_seconds,omitempty"` // the highest lag, the less the longer ago
-
-	Room *raftnode.LogRoom `json:"room,omitempty"`
-	// HeldFor are the followers for whose full logs this leader holds records.
-	HeldFor []int32 `json:"held_for,omitempty"`
-	// Floor is nil unless the cluster has a witness.
-	Floor *FloorReport `json:"floor,omitempty"`
 
 	// AppliedBefore is the node's applied index of fitness.MaxRaftLag ago. A node knows only its own.
 	AppliedBefore uint64 `json:"-"`
@@ -78,14 +63,14 @@ func (p *pace) note(now time.Time, lag float64, serving, leading bool) PaceRepor
 	if p.peak < .001 {
 		p.peak = 0
 	}
-	lately := now.Sub(p.lastLate) < slowAfter
-	if serving && lag >= Late.Seconds() {
+	lately := now.Sub(p.lastLate) < SlowAfter
+	if serving && lag >= fitness.Late.Seconds() {
 		if !lately {
 			p.firstLate = now
 		}
 		p.lastLate, lately = now, true
 	}
-	slow := lately && p.lastLate.Sub(p.firstLate) >= slowAfter
+	slow := lately && p.lastLate.Sub(p.firstLate) >= SlowAfter
 	if p.ledSlowly && !leading {
 		if now.Sub(p.backoffEnds) > forgetBackoffs {
 			p.backoff = 0
@@ -121,18 +106,5 @@ func (c *Monitor) LagsAsFollower(group uint32) bool {
 		return false
 	}
 	rep := &own.Groups[group]
-	return rep.Role == "follower" && rep.LagSeconds >= slowAfter.Seconds()
-}
-
-// lagProblem describes a member whose broker is slow or far behind; empty if it is neither.
-func (m *MemberStatus) lagProblem(group uint32) string {
-	switch {
-	case m.Witness && m.Lag > FarBehind:
-		return fmt.Sprintf("the witness, node %d, lags in Raft group %d: check its disk and its network", m.Node, group)
-	case m.Slow:
-		return fmt.Sprintf("the broker of node %d is slow: it lags in Raft group %d by %.1f s; check its disk, its CPU and its log", m.Node, group, m.recentLag.Seconds())
-	case m.Lag > FarBehind:
-		return fmt.Sprintf("the broker of node %d lags in Raft group %d", m.Node, group)
-	}
-	return ""
+	return rep.Role == "follower" && rep.LagSeconds >= SlowAfter.Seconds()
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/apply"
+	"lockstep/internal/fitness"
 )
 
 // paceRun gives a pace four samples a second, in simulated time.
@@ -56,7 +57,7 @@ func TestWhatIsSlow(t *testing.T) {
 func TestPeakOutlastsTheLag(t *testing.T) {
 	r := paceRun{now: time.Now()}
 	r.run(time.Second, true, false, oneSecondEach)
-	if last, _ := r.run(2*announceEvery, true, false, oneSecondEach); last.Peak < Late.Seconds() {
+	if last, _ := r.run(2*announceEvery, true, false, oneSecondEach); last.Peak < fitness.Late.Seconds() {
 		t.Errorf("the peak is %.2f s, half a second after a lag of 0.75 s", last.Peak)
 	}
 }

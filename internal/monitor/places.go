@@ -16,7 +16,7 @@ const RoleAway = "away"
 
 // Away says whether this node does not hold the group. Any goroutine.
 func (c *Monitor) Away(g *raftnode.Group) bool {
-	if Placements(c.node)[g.ID] == nil {
+	if c.node.Placements()[g.ID] == nil {
 		return false
 	}
 	announced := c.Announcements()
@@ -51,9 +51,9 @@ func AnnouncedLeader(group uint32, announced map[int32]*Announcement) (leader in
 	return leader, said
 }
 
-// placedReplicas returns the nodes among shown that hold a group: the voters that its leader
+// PlacedReplicas returns the nodes among shown that hold a group: the voters that its leader
 // reports or, without a report, the placed nodes.
-func placedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 {
+func PlacedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(shown), func(id int32) bool {
 		if said != nil && len(said.Servers) > 0 {
 			return !said.Servers[id]

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -17,7 +17,7 @@ func TestQuorumIsTheCatalogsGroup(t *testing.T) {
 		r.Create(r.Members[1], "t", 3)
 		lead := r.LeaderOf(0)
 		for _, m := range r.Members {
-			r.Reports(m, "three voters that have everything", func(monitor.Status) bool {
+			r.Reports(m, "three voters that have everything", func(status.Cluster) bool {
 				q := m.Cluster.Quorum()
 				return q.Leader == lead.ID && q.Term > 0 && q.Commit > 0 && len(q.Observers) == 0 && votersCaughtUp(q) == 3
 			})
@@ -25,7 +25,7 @@ func TestQuorumIsTheCatalogsGroup(t *testing.T) {
 		dead := r.Members[lead.ID%3+1]
 		r.Stop(dead.ID)
 		r.Create(lead, "u", 3)
-		r.Reports(lead, "one voter behind", func(monitor.Status) bool {
+		r.Reports(lead, "one voter behind", func(status.Cluster) bool {
 			q := lead.Cluster.Quorum()
 			return len(q.Voters) == 3 && votersCaughtUp(q) == 2 && !q.Voters[dead.ID-1].CaughtUp && !q.Voters[dead.ID-1].Heard.IsZero()
 		})

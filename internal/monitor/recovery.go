@@ -60,13 +60,3 @@ func Report(a *apply.Applier, log LogReport) RecoveryReport {
 	}
 	return r
 }
-
-// addRecovery adds the problems that an operator should know of.
-func (s *Status) addRecovery(id int32, r *RecoveryReport) {
-	if r == nil {
-		return
-	}
-	if r.Unflushed {
-		s.Problems = append(s.Problems, "node "+itoa(id)+" cannot flush its broker's log directories, and trusts what is old enough: see its log")
-	}
-}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"lockstep/internal/raftnode"
 )
 
 // Two nodes that cannot reach each other may both reach a third. An announcement names the nodes
@@ -57,7 +59,7 @@ func (c *Monitor) takeRelayed(from int32, asked time.Time, response []byte) erro
 	if err := json.Unmarshal(response, &all); err != nil {
 		return fmt.Errorf("read relayed announcements: %w", err)
 	}
-	others := Without(c.node.Peers(), c.cfg.Self)
+	others := raftnode.Without(c.node.Peers(), c.cfg.Self)
 	for _, r := range all {
 		a := r.Announcement
 		if a == nil || r.Age < 0 || !slices.Contains(others, a.Node) || strangers[a.Node] != "" {

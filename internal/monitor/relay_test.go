@@ -42,8 +42,17 @@ func TestBrokenLinks(t *testing.T) {
 		{"died", node(time.Hour, announcementTTL-time.Millisecond, 1, 2, 3), 0},
 	} {
 		all := map[int32]*Announcement{1: node(time.Hour, 0, 1, 3), 2: tc.second, 3: node(time.Hour, 0, 1, 2, 3)}
-		if got := brokenLinks(all, 3); len(got) != tc.want {
-			t.Errorf("%s: %q", tc.name, got)
+		got := 0
+		for id, b := range all {
+			b.Node = id
+			for _, a := range []*Announcement{all[1], all[2]} {
+				if a.FailsToHear(b) {
+					got++
+				}
+			}
+		}
+		if got != tc.want {
+			t.Errorf("%s: %d broken links, want %d", tc.name, got, tc.want)
 		}
 	}
 }

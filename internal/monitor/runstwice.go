@@ -5,12 +5,9 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"lockstep/internal/apply/topics"
 )
 
-// Two mistakes are found here. Either two machines run as the same node, from copies of one
-// data_dir, or two nodes use the same broker.
+// Two machines may run as the same node by mistake, from copies of one data_dir.
 
 const (
 	// duplicateAnnouncements is how many announcements a process must send after another one
@@ -72,33 +69,4 @@ func (r *store) duplicate(id int32) string {
 	}
 	slices.Sort(hosts)
 	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes: stop both, empty the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
-}
-
-// sharedBrokers describes nodes that use the same broker. Two brokers never give the same id to
-// a topic; names and cluster ids may be copied.
-func sharedBrokers(announced map[int32]*Announcement) (problems []string) {
-	ids := slices.Sorted(maps.Keys(announced))
-	for i, a := range ids {
-		for _, b := range ids[i+1:] {
-			if t := commonTopic(announced[a].Broker.Topics, announced[b].Broker.Topics); t != "" {
-				problems = append(problems, fmt.Sprintf("nodes %d and %d have the same broker (topic %s has one id in both), so there is one replica fewer than it seems: give each node a broker of its own (broker.bootstrap_server); if they are two that were copied from one disk, create any topic to show it", a, b, t))
-			}
-		}
-	}
-	return problems
-}
-
-// commonTopic names a topic with the same id on both sides, unless another has different ones:
-// brokers that were copied from one disk share the ids of their older topics.
-func commonTopic(a, b []topics.Bound) (name string) {
-	for _, t := range a {
-		switch i := slices.IndexFunc(b, func(o topics.Bound) bool { return o.ID == t.ID }); {
-		case i < 0:
-		case b[i] != t:
-			return ""
-		default:
-			name = t.Name
-		}
-	}
-	return name
 }

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lockstep/internal/apply/topics"
 )
 
 // A restarted node counts once, even if an announcement of its last process comes late. Two
@@ -44,23 +42,4 @@ func TestNodeRunsTwice(t *testing.T) {
 			t.Errorf("one of them has ended: %s", why)
 		}
 	})
-}
-
-// Two nodes with one broker are distinguished from two brokers with the same topics.
-func TestNodesWithOneBroker(t *testing.T) {
-	with := func(topics ...topics.Bound) *Announcement {
-		return &Announcement{Broker: BrokerReport{Topics: topics}}
-	}
-	a, b := topics.Bound{ID: 1, Name: "orders", UUID: "aa"}, topics.Bound{ID: 1, Name: "orders", UUID: "bb"}
-	other := topics.Bound{ID: 2, Name: "other", UUID: "cc"}
-	if got := sharedBrokers(map[int32]*Announcement{1: with(a), 2: with(b), 3: with()}); len(got) != 0 {
-		t.Errorf("three brokers: %q", got)
-	}
-	if got := sharedBrokers(map[int32]*Announcement{1: with(other, a), 2: with(other, b)}); len(got) != 0 {
-		t.Errorf("two brokers that were copied from one disk: %q", got)
-	}
-	got := sharedBrokers(map[int32]*Announcement{1: with(a), 2: with(b, other), 3: with(other)})
-	if len(got) != 1 || !strings.Contains(got[0], "nodes 2 and 3 have the same broker (topic other") {
-		t.Errorf("two of three share one: %q", got)
-	}
 }

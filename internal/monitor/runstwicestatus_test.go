@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/internal/apply/topics"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/transport"
 )
@@ -21,7 +21,7 @@ func TestStatusNamesNodesWithOneBroker(t *testing.T) {
 			a := r.Members[id].Applier
 			a.Edit(func() { a.Bound = []topics.Bound{{ID: 1, Name: "orders", UUID: "aa"}} })
 		}
-		r.Reports(r.Members[1], "the shared broker", func(s monitor.Status) bool {
+		r.Reports(r.Members[1], "the shared broker", func(s status.Cluster) bool {
 			return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "nodes 2 and 3 have the same broker")
 		})
 	})
@@ -51,6 +51,6 @@ func TestNodeThatRunsTwiceIsKeptOut(t *testing.T) {
 		if err := m.Node.Admit(from, true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("a Raft stream of node 3: %v", err)
 		}
-		r.Reports(m, "node 3 twice", func(s monitor.Status) bool { return !s.Healthy && strings.Contains(s.Nodes[2].Problem, want) })
+		r.Reports(m, "node 3 twice", func(s status.Cluster) bool { return !s.Healthy && strings.Contains(s.Nodes[2].Problem, want) })
 	})
 }

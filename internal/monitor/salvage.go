@@ -43,7 +43,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStat
 				}
 			})
 		}
-		l, accepted := AcceptedLoss(c.node, tp)
+		l, accepted := c.node.AcceptedLoss(tp)
 		r.Accepted = accepted && l.Node == r.Node && l.From <= r.From && l.To >= r.To
 		// A leader acknowledges only what its broker has, and its predecessors only what it inherited.
 		term := g.Leading.Get()
@@ -51,12 +51,6 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStat
 		all = append(all, r)
 	}
 	return all
-}
-
-// AcceptedLoss returns the loss that the catalog has for a partition.
-func AcceptedLoss(n *raftnode.Node, tp fsm.TP) (l fsm.Loss, ok bool) {
-	n.Catalog().Read(func(g *fsm.Group) { l, ok = g.Catalog.Loss(tp) })
-	return l, ok
 }
 
 // countSettled counts the unsound partitions that need nothing from another node or from the Raft log.

@@ -66,3 +66,14 @@ func (r *store) latest() map[int32]*Announcement {
 	defer r.mu.Unlock()
 	return maps.Clone(r.announcements)
 }
+
+// Heard returns when a node's last announcement arrived; zero if there was none.
+func (c *Monitor) Heard(node int32) time.Time {
+	if a := c.store.latest()[node]; a != nil {
+		return a.receivedAt
+	}
+	return time.Time{}
+}
+
+// LastAnnouncements returns the newest announcement of every node, expired ones included. Any goroutine.
+func (c *Monitor) LastAnnouncements() map[int32]*Announcement { return c.store.latest() }

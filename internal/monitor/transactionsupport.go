@@ -10,8 +10,8 @@ import (
 // examination, or its node has them disabled, the answer is known and no. If one is only down or not
 // examined, it is not known. why names that node. Any goroutine.
 func (c *Monitor) TransactionSupport() (able, known bool, why string) {
-	_, nodes := CatalogNodes(c.node)
-	return transactionSupport(c.node.WithBroker(ListedNodes(c.node, nodes)), nodes, c.Announcements())
+	_, nodes := c.node.CatalogNodes()
+	return transactionSupport(c.node.WithBroker(c.node.ListedNodes(nodes)), nodes, c.Announcements())
 }
 
 func transactionSupport(members []int32, nodes map[int32]*fsm.CatalogNode, announced map[int32]*Announcement) (able, known bool, why string) {

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -37,7 +38,7 @@ func TestPreviousSettings(t *testing.T) {
 		if err := c.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: "a", Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}}); err != nil {
 			t.Fatal(err)
 		}
-		now := *monitor.TopicNamed(r.Members[1].Node, "a")
+		now := *r.Members[1].Node.TopicNamed("a")
 		if c.PreviousSettings(&now) != nil {
 			t.Error("nothing is on its way, and something held before")
 		}
@@ -86,7 +87,7 @@ func TestEveryNodeShowsTheSameCluster(t *testing.T) {
 					t.Errorf("node %d shows %+v", m.ID, n)
 				}
 			}
-			r.Reports(m, "a healthy cluster", func(s monitor.Status) bool { return s.Healthy && s.Topics == 1 })
+			r.Reports(m, "a healthy cluster", func(s status.Cluster) bool { return s.Healthy && s.Topics == 1 })
 		}
 	})
 }
@@ -106,7 +107,7 @@ func TestPartitionInTroubleHasNoLeader(t *testing.T) {
 				return clustertest.Leads(s, "t", 3) == -1 && clustertest.Leads(s, "t", 0) == lead.ID
 			})
 		}
-		r.Reports(lead, "one partition that is not ready", func(s monitor.Status) bool { return !s.Healthy && s.NotReady == 1 })
+		r.Reports(lead, "one partition that is not ready", func(s status.Cluster) bool { return !s.Healthy && s.NotReady == 1 })
 		lead.Applier.Edit(func() { delete(lead.Applier.Unready, bad) })
 		for _, m := range r.Members {
 			r.Sees(m, "partition 3 led again", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 3) == lead.ID })
@@ -132,13 +133,13 @@ func TestDeadLeaderIsReplacedInTheView(t *testing.T) {
 				p := s.View.Topics["t"].Partitions[1]
 				return len(p.ISR) == 2 && len(p.Replicas) == 3 && !s.View.Nodes[dead.ID-1].Alive && s.View.Controller != dead.ID
 			})
-			r.Reports(m, "the dead node", func(s monitor.Status) bool {
+			r.Reports(m, "the dead node", func(s status.Cluster) bool {
 				return !s.Healthy && strings.Contains(strings.Join(s.Problems, "\n"), "is unreachable")
 			})
 		}
 		r.Start(dead.ID)
 		r.Sees(r.Members[dead.ID], "the catalog again", func(s *monitor.Published) bool { return s.View.CatalogReady && s.View.Topics["t"] != nil })
-		r.Reports(r.Members[dead.ID], "a healthy cluster", func(s monitor.Status) bool { return s.Healthy })
+		r.Reports(r.Members[dead.ID], "a healthy cluster", func(s status.Cluster) bool { return s.Healthy })
 	})
 }
 
@@ -153,7 +154,7 @@ func TestStatusNamesTheWipedNode(t *testing.T) {
 		}
 		r.Start(3)
 		for _, m := range r.Members {
-			r.Reports(m, "node 3 as wiped", func(s monitor.Status) bool {
+			r.Reports(m, "node 3 as wiped", func(s status.Cluster) bool {
 				return !s.Healthy && strings.Contains(s.Nodes[2].Problem, "members replace")
 			})
 		}

@@ -8,11 +8,12 @@ import (
 	"testing/synctest"
 
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
 
-func hasProblem(s monitor.Status, words string) bool {
+func hasProblem(s status.Cluster, words string) bool {
 	return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, words) })
 }
 
@@ -54,7 +55,7 @@ func TestWitnessIsCountedAndNotShown(t *testing.T) {
 		copies("node 2 away", 1, 2)
 		r.Excuse(2)
 		copies("node 2 excused", 1, 1)
-		r.Reports(one, "one copy", func(s monitor.Status) bool { return s.Nodes[1].Excused && hasProblem(s, "one copy: node 2 is excused") })
+		r.Reports(one, "one copy", func(s status.Cluster) bool { return s.Nodes[1].Excused && hasProblem(s, "one copy: node 2 is excused") })
 
 		two := r.Join(2, r.NewNode(2))
 		two.Applier.Edit(func() { two.Applier.Stuck = map[uint32]uint64{0: 0, 1: 0, 2: 0} })
@@ -78,7 +79,7 @@ func TestWitnessServesNobody(t *testing.T) {
 		r.Sees(one, "a catalog, and nobody who serves it", func(s *monitor.Published) bool {
 			return s.View.CatalogReady && s.View.Coordinator == -1 && s.Leaders[0] == -1 && clustertest.Leads(s, "t", 0) == -1 && s.View.Controller == 1
 		})
-		r.Reports(one, "the reason", func(s monitor.Status) bool {
+		r.Reports(one, "the reason", func(s status.Cluster) bool {
 			return hasProblem(s, "group 0 has no leader that serves clients: the witness")
 		})
 		if witness.Cluster.GroupCoordinator() != nil {
@@ -95,18 +96,18 @@ func TestStatusWithAWitness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Witnessed(t, nil)
 		for _, m := range r.Members {
-			r.Reports(m, "health", func(s monitor.Status) bool {
+			r.Reports(m, "health", func(s status.Cluster) bool {
 				w := s.Nodes[2]
-				return s.Healthy && w.Witness && w.Broker.State == monitor.BrokerWitness && s.OneCopy == nil && s.LogWait == nil && s.Tolerance().Spare == 1
+				return s.Healthy && w.Witness && w.Broker.State == status.BrokerWitness && s.OneCopy == nil && s.LogWait == nil && s.Tolerance().Spare == 1
 			})
 		}
 		r.Members[2].Broker.Set(monitor.BrokerReport{})
-		r.Reports(r.Members[3], "that the logs wait for node 2", func(s monitor.Status) bool {
+		r.Reports(r.Members[3], "that the logs wait for node 2", func(s status.Cluster) bool {
 			return s.LogWait != nil && s.LogWait.Node == 2 && hasProblem(s, "lockstep members excuse 2") && s.OneCopy == nil && s.Tolerance().Spare == 0
 		})
 		r.Stop(3)
-		r.Reports(r.Members[1], "that the witness is away", func(s monitor.Status) bool {
-			return hasProblem(s, "node 3 is unreachable") && s.Nodes[2].Broker.State == monitor.BrokerWitness
+		r.Reports(r.Members[1], "that the witness is away", func(s status.Cluster) bool {
+			return hasProblem(s, "node 3 is unreachable") && s.Nodes[2].Broker.State == status.BrokerWitness
 		})
 	})
 }
@@ -121,6 +122,6 @@ func TestLostDiskIsOneCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Start(2)
-		r.Reports(r.Members[1], "one copy", func(s monitor.Status) bool { return hasProblem(s, "one copy: node 2 is kept out") })
+		r.Reports(r.Members[1], "one copy", func(s status.Cluster) bool { return hasProblem(s, "one copy: node 2 is kept out") })
 	})
 }

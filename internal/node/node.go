@@ -28,6 +28,7 @@ import (
 	"lockstep/internal/repair"
 	"lockstep/internal/requests"
 	"lockstep/internal/retention"
+	"lockstep/internal/status"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy/server"
 	"lockstep/transport"
@@ -96,9 +97,9 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.connectParts(nodeCfg.Groups)
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: n.parts.Monitor.KnowsHoles,
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
-		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return monitor.AcceptedLoss(n.raft, tp) }})
+		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
 		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
@@ -180,7 +181,7 @@ func adminConfig(c configs.Config, version string, certs certificates, raft *raf
 }
 
 func adminCluster(p *parts.Parts) *admin.Cluster {
-	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter}
+	return &admin.Cluster{Monitor: p.Monitor, Controller: p.Controller, Adopter: p.Adopter, Reporter: p.Reporter}
 }
 
 // brokerCheck implements raftnode.LocalBroker.
@@ -303,3 +304,6 @@ func (n *Node) Failed() (raft, applier <-chan struct{}) { return n.raft.Failed()
 
 // Err returns why the node cannot continue, or nil.
 func (n *Node) Err() error { return cmp.Or(n.raft.Err(), n.applier.Err()) }
+
+// Status reports on the cluster as the node sees it.
+func (n *Node) Status() status.Cluster { return n.parts.Reporter.Status() }

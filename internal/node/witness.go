@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
+	"lockstep/internal/status"
 	"lockstep/internal/topicdefaults"
 	"lockstep/internal/transactions"
 )
@@ -25,6 +26,7 @@ type Process interface {
 	Drain(ctx context.Context)
 	Close() error
 	Monitor() *monitor.Monitor
+	Status() status.Cluster
 	Addrs() []net.Addr
 	Failed() (raft, applier <-chan struct{})
 	Err() error
@@ -117,6 +119,7 @@ func (w *witness) Close() error {
 	return errors.Join(err, w.raft.Close())
 }
 
+func (w *witness) Status() status.Cluster                  { return w.parts.Reporter.Status() }
 func (w *witness) Monitor() *monitor.Monitor               { return w.parts.Monitor }
 func (w *witness) Addrs() []net.Addr                       { return nil }
 func (w *witness) Failed() (raft, applier <-chan struct{}) { return w.raft.Failed(), nil }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
 )
@@ -28,7 +28,7 @@ func (c *Requests) AccessCurrent(ctx context.Context) error {
 	}
 	ctx, enough := context.WithTimeout(ctx, askAccessFor)
 	defer enough()
-	answers := watch.Gather(monitor.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
+	answers := watch.Gather(raftnode.Without(c.node.Peers(), c.cfg.Self), func(id int32) error {
 		err := c.compareAccess(ctx, id)
 		if err == nil {
 			enough()

@@ -8,7 +8,6 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
@@ -62,7 +61,7 @@ func (c *Requests) manageGroups(ctx context.Context) {
 		leading, leadershipChanged := g.Leading.Changed()
 		_, changed := g.CatalogChanged().Changed()
 		var raised <-chan struct{}
-		if monitor.FeatureLevel(c.node) < fsm.CoordinatorLevel {
+		if c.node.FeatureLevel() < fsm.CoordinatorLevel {
 			leading, raised = nil, changed
 		}
 		var again <-chan time.Time
@@ -97,7 +96,7 @@ func (c *Requests) endCoordinator() {
 func (c *Requests) groupSettings() func() coordinator.Settings {
 	var epochs atomic.Bool
 	return func() coordinator.Settings {
-		if !epochs.Load() && monitor.FeatureLevel(c.node) >= fsm.LeaderEpochLevel {
+		if !epochs.Load() && c.node.FeatureLevel() >= fsm.LeaderEpochLevel {
 			epochs.Store(true)
 		}
 		s := c.cfg.GroupSettings()

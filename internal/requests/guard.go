@@ -30,7 +30,7 @@ const (
 // which a broker holds records from before Lockstep: the client would not expect them to be
 // kept aside. Brokers that do not answer in time are ignored, once they have been surveyed.
 func (c *Requests) checkBrokersTake(ctx context.Context, spec proxy.TopicSpec) error {
-	if c.topics == nil || monitor.TopicNamed(c.node, spec.Name) != nil {
+	if c.topics == nil || c.node.TopicNamed(spec.Name) != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)

@@ -12,8 +12,8 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
-	"lockstep/internal/monitor"
 	"lockstep/internal/statesize"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -51,7 +51,7 @@ func TestConsumerGroupsAtTheirLimit(t *testing.T) {
 		topic := r.Create(r.Members[1], "orders", 1)
 		r.Commit("first", offsetOf(topic, 5))
 		m, c := r.Coordinator()
-		r.Reports(m, "the limit", func(s monitor.Status) bool {
+		r.Reports(m, "the limit", func(s status.Cluster) bool {
 			return !s.Healthy && strings.Contains(fmt.Sprint(s.Problems), fmt.Sprintf("node %d: consumer groups take", m.ID))
 		})
 		r.Commit("first", offsetOf(topic, 6))

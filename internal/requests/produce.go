@@ -12,7 +12,6 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/apply"
 	"lockstep/internal/gather"
-	"lockstep/internal/monitor"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/failpoint"
@@ -133,7 +132,7 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 func (c *Requests) mayMerge(b kafkawire.Batch) bool {
 	need := int32(fsm.MergeLevelOf(b))
 	if c.levelSeen.Load() < need {
-		c.levelSeen.Store(int32(monitor.FeatureLevel(c.node)))
+		c.levelSeen.Store(int32(c.node.FeatureLevel()))
 	}
 	return c.levelSeen.Load() >= need
 }

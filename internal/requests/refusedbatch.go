@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/proxy"
 )
 
@@ -14,7 +13,7 @@ import (
 func (c *Requests) Refused(b proxy.RefusedBatch, deadline time.Time, done func(noted bool)) {
 	tp := fsm.TP{Topic: b.Partition.Topic, Partition: b.Partition.Partition}
 	g, first := c.view.GroupOf(tp.Topic, tp.Partition), false
-	if g != nil && monitor.FeatureLevel(c.node) >= fsm.RetentionLevel {
+	if g != nil && c.node.FeatureLevel() >= fsm.RetentionLevel {
 		g.Read(func(s *fsm.Group) { first = s.Partitions[tp] == nil || s.Partitions[tp].AwaitsFirstBatch(b.Producer) })
 	}
 	if !first {

@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/kafkawire"
 	"lockstep/proxy"
@@ -107,10 +108,10 @@ func TestUnknownIsNeverCalledNotWritten(t *testing.T) {
 		"quarantine, no hand-over":   func(s *stranding) { s.lead.Applier.Release(apply.ErrQuarantined) },
 		"the node gave up the group": func(s *stranding) { s.lead.Applier.Release(apply.ErrNotOpen) },
 		"the majority goes before the commit": func(s *stranding) {
-			s.Stop(monitor.Without([]int32{1, 2, 3}, s.lead.ID)[0])
+			s.Stop(raftnode.Without([]int32{1, 2, 3}, s.lead.ID)[0])
 			s.lead.Applier.Release(nil)
 			s.answer()
-			s.Members[monitor.Without([]int32{1, 2, 3}, s.lead.ID)[1]].Node.DisableRaft()
+			s.Members[raftnode.Without([]int32{1, 2, 3}, s.lead.ID)[1]].Node.DisableRaft()
 			log := s.lead.Node.Group(clustertest.TopicGroup(s.topic, 0))
 			before := log.LogStatus().LastIndex
 			s.lead.Cluster.Append(s.topic, 0, kafkawire.Part{Batch: clustertest.Batch(fsm.ClientProducerBase, 2, "in doubt")}, time.Now().Add(time.Hour), func(a proxy.AppendResult) {

@@ -23,7 +23,7 @@ func (c *Requests) AlterTopicConfig(ctx context.Context, name string, change fun
 	}
 	for {
 		_, news := c.node.Catalog().CatalogChanged().Changed()
-		t := monitor.TopicNamed(c.node, name)
+		t := c.node.TopicNamed(name)
 		if t == nil {
 			return &proxy.KafkaError{Code: kerr.UnknownTopicOrPartition.Code, Message: "no such topic"}
 		}

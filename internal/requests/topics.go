@@ -90,7 +90,7 @@ func (c *Requests) CreateTopic(ctx context.Context, spec proxy.TopicSpec) error 
 		return err
 	}
 	t := fsm.CreateTopic{Name: spec.Name, Partitions: spec.Partitions, Groups: c.cfg.Groups, Config: spec.Config}
-	if monitor.FeatureLevel(c.node) >= 1 {
+	if c.node.FeatureLevel() >= 1 {
 		t.Replicas = spec.Replicas
 	}
 	r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindCreateTopic, t)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 )
@@ -50,7 +49,7 @@ func (l *leader) run(ctx context.Context) {
 func (l *leader) keepSpans(ctx context.Context) {
 	due := l.needsClock.Load() && time.Since(l.ticked) >= clockStep
 	l.g.Read(func(s *fsm.Group) { due = due || !s.KeepsSpans })
-	if !due || monitor.FeatureLevel(l.e.node) < fsm.RetentionLevel {
+	if !due || l.e.node.FeatureLevel() < fsm.RetentionLevel {
 		return
 	}
 	l.ticked = time.Now()

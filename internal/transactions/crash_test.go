@@ -15,6 +15,7 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -140,7 +141,7 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 		r.ends(2, 2, 4)
 		r.lastIs(0, "abort")
 		r.is("a commit from before", ended.end(true), kerr.ProducerFenced)
-		r.Reports(r.Members[m.ID], "the outcomes that differ", func(s monitor.Status) bool {
+		r.Reports(r.Members[m.ID], "the outcomes that differ", func(s status.Cluster) bool {
 			all := fmt.Sprint(s.Warnings)
 			return strings.Count(all, "after the recovery") == 2 && strings.Contains(all, `"marked" is committed in orders/1`) && strings.Contains(all, `"ended" is aborted in orders/2`)
 		})

@@ -12,7 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -37,7 +37,7 @@ func TestEndIsProposedOnce(t *testing.T) {
 				fail(apply.ErrQuarantined)
 			}
 		}
-		r.Reports(r.leader(fsm.CatalogGroup), "a question that had no answer", func(s monitor.Status) bool { return mentions(s, "not written yet", "deadline") })
+		r.Reports(r.leader(fsm.CatalogGroup), "a question that had no answer", func(s status.Cluster) bool { return mentions(s, "not written yet", "deadline") })
 		left := waiters()
 		m.Applier.Release(nil)
 		for _, written := range left {
@@ -61,7 +61,7 @@ func TestEndIsProposedOnce(t *testing.T) {
 	})
 }
 
-func mentions(s monitor.Status, words ...string) bool {
+func mentions(s status.Cluster, words ...string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(strings.Join(s.Problems, "\n"), w) })
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/fsm/txnids"
 	"lockstep/internal/watch"
 )
 

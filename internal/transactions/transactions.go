@@ -127,7 +127,7 @@ func (c *Transactions) Close() {
 
 // hasLevel reports whether every member knows the commands and the peer calls. The level is never lowered.
 func (c *Transactions) hasLevel() bool {
-	if !c.atLevel.Load() && monitor.FeatureLevel(c.node) >= fsm.TransactionLevel {
+	if !c.atLevel.Load() && c.node.FeatureLevel() >= fsm.TransactionLevel {
 		c.atLevel.Store(true)
 	}
 	return c.atLevel.Load()

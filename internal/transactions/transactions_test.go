@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 	"lockstep/proxy"
 )
@@ -82,7 +83,7 @@ func TestEndWaitsForTheBrokers(t *testing.T) {
 		next := make(chan int16, 1)
 		c.at.Cluster.Transactions.AddPartitions(c.TransactionalProducer, []proxy.TopicPartition{r.topic.At(1)}, func(code int16) { next <- code })
 		waiting(1)
-		r.Reports(slow, "the marker that lacks", func(s monitor.Status) bool {
+		r.Reports(slow, "the marker that lacks", func(s status.Cluster) bool {
 			return s.Transactions.Open == 1 && slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, `"tx" is decided and does not end`) })
 		})
 		r.offsetIs("decided", "[{orders 0 7 0  true}]")
@@ -209,7 +210,7 @@ func TestIDsAreForgotten(t *testing.T) {
 		r := start(t, clustertest.Running, func(c *clustertest.Config) { c.Transactions.MaxIDs, c.Transactions.ForgetAfter = 1, 2*time.Second })
 		first, second := r.producer("a", time.Hour), r.producer("b", time.Hour)
 		r.is("the id that made room", first.add(0), kerr.InvalidProducerIDMapping)
-		r.Reports(r.Members[2], "the limit", func(s monitor.Status) bool { return strings.Contains(fmt.Sprint(s.Warnings), "transactions.max_ids") })
+		r.Reports(r.Members[2], "the limit", func(s status.Cluster) bool { return strings.Contains(fmt.Sprint(s.Warnings), "transactions.max_ids") })
 		second.becomes("")
 	})
 }
@@ -231,7 +232,7 @@ func TestSwitchFollowsTheBrokers(t *testing.T) {
 		r.is("an open one ends", open.end(true), nil)
 		r.ends(0, 2, 0)
 		r.Members[3].Broker.Set(monitor.BrokerReport{Up: true})
-		r.Reports(r.Members[2], "transactions", func(s monitor.Status) bool { return s.Transactions.On && s.Transactions.Reason == "" })
+		r.Reports(r.Members[2], "transactions", func(s status.Cluster) bool { return s.Transactions.On && s.Transactions.Reason == "" })
 		r.Stop(3) // that says nothing about its broker
 		idle.write(1)
 	})

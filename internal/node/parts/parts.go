@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/statesize"
+	"lockstep/internal/status"
 	"lockstep/internal/transactions"
 )
 
@@ -21,6 +22,7 @@ type Parts struct {
 	*requests.Requests     // carries out what clients ask for
 	*controller.Controller // brings the cluster to what the catalog says
 	*adopt.Adopter         // takes over topics from before Lockstep
+	*status.Reporter       // tells operators how the cluster is
 
 	Transactions *transactions.Transactions
 	StateSize    *statesize.Meter
@@ -69,6 +71,7 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
+	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds)
 	return p
 }
 

@@ -26,6 +26,7 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
+	"lockstep/internal/status"
 	"lockstep/internal/topicdefaults"
 )
 
@@ -85,6 +86,7 @@ type Cluster struct {
 	*monitor.Monitor
 	*controller.Controller
 	*adopt.Adopter
+	*status.Reporter
 }
 
 // Server is the admin port of one node.
@@ -106,7 +108,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
-	mux.HandleFunc("GET /status", serveJSON(func() monitor.Status { return c.Status() }))
+	mux.HandleFunc("GET /status", serveJSON(func() status.Cluster { return c.Status() }))
 	mux.HandleFunc("GET /{$}", s.page)
 	mux.HandleFunc("GET /digest", s.needsBroker(s.digest))
 	mux.HandleFunc("GET /keys", s.needsBroker(s.keys))
@@ -119,7 +121,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
-	mux.HandleFunc("GET /members", serveJSON(func() []monitor.MemberReport { return c.Members() }))
+	mux.HandleFunc("GET /members", serveJSON(func() []status.Member { return c.Members() }))
 	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))
 	mux.HandleFunc("POST /placement", handleOrder(s.orderPlacement))

@@ -18,6 +18,7 @@ import (
 
 	"lockstep/internal/adopt"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/topicdefaults"
 )
 
@@ -64,7 +65,7 @@ func NewClient(secure *tls.Config) *Client {
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status returns a node's status of the cluster, decoded and as it was sent.
-func (c *Client) Status(ctx context.Context, addr string) (st monitor.Status, raw []byte, err error) {
+func (c *Client) Status(ctx context.Context, addr string) (st status.Cluster, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &st, addr, "for its status", "/status", nil)
 	return st, raw, err
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // Orders for members. Any node accepts them.
@@ -100,7 +100,7 @@ func (s *Server) orderLogLevel(_ context.Context, q url.Values) ([]string, error
 }
 
 // Members returns the state of all nodes.
-func (c *Client) Members(ctx context.Context, addr string) (ms []monitor.MemberReport, raw []byte, err error) {
+func (c *Client) Members(ctx context.Context, addr string) (ms []status.Member, raw []byte, err error) {
 	raw, err = c.askFor(ctx, &ms, addr, "for the members", "/members", nil)
 	return ms, raw, err
 }

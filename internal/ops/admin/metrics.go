@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // metrics are the metrics of the cluster's status, without the prefix "lockstep_". If a name
@@ -130,7 +131,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-func collectMember(emit emit, m *monitor.MemberStatus, group string) {
+func collectMember(emit emit, m *status.Replica, group string) {
 	emit("raft_term", float64(m.Term), group)
 	emit("raft_commit_index", float64(m.Commit), group)
 	emit("raft_applied_index", float64(m.Applied), group)
@@ -147,8 +148,8 @@ func collectMember(emit emit, m *monitor.MemberStatus, group string) {
 }
 
 // collectFollowers reports how far the followers of a group are behind, if this node leads it.
-func (c *collector) collectFollowers(emit emit, g *monitor.GroupStatus, id string) {
-	mine := slices.IndexFunc(g.Members, func(m monitor.MemberStatus) bool { return m.Node == c.self })
+func (c *collector) collectFollowers(emit emit, g *status.Group, id string) {
+	mine := slices.IndexFunc(g.Members, func(m status.Replica) bool { return m.Node == c.self })
 	if g.Leader != c.self || mine < 0 {
 		return
 	}

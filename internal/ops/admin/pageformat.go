@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // partitionName returns TOPIC/PARTITION.
@@ -74,7 +74,7 @@ func ago(d time.Duration) string {
 
 // KafkaAddresses returns a node's advertised addresses, sorted. If there are several, each
 // has its listener's name.
-func KafkaAddresses(n *monitor.NodeStatus) (out []string) {
+func KafkaAddresses(n *status.Node) (out []string) {
 	for name, addr := range n.Kafka {
 		if len(n.Kafka) > 1 {
 			addr = name + "://" + addr

@@ -10,7 +10,9 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // Limits of the page. /status has everything.
@@ -105,7 +107,7 @@ type pageChange struct {
 	Gap            string
 }
 
-func newPage(st monitor.Status, now time.Time) *page {
+func newPage(st status.Cluster, now time.Time) *page {
 	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
 	lines := slices.Clone(st.Problems)
 	for _, w := range st.Warnings {
@@ -159,7 +161,7 @@ func atMost[T any](all []T, limit int) (shown []T, more int) {
 }
 
 // judge sets the verdict and the tiles.
-func (p *page) judge(st *monitor.Status) {
+func (p *page) judge(st *status.Cluster) {
 	t := st.Tolerance()
 	up, led := t.Up, 0
 	var lag uint64
@@ -213,17 +215,17 @@ func (p *page) judge(st *monitor.Status) {
 	}
 }
 
-func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
+func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, AdminURL: RegisteredURL(n.Admin), Leads: leads,
 		Version: cmp.Or(n.Version, "unknown"), Incarnation: cmp.Or(n.Incarnation[:min(8, len(n.Incarnation))], "unknown"), Disk: "unknown"}
 	switch n.State {
-	case monitor.NodeUp:
+	case status.NodeUp:
 		out.State = good("up")
-	case monitor.NodeStopping:
+	case status.NodeStopping:
 		out.State = warn("stopping")
-	case monitor.NodeSuspect:
+	case status.NodeSuspect:
 		out.State = warn("suspect")
-	case monitor.NodeDown:
+	case status.NodeDown:
 		out.State = bad("down")
 	default:
 		out.State = plain(cmp.Or(string(n.State), "unknown"))
@@ -262,7 +264,7 @@ func newPageNode(n *monitor.NodeStatus, leads int, asked bool) pageNode {
 	return out
 }
 
-func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup {
+func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
 	out := pageGroup{ID: g.Group, Term: g.Term, Leader: bad("none")}
 	if g.Leader > 0 {
 		out.Leader = calm("node " + strconv.Itoa(int(g.Leader)))
@@ -286,7 +288,7 @@ func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup 
 			if s.LagSeconds >= 1 {
 				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + size(s.LagBytes)
 			}
-			if s.Lag > monitor.FarBehind {
+			if s.Lag > fitness.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")
 			} else if s.Slow {
 				m.Chip = warn(s.Role + ", slow")
@@ -297,7 +299,7 @@ func newPageGroup(g *monitor.GroupStatus, nodes []monitor.NodeStatus) pageGroup 
 	return out
 }
 
-func (p *page) addCopies(n *monitor.NodeStatus) {
+func (p *page) addCopies(n *status.Node) {
 	if n.Recovery == nil || n.Recovery.Copy == nil {
 		return
 	}
@@ -333,7 +335,7 @@ func (p *page) addCopies(n *monitor.NodeStatus) {
 
 // addTrouble lists the partitions that clients cannot use on a node. Copies in progress
 // have their own list, if the node reports them.
-func (p *page) addTrouble(st *monitor.Status, now time.Time) {
+func (p *page) addTrouble(st *status.Cluster, now time.Time) {
 	var all []pageTrouble
 	copying := make(map[int32]bool)
 	for i := range p.Copies {
@@ -341,9 +343,9 @@ func (p *page) addTrouble(st *monitor.Status, now time.Time) {
 	}
 	for i := range st.Nodes {
 		for _, r := range st.Nodes[i].Rebuilds {
-			state := warn("rebuild: " + r.Words())
+			state := warn("rebuild: " + status.StageWords(r))
 			if r.Stage == monitor.StageFrozen {
-				state = bad("rebuild: " + r.Words())
+				state = bad("rebuild: " + status.StageWords(r))
 			}
 			all = append(all, pageTrouble{Name: r.Topic, Node: st.Nodes[i].ID, State: state, Since: ago(now.Sub(r.Since)), Why: r.Reason})
 		}

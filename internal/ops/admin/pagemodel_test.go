@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"lockstep/internal/broker"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 func TestPageNamesABrokerWithoutTransactions(t *testing.T) {
 	for _, s := range []broker.TransactionSupport{{}, {Examined: true, Able: true}, {Examined: true, Reason: "a right is missing"}} {
-		n := &monitor.NodeStatus{Broker: monitor.BrokerStatus{Profile: &broker.Profile{AppendMode: broker.Pipelined, Transactions: s}}}
+		n := &status.Node{Broker: status.Broker{Profile: &broker.Profile{AppendMode: broker.Pipelined, Transactions: s}}}
 		if note := newPageNode(n, 0, false).BrokerNote; !strings.HasSuffix(note, s.Reason) || (note == "") != (s.Reason == "") {
 			t.Errorf("%+v: %q", s, note)
 		}

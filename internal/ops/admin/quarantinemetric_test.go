@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -21,7 +21,7 @@ func TestEveryQuarantineIsCounted(t *testing.T) {
 		}
 		m.Applier.Edit(func() { m.Applier.Trouble[1] = many })
 		got := make(map[string]float64)
-		r.Reports(m, "quarantined partitions", func(s monitor.Status) bool {
+		r.Reports(m, "quarantined partitions", func(s status.Cluster) bool {
 			for _, own := range s.Groups[1].Members {
 				if own.Node == m.ID {
 					collectMember(func(name string, v float64, _ ...string) { got[name] = v }, &own, "1")

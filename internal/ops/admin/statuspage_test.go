@@ -12,30 +12,31 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
+	"lockstep/internal/status"
 )
 
 var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // troubledStatus has one of everything that the page can show.
-func troubledStatus() monitor.Status {
-	return monitor.Status{
+func troubledStatus() status.Cluster {
+	return status.Cluster{
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
-		Nodes: []monitor.NodeStatus{
-			{ID: 1, Alive: true, State: monitor.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
+		Nodes: []status.Node{
+			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
-				Broker:   monitor.BrokerStatus{State: "up"},
+				Broker:   status.Broker{State: "up"},
 				Rebuilds: []monitor.RebuildStatus{{Topic: "old", Stage: monitor.StageFrozen, Reason: "no majority of copies is complete"}},
 				Recovery: &monitor.RecoveryReport{Log: monitor.LogReport{Disk: 3 << 30, Held: 5 << 20, Limit: 4 << 30}}},
-			{ID: 2, Alive: true, State: monitor.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
-				Broker: monitor.BrokerStatus{State: "down", Error: "connection refused"},
+			{ID: 2, Alive: true, State: status.NodeStopping, Version: "v1", Raft: "node-2:7400", Silent: time.Second,
+				Broker: status.Broker{State: "down", Error: "connection refused"},
 				Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 9, Percent: 42.5, BytesPerSecond: 3 << 20, Seconds: 75,
 					UnderWay: []repair.PartitionCopy{{Topic: "orders", Partition: 4, Peer: 1, From: 100, At: 300, To: 12500, Bytes: 2 << 20},
 						{Topic: "orders", Partition: 5, Peer: -1, To: 10, Reason: "no peer has it"}}}}},
-			{ID: 3, State: monitor.NodeDown, Raft: "node-3:7400", Silent: 90 * time.Second, Broker: monitor.BrokerStatus{State: "unknown"}},
-			{ID: 4, State: monitor.NodeSuspect, Raft: "node-4:7400", Silent: 2 * time.Second, Broker: monitor.BrokerStatus{State: "unknown"}},
+			{ID: 3, State: status.NodeDown, Raft: "node-3:7400", Silent: 90 * time.Second, Broker: status.Broker{State: "unknown"}},
+			{ID: 4, State: status.NodeSuspect, Raft: "node-4:7400", Silent: 2 * time.Second, Broker: status.Broker{State: "unknown"}},
 		},
-		Groups: []monitor.GroupStatus{
-			{Group: 0, Leader: 2, Term: 8, Members: []monitor.MemberStatus{
+		Groups: []status.Group{
+			{Group: 0, Leader: 2, Term: 8, Members: []status.Replica{
 				{Node: 1, Role: "follower", Commit: 1234567, Applied: 1234560, Broker: 1234000, Lag: 560, LagReport: monitor.LagReport{LagBytes: 7 << 20, LagSeconds: 12.3},
 					Troubled: []apply.PartitionStatus{{Topic: "pay", Partition: 2, State: "quarantined", Reason: "checksum differs", Since: pageNow.Add(-time.Hour)}}},
 				{Node: 2, Role: "leader", Commit: 1234567}}},
@@ -47,7 +48,7 @@ func troubledStatus() monitor.Status {
 	}
 }
 
-func rendered(t *testing.T, st monitor.Status) string {
+func rendered(t *testing.T, st status.Cluster) string {
 	t.Helper()
 	body, err := newPage(st, pageNow).render()
 	if err != nil {
@@ -87,33 +88,33 @@ func TestStatusPageShowsEachState(t *testing.T) {
 }
 
 func TestStatusPageVerdicts(t *testing.T) {
-	well := func() monitor.Status {
-		st := monitor.Status{ClusterID: "c", NodeID: 1, Healthy: true, Groups: []monitor.GroupStatus{{Leader: 1}}}
+	well := func() status.Cluster {
+		st := status.Cluster{ClusterID: "c", NodeID: 1, Healthy: true, Groups: []status.Group{{Leader: 1}}}
 		for id := range int32(3) {
-			st.Nodes = append(st.Nodes, monitor.NodeStatus{ID: id + 1, Alive: true, State: monitor.NodeUp})
+			st.Nodes = append(st.Nodes, status.Node{ID: id + 1, Alive: true, State: status.NodeUp})
 		}
 		return st
 	}
 	for _, tt := range []struct {
 		name string
-		turn func(*monitor.Status)
+		turn func(*status.Cluster)
 		want string
 	}{
-		{"well", func(*monitor.Status) {}, "● Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
-		{"copying", func(s *monitor.Status) {
+		{"well", func(*status.Cluster) {}, "● Healthy 3 of 3 nodes are up; the cluster survives the loss of 1 more"},
+		{"copying", func(s *status.Cluster) {
 			s.Nodes[1].Recovery = &monitor.RecoveryReport{Copy: &monitor.CopyReport{Partitions: 1}}
-			s.Groups[0].Members = []monitor.MemberStatus{{Node: 2, Troubled: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
+			s.Groups[0].Members = []status.Replica{{Node: 2, Troubled: []apply.PartitionStatus{{Topic: "t", State: string(apply.StateCopying)}}}}
 		}, "▲ Catching up 3 of 3 nodes are up; the cluster survives the loss of 1 more; clients are served, and not every broker has everything yet"},
-		{"one down", func(s *monitor.Status) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; the cluster survives the loss of 0 more"},
-		{"one not let in", func(s *monitor.Status) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
-		{"no leader", func(s *monitor.Status) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
-		{"partitions", func(s *monitor.Status) { s.NotReady, s.Healthy = 1, false }, "✕ Not everything can be used"},
-		{"placed on two", func(s *monitor.Status) { s.Groups[0].Placed = []int32{1, 2} }, "survives the loss of 0 more"},
-		{"one group lost", func(s *monitor.Status) {
-			s.Groups = append(s.Groups, monitor.GroupStatus{Group: 1, Placed: []int32{3}})
+		{"one down", func(s *status.Cluster) { s.Nodes[2].Alive, s.Healthy = false, false }, "▲ Needs attention 2 of 3 nodes are up; the cluster survives the loss of 0 more"},
+		{"one not let in", func(s *status.Cluster) { s.Nodes[2].Problem, s.Healthy = "stranger", false }, "▲ Needs attention 2 of 3"},
+		{"no leader", func(s *status.Cluster) { s.Groups[0].Leader, s.Healthy = 0, false }, "✕ Not everything can be used"},
+		{"partitions", func(s *status.Cluster) { s.NotReady, s.Healthy = 1, false }, "✕ Not everything can be used"},
+		{"placed on two", func(s *status.Cluster) { s.Groups[0].Placed = []int32{1, 2} }, "survives the loss of 0 more"},
+		{"one group lost", func(s *status.Cluster) {
+			s.Groups = append(s.Groups, status.Group{Group: 1, Placed: []int32{3}})
 			s.Nodes[2].Alive, s.Healthy = false, false
 		}, "✕ Not everything can be used 2 of 3 nodes are up as node 1 sees it: no majority in some Raft groups"},
-		{"two down", func(s *monitor.Status) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
+		{"two down", func(s *status.Cluster) { s.Nodes[1].Alive, s.Nodes[2].Alive, s.Healthy = false, false, false },
 			"✕ No majority 1 of 3 nodes are up as node 1 sees it: nothing can be written"},
 	} {
 		st := well()
@@ -160,7 +161,7 @@ func TestStatusPageEscapes(t *testing.T) {
 		n.Rack, n.Raft, n.Version, n.Incarnation, n.Problem = evil, evil, evil, evil, evil
 		n.Admin = strings.Repeat("x", i) + evil // linked, because no other node has it
 		n.Kafka = map[string]string{evil: evil, "B": evil}
-		n.Broker.Error, n.Broker.Kind, n.State = evil, evil, monitor.NodeState(evil)
+		n.Broker.Error, n.Broker.Kind, n.State = evil, evil, status.NodeState(evil)
 		if r := n.Recovery; r != nil && r.Copy != nil {
 			r.Copy.UnderWay[0].Topic, r.Copy.UnderWay[1].Reason = evil, evil
 		}

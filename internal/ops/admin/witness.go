@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 // needsBroker refuses a request on a witness.
@@ -20,9 +20,9 @@ func (s *Server) needsBroker(handle http.HandlerFunc) http.HandlerFunc {
 }
 
 // votesEverywhere returns nil if the leaders of all groups say that a node votes.
-func votesEverywhere(members []monitor.MemberReport, id int32, groups int) error {
+func votesEverywhere(members []status.Member, id int32, groups int) error {
 	votes := 0
-	if i := slices.IndexFunc(members, func(m monitor.MemberReport) bool { return m.ID == id }); i >= 0 {
+	if i := slices.IndexFunc(members, func(m status.Member) bool { return m.ID == id }); i >= 0 {
 		votes = len(members[i].Votes)
 	}
 	if votes < groups {
@@ -32,11 +32,11 @@ func votesEverywhere(members []monitor.MemberReport, id int32, groups int) error
 }
 
 // collectWitness reports what only a cluster with a witness has.
-func collectWitness(emit emit, st *monitor.Status) {
-	if !slices.ContainsFunc(st.Nodes, func(n monitor.NodeStatus) bool { return n.Witness }) {
+func collectWitness(emit emit, st *status.Cluster) {
+	if !slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Witness }) {
 		return
 	}
-	wait := monitor.LogWait{Seconds: -1}
+	wait := status.LogWait{Seconds: -1}
 	if st.LogWait != nil {
 		wait = *st.LogWait
 	}

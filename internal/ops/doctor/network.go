@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 const (
@@ -93,7 +94,7 @@ func readableTokenCheck(listen string) Check {
 type Running struct {
 	Problems   []string
 	Warnings   []string
-	Nodes      []monitor.NodeStatus
+	Nodes      []status.Node
 	Versions   map[int32]string            // of the nodes that are alive
 	Peers      map[int32]monitor.PeerReach // how other nodes see this one
 	ReachError string                      // why the node did not ask its peers
@@ -115,7 +116,7 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 		}
 		for _, w := range st.Warnings {
 			page := "docs/security.md"
-			if strings.HasPrefix(w, monitor.OneCopy) {
+			if strings.HasPrefix(w, status.OneCopy) {
 				page = "docs/witness.md"
 			}
 			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + page})

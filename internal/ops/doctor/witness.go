@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 const (
@@ -61,8 +61,8 @@ func distanceFindings(p Peer, c connection) []Finding {
 }
 
 // witnessFindings compares the witness of a running cluster with the other nodes.
-func witnessFindings(nodes []monitor.NodeStatus) (out []Finding) {
-	i := slices.IndexFunc(nodes, func(n monitor.NodeStatus) bool { return n.Witness })
+func witnessFindings(nodes []status.Node) (out []Finding) {
+	i := slices.IndexFunc(nodes, func(n status.Node) bool { return n.Witness })
 	if i < 0 {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 func TestDistanceOfAWitness(t *testing.T) {
@@ -28,7 +28,7 @@ func TestDistanceOfAWitness(t *testing.T) {
 }
 
 func TestRackOfAWitness(t *testing.T) {
-	nodes := []monitor.NodeStatus{{ID: 1, Rack: "a"}, {ID: 2, Rack: "b"}, {ID: 3, Rack: "b"}}
+	nodes := []status.Node{{ID: 1, Rack: "a"}, {ID: 2, Rack: "b"}, {ID: 3, Rack: "b"}}
 	if f := witnessFindings(nodes); f != nil {
 		t.Errorf("without a witness: %+v", f)
 	}

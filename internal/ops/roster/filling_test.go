@@ -3,12 +3,12 @@ package roster
 import (
 	"testing"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 )
 
 func TestOneBarForAllNewNodes(t *testing.T) {
 	nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Witness: true}}
-	members := []monitor.MemberReport{{ID: 1, State: stateMember}, {ID: 2, State: "joining"}}
+	members := []status.Member{{ID: 1, State: stateMember}, {ID: 2, State: "joining"}}
 	f := filling{}
 	want := func(percent int) {
 		t.Helper()

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // Node is an entry of the list.
@@ -63,8 +63,8 @@ const (
 //
 // Nodes are added before others are removed, so the cluster never has fewer copies than at
 // either end. Only nodes that stand in the way of an addition go first.
-func (g Goal) Next(members []monitor.MemberReport) (Step, error) {
-	members = slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool { return m.State == stateGone })
+func (g Goal) Next(members []status.Member) (Step, error) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.State == stateGone })
 	if err := g.check(members); err != nil {
 		return Step{}, err
 	}
@@ -84,27 +84,27 @@ func (g Goal) Next(members []monitor.MemberReport) (Step, error) {
 	if len(extra) == 0 {
 		return Step{}, nil
 	}
-	if i := slices.IndexFunc(extra, func(m monitor.MemberReport) bool { return m.Witness }); i >= 0 {
+	if i := slices.IndexFunc(extra, func(m status.Member) bool { return m.Witness }); i >= 0 {
 		return removal(extra[i]), nil
 	}
 	return removal(extra[len(extra)-1]), nil
 }
 
 // Unlisted returns the nodes of the cluster that the list lacks.
-func (g Goal) Unlisted(members []monitor.MemberReport) []monitor.MemberReport {
-	return slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool {
+func (g Goal) Unlisted(members []status.Member) []status.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool {
 		return m.State == stateGone || slices.ContainsFunc(g.Nodes, func(n Node) bool { return n.ID == m.ID })
 	})
 }
 
-func find(members []monitor.MemberReport, id int32) *monitor.MemberReport {
-	if i := slices.IndexFunc(members, func(m monitor.MemberReport) bool { return m.ID == id }); i >= 0 {
+func find(members []status.Member, id int32) *status.Member {
+	if i := slices.IndexFunc(members, func(m status.Member) bool { return m.ID == id }); i >= 0 {
 		return &members[i]
 	}
 	return nil
 }
 
-func (g Goal) check(members []monitor.MemberReport) error {
+func (g Goal) check(members []status.Member) error {
 	stays := false
 	for _, n := range g.Nodes {
 		m := find(members, n.ID)
@@ -130,7 +130,7 @@ func (g Goal) check(members []monitor.MemberReport) error {
 	return nil
 }
 
-func removal(m monitor.MemberReport) Step {
+func removal(m status.Member) Step {
 	if m.State == stateLeaving {
 		return Step{Wait: fmt.Sprintf("node %d is leaving", m.ID)}
 	}
@@ -139,7 +139,7 @@ func removal(m monitor.MemberReport) Step {
 
 // addition returns the step for the first node of the list that is no member yet. The witness
 // comes last: beside one broker it would be a vote without a second copy.
-func (g Goal) addition(members []monitor.MemberReport) Step {
+func (g Goal) addition(members []status.Member) Step {
 	if !g.Add {
 		return Step{}
 	}
@@ -165,7 +165,7 @@ func rank(n Node) int64 {
 }
 
 // unfinished returns why a node is not yet the member that the list names.
-func unfinished(n Node, m *monitor.MemberReport) (why string) {
+func unfinished(n Node, m *status.Member) (why string) {
 	switch {
 	case m.State == stateLeaving:
 		// It may be replaced, so the removal is not cancelled.
@@ -184,8 +184,8 @@ func unfinished(n Node, m *monitor.MemberReport) (why string) {
 }
 
 // Orders returns the orders that reach the goal if each of them succeeds.
-func (g Goal) Orders(members []monitor.MemberReport) ([]Step, error) {
-	members = slices.DeleteFunc(slices.Clone(members), func(m monitor.MemberReport) bool {
+func (g Goal) Orders(members []status.Member) ([]Step, error) {
+	members = slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool {
 		return m.State == stateLeaving || m.State == stateGone
 	})
 	g.NoWait = true
@@ -197,9 +197,9 @@ func (g Goal) Orders(members []monitor.MemberReport) ([]Step, error) {
 		}
 		orders = append(orders, step)
 		n := step.Node
-		members = slices.DeleteFunc(members, func(m monitor.MemberReport) bool { return m.ID == n.ID })
+		members = slices.DeleteFunc(members, func(m status.Member) bool { return m.ID == n.ID })
 		if step.Order == admin.OrderAdd {
-			members = append(members, monitor.MemberReport{ID: n.ID, State: stateMember, Raft: n.Address, Witness: n.Witness})
+			members = append(members, status.Member{ID: n.ID, State: stateMember, Raft: n.Address, Witness: n.Witness})
 		}
 	}
 }

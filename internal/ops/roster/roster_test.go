@@ -13,12 +13,13 @@ import (
 
 	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // cluster reads words such as 1, 2:joining and 3w. The first leads.
-func cluster(text string) (members []monitor.MemberReport) {
+func cluster(text string) (members []status.Member) {
 	for i, word := range strings.Fields(text) {
-		m := monitor.MemberReport{ID: int32(word[0] - '0'), State: stateMember, Raft: "n" + word[:1] + ":7400", Incarnation: "i", Witness: strings.HasPrefix(word[1:], "w")}
+		m := status.Member{ID: int32(word[0] - '0'), State: stateMember, Raft: "n" + word[:1] + ":7400", Incarnation: "i", Witness: strings.HasPrefix(word[1:], "w")}
 		if _, state, ok := strings.Cut(word, ":"); ok {
 			m.State = state
 		}
@@ -104,8 +105,8 @@ func TestOrders(t *testing.T) {
 
 // fakeNode is an admin port. It takes the order for node 2 unless refuse is set.
 type fakeNode struct {
-	members []monitor.MemberReport
-	others  []monitor.NodeStatus
+	members []status.Member
+	others  []status.Node
 	sick    atomic.Int32 // for so many more questions
 	refuse  int
 	orders  atomic.Int32
@@ -115,7 +116,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any = n.members
 	switch {
 	case r.URL.Path == "/status":
-		answer = monitor.Status{NodeID: 1, Nodes: append([]monitor.NodeStatus{{ID: 1}}, n.others...), Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
+		answer = status.Cluster{NodeID: 1, Nodes: append([]status.Node{{ID: 1}}, n.others...), Healthy: n.sick.Add(-1) < 0, Problems: []string{"it adopts"}}
 	case r.Method == http.MethodPost && n.refuse != 0:
 		w.WriteHeader(n.refuse)
 		answer = map[string]string{"error": "refused"}
@@ -167,7 +168,7 @@ func TestRun(t *testing.T) {
 
 func TestBarShowsTheCopy(t *testing.T) {
 	s := httptest.NewServer(&fakeNode{members: cluster("1 2:joining"),
-		others: []monitor.NodeStatus{{ID: 2, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60}}}}})
+		others: []status.Node{{ID: 2, Recovery: &monitor.RecoveryReport{Copy: &monitor.CopyReport{Percent: 60}}}}})
 	defer s.Close()
 	client := admin.NewClient(nil)
 	defer client.Close()

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"lockstep/fsm"
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // Config says whom Run asks, and whom it tells.
@@ -27,7 +27,7 @@ type Config struct {
 
 // Run gives orders until the goal is reached, and returns the members. It waits through nodes
 // that do not respond and orders that are refused. If ctx ends, the error says what was left.
-func Run(ctx context.Context, client *admin.Client, cfg Config) ([]monitor.MemberReport, error) {
+func Run(ctx context.Context, client *admin.Client, cfg Config) ([]status.Member, error) {
 	tick := time.Tick(cfg.Every)
 	cfg.filled = filling{}
 	left := "no node has responded"
@@ -66,7 +66,7 @@ func final(err error) bool {
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
-func (cfg Config) round(ctx context.Context, client *admin.Client) ([]monitor.MemberReport, Step, error) {
+func (cfg Config) round(ctx context.Context, client *admin.Client) ([]status.Member, Step, error) {
 	addr, members, err := cfg.Goal.Members(ctx, client, cfg.Addrs)
 	if err != nil {
 		return nil, Step{}, err
@@ -109,7 +109,7 @@ func order(ctx context.Context, client *admin.Client, addr string, s Step) (warn
 
 // Members returns the members as the first node sees them that is in touch with the catalog's
 // leader. A node that waits to join, was removed or is cut off has another list.
-func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []monitor.MemberReport, _ error) {
+func (g Goal) Members(ctx context.Context, client *admin.Client, addrs []string) (addr string, _ []status.Member, _ error) {
 	var errs []error
 	for _, addr := range addrs {
 		if err := g.checkCluster(ctx, client, addr); errors.As(err, new(goalError)) {
@@ -146,7 +146,7 @@ func (g Goal) checkCluster(ctx context.Context, client *admin.Client, addr strin
 	return err
 }
 
-func leadsCatalog(m monitor.MemberReport) bool {
+func leadsCatalog(m status.Member) bool {
 	return m.Incarnation != "" && slices.Contains(m.Leads, fsm.CatalogGroup)
 }
 
@@ -179,7 +179,7 @@ func copied(ctx context.Context, client *admin.Client, addr string, id int32) (p
 // fall back when a copy ends or the next node begins.
 type filling map[int32]int
 
-func (f filling) note(nodes []Node, members []monitor.MemberReport) {
+func (f filling) note(nodes []Node, members []status.Member) {
 	for _, n := range nodes {
 		percent, isNew := f[n.ID]
 		if m := find(members, n.ID); !n.Witness && (m == nil || m.State != stateMember) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // fakeNode answers the admin requests of a node with one topic, "t", of one
@@ -22,7 +22,7 @@ type fakeNode struct {
 	server *httptest.Server
 
 	mu       sync.Mutex
-	st       monitor.Status
+	st       status.Cluster
 	info     admin.PartitionInfo
 	start    int64
 	end      int64
@@ -104,10 +104,10 @@ func three(t *testing.T) []*fakeNode {
 		nodes = append(nodes, n)
 	}
 	for _, n := range nodes {
-		n.st = monitor.Status{ClusterID: "c", NodeID: n.id, Healthy: true}
+		n.st = status.Cluster{ClusterID: "c", NodeID: n.id, Healthy: true}
 		for _, o := range nodes {
-			n.st.Nodes = append(n.st.Nodes, monitor.NodeStatus{ID: o.id, Alive: true, Admin: o.addr(),
-				Raft: "127.0.0.1:1", Broker: monitor.BrokerStatus{State: "up"}})
+			n.st.Nodes = append(n.st.Nodes, status.Node{ID: o.id, Alive: true, Admin: o.addr(),
+				Raft: "127.0.0.1:1", Broker: status.Broker{State: "up"}})
 		}
 	}
 	return nodes

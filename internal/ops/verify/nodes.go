@@ -6,20 +6,20 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/internal/monitor"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
 )
 
 // target is a node whose broker is compared.
 type target struct {
 	id     int32
-	addr   string               // of its admin port, as reached from here
-	broker monitor.BrokerStatus // as the node itself reports it
+	addr   string        // of its admin port, as reached from here
+	broker status.Broker // as the node itself reports it
 }
 
 // newTarget returns the node that answered at addr with st.
-func newTarget(addr string, st *monitor.Status) target {
-	t := target{id: st.NodeID, addr: addr, broker: monitor.BrokerStatus{State: "unknown"}}
+func newTarget(addr string, st *status.Cluster) target {
+	t := target{id: st.NodeID, addr: addr, broker: status.Broker{State: "unknown"}}
 	for _, n := range st.Nodes {
 		if n.ID == t.id {
 			t.broker = n.Broker
@@ -32,7 +32,7 @@ func newTarget(addr string, st *monitor.Status) target {
 // addresses. It returns the nodes that cannot be compared, with the reason.
 func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 	found := make(map[int32]target)
-	var known *monitor.Status
+	var known *status.Cluster
 	var errs []error
 	for _, addr := range r.cfg.Addrs {
 		st, _, err := r.client.Status(ctx, addr)
@@ -79,7 +79,7 @@ func (r *run) findNodes(ctx context.Context) (missing []string, err error) {
 
 // reach asks a node at its registered address. It checks which node answers: 127.0.0.1 is
 // another one on every machine.
-func (r *run) reach(ctx context.Context, clusterID string, n *monitor.NodeStatus) (target, error) {
+func (r *run) reach(ctx context.Context, clusterID string, n *status.Node) (target, error) {
 	if n.Admin == "" {
 		return target{}, errors.New("it registered no admin address; name it with --admin")
 	}

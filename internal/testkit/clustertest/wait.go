@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/watch"
 )
 
@@ -90,7 +91,7 @@ func (r *Rig) Holds(m *Member, group uint32, what string, ok func(*fsm.Group) bo
 }
 
 // Reports waits until ok accepts a node's status.
-func (r *Rig) Reports(m *Member, what string, ok func(monitor.Status) bool) {
+func (r *Rig) Reports(m *Member, what string, ok func(status.Cluster) bool) {
 	r.T.Helper()
 	if !r.Poll(func() bool { return ok(m.Cluster.Status()) }) {
 		s := m.Cluster.Status()

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/monitor"
+	"lockstep/internal/raftnode"
 )
 
 // Witnessed is Running with node 3 as the witness. Nodes 1 and 2 lead all groups.
@@ -55,7 +56,7 @@ func (r *Rig) Excuse(id int32) {
 // announce that they stop, so it has nobody to hand over to.
 func (r *Rig) LetWitnessLead() {
 	r.T.Helper()
-	witness, others := r.Members[r.Witness], monitor.Without(slices.Collect(maps.Keys(r.Members)), r.Witness)
+	witness, others := r.Members[r.Witness], raftnode.Without(slices.Collect(maps.Keys(r.Members)), r.Witness)
 	for _, id := range others {
 		r.Members[id].Cluster.AnnounceStop()
 		r.Until("the announcement of a stop", func() bool { a := witness.Cluster.Announcements()[id]; return a != nil && a.Stopping })

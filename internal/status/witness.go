@@ -1,4 +1,4 @@
-package monitor
+package status
 
 import (
 	"cmp"
@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 )
 
 // BrokerWitness is the state of the broker that a witness does not have.
 const BrokerWitness = "witness"
 
-// OneCopy begins the problems and the warning that Status.OneCopy causes.
+// OneCopy begins the problems and the warning that Cluster.OneCopy causes.
 const OneCopy = "one copy: "
 
 // LogWait is the Raft group whose log will first be full of entries that a broker lacks.
@@ -29,32 +30,32 @@ type LogWait struct {
 
 // addRole says whether a node is the witness or is excused. That is known while it is away or
 // awaited, too. reg may be nil.
-func (c *Monitor) addRole(n *NodeStatus, reg *fsm.CatalogNode) {
+func (c *Reporter) addRole(n *Node, reg *fsm.CatalogNode) {
 	n.Excused = reg != nil && reg.Excused
 	if n.Witness = c.node.IsWitness(n.ID) || reg != nil && reg.Witness; n.Witness {
-		n.Broker = BrokerStatus{State: BrokerWitness}
+		n.Broker = Broker{State: BrokerWitness}
 	}
 }
 
 // witnessLeads explains why clients are told no leader, if the witness is the reason.
-func (g *GroupStatus) witnessLeads() string {
-	if slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Witness && m.Role == "leader" }) {
+func (g *Group) witnessLeads() string {
+	if slices.ContainsFunc(g.Members, func(m Replica) bool { return m.Witness && m.Role == "leader" }) {
 		return " that serves clients: the witness leads it until a node with a broker has the whole log"
 	}
 	return ""
 }
 
 // addWitnessStatus adds what only a cluster with a witness has. s has its nodes.
-func (c *Monitor) addWitnessStatus(s *Status, announced map[int32]*Announcement) {
+func (c *Reporter) addWitnessStatus(s *Cluster, announced map[int32]*monitor.Announcement) {
 	if c.node.Witness() != 0 {
-		s.addOneCopy(c.store.latest())
+		s.addOneCopy(c.monitor.LastAnnouncements())
 		s.addLogWait(announced)
 	}
 }
 
 // addOneCopy says why fewer than two brokers have everything, or get it from the Raft logs. A node
 // that is only away is not counted out.
-func (s *Status) addOneCopy(last map[int32]*Announcement) {
+func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
 	var reasons []string
 	brokers := 0
 	for i := range s.Nodes {
@@ -80,7 +81,7 @@ func (s *Status) addOneCopy(last map[int32]*Announcement) {
 
 // incompleteBroker returns why a node's broker lacks records that no Raft log keeps for it, empty if
 // it does not. Its last announcement may be nil.
-func incompleteBroker(n *NodeStatus, last *Announcement) string {
+func incompleteBroker(n *Node, last *monitor.Announcement) string {
 	unsound := 0
 	if last != nil {
 		for i := range last.Groups {
@@ -101,14 +102,14 @@ func incompleteBroker(n *NodeStatus, last *Announcement) string {
 }
 
 // addLogWait takes the place of fullLogProblem: with a witness all logs are full for the same broker.
-func (s *Status) addLogWait(announced map[int32]*Announcement) {
+func (s *Cluster) addLogWait(announced map[int32]*monitor.Announcement) {
 	w := tightestWait(announced)
 	if w == nil {
 		return
 	}
 	s.LogWait = w
 	next := "bring that broker up to date"
-	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.ID != w.Node && !n.Witness && !n.Excused && n.Membership == "" }) {
+	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID != w.Node && !n.Witness && !n.Excused && n.Membership == "" }) {
 		next += fmt.Sprintf(", or go on with one copy: lockstep members excuse %d", w.Node)
 	}
 	if w.Seconds == 0 {
@@ -125,12 +126,12 @@ func (s *Status) addLogWait(announced map[int32]*Announcement) {
 }
 
 // tightestWait returns nil if no log is full, and every broker that a log waits for keeps up.
-func tightestWait(announced map[int32]*Announcement) *LogWait {
+func tightestWait(announced map[int32]*monitor.Announcement) *LogWait {
 	var all []LogWait
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for g := range announced[id].Groups {
 			rep := &announced[id].Groups[g]
-			f := rep.Pace.Floor
+			f := rep.Log.Floor
 			if f == nil || f.WaitsFor == 0 {
 				continue
 			}
@@ -139,7 +140,7 @@ func tightestWait(announced map[int32]*Announcement) *LogWait {
 			case f.Full:
 				w.Seconds = 0
 			// Not by entries: two announcements are made at different times.
-			case HasBroker(a) && a.Groups[g].LagSeconds < slowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
+			case monitor.HasBroker(a) && a.Groups[g].LagSeconds < monitor.SlowAfter.Seconds() && a.Groups[g].AppliedIndex >= rep.Pace.AppliedBefore:
 				continue
 			case f.SecondsLeft >= 0:
 				w.Seconds = max(f.SecondsLeft, 1)

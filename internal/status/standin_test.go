@@ -1,4 +1,4 @@
-package monitor_test
+package status_test
 
 import (
 	"errors"
@@ -9,7 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/apply"
-	"lockstep/internal/monitor"
+	"lockstep/internal/fitness"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -64,7 +64,7 @@ func TestLaggingNodeCannotStandIn(t *testing.T) {
 		m := r.Members[lead.ID%3+1]
 		m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{group: 0} })
 		awaitShortfall(r, m, "its broker lags") // by a few entries, for long
-		for range monitor.FarBehind + 1 {
+		for range fitness.FarBehind + 1 {
 			r.Until("an entry", func() bool {
 				_, err := lead.Node.Submit(r.Ctx(), group, fsm.Control(fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1}))
 				return err == nil

@@ -1,4 +1,4 @@
-package monitor
+package status
 
 import (
 	"slices"
@@ -16,7 +16,7 @@ type Tolerance struct {
 }
 
 // Tolerance judges the cluster by the group with the fewest voters to spare.
-func (s *Status) Tolerance() Tolerance {
+func (s *Cluster) Tolerance() Tolerance {
 	t := Tolerance{Spare: s.spareVoters(nil)} // the catalog's group has no placement
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Alive && n.Problem == "" {
@@ -27,7 +27,7 @@ func (s *Status) Tolerance() Tolerance {
 		spare := s.spareVoters(g.Placed)
 		t.Spare, t.AnyMajority = min(t.Spare, spare), t.AnyMajority || spare >= 0
 	}
-	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Witness }) {
+	if slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Witness }) {
 		t.Spare = min(t.Spare, s.spareBrokers())
 	}
 	return t
@@ -35,7 +35,7 @@ func (s *Status) Tolerance() Tolerance {
 
 // spareBrokers returns how many brokers serve beyond the last one. A witness may keep the majority
 // when that one is gone.
-func (s *Status) spareBrokers() int {
+func (s *Cluster) spareBrokers() int {
 	serving := 0
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Broker.State == "up" && n.Problem == "" && !n.Excused {
@@ -47,7 +47,7 @@ func (s *Status) spareBrokers() int {
 
 // spareVoters returns how many voters of a group are up beyond a majority. Without placed
 // nodes, all that have finished joining count as voters.
-func (s *Status) spareVoters(placed []int32) int {
+func (s *Cluster) spareVoters(placed []int32) int {
 	voters, up := 0, 0
 	for i := range s.Nodes {
 		n := &s.Nodes[i]

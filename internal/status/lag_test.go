@@ -1,11 +1,11 @@
-package monitor_test
+package status_test
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"lockstep/internal/monitor"
+	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
 )
 
@@ -20,15 +20,15 @@ func TestStatusTellsLag(t *testing.T) {
 		group := clustertest.TopicGroup(topic, 0)
 		lead := r.LeaderOf(group)
 		behind := r.Members[lead.ID%3+1]
-		of := func(s monitor.Status) monitor.MemberStatus {
+		of := func(s status.Cluster) status.Replica {
 			for _, m := range s.Groups[group].Members {
 				if m.Node == behind.ID {
 					return m
 				}
 			}
-			return monitor.MemberStatus{}
+			return status.Replica{}
 		}
-		r.Reports(asked, "no lag", func(s monitor.Status) bool {
+		r.Reports(asked, "no lag", func(s status.Cluster) bool {
 			m := of(s)
 			return m.Applied > 0 && m.Lag == 0 && m.LagBytes == 0 && m.LagSeconds == 0
 		})
@@ -37,11 +37,11 @@ func TestStatusTellsLag(t *testing.T) {
 		raw := clustertest.Batch(-1, -1, "what the broker lacks")
 		begin := time.Now()
 		r.Produce(lead, topic, 0, raw)
-		r.Reports(asked, "the lag", func(s monitor.Status) bool { m := of(s); return m.LagBytes >= int64(len(raw)) && m.LagSeconds >= .5 })
+		r.Reports(asked, "the lag", func(s status.Cluster) bool { m := of(s); return m.LagBytes >= int64(len(raw)) && m.LagSeconds >= .5 })
 		if took := time.Since(begin).Seconds(); took < .5 {
 			t.Errorf("half a second of lag after %.2f s", took)
 		}
 		behind.Applier.Edit(func() { behind.Applier.Stuck = nil })
-		r.Reports(asked, "no lag any more", func(s monitor.Status) bool { m := of(s); return m.Lag == 0 && m.LagBytes == 0 && m.LagSeconds == 0 })
+		r.Reports(asked, "no lag any more", func(s status.Cluster) bool { m := of(s); return m.Lag == 0 && m.LagBytes == 0 && m.LagSeconds == 0 })
 	})
 }

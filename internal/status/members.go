@@ -1,13 +1,14 @@
-package monitor
+package status
 
 import (
 	"cmp"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 )
 
-// MemberReport is a node's report on one member (lockstep members list).
-type MemberReport struct {
+// Member is a node's report on one member (lockstep members list).
+type Member struct {
 	ID          int32  `json:"id"`
 	State       string `json:"state"` // member, awaited, joining, leaving or gone
 	Raft        string `json:"raft"`
@@ -28,18 +29,18 @@ type MemberReport struct {
 }
 
 // Members reports on every node in the catalog or the configuration. Any goroutine.
-func (c *Monitor) Members() []MemberReport {
-	_, nodes := CatalogNodes(c.node)
-	announced := c.Announcements()
+func (c *Reporter) Members() []Member {
+	_, nodes := c.node.CatalogNodes()
+	announced := c.monitor.Announcements()
 	for id, n := range nodes {
 		if a := announced[id]; a != nil && a.Incarnation != n.Incarnation {
 			delete(announced, id) // a former incarnation
 		}
 	}
 	strangers := c.strangers(announced)
-	var out []MemberReport
-	for _, id := range knownNodes(c.node, nodes) {
-		m := MemberReport{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
+	var out []Member
+	for _, id := range c.node.KnownNodes(nodes) {
+		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
 		if n := nodes[id]; n != nil {
 			m.Raft, m.Incarnation, m.Witness, m.Excused = n.Raft, n.Incarnation, n.Witness, n.Excused
 			if n.State != fsm.NodeMember {
@@ -62,8 +63,8 @@ func (c *Monitor) Members() []MemberReport {
 }
 
 // addGroup adds what the leader of a group reports on its members.
-func addGroup(out []MemberReport, group uint32, announced map[int32]*Announcement) {
-	var lead *GroupReport
+func addGroup(out []Member, group uint32, announced map[int32]*monitor.Announcement) {
+	var lead *monitor.GroupReport
 	for _, a := range announced {
 		if rep := &a.Groups[group]; rep.Leading && (lead == nil || rep.Term > lead.Term) {
 			lead = rep

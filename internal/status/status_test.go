@@ -1,4 +1,4 @@
-package monitor_test
+package status_test
 
 import (
 	"testing"

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"time"
 )
 
@@ -14,17 +13,6 @@ const (
 	StageRemaking  = "topic is being made anew"
 	StageCopying   = "copying"
 )
-
-// stageWords are for people. The stages themselves are read by programs, and stay.
-var stageWords = map[string]string{
-	StageOrder:     "waiting for lockstep rebuild",
-	StageLock:      "waiting for the rebuild lock",
-	StageVerifying: "waiting for the other replicas to be verified",
-	StageRemaking:  "recreating the topic",
-}
-
-// Words returns the stage as it is shown.
-func (r RebuildStatus) Words() string { return cmp.Or(stageWords[r.Stage], r.Stage) }
 
 // RebuildStatus is the progress of one topic's rebuild on a node.
 type RebuildStatus struct {

@@ -1,4 +1,4 @@
-package monitor
+package status
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 )
 
 // A rolling restart stops the next node when the last one is back. Back must mean that this node can
@@ -20,11 +21,11 @@ type Shortfalls struct {
 }
 
 // Shortfalls judges this node alone: that another one is down is no shortfall. Any goroutine.
-func (c *Monitor) Shortfalls() (s Shortfalls) {
-	announced := c.Announcements()
-	own := announced[c.cfg.Self]
+func (c *Reporter) Shortfalls() (s Shortfalls) {
+	announced := c.monitor.Announcements()
+	own := announced[c.self]
 	if own == nil {
-		err := fmt.Errorf("node %d has not announced itself yet", c.cfg.Self)
+		err := fmt.Errorf("node %d has not announced itself yet", c.self)
 		return Shortfalls{err, err, err, err}
 	}
 	note := func(first *error, err error) {
@@ -36,17 +37,17 @@ func (c *Monitor) Shortfalls() (s Shortfalls) {
 	if own.Recovery != nil && own.Recovery.Copy != nil {
 		s.Replicas = fmt.Errorf("%d partitions are being copied", own.Recovery.Copy.Partitions)
 	}
-	places := Placements(c.node)
+	places := c.node.Placements()
 	for _, g := range c.node.Groups() {
-		if p := places[g.ID]; p != nil && !p.Includes(c.cfg.Self) {
+		if p := places[g.ID]; p != nil && !p.Includes(c.self) {
 			continue
 		}
 		rep := &own.Groups[g.ID]
-		leader, lead := AnnouncedLeader(g.ID, announced)
+		leader, lead := monitor.AnnouncedLeader(g.ID, announced)
 		switch {
 		case lead == nil || g.Leader.Get() != leader:
 			note(&s.Votes, fmt.Errorf("it follows no leader in Raft group %d", g.ID))
-		case !lead.Servers[c.cfg.Self]:
+		case !lead.Servers[c.self]:
 			note(&s.Votes, fmt.Errorf("it is not a voter in Raft group %d", g.ID))
 		default:
 			note(&s.Lag, own.Replica(g.ID).StandIn(g.Log().Applied().Get(), lead.AppliedIndex))
@@ -59,26 +60,26 @@ func (c *Monitor) Shortfalls() (s Shortfalls) {
 	return s
 }
 
-func (c *Monitor) membershipShortfall(own *Announcement) error {
-	_, nodes := CatalogNodes(c.node)
-	switch n := nodes[c.cfg.Self]; {
+func (c *Reporter) membershipShortfall(own *monitor.Announcement) error {
+	_, nodes := c.node.CatalogNodes()
+	switch n := nodes[c.self]; {
 	case own.Stopping:
-		return fmt.Errorf("node %d is stopping", c.cfg.Self)
+		return fmt.Errorf("node %d is stopping", c.self)
 	case own.Problem != "":
-		return fmt.Errorf("node %d: %s", c.cfg.Self, own.Problem)
+		return fmt.Errorf("node %d: %s", c.self, own.Problem)
 	case n == nil || n.Incarnation != own.Incarnation:
-		return fmt.Errorf("node %d is not in the catalog yet", c.cfg.Self)
+		return fmt.Errorf("node %d is not in the catalog yet", c.self)
 	case n.State != fsm.NodeMember:
-		return fmt.Errorf("node %d is %s", c.cfg.Self, n.State)
+		return fmt.Errorf("node %d is %s", c.self, n.State)
 	case n.Excused:
-		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", c.cfg.Self)
+		return fmt.Errorf("node %d is excused: the Raft logs do not wait for its broker", c.self)
 	}
 	return nil
 }
 
 // peersShortfall names a node that the others hear and this one does not. After a restart at a new
 // address, a peer may dial the old one for as long as DNS remembers it.
-func (c *Monitor) peersShortfall(announced map[int32]*Announcement) error {
+func (c *Reporter) peersShortfall(announced map[int32]*monitor.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {
 			if announced[heard] == nil {

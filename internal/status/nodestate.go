@@ -1,9 +1,10 @@
-package monitor
+package status
 
 import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/monitor"
 )
 
 // NodeState is a node's state as the asked node sees it.
@@ -34,8 +35,8 @@ func nodeState(alive, stopping bool, heard, gone, now time.Time) NodeState {
 }
 
 // addState adds what a node does not report itself.
-func (c *Monitor) addState(n *NodeStatus, said *Announcement, coordinator int32) {
-	now, heard := time.Now(), c.Heard(n.ID)
+func (c *Reporter) addState(n *Node, said *monitor.Announcement, coordinator int32) {
+	now, heard := time.Now(), c.monitor.Heard(n.ID)
 	n.Silent = -1
 	if !heard.IsZero() {
 		n.Silent = now.Sub(heard).Round(time.Millisecond)

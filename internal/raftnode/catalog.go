@@ -1,30 +1,29 @@
-package monitor
+package raftnode
 
 import (
 	"maps"
 	"slices"
 
 	"lockstep/fsm"
-	"lockstep/internal/raftnode"
 )
 
-// These functions read the catalog as this node has it. Any goroutine may call them.
+// These methods read the catalog as this node has it. Any goroutine may call them.
 
 // FeatureLevel is the feature level that every member knows. Commands of a newer one must not be
 // proposed.
-func FeatureLevel(n *raftnode.Node) (level int) {
+func (n *Node) FeatureLevel() (level int) {
 	n.Catalog().Read(func(g *fsm.Group) { level = g.Catalog.FeatureLevel })
 	return level
 }
 
 // CatalogNodes returns the nodes, and the index at which they were read.
-func CatalogNodes(n *raftnode.Node) (index uint64, nodes map[int32]*fsm.CatalogNode) {
+func (n *Node) CatalogNodes() (index uint64, nodes map[int32]*fsm.CatalogNode) {
 	n.Catalog().Read(func(g *fsm.Group) { index, nodes = g.Index, maps.Clone(g.Catalog.Nodes) })
 	return index, nodes
 }
 
-// knownNodes returns the ids of the node's peers and of the catalog's nodes, ascending.
-func knownNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
+// KnownNodes returns the ids of the node's peers and of the catalog's nodes, ascending.
+func (n *Node) KnownNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
 	ids := slices.AppendSeq(n.Peers(), maps.Keys(nodes))
 	slices.Sort(ids)
 	return slices.Compact(ids)
@@ -32,31 +31,42 @@ func knownNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
 
 // ListedNodes returns the nodes that a status lists: nodes except the gone ones, and founders that
 // have not registered yet.
-func ListedNodes(n *raftnode.Node, nodes map[int32]*fsm.CatalogNode) []int32 {
-	return slices.DeleteFunc(knownNodes(n, nodes), func(id int32) bool {
+func (n *Node) ListedNodes(nodes map[int32]*fsm.CatalogNode) []int32 {
+	return slices.DeleteFunc(n.KnownNodes(nodes), func(id int32) bool {
 		return nodes[id] != nil && nodes[id].State == fsm.NodeGone
 	})
 }
 
 // Remaining drops the nodes from ids that are leaving or gone. The order stays.
-func Remaining(n *raftnode.Node, ids []int32) []int32 {
-	_, nodes := CatalogNodes(n)
+func (n *Node) Remaining(ids []int32) []int32 {
+	_, nodes := n.CatalogNodes()
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return nodes[id] != nil && !nodes[id].BelongsInGroups() })
 }
 
 // Placements returns the placements by group; a group without one is on every node. The caller must
 // not change them.
-func Placements(n *raftnode.Node) (places map[uint32]*fsm.Placement) {
+func (n *Node) Placements() (places map[uint32]*fsm.Placement) {
 	n.Catalog().Read(func(g *fsm.Group) { places = g.Catalog.Placements })
 	return places
 }
 
 // TopicNamed returns the topic with that name, nil if there is none.
-func TopicNamed(n *raftnode.Node, name string) (t *fsm.CatalogTopic) {
+func (n *Node) TopicNamed(name string) (t *fsm.CatalogTopic) {
 	n.Catalog().Read(func(g *fsm.Group) {
 		if t = g.Catalog.TopicByName(name); t != nil && t.State == fsm.TopicDeleting {
 			t = nil
 		}
 	})
 	return t
+}
+
+// AcceptedLoss returns the loss that the catalog has for a partition.
+func (n *Node) AcceptedLoss(tp fsm.TP) (l fsm.Loss, ok bool) {
+	n.Catalog().Read(func(g *fsm.Group) { l, ok = g.Catalog.Loss(tp) })
+	return l, ok
+}
+
+// Without returns a copy of ids without one node, which need not be among them.
+func Without(ids []int32, node int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == node })
 }
