@@ -274,10 +274,11 @@ linters:
         doctor:
           list-mode: lax
           files: ["${base-path}/internal/ops/doctor/**"]
-          allow: [lockstep/internal/ops/doctor, lockstep/internal/broker, lockstep/internal/monitor, lockstep/internal/status, lockstep/internal/topicdefaults, lockstep/internal/testkit/testaddr,
-            lockstep/internal/aclsync, lockstep/internal/certwatch, lockstep/internal/hostrules, lockstep/internal/tlsfiles, lockstep/kafkawire]
           deny:
-            - {pkg: lockstep/, desc: "doctor shares types with other packages; cmd/lockstep gives it what to look at"}
+            - {pkg: lockstep/proxy/server, desc: "doctor looks at a node from outside, and starts none"}
+            - {pkg: lockstep/internal/raftnode, desc: "doctor looks at a node from outside, and starts none"}
+            - {pkg: github.com/hashicorp/raft, desc: "doctor looks at a node from outside, and starts none"}
+            - {pkg: github.com/spf13/cobra, desc: "flags and printing belong to cmd/lockstep"}
         drill:
           list-mode: lax
           files: ["${base-path}/internal/demo/drill/**"]

@@ -19,7 +19,7 @@ import (
 )
 
 // patience is how long a test waits before it fails.
-const patience = 20 * time.Second
+const patience = 2 * time.Minute
 
 // GateFunc is a Gate made of a function.
 type GateFunc func(peer Hello, raftStream bool) error

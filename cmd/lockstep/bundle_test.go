@@ -19,6 +19,7 @@ import (
 // secrets are in it.
 func TestBundle(t *testing.T) {
 	c := startInCluster(t)
+	c.awaitCatalog(1)
 	c.createTopic(1, "orders", 3)
 	c.led(1, "orders")
 	c.shown(1, "every node", func(v *proxy.View) bool { return len(v.Nodes) == 3 })

@@ -18,6 +18,7 @@ import (
 // Whoever can guess a batch finds neither its CRC nor the log's hash on the admin port.
 func TestAdminPortShowsNoPlainHash(t *testing.T) {
 	c := startInCluster(t)
+	c.awaitCatalog(1)
 	c.createTopic(1, "codes", 1)
 	c.produce(c.client(c.kafka(1)), "codes", "secret", 1, 1)
 	c.identical()

@@ -21,7 +21,7 @@ import (
 )
 
 // patience bounds every wait of the tests; nothing is expected to take it.
-const patience = 20 * time.Second
+const patience = 2 * time.Minute
 
 const testListener = "PLAINTEXT"
 

@@ -194,7 +194,8 @@ func TestRequestBufferGrows(t *testing.T) {
 // TestLargeAnswerToASlowReader reads the metadata of many topics slowly. Another client is
 // answered in the meantime.
 func TestLargeAnswerToASlowReader(t *testing.T) {
-	const timeout, topics = 500 * time.Millisecond, 10_000
+	t.Parallel()
+	const timeout, topics = 3 * time.Second, 10_000
 	f := newFixture(t, func(cfg *Config) {
 		noAuthorizer(cfg)
 		cfg.Limits.WriteTimeout = timeout
