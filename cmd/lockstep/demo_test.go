@@ -316,16 +316,16 @@ func (d *runningDemo) eventually(what string, ok func() bool) {
 func (d *runningDemo) statusSays(healthy bool) {
 	d.t.Helper()
 	want := map[bool]int{true: 0, false: 1}[healthy]
-	status := []string{"status"}
+	args := []string{"status"}
 	if healthy { // a broker may still lag behind the last write
-		status = append(status, "--wait", "1m")
+		args = append(args, "--wait", "1m")
 	}
-	out, code := d.run(append(status, "-o", "json")...)
+	out, code := d.run(append(args, "-o", "json")...)
 	var st status.Cluster
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != want || st.Healthy != healthy || len(st.Nodes) != demo.Nodes {
 		d.t.Errorf("status -o json: exit %d, %v", code, err)
 	}
-	out, code = d.run(status...)
+	out, code = d.run(args...)
 	line, _, _ := strings.Cut(out, "\n")
 	if code != want || strings.Contains(line, "NOT HEALTHY") == healthy || !strings.Contains(out, "GROUP") {
 		d.t.Errorf("status: exit %d\n%s", code, out)
