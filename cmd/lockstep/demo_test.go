@@ -21,6 +21,7 @@ import (
 
 	"lockstep/internal/demo"
 	"lockstep/internal/ops/verify"
+	"lockstep/internal/status"
 )
 
 func commas(ports []int) string {

@@ -282,7 +282,7 @@ func TestProduceDeadline(t *testing.T) {
 		eventually(t, "the append", func() bool { return f.producer.appended() == taken+1 })
 		calls := f.producer.taken()
 		wait := calls[len(calls)-1].deadline.Sub(before)
-		if wait < tc.want || wait > tc.want+patience {
+		if wait < tc.want || wait > tc.want+time.Since(before) {
 			t.Errorf("acks %d timeout %d: the Producer has %v, want %v", tc.acks, tc.timeout, wait, tc.want)
 		}
 		if tc.acks != 0 {
