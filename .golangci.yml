@@ -183,7 +183,7 @@ linters:
         partlog:
           list-mode: lax
           files: ["${base-path}/fsm/partlog/**"]
-          allow: [lockstep/kafkawire]
+          allow: [lockstep/kafkawire, lockstep/fsm/codec]
           deny:
             - {pkg: lockstep/, desc: "partlog is a leaf: it describes a log and knows nobody who writes or reads it"}
         aclsync:

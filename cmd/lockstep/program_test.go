@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	if programDir, err = os.MkdirTemp("", "lockstep-program-"); err != nil {
 		panic(err)
 	}
-	defer os.RemoveAll(programDir)
+	defer func() { _ = os.RemoveAll(programDir) }()
 	m.Run()
 }
 

@@ -53,7 +53,7 @@ func execute(ctx context.Context, dir, line, log string, grace time.Duration) er
 		return err
 	case <-ctx.Done():
 		endSession(cmd.Process.Pid, grace)
-		<-done
+		_ = <-done // it only says that the step was killed
 		return ctx.Err()
 	}
 }
