@@ -131,7 +131,7 @@ func TestOlderBuildCannotAdoptACopyWithoutAnID(t *testing.T) {
 		r, held := clustertest.ForeignRig(t)
 		held[2].Put("old", 5, 1)
 		held[2].Edit("old", func(f *foreigntopics.ForeignTopic) { f.CopyID = foreigntopics.CopyID(2, [16]byte{}, []int64{5}) })
-		raw, err := r.Members[1].Node.Call(r.Ctx(), 2, transport.MethodSurveyTopic, []byte(`{"name":"old","topic":1}`))
+		raw, err := r.Members[1].Node.Call(r.Ctx(), 2, transport.MethodScanTopic, []byte(`{"name":"old","topic":1}`))
 		if err != nil || !strings.Contains(string(raw), `"problem"`) {
 			t.Errorf("an older build is answered %s, %v", raw, err)
 		}

@@ -67,15 +67,6 @@ func allBrokersAnswer(r *clustertest.Rig, m *clustertest.Member) {
 	})
 }
 
-// adopted asks again after a refusal, because a node whose announcement is late counts as silent.
-func adopted(r *clustertest.Rig, m *clustertest.Member, topic string) (got *adopt.AdoptResult, err error) {
-	r.Poll(func() bool {
-		got, err = m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: topic})
-		return err == nil
-	})
-	return got, err
-}
-
 // The records of a broker that is down would be set aside.
 func TestEmptyCopyIsNotAdoptedBesideASilentBroker(t *testing.T) {
 	t.Parallel()
@@ -91,7 +82,8 @@ func TestEmptyCopyIsNotAdoptedBesideASilentBroker(t *testing.T) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 		slow.started.Store(true)
-		if got, err := adopted(r, m, "orders"); err != nil || got.Offsets != 5 {
+		allBrokersAnswer(r, m)
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "orders"}); err != nil || got.Offsets != 5 {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})

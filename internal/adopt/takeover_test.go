@@ -60,11 +60,7 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 		m := r.Members[2]
 		refused := func(name string, want *kerr.Error) {
 			t.Helper()
-			var got *proxy.KafkaError
-			r.Poll(func() bool { // "not yet" also comes while an announcement is late
-				got = proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}))
-				return got == nil || got.Code == want.Code || got.Code != kerr.NotController.Code
-			})
+			got := proxy.AsKafkaError(m.Cluster.CreateTopic(r.Ctx(), proxy.TopicSpec{Name: name, Partitions: 1}))
 			if got == nil || got.Code != want.Code {
 				t.Fatalf("create %s: %v, want %v", name, got, want)
 			}
@@ -78,12 +74,13 @@ func TestNothingIsCreatedBeforeEveryBrokerIsSurveyed(t *testing.T) {
 		r.Sees(m, "what waits", func(s *monitor.Published) bool {
 			return slices.Equal(s.View.Adoption.Waiting, []string{"empty", "orders"}) && !s.View.MayLack("any")
 		})
+		r.Settle()
 		refused("empty", kerr.TopicAlreadyExists)
 		slow.started.Store(false)
 		refused("orders", kerr.NotController)
 		r.Create(m, "new", 1)
 		slow.started.Store(true)
-		if got, err := adopted(r, m, "empty"); err != nil || !slices.Equal(got.Holders, []int32{3}) {
+		if got, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "empty"}); err != nil || !slices.Equal(got.Holders, []int32{3}) {
 			t.Fatalf("a topic without records: %+v, %v", got, err)
 		}
 		if v := m.Cluster.View(); v.Topics["empty"].Config["retention.ms"] != "9" || !slices.Equal(v.Adoption.Waiting, []string{"orders"}) {
@@ -209,12 +206,9 @@ func TestConsumerGroupsRejoinQuicklyAfterATakeOver(t *testing.T) {
 }
 
 // repeat sends the batch of formerBroker's producer again.
-func repeat(r *clustertest.Rig, topic *proxy.Topic) (a proxy.AppendResult) {
-	r.Poll(func() bool {
-		a = r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again"))
-		return !kerr.IsRetriable(kerr.ErrorForCode(a.Code))
-	})
-	return a
+func repeat(r *clustertest.Rig, topic *proxy.Topic) proxy.AppendResult {
+	r.Settle()
+	return r.Produce(r.LeaderOf(clustertest.TopicGroup(topic, 0)), topic, 0, clustertest.Batch(7, 40, "again"))
 }
 
 // Another node than the founder adopts, so the partition can have its producers only from its first entry.

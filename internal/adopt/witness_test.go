@@ -26,7 +26,7 @@ func TestAdoptAndLeaveWithAWitness(t *testing.T) {
 			f, err := one.Foreign(r.Ctx())
 			return err == nil && len(f.Topics) == 2 && len(f.Silent) == 0
 		})
-		got, err := adopted(r, r.Members[1], "old")
+		got, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "old"})
 		if err != nil || !slices.Equal(got.Holders, []int32{1}) || !slices.Equal(got.Copying, []int32{2}) {
 			t.Errorf("adopted: %+v, %v", got, err)
 		}
@@ -34,9 +34,8 @@ func TestAdoptAndLeaveWithAWitness(t *testing.T) {
 		if _, err := one.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "two", From: 1}); !errors.Is(err, adopt.ErrConflict) {
 			t.Errorf("adopted on one broker: %v", err)
 		}
-		r.Until("that both brokers are left, and nobody else", func() bool {
-			left := one.Leave(r.Ctx(), adopt.LeaveOrder{})
-			return len(left) == 2 && left[1].Error == "" && left[2].Error == ""
-		})
+		if left := one.Leave(r.Ctx(), adopt.LeaveOrder{}); len(left) != 2 || left[1].Error != "" || left[2].Error != "" {
+			t.Errorf("left: %+v", left)
+		}
 	})
 }

@@ -58,7 +58,10 @@ func TestProducersWaitAtTheSmallestLimit(t *testing.T) {
 				if r.acked.Load() == offered || len(r.excused()) > 0 {
 					t.Fatal("nobody waits")
 				}
-				r.Until("the excuse", func() bool { _, err := r.Members[3].Cluster.Excuse(r.Ctx(), 2); return err == nil })
+				r.Settle()
+				if _, err := r.Members[3].Cluster.Excuse(r.Ctx(), 2); err != nil {
+					t.Fatal(err)
+				}
 				r.keepFlushing("the producers go on", func() bool { return r.acked.Load() == offered })
 			})
 		})
@@ -74,15 +77,15 @@ func TestExcuseEndsWhenTheBrokerHasEverything(t *testing.T) {
 		r.Members[1].Applier.Edit(func() {
 			r.Members[1].Applier.Trouble[floorGroup] = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateQuarantined)}}
 		})
-		r.Until("the refusal of an excuse", func() bool {
-			if a := r.Members[1].Cluster.Announcements()[1]; a == nil || monitor.UnhealthyReason(a) == "" {
-				return false
-			}
-			_, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2)
-			return err != nil && strings.Contains(err.Error(), "no broker would have all records")
-		})
+		r.Settle()
+		if _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); err == nil || !strings.Contains(err.Error(), "no broker would have all records") {
+			t.Fatalf("the excuse: %v", err)
+		}
 		r.Members[1].Applier.Edit(func() { clear(r.Members[1].Applier.Trouble) })
-		r.Until("the excuse", func() bool { _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); return err == nil })
+		r.Settle()
+		if _, err := r.Members[1].Cluster.Excuse(r.Ctx(), 2); err != nil {
+			t.Fatal(err)
+		}
 		r.write(512 << 10)
 		r.flush(1)
 		r.Until("the floor is node 1's", func() bool { return r.floor(1).WaitsFor == 1 && r.floor(3).WaitsFor == 1 })

@@ -88,8 +88,8 @@ func TestWitnessIsGivenNothing(t *testing.T) {
 
 func TestSuccessorOfAWitness(t *testing.T) {
 	t.Parallel()
-	node := func(role string, up bool, unsound int, index uint64) *monitor.Announcement {
-		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: up}, Groups: []monitor.GroupReport{{Role: role, Unsound: unsound, BrokerIndex: index}}}
+	node := func(role string, up bool, incomplete int, index uint64) *monitor.Announcement {
+		return &monitor.Announcement{Broker: monitor.BrokerReport{Up: up}, Groups: []monitor.GroupReport{{Role: role, Incomplete: incomplete, BrokerIndex: index}}}
 	}
 	stopping := node("follower", true, 0, 9)
 	stopping.Stopping = true
@@ -120,8 +120,8 @@ func replace(r *clustertest.Rig, by *clustertest.Member, id int32) {
 	if err := os.RemoveAll(r.DataDir(id)); err != nil {
 		r.T.Fatal(err)
 	}
-	var err error
-	if !r.Poll(func() bool { _, err = by.Cluster.RemoveNode(r.Ctx(), id, true); return err == nil }) {
+	r.Settle()
+	if _, err := by.Cluster.RemoveNode(r.Ctx(), id, true); err != nil {
 		r.T.Fatalf("replace node %d: %v", id, err)
 	}
 	awaitMember(r, by, id, "awaited")
@@ -160,13 +160,10 @@ func TestNoRemovalReliesOnAnExcusedNode(t *testing.T) {
 		two := r.Members[2]
 		two.Applier.Edit(func() { two.Applier.Stuck = map[uint32]uint64{0: 0, 1: 0, 2: 0} })
 		r.Excuse(2)
-		r.Until("the refusal to remove node 1", func() bool { // it has another reason while an announcement is late
-			err := r.Members[1].Cluster.CheckLeave(1)
-			if err == nil {
-				t.Fatal("node 1 may leave")
-			}
-			return strings.Contains(err.Error(), "node 2 is excused")
-		})
+		r.Settle()
+		if err := r.Members[1].Cluster.CheckLeave(1); err == nil || !strings.Contains(err.Error(), "node 2 is excused") {
+			t.Errorf("node 1 leaves: %v", err)
+		}
 	})
 }
 

@@ -43,7 +43,10 @@ func TestWitnessCountsOnlyWithASecondBroker(t *testing.T) {
 		}
 		r.Stop(2)
 		inSync("node 2 away", 2, 2)
-		r.Until("the replacement", func() bool { _, err := one.Cluster.RemoveNode(r.Ctx(), 2, true); return err == nil })
+		r.Settle()
+		if _, err := one.Cluster.RemoveNode(r.Ctx(), 2, true); err != nil {
+			t.Fatal(err)
+		}
 		r.Sees(one, "one node", func(s *monitor.Published) bool { return len(s.View.Nodes) == 1 })
 		inSync("node 2 awaited", 1, 1)
 		if p := one.Cluster.View().Topics["t"].Partitions[0]; !p.Replacing {

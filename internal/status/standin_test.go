@@ -13,12 +13,12 @@ import (
 	"lockstep/internal/testkit/clustertest"
 )
 
-// awaitShortfall waits until a node names this shortfall, or none if want is empty.
-func awaitShortfall(r *clustertest.Rig, m *clustertest.Member, want string) {
+// awaitReason waits until a node names this reason, or none if want is empty.
+func awaitReason(r *clustertest.Rig, m *clustertest.Member, want string) {
 	r.T.Helper()
 	var err error
 	if !r.Poll(func() bool {
-		s := m.Cluster.Shortfalls()
+		s := m.Cluster.NotReadyReasons()
 		err = errors.Join(s.Votes, s.Peers, s.Replicas, s.Lag)
 		return want == "" && err == nil || want != "" && err != nil && strings.Contains(err.Error(), want)
 	}) {
@@ -31,13 +31,16 @@ func TestReplacedNodeCannotStandInYet(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Running(t, nil)
-		awaitShortfall(r, r.Members[3], "")
+		awaitReason(r, r.Members[3], "")
 		r.Stop(3)
 		if err := os.RemoveAll(r.DataDir(3)); err != nil {
 			t.Fatal(err)
 		}
-		r.Until("the order", func() bool { _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, true); return err == nil })
-		awaitShortfall(r, r.Members[1], "") // the others are not to blame
+		r.Settle()
+		if _, err := r.Members[1].Cluster.RemoveNode(r.Ctx(), 3, true); err != nil {
+			t.Fatal(err)
+		}
+		awaitReason(r, r.Members[1], "") // the others are not to blame
 
 		m := r.Join(3, r.NewNode(3))
 		m.Applier.Edit(func() {
@@ -47,10 +50,10 @@ func TestReplacedNodeCannotStandInYet(t *testing.T) {
 		if err := m.Node.Open(); err != nil {
 			t.Fatal(err)
 		}
-		awaitShortfall(r, m, "node 3 is joining")
-		awaitShortfall(r, m, "partition t/2 is copying")
+		awaitReason(r, m, "node 3 is joining")
+		awaitReason(r, m, "partition t/2 is copying")
 		m.Applier.Edit(func() { clear(m.Applier.Trouble) })
-		awaitShortfall(r, m, "")
+		awaitReason(r, m, "")
 	})
 }
 
@@ -63,16 +66,16 @@ func TestLaggingNodeCannotStandIn(t *testing.T) {
 		lead := r.LeaderOf(group)
 		m := r.Members[lead.ID%3+1]
 		m.Applier.Edit(func() { m.Applier.Stuck = map[uint32]uint64{group: 0} })
-		awaitShortfall(r, m, "its broker lags") // by a few entries, for long
+		awaitReason(r, m, "its broker lags") // by a few entries, for long
 		for range fitness.FarBehind + 1 {
 			r.Until("an entry", func() bool {
 				_, err := lead.Node.Submit(r.Ctx(), group, fsm.Control(fsm.KindConfig, fsm.Config{CatalogIndex: 1 << 20, Topic: topic.ID, Name: "t", Revision: 1}))
 				return err == nil
 			})
 		}
-		awaitShortfall(r, m, "its broker lacks")
+		awaitReason(r, m, "its broker lacks")
 		m.Applier.Edit(func() { m.Applier.Stuck = nil })
-		awaitShortfall(r, m, "")
+		awaitReason(r, m, "")
 	})
 }
 
@@ -82,10 +85,10 @@ func TestUnreachedNodeCannotStandIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := clustertest.Linked(t, nil)
 		r.CutFrom(1, 3)
-		awaitShortfall(r, r.Members[3], "node 1 is up, and does not reach this node")
+		awaitReason(r, r.Members[3], "node 1 is up, and does not reach this node")
 		r.CutFrom(2, 3)
-		awaitShortfall(r, r.Members[3], "follows no leader")
+		awaitReason(r, r.Members[3], "follows no leader")
 		r.Heal()
-		awaitShortfall(r, r.Members[3], "")
+		awaitReason(r, r.Members[3], "")
 	})
 }
