@@ -77,7 +77,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchFloor|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # nightly, release-check: how long they run, a regular expression on the steps' names, and
 # where the record and the steps' output are.
@@ -192,7 +192,7 @@ bench-page: ## the tables of a run again, from its samples: make bench-page FROM
 	$(GO) run ./e2e/bench/page '$(FROM)' docs
 
 bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
-	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|Floor)$$' ./e2e/bench
+	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|BareBytes)$$' ./e2e/bench
 
 compat: ## every client and feature; a full run writes docs/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/compat.md' \

@@ -14,7 +14,7 @@ const (
 	MethodVerified       uint8 = 19 // whether a node has read its copy of a topic through
 	MethodReadIndex      uint8 = 24 // the catalog index that a reader must have applied
 	MethodForeignTopics  uint8 = 36 // topics on a node's broker that are not in the catalog
-	MethodSurveyTopic    uint8 = 37 // one of these topics, read through
+	MethodScanTopic      uint8 = 37 // one of these topics, read through
 	MethodCheckTopic     uint8 = 38 // whether a node's broker would create a topic
 	MethodTransfer       uint8 = 40 // hand over the leadership of a group
 	MethodReplace        uint8 = 41 // an empty node asks for the place of the member with its id; strangers may call it
@@ -26,7 +26,7 @@ const (
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
 
 	// From feature level 7 on.
-	MethodEndTransaction    uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
-	MethodTransactionFloor  uint8 = 91 // it aborts the transactions that a recovery left open
-	MethodVerifyTransaction uint8 = 92 // which transaction a batch belongs to
+	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers
+	MethodEndTransactionsBelow uint8 = 91 // it aborts the transactions that a recovery left open
+	MethodVerifyTransaction    uint8 = 92 // which transaction a batch belongs to
 )

@@ -1,9 +1,9 @@
-// Command bytefloor moves every byte as three proxies with three brokers must, and does
+// Command barebytes moves every byte as three proxies with three brokers must, and does
 // nothing else: no checks, no checksums, no state, no Raft. The leader reads from a
 // client, sends to two followers, writes a log and sends to its broker. A follower reads,
 // writes its log and sends to its broker. No design with its own log can cost less.
 //
-//	bytefloor DIR BROKER BROKER BROKER
+//	barebytes DIR BROKER BROKER BROKER
 //
 // It prints the address on which it listens for one client, and ends with that client. A
 // frame is four bytes of length and then that many bytes.
@@ -28,7 +28,7 @@ const maxWrite = 1 << 20
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "bytefloor:", err)
+		fmt.Fprintln(os.Stderr, "barebytes:", err)
 		os.Exit(1)
 	}
 }
@@ -36,7 +36,7 @@ func main() {
 // run runs all three nodes. It returns when the client has left and everything is written.
 func run(args []string) error {
 	if len(args) != 4 {
-		return errors.New("usage: bytefloor DIR BROKER BROKER BROKER")
+		return errors.New("usage: barebytes DIR BROKER BROKER BROKER")
 	}
 	var followers []*net.TCPConn
 	ended := make(chan error, 3)

@@ -83,7 +83,7 @@ func printMembers(w io.Writer, ms []status.Member) error {
 			state += ",excused"
 		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, state, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
-			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Unsound, dash(m.Problem))
+			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Incomplete, dash(m.Problem))
 	}
 	return t.Flush()
 }

@@ -19,17 +19,17 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestBenchFloor measures what moving the bytes costs three proxies at least,
+// TestBenchBareBytes measures what moving the bytes costs three proxies at least,
 // whatever they do with them: received once and sent three times by the leader,
 // received and sent once by each follower, written to three logs, one fsync for
 // what came meanwhile. It is the CPU per GiB below which no proxies with a log of
 // their own can go. BENCH_ROUNDS and BENCH_SECONDS as for TestBench.
-func TestBenchFloor(t *testing.T) {
+func TestBenchBareBytes(t *testing.T) {
 	rounds, span := harness.EnvInt(t, "BENCH_ROUNDS", 5), time.Duration(harness.EnvInt(t, "BENCH_SECONDS", 4))*time.Second
 	cpu, rate := map[ceilingRow][]float64{}, map[ceilingRow][]float64{}
 	for range rounds {
 		for _, row := range ceilingRows {
-			c, r := byteFloor(t, row, span)
+			c, r := bareBytes(t, row, span)
 			cpu[row], rate[row] = append(cpu[row], c), append(rate[row], r)
 		}
 	}
@@ -41,15 +41,15 @@ func TestBenchFloor(t *testing.T) {
 	t.Log(w.String())
 }
 
-// byteFloor keeps a row's frames under way for span; client and brokers, which
+// bareBytes keeps a row's frames under way for span; client and brokers, which
 // read and answer, are this process, and do not count.
-func byteFloor(t *testing.T, row ceilingRow, span time.Duration) (secondsPerGiB, mibPerSecond float64) {
+func bareBytes(t *testing.T, row ceilingRow, span time.Duration) (secondsPerGiB, mibPerSecond float64) {
 	t.Helper()
-	args := []string{filepath.Join(harness.RunDir(t), "floor")}
+	args := []string{filepath.Join(harness.RunDir(t), "barebytes")}
 	for range 3 {
 		args = append(args, serveFrames(t))
 	}
-	cmd := exec.Command(harness.ByteFloorProgram.Get(t), args...)
+	cmd := exec.Command(harness.BareBytesProgram.Get(t), args...)
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
 	if err != nil {

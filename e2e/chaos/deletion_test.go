@@ -206,9 +206,9 @@ func (h *pendingKeys) keys(step int) (key string, tombstone bool) {
 func uniqueKeys(step int) (key string, tombstone bool) { return fmt.Sprint("key-", step), false }
 
 // starts returns the log start that is known, and the one that is due.
-func (d *deletion) starts(topic *agingTopic) (floor, due int64) {
-	d.l.log.Consult(func(c *check.Checker) { floor, due = c.Starts(topic.name, 0) })
-	return floor, due
+func (d *deletion) starts(topic *agingTopic) (start, due int64) {
+	d.l.log.Consult(func(c *check.Checker) { start, due = c.Starts(topic.name, 0) })
+	return start, due
 }
 
 // missed counts the cleaned tombstones that a node's backup lacks.
@@ -261,8 +261,8 @@ func (d *deletion) expire(ctx context.Context, topic *agingTopic, within time.Du
 	pause(ctx, cmp.Or(topic.last, topic.first).Age)
 	d.l.log.Add(check.Event{Kind: check.Due, Topic: topic.name})
 	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(context.Context) error { // else a finding of the checker
-		if floor, due := d.starts(topic); floor < due {
-			return fmt.Errorf("it starts at %d", floor)
+		if start, due := d.starts(topic); start < due {
+			return fmt.Errorf("it starts at %d", start)
 		}
 		return nil
 	})

@@ -95,12 +95,12 @@ func (d *deletion) readLast(ctx context.Context, n *harness.Node, within time.Du
 
 func (r *copyReader) scanLast(ctx, patience context.Context, topic *agingTopic) error {
 	for {
-		floor, _ := r.d.starts(topic)
+		start, _ := r.d.starts(topic)
 		r.row(topic, check.Event{Kind: check.Look})
 		v, err := r.look(ctx, topic)
 		// A broker's log may start earlier, with fillers.
-		behind := v.end < r.d.ends[topic.name].Load() || !r.direct && v.from < floor || len(v.records) > 0 && v.records[0].Offset < floor
-		if now, _ := r.d.starts(topic); (err != nil || behind || now != floor) && pause(patience, 100*time.Millisecond) {
+		behind := v.end < r.d.ends[topic.name].Load() || !r.direct && v.from < start || len(v.records) > 0 && v.records[0].Offset < start
+		if now, _ := r.d.starts(topic); (err != nil || behind || now != start) && pause(patience, 100*time.Millisecond) {
 			continue
 		}
 		if err == nil {

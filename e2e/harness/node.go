@@ -80,8 +80,8 @@ var (
 	Sabotaged = Program{variable: "LOCKSTEP_TEST_BIN", tags: "failpoints,mutants,poison"}
 	// BareRaftProgram is a node of hashicorp/raft alone.
 	BareRaftProgram = Program{variable: "BARERAFT_BIN", command: "bareraft"}
-	// ByteFloorProgram moves bytes as three proxies must, and does nothing else.
-	ByteFloorProgram = Program{variable: "BYTEFLOOR_BIN", command: "bytefloor"}
+	// BareBytesProgram moves bytes as three proxies must, and does nothing else.
+	BareBytesProgram = Program{variable: "BAREBYTES_BIN", command: "barebytes"}
 )
 
 // LockstepBinary returns the binary under test; the first call builds it.
@@ -124,7 +124,7 @@ func (p *Program) build() (err error) {
 }
 
 func removeBuilt() {
-	for _, p := range []*Program{&Built, &Sabotaged, &BareRaftProgram, &ByteFloorProgram} {
+	for _, p := range []*Program{&Built, &Sabotaged, &BareRaftProgram, &BareBytesProgram} {
 		if p.dir != "" {
 			_ = os.RemoveAll(p.dir)
 		}

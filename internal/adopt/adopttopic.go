@@ -67,8 +67,8 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	if err := p.decide(c.node.WithBroker(c.node.Catalog().Voters())); err != nil {
 		return nil, err
 	}
-	config, dropped := topicsettings.Adoptable(p.survey.Config)
-	if err := c.checkTopicKnown(ctx, p.survey, config); err != nil {
+	config, dropped := topicsettings.Adoptable(p.scan.Config)
+	if err := c.checkTopicKnown(ctx, p.scan, config); err != nil {
 		return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, err)
 	}
 	if o.AbortOpen && len(p.withOpen()) > 0 {
@@ -86,9 +86,9 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 // enter proposes what was decided.
 func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]string) (*AdoptResult, error) {
 	r := &p.result
-	order := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.survey.Offsets}
+	order := fsm.AdoptTopic{Topic: r.TopicID, Name: r.Topic, Groups: c.cfg.Groups, Config: config, Adopted: p.adopted(), Offsets: p.scan.Offsets}
 	if c.node.FeatureLevel() >= fsm.WitnessLevel {
-		order.KnownAs, order.LastProducer = &p.survey.KnownAs, p.survey.LastProducer
+		order.KnownAs, order.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	}
 	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, order); err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	err := c.requests.AwaitPartitions(ctx, r.TopicID, r.Topic, r.Partitions)
 	// While clients wait, there is time to enter more producers than the catalog should keep.
 	if err == nil && c.brokers.tookOver && order.KnownAs != nil && !p.served {
-		err = c.adoptProducers(ctx, r.Topic, p.survey)
+		err = c.adoptProducers(ctx, r.Topic, p.scan)
 	}
 	return r, err
 }
@@ -131,7 +131,7 @@ type adoptPlan struct {
 	served bool // see Adopter.served
 
 	source  int32
-	survey  *foreigntopics.Content           // of the source
+	scan    *foreigntopics.Content           // of the source
 	same    map[int32]*foreigntopics.Content // by node, only copies with the source's records; the source is one of them
 	discard []string
 	result  AdoptResult
@@ -191,22 +191,22 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 		}
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
-		return c.brokers.survey(ctx, id, surveyQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true,
+		return c.brokers.scan(ctx, id, scanQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true,
 			AbortOpen: slices.Contains(abort, id), Senders: p.served})
 	})
-	p.survey = contents[p.source]
+	p.scan = contents[p.source]
 	switch err := errs[p.source]; {
 	case err != nil:
 		return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, p.source, err)
-	case p.survey.Problem != "":
-		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(p.survey.Problem, "it "))
+	case p.scan.Problem != "":
+		return fmt.Errorf("%w: on the broker of node %d it %s", ErrNotAdoptable, p.source, strings.TrimPrefix(p.scan.Problem, "it "))
 	}
 	p.same = make(map[int32]*foreigntopics.Content)
 	for _, id := range nodes {
 		switch content, err := contents[id], errs[id]; {
 		case err != nil:
 			return fmt.Errorf("read topic %s on the broker of node %d: %w", p.order.Topic, id, err)
-		case content.Problem == "" && foreigntopics.SameLog(content.Partitions, p.survey.Partitions):
+		case content.Problem == "" && foreigntopics.SameLog(content.Partitions, p.scan.Partitions):
 			p.same[id] = content
 		}
 	}
@@ -233,12 +233,12 @@ const sharedCopyID = "00000000000000000000000000000000"
 // hold the topic, because it has to hold what is acknowledged from now on.
 func (p *adoptPlan) decide(nodes []int32) error {
 	r := &p.result
-	r.Topic, r.Partitions = p.order.Topic, len(p.survey.Partitions)
-	for _, part := range p.survey.Partitions {
+	r.Topic, r.Partitions = p.order.Topic, len(p.scan.Partitions)
+	for _, part := range p.scan.Partitions {
 		r.Offsets += part.End - part.Start
 	}
 	groups := make(map[string]bool)
-	for _, o := range p.survey.Offsets {
+	for _, o := range p.scan.Offsets {
 		groups[string(o.Group)] = true
 	}
 	r.Groups = len(groups)
@@ -279,7 +279,7 @@ const noCopy = "none"
 
 // adopted is the part of the plan that the catalog stores.
 func (p *adoptPlan) adopted() *fsm.Adopted {
-	a := &fsm.Adopted{Discard: p.discard, Partitions: p.survey.Partitions, Transactions: p.survey.Transactions}
+	a := &fsm.Adopted{Discard: p.discard, Partitions: p.scan.Partitions, Transactions: p.scan.Transactions}
 	for _, id := range p.result.Holders {
 		a.Holders = append(a.Holders, cmp.Or(p.same[id].CopyID, noCopy))
 	}

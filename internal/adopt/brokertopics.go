@@ -18,14 +18,14 @@ import (
 	"lockstep/transport"
 )
 
-// ForeignTopics reads the topics on the local broker that are not Lockstep's (foreigntopics.Surveyor).
+// ForeignTopics reads the topics on the local broker that are not Lockstep's (foreigntopics.Scanner).
 // Any goroutine.
 type ForeignTopics interface {
 	Foreign(ctx context.Context) ([]foreigntopics.ForeignTopic, error)
 	// Former says whether an earlier cluster was the last to write to the topic.
 	Former(ctx context.Context, t *foreigntopics.ForeignTopic) (bool, error)
 	Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
-	Survey(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
+	Scan(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
 	AbortOpen(ctx context.Context, name string) error
 	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*foreigntopics.Obstacle, error)
 }
@@ -48,11 +48,11 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
-	n.Handle(transport.MethodSurveyTopic, peercall.Handler("a request about the broker's topics", c.handleSurvey))
+	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.handleScan))
 	return c
 }
 
-type surveyQuery struct {
+type scanQuery struct {
 	Name  string `json:"name,omitempty"`
 	Topic uint64 `json:"topic,omitempty"`
 	// CopyIDs says that the asking node's build tells copies without topic ids apart.
@@ -64,15 +64,15 @@ type surveyQuery struct {
 	Senders bool `json:"senders,omitempty"`
 }
 
-// handleSurvey keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
+// handleScan keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
 // one that does not know transactions from adopting a log with any.
-func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*foreigntopics.Content, error) {
+func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntopics.Content, error) {
 	if q.AbortOpen {
 		if err := c.foreign.AbortOpen(ctx, q.Name); err != nil {
 			return nil, err
 		}
 	}
-	content, err := c.foreign.Survey(ctx, q.Name, q.Topic)
+	content, err := c.foreign.Scan(ctx, q.Name, q.Topic)
 	switch {
 	case err != nil:
 	case !q.CopyIDs && foreigntopics.NamesNode(content.CopyID):
@@ -87,7 +87,7 @@ func (c *BrokerTopics) handleSurvey(ctx context.Context, q surveyQuery) (*foreig
 
 // localForeignTopics lists the foreign topics of the local broker, or the one with the given
 // name.
-func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([]foreigntopics.ForeignTopic, error) {
+func (c *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
 		return c.foreign.Foreign(ctx)
 	}
@@ -104,7 +104,7 @@ func (c *BrokerTopics) localForeignTopics(ctx context.Context, q surveyQuery) ([
 // byNode asks all nodes which foreign topics their brokers hold; with a name, only for that one. It
 // does not wait for nodes that are down.
 func (c *BrokerTopics) byNode(ctx context.Context, name string) (topics map[int32][]foreigntopics.ForeignTopic, silent map[int32]string) {
-	return askBrokers(ctx, c, transport.MethodForeignTopics, surveyQuery{Name: name}, c.localForeignTopics)
+	return askBrokers(ctx, c, transport.MethodForeignTopics, scanQuery{Name: name}, c.localForeignTopics)
 }
 
 // askBrokers asks every node whose broker is up; here answers for this node.
@@ -128,12 +128,12 @@ func askBrokers[Q, A any](ctx context.Context, c *BrokerTopics, method uint8, q 
 	return answers, silent
 }
 
-// survey reads a topic completely on a node's broker.
-func (c *BrokerTopics) survey(ctx context.Context, id int32, q surveyQuery) (*foreigntopics.Content, error) {
+// scan reads a topic completely on a node's broker.
+func (c *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreigntopics.Content, error) {
 	if id == c.self {
-		return c.handleSurvey(ctx, q)
+		return c.handleScan(ctx, q)
 	}
-	content, err := peercall.Ask[foreigntopics.Content](ctx, c.node, id, transport.MethodSurveyTopic, q)
+	content, err := peercall.Ask[foreigntopics.Content](ctx, c.node, id, transport.MethodScanTopic, q)
 	return &content, err
 }
 

@@ -10,7 +10,7 @@ import (
 // it.
 const (
 	BatchUnknown = "unknown" // unknown now: ask again
-	BatchHeld    = "held"    // the broker has the batch, compared
+	BatchPresent = "held"    // the broker has the batch, compared
 	BatchRefused = "refused" // the broker refuses it, and has no later batch
 	BatchMissing = "lacks"   // the broker never got it, and has no later batch
 )
@@ -72,7 +72,7 @@ func (l informant) batchStatus(b Batch, pledge int32) string {
 		}
 		return BatchMissing
 	case l.progress.acked > b.Offset:
-		return BatchHeld
+		return BatchPresent
 	case l.progress.maxAcked > b.Offset:
 		return BatchUnknown // the broker lost a batch that a client may have seen
 	case l.refusal.current != nil && b.matches(l.refusal.current) && l.addPledge(b, pledge, true):

@@ -196,7 +196,7 @@ func (f *feeder) unlock() {
 func (f *feeder) dropOverfull() {
 	for l := range f.overfull {
 		delete(f.overfull, l)
-		if l.heldBytes() > f.a.cfg.LaneBytes { // still true
+		if l.queuedBytes() > f.a.cfg.LaneBytes { // still true
 			l.fallBehind(f.machine)
 		}
 	}
@@ -204,7 +204,7 @@ func (f *feeder) dropOverfull() {
 		return
 	}
 	for _, l := range f.lanes {
-		if l.heldBytes() > crowdedLaneBytes {
+		if l.queuedBytes() > crowdedLaneBytes {
 			l.fallBehind(f.machine)
 		}
 	}

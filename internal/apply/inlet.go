@@ -29,7 +29,7 @@ func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
 	return l.queue.load.bytes > l.a.cfg.LaneBytes
 }
 
-func (l inlet) heldBytes() int64 {
+func (l inlet) queuedBytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.queue.load.bytes

@@ -118,7 +118,7 @@ func TestPledgeForAMissingBatchEnds(t *testing.T) {
 	p.everywhere(tpA)
 	w.applier.Unpledge(tpA, 3)
 	w.settled()
-	if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchHeld {
+	if s := w.applier.BatchStatus(r.Batch(), 0); s != BatchPresent {
 		t.Errorf("holding it, it says %s", s)
 	}
 	// A batch that came with a copy counts as held once, even if it is lost later.

@@ -106,7 +106,7 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 }
 
 // recreateTopic deletes the topic on the broker and creates it again. Its quarantined lanes wait.
-func (a *Applier) recreateTopic(ctx context.Context, held *topics.Held) error {
+func (a *Applier) recreateTopic(ctx context.Context, held *topics.Locked) error {
 	want := held.Open
 	failpoint.Hit(failpoint.RebuildBefore)
 	if err := a.notes.quarantines.BeginRebuild(want.Topic); err != nil {

@@ -247,7 +247,7 @@ func TestBatchStatus(t *testing.T) {
 	}
 	l := w.applier.lane(tpA)
 	w.await("a pledge", func() bool { return at(r.Offset, true) == BatchRefused }) // unknown while it tries
-	if at(r.Offset-1, false) != BatchHeld || at(r.Offset+1, false) != BatchUnknown {
+	if at(r.Offset-1, false) != BatchPresent || at(r.Offset+1, false) != BatchUnknown {
 		t.Error("what lies before and behind the refused batch")
 	}
 	if s := w.applier.BatchStatus(Batch{TP: fsm.TP{Topic: 9}}, 0); s != BatchUnknown {
@@ -276,7 +276,7 @@ func TestBatchStatus(t *testing.T) {
 	}
 	w.applier.Unpledge(tpA, 2)
 	w.await("it tries again", func() bool { watch.Signal(l.requests.retryNow); return w.applier.Ready(tpA, w.end(tpA)) })
-	if at(r.Offset, true) != BatchHeld {
+	if at(r.Offset, true) != BatchPresent {
 		t.Error("it holds the batch now")
 	}
 	w.settled()
@@ -329,7 +329,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 		}
 	}
 	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
-	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchHeld, unnamed: BatchHeld, {tpA, 4, 20}: BatchHeld} {
+	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchPresent, unnamed: BatchPresent, {tpA, 4, 20}: BatchPresent} {
 		if got := a.BatchStatus(b, 0); got != want {
 			t.Errorf("after the cut %+v: %s, want %s", b, got, want)
 		}

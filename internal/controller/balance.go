@@ -101,11 +101,11 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	if to := s.best(fitness.Faster); to != 0 {
 		return to, fmt.Sprintf("the broker of %s is slow: it lags by %.1f s", self, s.own.Lag.Seconds())
 	}
-	if own.Up && s.own.Unsound > 0 {
+	if own.Up && s.own.Incomplete > 0 {
 		if quarantined := mine.Groups[g.ID].Quarantined; len(quarantined) > 0 {
 			return s.best(fitness.Sounder), self + " quarantines " + quarantined[0]
 		}
-		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Unsound)
+		return s.best(fitness.Sounder), fmt.Sprintf("%s has no healthy replica of %d partitions of it", self, s.own.Incomplete)
 	}
 	if place := c.node.Placements()[g.ID]; !place.Includes(c.cfg.Self) {
 		return s.among(place.Includes).best(fitness.Move), self + " is leaving the Raft group"

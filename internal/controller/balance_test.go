@@ -115,13 +115,13 @@ func TestTransferTarget(t *testing.T) {
 		lacking := func(n int) func(*monitor.Announcement, *monitor.GroupReport) {
 			return func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 				for i := range n {
-					rep.Unsound++
+					rep.Incomplete++
 					rep.Quarantined = append(rep.Quarantined, fmt.Sprintf("t/%d: other bytes", i))
 				}
 			}
 		}
 		quarantines := lacking(1)
-		copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Unsound++ }
+		copies := func(_ *monitor.Announcement, rep *monitor.GroupReport) { rep.Incomplete++ }
 		attaches := func(_ *monitor.Announcement, rep *monitor.GroupReport) {
 			rep.Troubled = []apply.PartitionStatus{{Topic: "t", State: string(apply.StateAttaching)}}
 		}

@@ -211,7 +211,7 @@ func (c *Controller) handleTransfer(ctx context.Context, o transferOrder) (peerc
 }
 
 // soundWithout returns false and a placed group if the removal of a node would leave that group
-// without a majority of sound copies.
+// without a majority of complete copies.
 func (c *Controller) soundWithout(id int32, announced map[int32]*monitor.Announcement) (group uint32, ok bool) {
 	places := c.node.Placements()
 	for _, group := range slices.Sorted(maps.Keys(places)) {

@@ -289,7 +289,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.Running(t, nil)
-			tp, group, _ := refusedBatch(t, r, with(2, apply.BatchHeld))
+			tp, group, _ := refusedBatch(t, r, with(2, apply.BatchPresent))
 			for _, id := range []int32{1, 3} {
 				a := r.Members[id].Applier
 				r.Reports(r.Members[id], "its own fault", func(status.Cluster) bool {
@@ -305,7 +305,7 @@ func TestRefusedBySomeIsNotTruncated(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			r := clustertest.Running(t, nil)
-			tp, group, _ := refusedBatchWith(t, r, -1, with(2, apply.BatchHeld))
+			tp, group, _ := refusedBatchWith(t, r, -1, with(2, apply.BatchPresent))
 			settled()
 			for id, m := range r.Members {
 				m.Applier.Edit(func() {

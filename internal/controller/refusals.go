@@ -202,7 +202,7 @@ func (c *refusalResolver) askMembers(ctx context.Context, q batchQuery) (holder 
 	})
 	for id, said := range answers {
 		all = all && allowsTruncation(said)
-		if said == apply.BatchHeld {
+		if said == apply.BatchPresent {
 			holder = id
 		}
 	}

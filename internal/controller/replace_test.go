@@ -115,7 +115,7 @@ func TestEmptyNodesBesideAWitness(t *testing.T) {
 					t.Fatal(err)
 				}
 				r.Start(id)
-				r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.Shortfalls() == status.Shortfalls{} })
+				r.Until("the new node can stand in", func() bool { return r.Members[id].Cluster.NotReadyReasons() == status.NotReadyReasons{} })
 			})
 		})
 	}

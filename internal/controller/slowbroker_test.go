@@ -71,7 +71,7 @@ func TestTransferTargetByLag(t *testing.T) {
 			{"others are far less slow", 0, slowBy(38), slowBy(2), slowBy(1), 3},
 			{"others were slow when they led", 0, slowBy(2), backingOff, backingOff, 0},
 			{"one was, but here it is worse", 0, slowBy(38), backingOff, slowBy(38), 2},
-			{"others lack partitions", 0, slowBy(2), report{Unsound: 1}, report{Unsound: 1}, 0},
+			{"others lack partitions", 0, slowBy(2), report{Incomplete: 1}, report{Incomplete: 1}, 0},
 			{"others lack the Raft log", 0, ahead, report{}, report{}, 0},
 			{"home is current", 1, report{}, report{}, report{}, 2},
 			{"home is few entries and 16 s behind, an older build", 1, report{}, lags(16, 0, false), report{}, 0},

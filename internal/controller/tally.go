@@ -101,7 +101,7 @@ func (t *tally) count(p localPartition) (n [copyStates]int) {
 	return n
 }
 
-// anotherMayRebuild reports whether some other node has no partition's only sound copy. If each has
+// anotherMayRebuild reports whether some other node has no partition's only complete copy. If each has
 // one, none can go first.
 func (t *tally) anotherMayRebuild() bool {
 	needed := make(map[int32]bool)

@@ -66,9 +66,9 @@ func TestWhatARebuildNeeds(t *testing.T) {
 	}
 }
 
-// In every state of three nodes with three partitions: no rebuild deletes the last sound copy, even by
+// In every state of three nodes with three partitions: no rebuild deletes the last complete copy, even by
 // force. If copies are only outdated, none is frozen while another can be rebuilt, and one can unless
-// each node has a partition's only sound copy.
+// each node has a partition's only complete copy.
 func TestRebuildsOfEveryState(t *testing.T) {
 	for state := range 19683 {
 		var letters []byte

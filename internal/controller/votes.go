@@ -123,7 +123,7 @@ func (c *memberReconciler) checkVote(g *raftnode.Group, n *fsm.CatalogNode) erro
 		return fmt.Errorf("let node %d vote: the node or its broker is not healthy", id)
 	}
 	switch r := a.Replica(g.ID); {
-	case r.Unsound > 0 || r.Troubled > 0:
+	case r.Incomplete > 0 || r.Troubled > 0:
 		return fmt.Errorf("let node %d vote: its broker does not have everything yet: partitions are being opened, compared or copied", id)
 	case c.reconciled.hasCaughtUp(g.ID, n.Incarnation, r, g.Log().Applied().Get()):
 		return nil

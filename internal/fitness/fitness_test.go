@@ -21,8 +21,8 @@ func TestJudge(t *testing.T) {
 		{&Node{Witness: true}, Votes, "is a witness: it has no broker, and serves no client"},
 		{&Node{}, Votes, "has no broker"},
 		{&Node{BrokerUp: true, ClockOff: year}, HasBroker, "has a clock that is 365 days ahead"},
-		{&Node{BrokerUp: true, ClockOff: -time.Hour, Unsound: 1}, HasBroker, "has a clock that is 1h0m0s behind"},
-		{&Node{BrokerUp: true, Unsound: 2, UnsoundGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
+		{&Node{BrokerUp: true, ClockOff: -time.Hour, Incomplete: 1}, HasBroker, "has a clock that is 1h0m0s behind"},
+		{&Node{BrokerUp: true, Incomplete: 2, IncompleteGroup: 1}, Leads, "has no healthy replica of 2 partitions of Raft group 1"},
 		{&Node{BrokerUp: true, RecentlyLate: true}, Healthy, ""},
 	} {
 		if level, why := Judge(c.node); level != c.level || why != c.why || c.node.Is(Healthy) != (why == "") {
@@ -49,7 +49,7 @@ func TestHowCloseABrokerMustBe(t *testing.T) {
 		"slow":                     {func(r *Replica) { r.Slow = true }, "c-svhd"},
 		"resting":                  {func(r *Replica) { r.BackingOff = true }, "c-svhd"},
 		"a partition attaches":     {func(r *Replica) { r.Troubled = 1 }, "cus---"},
-		"one is quarantined":       {func(r *Replica) { r.Troubled, r.Unsound = 1, 1 }, "c-s---"},
+		"one is quarantined":       {func(r *Replica) { r.Troubled, r.Incomplete = 1, 1 }, "c-s---"},
 		"not on disk":              {func(r *Replica) { r.Checkpoint = 1 }, "cusvh-"},
 		"no follower":              {func(r *Replica) { r.Role = "candidate" }, "--s-hd"},
 	} {
@@ -83,7 +83,7 @@ func TestProgress(t *testing.T) {
 // Node 2 would win each motive, with the fullest broker, the least lag and the most contacts.
 func TestSuccessor(t *testing.T) {
 	motives := []Motive{Yield, Leave, Move, Sounder, RightClock, Faster, BetterConnected, Preferred}
-	l := Leader{Replica{Applied: 1000, Unsound: 1, Slow: true, Lag: 2 * time.Second}, 990}
+	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990}
 	for name, c := range map[string]struct {
 		spoil       func(*Candidate)
 		want, alone string // by motive: who leads, with node 3 and without it
@@ -97,8 +97,8 @@ func TestSuccessor(t *testing.T) {
 		"a candidate":         {func(c *Candidate) { c.Replica.Role = "candidate" }, "23333333", "20000000"},
 		"the former leader":   {func(c *Candidate) { c.Replica.Role = "leader" }, "33333333", "00000000"},
 		"far behind":          {func(c *Candidate) { c.Replica.Applied, c.Replica.Broker = 9, 9 }, "33333333", "22000000"},
-		"as unsound":          {func(c *Candidate) { c.Replica.Unsound = 1 }, "33333233", "22202200"},
-		"more unsound":        {func(c *Candidate) { c.Replica.Unsound = 2 }, "33333333", "22200000"},
+		"as incomplete":       {func(c *Candidate) { c.Replica.Incomplete = 1 }, "33333233", "22202200"},
+		"more incomplete":     {func(c *Candidate) { c.Replica.Incomplete = 2 }, "33333333", "22200000"},
 		"only just up":        {func(c *Candidate) { c.UpSince = start }, "22232322", "22202022"},
 		"unsteady":            {func(c *Candidate) { c.RecentlyLate = true }, "22222322", "22222022"},
 		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "22222333", "22222000"},

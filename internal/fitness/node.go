@@ -16,10 +16,10 @@ type Node struct {
 	BrokerUp bool
 	// ClockOff is how far its clock is ahead of the cluster's time; 0 within MaxClockOff.
 	ClockOff time.Duration
-	// Unsound counts the partitions without a sound copy in UnsoundGroup, the first group that has any.
-	Unsound      int
-	UnsoundGroup uint32
-	RecentlyLate bool // its broker was late a moment ago, in any group
+	// Incomplete counts the partitions without a complete copy in IncompleteGroup, the first group that has any.
+	Incomplete      int
+	IncompleteGroup uint32
+	RecentlyLate    bool // its broker was late a moment ago, in any group
 }
 
 // Level is what a node is fit for. Each level includes those before it.
@@ -48,8 +48,8 @@ func Judge(n *Node) (Level, string) {
 		return Votes, "has no broker"
 	case n.ClockOff != 0:
 		return HasBroker, "has a clock that is " + AheadOrBehind(n.ClockOff)
-	case n.Unsound > 0:
-		return Leads, fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", n.Unsound, n.UnsoundGroup)
+	case n.Incomplete > 0:
+		return Leads, fmt.Sprintf("has no healthy replica of %d partitions of Raft group %d", n.Incomplete, n.IncompleteGroup)
 	}
 	return Healthy, ""
 }

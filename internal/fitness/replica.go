@@ -42,8 +42,8 @@ type Replica struct {
 	Slow       bool
 	BackingOff bool // it led with a slow broker, and is not to lead again yet
 
-	Troubled int // partitions that are not ready
-	Unsound  int // those of them that will not be soon
+	Troubled   int // partitions that are not ready
+	Incomplete int // those of them that will not be soon
 }
 
 // Leader is the node that compares others with itself.
@@ -68,7 +68,7 @@ func (r Replica) keepsUpWith(l Leader) bool { return r.Follows() && r.Applied >=
 // Current says whether a broker is so close behind that no client would notice if its node took the
 // group over. Few entries may be a long time.
 func (r Replica) Current(l Leader) bool {
-	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Unsound == 0 && !r.Slow && !r.BackingOff && r.RecentLag < Late
+	return r.CaughtUp(l.Applied) && r.keepsUpWith(l) && r.Incomplete == 0 && !r.Slow && !r.BackingOff && r.RecentLag < Late
 }
 
 // StandIn returns why a node is too far behind to stand in for another, nil if it is not. applied is

@@ -16,7 +16,7 @@ const (
 	Leave
 	// Move: the group is placed on other nodes.
 	Move
-	// Sounder: the leader lacks sound copies of some partitions.
+	// Sounder: the leader lacks complete copies of some partitions.
 	Sounder
 	// RightClock: the leader's clock is off.
 	RightClock
@@ -63,13 +63,13 @@ func Successor(m Motive, l Leader, candidates []Candidate, now time.Time) int32 
 	}
 	return slices.MaxFunc(candidates, func(a, b Candidate) int {
 		return cmp.Or(prefer(a.BrokerUp, b.BrokerUp), prefer(!a.Leaving, !b.Leaving), m.compare(a, b),
-			cmp.Compare(b.Replica.Unsound, a.Replica.Unsound), prefer(a.ClockOff == 0, b.ClockOff == 0),
+			cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
 			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
 	}).ID
 }
 
 // admits lets a node whose clock is off lead only where partitions would otherwise not be served. No two
-// motives hand a group back and forth: none but the urgent ones goes to a node with more unsound copies.
+// motives hand a group back and forth: none but the urgent ones goes to a node with more incomplete copies.
 func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 	r := c.Replica
 	switch m {
@@ -81,14 +81,14 @@ func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 	case Move:
 		return c.Is(HasBroker) && r.CaughtUp(l.Applied)
 	case Sounder:
-		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Unsound < l.Unsound
+		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
 	case RightClock:
-		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Unsound <= l.Unsound
+		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
 		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.
 		worthIt := !r.BackingOff && c.Node != nil && !c.RecentlyLate || l.Lag >= unbearableLag
 		return l.Slow && l.Lag >= Late && c.Is(Leads) && lasted(c.UpSince, HealthyFor, now) &&
-			r.keepsUpWith(l) && r.Unsound <= l.Unsound && r.RecentLag < l.Lag/fasterBy && worthIt
+			r.keepsUpWith(l) && r.Incomplete <= l.Incomplete && r.RecentLag < l.Lag/fasterBy && worthIt
 	case BetterConnected:
 		return c.Is(Leads) && r.Current(l) && lasted(c.MoreContactsSince, betterFor, now)
 	case Preferred:

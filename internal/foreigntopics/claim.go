@@ -13,7 +13,7 @@ import (
 //
 // Every topic of a cluster has the permissive settings until lockstep leave, also one that was adopted
 // and never written. If the broker does not keep settings, the last batches must do, which stay.
-func (s *Surveyor) Claimed(ctx context.Context) (topic string, empty bool, err error) {
+func (s *Scanner) Claimed(ctx context.Context) (topic string, empty bool, err error) {
 	infos, err := s.b.Topics(ctx)
 	if err != nil {
 		return "", false, err
@@ -31,7 +31,7 @@ func (s *Surveyor) Claimed(ctx context.Context) (topic string, empty bool, err e
 	return "", len(infos) == 0, nil
 }
 
-func (s *Surveyor) claimed(ctx context.Context, info broker.TopicInfo, keepsSettings bool) (bool, error) {
+func (s *Scanner) claimed(ctx context.Context, info broker.TopicInfo, keepsSettings bool) (bool, error) {
 	own, err := s.b.OwnTopicConfig(ctx, info.Name)
 	if marked := broker.HasPermissive(own); err != nil || marked || keepsSettings {
 		return marked, err

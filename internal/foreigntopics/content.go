@@ -39,11 +39,11 @@ type Content struct {
 	Bytes   int64                `json:"-"`
 }
 
-// Survey reads a whole topic, as it would be adopted under a topic id of the catalog. Surveys
+// Scan reads a whole topic, as it would be adopted under a topic id of the catalog. Scans
 // under the same id have comparable hashes.
-func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Content, error) {
+func (s *Scanner) Scan(ctx context.Context, name string, topic uint64) (*Content, error) {
 	for try := 1; ; try++ {
-		out, err := s.surveyOnce(ctx, name, topic)
+		out, err := s.scanOnce(ctx, name, topic)
 		if err != nil || out.Problem != "" || out.Open != "" {
 			return out, err
 		}
@@ -56,19 +56,19 @@ func (s *Surveyor) Survey(ctx context.Context, name string, topic uint64) (*Cont
 		for n, p := range out.Partitions {
 			grown = grown || ends[int32(n)] != p.End
 		}
-		if grown && try == maxSurveys {
+		if grown && try == maxScans {
 			out.Problem = "grows while it is read: something writes to it"
 		}
-		if !grown || try == maxSurveys {
+		if !grown || try == maxScans {
 			return out, nil
 		}
 	}
 }
 
-// maxSurveys is how often a topic is read that grows meanwhile.
-const maxSurveys = 3
+// maxScans is how often a topic is read that grows meanwhile.
+const maxScans = 3
 
-func (s *Surveyor) surveyOnce(ctx context.Context, name string, topic uint64) (*Content, error) {
+func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Content, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
@@ -93,7 +93,7 @@ func (s *Surveyor) surveyOnce(ctx context.Context, name string, topic uint64) (*
 
 // Inspect reads a whole topic for its settings, its producers and what stands in the way of an adoption.
 // Clients may write to it meanwhile, and it may be adopted already.
-func (s *Surveyor) Inspect(ctx context.Context, name string) (*Content, error) {
+func (s *Scanner) Inspect(ctx context.Context, name string) (*Content, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("look the topic up: %w", err)
@@ -104,7 +104,7 @@ func (s *Surveyor) Inspect(ctx context.Context, name string) (*Content, error) {
 // partitionsAtOnce is how many partitions of a topic are read at the same time.
 const partitionsAtOnce = 4
 
-func (s *Surveyor) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
+func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic uint64) (out *Content, err error) {
 	out = &Content{KnownAs: fsm.KnownAs{ID: info.UUID, Epochs: info.Epochs}}
 	if out.Config, err = s.b.OwnTopicConfig(ctx, info.Name); err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (s *Surveyor) readTopic(ctx context.Context, info broker.TopicInfo, topic u
 	if compacted {
 		out.Config["cleanup.policy"] = all["cleanup.policy"]
 	}
-	read := make([]*partitionSurvey, info.Partitions)
+	read := make([]*partitionScan, info.Partitions)
 	readers, reading := errgroup.WithContext(ctx)
 	readers.SetLimit(partitionsAtOnce)
 	for n := range info.Partitions {
@@ -147,7 +147,7 @@ func beginHashAtEnd(p *fsm.AdoptedPartition) {
 	}
 }
 
-func (s *Surveyor) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
+func (s *Scanner) offsets(ctx context.Context, name string, partitions int32) ([]fsm.AdoptedOffset, error) {
 	var committed []broker.GroupOffset
 	var err error
 	if all := s.settled.Load(); all != nil {
@@ -163,12 +163,12 @@ func (s *Surveyor) offsets(ctx context.Context, name string, partitions int32) (
 }
 
 // read reads one partition.
-func (s *Surveyor) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionSurvey, error) {
+func (s *Scanner) read(ctx context.Context, name string, topic uint64, n int32, compacted bool) (*partitionScan, error) {
 	start, end, err := s.b.LogEnd(ctx, name, n)
 	if err != nil {
 		return nil, fmt.Errorf("read the log end offset: %w", err)
 	}
-	r := &partitionSurvey{topic: topic, compacted: compacted, p: fsm.AdoptedPartition{Start: start, End: end}, pos: start}
+	r := &partitionScan{topic: topic, compacted: compacted, p: fsm.AdoptedPartition{Start: start, End: end}, pos: start}
 	if start < end {
 		err = s.b.Batches(ctx, name, n, start, end, func(raw []byte) error {
 			if r.problem == "" {
@@ -189,8 +189,8 @@ func (s *Surveyor) read(ctx context.Context, name string, topic uint64, n int32,
 	return r, nil
 }
 
-// partitionSurvey is the read of one partition. It belongs to one goroutine.
-type partitionSurvey struct {
+// partitionScan is the read of one partition. It belongs to one goroutine.
+type partitionScan struct {
 	topic     uint64
 	compacted bool
 	p         fsm.AdoptedPartition
@@ -209,7 +209,7 @@ type partitionSurvey struct {
 const maxAdoptedBatch = 16 << 20
 
 // take takes the next batch. It returns why the batch cannot be adopted, empty if it can.
-func (r *partitionSurvey) take(raw []byte) string {
+func (r *partitionScan) take(raw []byte) string {
 	b, _, err := kafkawire.ParseBatch(raw)
 	switch {
 	case err != nil:
@@ -260,7 +260,7 @@ func emptiedFiller(b kafkawire.Batch) bool { return b.Count() == 0 && partlog.Of
 
 // addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
 // last place, which is for the log end, it drops every second one.
-func (r *partitionSurvey) addHashPoint() {
+func (r *partitionScan) addHashPoint() {
 	r.bytes = 0
 	c := &r.p.HashPoints
 	if r.pos == 0 || len(*c) > 0 && (*c)[len(*c)-1].Offset == r.pos {
@@ -279,7 +279,7 @@ func (r *partitionSurvey) addHashPoint() {
 	*c = append(*c, partlog.Position{Offset: r.pos, Next: partlog.Adopted(r.pos), Hash: r.p.Hash}.Point())
 }
 
-// SameLog reports whether two surveys under one topic id found the same records at the same
+// SameLog reports whether two scans under one topic id found the same records at the same
 // offsets.
 func SameLog(a, b []fsm.AdoptedPartition) bool {
 	return slices.EqualFunc(a, b, func(x, y fsm.AdoptedPartition) bool {

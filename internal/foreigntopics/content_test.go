@@ -20,7 +20,7 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 		records = append(records, kafkawire.Record{TimestampMs: 1_700_000_000_000 + i, Payload: []byte("\x02k\x02v\x00")})
 	}
 	for _, compacted := range []bool{false, true} {
-		r := partitionSurvey{topic: 1, p: fsm.AdoptedPartition{End: 15}, compacted: compacted}
+		r := partitionScan{topic: 1, p: fsm.AdoptedPartition{End: 15}, compacted: compacted}
 		hash := uint64(0)
 		for codec := range int8(5) {
 			raw, err := kafkawire.AppendBatch(nil, codec, records, -1, -1, -1)
@@ -51,8 +51,8 @@ func TestTopicWithLogAppendTimeIsAdopted(t *testing.T) {
 	}
 }
 
-func TestSurveyHashPointsAreFewAndCoverTheLog(t *testing.T) {
-	r := partitionSurvey{topic: 1, p: fsm.AdoptedPartition{Start: 10, End: 10 + 400*3}, pos: 10}
+func TestScanHashPointsAreFewAndCoverTheLog(t *testing.T) {
+	r := partitionScan{topic: 1, p: fsm.AdoptedPartition{Start: 10, End: 10 + 400*3}, pos: 10}
 	for r.pos < r.p.End {
 		b := largeBatch(t, byte(r.pos))
 		for i := range 8 {

@@ -19,7 +19,7 @@ type Coordinators interface {
 // Handover reads what running clients need of a broker that no client reaches any longer. Any goroutine
 // may call its methods.
 type Handover struct {
-	*Surveyor
+	*Scanner
 	Coordinators Coordinators
 }
 
@@ -70,7 +70,7 @@ func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch
 	return raised, nil
 }
 
-// Settle aborts the open transactions, and reads all committed offsets. Surveys use these until done is
+// Settle aborts the open transactions, and reads all committed offsets. Scans use these until done is
 // called: asking each consumer group about each topic would take long.
 func (h Handover) Settle(ctx context.Context) (done func(), err error) {
 	if err := h.Coordinators.AbortCoordinated(ctx); err != nil && !errors.Is(err, broker.ErrUnsupported) {

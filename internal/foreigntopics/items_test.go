@@ -21,7 +21,7 @@ func TestEveryKindOfItem(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := g.Partitions[tp]
-		r := partitionSurvey{topic: tp.Topic, p: fsm.AdoptedPartition{End: want.NextOffset}}
+		r := partitionScan{topic: tp.Topic, p: fsm.AdoptedPartition{End: want.NextOffset}}
 		for _, it := range a.Items {
 			head, body := it.Wire(tp.Topic)
 			if it.Kind == partlog.Marker {

@@ -20,7 +20,7 @@ type Obstacle struct {
 
 // Judge asks the broker whether it would create a topic. It returns nil if it would, or if the
 // answer may change soon.
-func (s *Surveyor) Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*Obstacle, error) {
+func (s *Scanner) Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*Obstacle, error) {
 	err := s.b.ValidateTopic(ctx, name, partitions, config)
 	code, refused := broker.RefusesTopic(err)
 	if !refused {

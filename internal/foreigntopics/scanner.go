@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/broker"
 )
 
-// Broker is the local broker, as a survey needs it. Any goroutine may call its methods.
+// Broker is the local broker, as a scan needs it. Any goroutine may call its methods.
 type Broker interface {
 	Topics(ctx context.Context) ([]broker.TopicInfo, error)
 	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
@@ -39,8 +39,8 @@ type Owner interface {
 	HadTopic(name string) bool
 }
 
-// Surveyor reads the foreign topics of the local broker. Any goroutine may call its methods.
-type Surveyor struct {
+// Scanner reads the foreign topics of the local broker. Any goroutine may call its methods.
+type Scanner struct {
 	self  int32
 	owner Owner
 	b     Broker
@@ -48,9 +48,9 @@ type Surveyor struct {
 	settled atomic.Pointer[map[string][]broker.GroupOffset] // by topic; see Handover.Settle
 }
 
-// New returns the surveyor of a node's broker.
-func New(self int32, owner Owner, b Broker) *Surveyor {
-	return &Surveyor{self: self, owner: owner, b: b}
+// New returns the scanner of a node's broker.
+func New(self int32, owner Owner, b Broker) *Scanner {
+	return &Scanner{self: self, owner: owner, b: b}
 }
 
 // ForeignTopic is a topic on a broker that is not Lockstep's.
@@ -76,7 +76,7 @@ func (t *ForeignTopic) Empty() bool {
 
 // Foreign lists the broker's topics that are not bound to one of the catalog's, by name,
 // without Kafka's internal ones.
-func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
+func (s *Scanner) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
 	all = slices.DeleteFunc(all, s.leftOver)
 	for i := range all {
@@ -86,11 +86,11 @@ func (s *Surveyor) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 }
 
 // leftOver reports whether this node may have created the topic, and not bound it.
-func (s *Surveyor) leftOver(t ForeignTopic) bool { return t.Empty() && s.owner.HadTopic(t.Name) }
+func (s *Scanner) leftOver(t ForeignTopic) bool { return t.Empty() && s.owner.HadTopic(t.Name) }
 
 // Former reports whether the applier of an earlier cluster wrote the last batch of a foreign
 // topic.
-func (s *Surveyor) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
+func (s *Scanner) Former(ctx context.Context, t *ForeignTopic) (bool, error) {
 	for n, p := range t.Partitions {
 		if p.End == p.Start {
 			continue
@@ -140,7 +140,7 @@ func listTopics(ctx context.Context, b Listed, node int32, ours func(broker.Topi
 
 // Named returns the foreign topic of that name, nil if it is Lockstep's or internal. If the
 // broker has no topic of that name, it fails with broker.ErrNoTopic.
-func (s *Surveyor) Named(ctx context.Context, name string) (*ForeignTopic, error) {
+func (s *Scanner) Named(ctx context.Context, name string) (*ForeignTopic, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil || info.Internal || s.owner.IsBound(info) {
 		return nil, err

@@ -92,7 +92,7 @@ func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	read, out := []*partitionSurvey{{}, {}}, &Content{Partitions: make([]fsm.AdoptedPartition, 2)}
+	read, out := []*partitionScan{{}, {}}, &Content{Partitions: make([]fsm.AdoptedPartition, 2)}
 	read[1].senders.note(raw)
 	err = New(1, nil, untold{}).noteProducers(t.Context(), "t", 1, out, read)
 	if want := []fsm.AdoptedBatch{{Producer: 7, Epoch: 1, Sequence: 40, Count: 1}}; err != nil || !slices.Equal(out.Senders[1], want) {

@@ -9,7 +9,7 @@ import (
 
 // noteProducers adds what the broker remembers beside the logs. It may know a producer whose batches
 // are deleted. A broker without transactions need not answer that.
-func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionSurvey) error {
+func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionScan) error {
 	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
 	if err != nil && out.Transactions {
 		return err
@@ -43,7 +43,7 @@ func (s *Surveyor) noteProducers(ctx context.Context, name string, topic uint64,
 }
 
 // AbortOpen aborts the open transactions of a foreign topic.
-func (s *Surveyor) AbortOpen(ctx context.Context, name string) error {
+func (s *Scanner) AbortOpen(ctx context.Context, name string) error {
 	info, err := s.b.Topic(ctx, name)
 	switch {
 	case err != nil:

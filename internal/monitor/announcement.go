@@ -56,9 +56,9 @@ type GroupReport struct {
 	Quarantined []string `json:"quarantined,omitempty"` // "topic/partition: reason"
 	// QuarantinedCount is not bounded by maxTroubled. A node knows only its own.
 	QuarantinedCount int `json:"-"`
-	// Unsound counts the partitions without a sound copy on the node's broker: quarantined,
+	// Incomplete counts the partitions without a complete copy on the node's broker: quarantined,
 	// being rebuilt, or not completely copied.
-	Unsound int `json:"unsound,omitempty"`
+	Incomplete int `json:"unsound,omitempty"`
 	// Settled counts those of them whose loss is accepted, or that lack nothing that was acknowledged.
 	Settled int `json:"settled_partitions,omitempty"`
 	// ReconciledIndex: when this leader had read the catalog up to this index, the group's
@@ -89,14 +89,14 @@ type LagReport struct {
 // times a second.
 const maxTroubled = 32
 
-// unsound says that a partition in this state has no sound copy on its broker, and will not
+// incomplete says that a partition in this state has no complete copy on its broker, and will not
 // have one soon. A partition that is attaching will, unless it is stuck.
-func unsound(s apply.State) bool {
+func incomplete(s apply.State) bool {
 	return s == apply.StateQuarantined || s == apply.StateRebuilding || s == apply.StateCopying
 }
 
 // How long a partition may stay in these states while its broker is up. After that it counts as
-// unsound, and leadership goes to another node.
+// incomplete, and leadership goes to another node.
 const (
 	maxOpening   = 10 * time.Second // the broker refuses the topic, such as for a colliding name
 	maxAttaching = 30 * time.Second // the broker answers probes, but other requests hang or fail
@@ -185,7 +185,7 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b apply.PartitionStatus) int {
 		bad := func(s string) int {
-			if unsound(apply.State(s)) {
+			if incomplete(apply.State(s)) {
 				return 0
 			}
 			return 1
@@ -194,8 +194,8 @@ func (rep *GroupReport) addTroubled(all []apply.PartitionStatus, b BrokerReport)
 	})
 	for i := range all {
 		p := &all[i]
-		if unsound(apply.State(p.State)) || stuck(p, b) {
-			rep.Unsound++
+		if incomplete(apply.State(p.State)) || stuck(p, b) {
+			rep.Incomplete++
 		}
 		if rep.Stuck == "" && p.Reason != "" && stuck(p, b) {
 			rep.Stuck = fmt.Sprintf("%s/%d: %s", p.Topic, p.Partition, p.Reason)

@@ -9,7 +9,7 @@ import (
 
 // A broker that is up but does not accept a topic, or hangs while a lane attaches, has no sound
 // copy. That only counts some time after the broker came up and the lane began.
-func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
+func TestBrokerWithoutTopicIsIncomplete(t *testing.T) {
 	long, short := time.Now().Add(-time.Hour), time.Now()
 	for _, tt := range []struct {
 		up            bool
@@ -19,19 +19,19 @@ func TestBrokerWithoutTopicIsUnsound(t *testing.T) {
 		for _, state := range []apply.State{apply.StateOpening, apply.StateAttaching} {
 			var rep GroupReport
 			rep.addTroubled([]apply.PartitionStatus{{Topic: "orders_eu", State: string(state), Reason: "why", Since: tt.opened}}, BrokerReport{Up: tt.up, Since: tt.since})
-			if rep.Unsound != tt.want || (rep.Stuck == "orders_eu/0: why") != (tt.want > 0) {
-				t.Errorf("%s, %+v: %d unsound, stuck is %q", state, tt, rep.Unsound, rep.Stuck)
+			if rep.Incomplete != tt.want || (rep.Stuck == "orders_eu/0: why") != (tt.want > 0) {
+				t.Errorf("%s, %+v: %d incomplete, stuck is %q", state, tt, rep.Incomplete, rep.Stuck)
 			}
 		}
 	}
 }
 
-// Only a partition that lacks a sound copy for long counts as unsound.
-func TestUnsoundStates(t *testing.T) {
+// Only a partition that lacks a complete copy for long counts as incomplete.
+func TestIncompleteStates(t *testing.T) {
 	for state, want := range map[apply.State]int{apply.StateQuarantined: 1, apply.StateRebuilding: 1, apply.StateCopying: 1, apply.StateAttaching: 0} {
 		var rep GroupReport
 		rep.addTroubled([]apply.PartitionStatus{{Topic: "t", State: string(state), Reason: "other bytes", Since: time.Now()}}, BrokerReport{Up: true})
-		if rep.Unsound != want || len(rep.Troubled) != 1 {
+		if rep.Incomplete != want || len(rep.Troubled) != 1 {
 			t.Errorf("%s: %+v", state, rep)
 		}
 	}

@@ -8,17 +8,17 @@ import (
 )
 
 // Leadership stays with a broker that is slow to create a topic, but not for ever.
-func TestSlowCreationIsNotUnsound(t *testing.T) {
+func TestSlowCreationIsNotIncomplete(t *testing.T) {
 	for _, c := range []struct {
-		waited  time.Duration
-		reason  string
-		unsound int
+		waited     time.Duration
+		reason     string
+		incomplete int
 	}{{40 * time.Second, "", 0}, {40 * time.Second, "refused", 1}, {time.Hour, "", 1}} {
 		var rep GroupReport
 		since := time.Now().Add(-c.waited)
 		rep.addTroubled([]apply.PartitionStatus{{State: string(apply.StateOpening), Reason: c.reason, Since: since}}, BrokerReport{Up: true, Since: since})
-		if rep.Unsound != c.unsound {
-			t.Errorf("%+v: %d unsound", c, rep.Unsound)
+		if rep.Incomplete != c.incomplete {
+			t.Errorf("%+v: %d incomplete", c, rep.Incomplete)
 		}
 	}
 }

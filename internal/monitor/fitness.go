@@ -17,8 +17,8 @@ func (a *Announcement) Fitness() *fitness.Node {
 	n := &fitness.Node{Stopping: a.Stopping, Problem: a.Problem, Witness: a.IsWitness(), BrokerUp: a.Broker.Up, ClockOff: a.Clock.Off()}
 	for i := range a.Groups {
 		rep := &a.Groups[i]
-		if n.Unsound == 0 {
-			n.Unsound, n.UnsoundGroup = rep.Unsound, uint32(i)
+		if n.Incomplete == 0 {
+			n.Incomplete, n.IncompleteGroup = rep.Incomplete, uint32(i)
 		}
 		n.RecentlyLate = n.RecentlyLate || rep.Pace.RecentlyLate
 	}
@@ -33,7 +33,7 @@ func (a *Announcement) Replica(group uint32) fitness.Replica {
 	rep := &a.Groups[group]
 	r := fitness.Replica{Group: group, Role: rep.Role, Applied: rep.AppliedIndex, Broker: rep.BrokerIndex, Durable: rep.DurableIndex,
 		Lag: seconds(rep.LagSeconds), RecentLag: rep.RecentLag(), Slow: rep.Pace.Slow, BackingOff: rep.Pace.BackingOff,
-		Troubled: len(rep.Troubled), Unsound: rep.Unsound}
+		Troubled: len(rep.Troubled), Incomplete: rep.Incomplete}
 	if f := rep.Log.Floor; f != nil {
 		r.Checkpoint = f.Checkpoint
 	}

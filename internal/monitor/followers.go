@@ -85,7 +85,7 @@ func (c *Monitor) Follows(p proxy.TopicPartition) bool {
 }
 
 // OthersDurable says whether a majority of the other nodes' brokers hold every entry of a group
-// up to index on disk, by their unexpired announcements. Nodes with an unsound copy in the
+// up to index on disk, by their unexpired announcements. Nodes with an incomplete copy in the
 // group do not count, and the witness is not asked. Any goroutine.
 func (c *Monitor) OthersDurable(group uint32, index uint64) bool {
 	g := c.node.Group(group)
@@ -100,7 +100,7 @@ func (c *Monitor) othersDurable(voters []int32, group uint32, index uint64) bool
 		if !HasBroker(a) || int(group) >= len(a.Groups) {
 			continue
 		}
-		if rep := &a.Groups[group]; rep.Unsound == 0 && rep.DurableIndex >= index {
+		if rep := &a.Groups[group]; rep.Incomplete == 0 && rep.DurableIndex >= index {
 			durable++
 		}
 	}

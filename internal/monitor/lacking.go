@@ -31,14 +31,14 @@ func (f *topicInputs) noteLacks(last map[int32]*Announcement) {
 			rep := &last[id].Groups[g]
 			for _, p := range rep.Troubled {
 				state := apply.State(p.State)
-				if unsound(state) {
+				if incomplete(state) {
 					listed++
 				}
-				if unsound(state) && (copiesCount || state != apply.StateCopying) {
+				if incomplete(state) && (copiesCount || state != apply.StateCopying) {
 					found = append(found, lack{id, uint32(g), fsm.TP{Topic: p.TopicID, Partition: p.Partition}})
 				}
 			}
-			if listed == maxTroubled && rep.Unsound > listed && len(found) > 0 {
+			if listed == maxTroubled && rep.Incomplete > listed && len(found) > 0 {
 				found = []lack{{node: id, group: uint32(g)}}
 			}
 			f.lacks = append(f.lacks, found...)

@@ -53,7 +53,7 @@ func (c *Monitor) lastReplicas(g *raftnode.Group, troubled []apply.PartitionStat
 	return all
 }
 
-// countSettled counts the unsound partitions that need nothing from another node or from the Raft log.
+// countSettled counts the incomplete partitions that need nothing from another node or from the Raft log.
 func (c *Monitor) countSettled(g *raftnode.Group, troubled []apply.PartitionStatus) (n int) {
 	for _, r := range c.lastReplicas(g, troubled) {
 		if r.Accepted || r.Unacknowledged {
@@ -63,14 +63,14 @@ func (c *Monitor) countSettled(g *raftnode.Group, troubled []apply.PartitionStat
 	return n
 }
 
-// OnlySettled says whether a node has unsound partitions, and all of them are settled. a may be nil.
+// OnlySettled says whether a node has incomplete partitions, and all of them are settled. a may be nil.
 func (a *Announcement) OnlySettled() bool {
 	if !HasBroker(a) {
 		return false
 	}
 	settled := 0
 	for i := range a.Groups {
-		if a.Groups[i].Unsound > a.Groups[i].Settled {
+		if a.Groups[i].Incomplete > a.Groups[i].Settled {
 			return false
 		}
 		settled += a.Groups[i].Settled
@@ -83,8 +83,8 @@ func (a *Announcement) Lacks(group uint32, tp fsm.TP) bool {
 	rep := &a.Groups[group]
 	for _, p := range rep.Troubled {
 		if p.TopicID == tp.Topic && p.Partition == tp.Partition {
-			return unsound(apply.State(p.State))
+			return incomplete(apply.State(p.State))
 		}
 	}
-	return a.IsWitness() || rep.Role == RoleAway || rep.Unsound > maxTroubled
+	return a.IsWitness() || rep.Role == RoleAway || rep.Incomplete > maxTroubled
 }

@@ -21,7 +21,7 @@ func (w brokerCheck) Objection(ctx context.Context, silentPeers bool) (string, e
 	if !w.health.State().Up {
 		return "", errAsksBroker
 	}
-	topic, empty, err := foreigntopics.New(w.cfg.Node.ID, nil, surveyedBroker{w.localBroker}).Claimed(ctx)
+	topic, empty, err := foreigntopics.New(w.cfg.Node.ID, nil, scannedBroker{w.localBroker}).Claimed(ctx)
 	var sign string
 	switch {
 	case err != nil:

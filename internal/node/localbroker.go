@@ -37,7 +37,7 @@ const (
 type localBroker struct {
 	*broker.Admin
 	*broker.Reader
-	surveys  *broker.Readers
+	scans    *broker.Readers
 	appender *broker.Appender
 	health   *broker.Health
 	examiner *broker.Examiner // owned by the health's goroutine
@@ -57,7 +57,7 @@ type localBroker struct {
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
-	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), surveys: broker.NewReaders(cfg, surveyReaders),
+	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		appender: broker.NewAppender(cfg), examiner: broker.NewExaminer(cfg, broker.ScratchOfNode), log: cfg.Logger}
 	b.transactions.examiner = broker.NewTransactionExaminer(cfg, broker.ScratchOfNode)
 	b.health = broker.NewHealth(cfg, b.examine)
@@ -82,7 +82,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.surveys.Close())
+	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close())
 }
 
 // watch reads the broker's features and changes its settings whenever it comes up. Kafka

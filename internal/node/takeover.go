@@ -9,19 +9,19 @@ import (
 	"lockstep/internal/node/parts"
 )
 
-// surveyReaders is how many logs are read at the same time for an adoption.
-const surveyReaders = 4
+// scanReaders is how many logs are read at the same time for an adoption.
+const scanReaders = 4
 
-// surveyedBroker reads whole logs over connections of their own, so that lanes need not wait for that.
-type surveyedBroker struct{ *localBroker }
+// scannedBroker reads whole logs over connections of their own, so that lanes need not wait for that.
+type scannedBroker struct{ *localBroker }
 
-func (b surveyedBroker) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
-	return b.surveys.Batches(ctx, topic, partition, from, to, fn)
+func (b scannedBroker) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func([]byte) error) error {
+	return b.scans.Batches(ctx, topic, partition, from, to, fn)
 }
 
 // connectParts connects the parts of a node that has a broker.
 func (n *Node) connectParts(groups uint32) {
-	cfg, own := n.partsConfig(groups), foreigntopics.New(n.cfg.Node.ID, n.applier, surveyedBroker{n.broker})
+	cfg, own := n.partsConfig(groups), foreigntopics.New(n.cfg.Node.ID, n.applier, scannedBroker{n.broker})
 	cfg.Adopter.TakeOver, cfg.Adopter.HandBackSettings = n.takeOver(own), n.applier.HandBackSettings
 	cfg.Adopter.WithFillers = n.applier.WithFillers
 	n.parts = parts.Connect(cfg, n.raft, n.applier, own)
@@ -29,10 +29,10 @@ func (n *Node) connectParts(groups uint32) {
 }
 
 // takeOver returns the settings of topics.adopt: all, nil with another value.
-func (n *Node) takeOver(own *foreigntopics.Surveyor) *adopt.TakeOver {
+func (n *Node) takeOver(own *foreigntopics.Scanner) *adopt.TakeOver {
 	if n.cfg.Topics.Adopt != configs.AdoptAll {
 		return nil
 	}
-	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Surveyor: own, Coordinators: n.broker},
+	return &adopt.TakeOver{Founder: n.cfg.FoundsAlone(), Broker: foreigntopics.Handover{Scanner: own, Coordinators: n.broker},
 		Access: func(ctx context.Context) error { return n.access.Adopt(ctx, n.parts.Requests) }, MaxIDs: n.cfg.Transactions.MaxIDs}
 }

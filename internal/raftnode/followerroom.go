@@ -26,8 +26,8 @@ type followers struct {
 	mu        sync.Mutex         // guards what follows
 	rooms     map[int32]*LogRoom // of every other voter; nil: not known
 	stored    map[int32]uint64   // the last entry that each has acknowledged
-	heldFor   []int32
-	heldSince time.Time
+	full      []int32
+	fullSince time.Time
 }
 
 // LogRoom returns the room in this node's log. Any goroutine.
@@ -69,7 +69,7 @@ func (g *Group) noteStored(node int32, index uint64) {
 		fs.stored = make(map[int32]uint64)
 	}
 	fs.stored[node] = index
-	if len(fs.heldFor) > 0 {
+	if len(fs.full) > 0 {
 		g.proposer.Wake()
 	}
 }
@@ -93,10 +93,10 @@ func (g *Group) needsFullFollower() bool {
 	if 2*copies > len(fs.rooms)+1 {
 		full = nil
 	}
-	if len(full) > 0 && len(fs.heldFor) == 0 {
-		fs.heldSince = time.Now()
+	if len(full) > 0 && len(fs.full) == 0 {
+		fs.fullSince = time.Now()
 	}
-	fs.heldFor = full
+	fs.full = full
 	return len(full) > 0
 }
 
@@ -105,8 +105,8 @@ func (g *Group) HeldFor() []int32 {
 	fs := &g.limiter.followers
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if time.Since(fs.heldSince) < lastingHold {
+	if time.Since(fs.fullSince) < lastingHold {
 		return nil
 	}
-	return slices.Sorted(slices.Values(fs.heldFor))
+	return slices.Sorted(slices.Values(fs.full))
 }

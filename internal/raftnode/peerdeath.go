@@ -92,12 +92,12 @@ func (n *Node) portClosed(ctx context.Context, peer int32) bool {
 	for range refuseTries {
 		try, cancel := context.WithTimeout(ctx, watchRetry)
 		_, err := n.transport.Call(try, peer, transport.MethodWatch, nil)
-		heldOpen := try.Err() != nil
+		keptOpen := try.Err() != nil
 		cancel()
 		switch {
 		case errors.Is(err, transport.ErrNotSent) && errors.Is(err, syscall.ECONNREFUSED):
 			return true
-		case heldOpen:
+		case keptOpen:
 			return false
 		}
 		watch.Pause(ctx, refusePause)

@@ -141,7 +141,7 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 		return r, errors.New("there is neither a log nor a snapshot")
 	}
 	if !in {
-		return r, errNotHeld
+		return r, errNoReplica
 	}
 	if number == 0 {
 		return r, nil
@@ -149,8 +149,8 @@ func (g *Group) recoverFrom(s *stores, number int16) (RecoveredGroup, error) {
 	return r, g.appendRecovery(s, &r, number)
 }
 
-// errNotHeld is returned if this node does not hold one of the groups.
-var errNotHeld = errors.New("this node no longer holds the Raft group, and its replica is stale; recover on a node that holds every Raft group, or bring back nodes that hold this one")
+// errNoReplica is returned if this node does not hold one of the groups.
+var errNoReplica = errors.New("this node no longer holds the Raft group, and its replica is stale; recover on a node that holds every Raft group, or bring back nodes that hold this one")
 
 // isIn reports whether this node is in a configuration.
 func (g *Group) isIn(conf raft.Configuration) bool {

@@ -104,7 +104,7 @@ type simCounts struct {
 	Recognised int // repeats of batches that were appended by an attempt without an answer
 
 	Committed, Aborted            int // transactions
-	LateBatches, Floors           int
+	LateBatches, EndsBelow        int
 	Truncations, MarkersTruncated int
 	ResumedOpen                   int // replays from a checkpoint with an open transaction
 

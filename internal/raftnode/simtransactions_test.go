@@ -36,7 +36,7 @@ type simCatalog struct {
 
 	// One of these is repeated until it is answered, and nothing else is sent meanwhile.
 	truncation *fsm.Truncate
-	floor      uint64
+	endedBelow uint64
 
 	lateBatches  []simSent     // of transactions that have ended
 	lateCommands []fsm.Command // that were answered
@@ -117,7 +117,7 @@ func (c *simCatalog) run(ctx context.Context) {
 // finish returns an error until every transaction has ended.
 func (c *simCatalog) finish(context.Context) error {
 	c.step(true)
-	if c.truncation != nil || c.floor != 0 || slices.ContainsFunc(c.producers[:], func(p simWriter) bool { return p.open }) {
+	if c.truncation != nil || c.endedBelow != 0 || slices.ContainsFunc(c.producers[:], func(p simWriter) bool { return p.open }) {
 		return errors.New("some are open")
 	}
 	return nil
@@ -132,8 +132,8 @@ func (c *simCatalog) step(closing bool) {
 		if _, err := simSubmit(n, cmd); err == nil {
 			c.truncation, c.lateCommands = nil, append(c.lateCommands, cmd)
 		}
-	case c.floor != 0:
-		c.raiseFloor(n)
+	case c.endedBelow != 0:
+		c.endBelow(n)
 	case !closing && c.rnd.IntN(25) == 0 && !slices.ContainsFunc(c.producers[:], func(p simWriter) bool { return p.outcome != partlog.Undecided }):
 		c.forget()
 	default:
@@ -141,7 +141,7 @@ func (c *simCatalog) step(closing bool) {
 	}
 }
 
-// forget is a recovery of the catalog: only the floor ends what was open.
+// forget is a recovery of the catalog: only EndTransactionsBelow ends what was open.
 func (c *simCatalog) forget() {
 	for i := range c.producers {
 		if p := &c.producers[i]; p.open {
@@ -150,11 +150,11 @@ func (c *simCatalog) forget() {
 			p.Writer = partlog.Writer{}
 		}
 	}
-	c.floor = c.number + 1
+	c.endedBelow = c.number + 1
 }
 
-func (c *simCatalog) raiseFloor(n *Node) {
-	cmd := fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: c.floor})
+func (c *simCatalog) endBelow(n *Node) {
+	cmd := fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: c.endedBelow})
 	r, err := simSubmit(n, cmd)
 	if err != nil {
 		return
@@ -172,8 +172,8 @@ func (c *simCatalog) raiseFloor(n *Node) {
 	if len(items) > 0 {
 		c.stored = items[len(items)-1].End()
 	}
-	c.floor, c.lateCommands = 0, append(c.lateCommands, cmd)
-	c.w.count(func(n *simCounts) { n.Floors++ })
+	c.endedBelow, c.lateCommands = 0, append(c.lateCommands, cmd)
+	c.w.count(func(n *simCounts) { n.EndsBelow++ })
 }
 
 // exchange sends what each producer has to send, plain batches, and a late batch and command.
@@ -261,13 +261,13 @@ func (c *simCatalog) inTransaction(p *simWriter) simSent {
 }
 
 func (c *simCatalog) end(p *simWriter) fsm.Command {
-	floor := p.Number
+	endedBelow := p.Number
 	for _, other := range c.producers {
 		if other.open {
-			floor = min(floor, other.Number)
+			endedBelow = min(endedBelow, other.Number)
 		}
 	}
-	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, EndedBelow: floor})
+	return fsm.Control(fsm.KindEndTransaction, fsm.EndTransaction{Transaction: p.Transaction, Outcome: p.outcome, Partitions: []fsm.TP{simTransactionsTP}, EndedBelow: endedBelow})
 }
 
 // refuse lets the brokers refuse a batch that they do not have yet, if there is one.
@@ -368,7 +368,7 @@ func TestTransactionsOutliveTheirNodes(t *testing.T) {
 		plan.Events = append(plan.Events, simEvent{At: time.Duration(1+2*i) * time.Second, Kind: []string{simKill, simPower}[i%2], Node: int32(1 + i%3), For: time.Second})
 	}
 	faults, c := simulate(t, plan)
-	if len(faults) > 0 || min(c.Committed, c.Aborted, c.LateBatches, c.Floors, c.Truncations, c.MarkersTruncated, c.ResumedOpen) == 0 {
+	if len(faults) > 0 || min(c.Committed, c.Aborted, c.LateBatches, c.EndsBelow, c.Truncations, c.MarkersTruncated, c.ResumedOpen) == 0 {
 		t.Errorf("%+v\n%s", c, strings.Join(faults, "\n"))
 	}
 }

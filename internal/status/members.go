@@ -21,11 +21,11 @@ type Member struct {
 	Leads  []uint32 `json:"leads,omitempty"`
 	Votes  []uint32 `json:"votes,omitempty"`
 	Learns []uint32 `json:"learns,omitempty"`
-	// Lag is how many entries its broker is behind, in all groups together. Unsound counts the
-	// partitions of which it has no sound copy.
-	Lag     uint64 `json:"lag"`
-	Unsound int    `json:"unsound"`
-	Problem string `json:"problem,omitempty"`
+	// Lag is how many entries its broker is behind, in all groups together. Incomplete counts the
+	// partitions of which it has no complete copy.
+	Lag        uint64 `json:"lag"`
+	Incomplete int    `json:"unsound"`
+	Problem    string `json:"problem,omitempty"`
 }
 
 // Members reports on every node in the catalog or the configuration. Any goroutine.
@@ -93,6 +93,6 @@ func addGroup(out []Member, group uint32, announced map[int32]*monitor.Announcem
 		if rep.BrokerIndex < lead.AppliedIndex {
 			m.Lag += lead.AppliedIndex - rep.BrokerIndex
 		}
-		m.Unsound += rep.Unsound
+		m.Incomplete += rep.Incomplete
 	}
 }

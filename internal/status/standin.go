@@ -12,28 +12,28 @@ import (
 // A rolling restart stops the next node when the last one is back. Back must mean that this node can
 // stand in for the next: otherwise the cluster is left with one voter, or with one complete broker.
 
-// Shortfalls are what keeps a node from standing in for another. Each is nil, or the first reason.
-type Shortfalls struct {
+// NotReadyReasons are what keeps a node from standing in for another. Each is nil, or the first reason.
+type NotReadyReasons struct {
 	Votes    error // it is no voter of a group that it should hold
 	Peers    error // a node that is up does not reach it
 	Replicas error // its broker lacks a partition, or it is not known yet that it does not
 	Lag      error // its log or its broker is behind
 }
 
-// Shortfalls judges this node alone: that another one is down is no shortfall. Any goroutine.
-func (c *Reporter) Shortfalls() (s Shortfalls) {
+// NotReadyReasons judges this node alone: that another one is down is no reason. Any goroutine.
+func (c *Reporter) NotReadyReasons() (s NotReadyReasons) {
 	announced := c.monitor.Announcements()
 	own := announced[c.self]
 	if own == nil {
 		err := fmt.Errorf("node %d has not announced itself yet", c.self)
-		return Shortfalls{err, err, err, err}
+		return NotReadyReasons{err, err, err, err}
 	}
 	note := func(first *error, err error) {
 		if *first == nil {
 			*first = err
 		}
 	}
-	s.Votes, s.Peers = c.membershipShortfall(own), c.peersShortfall(announced)
+	s.Votes, s.Peers = c.membershipReason(own), c.peersReason(announced)
 	if own.Recovery != nil && own.Recovery.Copy != nil {
 		s.Replicas = fmt.Errorf("%d partitions are being copied", own.Recovery.Copy.Partitions)
 	}
@@ -60,7 +60,7 @@ func (c *Reporter) Shortfalls() (s Shortfalls) {
 	return s
 }
 
-func (c *Reporter) membershipShortfall(own *monitor.Announcement) error {
+func (c *Reporter) membershipReason(own *monitor.Announcement) error {
 	_, nodes := c.node.CatalogNodes()
 	switch n := nodes[c.self]; {
 	case own.Stopping:
@@ -77,9 +77,9 @@ func (c *Reporter) membershipShortfall(own *monitor.Announcement) error {
 	return nil
 }
 
-// peersShortfall names a node that the others hear and this one does not. After a restart at a new
+// peersReason names a node that the others hear and this one does not. After a restart at a new
 // address, a peer may dial the old one for as long as DNS remembers it.
-func (c *Reporter) peersShortfall(announced map[int32]*monitor.Announcement) error {
+func (c *Reporter) peersReason(announced map[int32]*monitor.Announcement) error {
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		for _, heard := range announced[id].Hears {
 			if announced[heard] == nil {

@@ -82,10 +82,10 @@ func (s *Cluster) addOneCopy(last map[int32]*monitor.Announcement) {
 // incompleteBroker returns why a node's broker lacks records that no Raft log keeps for it, empty if
 // it does not. Its last announcement may be nil.
 func incompleteBroker(n *Node, last *monitor.Announcement) string {
-	unsound := 0
+	incomplete := 0
 	if last != nil {
 		for i := range last.Groups {
-			unsound += last.Groups[i].Unsound
+			incomplete += last.Groups[i].Incomplete
 		}
 	}
 	switch {
@@ -95,8 +95,8 @@ func incompleteBroker(n *Node, last *monitor.Announcement) string {
 		return fmt.Sprintf("node %d is %s", n.ID, n.Membership)
 	case !n.Alive && n.Problem != "" && n.Incarnation != "": // as after the loss of its disk
 		return fmt.Sprintf("node %d is kept out of the cluster", n.ID)
-	case unsound > 0:
-		return fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, unsound)
+	case incomplete > 0:
+		return fmt.Sprintf("the broker of node %d has no complete replica of %d partitions", n.ID, incomplete)
 	}
 	return ""
 }

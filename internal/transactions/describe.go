@@ -144,9 +144,9 @@ func (c *Transactions) AbortAll(ctx context.Context) error {
 	}
 	for len(numbers) > 0 {
 		_, applied := c.node.Catalog().Log().Applied().Changed()
-		var floor uint64
-		c.read(func(g *fsm.Group, _ *txnids.Transactions) { floor = g.EndedBelow() })
-		if floor > numbers[len(numbers)-1] {
+		var endedBelow uint64
+		c.read(func(g *fsm.Group, _ *txnids.Transactions) { endedBelow = g.EndedBelow() })
+		if endedBelow > numbers[len(numbers)-1] {
 			break
 		}
 		select {

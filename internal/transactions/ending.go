@@ -78,7 +78,7 @@ func (c *Transactions) endIn(ctx context.Context, group uint32, e *ending) endAn
 	question := func() endQuestion {
 		q := endQuestion{group, fsm.EndTransaction{Transaction: e.decided.Transaction, Outcome: e.decided.Outcome}}
 		c.read(func(g *fsm.Group, ts *txnids.Transactions) {
-			if ts.Settled == g.Recovery { // until then only settleRecovery aborts by the floor: it names what it aborts
+			if ts.Settled == g.Recovery { // until then only settleRecovery aborts what is older: it names what it aborts
 				q.End.EndedBelow = min(g.EndedBelow(), q.End.Number)
 			}
 			for _, tp := range e.decided.Partitions {

@@ -15,36 +15,36 @@ import (
 
 // A recovery keeps a part of each group's log. So a partition may have an open transaction that the
 // catalog has lost, or takes for ended. Brokers would never time it out. When all transactions of the
-// catalog have ended, every group gets the floor and aborts what is open below it. Until then none begins.
+// catalog have ended, every group aborts what is open below the catalog's oldest transaction. Until then none begins.
 
-// floorQuestion asks a group's leader to raise the floor. It is a peer message.
-type floorQuestion struct {
-	Group uint32 `json:"group"`
-	Floor uint64 `json:"floor"`
+// endBelowQuestion asks a group's leader to end the transactions below a number. It is a peer message.
+type endBelowQuestion struct {
+	Group      uint32 `json:"group"`
+	EndedBelow uint64 `json:"floor"`
 }
 
-// leftOpen is a transaction that the floor aborted in a partition.
+// leftOpen is a transaction that a recovery aborted in a partition.
 type leftOpen struct {
 	TP     fsm.TP `json:"tp"`
 	Number uint64 `json:"number"`
 }
 
-// settleRecovery gives every group the floor, if a recovery has made that necessary.
+// settleRecovery has every group end its older transactions, if a recovery has made that necessary.
 func (c *Transactions) settleRecovery(ctx context.Context) {
 	var settle txnids.SettleTransactions
-	var floor uint64
+	var endedBelow uint64
 	c.read(func(g *fsm.Group, ts *txnids.Transactions) {
 		if _, unended := ts.Count(); ts.Settled < g.Recovery && unended == 0 {
-			settle.Recovery, floor = g.Recovery, g.EndedBelow()
+			settle.Recovery, endedBelow = g.Recovery, g.EndedBelow()
 		}
 	})
-	if floor == 0 {
+	if endedBelow == 0 {
 		return
 	}
 	var aborted []leftOpen
 	for _, g := range c.node.Groups() {
-		more, err := leaderCall[floorQuestion, []leftOpen]{group: g, method: transport.MethodTransactionFloor, here: c.raiseFloorHere,
-			question: func() floorQuestion { return floorQuestion{g.ID, floor} }}.ask(ctx, c)
+		more, err := leaderCall[endBelowQuestion, []leftOpen]{group: g, method: transport.MethodEndTransactionsBelow, here: c.endBelowHere,
+			question: func() endBelowQuestion { return endBelowQuestion{g.ID, endedBelow} }}.ask(ctx, c)
 		if err != nil {
 			return
 		}
@@ -85,8 +85,8 @@ func (c *Transactions) differences(aborted []leftOpen) (found []string) {
 	return found
 }
 
-// raiseFloorHere answers transport.MethodTransactionFloor.
-func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (aborted []leftOpen, err error) {
+// endBelowHere answers transport.MethodEndTransactionsBelow.
+func (c *Transactions) endBelowHere(ctx context.Context, q endBelowQuestion) (aborted []leftOpen, err error) {
 	// A leader has applied all earlier entries. If this node is none, it must not become one in between.
 	g, _, err := c.ledHere(q.Group)
 	if err != nil {
@@ -95,13 +95,13 @@ func (c *Transactions) raiseFloorHere(ctx context.Context, q floorQuestion) (abo
 	g.Read(func(s *fsm.Group) {
 		for _, tp := range slices.SortedFunc(maps.Keys(s.Partitions), fsm.TP.Compare) {
 			for _, t := range s.Partitions[tp].OpenTransactions() {
-				if t.Number < q.Floor {
+				if t.Number < q.EndedBelow {
 					aborted = append(aborted, leftOpen{tp, t.Number})
 				}
 			}
 		}
 	})
-	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.Floor}))); err != nil {
+	if err := failure(g.ProposeAndWait(ctx, fsm.Control(fsm.KindEndTransactionsBelow, fsm.EndTransactionsBelow{Number: q.EndedBelow}))); err != nil {
 		return nil, c.inGroup(q.Group, err)
 	}
 	return aborted, nil

@@ -104,7 +104,7 @@ func New(cfg Config, n *raftnode.Node, a Applier, v View, r Requests) *Transacti
 		tracked: make(map[string]*tracked)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	n.Handle(transport.MethodEndTransaction, peercall.Handler("a question about a transaction", c.endHere))
-	n.Handle(transport.MethodTransactionFloor, peercall.Handler("a question about a transaction", c.raiseFloorHere))
+	n.Handle(transport.MethodEndTransactionsBelow, peercall.Handler("a question about a transaction", c.endBelowHere))
 	n.Handle(transport.MethodVerifyTransaction, peercall.Handler("a question about a transaction", c.verifyHere))
 	return c
 }

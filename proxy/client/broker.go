@@ -14,25 +14,25 @@ import (
 
 type answer[T kmsg.Response] struct {
 	resp T
-	held *memory.Hold
+	mem  *memory.Hold
 	err  error
 }
 
 // Ask sends the broker a request for the client, and waits for the answer. req has its
 // version. The answer's bytes count as the client's until the client has its own answer.
 func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
-	r.Held.Release() // of an earlier answer, whose room this one may need
+	r.Memory.Release() // of an earlier answer, whose room this one may need
 	answered := make(chan answer[T], 1)
-	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, held *memory.Hold, err error) {
+	r.Forward(&upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeAnswer[T](req, raw, err)
-		if a.held = held; a.err != nil {
-			held.Release()
-			a.held = nil
+		if a.mem = mem; a.err != nil {
+			mem.Release()
+			a.mem = nil
 		}
 		answered <- a
 	}})
 	a := <-answered
-	r.Held = a.held
+	r.Memory = a.mem
 	return a.resp, a.err
 }
 
@@ -40,9 +40,9 @@ func Ask[T kmsg.Response](r *Request, req kmsg.Request) (T, error) {
 // end of ctx. It must not be called from the goroutine that reads the broker's answers.
 func Question[T kmsg.Response](ctx context.Context, r *Request, req kmsg.Request) (T, error) {
 	answered := make(chan answer[T], 1)
-	r.Broker.Send(ctx, &upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Question: true, Done: func(raw []byte, held *memory.Hold, err error) {
+	r.Broker.Send(ctx, &upstream.Call{Frame: r.frameOf(req), Timeout: r.BrokerTimeout, Question: true, Done: func(raw []byte, mem *memory.Hold, err error) {
 		a := decodeAnswer[T](req, raw, err)
-		held.Release()
+		mem.Release()
 		answered <- a
 	}})
 	select {

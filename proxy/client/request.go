@@ -62,10 +62,10 @@ type Request struct {
 	Java bool // the client is Kafka's own, as far as ApiVersions tells
 
 	// Finish gives the client its answer. Only the first call counts.
-	Finish func(resp kmsg.Response, held *memory.Hold)
+	Finish func(resp kmsg.Response, mem *memory.Hold)
 
-	// Held is the memory of the broker's answer, until the client has its own.
-	Held *memory.Hold
+	// Memory is the memory of the broker's answer, until the client has its own.
+	Memory *memory.Hold
 
 	brokerIs error // why the broker last did not answer
 }
@@ -92,13 +92,13 @@ func (r *Request) Serve(h Handler) error {
 	case resp != nil:
 		r.Reply(resp)
 	case err != nil:
-		r.Held.Release()
+		r.Memory.Release()
 	}
 	return err
 }
 
 // Reply answers a request whose handler has returned no answer.
-func (r *Request) Reply(resp kmsg.Response) { r.Finish(resp, r.Held) }
+func (r *Request) Reply(resp kmsg.Response) { r.Finish(resp, r.Memory) }
 
 // A Violation is the cause when a client breaks the protocol, or asks for what cannot
 // be answered in it. The reason is static: repeated warnings are counted by it.

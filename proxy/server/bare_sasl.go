@@ -41,11 +41,11 @@ func (r *request) bareHandshake(req *kmsg.SASLHandshakeRequest) error {
 // takeToken reads one token and answers it in its turn. It reports whether the exchange is
 // over.
 func (c *conn) takeToken() (over bool, err error) {
-	token, held, err := c.readToken()
+	token, mem, err := c.readToken()
 	if err != nil {
 		return false, err
 	}
-	s, err := c.newSlot(int16(kmsg.SASLAuthenticate), 0, len(token), held)
+	s, err := c.newSlot(int16(kmsg.SASLAuthenticate), 0, len(token), mem)
 	if err != nil {
 		return false, err
 	}
@@ -69,13 +69,13 @@ func (c *conn) readToken() ([]byte, *memory.Hold, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	held := memory.NewHold(nil, memory.Part{Budget: c.budget, Bytes: own})
+	mem := memory.NewHold(nil, memory.Part{Budget: c.budget, Bytes: own})
 	token := make([]byte, n)
 	if err := p.fill(token); err != nil {
-		held.Release()
+		mem.Release()
 		return nil, nil, err
 	}
-	return token, held, nil
+	return token, mem, nil
 }
 
 // passToken has the broker judge a token. A refused client gets no answer: the exchange has

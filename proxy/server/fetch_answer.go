@@ -42,7 +42,7 @@ func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bo
 
 // answerWhole passes the broker's answer on. If this node leads no longer, or is not sure of
 // it after a suspension, the answer says nothing of the log's end.
-func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
+func (f *fetching) answerWhole(raw []byte, mem *memory.Hold, err error) {
 	if err == nil && f.lostSince() {
 		err = upstream.ErrLeadershipLost
 	}
@@ -53,37 +53,37 @@ func (f *fetching) answerWhole(raw []byte, held *memory.Hold, err error) {
 		}
 	}
 	if err != nil {
-		held.Release()
+		mem.Release()
 		f.reply(f.failed(err))
 		return
 	}
 	if f.emptyPause > 0 && !a.records && a.first == 0 {
 		f.r.Go(f.r.API, func() {
 			watch.Pause(f.r.Context, f.emptyPause)
-			f.passOn(a, raw, held)
+			f.passOn(a, raw, mem)
 		})
 		return
 	}
-	f.passOn(a, raw, held)
+	f.passOn(a, raw, mem)
 }
 
-func (f *fetching) passOn(a patchedAnswer, raw []byte, held *memory.Hold) {
+func (f *fetching) passOn(a patchedAnswer, raw []byte, mem *memory.Hold) {
 	if a.decoded == nil {
 		if raw, err := f.session.AnswerFrame(f.r.Version, raw); err != nil {
-			f.r.slot.finish(0, nil, held, err)
+			f.r.slot.finish(0, nil, mem, err)
 		} else {
-			f.r.relay(a.first, raw, held)
+			f.r.relay(a.first, raw, mem)
 		}
 		return
 	}
 	if a.outOfRange || a.passedOver {
 		// Both ask the broker, whose answers this goroutine reads. They may come after a
 		// large one that needs the room.
-		held.Release()
+		mem.Release()
 		f.r.Go(f.r.API, func() { f.reply(f.withPassedOver(f.completed(a.decoded))) })
 		return
 	}
-	f.r.Held = held
+	f.r.Memory = mem
 	f.reply(f.completed(a.decoded))
 }
 

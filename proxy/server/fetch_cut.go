@@ -69,7 +69,7 @@ func (f *fetching) withPassedOver(resp *kmsg.FetchResponse) *kmsg.FetchResponse 
 	if len(empty) == 0 {
 		return resp
 	}
-	f.r.Held.Release() // the second answer may need its room
+	f.r.Memory.Release() // the second answer may need its room
 	ctx, cancel := context.WithTimeout(f.r.Context, endOffsetTimeout)
 	defer cancel()
 	again, err := client.Question[*kmsg.FetchResponse](ctx, &f.r.Request, question)

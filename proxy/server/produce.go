@@ -48,7 +48,7 @@ type producing struct {
 	// Of the batch that is being checked.
 	limits  kafkawire.Limits
 	reserve func(int64) error // hold
-	held    int64             // of checkMemory
+	mem     int64             // of checkMemory
 }
 
 func handleProduce(r *request) error {
@@ -192,7 +192,7 @@ func (p *producing) propose(topic *proxy.Topic, b checkedBatch, out *kmsg.Produc
 	java := p.r.c.habits.java
 	done := func(res proxy.AppendResult) {
 		defer p.r.slot.request.Release()
-		defer releaseChecked(b.held)
+		defer releaseChecked(b.mem)
 		p.r.Guard(p.r.API, func() {
 			setProduceError(out, produceCode(p.r.Version, res.Code), res.Message)
 			out.LogStartOffset = res.LogStartOffset

@@ -20,24 +20,24 @@ var checkMemory = memory.NewBudget(checkMemoryBytes)
 const checkMemoryBytes = 128 << 20
 
 // releaseChecked gives memory back. Most checks take none, and need no lock.
-func releaseChecked(held int64) {
-	if held > 0 {
-		checkMemory.Release(held)
+func releaseChecked(mem int64) {
+	if mem > 0 {
+		checkMemory.Release(mem)
 	}
 }
 
 // checkedBatch is a batch that passed.
 type checkedBatch struct {
 	kafkawire.Part
-	held       int64 // of checkMemory, until the batch is committed
+	mem        int64 // of checkMemory, until the batch is committed
 	appendTime int64 // that the leader gave the records, -1 if none
 }
 
 // check returns a batch as it is to be appended.
 func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (checkedBatch, *kafkawire.Rejection) {
 	defer func() { // also after a panic; a batch that passed has taken it
-		releaseChecked(p.held)
-		p.held = 0
+		releaseChecked(p.mem)
+		p.mem = 0
 	}()
 	lim := &p.limits
 	*lim = p.r.rulesOf(topic).limitsAt(p.r.Settings, partition, p.r.Cluster.NowMs())
@@ -49,8 +49,8 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 	if rejection != nil {
 		return checkedBatch{}, rejection
 	}
-	b := checkedBatch{Part: batch, held: p.held, appendTime: -1}
-	p.held = 0
+	b := checkedBatch{Part: batch, mem: p.mem, appendTime: -1}
+	p.mem = 0
 	if lim.AppendTimeMs != 0 {
 		b.appendTime = lim.AppendTimeMs
 	}
@@ -59,19 +59,19 @@ func (p *producing) check(topic *proxy.Topic, partition int32, records []byte) (
 
 // hold is kafkawire.Limits.Reserve.
 func (p *producing) hold(n int64) error {
-	if n <= p.held {
-		checkMemory.Release(p.held - n)
-		p.held = n
+	if n <= p.mem {
+		checkMemory.Release(p.mem - n)
+		p.mem = n
 		return nil
 	}
-	if p.held > 0 {
+	if p.mem > 0 {
 		return nil // it is all of checkMemory, and less than what was asked for
 	}
-	held, err := checkMemory.Acquire(p.r.Context, n)
+	mem, err := checkMemory.Acquire(p.r.Context, n)
 	if err != nil {
 		return fmt.Errorf("wait for memory: %w", err)
 	}
-	p.held = held
+	p.mem = mem
 	return nil
 }
 

@@ -39,12 +39,12 @@ func (c *conn) readLoop() error {
 		if err := c.awaitUnmuted(); err != nil {
 			return c.endOf(err)
 		}
-		frame, held, err := c.readFrame()
+		frame, mem, err := c.readFrame()
 		if err != nil {
 			return c.endOf(err)
 		}
 		key, version := kafkawire.PeekRequest(frame)
-		s, err := c.newSlot(key, version, len(frame), held)
+		s, err := c.newSlot(key, version, len(frame), mem)
 		if err != nil {
 			return err
 		}
@@ -56,14 +56,14 @@ func (c *conn) readLoop() error {
 }
 
 // newSlot gives a request of size bytes its place in the order of answers.
-func (c *conn) newSlot(key, version int16, size int, held *memory.Hold) (*slot, error) {
-	s := &slot{doneCh: make(chan struct{}), request: held, since: time.Now(), asked: size, key: key, version: version}
+func (c *conn) newSlot(key, version int16, size int, mem *memory.Hold) (*slot, error) {
+	s := &slot{doneCh: make(chan struct{}), request: mem, since: time.Now(), asked: size, key: key, version: version}
 	c.inFlight.Add(1)
 	select {
 	case c.slots <- s:
 		return s, nil
 	case <-c.Context.Done():
-		held.Release()
+		mem.Release()
 		return nil, context.Cause(c.Context)
 	}
 }

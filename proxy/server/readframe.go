@@ -60,13 +60,13 @@ func (c *conn) readFrame() ([]byte, *memory.Hold, error) {
 		return nil, nil, err
 	}
 	hold := c.srv.requests.Begin(int(size))
-	held := memory.NewHold(hold, memory.Part{Budget: c.budget, Bytes: own})
+	mem := memory.NewHold(hold, memory.Part{Budget: c.budget, Bytes: own})
 	frame, err := p.readBody(int(size), hold)
 	if err != nil {
-		held.Release()
+		mem.Release()
 		return nil, nil, err
 	}
-	return frame, held, nil
+	return frame, mem, nil
 }
 
 // awaitBody waits for the first bytes after a size: a client that only claims a size gets no

@@ -63,7 +63,7 @@ func (c *conn) newRequest(h kafkawire.RequestHeader, api string, frame, body []b
 }
 
 // finish gives the client an answer of the node's own.
-func (r *request) finish(resp kmsg.Response, held *memory.Hold) {
+func (r *request) finish(resp kmsg.Response, mem *memory.Hold) {
 	size := 0
 	switch m := resp.(type) {
 	case *kmsg.MetadataResponse:
@@ -72,13 +72,13 @@ func (r *request) finish(resp kmsg.Response, held *memory.Hold) {
 		size = produceSize(m)
 	}
 	frame := kafkawire.AppendResponse(make([]byte, 0, size), r.Key, r.Version, r.CorrelationID, resp)
-	r.slot.finish(firstError(resp), frame[4:], held, nil)
+	r.slot.finish(firstError(resp), frame[4:], mem, nil)
 }
 
 // relay gives the client the broker's answer as it is; code is its first error. Its buffer
 // is used again once it is written.
-func (r *request) relay(code int16, resp []byte, held *memory.Hold) {
+func (r *request) relay(code int16, resp []byte, mem *memory.Hold) {
 	_ = kafkawire.SetCorrelationID(resp, r.CorrelationID) // the answer was matched by its id, so it has one
-	held.Recycle(resp)
-	r.slot.finish(code, resp, held, nil)
+	mem.Recycle(resp)
+	r.slot.finish(code, resp, mem, nil)
 }

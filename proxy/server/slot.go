@@ -19,7 +19,7 @@ type slot struct {
 	rest     *upstream.Stream       // what follows resp, nil if nothing does
 	epochs   *kafkawire.BatchEpochs // patches rest
 	size     int                    // of the frame, with rest
-	held     *memory.Hold           // of the broker's answer
+	mem      *memory.Hold           // of the broker's answer
 	closeErr error                  // close the connection in place of an answer
 
 	request *memory.Hold // of the request; released by the writer
@@ -32,12 +32,12 @@ type slot struct {
 }
 
 // finish gives the slot its outcome; code is the answer's first error. Only the first call counts.
-func (s *slot) finish(code int16, resp []byte, held *memory.Hold, closeErr error) {
+func (s *slot) finish(code int16, resp []byte, mem *memory.Hold, closeErr error) {
 	if !s.finished.CompareAndSwap(false, true) {
-		held.Release()
+		mem.Release()
 		return
 	}
-	s.resp, s.held, s.closeErr, s.code = resp, held, closeErr, code
+	s.resp, s.mem, s.closeErr, s.code = resp, mem, closeErr, code
 	close(s.doneCh)
 }
 
@@ -63,6 +63,6 @@ func (s *slot) release() {
 	}
 	<-s.doneCh // finish may be between its two steps
 	s.rest.End(errStreamCut)
-	s.held.Release()
+	s.mem.Release()
 	s.request.Release()
 }

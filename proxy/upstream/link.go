@@ -112,7 +112,7 @@ func (l *link) readLoop() {
 
 func (l *link) readAnswers() error {
 	for {
-		resp, held, err := l.readAnswer()
+		resp, mem, err := l.readAnswer()
 		if err != nil {
 			return err
 		}
@@ -129,16 +129,16 @@ func (l *link) readAnswers() error {
 		l.mu.Unlock()
 		corr := CorrelationOf(resp)
 		if c == nil {
-			held.Release()
+			mem.Release()
 			return fmt.Errorf("%w: a response without a request", ErrGarbage)
 		}
 		if c.corr != corr {
-			held.Release()
+			mem.Release()
 			err := fmt.Errorf("%w: correlation id %d, want %d", ErrGarbage, corr, c.corr)
 			l.conn.Guard("upstream", func() { c.Done(nil, nil, err) })
 			return err
 		}
-		l.conn.Guard("upstream", func() { c.Done(resp, held, nil) })
+		l.conn.Guard("upstream", func() { c.Done(resp, mem, nil) })
 	}
 }
 
@@ -161,18 +161,18 @@ func (l *link) readAnswer() ([]byte, *memory.Hold, error) {
 	if passed || err != nil {
 		return nil, nil, err
 	}
-	var held *memory.Hold
+	var mem *memory.Hold
 	if c == nil || !c.Question || n > maxQuestionAnswer {
-		if held, err = l.room(int64(n)); err != nil {
+		if mem, err = l.room(int64(n)); err != nil {
 			return nil, nil, err
 		}
 	}
 	resp := memory.TakeBuffer(n)
 	if _, err := io.ReadFull(l.nc, resp[copy(resp, head):]); err != nil {
-		held.Release()
+		mem.Release()
 		return nil, nil, fmt.Errorf("%w: read: %w", ErrLost, err)
 	}
-	return resp, held, nil
+	return resp, mem, nil
 }
 
 // room waits for the memory for an answer of n bytes.

@@ -54,7 +54,7 @@ type Call struct {
 	// Done is called exactly once, with the answer without its length and the memory that it
 	// holds, or with an error. The goroutine that reads from the broker calls it, or Send if it
 	// could send nothing.
-	Done func(resp []byte, held *memory.Hold, err error)
+	Done func(resp []byte, mem *memory.Hold, err error)
 
 	// Question says that the node asks for itself. A short answer then needs no memory of a
 	// budget: an answer for the client may hold all of it, and wait for this one.

@@ -41,7 +41,7 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	}
 	switch {
 	case foreigntopics.IsHolder(want.Adopted, here):
-		return true, k.bindHeld(ctx, id, want, info, ends)
+		return true, k.bindExisting(ctx, id, want, info, ends)
 	case discard:
 		k.log.Warn("deleting the broker's own topic of that name: the operator discarded it in favor of another broker's", "topic", want.Name, "topic-id", id)
 		if err := k.broker.DeleteTopic(ctx, want.Name); err != nil {
@@ -54,8 +54,8 @@ func (k *Keeper) takeAdopted(ctx context.Context, id uint64, want *fsm.Open, inf
 	return false, nil
 }
 
-// bindHeld binds a topic that the broker held before the adoption, with all its records.
-func (k *Keeper) bindHeld(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
+// bindExisting binds a topic that the broker held before the adoption, with all its records.
+func (k *Keeper) bindExisting(ctx context.Context, id uint64, want *fsm.Open, info broker.TopicInfo, ends []int64) error {
 	if n := len(want.Adopted.Partitions); int(info.Partitions) < n {
 		return repair.CauseForeign.Errorf("the broker's topic %q has %d partitions, %d were adopted", want.Name, info.Partitions, n)
 	}

@@ -77,7 +77,7 @@ func (k *Keeper) FreeEmptied(ctx context.Context, id uint64, ends int64, within 
 }
 
 // emptyOnTheBroker reports whether the broker has the bound topic, without records.
-func (h *Held) emptyOnTheBroker(ctx context.Context) (bool, error) {
+func (h *Locked) emptyOnTheBroker(ctx context.Context) (bool, error) {
 	info, err := h.k.broker.Topic(ctx, h.Open.Name)
 	if err != nil || !h.bound || info.UUID != h.binding.UUID {
 		return false, err

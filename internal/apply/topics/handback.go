@@ -153,7 +153,7 @@ func (k *Keeper) configureAgain(id uint64) error {
 
 // showsPermissive sends Lockstep's settings until the broker shows them: it confirms a change
 // before it has it.
-func (k *Keeper) showsPermissive(h *Held) error {
+func (k *Keeper) showsPermissive(h *Locked) error {
 	if h.Open.Revision < h.binding.Revision {
 		return errors.New("the log is being read again, and newer settings follow")
 	}

@@ -51,8 +51,8 @@ func (k *Keeper) lock(ctx context.Context, name string, id uint64) (*nameOwner, 
 
 func (o *nameOwner) unlock() { <-o.busy }
 
-// Held is a topic on whose name no other goroutine works until Release.
-type Held struct {
+// Locked is a topic on whose name no other goroutine works until Release.
+type Locked struct {
 	Open *fsm.Open // the topic as the log opened it
 
 	k       *Keeper
@@ -62,7 +62,7 @@ type Held struct {
 }
 
 // Hold waits for the exclusive right to work on a topic.
-func (k *Keeper) Hold(ctx context.Context, id uint64) (*Held, error) {
+func (k *Keeper) Hold(ctx context.Context, id uint64) (*Locked, error) {
 	want := k.Opened(id)
 	if want == nil {
 		return nil, ErrDeleted
@@ -71,7 +71,7 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Held, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Held{k: k, owner: o}
+	h := &Locked{k: k, owner: o}
 	h.binding, h.bound = k.bound.Get(id)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -84,10 +84,10 @@ func (k *Keeper) Hold(ctx context.Context, id uint64) (*Held, error) {
 }
 
 // Release lets the next goroutine work on the name.
-func (h *Held) Release() { h.owner.unlock() }
+func (h *Locked) Release() { h.owner.unlock() }
 
 // MayDelete returns an error unless the broker's topic is the bound one or empty.
-func (h *Held) MayDelete(ctx context.Context) error {
+func (h *Locked) MayDelete(ctx context.Context) error {
 	k, want := h.k, h.Open
 	info, err := k.broker.Topic(ctx, want.Name)
 	switch {
@@ -115,7 +115,7 @@ func (h *Held) MayDelete(ctx context.Context) error {
 }
 
 // Recreate deletes the topic on the broker, creates it again and binds it.
-func (h *Held) Recreate(ctx context.Context) error {
+func (h *Locked) Recreate(ctx context.Context) error {
 	if err := h.k.revoke(ctx, h.Open.Topic); err != nil {
 		return err
 	}

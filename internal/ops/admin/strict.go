@@ -23,7 +23,7 @@ func (s *Server) strictChecks(q url.Values) (checks, error) {
 			return nil, nil
 		}
 	}
-	short := s.cluster.Shortfalls()
+	short := s.cluster.NotReadyReasons()
 	return checks{{"voter", short.Votes}, {"peers", short.Peers}, {"replicas", short.Replicas}, {"lag", short.Lag}}, nil
 }
 

@@ -148,14 +148,14 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 		m.NewClusterFile = file
 	}
 	b := inspected{own, broker.NewReaders(bc, readAtOnce)}
-	surveyor, began, bar := foreigntopics.New(cfg.Node.ID, b, b), time.Now(), progress.Start(bars, "doctor")
+	scanner, began, bar := foreigntopics.New(cfg.Node.ID, b, b), time.Now(), progress.Start(bars, "doctor")
 	var all errgroup.Group
 	var done atomic.Int64
 	all.SetLimit(readAtOnce)
 	for i, info := range infos {
 		all.Go(func() error {
 			bar.Set(done.Load(), int64(len(infos)), "reading "+info.Name)
-			m.Topics[i] = inspect(ctx, surveyor, info)
+			m.Topics[i] = inspect(ctx, scanner, info)
 			done.Add(1)
 			return ctx.Err()
 		})
@@ -166,7 +166,7 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	return moveChecks(m), errors.Join(err, b.readers.Close())
 }
 
-func inspect(ctx context.Context, s *foreigntopics.Surveyor, info broker.TopicInfo) MovedTopic {
+func inspect(ctx context.Context, s *foreigntopics.Scanner, info broker.TopicInfo) MovedTopic {
 	t := MovedTopic{Name: info.Name, Partitions: int(info.Partitions)}
 	content, err := s.Inspect(ctx, info.Name)
 	if errors.Is(err, broker.ErrNoBatch) { // records were deleted meanwhile

@@ -96,7 +96,7 @@ func (b *ForeignBroker) Named(_ context.Context, name string) (*foreigntopics.Fo
 	return &t, nil
 }
 
-func (b *ForeignBroker) Survey(_ context.Context, name string, topic uint64) (*foreigntopics.Content, error) {
+func (b *ForeignBroker) Scan(_ context.Context, name string, topic uint64) (*foreigntopics.Content, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Asked = append(b.Asked, topic)

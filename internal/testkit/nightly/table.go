@@ -91,7 +91,7 @@ var both = []string{"embedded", "kafka"}
 // Each other test is a step by itself.
 var ownSteps = []string{
 	"TestFromOneToThree", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
-	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchFloor", "TestStrangers",
+	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestStrangers",
 }
 
 // longer has the minutes of the tests of e2e that take more than two.
