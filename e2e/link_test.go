@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 )
 
 // TestLink: what a fault of a link does to bytes and connections.
@@ -33,7 +34,7 @@ func TestLink(t *testing.T) {
 			wg.Go(func() { defer c.Close(); _, _ = io.Copy(c, c) })
 		}
 	}()
-	w := &harness.Network{T: t, Links: map[[2]int]*harness.Link{{1, 2}: harness.StartLink(t, target.Addr().String()), {2, 1}: harness.StartLink(t, target.Addr().String())}}
+	w := &links.Network{T: t, Links: map[[2]int]*links.Link{{1, 2}: links.Start(t, target.Addr().String()), {2, 1}: links.Start(t, target.Addr().String())}}
 	c, err := net.Dial("tcp", w.Link(1, 2).Ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)

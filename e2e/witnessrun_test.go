@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 )
 
 const (
@@ -36,7 +37,7 @@ func onBothBrokers(t *testing.T, test func(t *testing.T, opts harness.ClusterOpt
 type witnessRun struct {
 	t       *testing.T
 	c       *harness.Cluster
-	net     *harness.Network
+	net     *links.Network
 	a, b, w *harness.Node
 	h       *harness.History // of this case
 	writers int
@@ -44,7 +45,7 @@ type witnessRun struct {
 
 func newWitnessRun(t *testing.T, opts harness.ClusterOpts) *witnessRun {
 	t.Helper()
-	r := &witnessRun{t: t, net: harness.NewNetwork(t)}
+	r := &witnessRun{t: t, net: links.NewNetwork(t)}
 	opts.Groups, opts.PeerAddr = witnessParts, r.net.Addr
 	r.c = harness.NewClusterWith(t, opts)
 	r.a, r.b, r.w = r.c.Node(1), r.c.Node(2), r.c.Node(3)

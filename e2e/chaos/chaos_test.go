@@ -20,6 +20,7 @@ import (
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 )
 
 // healWithin bounds how long everything may take to come right when the last
@@ -63,7 +64,7 @@ func TestChaos(t *testing.T) {
 type chaos struct {
 	t       *testing.T
 	c       *harness.Cluster
-	net     *harness.Network
+	net     *links.Network
 	l       *load
 	log     *check.Log
 	disks   map[int]bool  // nodes that have a small disk of their own
@@ -101,7 +102,7 @@ func (x *chaos) afterwards(d time.Duration, do func()) {
 // runChaos runs a schedule on a cluster of its own.
 func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	t.Helper()
-	x := &chaos{t: t, net: harness.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
+	x := &chaos{t: t, net: links.NewNetwork(t), disks: map[int]bool{}, cfg: cfg}
 	opts := harness.ClusterOpts{Embedded: cfg.fake(), Weak: cfg.weak(), Other: cfg.other(), PeerAddr: x.net.Addr, Settings: chaosSettings, Witness: cfg.Witness, Program: cfg.program(),
 		Prepare: func(_ *testing.T, n *harness.Node) {
 			x.smallDisk(n)

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/links"
 )
 
 // mutantRun is one run of a schedule. Its methods are called from the test
@@ -23,7 +24,7 @@ type mutantRun struct {
 	t       *testing.T
 	ctx     context.Context
 	c       *harness.Cluster
-	net     *harness.Network
+	net     *links.Network
 	l       *load
 	log     *check.Log
 	d       *deletion     // nil unless the schedule is about deletion
@@ -40,7 +41,7 @@ func runMutant(t *testing.T, mc mutantCase, mutant string) (check.Report, time.D
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	w := harness.NewNetwork(t)
+	w := links.NewNetwork(t)
 	var via func(*harness.Broker) string
 	brokers := brokerRelays{}
 	if mc.relayed {

@@ -1,6 +1,7 @@
 //go:build e2e
 
-package harness
+// Package links puts a relay between nodes, which tests cut, slow down and reset.
+package links
 
 import (
 	"errors"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // Network is a relay for each directed link between nodes: node i finds node j
@@ -23,12 +26,12 @@ type Network struct {
 func NewNetwork(t *testing.T) *Network { return &Network{T: t, Links: map[[2]int]*Link{}} }
 
 // Addr is where from looks for to.
-func (w *Network) Addr(from, to *Node) string {
+func (w *Network) Addr(from, to *harness.Node) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	k := [2]int{from.ID, to.ID}
 	if w.Links[k] == nil {
-		w.Links[k] = StartLink(w.T, to.RaftAddr())
+		w.Links[k] = Start(w.T, to.RaftAddr())
 	}
 	return w.Links[k].Ln.Addr().String()
 }
@@ -119,9 +122,9 @@ type Link struct {
 	closed  chan struct{}
 }
 
-func StartLink(t *testing.T, target string) *Link {
+func Start(t *testing.T, target string) *Link {
 	t.Helper()
-	ln, err := net.Listen("tcp", Loopback(FreePort(t)))
+	ln, err := net.Listen("tcp", harness.Loopback(harness.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
