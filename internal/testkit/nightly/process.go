@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -53,8 +54,7 @@ func execute(ctx context.Context, dir, line, log string, grace time.Duration) er
 		return err
 	case <-ctx.Done():
 		endSession(cmd.Process.Pid, grace)
-		_ = <-done // it only says that the step was killed
-		return ctx.Err()
+		return errors.Join(ctx.Err(), <-done)
 	}
 }
 
