@@ -318,7 +318,7 @@ linters:
         # the demo and fast tests.
         kfake:
           list-mode: lax
-          files: ["!${base-path}/internal/demo/embedded/**", "!$test"]
+          files: ["!${base-path}/internal/demo/embedded/**", "!${base-path}/internal/testkit/brokertest/**", "!$test"]
           deny:
             - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: "only internal/demo/embedded and tests run the fake broker"}
         testaddr:
@@ -327,6 +327,7 @@ linters:
           deny:
             - {pkg: lockstep/internal/testkit/testcert, desc: "testcert is for tests"}
             - {pkg: lockstep/internal/testkit/samples, desc: "samples are for tests"}
+            - {pkg: lockstep/internal/testkit/brokertest, desc: "brokertest is for tests"}
             - {pkg: lockstep/internal/testkit/simnet, desc: "simnet is for tests"}
             - {pkg: lockstep/internal/testkit/testdir, desc: "testdir is for tests"}
             - {pkg: lockstep/internal/testkit/testaddr, desc: "testaddr is for tests"}

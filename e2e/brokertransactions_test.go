@@ -17,6 +17,7 @@ import (
 	"lockstep/e2e/harness"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/examine"
 	"lockstep/kafkawire"
 )
 
@@ -72,7 +73,7 @@ func (b *oneBroker) await(what string, cond func() bool) {
 // examineUntil examines until the broker has passed, or has failed for a reason with these words.
 func (b *oneBroker) examineUntil(who int32, says string) {
 	b.t.Helper()
-	e := broker.NewTransactionExaminer(b.cfg, who)
+	e := examine.NewTransactions(b.cfg, who)
 	b.await("an examination that says: "+says, func() bool {
 		found, again := e.Examine(b.t.Context(), &broker.Profile{AppendMode: broker.Pipelined})
 		b.t.Logf("examiner %d: %+v", who, found)
@@ -116,19 +117,19 @@ func (b *oneBroker) deny(kind kmsg.ACLResourceType, name string, op kmsg.ACLOper
 }
 
 func (b *oneBroker) examination() {
-	found, _ := broker.NewTransactionExaminer(b.cfg, broker.ScratchOfDoctor).Examine(b.t.Context(), &broker.Profile{AppendMode: broker.Pipelined})
+	found, _ := examine.NewTransactions(b.cfg, examine.ByDoctor).Examine(b.t.Context(), &broker.Profile{AppendMode: broker.Pipelined})
 	if found != (broker.TransactionSupport{}) || !b.verifies() {
 		b.t.Fatalf("the doctor found %+v, or changed the setting", found)
 	}
 	grant := b.deny(kmsg.ACLResourceTypeCluster, "kafka-cluster", kmsg.ACLOperationAlterConfigs)
-	b.examineUntil(broker.ScratchOfDoctor, broker.Verification+"=false")
-	b.examineUntil(broker.ScratchOfNode, broker.Verification+"=false")
+	b.examineUntil(examine.ByDoctor, broker.Verification+"=false")
+	b.examineUntil(examine.ByNode, broker.Verification+"=false")
 	grant()
 	grant = b.deny(kmsg.ACLResourceTypeTransactionalId, kafkawire.ApplierTransactionalID, kmsg.ACLOperationWrite)
-	b.examineUntil(broker.ScratchOfNode, "WRITE on the transactional id")
+	b.examineUntil(examine.ByNode, "WRITE on the transactional id")
 	grant()
-	b.examineUntil(broker.ScratchOfNode, "")
-	b.examineUntil(broker.ScratchOfDoctor, "")
+	b.examineUntil(examine.ByNode, "")
+	b.examineUntil(examine.ByDoctor, "")
 	if b.verifies() {
 		b.t.Fatal("the broker still verifies")
 	}
@@ -195,7 +196,7 @@ func (b *oneBroker) markersExactlyOnce() {
 	}
 	b.Kill9(b.t)
 	b.Restart(b.t)
-	b.examineUntil(broker.ScratchOfNode, "")
+	b.examineUntil(examine.ByNode, "")
 	b.await("the log", func() bool {
 		stable, err := b.reader.StableOffset(b.t.Context(), markedTopic, 0)
 		return err == nil && stable == 2*turns
@@ -213,7 +214,7 @@ func (b *oneBroker) restoredVerification() {
 		r, doubts := b.send(firstBatchOf(partlog.NewWriter(next)))
 		return r.Code != 0 && doubts
 	})
-	b.examineUntil(broker.ScratchOfNode, "")
+	b.examineUntil(examine.ByNode, "")
 	if r, _ := b.send(firstBatchOf(partlog.NewWriter(next))); r.Err != nil || r.Code != 0 {
 		b.t.Fatalf("after the next examination: %+v", r)
 	}

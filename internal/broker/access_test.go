@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/brokertest"
 	"lockstep/kafkawire"
 )
 
@@ -27,8 +28,8 @@ func noRefusal[T any](t *testing.T) func(T, error) {
 
 // The ACLs need several requests. Repeating a change does no harm.
 func TestACLs(t *testing.T) {
-	_, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
+	_, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	acls := append(manyACLs(2*accessPerRequest+1),
 		kafkawire.ACL{Resource: 4, Name: "kafka-cluster", Pattern: 3, Principal: "User:CN=x", Host: "10.0.0.1", Operation: 7, Permission: 2},
 		kafkawire.ACL{Resource: 2, Name: "t", Pattern: 4, Principal: "User:u", Host: "*", Operation: 3, Permission: 3})
@@ -63,8 +64,8 @@ func TestACLs(t *testing.T) {
 // An error for one ACL does not affect the others. A missing authorizer, or a broker that
 // is not ready, fails the call.
 func TestACLErrors(t *testing.T) {
-	c, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
+	c, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	code := kerr.InvalidRequest.Code
 	c.ControlKey(int16(kmsg.CreateACLs), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
@@ -102,8 +103,8 @@ func TestACLErrors(t *testing.T) {
 
 // Quotas for every kind of entity can be set and removed.
 func TestQuotas(t *testing.T) {
-	c, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
+	c, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	all := map[kafkawire.Quota]float64{
 		{UserIs: 2, User: "u", Key: "consumer_byte_rate"}:                           1024,
 		{UserIs: 2, User: "u", Key: "request_percentage"}:                           12.5,

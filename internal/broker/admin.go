@@ -43,7 +43,7 @@ type Admin struct {
 
 // NewAdmin returns an Admin. The first call connects.
 func NewAdmin(cfg Config) *Admin {
-	a := &Admin{cfg: cfg.withDefaults()}
+	a := &Admin{cfg: cfg.WithDefaults()}
 	a.caller, a.changes.caller = newCaller(&a.cfg), newCaller(&a.cfg)
 	return a
 }
@@ -200,7 +200,7 @@ func firstValues(settings []setting) map[string]string {
 
 // refusedConfig reports whether the broker refused a setting rather than the topic.
 func refusedConfig(err error) bool {
-	return hasCode(err, kerr.InvalidConfig, kerr.InvalidRequest)
+	return HasCode(err, kerr.InvalidConfig, kerr.InvalidRequest)
 }
 
 // acceptedSettings tests the settings one by one, with requests that only validate.

@@ -9,11 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // checkTopics creates, extends, deletes and recreates a topic.
 func checkTopics(t *testing.T, addr string) {
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	a := newAdmin(t, addr)
 	const name = "life"
 	if _, err := a.Topic(ctx, name); !errors.Is(err, ErrNoTopic) {
@@ -89,7 +91,7 @@ func checkTopics(t *testing.T, addr string) {
 // the client's limits. After ConfigureTopic it expects the same.
 func checkTopicConfig(t *testing.T, a *Admin, name string) {
 	t.Helper()
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	want := map[string]string{
 		"compression.type":                "producer",
 		"max.message.bytes":               "2147483647",
@@ -129,7 +131,7 @@ func checkTopicConfig(t *testing.T, a *Admin, name string) {
 }
 
 func TestAdminTopics(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	checkTopics(t, addr)
 }
 
@@ -159,7 +161,7 @@ func refuseSettings(c *kfake.Cluster, ok func(name, value string) bool) {
 // If the broker does not know a setting or refuses a value, CreateTopic uses the best
 // settings that the broker accepts.
 func TestCreateTopicFallsBack(t *testing.T) {
-	cluster, addr := newBroker(t)
+	cluster, addr := brokertest.New(t)
 	refuseSettings(cluster, func(name, value string) bool {
 		switch name {
 		case "message.timestamp.before.max.ms", "message.timestamp.after.max.ms":
@@ -169,7 +171,7 @@ func TestCreateTopicFallsBack(t *testing.T) {
 		}
 		return true
 	})
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	a := newAdmin(t, addr)
 	if _, err := a.CreateTopic(ctx, "old", 1, map[string]string{"retention.bytes": "77"}); err != nil {
 		t.Fatal(err)
@@ -184,18 +186,18 @@ func TestCreateTopicFallsBack(t *testing.T) {
 }
 
 func TestAdminTopicDoesNotCreate(t *testing.T) {
-	_, addr := newBroker(t, kfake.AllowAutoTopicCreation())
+	_, addr := brokertest.New(t, kfake.AllowAutoTopicCreation())
 	a := newAdmin(t, addr)
 	for range 2 {
-		if _, err := a.Topic(testContext(t), "ghost"); !errors.Is(err, ErrNoTopic) {
+		if _, err := a.Topic(brokertest.Context(t), "ghost"); !errors.Is(err, ErrNoTopic) {
 			t.Fatalf("describing a topic created it: %v", err)
 		}
 	}
 }
 
 func TestSetBrokerDefaults(t *testing.T) {
-	cluster, addr := newBroker(t)
-	ctx := testContext(t)
+	cluster, addr := brokertest.New(t)
+	ctx := brokertest.Context(t)
 	a := newAdmin(t, addr)
 	if _, err := a.SetBrokerDefaults(ctx); err != nil {
 		t.Fatal(err)
@@ -216,9 +218,9 @@ func TestSetBrokerDefaults(t *testing.T) {
 }
 
 func TestApiVersions(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	a := newAdmin(t, addr)
-	keys, err := a.ApiVersions(testContext(t))
+	keys, err := a.ApiVersions(brokertest.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +233,7 @@ func TestApiVersions(t *testing.T) {
 	if produce != 12 {
 		t.Fatalf("Produce up to v%d offered, want v12 of Kafka 4.0", produce)
 	}
-	kind, err := a.Describe(testContext(t))
+	kind, err := a.Describe(brokertest.Context(t))
 	if err != nil || kind == "" {
 		t.Fatalf("describe: %q, %v", kind, err)
 	}
@@ -253,7 +255,7 @@ func TestPickVersion(t *testing.T) {
 
 // Metadata names leaders before Kafka can append. CreateTopic returns only after that.
 func TestCreateTopicWaitsUntilLed(t *testing.T) {
-	cluster, addr := newBroker(t)
+	cluster, addr := brokertest.New(t)
 	const notYet = 3
 	asked := make(chan int, 100)
 	cluster.ControlKey(int16(kmsg.ListOffsets), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
@@ -273,7 +275,7 @@ func TestCreateTopicWaitsUntilLed(t *testing.T) {
 		resp.Topics = append(resp.Topics, rt)
 		return resp, nil, true
 	})
-	if _, err := newAdmin(t, addr).CreateTopic(testContext(t), "fresh", 3, nil); err != nil {
+	if _, err := newAdmin(t, addr).CreateTopic(brokertest.Context(t), "fresh", 3, nil); err != nil {
 		t.Fatal(err)
 	}
 	if n := len(asked); n != notYet+1 || <-asked != 3 {

@@ -37,7 +37,7 @@ type pendingDial struct {
 
 // NewAppender returns an Appender. The first call of Session connects.
 func NewAppender(cfg Config) *Appender {
-	a := &Appender{cfg: cfg.withDefaults(), doubts: make(chan struct{}, 1)}
+	a := &Appender{cfg: cfg.WithDefaults(), doubts: make(chan struct{}, 1)}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }

@@ -28,7 +28,7 @@ func (a *Admin) CommitOffsets(ctx context.Context, group string, offsets []Topic
 		missing, err = a.commitOffsets(ctx, group, offsets)
 		return err == nil, err
 	})
-	if hasCode(err, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress) {
+	if HasCode(err, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress) {
 		err = ErrGroupOccupied
 	}
 	if err != nil {

@@ -8,26 +8,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // Offsets can be committed repeatedly for a consumer group without members, but not for
 // one with members.
 func TestCommitOffsets(t *testing.T) {
-	c, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
+	c, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	for range 2 {
-		missing, err := a.CommitOffsets(ctx, "g", []TopicOffset{{testTopic, 0, 7, "m"}, {testTopic, 2, 9, ""}})
+		missing, err := a.CommitOffsets(ctx, "g", []TopicOffset{{brokertest.Topic, 0, 7, "m"}, {brokertest.Topic, 2, 9, ""}})
 		if err != nil || missing != 0 {
 			t.Fatalf("%d missing, %v", missing, err)
 		}
 	}
-	got, err := a.TopicOffsets(ctx, testTopic, 4)
+	got, err := a.TopicOffsets(ctx, brokertest.Topic, 4)
 	slices.SortFunc(got, func(a, b GroupOffset) int { return int(a.Partition - b.Partition) })
 	if want := []GroupOffset{{"g", 0, 7, "m"}, {"g", 2, 9, ""}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("committed is %v, want %v (%v)", got, want, err)
 	}
 
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics(testTopic))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics(brokertest.Topic))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +42,7 @@ func TestCommitOffsets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := a.CommitOffsets(ctx, "busy", []TopicOffset{{testTopic, 0, 7, ""}}); !errors.Is(err, ErrGroupOccupied) {
+	if _, err := a.CommitOffsets(ctx, "busy", []TopicOffset{{brokertest.Topic, 0, 7, ""}}); !errors.Is(err, ErrGroupOccupied) {
 		t.Errorf("a group with members: %v", err)
 	}
 
@@ -53,13 +55,13 @@ func TestCommitOffsets(t *testing.T) {
 		}
 		resp := kreq.ResponseKind().(*kmsg.OffsetCommitResponse)
 		rt, rp := kmsg.NewOffsetCommitResponseTopic(), kmsg.NewOffsetCommitResponseTopicPartition()
-		rt.Topic, rp.ErrorCode = testTopic, answers[0]
+		rt.Topic, rp.ErrorCode = brokertest.Topic, answers[0]
 		answers = append(answers[1:], answers[0])
 		rt.Partitions = append(rt.Partitions, rp)
 		resp.Topics = append(resp.Topics, rt)
 		return resp, nil, true
 	})
-	if missing, err := a.CommitOffsets(ctx, "g", []TopicOffset{{testTopic, 0, 7, ""}}); err != nil || missing != 1 {
+	if missing, err := a.CommitOffsets(ctx, "g", []TopicOffset{{brokertest.Topic, 0, 7, ""}}); err != nil || missing != 1 {
 		t.Errorf("%d missing, %v", missing, err)
 	}
 }

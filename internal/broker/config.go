@@ -76,7 +76,8 @@ const ClientID = "lockstep-applier"
 // largest batch. A larger response ends the connection.
 const maxResponseBytes = 128 << 20
 
-func (c Config) withDefaults() Config {
+// WithDefaults fills in what is not set.
+func (c Config) WithDefaults() Config {
 	c.DialTimeout = cmp.Or(c.DialTimeout, 5*time.Second)
 	c.RequestTimeout = cmp.Or(c.RequestTimeout, 30*time.Second)
 	c.KeepAlive = cmp.Or(c.KeepAlive, time.Minute)

@@ -54,5 +54,5 @@ func newLogStart(resp *kmsg.DeleteRecordsResponse, topic string, partition int32
 // until it, or the topic's settings, are changed.
 func RefusesDeletion(err error) bool {
 	return errors.Is(err, ErrPolicy) || errors.Is(err, ErrUnsupported) ||
-		hasCode(err, kerr.UnsupportedVersion, kerr.InvalidRequest, kerr.TopicAuthorizationFailed)
+		HasCode(err, kerr.UnsupportedVersion, kerr.InvalidRequest, kerr.TopicAuthorizationFailed)
 }

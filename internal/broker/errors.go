@@ -64,8 +64,8 @@ func (e *CodeError) Retriable() bool {
 	return ke != nil && ke.Retriable
 }
 
-// hasCode reports whether the broker answered one of these codes.
-func hasCode(err error, codes ...*kerr.Error) bool {
+// HasCode reports whether the broker answered one of these codes.
+func HasCode(err error, codes ...*kerr.Error) bool {
 	e, ok := errors.AsType[*CodeError](err)
 	return ok && slices.ContainsFunc(codes, func(c *kerr.Error) bool { return c.Code == e.Code })
 }

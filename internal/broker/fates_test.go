@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // Two producers interleave. The broker's own coordinator ends their transactions.
 func TestFatesAndOpenTransactions(t *testing.T) {
-	_, addr := newBroker(t)
-	ctx, r, a := testContext(t), newReader(t, addr), newAdmin(t, addr)
+	_, addr := brokertest.New(t)
+	ctx, r, a := brokertest.Context(t), newReader(t, addr), newAdmin(t, addr)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

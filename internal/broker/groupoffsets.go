@@ -44,7 +44,7 @@ func (a *Admin) committed(ctx context.Context, topics []kmsg.OffsetFetchRequestT
 			offsets, err = a.groupOffsets(ctx, g.Group, topics)
 			return err == nil, err
 		})
-		if err != nil && !hasCode(err, kerr.GroupIDNotFound) {
+		if err != nil && !HasCode(err, kerr.GroupIDNotFound) {
 			return nil, fmt.Errorf("read what consumer group %s has committed: %w", g.Group, err)
 		}
 		for topic, some := range offsets {

@@ -37,7 +37,7 @@ type Health struct {
 // NewHealth returns a Health that reports down until Open. Whenever the broker answers again,
 // Health calls prepare and reports up once that succeeds. prepare may be nil.
 func NewHealth(cfg Config, prepare func(context.Context) error) *Health {
-	h := &Health{cfg: cfg.withDefaults(), prepare: prepare}
+	h := &Health{cfg: cfg.WithDefaults(), prepare: prepare}
 	h.state.Set(HealthState{Since: time.Now(), Err: "not connected yet"})
 	return h
 }

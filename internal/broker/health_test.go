@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/testkit/brokertest"
 	"lockstep/internal/testkit/testaddr"
 )
 
 // awaitHealth waits for a state on the Changed channel.
 func awaitHealth(t *testing.T, h *Health, up bool) HealthState {
 	t.Helper()
-	timeout := time.After(testWait)
+	timeout := time.After(brokertest.Wait)
 	for {
 		changed := h.Changed()
 		if s := h.State(); s.Up == up {
@@ -27,9 +28,9 @@ func awaitHealth(t *testing.T, h *Health, up bool) HealthState {
 }
 
 func TestHealthFollowsTheConnection(t *testing.T) {
-	_, addr := newBroker(t)
-	r := newRelay(t, addr)
-	h := NewHealth(Config{BootstrapServer: r.addr(), ProbeInterval: time.Hour}, nil)
+	_, addr := brokertest.New(t)
+	r := brokertest.NewRelay(t, addr)
+	h := NewHealth(Config{BootstrapServer: r.Addr(), ProbeInterval: time.Hour}, nil)
 	if s := h.State(); s.Up || s.Err == "" {
 		t.Fatalf("before Open: %+v", s)
 	}
@@ -43,13 +44,13 @@ func TestHealthFollowsTheConnection(t *testing.T) {
 	}
 	// No probe is due for an hour, so only the read can notice the loss. The relay holds
 	// the next handshake, so that the test can see the state "down".
-	r.hold()
-	r.cut()
+	r.Hold()
+	r.Cut()
 	down := awaitHealth(t, h, false)
 	if down.Err == "" || !down.Since.After(first.Since) || down.Kind != first.Kind {
 		t.Fatalf("down: %+v after %+v", down, first)
 	}
-	r.release()
+	r.Release()
 	if again := awaitHealth(t, h, true); again.Err != "" || !again.Since.After(down.Since) {
 		t.Fatalf("up again: %+v", again)
 	}
@@ -63,19 +64,19 @@ func TestHealthFollowsTheConnection(t *testing.T) {
 // A suspended broker accepts connections and answers nothing. It is down after the probe
 // timeout.
 func TestHealthSilentBroker(t *testing.T) {
-	_, addr := newBroker(t)
-	r := newRelay(t, addr)
-	h := NewHealth(Config{BootstrapServer: r.addr(), ProbeInterval: 10 * time.Millisecond, ProbeTimeout: 50 * time.Millisecond}, nil)
+	_, addr := brokertest.New(t)
+	r := brokertest.NewRelay(t, addr)
+	h := NewHealth(Config{BootstrapServer: r.Addr(), ProbeInterval: 10 * time.Millisecond, ProbeTimeout: 50 * time.Millisecond}, nil)
 	if err := h.Open(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	defer h.Close()
 	awaitHealth(t, h, true)
-	r.hold()
+	r.Hold()
 	if s := awaitHealth(t, h, false); !strings.Contains(s.Err, "did not respond") {
 		t.Fatalf("silent: %+v", s)
 	}
-	r.release()
+	r.Release()
 	awaitHealth(t, h, true)
 }
 

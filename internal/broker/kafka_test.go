@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // These tests need a real Apache Kafka broker of one node, named by LOCKSTEP_TEST_KAFKA
@@ -29,17 +31,17 @@ func kafkaTopic(t *testing.T, addr string, partitions int32) string {
 	t.Helper()
 	name := "lockstep-" + strings.ToLower(t.Name())
 	a := newAdmin(t, addr)
-	if err := a.DeleteTopic(testContext(t), name); err != nil {
+	if err := a.DeleteTopic(brokertest.Context(t), name); err != nil {
 		t.Fatal(err)
 	}
 	start := time.Now()
-	info, err := a.CreateTopic(testContext(t), name, partitions, nil)
+	info, err := a.CreateTopic(brokertest.Context(t), name, partitions, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("created %d partitions in %s", info.Partitions, time.Since(start))
 	t.Cleanup(func() {
-		if err := a.DeleteTopic(testContext(t), name); err != nil {
+		if err := a.DeleteTopic(brokertest.Context(t), name); err != nil {
 			t.Error(err)
 		}
 	})
@@ -48,7 +50,7 @@ func kafkaTopic(t *testing.T, addr string, partitions int32) string {
 
 func TestKafkaTopics(t *testing.T) {
 	addr := kafkaAddr(t)
-	if err := newAdmin(t, addr).DeleteTopic(testContext(t), "life"); err != nil {
+	if err := newAdmin(t, addr).DeleteTopic(brokertest.Context(t), "life"); err != nil {
 		t.Fatal(err)
 	}
 	checkTopics(t, addr)
@@ -67,19 +69,19 @@ func TestKafkaDeletedRecords(t *testing.T) {
 
 func TestKafkaBrokerDefaults(t *testing.T) {
 	a := newAdmin(t, kafkaAddr(t))
-	warnings, err := a.SetBrokerDefaults(testContext(t))
+	warnings, err := a.SetBrokerDefaults(brokertest.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	meta, err := a.metadata(testContext(t), []kmsg.MetadataRequestTopic{})
+	meta, err := a.metadata(brokertest.Context(t), []kmsg.MetadataRequestTopic{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := a.Settings(testContext(t), meta.Brokers[0].NodeID)
+	config, err := a.Settings(brokertest.Context(t), meta.Brokers[0].NodeID)
 	if err != nil || config["producer.id.expiration.ms"] != producerExpiry {
 		t.Fatalf("producer.id.expiration.ms=%s, %v", config["producer.id.expiration.ms"], err)
 	}
-	kind, err := a.Describe(testContext(t))
+	kind, err := a.Describe(brokertest.Context(t))
 	if err != nil || kind == "unknown" {
 		t.Fatalf("describe: %q, %v", kind, err)
 	}
@@ -198,7 +200,7 @@ func TestKafkaLargestBatch(t *testing.T) {
 	if got := c.next(t); got.Err != nil || got.Code != 0 {
 		t.Fatalf("append: %+v", got)
 	}
-	got, err := newReader(t, addr).LastBatch(testContext(t), topic, 0, 1)
+	got, err := newReader(t, addr).LastBatch(brokertest.Context(t), topic, 0, 1)
 	if err != nil || !sameBatch(got, batch) {
 		t.Fatalf("read back %d bytes, %v", len(got), err)
 	}
@@ -206,7 +208,7 @@ func TestKafkaLargestBatch(t *testing.T) {
 
 func TestKafkaNoTopic(t *testing.T) {
 	addr := kafkaAddr(t)
-	_, _, err := newReader(t, addr).LogEnd(testContext(t), "lockstep-nowhere", 0)
+	_, _, err := newReader(t, addr).LogEnd(brokertest.Context(t), "lockstep-nowhere", 0)
 	if !errors.Is(err, ErrNoTopic) {
 		t.Fatalf("log end of no topic: %v", err)
 	}

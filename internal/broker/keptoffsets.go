@@ -95,7 +95,7 @@ func (a *Admin) keepsOffsets(ctx context.Context, name string) (bool, error) {
 
 // appendScratch appends one record. It does not read the result: a refused record leaves no offset.
 func (a *Admin) appendScratch(ctx context.Context, name string) error {
-	batch, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: scratchRecord}}, -1, -1, -1)
+	batch, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: ScratchRecord()}}, -1, -1, -1)
 	if err != nil {
 		return err
 	}

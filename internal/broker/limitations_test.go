@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/testkit/brokertest"
 )
 
 func TestLimitations(t *testing.T) {
@@ -28,15 +29,15 @@ func TestLimitations(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			_, addr := newBroker(t)
-			cfg := Config{BootstrapServer: weaken(t, addr, c.weak...)}
+			_, addr := brokertest.New(t)
+			cfg := Config{BootstrapServer: brokertest.Weaken(t, addr, c.weak...)}
 			if slices.Contains(c.want, NoDeletion) { // it waits that long for a deletion
 				cfg.RequestTimeout = 3 * time.Second
 			}
 			a := NewAdmin(cfg)
 			defer a.Close()
 			for _, attempt := range []string{"the first process", "the next one"} {
-				got, err := a.Limitations(testContext(t), "test")
+				got, err := a.Limitations(brokertest.Context(t), "test")
 				if err != nil {
 					t.Fatalf("%s: %v", attempt, err)
 				}
@@ -55,8 +56,8 @@ var keepingOffsets = []weakbroker.Weakness{weakbroker.NoTopicIDs, weakbroker.Kee
 // A topic that would not begin at offset 0 is refused, and does not stay on the broker: it must
 // be missing when the broker restarts.
 func TestTopicWithKeptOffsetsIsRefused(t *testing.T) {
-	_, addr := newBroker(t)
-	a, ctx := newAdmin(t, weaken(t, addr, keepingOffsets...)), testContext(t)
+	_, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, brokertest.Weaken(t, addr, keepingOffsets...)), brokertest.Context(t)
 	if _, err := a.CreateTopic(ctx, "again", 1, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +84,7 @@ func byWhat(a, b Limitation) int {
 
 // With delete.topic.enable=false Kafka refuses every deletion, also of a topic that it lacks.
 func TestLimitationsWithDeletionDisabled(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	c.ControlKey(int16(kmsg.DeleteTopics), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		resp := kreq.ResponseKind().(*kmsg.DeleteTopicsResponse)
@@ -91,24 +92,9 @@ func TestLimitationsWithDeletionDisabled(t *testing.T) {
 		return resp, nil, true
 	})
 	for range 2 {
-		got, err := newAdmin(t, addr).Limitations(testContext(t), "test")
+		got, err := newAdmin(t, addr).Limitations(brokertest.Context(t), "test")
 		if err != nil || !slices.Equal(got, []Limitation{NoDeletion}) {
 			t.Fatal(got, err)
-		}
-	}
-}
-
-// A broker that keeps no settings is not sent them at every attach. Any other one gets them,
-// also for a topic that has none yet.
-func TestSettingsOnlyForABrokerThatKeepsThem(t *testing.T) {
-	for _, weak := range [][]weakbroker.Weakness{nil, {weakbroker.NoSettings}} {
-		_, addr := newBroker(t)
-		a, ctx := newAdmin(t, weaken(t, addr, weak...)), testContext(t)
-		if _, err := NewExaminer(a.cfg, ScratchOfNode).Examine(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if sent, err := a.EnsureTopicConfig(ctx, testTopic, nil); err != nil || sent != (weak == nil) {
-			t.Errorf("weaknesses %v: settings were sent: %t, %v", weak, sent, err)
 		}
 	}
 }

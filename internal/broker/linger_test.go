@@ -3,10 +3,12 @@ package broker
 import (
 	"testing"
 	"time"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 func lingeringBatch(partition, seq int32, valueBytes int) Append {
-	a := appendOf(testTopic, partition, makeBatch(seq, 1, valueBytes))
+	a := appendOf(brokertest.Topic, partition, makeBatch(seq, 1, valueBytes))
 	a.MayWait = true
 	return a
 }
@@ -17,10 +19,14 @@ func TestLingeringBatchesShareARequest(t *testing.T) {
 		cause      func(s *Session, done func(Result))
 		partitions int
 	}{
-		"an awaited batch": {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 2, makeBatch(0, 1, 10)), done) }, 3},
-		"one behind them":  {func(s *Session, done func(Result)) { s.Append(appendOf(testTopic, 0, makeBatch(1, 1, 10)), done) }, 2},
-		"hurry":            {func(s *Session, _ func(Result)) { s.Hurry() }, 2},
-		"many bytes":       {func(s *Session, done func(Result)) { s.Append(lingeringBatch(2, 0, maxLingerBytes), done) }, 3},
+		"an awaited batch": {func(s *Session, done func(Result)) {
+			s.Append(appendOf(brokertest.Topic, 2, makeBatch(0, 1, 10)), done)
+		}, 3},
+		"one behind them": {func(s *Session, done func(Result)) {
+			s.Append(appendOf(brokertest.Topic, 0, makeBatch(1, 1, 10)), done)
+		}, 2},
+		"hurry":      {func(s *Session, _ func(Result)) { s.Hurry() }, 2},
+		"many bytes": {func(s *Session, done func(Result)) { s.Append(lingeringBatch(2, 0, maxLingerBytes), done) }, 3},
 		"many lingering batches": {func(s *Session, done func(Result)) {
 			for seq := range int32(maxLingering - 2) {
 				s.Append(lingeringBatch(2, seq, 10), done)
@@ -28,9 +34,9 @@ func TestLingeringBatchesShareARequest(t *testing.T) {
 		}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, addr := newBroker(t)
-			r := newRelay(t, addr)
-			s := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr(), Linger: time.Hour}))
+			_, addr := brokertest.New(t)
+			r := brokertest.NewRelay(t, addr)
+			s := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr(), Linger: time.Hour}))
 			c := newCollector()
 			s.Append(lingeringBatch(0, 0, 10), c.done(0))
 			s.Append(lingeringBatch(1, 0, 10), c.done(1))
@@ -38,7 +44,7 @@ func TestLingeringBatchesShareARequest(t *testing.T) {
 				t.Fatal("the lingering batches do not wait")
 			}
 			tc.cause(s, func(Result) {})
-			if got := r.nextProduce(t); len(got) != tc.partitions {
+			if got := nextProduce(t, r); len(got) != tc.partitions {
 				t.Errorf("the request has %v, want %d partitions", got, tc.partitions)
 			}
 			for range 2 {
@@ -52,7 +58,7 @@ func TestLingeringBatchesShareARequest(t *testing.T) {
 
 // Without another request, lingering batches go by themselves, in their order.
 func TestLingeringBatchesDoNotWaitForEver(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, KeepAlive: time.Hour}))
 	c := newCollector()
 	for round := range 2 {
@@ -72,7 +78,7 @@ func TestLingeringBatchesDoNotWaitForEver(t *testing.T) {
 
 // If no request has come by for long, a lingering batch does not begin to wait for one.
 func TestLingeringBatchOfAQuietSession(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	s := mustSession(t, newAppender(t, Config{BootstrapServer: addr, Linger: time.Hour}))
 	s.mu.Lock()
 	s.lastRequest = s.lastRequest.Add(-time.Hour)

@@ -69,9 +69,7 @@ func (p *Profile) AllLimitations() []Limitation {
 	return append(all, p.Limitations...)
 }
 
-func pipelined(reason string) *Profile { return &Profile{AppendMode: Pipelined, Reason: reason} }
-
-func serial(reason string) *Profile {
-	return &Profile{AppendMode: Serial, Reason: reason, Effect: "each partition takes one batch at a time; " +
-		"if the broker appends a batch late, after its connection was lost, the partition is copied again from another broker"}
+// TransactionsDisabled is the TransactionSupport of a node that offers none.
+func TransactionsDisabled() TransactionSupport {
+	return TransactionSupport{Examined: true, Reason: "transactions.enabled is false on this node"}
 }

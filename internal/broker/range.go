@@ -23,7 +23,7 @@ func (r *Reader) readOrLocate(ctx context.Context, want scanRange) (fetched, err
 	if errors.Is(err, ErrNoBatch) {
 		// The answer to an offset out of range does not contain the log start offset.
 		var listed error
-		if got.LogStartOffset, listed = r.listOffset(ctx, want.topic, want.partition, earliestTimestamp); listed != nil {
+		if got.LogStartOffset, listed = r.OffsetAt(ctx, want.topic, want.partition, earliestTimestamp); listed != nil {
 			err = listed
 		}
 	}

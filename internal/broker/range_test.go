@@ -4,13 +4,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"testing"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // checkRange reads parts of a log. If the log starts above the requested offset, Range
 // returns where it starts.
 func checkRange(t *testing.T, addr, topic string) {
 	batches, bases, end := fill(t, addr, topic)
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	r := newReader(t, addr)
 	read := func(from, to int64, size int32) []int64 {
 		t.Helper()
@@ -75,7 +77,7 @@ func checkRange(t *testing.T, addr, topic string) {
 }
 
 func TestRange(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	createBig(t, addr, "ranged")
 	checkRange(t, addr, "ranged")
 }

@@ -31,7 +31,7 @@ type Reader struct {
 
 // NewReader returns a Reader. The first call connects.
 func NewReader(cfg Config) *Reader {
-	r := &Reader{cfg: cfg.withDefaults()}
+	r := &Reader{cfg: cfg.WithDefaults()}
 	r.caller = newCaller(&r.cfg)
 	return r
 }
@@ -49,8 +49,8 @@ func (r *Reader) Close() error {
 func (r *Reader) LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error) {
 	// Both offsets only grow, so start <= end holds if start is read first. Kafka refuses
 	// a request for both as a duplicate partition.
-	if start, err = r.listOffset(ctx, topic, partition, earliestTimestamp); err == nil {
-		end, err = r.listOffset(ctx, topic, partition, latestTimestamp)
+	if start, err = r.OffsetAt(ctx, topic, partition, earliestTimestamp); err == nil {
+		end, err = r.OffsetAt(ctx, topic, partition, latestTimestamp)
 	}
 	if err != nil {
 		return 0, 0, fmt.Errorf("read log end of %s/%d: %w", topic, partition, err)
@@ -70,7 +70,8 @@ func (r *Reader) LogEnds(ctx context.Context, topic string, partitions int32) (s
 	return starts, ends, nil
 }
 
-func (r *Reader) listOffset(ctx context.Context, topic string, partition int32, timestamp int64) (int64, error) {
+// OffsetAt returns the offset at a timestamp.
+func (r *Reader) OffsetAt(ctx context.Context, topic string, partition int32, timestamp int64) (int64, error) {
 	offsets, err := listOffsets(ctx, r.caller, topic, []int32{partition}, timestamp)
 	return offsets[partition], err
 }
@@ -130,8 +131,8 @@ func (r *Reader) LastBatch(ctx context.Context, topic string, partition int32, e
 	return r.last(ctx, scanRange{topic: topic, partition: partition, from: end - 1, to: end, maxBytes: smallFetch})
 }
 
-// lastAsStored is LastBatch, but does not restore a masked producer id.
-func (r *Reader) lastAsStored(ctx context.Context, topic string, partition int32, end int64) ([]byte, error) {
+// LastAsStored is LastBatch, but does not restore a masked producer id.
+func (r *Reader) LastAsStored(ctx context.Context, topic string, partition int32, end int64) ([]byte, error) {
 	return r.last(ctx, scanRange{topic: topic, partition: partition, from: end - 1, to: end, maxBytes: smallFetch, masked: true})
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // fill appends batches of mixed sizes and returns them. One is larger than the first fetch.
@@ -33,7 +35,7 @@ func fill(t *testing.T, addr, topic string) (batches [][]byte, bases []int64, en
 
 // checkReader works with any broker whose topic accepts batches of 3 MiB.
 func checkReader(t *testing.T, addr, topic string) {
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	r := newReader(t, addr)
 	if start, end, err := r.LogEnd(ctx, topic, 0); err != nil || start != 0 || end != 0 {
 		t.Fatalf("empty log: %d..%d, %v", start, end, err)
@@ -69,7 +71,7 @@ func checkReader(t *testing.T, addr, topic string) {
 }
 
 func checkStream(t *testing.T, r *Reader, topic string, batches [][]byte, bases []int64, end int64) {
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	stream := func(from, to int64) ([][]byte, error) {
 		var got [][]byte
 		err := r.Batches(ctx, topic, 0, from, to, func(b []byte) error {
@@ -107,14 +109,14 @@ func checkStream(t *testing.T, r *Reader, topic string, batches [][]byte, bases 
 }
 
 func TestReader(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	createBig(t, addr, "big")
 	checkReader(t, addr, "big")
 }
 
 func createBig(t *testing.T, addr, topic string) {
 	t.Helper()
-	if _, err := newAdmin(t, addr).CreateTopic(testContext(t), topic, 1, nil); err != nil {
+	if _, err := newAdmin(t, addr).CreateTopic(brokertest.Context(t), topic, 1, nil); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -123,7 +125,7 @@ func createBig(t *testing.T, addr, topic string) {
 func checkDeletedRecords(t *testing.T, addr, topic string) {
 	_, bases, end := fill(t, addr, topic)
 	deleteRecords(t, addr, topic, bases[10])
-	ctx := testContext(t)
+	ctx := brokertest.Context(t)
 	r := newReader(t, addr)
 	if start, got, err := r.LogEnd(ctx, topic, 0); err != nil || start != bases[10] || got != end {
 		t.Fatalf("log: %d..%d, %v, want %d..%d", start, got, err, bases[10], end)
@@ -142,7 +144,7 @@ func checkDeletedRecords(t *testing.T, addr, topic string) {
 }
 
 func TestReaderDeletedRecords(t *testing.T) {
-	_, addr := newBroker(t)
+	_, addr := brokertest.New(t)
 	createBig(t, addr, "big")
 	checkDeletedRecords(t, addr, "big")
 }
@@ -151,38 +153,38 @@ func deleteRecords(t *testing.T, addr, topic string, offset int64) {
 	t.Helper()
 	a := NewAdmin(Config{BootstrapServer: addr})
 	defer func() { _ = a.Close() }()
-	if _, err := a.DeleteRecords(testContext(t), topic, 0, offset); err != nil {
+	if _, err := a.DeleteRecords(brokertest.Context(t), topic, 0, offset); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // If the broker has closed an idle connection, the reader repeats the request on a new one.
 func TestReaderReconnects(t *testing.T) {
-	_, addr := newBroker(t)
-	relay := newRelay(t, addr)
-	r := newReader(t, relay.addr())
+	_, addr := brokertest.New(t)
+	relay := brokertest.NewRelay(t, addr)
+	r := newReader(t, relay.Addr())
 	for i := range 3 {
-		if _, _, err := r.LogEnd(testContext(t), testTopic, 0); err != nil {
+		if _, _, err := r.LogEnd(brokertest.Context(t), brokertest.Topic, 0); err != nil {
 			t.Fatalf("call %d: %v", i, err)
 		}
-		relay.cut()
+		relay.Cut()
 	}
-	if n := relay.dialCount(); n != 3 {
+	if n := relay.DialCount(); n != 3 {
 		t.Fatalf("%d dials, want 3", n)
 	}
 }
 
 func TestReaderClose(t *testing.T) {
-	_, addr := newBroker(t)
-	relay := newRelay(t, addr)
-	r := newReader(t, relay.addr())
-	relay.hold()
+	_, addr := brokertest.New(t)
+	relay := brokertest.NewRelay(t, addr)
+	r := newReader(t, relay.Addr())
+	relay.Hold()
 	result := make(chan error, 1)
 	go func() {
-		_, _, err := r.LogEnd(testContext(t), testTopic, 0)
+		_, _, err := r.LogEnd(brokertest.Context(t), brokertest.Topic, 0)
 		result <- err
 	}()
-	relay.nextFrame(t, kmsg.ApiVersions)
+	relay.NextFrame(t, kmsg.ApiVersions)
 	for range 2 {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
@@ -191,7 +193,7 @@ func TestReaderClose(t *testing.T) {
 	if err := <-result; !errors.Is(err, ErrClosed) {
 		t.Fatalf("call in progress at Close: %v", err)
 	}
-	if _, _, err := r.LogEnd(testContext(t), testTopic, 0); !errors.Is(err, ErrClosed) {
+	if _, _, err := r.LogEnd(brokertest.Context(t), brokertest.Topic, 0); !errors.Is(err, ErrClosed) {
 		t.Fatalf("call after Close: %v", err)
 	}
 }
@@ -200,7 +202,7 @@ func TestReaderClose(t *testing.T) {
 func TestWalkTruncated(t *testing.T) {
 	first, second := makeBatch(0, 2, 50), makeBatch(2, 1, 50)
 	binary.BigEndian.PutUint64(second, 2)
-	want := scanRange{topic: testTopic, to: 3, maxBytes: 100}
+	want := scanRange{topic: brokertest.Topic, to: 3, maxBytes: 100}
 	both := append(bytes.Clone(first), second...)
 	for _, cut := range []int{1, 11, 12, 60, len(second) - 1} {
 		var got []string
@@ -220,7 +222,7 @@ func TestWalkTruncated(t *testing.T) {
 
 // Some brokers cut even the first batch at the size asked for.
 func TestReaderAsksForMore(t *testing.T) {
-	cluster, addr := newBroker(t)
+	cluster, addr := brokertest.New(t)
 	batch := makeBatch(0, 1, 3*streamFetch)
 	cluster.ControlKey(int16(kmsg.Fetch), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
@@ -229,18 +231,18 @@ func TestReaderAsksForMore(t *testing.T) {
 		rp := kmsg.NewFetchResponseTopicPartition()
 		rp.RecordBatches = batch[:min(asked, len(batch))]
 		rt := kmsg.NewFetchResponseTopic()
-		rt.Topic = testTopic
+		rt.Topic = brokertest.Topic
 		rt.Partitions = append(rt.Partitions, rp)
 		resp.Topics = append(resp.Topics, rt)
 		return resp, nil, true
 	})
 	r := newReader(t, addr)
-	got, err := r.LastBatch(testContext(t), testTopic, 0, 1)
+	got, err := r.LastBatch(brokertest.Context(t), brokertest.Topic, 0, 1)
 	if err != nil || !bytes.Equal(got, batch) {
 		t.Fatalf("last batch: %d of %d bytes, %v", len(got), len(batch), err)
 	}
 	calls := 0
-	err = r.Batches(testContext(t), testTopic, 0, 0, 1, func(b []byte) error {
+	err = r.Batches(brokertest.Context(t), brokertest.Topic, 0, 0, 1, func(b []byte) error {
 		calls++
 		if !bytes.Equal(b, batch) {
 			t.Errorf("%d of %d bytes", len(b), len(batch))

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 const testPassword = "correct-horse-battery"
@@ -37,12 +39,12 @@ func TestTLSAndSASLTowardsTheBroker(t *testing.T) {
 	for _, m := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
 		opts = append(opts, kfake.Superuser(m, "lockstep", testPassword))
 	}
-	_, addr := newBroker(t, opts...)
+	_, addr := brokertest.New(t, opts...)
 	trusted := &tls.Config{RootCAs: pool}
 	for _, m := range mechanisms("lockstep", testPassword) {
 		cfg := Config{BootstrapServer: addr, TLS: trusted, SASL: m}
 		admin := NewAdmin(cfg)
-		if _, err := admin.Topic(testContext(t), testTopic); err != nil {
+		if _, err := admin.Topic(brokertest.Context(t), brokertest.Topic); err != nil {
 			t.Errorf("%s: describe a topic: %v", m.Name(), err)
 		}
 		_ = admin.Close()
@@ -61,7 +63,7 @@ func TestTLSAndSASLTowardsTheBroker(t *testing.T) {
 	} {
 		test.cfg.BootstrapServer, test.cfg.DialTimeout = addr, 3*time.Second
 		admin := NewAdmin(test.cfg)
-		_, err := admin.Topic(testContext(t), testTopic)
+		_, err := admin.Topic(brokertest.Context(t), brokertest.Topic)
 		if err == nil || !errors.Is(err, test.is) && !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want %v with %q", name, err, test.is, test.want)
 		}

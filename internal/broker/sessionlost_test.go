@@ -5,26 +5,28 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // If the connection is lost, the outcome of written batches is unknown, and queued ones
 // were not sent. Every callback is called once, in order, before Done.
 func TestAppendConnectionLost(t *testing.T) {
-	_, addr := newBroker(t)
-	r := newRelay(t, addr)
-	a := newAppender(t, Config{BootstrapServer: r.addr(), MaxInFlightRequests: 2})
+	_, addr := brokertest.New(t)
+	r := brokertest.NewRelay(t, addr)
+	a := newAppender(t, Config{BootstrapServer: r.Addr(), MaxInFlightRequests: 2})
 	s := mustSession(t, a)
-	r.hold()
+	r.Hold()
 	c := newCollector()
 	for i := range 6 {
-		s.Append(appendOf(testTopic, 0, makeBatch(int32(i), 1, 10)), c.done(i))
+		s.Append(appendOf(brokertest.Topic, 0, makeBatch(int32(i), 1, 10)), c.done(i))
 	}
-	r.nextProduce(t)
-	r.nextProduce(t)
-	r.cut()
+	nextProduce(t, r)
+	nextProduce(t, r)
+	r.Cut()
 	select {
 	case <-s.Done():
-	case <-time.After(testWait):
+	case <-time.After(brokertest.Wait):
 		t.Fatal("session not done after its connection was cut")
 	}
 	if len(c.ch) != 6 {
@@ -43,14 +45,14 @@ func TestAppendConnectionLost(t *testing.T) {
 		t.Fatal("lost session without a cause")
 	}
 	for i := range 3 {
-		s.Append(appendOf(testTopic, 0, nil), c.done(100+i))
+		s.Append(appendOf(brokertest.Topic, 0, nil), c.done(100+i))
 	}
 	for i := range 3 {
 		if got := c.next(t); got.tag != 100+i || !errors.Is(got.Err, ErrNotSent) {
 			t.Fatalf("append to a lost session: %+v", got)
 		}
 	}
-	r.release()
+	r.Release()
 	if next := mustSession(t, a); next == s {
 		t.Fatal("the lost session was handed out again")
 	} else if got := mustAppend(t, next, 3, makeBatch(0, 1, 10)); got.Err != nil || got.Code != 0 {
@@ -63,7 +65,7 @@ func idleSession(t *testing.T) *Session {
 	t.Helper()
 	ours, theirs := net.Pipe()
 	t.Cleanup(func() { _ = theirs.Close() })
-	cfg := Config{}.withDefaults()
+	cfg := Config{}.WithDefaults()
 	s, err := newSession(&cfg, &conn{
 		nc:       ours,
 		versions: versions{0: {MaxVersion: 9}},
@@ -79,7 +81,7 @@ func idleSession(t *testing.T) *Session {
 func TestAppendLostBeforeWriting(t *testing.T) {
 	s := idleSession(t)
 	c := newCollector()
-	s.Append(appendOf(testTopic, 0, makeBatch(0, 1, 10)), c.done(0))
+	s.Append(appendOf(brokertest.Topic, 0, makeBatch(0, 1, 10)), c.done(0))
 	r, _ := s.take(false)
 	s.fail(net.ErrClosed)
 	s.drain()
@@ -97,9 +99,9 @@ func TestAppendDuringLoss(t *testing.T) {
 	for range 200 {
 		s := idleSession(t)
 		c := newCollector()
-		s.Append(appendOf(testTopic, 0, nil), c.done(0))
+		s.Append(appendOf(brokertest.Topic, 0, nil), c.done(0))
 		s.fail(net.ErrClosed)
-		s.Append(appendOf(testTopic, 0, nil), c.done(1))
+		s.Append(appendOf(brokertest.Topic, 0, nil), c.done(1))
 		s.drain()
 		for i := range 2 {
 			if got := c.next(t); got.tag != i || !errors.Is(got.Err, ErrNotSent) {
@@ -111,15 +113,15 @@ func TestAppendDuringLoss(t *testing.T) {
 
 // Drop ends a hung session at once, and the next one works while the old one still hangs.
 func TestDropEndsAHungSession(t *testing.T) {
-	_, addr := newBroker(t)
-	hung, fine := newRelay(t, addr), addr
-	cfg := Config{BootstrapServer: hung.addr(), RequestTimeout: time.Hour}
+	_, addr := brokertest.New(t)
+	hung, fine := brokertest.NewRelay(t, addr), addr
+	cfg := Config{BootstrapServer: hung.Addr(), RequestTimeout: time.Hour}
 	a := newAppender(t, cfg)
 	s := mustSession(t, a)
-	hung.hold()
+	hung.Hold()
 	c := newCollector()
-	s.Append(appendOf(testTopic, 0, makeBatch(0, 1, 10)), c.done(0))
-	hung.nextProduce(t)
+	s.Append(appendOf(brokertest.Topic, 0, makeBatch(0, 1, 10)), c.done(0))
+	nextProduce(t, hung)
 	a.Drop(errors.New("it does not answer"))
 	if got := c.next(t); !errors.Is(got.Err, ErrConnLost) {
 		t.Fatalf("unanswered append: %+v", got)

@@ -8,8 +8,8 @@ import (
 	"lockstep/kafkawire"
 )
 
-// markersVersion is the version of WriteTxnMarkers.
-const markersVersion = 1
+// MarkersVersion is the version of WriteTxnMarkers.
+const MarkersVersion = 1
 
 // role is what an Append has to do with transactions.
 type role byte
@@ -44,18 +44,18 @@ func (s *Session) share(a, b identity) bool {
 		return true
 	}
 	mixed := a.role == ordinary && b.role == transactional || a.role == transactional && b.role == ordinary
-	return mixed && !s.apart && s.takesTransactions()
+	return mixed && !s.apart && s.TakesTransactions()
 }
 
-// takesTransactions reports whether a transaction that begins on this connection could be ended.
-func (s *Session) takesTransactions() bool {
+// TakesTransactions reports whether a transaction that begins on this connection could be ended.
+func (s *Session) TakesTransactions() bool {
 	_, err := s.conn.versions.pick(kmsg.WriteTxnMarkers)
 	return err == nil && s.Fences()
 }
 
 // declines reports whether a request stays away from the broker. A keep-alive takes its place, so that
 // its results keep their order.
-func (s *Session) declines(id identity) bool { return id.role != ordinary && !s.takesTransactions() }
+func (s *Session) declines(id identity) bool { return id.role != ordinary && !s.TakesTransactions() }
 
 func declined(r *request) map[topicPartition]Result {
 	results := make(map[topicPartition]Result, len(r.batch))
@@ -75,11 +75,11 @@ func markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
 		}
 		m.Topics, batch = append(m.Topics, t), batch[n:]
 	}
-	return &kmsg.WriteTxnMarkersRequest{Version: markersVersion, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
+	return &kmsg.WriteTxnMarkersRequest{Version: MarkersVersion, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
 }
 
 func markerResults(body []byte) (map[topicPartition]Result, error) {
-	resp := &kmsg.WriteTxnMarkersResponse{Version: markersVersion}
+	resp := &kmsg.WriteTxnMarkersResponse{Version: MarkersVersion}
 	if err := decodeResponse(body, resp); err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 			s.apart = true
 			s.mu.Unlock()
 		}
-		if r.id.role == transactional && verifies(res.Code) || missingRight(res.Code) != "" {
+		if r.id.role == transactional && Verifies(res.Code) || MissingRight(res.Code) != "" {
 			watch.Signal(s.doubts)
 		}
 	}
@@ -115,3 +115,16 @@ func (s *Session) noteDenials(r *request, results map[topicPartition]Result) {
 // setting or a right. A TransactionExaminer then mends it, or says what to do. Only one goroutine
 // may receive.
 func (a *Appender) Doubts() <-chan struct{} { return a.doubts }
+
+// MissingRight names the right that a code for a transaction's batch or marker asks for, if any.
+func MissingRight(code int16) string {
+	switch code {
+	case kerr.TransactionalIDAuthorizationFailed.Code:
+		return "WRITE on the transactional id " + kafkawire.ApplierTransactionalID
+	case kerr.ClusterAuthorizationFailed.Code:
+		return "CLUSTER_ACTION on the cluster, to write transaction markers"
+	case kerr.TopicAuthorizationFailed.Code:
+		return "WRITE on all topics"
+	}
+	return ""
+}

@@ -7,43 +7,30 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"lockstep/internal/demo/embedded"
+	"lockstep/internal/testkit/brokertest"
 	"lockstep/kafkawire"
 )
-
-// newTransactionsBroker starts a broker that holds transactions, with testTopic of 8 partitions.
-func newTransactionsBroker(t *testing.T) (*kfake.Cluster, string) {
-	t.Helper()
-	b, err := embedded.Open(embedded.Config{Listen: "127.0.0.1:0", Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	if err := b.Cluster.CreateTopic(testTopic, 8, nil); err != nil {
-		t.Fatal(err)
-	}
-	return b.Cluster, b.Addr()
-}
 
 // inTransaction returns the first batch of a transaction.
 func inTransaction(partition int32, producer int64, epoch int16) Append {
 	b := makeBatch(0, 1, 10)
 	kafkawire.StampInPlace(b, producer, epoch, 0)
 	kafkawire.MarkTransactional(b)
-	return appendOf(testTopic, partition, b)
+	return appendOf(brokertest.Topic, partition, b)
 }
 
 func markerFor(partition int32, producer int64, epoch int16) Append {
-	return Append{Topic: testTopic, Partition: partition, Marker: &Marker{Producer: producer, ProducerEpoch: epoch + 7, CoordinatorEpoch: int32(epoch), Commit: true}}
+	return Append{Topic: brokertest.Topic, Partition: partition, Marker: &Marker{Producer: producer, ProducerEpoch: epoch + 7, CoordinatorEpoch: int32(epoch), Commit: true}}
 }
 
-func plainIn(partition int32) Append { return appendOf(testTopic, partition, makeBatch(0, 1, 10)) }
+func plainIn(partition int32) Append {
+	return appendOf(brokertest.Topic, partition, makeBatch(0, 1, 10))
+}
 
 // requestsOf queues appends in a session that has no goroutines, and returns the partitions of each request.
 func requestsOf(s *Session, appends ...Append) (requests []string) {
@@ -62,7 +49,7 @@ func requestsOf(s *Session, appends ...Append) (requests []string) {
 
 func stillSession(t *testing.T) *Session {
 	t.Helper()
-	s, err := newSession(new(Config{Linger: testWait}.withDefaults()), &conn{versions: versions{
+	s, err := newSession(new(Config{Linger: brokertest.Wait}.WithDefaults()), &conn{versions: versions{
 		int16(kmsg.Produce): {MaxVersion: 13}, int16(kmsg.WriteTxnMarkers): {MinVersion: 1, MaxVersion: 2}}})
 	if err != nil {
 		t.Fatal(err)
@@ -110,18 +97,18 @@ func TestTransactionsGatherBehindABusyBroker(t *testing.T) {
 // A request of a transaction does not wait for the answer to the one before, and a partition's markers
 // stay between its batches.
 func TestTransactionsArePipelined(t *testing.T) {
-	_, addr := newTransactionsBroker(t)
-	r := newRelay(t, addr)
-	s, c := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr()})), newCollector()
-	r.hold()
+	_, addr := brokertest.NewEmbedded(t)
+	r := brokertest.NewRelay(t, addr)
+	s, c := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr()})), newCollector()
+	r.Hold()
 	for i, a := range []Append{inTransaction(0, 1, 0), inTransaction(0, 2, 0), markerFor(0, 1, 0), inTransaction(0, 1, 8), markerFor(0, 1, 0)} {
 		s.Append(a, c.done(i))
 	}
 	for i, key := range []kmsg.Key{kmsg.Produce, kmsg.Produce, kmsg.WriteTxnMarkers, kmsg.Produce, kmsg.WriteTxnMarkers} {
 		if i == busyRequests {
-			r.release()
+			r.Release()
 		}
-		if version := binary.BigEndian.Uint16(r.nextFrame(t, key)[2:]); version != map[kmsg.Key]uint16{kmsg.Produce: 11, kmsg.WriteTxnMarkers: 1}[key] {
+		if version := binary.BigEndian.Uint16(r.NextFrame(t, key)[2:]); version != map[kmsg.Key]uint16{kmsg.Produce: 11, kmsg.WriteTxnMarkers: 1}[key] {
 			t.Errorf("%s in version %d", key.Name(), version)
 		}
 	}
@@ -133,14 +120,14 @@ func TestTransactionsArePipelined(t *testing.T) {
 }
 
 func TestMarkersOnALostConnection(t *testing.T) {
-	_, addr := newTransactionsBroker(t)
-	r := newRelay(t, addr)
-	s, c := mustSession(t, newAppender(t, Config{BootstrapServer: r.addr(), MaxInFlightRequests: 1})), newCollector()
-	r.hold()
+	_, addr := brokertest.NewEmbedded(t)
+	r := brokertest.NewRelay(t, addr)
+	s, c := mustSession(t, newAppender(t, Config{BootstrapServer: r.Addr(), MaxInFlightRequests: 1})), newCollector()
+	r.Hold()
 	s.Append(markerFor(0, 1, 0), c.done(0))
 	s.Append(markerFor(0, 2, 0), c.done(1))
-	r.nextFrame(t, kmsg.WriteTxnMarkers)
-	r.cut()
+	r.NextFrame(t, kmsg.WriteTxnMarkers)
+	r.Cut()
 	for _, want := range []error{ErrConnLost, ErrNotSent} {
 		if got := c.next(t); !errors.Is(got.Err, want) {
 			t.Errorf("%+v, want %v", got, want)
@@ -153,7 +140,7 @@ func TestTransactionsAreDeclined(t *testing.T) {
 	without := kversion.V4_0_0()
 	without.SetMaxKeyVersion(int16(kmsg.WriteTxnMarkers), -1)
 	for mode, offered := range map[AppendMode]*kversion.Versions{Pipelined: without, Serial: kversion.V4_0_0()} {
-		_, addr := newBroker(t, kfake.MaxVersions(offered))
+		_, addr := brokertest.New(t, kfake.MaxVersions(offered))
 		a, c := newAppender(t, Config{BootstrapServer: addr}), newCollector()
 		a.SetMode(mode)
 		for i, next := range []Append{inTransaction(0, 1, 0), markerFor(0, 1, 0), plainIn(0)} {

@@ -6,14 +6,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/testkit/brokertest"
 	"lockstep/kafkawire"
 )
 
 // Of the quotas that fit the client's own connection the broker takes the most
 // precise one, and so does the client.
 func TestOwnQuotas(t *testing.T) {
-	_, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
+	_, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	const key, other = "producer_byte_rate", "request_percentage"
 	set := func(q kafkawire.Quota, v float64) {
 		t.Helper()
@@ -45,9 +46,9 @@ func TestOwnQuotas(t *testing.T) {
 
 // Settings of many topics come in few requests; one that is gone is left out.
 func TestTopicSettings(t *testing.T) {
-	_, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
-	names := []string{testTopic, "never-there"}
+	_, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
+	names := []string{brokertest.Topic, "never-there"}
 	for _, name := range []string{"a", "b"} {
 		if _, err := a.CreateTopic(ctx, name, 1, map[string]string{"retention.ms": "77"}); err != nil {
 			t.Fatal(err)
@@ -67,15 +68,15 @@ func TestTopicSettings(t *testing.T) {
 
 // A topic that was made for several brokers is made fit for one that is alone.
 func TestOneInSyncReplica(t *testing.T) {
-	_, addr := newBroker(t)
-	a, ctx := newAdmin(t, addr), testContext(t)
-	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, testTopic, map[string]*string{"min.insync.replicas": kmsg.StringPtr("2")}); err != nil {
+	_, addr := brokertest.New(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
+	if err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, brokertest.Topic, map[string]*string{"min.insync.replicas": kmsg.StringPtr("2")}); err != nil {
 		t.Fatal(err)
 	}
-	if changed, err := a.EnsureTopicConfig(ctx, testTopic, nil); err != nil || !changed {
+	if changed, err := a.EnsureTopicConfig(ctx, brokertest.Topic, nil); err != nil || !changed {
 		t.Fatalf("changed %t, %v", changed, err)
 	}
-	own, err := a.OwnTopicConfig(ctx, testTopic)
+	own, err := a.OwnTopicConfig(ctx, brokertest.Topic)
 	if err != nil || own["min.insync.replicas"] != "1" {
 		t.Errorf("the topic has %v, %v", own, err)
 	}

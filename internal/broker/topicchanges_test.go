@@ -8,11 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // Changes that wait behind a request share the next ones, and each gets its own answer.
 func TestTopicChangesShareRequests(t *testing.T) {
-	k, addr := newBroker(t)
+	k, addr := brokertest.New(t)
 	requests, release := make(chan []string, 20), make(chan struct{})
 	k.ControlKey(int16(kmsg.CreateTopics), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -24,7 +26,7 @@ func TestTopicChangesShareRequests(t *testing.T) {
 		<-release
 		return nil, nil, false
 	})
-	a, ctx := newAdmin(t, addr), testContext(t)
+	a, ctx := newAdmin(t, addr), brokertest.Context(t)
 	add := func(ctx context.Context, kind changeKind, name string, partitions int32) *topicChange {
 		c := &topicChange{kind: kind, waiting: ctx, done: make(chan error, 1),
 			topic: kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: 1}}
@@ -39,7 +41,7 @@ func TestTopicChangesShareRequests(t *testing.T) {
 	want := make(map[*topicChange]error)
 	want[add(ctx, changeCreate, "a", 1)] = nil
 	want[add(ctx, changeValidate, "validated", 1)] = nil
-	existing := add(ctx, changeCreate, testTopic, 1)
+	existing := add(ctx, changeCreate, brokertest.Topic, 1)
 	want[add(ctx, changeDelete, "first", 0)] = nil
 	want[add(ctx, changeDelete, "missing", 0)] = ErrNoTopic
 	want[add(ctx, changeCreate, "first", 2)] = nil
@@ -59,7 +61,7 @@ func TestTopicChangesShareRequests(t *testing.T) {
 	for len(requests) > 0 {
 		got = append(got, <-requests)
 	}
-	if want := [][]string{{"a", testTopic, "b"}, {"validated"}, {"first"}, {"large"}}; !reflect.DeepEqual(got, want) {
+	if want := [][]string{{"a", brokertest.Topic, "b"}, {"validated"}, {"first"}, {"large"}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("requests %q, want %q", got, want)
 	}
 	if _, err := a.Topic(ctx, "validated"); !errors.Is(err, ErrNoTopic) {

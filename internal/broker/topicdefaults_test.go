@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // The first of the settings that the broker has counts, in the topic's unit.
@@ -40,12 +42,12 @@ func TestEmptyPolicy(t *testing.T) {
 // A broker that is starting names no broker, not even itself. That is no answer for
 // good.
 func TestDefaultsOfAStartingBroker(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	a := newAdmin(t, addr)
 	c.ControlKey(int16(kmsg.Metadata), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		return kreq.ResponseKind(), nil, true
 	})
-	if got, err := a.TopicDefaults(testContext(t)); err == nil || errors.Is(err, ErrMalformed) {
+	if got, err := a.TopicDefaults(brokertest.Context(t)); err == nil || errors.Is(err, ErrMalformed) {
 		t.Errorf("%v, %v", got, err)
 	}
 }

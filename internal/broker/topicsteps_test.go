@@ -8,10 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 func TestLargeTopicsAreMadeInSteps(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	var mu sync.Mutex
 	var asked []int32
 	c.Control(func(kreq kmsg.Request) (kmsg.Response, error, bool) {
@@ -26,10 +28,10 @@ func TestLargeTopicsAreMadeInSteps(t *testing.T) {
 		return nil, nil, false
 	})
 	a := newAdmin(t, addr)
-	if info, err := a.CreateTopic(testContext(t), "large", 70, nil); err != nil || info.Partitions != 70 || !info.Ready {
+	if info, err := a.CreateTopic(brokertest.Context(t), "large", 70, nil); err != nil || info.Partitions != 70 || !info.Ready {
 		t.Fatalf("%+v, %v", info, err)
 	}
-	if err := a.ExtendTopic(testContext(t), "large", 110); err != nil {
+	if err := a.ExtendTopic(brokertest.Context(t), "large", 110); err != nil {
 		t.Fatal(err)
 	}
 	mu.Lock()
@@ -42,8 +44,8 @@ func TestLargeTopicsAreMadeInSteps(t *testing.T) {
 func TestLargeTopicOnABrokerThatAddsNoPartitions(t *testing.T) {
 	offered := kversion.V4_0_0()
 	offered.SetMaxKeyVersion(int16(kmsg.CreatePartitions), -1)
-	_, addr := newBroker(t, kfake.MaxVersions(offered))
-	if info, err := newAdmin(t, addr).CreateTopic(testContext(t), "large", 70, nil); err != nil || info.Partitions != 70 {
+	_, addr := brokertest.New(t, kfake.MaxVersions(offered))
+	if info, err := newAdmin(t, addr).CreateTopic(brokertest.Context(t), "large", 70, nil); err != nil || info.Partitions != 70 {
 		t.Errorf("%+v, %v", info, err)
 	}
 }

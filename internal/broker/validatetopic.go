@@ -38,6 +38,6 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 // deleted.
 func RefusesTopic(err error) (*CodeError, bool) {
 	code, _ := errors.AsType[*CodeError](err)
-	return code, hasCode(err, kerr.InvalidTopicException, kerr.InvalidPartitions, kerr.InvalidConfig, kerr.InvalidRequest,
+	return code, HasCode(err, kerr.InvalidTopicException, kerr.InvalidPartitions, kerr.InvalidConfig, kerr.InvalidRequest,
 		kerr.PolicyViolation, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed)
 }

@@ -5,12 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/testkit/brokertest"
 )
 
 // The broker does not know one setting, and its policy forbids the first value of another.
 // CreateTopic fails there, so ValidateTopic must not promise the topic.
 func TestValidateTopicRefusesWhatCreateTopicCannotCreate(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	c.ControlKey(int16(kmsg.CreateTopics), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		c.KeepControl()
 		topic := kreq.(*kmsg.CreateTopicsRequest).Topics[0]
@@ -30,10 +32,10 @@ func TestValidateTopicRefusesWhatCreateTopicCannotCreate(t *testing.T) {
 		return resp, nil, true
 	})
 	a := newAdmin(t, addr)
-	if _, err := a.CreateTopic(testContext(t), "new", 1, nil); !hasCode(err, kerr.PolicyViolation) {
+	if _, err := a.CreateTopic(brokertest.Context(t), "new", 1, nil); !HasCode(err, kerr.PolicyViolation) {
 		t.Fatalf("CreateTopic: %v", err)
 	}
-	if err := a.ValidateTopic(testContext(t), "new", 1, nil); !hasCode(err, kerr.PolicyViolation) {
+	if err := a.ValidateTopic(brokertest.Context(t), "new", 1, nil); !HasCode(err, kerr.PolicyViolation) {
 		t.Errorf("ValidateTopic: %v", err)
 	}
 }

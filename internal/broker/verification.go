@@ -13,8 +13,8 @@ import (
 // Lockstep's. It protects only producers that talk to the broker directly.
 const Verification = "transaction.partition.verification.enable"
 
-// verifies reports whether a code for a transaction's batch may come from Verification.
-func verifies(code int16) bool {
+// Verifies reports whether a code for a transaction's batch may come from Verification.
+func Verifies(code int16) bool {
 	switch code {
 	case kerr.NotEnoughReplicas.Code, kerr.InvalidTxnState.Code, kerr.InvalidProducerIDMapping.Code, kerr.TransactionAbortable.Code:
 		return true
@@ -22,9 +22,9 @@ func verifies(code int16) bool {
 	return false
 }
 
-// setVerification changes Verification for this broker by its id. That outranks the default for all
+// SetVerification changes Verification for this broker by its id. That outranks the default for all
 // brokers, which clients may replace through any node. nil deletes the setting.
-func (a *Admin) setVerification(ctx context.Context, value *string, validateOnly bool) error {
+func (a *Admin) SetVerification(ctx context.Context, value *string, validateOnly bool) error {
 	node, err := a.nodeID(ctx)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (a *Admin) RestoreVerification(ctx context.Context) error {
 		return c.Source == kmsg.ConfigSourceDynamicBrokerConfig
 	})
 	if err == nil && own[Verification] == "false" { // a broker without this setting may refuse to delete it
-		err = a.setVerification(ctx, nil, false)
+		err = a.SetVerification(ctx, nil, false)
 	}
 	if err != nil {
 		return fmt.Errorf("delete the broker's dynamic setting %s: %w", Verification, err)
@@ -55,8 +55,8 @@ func (a *Admin) RestoreVerification(ctx context.Context) error {
 	return nil
 }
 
-// stillVerifies reports whether the broker shows Verification as on.
-func (a *Admin) stillVerifies(ctx context.Context) (bool, error) {
+// StillVerifies reports whether the broker shows Verification as on.
+func (a *Admin) StillVerifies(ctx context.Context) (bool, error) {
 	node, err := a.nodeID(ctx)
 	if err != nil {
 		return false, err

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/examine"
 	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 	"lockstep/proxy/server"
@@ -40,7 +41,7 @@ type localBroker struct {
 	scans    *broker.Readers
 	appender *broker.Appender
 	health   *broker.Health
-	examiner *broker.Examiner // owned by the health's goroutine
+	examiner *examine.Examiner // owned by the health's goroutine
 	log      hclog.Logger
 
 	cancel context.CancelFunc
@@ -58,8 +59,8 @@ type localBroker struct {
 
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), scans: broker.NewReaders(cfg, scanReaders),
-		appender: broker.NewAppender(cfg), examiner: broker.NewExaminer(cfg, broker.ScratchOfNode), log: cfg.Logger}
-	b.transactions.examiner = broker.NewTransactionExaminer(cfg, broker.ScratchOfNode)
+		appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
 }

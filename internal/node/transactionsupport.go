@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/examine"
 	"lockstep/internal/watch"
 )
 
@@ -16,8 +17,8 @@ const (
 
 // transactionSupport is what a node knows of its broker's handling of transactions.
 type transactionSupport struct {
-	enabled  bool                        // transactions.enabled; set before Open
-	examiner *broker.TransactionExaminer // owned by watchTransactions
+	enabled  bool                  // transactions.enabled; set before Open
+	examiner *examine.Transactions // owned by watchTransactions
 	found    watch.Value[broker.TransactionSupport]
 }
 

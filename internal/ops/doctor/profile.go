@@ -8,6 +8,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/examine"
 	"lockstep/internal/ops/admin"
 )
 
@@ -44,7 +45,7 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 	}
 	_, err := own.Topic(ctx, broker.ScratchTopic)
 	fresh := errors.Is(err, broker.ErrNoTopic)
-	p, err := broker.NewExaminer(bc, broker.ScratchOfDoctor).Examine(ctx)
+	p, err := examine.New(bc, examine.ByDoctor).Examine(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +53,7 @@ func brokerProfile(ctx context.Context, cfg configs.Config, bc broker.Config, ow
 	var examined sync.WaitGroup
 	if cfg.Transactions.Enabled {
 		examined.Go(func() {
-			out.Transactions, _ = broker.NewTransactionExaminer(bc, broker.ScratchOfDoctor).Examine(ctx, p)
+			out.Transactions, _ = examine.NewTransactions(bc, examine.ByDoctor).Examine(ctx, p)
 		})
 	}
 	out.Limitations, err = own.Limitations(ctx, "doctor")

@@ -1,4 +1,4 @@
-package broker
+package examine
 
 import (
 	"cmp"
@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
@@ -17,14 +17,14 @@ import (
 const (
 	// transactionsTopic is the node's topic for this examination. In ScratchTopic a marker would break
 	// the sequence by which nodes of any release go on.
-	transactionsTopic = ScratchTopic + "-transactions"
+	transactionsTopic = broker.ScratchTopic + "-transactions"
 	// settingWait is how long a broker may take to act on a changed setting.
 	settingWait = 5 * time.Second
 )
 
-// TransactionExaminer finds out whether a broker can hold transactions. One goroutine uses it.
-type TransactionExaminer struct {
-	cfg         Config
+// Transactions finds out whether a broker can hold transactions. One goroutine uses it.
+type Transactions struct {
+	cfg         broker.Config
 	topic       string
 	doctor      bool // it changes no setting, and deletes its topic
 	settingWait time.Duration
@@ -32,23 +32,18 @@ type TransactionExaminer struct {
 	defects     int // the same with a defect
 }
 
-// NewTransactionExaminer returns the examiner of ScratchOfNode or ScratchOfDoctor. The node's turns
+// NewTransactions returns the examiner of ByNode or ByDoctor. The node's turns
 // Verification off if that is in the way.
-func NewTransactionExaminer(cfg Config, who int32) *TransactionExaminer {
-	e := &TransactionExaminer{cfg: cfg.withDefaults(), topic: transactionsTopic, doctor: who == ScratchOfDoctor, settingWait: settingWait}
+func NewTransactions(cfg broker.Config, who int32) *Transactions {
+	e := &Transactions{cfg: cfg.WithDefaults(), topic: transactionsTopic, doctor: who == ByDoctor, settingWait: settingWait}
 	if e.doctor {
 		e.topic += "-doctor"
 	}
 	return e
 }
 
-// TransactionsDisabled is the TransactionSupport of a node that offers none.
-func TransactionsDisabled() TransactionSupport {
-	return unable("transactions.enabled is false on this node")
-}
-
-func unable(reason string) TransactionSupport {
-	return TransactionSupport{Examined: true, Reason: reason}
+func unable(reason string) broker.TransactionSupport {
+	return broker.TransactionSupport{Examined: true, Reason: reason}
 }
 
 // obstacle is a refusal that an operator can remove while the broker runs.
@@ -65,8 +60,8 @@ var errUntested = errors.New("the broker verifies transactions")
 
 // Examine tests the broker, whose profile is p. The result is zero if there is none yet. again says
 // that a later examination may have another one, although the broker was not restarted.
-func (e *TransactionExaminer) Examine(ctx context.Context, p *Profile) (found TransactionSupport, again bool) {
-	if p.AppendMode == Serial {
+func (e *Transactions) Examine(ctx context.Context, p *broker.Profile) (found broker.TransactionSupport, again bool) {
+	if p.AppendMode == broker.Serial {
 		return unable("it does not check producers, so it would write a repeated transaction marker twice"), false
 	}
 	err := e.test(ctx)
@@ -80,44 +75,44 @@ func (e *TransactionExaminer) Examine(ctx context.Context, p *Profile) (found Tr
 	}
 	switch {
 	case err == nil:
-		return TransactionSupport{Examined: true, Able: true}, false
+		return broker.TransactionSupport{Examined: true, Able: true}, false
 	case errors.Is(err, errUntested):
-		return TransactionSupport{}, false
+		return broker.TransactionSupport{}, false
 	case blocked, wrong && (e.defects >= maxLost || e.doctor):
 		return unable(err.Error()), blocked
 	case e.failed >= maxLost || e.doctor:
-		return TransactionSupport{Reason: "it could not be examined: " + err.Error()}, true
+		return broker.TransactionSupport{Reason: "it could not be examined: " + err.Error()}, true
 	}
 	e.cfg.Logger.Debug("the broker's handling of transactions is not known yet", "error", err)
-	return TransactionSupport{}, true
+	return broker.TransactionSupport{}, true
 }
 
-// transactionTest is one run of a TransactionExaminer.
+// transactionTest is one run of a Transactions.
 type transactionTest struct {
-	*TransactionExaminer
+	*Transactions
 	ctx     context.Context
-	admin   *Admin
-	reader  *Reader
-	session *Session
+	admin   *broker.Admin
+	reader  *broker.Reader
+	session *broker.Session
 }
 
-func (e *TransactionExaminer) test(ctx context.Context) (err error) {
+func (e *Transactions) test(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	appender := NewAppender(e.cfg)
-	x := &transactionTest{TransactionExaminer: e, ctx: ctx, admin: NewAdmin(e.cfg), reader: NewReader(e.cfg)}
+	appender := broker.NewAppender(e.cfg)
+	x := &transactionTest{Transactions: e, ctx: ctx, admin: broker.NewAdmin(e.cfg), reader: broker.NewReader(e.cfg)}
 	defer func() { _ = errors.Join(appender.Close(), x.reader.Close(), x.admin.Close()) }()
 	if x.session, err = appender.Session(ctx); err != nil {
 		return err
 	}
-	if !x.session.takesTransactions() {
-		return defectf("it does not offer WriteTxnMarkers in version %d", markersVersion)
+	if !x.session.TakesTransactions() {
+		return defectf("it does not offer WriteTxnMarkers in version %d", broker.MarkersVersion)
 	}
-	if err := x.admin.openScratch(ctx, e.topic, 1, 1); err != nil {
+	if err := x.admin.OpenScratch(ctx, e.topic, 1, 1); err != nil {
 		return err
 	}
 	if e.doctor {
-		defer func() { _ = x.admin.changes.do(ctx, changeDelete, kmsg.CreateTopicsRequestTopic{Topic: e.topic}) }()
+		defer func() { _ = x.admin.DropScratch(ctx, e.topic) }()
 	}
 	return x.run()
 }
@@ -129,7 +124,7 @@ func (x *transactionTest) run() error {
 	if err != nil {
 		return err
 	}
-	last, err := LastBatchIfAny(x.ctx, x.reader, x.topic, 0, end)
+	last, err := broker.LastBatchIfAny(x.ctx, x.reader, x.topic, 0, end)
 	if err != nil {
 		return err
 	}
@@ -151,8 +146,8 @@ func (x *transactionTest) run() error {
 func testProducerAt(offset int64) int64 { return scratchProducer - 1 - offset }
 
 // attempt returns a marker whose epochs are like those of a lane's attempts.
-func attempt(producer int64, i int16, commit bool) *Marker {
-	return &Marker{Producer: producer, ProducerEpoch: 7 - i, CoordinatorEpoch: int32(i), Commit: commit}
+func attempt(producer int64, i int16, commit bool) *broker.Marker {
+	return &broker.Marker{Producer: producer, ProducerEpoch: 7 - i, CoordinatorEpoch: int32(i), Commit: commit}
 }
 
 // abortLeftovers ends what interrupted examinations left open, and returns the log end offset.
@@ -162,7 +157,7 @@ func (x *transactionTest) abortLeftovers() (int64, error) {
 		return 0, err
 	}
 	for before := int64(-1); ; end++ {
-		seen, err := x.readCommitted(end)
+		seen, err := x.reader.FetchCommitted(x.ctx, x.topic, end)
 		if err != nil || seen.LastStableOffset >= end {
 			return end, err
 		}
@@ -191,7 +186,7 @@ func (x *transactionTest) transaction(end int64, commit bool) error {
 	}
 	if !commit {
 		for _, other := range []int16{0, 2} { // each has one lower epoch
-			if r, err := x.send(Append{Marker: attempt(producer, other, false)}); err != nil {
+			if r, err := x.send(broker.Append{Marker: attempt(producer, other, false)}); err != nil {
 				return err
 			} else if r.Code == 0 {
 				return defectf("it writes a transaction marker although one of its epochs is too low")
@@ -214,117 +209,86 @@ func (x *transactionTest) transaction(end int64, commit bool) error {
 
 // begin appends a transaction's first batch.
 func (x *transactionTest) begin(producer, end int64) error {
-	raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: scratchRecord}}, producer, 0, 0)
+	raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: time.Now().UnixMilli(), Payload: broker.ScratchRecord()}}, producer, 0, 0)
 	if err != nil {
 		return err
 	}
 	kafkawire.MarkTransactional(raw)
-	batch := Append{Head: [batchHeader]byte(raw), Body: raw[batchHeader:]}
+	batch := broker.Append{Head: [kafkawire.BatchHeaderLen]byte(raw), Body: raw[kafkawire.BatchHeaderLen:]}
 	r, err := x.send(batch)
-	if err == nil && verifies(r.Code) {
+	if err == nil && broker.Verifies(r.Code) {
 		r, err = x.sendUnverified(batch)
 	}
 	if err == nil && (r.Code != 0 || r.BaseOffset != end) {
-		return defectf("it got a transaction's batch at log end offset %d, and %s", end, r.describe())
+		return defectf("it got a transaction's batch at log end offset %d, and %s", end, describe(r))
 	}
 	return err
 }
 
 // sendUnverified turns Verification off, and sends a batch until that has taken effect.
-func (x *transactionTest) sendUnverified(batch Append) (Result, error) {
-	err := x.admin.setVerification(x.ctx, new("false"), x.doctor)
+func (x *transactionTest) sendUnverified(batch broker.Append) (broker.Result, error) {
+	err := x.admin.SetVerification(x.ctx, new("false"), x.doctor)
 	switch {
-	case IsPermanent(err):
-		return Result{}, obstacle{fmt.Errorf("lockstep may not turn off its verification of transactions (%w); "+
-			"put %s=false into its configuration file and restart it, or allow lockstep's user ALTER_CONFIGS on the cluster", err, Verification)}
+	case broker.IsPermanent(err):
+		return broker.Result{}, obstacle{fmt.Errorf("lockstep may not turn off its verification of transactions (%w); "+
+			"put %s=false into its configuration file and restart it, or allow lockstep's user ALTER_CONFIGS on the cluster", err, broker.Verification)}
 	case err != nil:
-		return Result{}, err
+		return broker.Result{}, err
 	case x.doctor:
-		return Result{}, errUntested
+		return broker.Result{}, errUntested
 	}
-	x.cfg.Logger.Info("changed a setting of the broker", "setting", Verification, "value", false,
+	x.cfg.Logger.Info("changed a setting of the broker", "setting", broker.Verification, "value", false,
 		"reason", "the nodes coordinate and verify transactions in its place")
-	for until, pause := time.Now().Add(x.settingWait), minAwait; ; pause = min(2*pause, maxAwait) {
+	for until, pause := time.Now().Add(x.settingWait), 2*time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
 		late := time.Now().After(until)
 		if late {
-			if on, err := x.admin.stillVerifies(x.ctx); on || err != nil {
-				return Result{}, cmp.Or(err, fmt.Errorf("%s=false has not taken effect", Verification))
+			if on, err := x.admin.StillVerifies(x.ctx); on || err != nil {
+				return broker.Result{}, cmp.Or(err, fmt.Errorf("%s=false has not taken effect", broker.Verification))
 			}
 		}
-		if r, err := x.send(batch); err != nil || !verifies(r.Code) || late {
+		if r, err := x.send(batch); err != nil || !broker.Verifies(r.Code) || late {
 			return r, err
 		}
 		if !watch.Pause(x.ctx, pause) {
-			return Result{}, context.Cause(x.ctx)
+			return broker.Result{}, context.Cause(x.ctx)
 		}
 	}
 }
 
 // mark writes a marker that the broker must take.
-func (x *transactionTest) mark(m *Marker) error {
-	r, err := x.send(Append{Marker: m})
+func (x *transactionTest) mark(m *broker.Marker) error {
+	r, err := x.send(broker.Append{Marker: m})
 	if err == nil && r.Code != 0 {
-		return defectf("it got a transaction marker, and %s", r.describe())
+		return defectf("it got a transaction marker, and %s", describe(r))
 	}
 	return err
 }
 
 // send appends and waits. A missing right and a transient code are errors.
-func (x *transactionTest) send(a Append) (Result, error) {
+func (x *transactionTest) send(a broker.Append) (broker.Result, error) {
 	a.Topic = x.topic
-	answer := make(chan Result, 1)
-	x.session.Append(a, func(r Result) { answer <- r })
+	answer := make(chan broker.Result, 1)
+	x.session.Append(a, func(r broker.Result) { answer <- r })
 	select {
 	case r := <-answer:
-		code := &CodeError{Code: r.Code, Message: r.Message}
+		code := &broker.CodeError{Code: r.Code, Message: r.Message}
 		switch {
-		case missingRight(r.Code) != "":
-			return r, obstacle{fmt.Errorf("lockstep's user lacks %s; make it one of the broker's super.users, or grant that", missingRight(r.Code))}
-		case r.Code != 0 && code.Retriable() && (a.Marker != nil || !verifies(r.Code)):
+		case broker.MissingRight(r.Code) != "":
+			return r, obstacle{fmt.Errorf("lockstep's user lacks %s; make it one of the broker's super.users, or grant that", broker.MissingRight(r.Code))}
+		case r.Code != 0 && code.Retriable() && (a.Marker != nil || !broker.Verifies(r.Code)):
 			return r, code
 		}
 		return r, r.Err
 	case <-x.ctx.Done():
-		return Result{}, context.Cause(x.ctx)
+		return broker.Result{}, context.Cause(x.ctx)
 	}
-}
-
-// missingRight names the right that a code for a transaction's batch or marker asks for, if any.
-func missingRight(code int16) string {
-	switch code {
-	case kerr.TransactionalIDAuthorizationFailed.Code:
-		return "WRITE on the transactional id " + kafkawire.ApplierTransactionalID
-	case kerr.ClusterAuthorizationFailed.Code:
-		return "CLUSTER_ACTION on the cluster, to write transaction markers"
-	case kerr.TopicAuthorizationFailed.Code:
-		return "WRITE on all topics"
-	}
-	return ""
 }
 
 // expect fetches from an offset, and compares the last stable offset and the log end offset.
 func (x *transactionTest) expect(when string, from, stable, end int64) (*kmsg.FetchResponseTopicPartition, error) {
-	seen, err := x.readCommitted(from)
+	seen, err := x.reader.FetchCommitted(x.ctx, x.topic, from)
 	if err == nil && (seen.LastStableOffset != stable || seen.HighWatermark != end) {
 		err = defectf("%s its last stable offset is %d and its log ends at %d, not at %d and %d", when, seen.LastStableOffset, seen.HighWatermark, stable, end)
 	}
 	return seen, err
-}
-
-// readCommitted fetches as a consumer with read_committed.
-func (x *transactionTest) readCommitted(from int64) (*kmsg.FetchResponseTopicPartition, error) {
-	req := fetchRequest(scanRange{topic: x.topic, from: from, maxBytes: smallFetch})
-	req.IsolationLevel = 1
-	resp, err := req.RequestWith(x.ctx, x.reader.caller)
-	if err != nil {
-		return nil, err
-	}
-	if err := codeError(resp.ErrorCode, nil); err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, fmt.Errorf("%w: Fetch without the partition", ErrMalformed)
-	}
-	p := &resp.Topics[0].Partitions[0]
-	return p, codeError(p.ErrorCode, nil)
 }

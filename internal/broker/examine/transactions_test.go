@@ -1,4 +1,4 @@
-package broker
+package examine
 
 import (
 	"errors"
@@ -12,18 +12,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker"
+	"lockstep/internal/testkit/brokertest"
 	"lockstep/kafkawire"
 )
 
-var passed = TransactionSupport{Examined: true, Able: true}
+var passed = broker.TransactionSupport{Examined: true, Able: true}
 
 // examineAgain examines until there is a result, as a node does.
-func examineAgain(t *testing.T, addr string, who int32) (found TransactionSupport, again bool) {
+func examineAgain(t *testing.T, addr string, who int32) (found broker.TransactionSupport, again bool) {
 	t.Helper()
-	e := NewTransactionExaminer(Config{BootstrapServer: addr}, who)
+	e := NewTransactions(broker.Config{BootstrapServer: addr}, who)
 	e.settingWait = 10 * time.Millisecond
 	for range maxLost {
-		if found, again = e.Examine(testContext(t), pipelined("")); found != (TransactionSupport{}) || !again {
+		if found, again = e.Examine(brokertest.Context(t), pipelined("")); found != (broker.TransactionSupport{}) || !again {
 			break
 		}
 	}
@@ -59,7 +61,7 @@ func verify(c *kfake.Cluster) (refusal, denial *atomic.Int32) {
 			resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: code}}
 			return resp, nil, true
 		}
-		if r := req.Resources[0]; !req.ValidateOnly && r.ResourceName != "" && r.Configs[0].Name == Verification && r.Configs[0].Value != nil {
+		if r := req.Resources[0]; !req.ValidateOnly && r.ResourceName != "" && r.Configs[0].Name == broker.Verification && r.Configs[0].Value != nil {
 			refusal.Store(0)
 		}
 		return nil, nil, false
@@ -68,49 +70,49 @@ func verify(c *kfake.Cluster) (refusal, denial *atomic.Int32) {
 }
 
 func TestExamineTransactions(t *testing.T) {
-	c, addr := newTransactionsBroker(t)
+	c, addr := brokertest.NewEmbedded(t)
 	for i, end := range []int64{4, 6} { // the markers that a broker must turn down are sent once
-		if found, again := examineAgain(t, addr, ScratchOfNode); found != passed || again {
+		if found, again := examineAgain(t, addr, ByNode); found != passed || again {
 			t.Fatalf("examination %d: %+v, again %t", i, found, again)
 		}
 		if log := c.PartitionInfo(transactionsTopic, 0); log.HighWatermark != end {
 			t.Errorf("after examination %d the log ends at %d", i, log.HighWatermark)
 		}
 	}
-	if found, _ := examineAgain(t, addr, ScratchOfDoctor); found != passed || c.TopicInfo(transactionsTopic+"-doctor") != nil {
+	if found, _ := examineAgain(t, addr, ByDoctor); found != passed || c.TopicInfo(transactionsTopic+"-doctor") != nil {
 		t.Errorf("doctor: %+v, or its topic is still there", found)
 	}
-	found, again := NewTransactionExaminer(Config{}, ScratchOfNode).Examine(testContext(t), serial("weak"))
+	found, again := NewTransactions(broker.Config{}, ByNode).Examine(brokertest.Context(t), serial("weak"))
 	if !found.Examined || found.Able || again {
 		t.Errorf("serial mode: %+v, again %t", found, again)
 	}
 }
 
 func TestVerificationIsTurnedOff(t *testing.T) {
-	c, addr := newTransactionsBroker(t)
+	c, addr := brokertest.NewEmbedded(t)
 	refusal, denial := verify(c)
-	if found, _ := examineAgain(t, addr, ScratchOfDoctor); found != (TransactionSupport{}) || refusal.Load() == 0 {
+	if found, _ := examineAgain(t, addr, ByDoctor); found != (broker.TransactionSupport{}) || refusal.Load() == 0 {
 		t.Errorf("doctor: %+v, or it changed the setting", found)
 	}
 	denial.Store(int32(kerr.ClusterAuthorizationFailed.Code))
-	for _, who := range []int32{ScratchOfDoctor, ScratchOfNode} {
-		if found, again := examineAgain(t, addr, who); !found.Examined || found.Able || !again || !strings.Contains(found.Reason, Verification+"=false") {
+	for _, who := range []int32{ByDoctor, ByNode} {
+		if found, again := examineAgain(t, addr, who); !found.Examined || found.Able || !again || !strings.Contains(found.Reason, broker.Verification+"=false") {
 			t.Errorf("denied to %d: %+v, again %t", who, found, again)
 		}
 	}
 	denial.Store(0)
 	a := newAdmin(t, addr)
-	before, err := a.TopicDefaults(testContext(t))
-	if found, _ := examineAgain(t, addr, ScratchOfNode); found != passed || err != nil {
+	before, err := a.TopicDefaults(brokertest.Context(t))
+	if found, _ := examineAgain(t, addr, ByNode); found != passed || err != nil {
 		t.Fatalf("%+v, %v", found, err)
 	}
-	if after, err := a.TopicDefaults(testContext(t)); err != nil || !maps.Equal(before, after) {
+	if after, err := a.TopicDefaults(brokertest.Context(t)); err != nil || !maps.Equal(before, after) {
 		t.Errorf("the settings that nodes compare were %v, and are %v, %v", before, after, err)
 	}
 	for _, want := range []string{"false", "", ""} {
-		settings, err := a.Settings(testContext(t), 0)
-		if err = errors.Join(err, a.RestoreVerification(testContext(t))); err != nil || settings[Verification] != want {
-			t.Errorf("the setting is %q, want %q: %v", settings[Verification], want, err)
+		settings, err := a.Settings(brokertest.Context(t), 0)
+		if err = errors.Join(err, a.RestoreVerification(brokertest.Context(t))); err != nil || settings[broker.Verification] != want {
+			t.Errorf("the setting is %q, want %q: %v", settings[broker.Verification], want, err)
 		}
 	}
 }
@@ -118,12 +120,12 @@ func TestVerificationIsTurnedOff(t *testing.T) {
 // A missing right is named. When it is granted, the broker passes in spite of the transaction left open.
 func TestExamineWithoutARight(t *testing.T) {
 	for right, denied := range map[string]*kerr.Error{"WRITE on the transactional id": kerr.TransactionalIDAuthorizationFailed, "CLUSTER_ACTION": kerr.ClusterAuthorizationFailed} {
-		c, addr := newTransactionsBroker(t)
+		c, addr := brokertest.NewEmbedded(t)
 		code := new(atomic.Int32)
 		code.Store(int32(denied.Code))
 		refuseWhile(c, right == "CLUSTER_ACTION", code)
 		for range 2 {
-			if found, again := examineAgain(t, addr, ScratchOfNode); !found.Examined || found.Able || !again || !strings.Contains(found.Reason, right) {
+			if found, again := examineAgain(t, addr, ByNode); !found.Examined || found.Able || !again || !strings.Contains(found.Reason, right) {
 				t.Errorf("%s: %+v, again %t", right, found, again)
 			}
 		}
@@ -131,7 +133,7 @@ func TestExamineWithoutARight(t *testing.T) {
 			t.Errorf("%s: the log grows: it ends at %d", right, end)
 		}
 		code.Store(0)
-		if found, _ := examineAgain(t, addr, ScratchOfNode); found != passed {
+		if found, _ := examineAgain(t, addr, ByNode); found != passed {
 			t.Errorf("with %s: %+v", right, found)
 		}
 	}
@@ -139,26 +141,27 @@ func TestExamineWithoutARight(t *testing.T) {
 
 // A broker that is in trouble has not failed.
 func TestExamineTransactionsInVain(t *testing.T) {
-	c, addr := newTransactionsBroker(t)
+	c, addr := brokertest.NewEmbedded(t)
 	code := new(atomic.Int32)
 	code.Store(int32(kerr.KafkaStorageError.Code))
 	refuseWhile(c, false, code)
-	if found, again := examineAgain(t, addr, ScratchOfNode); found.Examined || !again || !strings.Contains(found.Reason, "KAFKA_STORAGE_ERROR") {
+	if found, again := examineAgain(t, addr, ByNode); found.Examined || !again || !strings.Contains(found.Reason, "KAFKA_STORAGE_ERROR") {
 		t.Errorf("%+v, again %t", found, again)
 	}
 }
 
 // falsify edits a broker's answers of one kind.
 func falsify[R kmsg.Response](t *testing.T, addr string, kind func() R, edit func(R) bool) string {
-	r := newRelay(t, addr)
-	r.editAnswers(func(frame []byte) []byte {
+	r := brokertest.NewRelay(t, addr)
+	r.EditAnswers(func(frame []byte) []byte {
 		resp := kind()
-		if decodeResponse(frame[4:], resp) != nil || len(kafkawire.AppendResponse(nil, resp.Key(), resp.GetVersion(), 0, resp)) != len(frame) || !edit(resp) {
+		correlation, body, err := kafkawire.ParseResponseHeader(resp.Key(), resp.GetVersion(), frame[4:])
+		if err != nil || resp.ReadFrom(body) != nil || len(kafkawire.AppendResponse(nil, resp.Key(), resp.GetVersion(), 0, resp)) != len(frame) || !edit(resp) {
 			return frame
 		}
-		return kafkawire.AppendResponse(nil, resp.Key(), resp.GetVersion(), correlation(frame[4:]), resp)
+		return kafkawire.AppendResponse(nil, resp.Key(), resp.GetVersion(), correlation, resp)
 	})
-	return r.addr()
+	return r.Addr()
 }
 
 func TestExamineFindsDefects(t *testing.T) {
@@ -188,14 +191,14 @@ func TestExamineFindsDefects(t *testing.T) {
 		says   string
 		broker func(addr string) string
 	}{
-		{"INVALID_TXN_STATE", func(string) string { _, bare := newBroker(t); return bare }},
+		{"INVALID_TXN_STATE", func(string) string { _, bare := brokertest.New(t); return bare }},
 		{"epochs is too low", markers(kerr.InvalidProducerEpoch)},
 		{"epochs is too low", markers(kerr.TransactionCoordinatorFenced)},
 		{"with an open transaction", fetches(func(p *kmsg.FetchResponseTopicPartition) { p.LastStableOffset = p.HighWatermark })},
 		{"aborted transactions", fetches(func(p *kmsg.FetchResponseTopicPartition) { p.AbortedTransactions = nil })},
 	} {
-		_, addr := newTransactionsBroker(t)
-		if found, again := examineAgain(t, c.broker(addr), ScratchOfNode); !found.Examined || found.Able || again || !strings.Contains(found.Reason, c.says) {
+		_, addr := brokertest.NewEmbedded(t)
+		if found, again := examineAgain(t, c.broker(addr), ByNode); !found.Examined || found.Able || again || !strings.Contains(found.Reason, c.says) {
 			t.Errorf("want %q: %+v, again %t", c.says, found, again)
 		}
 	}

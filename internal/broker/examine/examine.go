@@ -1,4 +1,5 @@
-package broker
+// Package examine finds out, by trying, how a broker treats producers, reads and transactions.
+package examine
 
 import (
 	"context"
@@ -10,14 +11,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
 // An Examiner writes to ScratchTopic. Concurrent examiners use different partitions.
 const (
-	ScratchTopic      = kafkawire.ScratchTopic
-	ScratchOfNode     = int32(0)
-	ScratchOfDoctor   = int32(1)
+	ByNode            = int32(0)
+	ByDoctor          = int32(1)
 	scratchPartitions = 2
 )
 
@@ -35,32 +36,32 @@ const (
 
 // Examiner finds out how to append to a broker. One goroutine uses it.
 type Examiner struct {
-	cfg       Config
+	cfg       broker.Config
 	partition int32
-	last      *Profile
+	last      *broker.Profile
 	next      int32 // sequence of the next batch
 	lost      int   // examinations in a row that failed without a reason
 }
 
-// NewExaminer returns an Examiner that writes to one partition of ScratchTopic.
-func NewExaminer(cfg Config, partition int32) *Examiner {
-	return &Examiner{cfg: cfg.withDefaults(), partition: partition}
+// New returns an Examiner that writes to one partition of ScratchTopic.
+func New(cfg broker.Config, partition int32) *Examiner {
+	return &Examiner{cfg: cfg.WithDefaults(), partition: partition}
 }
 
 // Examine finds out how to append to the broker. Call it whenever the broker may have been
 // restarted: the first call tests everything, later ones only whether the broker still
 // knows its producers. An error means: try again later.
-func (e *Examiner) Examine(ctx context.Context) (*Profile, error) {
+func (e *Examiner) Examine(ctx context.Context) (*broker.Profile, error) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	x := &examination{e: e, ctx: ctx, admin: NewAdmin(e.cfg), reader: NewReader(e.cfg), appender: NewAppender(e.cfg)}
+	x := &examination{e: e, ctx: ctx, admin: broker.NewAdmin(e.cfg), reader: broker.NewReader(e.cfg), appender: broker.NewAppender(e.cfg)}
 	defer x.close()
-	if e.last != nil && (e.last.AppendMode == Serial || x.continues()) {
+	if e.last != nil && (e.last.AppendMode == broker.Serial || x.continues()) {
 		return e.last, nil
 	}
 	p, err := x.run()
 	if err != nil {
-		return nil, fmt.Errorf("examine the broker with topic %s: %w", ScratchTopic, err)
+		return nil, fmt.Errorf("examine the broker with topic %s: %w", broker.ScratchTopic, err)
 	}
 	e.last = p
 	return p, nil
@@ -70,9 +71,9 @@ func (e *Examiner) Examine(ctx context.Context) (*Profile, error) {
 type examination struct {
 	e        *Examiner
 	ctx      context.Context
-	admin    *Admin
-	reader   *Reader
-	appender *Appender
+	admin    *broker.Admin
+	reader   *broker.Reader
+	appender *broker.Appender
 }
 
 func (x *examination) close() {
@@ -89,7 +90,7 @@ func (x *examination) continues() bool {
 	return true
 }
 
-func (x *examination) run() (*Profile, error) {
+func (x *examination) run() (*broker.Profile, error) {
 	refused, err := x.openTopic()
 	if err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func (x *examination) run() (*Profile, error) {
 		return pipelined(refused), nil // Kafka's behaviour is the default
 	}
 	// Read once: a late batch of an earlier examination must not part offsets from sequences.
-	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+	_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
 	if err != nil {
 		return nil, err
 	}
@@ -131,22 +132,11 @@ func (x *examination) run() (*Profile, error) {
 // openTopic creates the scratch topic if it is missing. refused says why the broker will
 // never create it.
 func (x *examination) openTopic() (refused string, err error) {
-	err = x.admin.openScratch(x.ctx, ScratchTopic, scratchPartitions, x.e.partition+1)
-	if code, final := RefusesTopic(err); final {
-		return fmt.Sprintf("it could not be examined, because it refuses to create topic %s: %v", ScratchTopic, code), nil
+	err = x.admin.OpenScratch(x.ctx, broker.ScratchTopic, scratchPartitions, x.e.partition+1)
+	if code, final := broker.RefusesTopic(err); final {
+		return fmt.Sprintf("it could not be examined, because it refuses to create topic %s: %v", broker.ScratchTopic, code), nil
 	}
 	return "", err
-}
-
-// openScratch creates a topic for an examination, or waits until it has the needed partitions.
-func (a *Admin) openScratch(ctx context.Context, name string, partitions, needed int32) error {
-	_, err := a.Topic(ctx, name)
-	if errors.Is(err, ErrNoTopic) {
-		_, err = a.CreateTopic(ctx, name, partitions, map[string]string{"retention.ms": "-1", "cleanup.policy": "delete"})
-	} else if err == nil {
-		_, err = a.awaitLed(ctx, name, needed)
-	}
-	return err
 }
 
 // readLast reads the last batch of the scratch topic. It sets the next sequence, and
@@ -156,8 +146,8 @@ func (x *examination) readLast(end int64) (wasSerial bool, err error) {
 		x.e.next = 0 // a broker may refuse any other in an empty log (KAFKA-15591)
 		return false, nil
 	}
-	raw, err := x.reader.lastAsStored(x.ctx, ScratchTopic, x.e.partition, end)
-	if errors.Is(err, ErrNoBatch) {
+	raw, err := x.reader.LastAsStored(x.ctx, broker.ScratchTopic, x.e.partition, end)
+	if errors.Is(err, broker.ErrNoBatch) {
 		// Kafka remembers the sequence of deleted records. Each batch took one sequence and one offset.
 		x.e.next = int32(end)
 		return false, nil
@@ -206,7 +196,7 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 		}
 		results, err := x.append(sequences...)
 		if err != nil {
-			if x.e.lost++; x.e.lost < maxLost || !errors.Is(err, ErrConnLost) || x.ctx.Err() != nil {
+			if x.e.lost++; x.e.lost < maxLost || !errors.Is(err, broker.ErrConnLost) || x.ctx.Err() != nil {
 				return "", fmt.Errorf("%s: %w", test.what, err)
 			}
 			return fmt.Sprintf("%s: it closes the connection (%v)", test.what, err), nil
@@ -218,10 +208,10 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 			}
 			if r.Code == kerr.UnknownServerError.Code { // Kafka's answer to any exception
 				if x.e.lost++; x.e.lost < maxLost {
-					return "", fmt.Errorf("%s: it %s", test.what, r.describe())
+					return "", fmt.Errorf("%s: it %s", test.what, describe(r))
 				}
 			}
-			return fmt.Sprintf("%s: it %s", test.what, r.describe()), nil
+			return fmt.Sprintf("%s: it %s", test.what, describe(r)), nil
 		}
 	}
 	x.e.next, x.e.lost = next+testedBatches, 0
@@ -232,9 +222,9 @@ func (x *examination) testProducer(end int64) (reason string, err error) {
 // broker does not store them as they are: then Lockstep cannot use the broker.
 func (x *examination) testSerial() error {
 	const unusable = "the broker cannot be used"
-	x.appender.SetMode(Serial)
+	x.appender.SetMode(broker.Serial)
 	for i := range 3 {
-		_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+		_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
 		if err != nil {
 			return err
 		}
@@ -246,9 +236,9 @@ func (x *examination) testSerial() error {
 			end = max(end, results[0].BaseOffset)
 		}
 		if r := results[0]; r.Code != 0 || r.BaseOffset != end {
-			return fmt.Errorf("%s: a single batch at log end offset %d: it %s", unusable, end, r.describe())
+			return fmt.Errorf("%s: a single batch at log end offset %d: it %s", unusable, end, describe(r))
 		}
-		got, err := x.reader.LastBatch(x.ctx, ScratchTopic, x.e.partition, end+1)
+		got, err := x.reader.LastBatch(x.ctx, broker.ScratchTopic, x.e.partition, end+1)
 		if err != nil {
 			return fmt.Errorf("%s: it does not return a batch that it accepted: %w", unusable, err)
 		}
@@ -280,7 +270,7 @@ func (x *examination) testCodecs() (refused []string, err error) {
 
 // takes reports whether the broker appends a compressed batch. Some close the connection instead.
 func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
-	_, end, err := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition)
+	_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
 	if err != nil {
 		return false, err
 	}
@@ -289,13 +279,13 @@ func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 		if err == nil {
 			return results[0].Code == 0 && results[0].BaseOffset == end, nil
 		}
-		if hasCode(err, kerr.CorruptMessage) {
+		if broker.HasCode(err, kerr.CorruptMessage) {
 			return false, nil
 		}
-		if !errors.Is(err, ErrConnLost) {
+		if !errors.Is(err, broker.ErrConnLost) {
 			return false, err
 		}
-		if _, now, down := x.reader.LogEnd(x.ctx, ScratchTopic, x.e.partition); down != nil || now != end {
+		if _, now, down := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition); down != nil || now != end {
 			return false, err // the codec was not the cause
 		}
 	}
@@ -303,10 +293,10 @@ func (x *examination) takes(compression kafkawire.Compression) (bool, error) {
 }
 
 // describe says what the broker answered.
-func (r *Result) describe() string {
+func describe(r broker.Result) string {
 	switch {
 	case r.Code != 0:
-		return strings.TrimPrefix((&CodeError{Code: r.Code, Message: r.Message}).Error(), "broker ")
+		return strings.TrimPrefix((&broker.CodeError{Code: r.Code, Message: r.Message}).Error(), "broker ")
 	case r.BaseOffset < 0:
 		return "responded without an offset"
 	}
@@ -315,19 +305,19 @@ func (r *Result) describe() string {
 
 // append sends one batch of one record for each sequence, without waiting in between, and
 // returns the answers.
-func (x *examination) append(sequences ...int32) ([]Result, error) {
+func (x *examination) append(sequences ...int32) ([]broker.Result, error) {
 	return x.appendAs(kafkawire.Compression{}, sequences...)
 }
 
-func (x *examination) appendAs(compression kafkawire.Compression, sequences ...int32) ([]Result, error) {
+func (x *examination) appendAs(compression kafkawire.Compression, sequences ...int32) ([]broker.Result, error) {
 	session, err := x.appender.Session(x.ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers := make(chan Result, len(sequences))
+	answers := make(chan broker.Result, len(sequences))
 	now := time.Now().UnixMilli()
 	for _, seq := range sequences {
-		raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: now, Payload: scratchRecord}}, scratchProducer, 0, seq)
+		raw, err := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{TimestampMs: now, Payload: broker.ScratchRecord()}}, scratchProducer, 0, seq)
 		if err != nil {
 			return nil, err
 		}
@@ -338,18 +328,18 @@ func (x *examination) appendAs(compression kafkawire.Compression, sequences ...i
 			}
 			raw = b
 		}
-		a := Append{Topic: ScratchTopic, Partition: x.e.partition, Body: raw[batchHeader:]}
+		a := broker.Append{Topic: broker.ScratchTopic, Partition: x.e.partition, Body: raw[kafkawire.BatchHeaderLen:]}
 		copy(a.Head[:], raw)
-		session.Append(a, func(r Result) { answers <- r })
+		session.Append(a, func(r broker.Result) { answers <- r })
 	}
-	results := make([]Result, 0, len(sequences))
+	results := make([]broker.Result, 0, len(sequences))
 	for range sequences {
 		select {
 		case r := <-answers:
 			if r.Err != nil {
 				return nil, r.Err
 			}
-			if code := (&CodeError{Code: r.Code, Message: r.Message}); r.Code != 0 && code.Retriable() {
+			if code := (&broker.CodeError{Code: r.Code, Message: r.Message}); r.Code != 0 && code.Retriable() {
 				return nil, code
 			}
 			results = append(results, r)
@@ -360,5 +350,11 @@ func (x *examination) appendAs(compression kafkawire.Compression, sequences ...i
 	return results, nil
 }
 
-// scratchRecord is a record without a key and headers, and with the value "lockstep".
-var scratchRecord = append(append([]byte{1, 16}, "lockstep"...), 0)
+func pipelined(reason string) *broker.Profile {
+	return &broker.Profile{AppendMode: broker.Pipelined, Reason: reason}
+}
+
+func serial(reason string) *broker.Profile {
+	return &broker.Profile{AppendMode: broker.Serial, Reason: reason, Effect: "each partition takes one batch at a time; " +
+		"if the broker appends a batch late, after its connection was lost, the partition is copied again from another broker"}
+}

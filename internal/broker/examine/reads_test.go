@@ -1,4 +1,4 @@
-package broker
+package examine
 
 import (
 	"context"
@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker"
 	"lockstep/internal/demo/weakbroker"
+	"lockstep/internal/testkit/brokertest"
 )
 
 // isWaitTest and isSearchTest recognise the requests of the read tests.
@@ -42,23 +44,23 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 		name    string
 		key     kmsg.Key
 		matches func(kmsg.Request) bool
-		want    ReadDefects
+		want    broker.ReadDefects
 	}{
-		{"a Fetch that waits", kmsg.Fetch, isWaitTest, ReadDefects{}},
-		{"a search by timestamp", kmsg.ListOffsets, isSearchTest, ReadDefects{WaitsPerPartition: true}},
+		{"a Fetch that waits", kmsg.Fetch, isWaitTest, broker.ReadDefects{}},
+		{"a search by timestamp", kmsg.ListOffsets, isSearchTest, broker.ReadDefects{WaitsPerPartition: true}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c, addr := newBroker(t)
+			c, addr := brokertest.New(t)
 			failRequests(c, tc.key, tc.matches, io.EOF)
-			front := weaken(t, addr, weakbroker.Sequences, weakbroker.WaitsEach, weakbroker.Codecs)
-			e := NewExaminer(Config{BootstrapServer: front}, ScratchOfNode)
+			front := brokertest.Weaken(t, addr, weakbroker.Sequences, weakbroker.WaitsEach, weakbroker.Codecs)
+			e := New(broker.Config{BootstrapServer: front}, ByNode)
 			for i := range maxLost - 1 {
-				if p, err := e.Examine(testContext(t)); !errors.Is(err, ErrConnLost) {
+				if p, err := e.Examine(brokertest.Context(t)); !errors.Is(err, broker.ErrConnLost) {
 					t.Fatalf("examination %d: %+v, %v", i+1, p, err)
 				}
 			}
 			p := mustExamine(t, e)
-			if p.AppendMode != Serial || p.ReadDefects != tc.want || !slices.Equal(p.RefusedCodecs, []string{"snappy", "lz4"}) {
+			if p.AppendMode != broker.Serial || p.ReadDefects != tc.want || !slices.Equal(p.RefusedCodecs, []string{"snappy", "lz4"}) {
 				t.Errorf("%+v", p)
 			}
 		})
@@ -68,13 +70,13 @@ func TestExamineGoesOnAfterFailedReadTests(t *testing.T) {
 // A read test that is never answered must leave time for the rest of the examination.
 func TestExamineGoesOnAfterUnansweredReadTests(t *testing.T) {
 	t.Parallel()
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	failRequests(c, kmsg.ListOffsets, isSearchTest, nil)
-	e := NewExaminer(Config{BootstrapServer: weaken(t, addr, weakbroker.Sequences)}, ScratchOfNode)
+	e := New(broker.Config{BootstrapServer: brokertest.Weaken(t, addr, weakbroker.Sequences)}, ByNode)
 	e.lost = maxLost - 1
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // stands for examineTimeout
 	defer cancel()
-	if p, err := e.Examine(ctx); err != nil || p.AppendMode != Serial || p.NoTimeSearch {
+	if p, err := e.Examine(ctx); err != nil || p.AppendMode != broker.Serial || p.NoTimeSearch {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

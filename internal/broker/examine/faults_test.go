@@ -1,4 +1,4 @@
-package broker
+package examine
 
 import (
 	"io"
@@ -8,16 +8,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/testkit/brokertest"
 )
 
 // wantLikeKafka examines until there is a profile, as Health does.
 func wantLikeKafka(t *testing.T, e *Examiner) {
 	t.Helper()
-	p, err := e.Examine(testContext(t))
+	p, err := e.Examine(brokertest.Context(t))
 	if err != nil {
 		p = mustExamine(t, e)
 	}
-	if p.AppendMode != Pipelined || p.Reason != "" || p.RefusedCodecs != nil {
+	if p.AppendMode != broker.Pipelined || p.Reason != "" || p.RefusedCodecs != nil {
 		t.Errorf("%+v", p)
 	}
 }
@@ -26,26 +29,27 @@ func wantLikeKafka(t *testing.T, e *Examiner) {
 func failProduce(c *kfake.Cluster, code int16) {
 	c.ControlKey(int16(kmsg.Produce), func(kreq kmsg.Request) (kmsg.Response, error, bool) {
 		resp := kreq.ResponseKind().(*kmsg.ProduceResponse)
-		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: ScratchTopic,
-			Partitions: []kmsg.ProduceResponseTopicPartition{{Partition: ScratchOfNode, ErrorCode: code, BaseOffset: -1}}}}
+		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: broker.ScratchTopic,
+			Partitions: []kmsg.ProduceResponseTopicPartition{{Partition: ByNode, ErrorCode: code, BaseOffset: -1}}}}
 		return resp, nil, true
 	})
 }
 
 // Kafka answers UNKNOWN_SERVER_ERROR for any exception. One says nothing about sequences.
 func TestExamineMeetsAnException(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	failProduce(c, kerr.UnknownServerError.Code)
-	wantLikeKafka(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode))
+	wantLikeKafka(t, New(broker.Config{BootstrapServer: addr}, ByNode))
 }
 
 // A batch of an interrupted examination may be appended while the next one reads the log.
 func TestExamineMeetsALateAppend(t *testing.T) {
-	c, addr := newBroker(t)
-	cfg := Config{BootstrapServer: addr}
-	killed := NewExaminer(cfg, ScratchOfNode)
+	c, addr := brokertest.New(t)
+	cfg := broker.Config{BootstrapServer: addr}
+	killed := New(cfg, ByNode)
 	mustExamine(t, killed)
-	late := &examination{e: killed, ctx: testContext(t), appender: newAppender(t, cfg)}
+	late := &examination{e: killed, ctx: brokertest.Context(t), appender: broker.NewAppender(cfg)}
+	defer late.appender.Close()
 	c.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 		c.DropControl()
 		c.SleepControl(func() {
@@ -55,40 +59,37 @@ func TestExamineMeetsALateAppend(t *testing.T) {
 		})
 		return nil, nil, false
 	})
-	wantLikeKafka(t, NewExaminer(cfg, ScratchOfNode))
+	wantLikeKafka(t, New(cfg, ByNode))
 }
 
 // A broker that lost its data may insist that a producer begins an empty log with sequence 0.
 func TestExamineWipedBroker(t *testing.T) {
-	_, addr := newBroker(t)
-	r := newRelay(t, addr)
-	e := NewExaminer(Config{BootstrapServer: r.addr()}, ScratchOfNode)
+	_, addr := brokertest.New(t)
+	r := brokertest.NewRelay(t, addr)
+	e := New(broker.Config{BootstrapServer: r.Addr()}, ByNode)
 	mustExamine(t, e)
-	_, wiped := newBroker(t, kfake.MaxVersions(nil))
-	r.redirect(wiped)
+	_, wiped := brokertest.New(t, kfake.MaxVersions(nil))
+	r.Redirect(wiped)
 	wantLikeKafka(t, e)
 }
 
 // If a client of the broker asks for a deleted scratch topic, Kafka creates it with one partition.
 func TestExamineWithOnePartition(t *testing.T) {
-	_, addr := newBroker(t, kfake.SeedTopics(1, ScratchTopic))
-	if p := mustExamine(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode)); p.AppendMode != Pipelined {
+	_, addr := brokertest.New(t, kfake.SeedTopics(1, broker.ScratchTopic))
+	if p := mustExamine(t, New(broker.Config{BootstrapServer: addr}, ByNode)); p.AppendMode != broker.Pipelined {
 		t.Errorf("%+v", p)
 	}
 }
 
 // If the scratch topic's records are deleted, the broker still knows the producer's sequence.
 func TestExaminePurgedTopic(t *testing.T) {
-	_, addr := newBroker(t)
-	cfg := Config{BootstrapServer: addr}
-	mustExamine(t, NewExaminer(cfg, ScratchOfNode))
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: ScratchTopic,
-		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: ScratchOfNode, Offset: -1}}}}
-	if resp, err := req.RequestWith(testContext(t), newAdmin(t, addr).caller); err != nil || resp.Topics[0].Partitions[0].LowWatermark < 1 {
-		t.Fatalf("purge: %+v, %v", resp, err)
+	_, addr := brokertest.New(t)
+	cfg := broker.Config{BootstrapServer: addr}
+	mustExamine(t, New(cfg, ByNode))
+	if start, err := newAdmin(t, addr).DeleteRecords(brokertest.Context(t), broker.ScratchTopic, ByNode, -1); err != nil || start < 1 {
+		t.Fatalf("purge: %d, %v", start, err)
 	}
-	wantLikeKafka(t, NewExaminer(cfg, ScratchOfNode))
+	wantLikeKafka(t, New(cfg, ByNode))
 }
 
 // hangUpOn closes the connection at each batch for which drop is true.
@@ -105,7 +106,7 @@ func hangUpOn(c *kfake.Cluster, drop func(*kmsg.RecordBatch) bool) {
 
 // The test of a gap is repeated until it has an outcome.
 func TestExamineInterruptedAtTheGap(t *testing.T) {
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	last := int32(0)
 	hangUpOn(c, func(b *kmsg.RecordBatch) bool {
 		if b.ProducerID == scratchProducer && b.FirstSequence > last+1 {
@@ -114,13 +115,13 @@ func TestExamineInterruptedAtTheGap(t *testing.T) {
 		last = b.FirstSequence
 		return false
 	})
-	e := NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode)
+	e := New(broker.Config{BootstrapServer: addr}, ByNode)
 	for range maxLost - 1 {
-		if p, err := e.Examine(testContext(t)); err == nil {
+		if p, err := e.Examine(brokertest.Context(t)); err == nil {
 			t.Fatalf("a profile without the test of a gap: %+v", p)
 		}
 	}
-	if p := mustExamine(t, e); p.AppendMode != Serial {
+	if p := mustExamine(t, e); p.AppendMode != broker.Serial {
 		t.Errorf("%+v", p)
 	}
 }
@@ -128,7 +129,7 @@ func TestExamineInterruptedAtTheGap(t *testing.T) {
 // A broker that closes the connection at a codec loses that codec, not its place in the cluster.
 func TestExamineHangsUpOnACodec(t *testing.T) {
 	const gzip, zstd = 1, 4
-	c, addr := newBroker(t)
+	c, addr := brokertest.New(t)
 	gzipped := 0
 	hangUpOn(c, func(b *kmsg.RecordBatch) bool {
 		if b.Attributes&7 == gzip {
@@ -137,8 +138,8 @@ func TestExamineHangsUpOnACodec(t *testing.T) {
 		}
 		return b.Attributes&7 == zstd
 	})
-	p := mustExamine(t, NewExaminer(Config{BootstrapServer: addr}, ScratchOfNode))
-	if p.AppendMode != Pipelined || !slices.Equal(p.RefusedCodecs, []string{"zstd"}) {
+	p := mustExamine(t, New(broker.Config{BootstrapServer: addr}, ByNode))
+	if p.AppendMode != broker.Pipelined || !slices.Equal(p.RefusedCodecs, []string{"zstd"}) {
 		t.Errorf("%+v", p)
 	}
 }
