@@ -162,10 +162,10 @@ linters:
             - {pkg: lockstep/proxy, desc: "apply comes after the commit and knows no clients"}
         apply-parts:
           list-mode: lax
-          files: ["${base-path}/internal/apply/topics/**", "${base-path}/internal/apply/store/**"]
-          allow: [lockstep/internal/apply/store]
+          files: ["${base-path}/internal/apply/*/*.go"]
+          allow: [lockstep/internal/apply/store, lockstep/internal/apply/topics]
           deny:
-            - {pkg: lockstep/internal/apply, desc: "topics and store know no lanes"}
+            - {pkg: lockstep/internal/apply, desc: "the applier's parts know no lanes"}
         repair:
           list-mode: lax
           files: ["${base-path}/internal/repair/**"]

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/stale"
 	"lockstep/kafkawire"
 )
 
@@ -33,7 +34,7 @@ func TestBrokerAheadOfTheLog(t *testing.T) {
 	w.settled()
 	ask := func(what string, states []*fsm.Group, want string) {
 		t.Helper()
-		got, err := Ahead(t.Context(), w.local, states)
+		got, err := stale.Ahead(t.Context(), w.local, states)
 		if err != nil || !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
 		}
@@ -66,7 +67,7 @@ func TestBrokerAheadOfTheLog(t *testing.T) {
 	}
 	ask("no topic", newest, "")
 	w.broker.stop()
-	if got, err := Ahead(t.Context(), w.local, newest); err == nil {
+	if got, err := stale.Ahead(t.Context(), w.local, newest); err == nil {
 		t.Errorf("a broker that is down says %q", got)
 	}
 	w.broker.start()
@@ -81,7 +82,7 @@ func TestAheadAfterAForeignWrite(t *testing.T) {
 	w.local.rawAppend(t, "a", 0, makeBatch(1, 5, 1))
 	w.send(tpA, 1)
 	w.wantQuarantine(tpA, "at offset")
-	if got, err := Ahead(t.Context(), w.local, w.states(t)); got != "" || err != nil {
+	if got, err := stale.Ahead(t.Context(), w.local, w.states(t)); got != "" || err != nil {
 		t.Errorf("the newest log is taken for an old one: %q, %v", got, err)
 	}
 }
@@ -105,7 +106,7 @@ func TestNewerTopicsAndPartitions(t *testing.T) {
 		"adopted from a cluster":      {knows(fsm.Open{Name: "a", Total: 3, Adopted: new(fsm.Adopted)}), false},
 		"after its deletion":          {knows(fsm.Open{Topic: 2, Name: "b", Total: 1}), false},
 	} {
-		if got, err := Newer(t.Context(), w.local, c.states); err != nil || strings.Contains(got, "a-2") != c.old {
+		if got, err := stale.Newer(t.Context(), w.local, c.states); err != nil || strings.Contains(got, "a-2") != c.old {
 			t.Errorf("%s: %q, %v", what, got, err)
 		}
 	}

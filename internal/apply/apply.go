@@ -25,6 +25,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/brokerdisk"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
@@ -70,7 +71,6 @@ type Config struct {
 const (
 	defaultLaneBytes  = 4 << 20
 	defaultGroupBytes = 64 << 20
-	defaultTrustAfter = time.Minute
 
 	defaultCheckpointSpacing = 4 << 20
 	crowdedLaneBytes         = 256 << 10 // limit of a lane while its group is over GroupBytes
@@ -117,7 +117,7 @@ type Applier struct {
 func New(cfg Config) *Applier {
 	cfg.LaneBytes = cmp.Or(cfg.LaneBytes, defaultLaneBytes)
 	cfg.GroupBytes = cmp.Or(cfg.GroupBytes, defaultGroupBytes)
-	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, TrustAfter())
+	cfg.TrustAfter = cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
 	cfg.CheckpointSpacing = cmp.Or(cfg.CheckpointSpacing, defaultCheckpointSpacing)
 	a := &Applier{cfg: cfg, log: cfg.Logger.Named("apply"), feeders: make(map[uint32]*feeder), lanes: make(map[fsm.TP]*lane),
 		excessAfter: excessAfter, idleAfter: idleAfter}

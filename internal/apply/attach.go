@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
@@ -120,7 +121,7 @@ func (at *attachment) compareStart() error {
 		return nil // the next batches tell what must be there
 	}
 	if p.last == nil && l.progress.prevBatch.Count > 0 {
-		p.last = l.progress.prevBatch.withoutBytes()
+		p.last = l.progress.prevBatch.WithoutBytes()
 	}
 	if p.last != nil && p.last.End() == at.end {
 		if err := at.compareLast(l.tp.Topic, p.last, l.compacted.Load()); err != nil {
@@ -128,7 +129,7 @@ func (at *attachment) compareStart() error {
 		}
 	}
 	at.noteAgreed()
-	p.advance(at.end, load{})
+	p.advance(at.end, queue.Load{})
 	return nil
 }
 
@@ -159,7 +160,7 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 	r.applyTruncations(l.tp, l.history.truncations)
 	l.mu.Unlock()
 	r.pos = r.end(l.tp)
-	var prev committedBatch
+	var prev queue.Item
 	transactions := false
 	if part := r.state(l.tp); part != nil {
 		prev, transactions = lastBatchOf(part), part.HadTransactions()
@@ -192,24 +193,24 @@ func (at *attachment) startFromCheckpoint(acked int64) error {
 
 // compareLast compares the broker's last batch with the committed batch that ends at the same
 // offset. If the broker removed that batch, or begins with its rest, there is nothing to compare.
-func (at *attachment) compareLast(topic uint64, want *committedBatch, compacted bool) error {
+func (at *attachment) compareLast(topic uint64, want *queue.Item, compacted bool) error {
 	if at.last == nil || at.last.BaseOffset() <= at.start && partlog.Of(at.last).IsRestOf(want.Header) {
 		return nil
 	}
-	if diff := want.compare(topic, at.last, compacted); diff != "" {
+	if diff := want.Compare(topic, at.last, compacted); diff != "" {
 		return repair.CauseDivergent.Errorf("the broker's last batch %s", diff)
 	}
 	return nil
 }
 
 // lastAsPrevious returns the broker's last batch as the one before the lane's first.
-func (at *attachment) lastAsPrevious() committedBatch {
+func (at *attachment) lastAsPrevious() queue.Item {
 	b := at.last
 	if b == nil || partlog.LastOffset(b)+1 != at.end {
-		return knownBatch(partlog.Header{Base: at.end})
+		return queue.Known(partlog.Header{Base: at.end})
 	}
 	last := partlog.Of(b)
-	return committedBatch{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
+	return queue.Item{Item: partlog.Item{Kind: last.Kind, Header: last.Header}}
 }
 
 // skipPresent drops batches that the broker already has, and compares the last of them.
@@ -236,11 +237,11 @@ func (at *attachment) skipPresent() error {
 			if err := at.compareLast(p.l.tp.Topic, &it, p.l.compacted.Load()); err != nil {
 				return err
 			}
-			p.last = it.withoutBytes()
+			p.last = it.WithoutBytes()
 			p.drop(at.end)
 			at.noteAgreed()
 			return nil
-		case it.Base < at.end && it.mayContinue(at):
+		case it.Base < at.end && it.MayContinue(at):
 			return at.appendRest()
 		case it.Base < at.end:
 			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.Base, it.Count)
@@ -264,7 +265,7 @@ func (at *attachment) checkExcess() error {
 	defer l.f.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.f.hasReadUpTo(at.moment) || !l.source.following || l.requests.restart || len(l.queue.waiting) > 0 {
+	if !l.f.hasReadUpTo(at.moment) || !l.source.following || l.requests.restart || len(l.queue.Waiting) > 0 {
 		return nil
 	}
 	part := l.f.machine.Partitions[l.tp]

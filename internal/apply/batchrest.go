@@ -2,6 +2,7 @@ package apply
 
 import (
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 )
 
@@ -9,7 +10,7 @@ import (
 // An empty log does so if the broker kept its log start in a power cut, and lost the batch around it.
 // A compacted log may be an unfinished copy, or have the first parts of the batch (keyless.go). Such
 // parts are batches of their own, with the same identity and sequences.
-func (it *committedBatch) mayContinue(at *attachment) bool {
+func (it *queue.Item) mayContinue(at *attachment) bool {
 	if at.start == at.end {
 		return true
 	}
@@ -25,8 +26,8 @@ func (at *attachment) appendRest() error {
 		return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d, which cannot be split: %v",
 			at.end, it.Base, it.Count, err)
 	}
-	rest := it.part(made)
-	freed := load{bytes: it.size() - rest.size(), pinned: int64(it.pinned)}
+	rest := it.Part(made)
+	freed := queue.Load{Bytes: it.Size() - rest.Size(), Pinned: int64(it.Pinned)}
 	p.pending[0] = rest
 	at.noteAgreed()
 	p.last = nil // the batch before it is not a committed one

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
 	"lockstep/kafkawire"
 )
 
@@ -57,10 +58,10 @@ func (r *resume) state(tp fsm.TP) *fsm.Partition {
 }
 
 // applyTruncations removes from the state what later truncations removed from the log.
-func (r *resume) applyTruncations(tp fsm.TP, all truncations) {
+func (r *resume) applyTruncations(tp fsm.TP, all queue.Truncations) {
 	r.truncated = nil
 	if p := r.state(tp); p != nil {
-		if left := all.after(p, r.from.Index); left != p {
+		if left := all.After(p, r.from.Index); left != p {
 			r.truncated = left
 		}
 	}

@@ -46,7 +46,7 @@ func (a *Applier) FreeEmptied(ctx context.Context, topic uint64, ends int64, wit
 		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return !l.serves() || l.queue.load.batches > 0 || l.progress.acked > l.start.want
+			return !l.serves() || l.queue.Load.Batches > 0 || l.progress.acked > l.start.want
 		})
 	})
 }
@@ -62,7 +62,7 @@ func (a *Applier) HandBackSettings(ctx context.Context) (busy []string, err erro
 		return !slices.ContainsFunc(a.lanesOf(topic), func(l *lane) bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return !l.serves() || l.queue.load.batches > 0
+			return !l.serves() || l.queue.Load.Batches > 0
 		})
 	})
 }

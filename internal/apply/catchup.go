@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
@@ -24,7 +25,7 @@ type catchUp struct {
 func startCatchUp(l *lane) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.source.resume == nil || l.queue.load.bytes > l.a.cfg.LaneBytes/2 {
+	if l.source.resume == nil || l.queue.Load.Bytes > l.a.cfg.LaneBytes/2 {
 		return
 	}
 	ctx, cancel, from, gen := l.source.begin(l.ctx)
@@ -71,7 +72,7 @@ func (c catchUp) run(ctx context.Context, r *resume) error {
 		r.truncated = nil
 		pos := r.end(l.tp)
 		l.mu.Lock()
-		if l.history.truncations.below(pos, r.from.Index) { // batches that were pushed are truncated
+		if l.history.truncations.Below(pos, r.from.Index) { // batches that were pushed are truncated
 			l.mu.Unlock()
 			l.restartAtCheckpoint(errReattach)
 			return errSuperseded
@@ -124,8 +125,8 @@ func (c catchUp) readOn(ctx context.Context, from *fsm.Group) error {
 			if item.TP != l.tp || truncatedInEntry(applied.Answers[item.Command.Nth+1:], &item) {
 				continue
 			}
-			it := newCommittedBatch(&item)
-			it.holdIn(len(data), false)
+			it := queue.Committed(&item)
+			it.HoldIn(len(data), false)
 			if err := c.push(ctx, it); err != nil {
 				return err
 			}
@@ -160,7 +161,7 @@ func (c catchUp) rejoin(next uint64) (bool, error) {
 		return false, errSuperseded
 	}
 	l.source.following = true
-	if len(l.queue.waiting) == 0 && l.queue.load.bytes == 0 {
+	if len(l.queue.Waiting) == 0 && l.queue.Load.Bytes == 0 {
 		l.progress.oldest = 0
 		l.unblock()
 	}
@@ -185,9 +186,9 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 			if base != r.pos {
 				return fmt.Errorf("a copy continues at offset %d, not %d", base, r.pos)
 			}
-			it := copiedBatch(max(r.from.Index, 1), partlog.Of(b))
+			it := queue.Copied(max(r.from.Index, 1), partlog.Of(b))
 			if it.Base = base; it.End() == want.NextOffset {
-				it.stable = knownStable(want.StableOffset())
+				it.Stable = queue.KnownStable(want.StableOffset())
 			}
 			if err := c.push(ctx, it); err != nil {
 				return err
@@ -223,29 +224,29 @@ func (c catchUp) copyUp(ctx context.Context, r *resume) error {
 }
 
 // push queues a batch. It waits for room.
-func (c catchUp) push(ctx context.Context, it committedBatch) error {
+func (c catchUp) push(ctx context.Context, it queue.Item) error {
 	l := c.l
 	for {
 		l.mu.Lock()
 		switch {
 		case l.source.gen != c.gen:
 			l.mu.Unlock()
-			watch.Signal(l.queue.room) // the newer catch-up may wait for it
+			watch.Signal(l.queue.Room) // the newer catch-up may wait for it
 			return errSuperseded
-		case l.history.truncations.removed(&it):
+		case l.history.truncations.Removed(&it):
 			l.mu.Unlock()
 			return nil
 		case l.refusal.pledges.forbid(&it):
 			l.mu.Unlock()
 			return errPledged
-		case l.queue.hasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):
+		case l.queue.HasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):
 			l.enqueue(it)
 			l.mu.Unlock()
 			return nil
 		}
 		l.mu.Unlock()
 		select {
-		case <-l.queue.room:
+		case <-l.queue.Room:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -3,7 +3,6 @@ package apply
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -268,21 +267,6 @@ func TestWaiterComesBeforeTheFeeder(t *testing.T) {
 	f.mu.Unlock()
 	if err := <-got; !errors.Is(err, ErrNotOpen) {
 		t.Errorf("a partition that nobody opened: %v", err)
-	}
-}
-
-func TestSyncDirs(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := newSync([]string{dir})([]string{dir}); err != nil {
-		t.Errorf("a directory that is there: %v", err)
-	}
-	err := newSync(nil)([]string{dir, filepath.Join(dir, "b")})
-	if !errors.Is(err, os.ErrNotExist) || isWriteError(err) {
-		t.Errorf("one that is not: %v", err)
 	}
 }
 

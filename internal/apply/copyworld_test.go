@@ -40,7 +40,7 @@ func (p *twin) Call(_ context.Context, _ int32, _ uint8, payload []byte) ([]byte
 		}
 		a.end = it.End()
 		if it.End() > max(req.from, a.start) && len(a.batches) < int(req.max) {
-			raw := it.stampedCopy(req.tp.Topic)
+			raw := it.StampedCopy(req.tp.Topic)
 			binary.BigEndian.PutUint64(raw, uint64(it.Base))
 			a.batches = append(a.batches, raw...)
 		}
@@ -142,7 +142,7 @@ func TestWipedBrokerIsCopied(t *testing.T) {
 			t.Fatalf("%s: %d batches, want %d", tp, len(log), len(w.want[tp])-from)
 		}
 		for i, b := range log {
-			if diff := w.want[tp][from+i].compare(tp.Topic, b, false); diff != "" {
+			if diff := w.want[tp][from+i].Compare(tp.Topic, b, false); diff != "" {
 				t.Errorf("%s: batch %d %s", tp, i, diff)
 			}
 		}
@@ -191,7 +191,7 @@ func TestReadyLanesAnswerRequestsForCopies(t *testing.T) {
 		}
 	}
 	for i, b := range got {
-		if diff := w.want[tpA][i].compare(tpA.Topic, b, false); diff != "" {
+		if diff := w.want[tpA][i].Compare(tpA.Topic, b, false); diff != "" {
 			t.Errorf("batch %d %s", i, diff)
 		}
 	}
@@ -259,7 +259,7 @@ func TestCompactedCopyThatEndsInsideABatch(t *testing.T) {
 		w.commit(1, w.appendCmd(tpA, 9, 20))
 		it := w.want[tpA][len(w.want[tpA])-1]
 		w.commit(1, w.appendCmd(tpA, 2, 30))
-		stored, _, err := kafkawire.ParseBatch(it.stampedCopy(1))
+		stored, _, err := kafkawire.ParseBatch(it.StampedCopy(1))
 		if err != nil {
 			t.Fatal(err)
 		}

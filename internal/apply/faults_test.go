@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
@@ -75,7 +76,7 @@ func TestOneInFlightUntilTheFirstSuccess(t *testing.T) {
 	for name, c := range map[string]struct {
 		at   int64
 		want int
-	}{"new records": {time.Now().UnixMilli(), maxInFlight}, "old records": {old, 1}, "records without a time": {-1, 1}} {
+	}{"new records": {time.Now().UnixMilli(), queue.MaxInFlight}, "old records": {old, 1}, "records without a time": {-1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, 1, nil)
@@ -289,11 +290,11 @@ func randomFaults(t *testing.T, seed int64, way broker.AppendMode) {
 
 func TestCompareFindsEveryDifference(t *testing.T) {
 	batch := makeBatch(3, 10, 1)
-	it := committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
+	it := queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 10, Count: 3, Sequence: 77}}}
 	it.CRC = kafkawire.StampedCRC(batch, partlog.ProducerID(5), 0, 77)
 	it.Batch = batch
 	stored := func(base byte, edit func(b []byte)) kafkawire.Batch {
-		b := it.stampedCopy(5)
+		b := it.StampedCopy(5)
 		b[7] = base
 		if edit != nil {
 			edit(b)
@@ -315,10 +316,10 @@ func TestCompareFindsEveryDifference(t *testing.T) {
 		"another number": {stored(10, func(b []byte) { b[56] ^= 1 }), false, false},
 	}
 	for name, c := range cases {
-		if diff := it.withoutBytes().compare(5, c.got, false); (diff == "") != c.same {
+		if diff := it.WithoutBytes().Compare(5, c.got, false); (diff == "") != c.same {
 			t.Errorf("%s: %q", name, diff)
 		}
-		if diff := it.withoutBytes().compare(5, c.got, true); (diff == "") != c.compacted {
+		if diff := it.WithoutBytes().Compare(5, c.got, true); (diff == "") != c.compacted {
 			t.Errorf("%s, compacted: %q", name, diff)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/watch"
@@ -19,7 +20,7 @@ type feeder struct {
 	id  uint32
 	log Log
 
-	load   groupLoad // of this group's lanes
+	load   queue.GroupLoad // of this group's lanes
 	linger groupLinger
 
 	// leaderApplied has the leader's applied index, numbered, for lanes whose broker's log is
@@ -200,7 +201,7 @@ func (f *feeder) dropOverfull() {
 			l.fallBehind(f.machine)
 		}
 	}
-	if f.load.memory() <= f.a.cfg.GroupBytes {
+	if f.load.Memory() <= f.a.cfg.GroupBytes {
 		return
 	}
 	for _, l := range f.lanes {
@@ -218,7 +219,7 @@ func (f *feeder) dispatch(a fsm.Applied, entryBytes int) {
 		r := &a.Answers[i]
 		f.dispatchCommand(r.At.Index, r)
 		for ; len(items) > 0 && items[0].Command == r.At; items = items[1:] {
-			if l := f.lanes[items[0].TP]; l.push(newCommittedBatch(&items[0]), entryBytes) {
+			if l := f.lanes[items[0].TP]; l.push(queue.Committed(&items[0]), entryBytes) {
 				f.overfull[l] = struct{}{}
 			}
 		}
@@ -272,11 +273,11 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 	if !ok {
 		return
 	}
-	c := truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
+	c := queue.Truncation{Index: index, Offset: r.BaseOffset, Nth: r.At.Nth, Hash: r.Hash, Known: true, Sequence: r.Sequence}
 	// Store it first: a restart must know of the truncation before the broker gets later
 	// batches.
 	stored, _ := f.a.notes.truncations.Get(r.TP)
-	if all, news := stored.with(c); news {
+	if all, news := stored.With(c); news {
 		if err := f.a.notes.truncations.Put(r.TP, all); err != nil {
 			f.a.log.Error("cannot store a truncation: check the disk of data_dir", "error", err)
 		}
@@ -291,7 +292,7 @@ func (f *feeder) truncate(index uint64, r *fsm.Result) {
 func (f *feeder) status() GroupStatus {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.bytes.Load(), QueuedBatches: f.load.batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
+	s := GroupStatus{BrokerApplied: f.cursor, Partitions: len(f.lanes), QueuedBytes: f.load.Bytes.Load(), QueuedBatches: f.load.Batches.Load(), CheckpointIndex: f.cache.checkpointIndex.Load()}
 	f.checkpoints.pendingMu.Lock()
 	s.DurableIndex = f.checkpoints.durable
 	f.checkpoints.pendingMu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 	"lockstep/kafkawire"
@@ -19,7 +20,7 @@ import (
 // copier above it, and no other item below it.
 
 // noteFlatEnd keeps that true before an item is sent.
-func (p *pipe) noteFlatEnd(it *committedBatch) error {
+func (p *pipe) noteFlatEnd(it *queue.Item) error {
 	l := p.l
 	end := l.copying.flatEnd // only this goroutine changes it
 	switch copier := it.ByCopier(); {

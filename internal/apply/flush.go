@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"lockstep/internal/apply/brokerdisk"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
@@ -45,7 +46,7 @@ type flusher struct {
 }
 
 func newFlusher(a *Applier) *flusher {
-	return &flusher{a: a, wake: make(chan struct{}, 1), done: make(chan error, 1), sync: newSync(a.cfg.LogDirs), gap: flushGap,
+	return &flusher{a: a, wake: make(chan struct{}, 1), done: make(chan error, 1), sync: brokerdisk.NewSync(a.cfg.LogDirs), gap: flushGap,
 		dirs: a.cfg.LogDirs, searchDone: make(chan []string, 1)}
 }
 
@@ -166,7 +167,7 @@ func (fl *flusher) flushed(err error) {
 		}
 		return
 	}
-	if !fl.searchedAt.IsZero() && !isWriteError(err) { // found by a search, and moved since
+	if !fl.searchedAt.IsZero() && !brokerdisk.IsWriteError(err) { // found by a search, and moved since
 		fl.a.log.Info("the broker's log directories are not where they were", "error", err)
 		fl.dirs, fl.err = nil, nil
 		fl.a.counts.unflushed.Store(false)
@@ -174,7 +175,7 @@ func (fl *flusher) flushed(err error) {
 	}
 	fl.a.counts.flushErrors.Add(1)
 	next := "check broker.log_dirs: they must name the broker's log directories as this node sees them"
-	if isWriteError(err) {
+	if brokerdisk.IsWriteError(err) {
 		fl.broken = true
 		next = "check the disk of the broker's log directories; this node does not flush it again until it restarts"
 	}

@@ -3,6 +3,7 @@ package apply
 import (
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
 )
@@ -12,7 +13,7 @@ import (
 type inlet struct{ *lane }
 
 // push queues a batch from the feeder. It reports whether the lane now holds more than it may.
-func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
+func (l inlet) push(it queue.Item, entryBytes int) (over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if it.Kind == partlog.Transactional {
@@ -21,18 +22,18 @@ func (l inlet) push(it committedBatch, entryBytes int) (over bool) {
 	if !l.source.following || l.shown.state.inactive() {
 		return false
 	}
-	if l.history.truncations.removed(&it) {
+	if l.history.truncations.Removed(&it) {
 		return false
 	}
-	it.holdIn(entryBytes, l.serves() && l.queue.mayShare(entryBytes, l.a.cfg.GroupBytes))
+	it.HoldIn(entryBytes, l.serves() && l.queue.MayShare(entryBytes, l.a.cfg.GroupBytes))
 	l.enqueue(it)
-	return l.queue.load.bytes > l.a.cfg.LaneBytes
+	return l.queue.Load.Bytes > l.a.cfg.LaneBytes
 }
 
 func (l inlet) queuedBytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.queue.load.bytes
+	return l.queue.Load.Bytes
 }
 
 // fallBehind stops the feeder's batches for this lane. A catch-up will read the Raft log from
@@ -53,12 +54,12 @@ func (l inlet) fallBehind(machine *fsm.Group) {
 
 // truncate applies c, which the feeder read. It returns the waiters whose batch is gone, and
 // the error to answer them with.
-func (l inlet) truncate(c truncation) (gone waiters, why *CutError) {
+func (l inlet) truncate(c queue.Truncation) (gone waiters, why *CutError) {
 	offset := c.Offset
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	why = &CutError{Offset: offset}
-	l.history.truncations, _ = l.history.truncations.with(c)
+	l.history.truncations, _ = l.history.truncations.With(c)
 	l.refusal.pledges.drop(func(p *pledge) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
 	if l.shown.state.inactive() {
@@ -68,7 +69,7 @@ func (l inlet) truncate(c truncation) (gone waiters, why *CutError) {
 		l.quarantine.pending = repair.CauseDivergent.Reasonf("the broker holds the batch at offset %d, which was truncated from the log because every broker refused it", offset)
 		l.a.bump()
 	}
-	l.queue.drop(offset)
+	l.queue.Drop(offset)
 	if l.copying.target > offset { // no broker has the rest of that copy
 		l.requests.restart = true
 	}

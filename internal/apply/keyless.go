@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/kafkawire"
 )
 
@@ -47,28 +48,28 @@ func (p *pipe) dropKeyless(i int) bool {
 		return false
 	}
 	it := &p.pending[i]
-	parts, err := it.keyed(p.l.tp.Topic)
+	parts, err := it.Keyed(p.l.tp.Topic)
 	if err != nil || len(parts) == 0 { // the broker decides about a batch that cannot be read
 		p.keylessChecks--
 		return false
 	}
 	p.keylessChecks = keylessCheckCount
-	freed := it.load()
+	freed := it.Load()
 	for k := range parts {
 		n := parts[k].load()
-		freed.bytes, freed.batches = freed.bytes-n.bytes, freed.batches-n.batches
+		freed.Bytes, freed.Batches = freed.Bytes-n.bytes, freed.Batches-n.batches
 	}
 	p.pending = slices.Concat(p.pending[:i], parts, p.pending[i+1:])
 	p.l.mu.Lock()
 	defer p.l.mu.Unlock()
-	p.l.queue.release(freed)
+	p.l.queue.Release(freed)
 	return true
 }
 
 // keyed returns the batch in parts, with fillers in place of records without a key; nil if all
 // records have one.
-func (it *committedBatch) keyed(topic uint64) ([]committedBatch, error) {
-	b, _, err := kafkawire.ParseBatch(it.stampedCopy(topic))
+func (it *queue.Item) keyed(topic uint64) ([]queue.Item, error) {
+	b, _, err := kafkawire.ParseBatch(it.StampedCopy(topic))
 	if err != nil {
 		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)
 	}
@@ -88,10 +89,10 @@ func (it *committedBatch) keyed(topic uint64) ([]committedBatch, error) {
 
 // keyedParts splits a batch into runs of records with a key and runs without.
 type keyedParts struct {
-	it      *committedBatch
+	it      *queue.Item
 	topic   uint64
 	codec   int8
-	parts   []committedBatch
+	parts   []queue.Item
 	from    int32              // offset of the run in the batch
 	count   int32              // records of the run
 	records []kafkawire.Record // of a run with keys
@@ -130,7 +131,7 @@ func (c *keyedParts) close() error {
 	if err != nil {
 		return err
 	}
-	c.parts = append(c.parts, c.it.part(part))
+	c.parts = append(c.parts, c.it.Part(part))
 	c.from, c.count, c.records = c.from+c.count, 0, nil
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/watch"
 )
 
@@ -67,7 +68,7 @@ type lane struct {
 	shown      laneStatus
 	requests   laneRequests
 	source     batchSource
-	queue      batchQueue
+	queue      queue.Queue
 	progress   laneProgress
 	history    logHistory
 	copying    laneCopy
@@ -91,7 +92,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 	l := &lane{a: f.a, f: f, tp: tp, name: o.Name, compacted: f.a.topics.CompactedMark(o),
 		adopted:  adoptedLog{end: o.AdoptedEnd(tp.Partition), unhashed: o.Adopted.Unhashed(tp.Partition)},
 		shown:    laneStatus{state: StateOpening, since: time.Now()},
-		requests: newLaneRequests(), source: batchSource{following: true}, queue: batchQueue{group: &f.load, room: make(chan struct{}, 1)},
+		requests: newLaneRequests(), source: batchSource{following: true}, queue: queue.Queue{Group: &f.load, Room: make(chan struct{}, 1)},
 		progress: laneProgress{oldest: max(index, 1)}, copying: laneCopy{startIndex: index}, quarantine: laneQuarantine{over: make(chan struct{}, 1)}}
 	l.ctx, l.cancel = context.WithCancelCause(f.a.ctx)
 	q, _ := f.a.notes.quarantines.Get(tp)
@@ -107,7 +108,7 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 		l.adopted.state = part
 	}
 	if part != nil {
-		part = l.history.truncations.after(part, index)
+		part = l.history.truncations.After(part, index)
 		l.progress.prevBatch, l.start.want = lastBatchOf(part), part.LogStart
 		l.history.transactions = part.HadTransactions()
 	}
@@ -116,12 +117,12 @@ func newLane(f *feeder, tp fsm.TP, o *fsm.Open, index uint64, part *fsm.Partitio
 
 // lastBatchOf returns the last batch of a partition. If it is unknown, the result has only the
 // offset and the stable offset.
-func lastBatchOf(p *fsm.Partition) committedBatch {
-	last := knownBatch(partlog.Header{Base: p.NextOffset})
+func lastBatchOf(p *fsm.Partition) queue.Item {
+	last := queue.Known(partlog.Header{Base: p.NextOffset})
 	if p.LastBatch.Count > 0 {
-		last = knownBatch(p.LastBatch)
+		last = queue.Known(p.LastBatch)
 	}
-	last.stable = knownStable(p.StableOffset())
+	last.Stable = queue.KnownStable(p.StableOffset())
 	return last
 }
 
@@ -248,8 +249,8 @@ func (l *lane) status() (oldest uint64, trouble *PartitionStatus) {
 }
 
 // enqueue gives the pipe a batch. l.mu is held.
-func (l *lane) enqueue(it committedBatch) {
-	l.queue.push(it)
+func (l *lane) enqueue(it queue.Item) {
+	l.queue.Push(it)
 	l.progress.queue(&it)
 	watch.Signal(l.requests.wake)
 }
@@ -257,7 +258,7 @@ func (l *lane) enqueue(it committedBatch) {
 // stopInput drops the queue and stops the feeder's batches and the catch-up. The load of the pipe
 // stays counted. l.mu is held.
 func (l *lane) stopInput() {
-	l.queue.drop(0)
+	l.queue.Drop(0)
 	l.source.stop()
 }
 

@@ -11,43 +11,44 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 	"lockstep/kafkawire"
 )
 
 // The parts of a lane, each by itself.
 
-func batchesAt(bases ...int64) (out []committedBatch) {
+func batchesAt(bases ...int64) (out []queue.Item) {
 	for i, base := range bases {
-		out = append(out, committedBatch{index: uint64(10 + i), copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
+		out = append(out, queue.Item{Index: uint64(10 + i), Copied: true, Item: partlog.Item{Header: partlog.Header{Base: base, Count: 1}, Batch: make([]byte, 100)}})
 	}
 	return out
 }
 
 func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
-	group := &groupLoad{}
-	q := batchQueue{group: group, room: make(chan struct{}, 1)}
-	want := func(after string, waiting int, n load) {
+	group := &queue.GroupLoad{}
+	q := queue.Queue{Group: group, Room: make(chan struct{}, 1)}
+	want := func(after string, waiting int, n queue.Load) {
 		t.Helper()
-		if len(q.waiting) != waiting || q.load != n || group.bytes.Load() != n.bytes || group.batches.Load() != n.batches {
-			t.Errorf("after %s: %d wait, load %+v, of the group %d", after, len(q.waiting), q.load, group.bytes.Load())
+		if len(q.Waiting) != waiting || q.Load != n || group.Bytes.Load() != n.Bytes || group.Batches.Load() != n.Batches {
+			t.Errorf("after %s: %d wait, load %+v, of the group %d", after, len(q.Waiting), q.Load, group.Bytes.Load())
 		}
 	}
 	for _, b := range batchesAt(0, 1, 2, 3) {
-		q.push(b)
+		q.Push(b)
 	}
-	want("pushes", 4, load{400, 4, 0})
-	q.drop(2)
-	want("a truncation", 2, load{200, 2, 0})
-	taken := q.take()
-	want("the pipe took them", 0, load{200, 2, 0})
-	if q.hasRoom(399, 1000) || !q.hasRoom(400, 1000) || q.hasRoom(400, 199) {
+	want("pushes", 4, queue.Load{400, 4, 0})
+	q.Drop(2)
+	want("a truncation", 2, queue.Load{200, 2, 0})
+	taken := q.Take()
+	want("the pipe took them", 0, queue.Load{200, 2, 0})
+	if q.HasRoom(399, 1000) || !q.HasRoom(400, 1000) || q.HasRoom(400, 199) {
 		t.Error("room of a lane with 200 bytes")
 	}
-	q.release(taken[0].load())
-	q.release(taken[1].load())
-	want("the broker has them", 0, load{})
-	if !q.hasRoom(0, -1) {
+	q.Release(taken[0].Load())
+	q.Release(taken[1].Load())
+	want("the broker has them", 0, queue.Load{})
+	if !q.HasRoom(0, -1) {
 		t.Error("an empty lane may always push")
 	}
 }
@@ -94,8 +95,8 @@ func TestRequestsInterruptAnAttemptOrThePauseAfterIt(t *testing.T) {
 func TestProgressAfterATruncation(t *testing.T) {
 	p := laneProgress{compared: true}
 	p.ack(9)
-	p.queue(&committedBatch{index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
-	p.queue(&committedBatch{index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
+	p.queue(&queue.Item{Index: 4, Item: partlog.Item{Header: partlog.Header{Base: 9, Count: 3}}})
+	p.queue(&queue.Item{Index: 5, Item: partlog.Item{Header: partlog.Header{Base: 12, Count: 1}}})
 	if p.maxQueued != 13 || p.blocks(3) || !p.blocks(4) {
 		t.Errorf("%+v", p)
 	}
@@ -109,9 +110,9 @@ func TestProgressAfterATruncation(t *testing.T) {
 }
 
 func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
-	var all truncations
-	for _, c := range []truncation{{Index: 20, Offset: 5}, {Index: 30, Offset: 8}, {Index: 20, Offset: 5}} {
-		all, _ = all.with(c)
+	var all queue.Truncations
+	for _, c := range []queue.Truncation{{Index: 20, Offset: 5}, {Index: 30, Offset: 8}, {Index: 20, Offset: 5}} {
+		all, _ = all.With(c)
 	}
 	if len(all) != 2 {
 		t.Fatalf("%+v", all)
@@ -121,7 +122,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 		base    int64
 		removed bool
 	}{{10, 4, false}, {10, 5, true}, {25, 5, false}, {25, 8, true}, {31, 8, false}} {
-		if got := all.removed(&committedBatch{index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
+		if got := all.Removed(&queue.Item{Index: c.index, Item: partlog.Item{Header: partlog.Header{Base: c.base}}}); got != c.removed {
 			t.Errorf("batch of entry %d at offset %d: removed %t", c.index, c.base, got)
 		}
 	}
@@ -140,7 +141,7 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 
 func TestPledgesForbidAppends(t *testing.T) {
 	var p pledges
-	old, next := &committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &committedBatch{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
+	old, next := &queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
 	p.add(2, Batch{Offset: 5, Index: 30}, false)
 	if p.pause() || p.forbid(old) || !p.forbid(next) {
 		t.Error("a pledge for a copy forbids the batch and later ones, and nothing else")
@@ -191,7 +192,7 @@ func TestLogStartIsDueOnceTheBrokerHasTheRecords(t *testing.T) {
 
 func TestAttachmentComparesTheLastBatch(t *testing.T) {
 	raw := kafkawire.Batch(kafkawire.Stamp(nil, makeBatch(3, 10, 1), partlog.ProducerID(1), 0, 7))
-	want := copiedBatch(9, partlog.Of(raw))
+	want := queue.Copied(9, partlog.Of(raw))
 	at := &attachment{end: 3, last: raw}
 	if err := at.compareLast(1, &want, false); err != nil {
 		t.Errorf("the same batch: %v", err)

@@ -6,6 +6,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 )
 
 // Nobody waits for most batches of a follower. They linger: the session holds them for a moment,
@@ -65,16 +66,16 @@ func (l *lane) hurry() {
 // unawaited reports whether nobody waits for the lane's batches. l.mu is held.
 func (l *lane) unawaited(now time.Time) bool {
 	return l.f.linger.allowed.Load() && len(l.waiters) == 0 && now.After(l.requests.readUntil) &&
-		l.serves() && l.source.following && l.queue.load.batches <= maxLaneLingering &&
+		l.serves() && l.source.following && l.queue.Load.Batches <= maxLaneLingering &&
 		l.progress.acked >= max(l.progress.required, l.start.want)
 }
 
 // mayRide reports whether a batch that is about to be sent may wait. It may not if the next batch
 // could not follow before its answer. Nor may a transaction's: it shares no request with another
 // transaction, and its marker is soon behind it.
-func (p *pipe) mayRide(at *attachment, it *committedBatch, now time.Time) bool {
+func (p *pipe) mayRide(at *attachment, it *queue.Item, now time.Time) bool {
 	l := p.l
-	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !at.success || !at.sess.Fences() || !p.last.fences(it, now) || !it.isFenced(now) {
+	if !l.f.linger.allowed.Load() || it.Kind == partlog.Transactional || !at.success || !at.sess.Fences() || !p.last.Fences(it, now) || !it.IsFenced(now) {
 		return false
 	}
 	l.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/broker"
 )
 
@@ -62,7 +63,7 @@ func TestLingeringBatchesLeaveWhenSomebodyCares(t *testing.T) {
 			w.send(other, 1)
 		},
 		"a batch that cannot be followed": func(w *world, tp, _ fsm.TP) {
-			w.commit(1, fsm.AppendCommand(tp, makeBatchAt(1, 10, 1, time.Now().Add(-2*fenceHorizon).UnixMilli())))
+			w.commit(1, fsm.AppendCommand(tp, makeBatchAt(1, 10, 1, time.Now().Add(-2*queue.FenceHorizon).UnixMilli())))
 			w.send(tp, 1)
 		},
 	} {
@@ -131,22 +132,22 @@ func TestOnlyLanesThatAreBehindCopy(t *testing.T) {
 		return pass
 	})
 	const large = 10000
-	for range 4 * maxInFlight {
+	for range 4 * queue.MaxInFlight {
 		w.commit(1, w.appendCmd(tp, 1, 10), w.appendCmd(other, 1, large))
 	}
 	if err := w.visible(other, w.end(other)); err != nil {
 		t.Fatal(err)
 	}
 	load := &w.applier.feeders[1].load
-	if entries := load.pinned.Load() / large; entries != 2*maxInFlight {
-		t.Errorf("the slow lane keeps %d entries in memory, want %d", entries, 2*maxInFlight)
+	if entries := load.Pinned.Load() / large; entries != 2*queue.MaxInFlight {
+		t.Errorf("the slow lane keeps %d entries in memory, want %d", entries, 2*queue.MaxInFlight)
 	}
 	close(w.local.release)
 	w.settled()
-	if n := load.memory(); n != 0 {
+	if n := load.Memory(); n != 0 {
 		t.Errorf("%d bytes stay counted", n)
 	}
-	if q := (batchQueue{group: load}); q.mayShare(600, 1000) {
+	if q := (queue.Queue{Group: load}); q.MayShare(600, 1000) {
 		t.Error("an entry is shared although memory is short")
 	}
 }
@@ -159,11 +160,11 @@ func TestBatchesDoNotKeepTheirEntryInMemory(t *testing.T) {
 		share  bool
 		pinned int32
 	}{{100, false, 0}, {100, true, 900}, {900, false, 100}} {
-		var it committedBatch
+		var it queue.Item
 		it.Batch = entry[:tc.size]
-		it.holdIn(len(entry), tc.share)
-		if shares := &it.Batch[0] == &entry[0]; shares != (tc.pinned > 0) || it.pinned != tc.pinned {
-			t.Errorf("%+v: shares %t, pins %d", tc, shares, it.pinned)
+		it.HoldIn(len(entry), tc.share)
+		if shares := &it.Batch[0] == &entry[0]; shares != (tc.pinned > 0) || it.Pinned != tc.pinned {
+			t.Errorf("%+v: shares %t, pins %d", tc, shares, it.Pinned)
 		}
 	}
 }

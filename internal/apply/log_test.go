@@ -182,9 +182,9 @@ func TestSameLengthOtherBytes(t *testing.T) {
 	w.settled()
 	w.stop() // its lane is now this test's
 	it := w.want[tpA][2]
-	stored := kafkawire.Batch(it.stampedCopy(tpA.Topic))
+	stored := kafkawire.Batch(it.StampedCopy(tpA.Topic))
 	stored[7] = byte(it.Base)
-	p := &pipe{l: w.applier.lane(tpA), last: it.withoutBytes()}
+	p := &pipe{l: w.applier.lane(tpA), last: it.WithoutBytes()}
 	at := &attachment{p: p, end: it.End(), last: stored}
 	if err := at.compareStart(); err != nil || !at.agreed {
 		t.Fatalf("the batch it wrote: agreed %t, %v", at.agreed, err)

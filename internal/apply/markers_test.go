@@ -9,6 +9,8 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
+	"lockstep/internal/apply/stale"
 	"lockstep/internal/broker"
 	"lockstep/internal/testkit/samples"
 	"lockstep/internal/watch"
@@ -249,7 +251,7 @@ func TestMarkerAtAnotherOffset(t *testing.T) {
 			}
 			w.commit(1, cmds...)
 			w.wantQuarantine(tpA, c.words)
-			if got, err := Ahead(t.Context(), w.played, w.states(t)); got != "" || err != nil {
+			if got, err := stale.Ahead(t.Context(), w.played, w.states(t)); got != "" || err != nil {
 				t.Errorf("the newest log is taken for an old one: %q, %v", got, err)
 			}
 		})
@@ -287,10 +289,10 @@ func TestOneIdentityInFlight(t *testing.T) {
 // A transaction's batches follow each other without an answer, whatever their timestamps.
 func TestTransactionIsPipelined(t *testing.T) {
 	t.Parallel()
-	old := committedBatch{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), maxMs: 5}
+	old := queue.Item{Item: partlog.Position{}.PlaceIn(partlog.NewWriter(1), 0, makeBatchAt(1, 9, 1, 5)), MaxMs: 5}
 	w := newPlayedWorld(t, nil)
 	sess, _ := w.played.Session(t.Context())
-	p := &pipe{last: &old, pending: []committedBatch{old, old}, sent: 1}
+	p := &pipe{last: &old, pending: []queue.Item{old, old}, sent: 1}
 	if !p.canPipeline(&attachment{sess: sess, success: true}, w.applier.feeders[1].now().At) {
 		t.Error("the second batch of a transaction waits for the first one's answer")
 	}

@@ -45,7 +45,7 @@ func (p *peerBroker) Fill(ctx context.Context, part repair.CopyTarget, from int6
 	p.w.mu.Unlock()
 	for _, it := range all {
 		if it.End() == from && last != nil {
-			if diff := it.compare(tp.Topic, last, false); diff != "" {
+			if diff := it.Compare(tp.Topic, last, false); diff != "" {
 				return repair.Quarantinef("the broker's last batch %s", diff)
 			}
 		}
@@ -59,7 +59,7 @@ func (p *peerBroker) Fill(ctx context.Context, part repair.CopyTarget, from int6
 				return context.Cause(ctx)
 			}
 		}
-		raw := kafkawire.Batch(it.stampedCopy(tp.Topic))
+		raw := kafkawire.Batch(it.StampedCopy(tp.Topic))
 		raw[7], raw[6] = byte(it.Base), byte(it.Base>>8) // the base offset, as a broker has it, below 65536
 		if err := push(it.Base, raw); err != nil {
 			return err

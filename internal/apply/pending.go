@@ -1,25 +1,28 @@
 package apply
 
-import "lockstep/internal/watch"
+import (
+	"lockstep/internal/apply/queue"
+	"lockstep/internal/watch"
+)
 
 // take returns the batches of the queue. Their load stays counted until release.
-func (p *pipe) take() []committedBatch {
+func (p *pipe) take() []queue.Item {
 	l := p.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.requests.due() {
 		return nil
 	}
-	return l.queue.take()
+	return l.queue.Take()
 }
 
 // oldest returns the oldest entry of which the broker lacks a batch, 0 if none. The lane's mu is held.
 func (p *pipe) oldest() uint64 {
 	switch l := p.l; {
 	case len(p.pending) > 0:
-		return p.pending[0].index
-	case len(l.queue.waiting) > 0:
-		return l.queue.waiting[0].index
+		return p.pending[0].Index
+	case len(l.queue.Waiting) > 0:
+		return l.queue.Waiting[0].Index
 	case l.source.resume != nil:
 		return l.source.resume.oldest()
 	case !l.source.following:
@@ -45,7 +48,7 @@ func (p *pipe) handleRequests() bool {
 		n := len(p.pending)
 		for n > 0 && p.pending[n-1].Base >= *from {
 			n--
-			l.queue.release(p.pending[n].load())
+			l.queue.Release(p.pending[n].Load())
 		}
 		p.pending = p.pending[:n]
 		l.requests.truncateFrom = nil
@@ -66,7 +69,7 @@ func (p *pipe) startOver() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopInput()
-	l.queue.release(l.queue.load)
+	l.queue.Release(l.queue.Load)
 	l.requests.clear()
 	l.progress.compared = false
 	l.progress.acked, l.copying.target, l.copying.err = 0, 0, ""

@@ -6,15 +6,12 @@ import (
 	"time"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
 	"lockstep/internal/testkit/failpoint"
 	"lockstep/internal/testkit/mutant"
 )
-
-// maxInFlight is how many batches of one partition may be unanswered. The broker recognises a
-// repeat among a producer's last five batches (ProducerStateEntry.NUM_BATCHES_TO_RETAIN).
-const maxInFlight = 5
 
 // maxSequenceRefusals in a row, without progress, show that attaching again does not repair the
 // broker's sequence.
@@ -38,10 +35,10 @@ const (
 // Only the lane's goroutine uses it.
 type pipe struct {
 	l                *lane
-	pending          []committedBatch // batches without an answer, oldest first; pending[:sent] are in flight
+	pending          []queue.Item // batches without an answer, oldest first; pending[:sent] are in flight
 	sent             int
-	last             *committedBatch // the newest batch that the broker is known to have, without its bytes
-	sequenceRefusals int             // answers in a row with a refused sequence or without an offset
+	last             *queue.Item // the newest batch that the broker is known to have, without its bytes
+	sequenceRefusals int         // answers in a row with a refused sequence or without an offset
 	failures         failureStreak
 	markers          markerAttempts
 	wrongStable      *stableFinding // of the last attach; nil: none
@@ -182,7 +179,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 		l.a.log.Info("copied what the broker lacked", "topic", l.name, "partition", l.tp.Partition, "group", l.f.id)
 	}
 	if len(p.pending) == 0 {
-		p.advance(l.progress.acked, load{})
+		p.advance(l.progress.acked, queue.Load{})
 	}
 	if done && (transactions || l.a.copier != nil && l.a.copier.StartsAboveZero(l.tp)) {
 		return errReattach
@@ -198,7 +195,7 @@ func (p *pipe) updateState(ctx context.Context, barred string) error {
 // it returns a channel to wait on.
 func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 	l, now := p.l, time.Now()
-	for p.sent < maxInFlight {
+	for p.sent < queue.MaxInFlight {
 		if p.sent == len(p.pending) {
 			p.pending = append(p.pending, p.take()...)
 			if p.sent == len(p.pending) {
@@ -235,10 +232,10 @@ func (p *pipe) send(at *attachment) (settings <-chan struct{}, err error) {
 
 // hand gives the next pending item to the session.
 func (p *pipe) hand(at *attachment, a broker.Append) {
-	a.Step = p.pending[p.sent].step()
+	a.Step = p.pending[p.sent].Step()
 	p.sent++
 	if at.results == nil { // most lanes never send anything
-		at.results = make(chan broker.Result, maxInFlight)
+		at.results = make(chan broker.Result, queue.MaxInFlight)
 	}
 	results := at.results
 	a.Topic, a.Partition = p.l.name, p.l.tp.Partition
@@ -251,7 +248,7 @@ func (p *pipe) hand(at *attachment, a broker.Append) {
 // flight have the identity of the last answered one, and a marker goes alone.
 func (p *pipe) canPipeline(at *attachment, now time.Time) bool {
 	next := &p.pending[p.sent]
-	return at.success && at.sess.Fences() && p.last.fences(next, now) && p.pending[p.sent-1].fences(next, now)
+	return at.success && at.sess.Fences() && p.last.Fences(next, now) && p.pending[p.sent-1].Fences(next, now)
 }
 
 // answered handles the broker's answer to the oldest batch in flight.
@@ -271,7 +268,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 		switch {
 		case permanent && p.replaceKeyless(ref, at):
 			return fmt.Errorf("%w: the broker rejects records without a key in a compacted topic", errReattach)
-		case permanent && p.pending[0].copied:
+		case permanent && p.pending[0].Copied:
 			return repair.CauseRefused.Errorf("%v at offset %d: this broker refuses what the others hold", ref, p.pending[0].Base)
 		case permanent:
 			p.holdRefused(ref)
@@ -302,7 +299,7 @@ func (p *pipe) answered(r *broker.Result, at *attachment) error {
 func (p *pipe) appended(at *attachment) {
 	p.sequenceRefusals, p.failures = 0, failureStreak{}
 	at.success, p.markers.pastStart = true, true
-	p.last = p.pending[0].withoutBytes()
+	p.last = p.pending[0].WithoutBytes()
 	p.drop(p.last.End())
 	failpoint.Hit(failpoint.AppendProcessed)
 }
@@ -349,21 +346,21 @@ func (p *pipe) noteCopied(missing uint64) error {
 // to end; 0: not yet.
 func (p *pipe) drop(end int64) {
 	it := p.pending[0]
-	p.pending[0] = committedBatch{}
+	p.pending[0] = queue.Item{}
 	p.pending = p.pending[1:]
-	p.advance(end, it.load())
+	p.advance(end, it.Load())
 }
 
 // advance notes that the broker holds everything below end, and answers those who wait for that.
 // n has left the pipe.
-func (p *pipe) advance(end int64, n load) {
+func (p *pipe) advance(end int64, n queue.Load) {
 	l := p.l
 	if err := p.forgetRefusal(end); err != nil {
 		l.a.cancel(err) // a node that cannot write its disk must stop
 		return
 	}
 	l.mu.Lock()
-	l.queue.release(n)
+	l.queue.Release(n)
 	l.progress.ack(end)
 	if l.refusal.current != nil && l.progress.acked > l.refusal.current.Offset {
 		l.refusal.current = nil

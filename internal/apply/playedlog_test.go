@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
@@ -109,7 +110,7 @@ func (l *playedLog) store(b kafkawire.Batch) {
 		p.open, p.coordinator = -1, int32(binary.BigEndian.Uint32(b[coordinatorEpochAt:]))
 		return
 	}
-	if p.recent = append(p.recent[max(len(p.recent)-maxInFlight+1, 0):], b); b.IsTransactional() && p.open < 0 {
+	if p.recent = append(p.recent[max(len(p.recent)-queue.MaxInFlight+1, 0):], b); b.IsTransactional() && p.open < 0 {
 		p.open = b.BaseOffset()
 	}
 }

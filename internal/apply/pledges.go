@@ -4,6 +4,8 @@ import (
 	"errors"
 	"maps"
 	"time"
+
+	"lockstep/internal/apply/queue"
 )
 
 // pledgeHolds is how long a pledge is valid. The truncation may be committed late if the leader
@@ -52,7 +54,7 @@ func (p pledges) pause() bool {
 }
 
 // forbid reports whether a pledge forbids to append a batch of a copy.
-func (p pledges) forbid(it *committedBatch) bool {
+func (p pledges) forbid(it *queue.Item) bool {
 	p.dropExpired()
 	for _, v := range p {
 		if it.End() > v.Offset {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
 	"lockstep/internal/repair"
@@ -328,7 +329,7 @@ func TestBatchStatusDependsOnTheEntry(t *testing.T) {
 			t.Errorf("%+v: %s", b, got)
 		}
 	}
-	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
+	l.history.truncations, l.refusal.current, l.shown.state, l.progress.acked = queue.Truncations{{Index: 25, Offset: 5}}, nil, StateReady, 6
 	for b, want := range map[Batch]string{old: BatchUnknown, present: BatchPresent, unnamed: BatchPresent, {tpA, 4, 20}: BatchPresent} {
 		if got := a.BatchStatus(b, 0); got != want {
 			t.Errorf("after the cut %+v: %s, want %s", b, got, want)

@@ -3,6 +3,8 @@ package apply
 import (
 	"errors"
 	"fmt"
+
+	"lockstep/internal/apply/queue"
 )
 
 var (
@@ -68,13 +70,13 @@ type failureStreak struct {
 }
 
 // isPermanent counts the refusal of a batch, and reports whether it is permanent.
-func (s *failureStreak) isPermanent(ref *appendError, it *committedBatch) bool {
+func (s *failureStreak) isPermanent(ref *appendError, it *queue.Item) bool {
 	if !ref.unexplained() {
 		*s = failureStreak{}
 		return ref.permanent()
 	}
-	if s.index != it.index || s.base != it.Base {
-		*s = failureStreak{index: it.index, base: it.Base}
+	if s.index != it.Index || s.base != it.Base {
+		*s = failureStreak{index: it.Index, base: it.Base}
 	}
 	s.times++
 	return s.times >= maxUnexplained

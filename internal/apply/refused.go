@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 )
 
@@ -48,21 +49,21 @@ func (p *pipe) holdRefused(ref *appendError) {
 	l := p.l
 	it := p.pending[0]
 	l.mu.Lock()
-	if l.history.truncations.removed(&it) { // truncated before the answer came
+	if l.history.truncations.Removed(&it) { // truncated before the answer came
 		l.mu.Unlock()
 		return
 	}
 	clear(p.pending[1:])
 	p.pending = p.pending[:1]
-	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.index},
-		Details: &refusalDetails{Hash: it.hashBefore, Sequence: it.seqBefore, Code: ref.code, Message: ref.message}}
+	first, away := l.refusal.current == nil, storedRefusal{Batch: Batch{TP: l.tp, Offset: it.Base, Index: it.Index},
+		Details: &refusalDetails{Hash: it.HashBefore, Sequence: it.SeqBefore, Code: ref.code, Message: ref.message}}
 	if first {
-		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.index, Offset: it.Base, Sequence: it.seqBefore,
-			Hash: it.hashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
+		l.refusal.current = &Refusal{Group: l.f.id, TP: l.tp, Topic: l.name, Index: it.Index, Offset: it.Base, Sequence: it.SeqBefore,
+			Hash: it.HashBefore, Code: ref.code, Message: ref.message, Since: time.Now()}
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
-	l.queue.release(load{l.queue.load.bytes - it.size(), l.queue.load.batches - 1, l.queue.load.pinned - int64(it.pinned)})
+	l.queue.Release(queue.Load{l.queue.Load.Bytes - it.Size(), l.queue.Load.Batches - 1, l.queue.Load.Pinned - int64(it.Pinned)})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
@@ -130,9 +131,9 @@ func (p *pipe) forgetRefusal(end int64) error {
 // mayBeTruncated reports whether the broker refused the batch before a restart, and this node
 // has not yet read as far as a leader has applied. The batch may be truncated there, so the
 // broker must not get it now.
-func (p *pipe) mayBeTruncated(it *committedBatch) bool {
+func (p *pipe) mayBeTruncated(it *queue.Item) bool {
 	l := p.l
-	if !p.oldRefusal || l.refusal.saved == nil || it.index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
+	if !p.oldRefusal || l.refusal.saved == nil || it.Index != l.refusal.saved.Index || it.Base != l.refusal.saved.Offset {
 		return false
 	}
 	m := l.f.leaderApplied.Get()

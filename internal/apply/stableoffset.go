@@ -4,20 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
 )
-
-// stableAfter is the state machine's stable offset of the log that ends with an item. The zero
-// value is unknown, as for most items of a copy.
-type stableAfter struct {
-	offset int64
-	known  bool
-}
-
-func knownStable(offset int64) stableAfter { return stableAfter{offset, true} }
-
-// upTo returns it for the log that ends inside the item.
-func (s stableAfter) upTo(end int64) stableAfter { return stableAfter{min(s.offset, end), s.known} }
 
 // stableFinding is a broker's stable offset that does not fit its log end.
 type stableFinding struct{ end, stable int64 }
@@ -38,19 +27,19 @@ func (at *attachment) compareStable(ctx context.Context) error {
 	transactions, hidden := l.history.transactions, max(at.start, l.start.want, l.copying.flatEnd)
 	l.mu.Unlock()
 	want, before := at.committedStable(), p.wrongStable
-	if !transactions || !want.known {
+	if !transactions || !want.Known {
 		return nil
 	}
 	got, err := l.a.cfg.Broker.StableOffset(ctx, l.name, l.tp.Partition)
 	if err != nil {
 		return err
 	}
-	if repair.StableFits(got, want.offset, hidden) {
+	if repair.StableFits(got, want.Offset, hidden) {
 		p.wrongStable = nil
 		return nil
 	}
 	p.wrongStable = &stableFinding{at.end, got}
-	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, at.end, want.offset)
+	why := fmt.Sprintf("the broker's stable offset is %d at log end offset %d, committed is %d", got, at.end, want.Offset)
 	if before == nil || *before != *p.wrongStable {
 		return fmt.Errorf("%s: %w", why, errReattach)
 	}
@@ -58,13 +47,13 @@ func (at *attachment) compareStable(ctx context.Context) error {
 }
 
 // committedStable returns the state machine's stable offset at the broker's log end.
-func (at *attachment) committedStable() stableAfter {
-	for _, it := range []*committedBatch{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
-		if it != nil && it.End() == at.end && it.stable.known {
-			return it.stable
+func (at *attachment) committedStable() queue.StableAfter {
+	for _, it := range []*queue.Item{at.p.last, &at.p.l.progress.prevBatch} { // only this goroutine changes them
+		if it != nil && it.End() == at.end && it.Stable.Known {
+			return it.Stable
 		}
 	}
-	return stableAfter{}
+	return queue.StableAfter{}
 }
 
 // whyBarred says why the broker may not hold the partition, empty if nothing is known against it.

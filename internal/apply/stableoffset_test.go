@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/stale"
 	"lockstep/internal/broker"
 	"lockstep/internal/testkit/samples"
 	"lockstep/internal/watch"
@@ -200,7 +201,7 @@ func TestAheadByTransactions(t *testing.T) {
 	w.settled()
 	ask := func(what string, states []*fsm.Group, old bool) {
 		t.Helper()
-		if got, err := Ahead(t.Context(), w.played, states); err != nil || (got != "") != old {
+		if got, err := stale.Ahead(t.Context(), w.played, states); err != nil || (got != "") != old {
 			t.Errorf("%s at offset %d: %q, %v", what, states[0].Partitions[tpA].NextOffset, got, err)
 		}
 	}
@@ -213,10 +214,10 @@ func TestAheadByTransactions(t *testing.T) {
 	p := olds[4][0].Partitions[tpA]
 	p.Epoch, p.EpochStart = 1, p.NextOffset
 	ask("what a recovery gave up", olds[4], false)
-	if got, err := Newer(t.Context(), w.played, none); err != nil || !strings.Contains(got, "a-0") {
+	if got, err := stale.Newer(t.Context(), w.played, none); err != nil || !strings.Contains(got, "a-0") {
 		t.Errorf("before the topic: %q, %v", got, err)
 	}
-	if got, err := Newer(t.Context(), w.played, w.states(t)); err != nil || got != "" {
+	if got, err := stale.Newer(t.Context(), w.played, w.states(t)); err != nil || got != "" {
 		t.Errorf("the newest log: %q, %v", got, err)
 	}
 }

@@ -1,6 +1,9 @@
 package apply
 
-import "lockstep/fsm"
+import (
+	"lockstep/fsm"
+	"lockstep/internal/apply/queue"
+)
 
 // waiter waits until the broker has a partition's log up to an offset.
 type waiter struct {
@@ -11,7 +14,9 @@ type waiter struct {
 
 // truncatedBy reports whether c removed the awaited batch. Batches after c in the log may use its
 // offsets again.
-func (w *waiter) truncatedBy(c truncation) bool { return w.end > c.Offset && w.at.Before(c.place()) }
+func (w *waiter) truncatedBy(c queue.Truncation) bool {
+	return w.end > c.Offset && w.at.Before(c.Place())
+}
 
 // skippedBy reports whether this node skipped the entry of the awaited batch, and with it a
 // possible truncation.

@@ -182,7 +182,7 @@ func (w *worker) stopServing(s State, reason string, err error) {
 	l.setState(s, reason)
 	l.mu.Lock()
 	l.stopInput()
-	l.queue.release(l.queue.load) // with the batches in the pipe
+	l.queue.Release(l.queue.Load) // with the batches in the pipe
 	l.requests.clear()
 	l.progress.oldest, l.refusal.current, l.progress.compared = 0, nil, false
 	all := append(l.waiters, l.start.waiters...)

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/apply/queue"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/kafkawire"
 )
@@ -37,7 +38,7 @@ type world struct {
 	names  map[uint64]string
 	groups map[fsm.TP]uint32
 	mu     sync.Mutex
-	want   map[fsm.TP][]committedBatch // everything that was appended; guarded by mu
+	want   map[fsm.TP][]queue.Item // everything that was appended; guarded by mu
 	level  uint64
 	fill   byte
 }
@@ -51,7 +52,7 @@ func newWorld(t *testing.T, groups uint32, edit func(*Config)) *world {
 
 func (w *world) setUp(t *testing.T, groups uint32, edit func(*Config)) {
 	w.t, w.broker, w.logs, w.heads = t, newTestBroker(t), make(map[uint32]*memLog), make(map[uint32]*fsm.Group)
-	w.names, w.groups, w.want = make(map[uint64]string), make(map[fsm.TP]uint32), make(map[fsm.TP][]committedBatch)
+	w.names, w.groups, w.want = make(map[uint64]string), make(map[fsm.TP]uint32), make(map[fsm.TP][]queue.Item)
 	w.local = newLocal(t, w.weakened(w.broker.addr))
 	for id := uint32(1); id <= groups; id++ {
 		w.group(id)
@@ -150,11 +151,11 @@ func (w *world) commitSilently(group uint32, cmds ...fsm.Command) []fsm.Result {
 	for _, r := range applied.Answers {
 		for _, it := range applied.Items {
 			if it.Command == r.At {
-				w.want[it.TP] = append(w.want[it.TP], newCommittedBatch(&it))
+				w.want[it.TP] = append(w.want[it.TP], queue.Committed(&it))
 			}
 		}
 		if r.Kind == fsm.KindTruncate && r.Verdict == fsm.Done {
-			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it committedBatch) bool { return it.Base >= r.BaseOffset })
+			w.want[r.TP] = slices.DeleteFunc(w.want[r.TP], func(it queue.Item) bool { return it.Base >= r.BaseOffset })
 		}
 	}
 	return applied.Answers
@@ -297,7 +298,7 @@ func (w *world) compare(tp fsm.TP) {
 	var hash uint64
 	for i, b := range got {
 		it := w.want[tp][i]
-		want := it.stampedCopy(tp.Topic)
+		want := it.StampedCopy(tp.Topic)
 		same := b.BaseOffset() == it.Base && b.CRC() == it.CRC && bytes.Equal(b[8:12], want[8:12]) && bytes.Equal(b[16:], want[16:])
 		if it.Kind == partlog.Marker { // it has the broker's clock and the attempt
 			same = partlog.Of(b).Header == it.Header

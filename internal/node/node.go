@@ -19,6 +19,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/aclsync"
 	"lockstep/internal/apply"
+	"lockstep/internal/apply/stale"
 	"lockstep/internal/apply/store"
 	"lockstep/internal/broker"
 	"lockstep/internal/monitor"
@@ -192,11 +193,11 @@ type brokerCheck struct {
 
 // Ahead implements raftnode.LocalBroker.
 func (w brokerCheck) Ahead(ctx context.Context, groups []*fsm.Group, copied bool) (string, error) {
-	ahead, err := apply.Ahead(ctx, w.localBroker, groups)
+	ahead, err := stale.Ahead(ctx, w.localBroker, groups)
 	if ahead != "" || err != nil || !copied {
 		return ahead, err
 	}
-	return apply.Newer(ctx, w.localBroker, groups)
+	return stale.Newer(ctx, w.localBroker, groups)
 }
 
 // recovery reports the size of this node's Raft logs and the progress of its copies.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/configs"
-	"lockstep/internal/apply"
+	"lockstep/internal/apply/brokerdisk"
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
@@ -91,8 +91,8 @@ func otherPeers(cfg configs.Config) (peers []Peer) {
 }
 
 func ownFlushCheck(cfg configs.Broker, own *broker.Admin) Check {
-	after := cmp.Or(cfg.TrustAfter, apply.TrustAfter())
-	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || apply.HasLogDirs(ctx, own) }, after, apply.KernelWriteBack())
+	after := cmp.Or(cfg.TrustAfter, brokerdisk.TrustAfter())
+	return flushCheck(func(ctx context.Context) bool { return len(cfg.LogDirs) > 0 || brokerdisk.HasLogDirs(ctx, own) }, after, brokerdisk.KernelWriteBack())
 }
 
 // askRunning returns what the node reports, if it runs.

@@ -1,4 +1,5 @@
-package apply
+// Package stale tells an old copy of data_dir by its broker, which has more than the copy knows of.
+package stale
 
 import (
 	"context"

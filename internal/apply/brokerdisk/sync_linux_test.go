@@ -1,6 +1,7 @@
-package apply
+package brokerdisk
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -34,5 +35,20 @@ func TestFlushesKeepTheirDescriptor(t *testing.T) {
 	}
 	if now := flush(); now == first {
 		t.Error("the directory that was there before is flushed")
+	}
+}
+
+func TestSyncDirs(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "a"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := NewSync([]string{dir})([]string{dir}); err != nil {
+		t.Errorf("a directory that is there: %v", err)
+	}
+	err := NewSync(nil)([]string{dir, filepath.Join(dir, "b")})
+	if !errors.Is(err, os.ErrNotExist) || IsWriteError(err) {
+		t.Errorf("one that is not: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package apply
+package brokerdisk
 
 import (
 	"errors"
@@ -19,9 +19,9 @@ var errWrite = errors.New("write back")
 // one. Linux before 5.8 reports none. Only one flush runs at a time.
 type fileSystems map[string]*os.File
 
-// newSync opens the directories that exist, and returns the function that flushes their file
+// NewSync opens the directories that exist, and returns the function that flushes their file
 // systems.
-func newSync(dirs []string) func(dirs []string) error {
+func NewSync(dirs []string) func(dirs []string) error {
 	s := make(fileSystems)
 	for _, dir := range dirs {
 		_, _ = s.at(dir) // the first flush tries again and reports the error
@@ -63,4 +63,5 @@ func (s fileSystems) at(dir string) (*os.File, error) {
 	return f, err
 }
 
-func isWriteError(err error) bool { return errors.Is(err, errWrite) }
+// IsWriteError reports whether a flush failed in a way after which no later one proves anything.
+func IsWriteError(err error) bool { return errors.Is(err, errWrite) }

@@ -1,0 +1,117 @@
+package queue
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/kafkawire"
+)
+
+// Item is one item on its way to the broker.
+type Item struct {
+	partlog.Item
+	Index      uint64 // of the Raft entry
+	MaxMs      int64  // the batch's max timestamp
+	HashBefore uint64 // hash of the partition's log before the batch
+	Stable     StableAfter
+	SeqBefore  int32 // the applier's next sequence before the batch; a transaction's header has another
+	Pinned     int32 // the other bytes of the entry, if Batch is a part of it
+	Copied     bool  // read from a peer's broker or made here, so the Raft log does not have it
+}
+
+// FenceHorizon is the highest age of a batch after which the broker surely remembers its
+// producer while a few appends run. Kafka forgets a producer by the timestamps of its batches
+// (ProducerStateManager.isProducerExpired), by default after a day.
+const FenceHorizon = 12 * time.Hour
+
+// Committed returns an item of the Raft log.
+func Committed(it *fsm.Item) Item {
+	return Item{Item: it.Item, Index: it.Command.Index, MaxMs: it.Batch.MaxTimestamp(), HashBefore: it.HashBefore,
+		Stable: KnownStable(it.StableAfter), SeqBefore: it.NextBefore.Sequence}
+}
+
+// Copied returns an item that is not from the Raft log.
+func Copied(index uint64, it partlog.Item) Item {
+	return Item{Item: it, Index: index, MaxMs: it.Batch.MaxTimestamp(), Copied: true}
+}
+
+// Part returns an item that takes the place of some of this one's offsets.
+func (it *Item) Part(made partlog.Item) Item {
+	part := Copied(it.Index, made)
+	part.Stable = it.Stable.upTo(made.End())
+	return part
+}
+
+// Known returns a batch of which only the header is known.
+func Known(h partlog.Header) Item {
+	return Item{Item: h.Item()}
+}
+
+// HoldIn notes that the batch keeps its whole entry in memory. If it may not share the entry and is
+// a small part of it, it is copied.
+func (it *Item) HoldIn(entryBytes int, share bool) {
+	if !share && 2*len(it.Batch) < entryBytes {
+		it.Batch = bytes.Clone(it.Batch)
+		return
+	}
+	it.Pinned = int32(max(entryBytes-len(it.Batch), 0)) // a batch that was written again may be larger
+}
+
+// WithoutBytes returns the batch without its bytes, which is enough for Compare.
+func (it *Item) WithoutBytes() *Item {
+	t := *it
+	t.Batch = nil
+	return &t
+}
+
+// IsFenced reports whether the broker will refuse a batch that does not follow this one, for as
+// long as the next append takes. It forgets no producer with an open transaction.
+func (it *Item) IsFenced(now time.Time) bool {
+	return it.Kind == partlog.Transactional || now.UnixMilli()-it.MaxMs < FenceHorizon.Milliseconds()
+}
+
+// Fences reports whether the broker takes next only behind this batch. It checks the sequences of
+// each producer and epoch apart, and takes any first batch. A marker has no sequence.
+func (it *Item) Fences(next *Item, now time.Time) bool {
+	return it.Kind != partlog.Marker && next.Kind != partlog.Marker &&
+		it.Producer == next.Producer && it.Epoch == next.Epoch && it.IsFenced(now)
+}
+
+// Step is broker.Append.Step: a turn has its batches, and then its markers.
+func (it *Item) Step() int {
+	if it.Kind == partlog.Marker {
+		return 2*int(it.Writer().Turn) + 1
+	}
+	return 2 * int(it.Writer().Turn)
+}
+
+func (it *Item) Size() int64 { return int64(len(it.Batch)) }
+func (it *Item) Load() Load  { return Load{it.Size(), 1, int64(it.Pinned)} }
+
+// StampedCopy returns the stamped batch in one new slice.
+func (it *Item) StampedCopy(topic uint64) []byte {
+	head, body := it.Wire(topic)
+	return slices.Concat(head[:], body)
+}
+
+// Compare describes how a batch on the broker differs from this one, empty if it does not.
+func (it *Item) Compare(topic uint64, got kafkawire.Batch, compacted bool) string {
+	return cmp.Or(partlog.Foreign(topic, got), it.Differs(partlog.Of(got), compacted))
+}
+
+// StableAfter is the state machine's stable offset of the log that ends with an item. The zero
+// value is unknown, as for most items of a copy.
+type StableAfter struct {
+	Offset int64
+	Known  bool
+}
+
+// KnownStable returns a StableAfter that is known.
+func KnownStable(offset int64) StableAfter { return StableAfter{offset, true} }
+
+// upTo returns it for the log that ends inside the item.
+func (s StableAfter) upTo(end int64) StableAfter { return StableAfter{min(s.Offset, end), s.Known} }

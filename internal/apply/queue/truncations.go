@@ -1,0 +1,70 @@
+package queue
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// Truncation removed all earlier batches from Offset on.
+type Truncation struct {
+	Index  uint64 `json:"index"`
+	Offset int64  `json:"offset"`
+	Nth    int    `json:"nth,omitempty"` // position among the entry's commands
+
+	Hash  uint64 `json:"hash,omitempty"`  // of the log below Offset
+	Known bool   `json:"known,omitempty"` // Hash is known
+
+	Sequence int32 `json:"sequence,omitempty"` // the applier's next; builds without transactions store none
+}
+
+// MaxTruncations of a partition are kept, the newest. There cannot be more while a client
+// waits. Older ones than the checkpoint are kept too, because a restart may find an older
+// checkpoint.
+const MaxTruncations = 1024
+
+func (c Truncation) Place() fsm.LogPosition { return fsm.LogPosition{Index: c.Index, Nth: c.Nth} }
+
+// Truncations of one partition, oldest first. They are never modified in place.
+type Truncations []Truncation
+
+// With returns ts with c added, or with c in place of what was known about it. It reports whether
+// that changed anything.
+func (ts Truncations) With(c Truncation) (out Truncations, news bool) {
+	i := slices.IndexFunc(ts, func(o Truncation) bool { return o.Place() == c.Place() })
+	switch {
+	case i < 0:
+		out = append(slices.Clone(ts), c)
+		return out[max(0, len(out)-MaxTruncations):], true
+	case ts[i] == c:
+		return ts, false
+	}
+	out = slices.Clone(ts)
+	out[i] = c
+	return out, true
+}
+
+// After returns what truncations after index left of a partition's state there. A checkpoint may
+// hold batches that were truncated later, and no broker has those.
+func (ts Truncations) After(p *fsm.Partition, index uint64) *fsm.Partition {
+	var least *Truncation
+	for i := range ts {
+		if c := &ts[i]; c.Index > index && c.Offset < p.NextOffset && (least == nil || c.Offset < least.Offset) {
+			least = c
+		}
+	}
+	if least == nil || !least.Known { // the feeder will read the truncation, with its hash
+		return p
+	}
+	return p.Truncated(least.Offset, least.Hash, least.Sequence)
+}
+
+// Removed reports whether a later entry truncated the batch.
+func (ts Truncations) Removed(it *Item) bool {
+	return slices.ContainsFunc(ts, func(c Truncation) bool { return it.Index < c.Index && it.Base >= c.Offset })
+}
+
+// Below reports whether an entry after index truncated the log below an offset.
+func (ts Truncations) Below(offset int64, index uint64) bool {
+	return slices.ContainsFunc(ts, func(c Truncation) bool { return c.Index > index && c.Offset < offset })
+}
