@@ -115,7 +115,7 @@ func (l informant) addPledge(b Batch, to int32, pauses bool) bool {
 	if pauses && l.requests.cancelAttempt != nil {
 		return false
 	}
-	l.refusal.pledges.add(to, b, pauses)
+	l.refusal.pledges.Add(to, b.Offset, b.Index, pauses)
 	return true
 }
 

@@ -236,7 +236,7 @@ func (c catchUp) push(ctx context.Context, it queue.Item) error {
 		case l.history.truncations.Removed(&it):
 			l.mu.Unlock()
 			return nil
-		case l.refusal.pledges.forbid(&it):
+		case l.refusal.pledges.Forbid(&it):
 			l.mu.Unlock()
 			return errPledged
 		case l.queue.HasRoom(l.a.cfg.LaneBytes, l.a.cfg.GroupBytes):

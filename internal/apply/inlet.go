@@ -60,7 +60,7 @@ func (l inlet) truncate(c queue.Truncation) (gone waiters, why *CutError) {
 	defer l.mu.Unlock()
 	why = &CutError{Offset: offset}
 	l.history.truncations, _ = l.history.truncations.With(c)
-	l.refusal.pledges.drop(func(p *pledge) bool { return p.Index < c.Index })
+	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return p.Index < c.Index })
 	l.progress.truncate(offset)
 	if l.shown.state.inactive() {
 		return nil, why
@@ -107,7 +107,7 @@ func (l inlet) installState(now *fsm.Partition) {
 	defer l.mu.Unlock()
 	l.history.transactions = l.history.transactions || now.HadTransactions()
 	l.progress.truncate(now.NextOffset) // anything above it was truncated
-	l.refusal.pledges.drop(func(p *pledge) bool { return now.TruncatedAfter(p.Index) })
+	l.refusal.pledges.Drop(func(p *queue.Pledge) bool { return now.TruncatedAfter(p.Index) })
 	if l.refusal.current != nil && now.TruncatedAfter(l.refusal.current.Index) {
 		l.refusal.current = nil
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -136,26 +135,6 @@ func TestTruncationsTellWhichBatchesAreGone(t *testing.T) {
 	}
 	if err := h.lost(&waiter{end: 6}); err != nil {
 		t.Errorf("any batch will do: %v", err)
-	}
-}
-
-func TestPledgesForbidAppends(t *testing.T) {
-	var p pledges
-	old, next := &queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 4, Count: 1}}}, &queue.Item{Item: partlog.Item{Header: partlog.Header{Base: 5, Count: 1}}}
-	p.add(2, Batch{Offset: 5, Index: 30}, false)
-	if p.pause() || p.forbid(old) || !p.forbid(next) {
-		t.Error("a pledge for a copy forbids the batch and later ones, and nothing else")
-	}
-	p.add(3, Batch{Offset: 5, Index: 30}, true)
-	if !p.pause() {
-		t.Error("the lane does not pause")
-	}
-	for node, v := range p {
-		v.until = time.Now()
-		p[node] = v
-	}
-	if p.pause() || p.forbid(next) || len(p) > 0 {
-		t.Error("expired pledges count")
 	}
 }
 

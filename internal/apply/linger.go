@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxLaneLingering is how many batches a lane may hold and still let them wait. With more it has a
-	// backlog, and needs all of maxInFlight.
+	// backlog, and needs all of queue.MaxInFlight.
 	maxLaneLingering = 3
 	// lingerEntries is how many entries may pass a lingering batch. Other nodes judge a broker by the entries
 	// that it lacks, and must not take the wait for a lag.

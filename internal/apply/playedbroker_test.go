@@ -200,21 +200,21 @@ func (b *playedBroker) Session(context.Context) (Session, error) {
 }
 
 type playedSession struct {
-	b      *playedBroker
-	done   chan struct{}
-	riders []func() // guarded by b.mu
+	b         *playedBroker
+	done      chan struct{}
+	lingering []func() // guarded by b.mu
 }
 
 func (s *playedSession) Fences() bool          { return true }
 func (s *playedSession) Done() <-chan struct{} { return s.done }
 
-func (s *playedSession) Hurry() { s.b.do(s.sendRiders) }
+func (s *playedSession) Hurry() { s.b.do(s.sendLingering) }
 
-func (s *playedSession) sendRiders() {
-	for _, send := range s.riders {
+func (s *playedSession) sendLingering() {
+	for _, send := range s.lingering {
 		send()
 	}
-	s.riders = nil
+	s.lingering = nil
 }
 
 // Append answers before it returns, which a lane bears.
@@ -223,8 +223,8 @@ func (s *playedSession) Append(a broker.Append, done func(broker.Result)) {
 	b.enter("Append", a.Topic, a.Partition)
 	defer b.mu.Unlock()
 	b.sent = append(b.sent, a)
-	if s.riders = append(s.riders, func() { s.execute(a, done) }); !a.MayWait {
-		s.sendRiders()
+	if s.lingering = append(s.lingering, func() { s.execute(a, done) }); !a.MayWait {
+		s.sendLingering()
 	}
 }
 

@@ -295,17 +295,17 @@ func TestNoPledgeWhileTrying(t *testing.T) {
 	a.lanes[tpA] = l
 	l.shown.state, l.refusal.current, l.requests.cancelAttempt = StateRefused, &Refusal{Offset: 5}, func(error) {}
 	five := Batch{tpA, 5, 0}
-	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.pledges.pause() {
+	if a.BatchStatus(five, 3) != BatchUnknown || l.refusal.pledges.Pause() {
 		t.Error("it pledged in the middle of a try")
 	}
-	if a.BatchStatus(five, 0) != BatchRefused || l.refusal.pledges.pause() {
+	if a.BatchStatus(five, 0) != BatchRefused || l.refusal.pledges.Pause() {
 		t.Error("a question without a pledge")
 	}
 	l.requests.cancelAttempt = nil
-	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.pledges.pause() {
+	if a.BatchStatus(five, 3) != BatchRefused || !l.refusal.pledges.Pause() {
 		t.Error("it did not pledge at rest")
 	}
-	if a.Unpledge(tpA, 3); l.refusal.pledges.pause() {
+	if a.Unpledge(tpA, 3); l.refusal.pledges.Pause() {
 		t.Error("the pledge was not given back")
 	}
 }
@@ -347,10 +347,10 @@ func TestPledgesHaveOwners(t *testing.T) {
 		a.BatchStatus(l.refusal.current.Batch(), id)
 	}
 	a.Unpledge(tpA, 3)
-	if a.Unpledge(tpA, 1); !l.refusal.pledges.pause() {
+	if a.Unpledge(tpA, 1); !l.refusal.pledges.Pause() {
 		t.Error("node 2's pledge was given back by others")
 	}
-	if a.Unpledge(tpA, 2); l.refusal.pledges.pause() {
+	if a.Unpledge(tpA, 2); l.refusal.pledges.Pause() {
 		t.Error("a pledge without an owner")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"errors"
+
 	"lockstep/fsm"
 	"lockstep/internal/apply/queue"
 	"lockstep/internal/repair"
@@ -13,7 +15,7 @@ import (
 type laneRefusal struct {
 	current *Refusal       // the batch that the broker refuses, nil if none
 	saved   *storedRefusal // the newest batch that the broker refused and still lacks; nil: none
-	pledges pledges
+	pledges queue.Pledges
 }
 
 // Refusal is a committed batch that the local broker permanently rejects. Hash and Sequence are
@@ -153,3 +155,6 @@ type refusalDetails struct {
 	Code     int16  `json:"code"`
 	Message  string `json:"message,omitempty"`
 }
+
+// errPledged keeps a lane from appending a batch that is about to be truncated.
+var errPledged = errors.New("the batch is about to be truncated")

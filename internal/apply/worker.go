@@ -113,7 +113,7 @@ func (w *worker) begin(cancel context.CancelCauseFunc) (may bool, err error) {
 	l := w.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refusal.pledges.pause() {
+	if l.refusal.pledges.Pause() {
 		l.requests.cancelAttempt = nil
 		return false, errPledged
 	}

@@ -1,5 +1,5 @@
 // Package queue keeps committed batches on their way to the broker: what is known of each, the
-// memory that they take, and which of them a truncation has removed.
+// memory that they take, and which of them a truncation has removed or is about to remove.
 package queue
 
 import (
