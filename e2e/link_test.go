@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/links"
 )
 

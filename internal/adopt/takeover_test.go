@@ -114,11 +114,11 @@ func (b formerBroker) Settle(ctx context.Context) (func(), error) {
 }
 
 func (b formerBroker) Inspect(ctx context.Context, name string) (*foreigntopics.Content, error) {
-	return b.Survey(ctx, name, 0)
+	return b.Scan(ctx, name, 0)
 }
 
-func (b formerBroker) Survey(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error) {
-	c, err := b.ForeignBroker.Survey(ctx, name, topic)
+func (b formerBroker) Scan(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error) {
+	c, err := b.ForeignBroker.Scan(ctx, name, topic)
 	c.KnownAs, c.Senders = fsm.KnownAs{ID: [16]byte{name[0]}, Epochs: []int32{4}}, [][]fsm.AdoptedBatch{{{Producer: 7, Sequence: 40, Count: 1, Offset: 4}}}
 	if name == "damaged" {
 		c.Problem = "is damaged"

@@ -52,7 +52,7 @@ func (w *world) foreignRecords(name string, records int) {
 // survey reads a foreign topic as topic 1.
 func (w *world) survey(name string) *foreigntopics.Content {
 	w.t.Helper()
-	s, err := foreigntopics.New(1, w.applier, w.local).Survey(w.t.Context(), name, adoptedTP.Topic)
+	s, err := foreigntopics.New(1, w.applier, w.local).Scan(w.t.Context(), name, adoptedTP.Topic)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -296,11 +296,11 @@ func TestTopicThatGrowsDuringItsSurvey(t *testing.T) {
 	w := newWorld(t, 1, nil)
 	w.foreignTopic("old", 2)
 	write := func() { w.foreignRecords("old", 1) }
-	s, err := foreigntopics.New(1, w.applier, endingBroker{w.local, sync.OnceFunc(write)}).Survey(t.Context(), "old", 1)
+	s, err := foreigntopics.New(1, w.applier, endingBroker{w.local, sync.OnceFunc(write)}).Scan(t.Context(), "old", 1)
 	if err != nil || s.Problem != "" || s.Partitions[0].End != 3 {
 		t.Errorf("after one more batch: %+v, %v", s, err)
 	}
-	if s, err = foreigntopics.New(1, w.applier, endingBroker{w.local, write}).Survey(t.Context(), "old", 1); err != nil || !strings.Contains(s.Problem, "something writes") {
+	if s, err = foreigntopics.New(1, w.applier, endingBroker{w.local, write}).Scan(t.Context(), "old", 1); err != nil || !strings.Contains(s.Problem, "something writes") {
 		t.Errorf("under steady writes: %+v, %v", s, err)
 	}
 }

@@ -241,7 +241,7 @@ func (at *attachment) skipPresent() error {
 			p.drop(at.end)
 			at.noteAgreed()
 			return nil
-		case it.Base < at.end && it.MayContinue(at):
+		case it.Base < at.end && at.mayContinue(&it):
 			return at.appendRest()
 		case it.Base < at.end:
 			return repair.CauseDivergent.Errorf("the broker's log ends at offset %d, inside the committed batch %d+%d", at.end, it.Base, it.Count)

@@ -6,11 +6,11 @@ import (
 	"lockstep/internal/repair"
 )
 
-// mayContinue reports whether the rest of this batch may follow the broker's log, which ends inside it.
+// mayContinue reports whether the rest of a batch may follow the broker's log, which ends inside it.
 // An empty log does so if the broker kept its log start in a power cut, and lost the batch around it.
 // A compacted log may be an unfinished copy, or have the first parts of the batch (keyless.go). Such
 // parts are batches of their own, with the same identity and sequences.
-func (it *queue.Item) mayContinue(at *attachment) bool {
+func (at *attachment) mayContinue(it *queue.Item) bool {
 	if at.start == at.end {
 		return true
 	}

@@ -48,7 +48,7 @@ func (p *pipe) dropKeyless(i int) bool {
 		return false
 	}
 	it := &p.pending[i]
-	parts, err := it.Keyed(p.l.tp.Topic)
+	parts, err := keyed(it, p.l.tp.Topic)
 	if err != nil || len(parts) == 0 { // the broker decides about a batch that cannot be read
 		p.keylessChecks--
 		return false
@@ -56,8 +56,8 @@ func (p *pipe) dropKeyless(i int) bool {
 	p.keylessChecks = keylessCheckCount
 	freed := it.Load()
 	for k := range parts {
-		n := parts[k].load()
-		freed.Bytes, freed.Batches = freed.Bytes-n.bytes, freed.Batches-n.batches
+		n := parts[k].Load()
+		freed.Bytes, freed.Batches = freed.Bytes-n.Bytes, freed.Batches-n.Batches
 	}
 	p.pending = slices.Concat(p.pending[:i], parts, p.pending[i+1:])
 	p.l.mu.Lock()
@@ -66,9 +66,9 @@ func (p *pipe) dropKeyless(i int) bool {
 	return true
 }
 
-// keyed returns the batch in parts, with fillers in place of records without a key; nil if all
+// keyed returns a batch in parts, with fillers in place of records without a key; nil if all
 // records have one.
-func (it *queue.Item) keyed(topic uint64) ([]queue.Item, error) {
+func keyed(it *queue.Item, topic uint64) ([]queue.Item, error) {
 	b, _, err := kafkawire.ParseBatch(it.StampedCopy(topic))
 	if err != nil {
 		return nil, fmt.Errorf("read the batch at offset %d: %w", it.Base, err)

@@ -49,7 +49,7 @@ func TestSplitByKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			it := queue.Item{Index: 9, Copied: true, Item: partlog.Item{Header: partlog.Header{Base: 100, Count: b.Count(), Sequence: b.BaseSequence(), Epoch: 3, CRC: b.CRC()}, Batch: b}}
-			parts, err := it.Keyed(5)
+			parts, err := keyed(&it, 5)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestSplitByKeys(t *testing.T) {
 					filler = "f"
 				}
 				got += fmt.Sprintf("%d+%d%s ", part.Base, part.Count, filler)
-				if part.Base != at || part.Stamp() != next || part.index != it.Index || !part.Batch.ChecksumOK() || partlog.Foreign(5, part.Batch) != "" {
+				if part.Base != at || part.Stamp() != next || part.Index != it.Index || !part.Batch.ChecksumOK() || partlog.Foreign(5, part.Batch) != "" {
 					t.Errorf("%q: %+v at offset %d, want %+v", tc.keys, part, at, next)
 				}
 				at, next = part.End(), part.After().Next

@@ -13,7 +13,7 @@ import (
 var ofClients = []string{
 	"fsm/partition.go", "fsm/statepartition.go", // the table of clients' producers
 	"proxy/server/produce_refused.go",                                                                        // tells that table of refused batches
-	"internal/broker/examine.go", "internal/broker/examinetransactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
+	"internal/broker/examine/examine.go", "internal/broker/examine/transactions.go", "internal/broker/keptoffsets.go", // write to a scratch topic
 }
 
 // TestOnlyPartlogKnowsTheLog holds the hash, the applier's producer id and the arithmetic of its
