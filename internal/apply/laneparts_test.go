@@ -36,11 +36,11 @@ func TestQueueCountsBatchesUntilTheyAreReleased(t *testing.T) {
 	for _, b := range batchesAt(0, 1, 2, 3) {
 		q.Push(b)
 	}
-	want("pushes", 4, queue.Load{400, 4, 0})
+	want("pushes", 4, queue.Load{Bytes: 400, Batches: 4, Pinned: 0})
 	q.Drop(2)
-	want("a truncation", 2, queue.Load{200, 2, 0})
+	want("a truncation", 2, queue.Load{Bytes: 200, Batches: 2, Pinned: 0})
 	taken := q.Take()
-	want("the pipe took them", 0, queue.Load{200, 2, 0})
+	want("the pipe took them", 0, queue.Load{Bytes: 200, Batches: 2, Pinned: 0})
 	if q.HasRoom(399, 1000) || !q.HasRoom(400, 1000) || q.HasRoom(400, 199) {
 		t.Error("room of a lane with 200 bytes")
 	}

@@ -65,7 +65,7 @@ func (p *pipe) holdRefused(ref *appendError) {
 		l.refusal.saved, p.oldRefusal = &away, false
 	}
 	l.stopInput()
-	l.queue.Release(queue.Load{l.queue.Load.Bytes - it.Size(), l.queue.Load.Batches - 1, l.queue.Load.Pinned - int64(it.Pinned)})
+	l.queue.Release(queue.Load{Bytes: l.queue.Load.Bytes - it.Size(), Batches: l.queue.Load.Batches - 1, Pinned: l.queue.Load.Pinned - int64(it.Pinned)})
 	l.progress.maxQueued = min(l.progress.maxQueued, it.Base) // the broker has neither this batch nor a later one
 	l.mu.Unlock()
 	if first {
