@@ -42,8 +42,13 @@ func table(root fs.FS) ([]step, error) {
 		},
 		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc " + kafka, "deploy/kubernetes-check %"}),
 		[]step{
-			{"chaos/kafka", 12 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
-			{"chaos/kafka-witness", 14 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
+			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
+			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},
+		},
+		// Short schedules meet more orders of faults in the same time. Each has a seed of its own.
+		each([]string{"1", "2"}, step{"chaos/kafka/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %000)) DURATION=2m BROKER=kafka"}),
+		each([]string{"1", "2"}, step{"chaos/kafka-witness/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %500)) DURATION=2m BROKER=kafka WITNESS=1"}),
+		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
 			{"chaos/weak", 5 * minute, "", "make chaos SEED=$SEED DURATION=2m BROKER=weak"},
 			{"chaos/boltdb", 5 * minute, "", "E2E_LOG_STORE=boltdb make chaos SEED=$SEED DURATION=2m"},
