@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
 )
@@ -72,6 +73,7 @@ func TestFromOneToThree(t *testing.T) {
 	if n := len(first.stopped) - stops; n != 1 {
 		t.Fatalf("the page restarts the broker %d times", n)
 	}
+	m.await("growth", leadersAreSpread)
 	m.goesOn("growth")
 	first.run("sudo lockstep verify")
 
@@ -81,6 +83,21 @@ func TestFromOneToThree(t *testing.T) {
 	m.judgeApplications()
 	m.judgeStreams()
 	m.judgeOldData()
+}
+
+// leadersAreSpread waits for what makes a running client ask for Metadata. Until then it knows
+// the first node alone, and cannot survive its loss.
+func leadersAreSpread(ctx context.Context) error {
+	for _, topic := range []string{"orders", "payments"} {
+		md, err := harness.Metadata(ctx, firstBroker, topic)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(md.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader > 1 }) {
+			return fmt.Errorf("no other node than the first leads a partition of %s", topic)
+		}
+	}
+	return nil
 }
 
 // moveRun belongs to the test's goroutine.
