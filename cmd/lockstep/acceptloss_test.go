@@ -36,11 +36,11 @@ func (c *inCluster) brokerDir(id int32) string {
 // succeed starts an empty node and broker in the place of lost ones, and waits for health.
 func (c *inCluster) succeed(id, other int32) {
 	c.t.Helper()
-	c.prints(other, membersListCommand, nil, 0, fmt.Sprintf(`(?m)^%d +awaited `, id))
+	c.awaitOutput(other, membersListCommand, nil, 0, fmt.Sprintf(`(?m)^%d +awaited `, id))
 	c.nodes[id].cfg.Raft.Join = true
 	c.startBroker(id, c.brokerDir(id))
 	c.start(id)
-	c.prints(other, statusCommand, nil, 0, `  healthy  `)
+	c.awaitOutput(other, statusCommand, nil, 0, `  healthy  `)
 }
 
 // offsetsOf reads partition 0 through a node, up to a record with that value.
@@ -87,7 +87,7 @@ func (c *inCluster) fillUntilTrimmed(id int32, topic string) (written int64) {
 
 func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	c := startConfigured(t, 3, smallLogs)
-	c.prints(1, statusCommand, nil, 0, `  healthy  `)
+	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.createTopic(1, "audit", 1)
 	c.createTopic(1, "orders", 1)
 	c.produce(c.client(c.kafka(1)), "audit", "good", 1, 2)
@@ -98,14 +98,14 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	retried := make(chan error, 1)
 	c.client(c.kafka(1)).Produce(c.ctx, &kgo.Record{Topic: "audit", Value: []byte("retried")}, func(_ *kgo.Record, err error) { retried <- err })
 
-	c.prints(1, acceptLossCommand, nil, 0, `audit/0 +2-2 +no +when another broker has copied it +no`, `accept-loss --admin \S+ -- audit/0:2-2\n`)
-	c.prints(1, membersCommand, []string{"replace", "2"}, 0)
+	c.awaitOutput(1, acceptLossCommand, nil, 0, `audit/0 +2-2 +no +when another broker has copied it +no`, `accept-loss --admin \S+ -- audit/0:2-2\n`)
+	c.awaitOutput(1, membersCommand, []string{"replace", "2"}, 0)
 	if c.produce(c.client(c.kafka(1)), "orders", "sound", 1, 1); trim {
 		c.fillUntilTrimmed(1, "orders")
 	}
-	c.prints(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)
-	c.prints(1, acceptLossCommand, []string{"orders/0:0-0"}, 1, `or it is complete`)
-	c.prints(1, acceptLossCommand, []string{"audit/0:2-2"}, 0, `accepted: audit/0 loses offsets 2-2`)
+	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:1-2"}, 1, `other offsets`)
+	c.awaitOutput(1, acceptLossCommand, []string{"orders/0:0-0"}, 1, `or it is complete`)
+	c.awaitOutput(1, acceptLossCommand, []string{"audit/0:2-2"}, 0, `accepted: audit/0 loses offsets 2-2`)
 	c.succeed(2, 1)
 
 	if err := <-retried; err != nil {
@@ -122,7 +122,7 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 // B is excused, the logs drop what it lacks, and A is lost. A log with transactions goes through a new broker.
 func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
 	c := startConfigured(t, 3, smallLogs)
-	c.prints(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
+	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
 	c.createTopic(1, "plain", 1)
 	c.createTopic(1, "ledger", 1)
 	c.produce(c.client(c.kafka(1)), "plain", "early", 1, 2)
@@ -141,17 +141,17 @@ func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
 	c.identical()
 	c.stop(2)
 	c.led(1, "plain", 2, 3)
-	c.prints(1, membersCommand, []string{"excuse", "2"}, 0)
+	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
 	transact(1, "lost")
 	written := 2 + c.fillUntilTrimmed(1, "plain")
 	c.lose(1)
 	c.start(2)
 
-	c.prints(2, acceptLossCommand, nil, 0, `ledger/0 +2-3 +maybe +when another`, `plain/0 +2-\d+ +maybe +at once`)
-	c.prints(2, membersCommand, []string{"replace", "1"}, 1, `accept-loss`)
+	c.awaitOutput(2, acceptLossCommand, nil, 0, `ledger/0 +2-3 +maybe +when another`, `plain/0 +2-\d+ +maybe +at once`)
+	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 1, `accept-loss`)
 	out, _, _ := runCommand(acceptLossCommand(), "--admin", c.nodes[2].cfg.Admin.Listen)
 	_, named, _ := strings.Cut(out, " -- ")
-	c.prints(2, acceptLossCommand, strings.Fields(named), 0, `accepted: ledger/0`, `accepted: plain/0`)
+	c.awaitOutput(2, acceptLossCommand, strings.Fields(named), 0, `accepted: ledger/0`, `accepted: plain/0`)
 	c.produce(c.client(c.kafka(2)), "plain", "late", 1, 1)
 	plain := c.offsetsOf(2, "plain", "late-0-0")
 	lost, err := parseLoss(strings.Fields(named)[1])
@@ -159,7 +159,7 @@ func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
 		t.Errorf("%d records were written, %v is lost (%v), and a consumer gets %q", written, lost, err, plain)
 	}
 
-	c.prints(2, membersCommand, []string{"replace", "1"}, 0)
+	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0)
 	c.succeed(1, 2)
 	transact(2, "late")
 	if got, want := c.offsetsOf(2, "ledger", "late-0-0"), []string{"0 early-0-0", "4 late-0-0"}; !slices.Equal(got, want) {

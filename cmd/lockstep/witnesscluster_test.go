@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,26 +16,38 @@ import (
 	"lockstep/internal/watch"
 )
 
-// prints repeats a command against a node until it ends with that code, and its output or its error
-// matches every pattern.
+// differs runs a command against a node. It returns nil if the command ends with that code, and its
+// output or its error matches every pattern.
+func (c *inCluster) differs(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) error {
+	out, got, err := runCommand(command(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
+	if err != nil {
+		out += err.Error()
+	}
+	missing := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return regexp.MustCompile(p).MatchString(out) })
+	if got == code && len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s %v at node %d: code %d, lacks %q:\n%s", command().Name(), args, id, got, missing, out)
+}
+
+// prints runs a command once.
 func (c *inCluster) prints(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) {
 	c.t.Helper()
+	if err := c.differs(id, command, args, code, patterns...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// awaitOutput repeats a command whose answer rests on announcements, which come in real time here.
+func (c *inCluster) awaitOutput(id int32, command func() *cobra.Command, args []string, code int, patterns ...string) {
+	c.t.Helper()
 	for {
-		out, got, err := runCommand(command(), append(args, "--admin", c.nodes[id].cfg.Admin.Listen)...)
-		if err != nil {
-			out += err.Error()
-		}
-		missing := ""
-		for _, p := range patterns {
-			if !regexp.MustCompile(p).MatchString(out) {
-				missing = p
-			}
-		}
-		if got == code && missing == "" {
+		err := c.differs(id, command, args, code, patterns...)
+		if err == nil {
 			return
 		}
 		if !watch.Pause(c.ctx, 50*time.Millisecond) {
-			c.t.Fatalf("%s %v at node %d: code %d, lacks %q:\n%s", command().Name(), args, id, got, missing, out)
+			c.t.Fatal(err)
 		}
 	}
 }
@@ -42,8 +55,8 @@ func (c *inCluster) prints(id int32, command func() *cobra.Command, args []strin
 // Two whole nodes and a witness, as applications and operators meet them.
 func TestTwoNodesAndAWitness(t *testing.T) {
 	c := startWithWitness(t, 3)
-	c.prints(3, statusCommand, nil, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
-	c.prints(3, statusCommand, []string{"--ready"}, 0, `\[\+\]votes ok`)
+	c.awaitOutput(3, statusCommand, nil, 0, `  healthy  .*3/3 nodes, tolerates 1 failure`, `(?m)^3 +- +\S+ +witness +alive`, `transactions: on`)
+	c.awaitOutput(3, statusCommand, []string{"--ready"}, 0, `\[\+\]votes ok`)
 	c.prints(1, membersListCommand, nil, 0, `(?m)^3 +member,witness `)
 	c.prints(1, rebalanceCommand, nil, 1, `node 3 is a witness`)
 	c.prints(3, leaveCommand, nil, 1, `node 3 is a witness, and has no broker`)
@@ -74,12 +87,12 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	c.start(1)
 	c.led(1, "t", 2, 3)
 	c.produce(c.client(c.kafka(1)), "t", "alone", 3, 2)
-	c.prints(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 lacks`, `tolerates 0 failures`)
+	c.awaitOutput(3, statusCommand, nil, 1, `the Raft logs keep what the broker of node 2 lacks`, `tolerates 0 failures`)
 
-	c.prints(1, membersCommand, []string{"excuse", "2"}, 0)
-	c.prints(1, statusCommand, nil, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
+	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
+	c.awaitOutput(1, statusCommand, nil, 1, `NOT HEALTHY, one copy`, `unreachable, excused`)
 	c.start(2)
-	c.prints(1, statusCommand, nil, 0, `  healthy  `)
+	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `)
 	c.identical()
 }
 

@@ -227,16 +227,17 @@ func TestTopicThatIsAdoptedLaterKnowsItsProducers(t *testing.T) {
 		close(brokers[1].settle) // not earlier: a group with a partition does not go to its preferred leader at once
 		m := r.Members[2]
 		r.Sees(m, "the end of the takeover", func(s *monitor.Published) bool { return s.View.Topics["first"] != nil && !s.View.Adoption.Unsurveyed })
+		r.Settle()
 		// Producer 7 of another broker is not the client that has this id now.
 		for name, want := range map[string]struct {
 			on     int32
 			offset int64
 		}{"founders": {1, 4}, "joiners": {2, 5}} {
 			brokers[want.on].Put(name, 5, 1)
-			r.Poll(func() bool {
-				_, _ = m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}) // fails while leaders change
-				return m.Cluster.View().Topics[name] != nil
-			})
+			if _, err := m.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: name}); err != nil {
+				t.Fatal(err)
+			}
+			r.Sees(m, name, func(s *monitor.Published) bool { return s.View.Topics[name] != nil })
 			if a := repeat(r, m.Cluster.View().Topics[name]); a.Code != 0 || a.BaseOffset != want.offset {
 				t.Errorf("the batch in %s: %+v, want offset %d", name, a, want.offset)
 			}

@@ -24,8 +24,7 @@ func listed(v *proxy.View) (ids []int32) {
 	return ids
 }
 
-// ledInTurn returns a rig in which node p+1 leads partition p of topic t, also after an election
-// that a busy machine caused.
+// ledInTurn returns a rig in which node p+1 leads partition p of topic t.
 func ledInTurn(t *testing.T) (*clustertest.Rig, *proxy.Topic) {
 	r := clustertest.Linked(t, func(c *clustertest.Config) { c.RebalanceDelay = 100 * time.Millisecond })
 	topic := r.Create(r.Members[1], "t", 3)
@@ -113,14 +112,13 @@ func TestCutLinkIsBridged(t *testing.T) {
 				if !unheard || slices.Min(told(s)) < 1 || len(listed(s.View)) != 3 {
 					return false
 				}
-				// On a busy machine node 3 may have won an election.
-				return leader == 3 || m.Node.Group(g).Leader.Get() == 0 && !m.Cluster.Follows(topic.At(int32(g))) &&
+				return leader == other && m.Node.Group(g).Leader.Get() == 0 && !m.Cluster.Follows(topic.At(int32(g))) &&
 					slices.Equal(s.View.Topics["t"].Partitions[g].ISR, []int32{other, 3})
 			})
 		}
 		r.Sees(r.Members[2], "the coordinator, and that its catalog is old", func(s *monitor.Published) bool {
 			v := s.View
-			return v.Coordinator == 3 || v.Coordinator == 1 && v.Controller == 1 && v.Contact == proxy.CatalogOutOfReach && !v.CatalogReady
+			return v.Coordinator == 1 && v.Controller == 1 && v.Contact == proxy.CatalogOutOfReach && !v.CatalogReady
 		})
 		r.Reports(third, "the link", func(s status.Cluster) bool {
 			return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "node 1 does not hear node 2") })

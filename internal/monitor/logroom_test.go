@@ -24,9 +24,8 @@ const (
 // No checkpoint moves, as with brokers that are down.
 type fullFollower struct {
 	*clustertest.Rig
-	topic    *proxy.Topic
-	acked    atomic.Int64
-	rejected chan func() // sends a batch again
+	topic *proxy.Topic
+	acked atomic.Int64
 }
 
 func newFullFollower(t *testing.T) *fullFollower {
@@ -47,35 +46,20 @@ func newFullFollower(t *testing.T) *fullFollower {
 func (f *fullFollower) offer() int64 {
 	const batches = 4 * roomLimit / roomBatch
 	raw := clustertest.Batch(-1, 0, strings.Repeat("x", roomBatch))
-	var send func()
-	send = func() {
+	for range batches {
 		f.Members[1].Cluster.Append(f.topic, 0, kafkawire.Part{Batch: raw}, time.Now().Add(time.Hour), func(a proxy.AppendResult) {
-			if a.Code == 0 {
-				f.acked.Add(1)
-			} else {
-				f.rejected <- send // a busy machine has caused an election
+			if a.Code != 0 {
+				f.T.Errorf("a batch is not held, but answered with %+v", a)
 			}
+			f.acked.Add(1)
 		})
 	}
-	f.rejected = make(chan func(), batches)
-	for range batches {
-		send()
-	}
 	return batches
-}
-
-// retry sends the rejected batches again, and returns how many are acknowledged.
-func (f *fullFollower) retry() int64 {
-	for range len(f.rejected) {
-		(<-f.rejected)()
-	}
-	return f.acked.Load()
 }
 
 func (f *fullFollower) reports(problem string) {
 	f.T.Helper()
 	f.Until(problem, func() bool {
-		f.retry()
 		s := f.Members[1].Cluster.Status()
 		return slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, problem) })
 	})
@@ -98,7 +82,7 @@ func TestLeaderHoldsForTheFollowerThatItNeeds(t *testing.T) {
 			t.Errorf("the follower holds %d bytes at a limit of %d; %d of %d batches are acknowledged", held, roomLimit, f.acked.Load(), offered)
 		}
 		f.Start(3)
-		f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
+		f.Until("all batches are acknowledged", func() bool { return f.acked.Load() == offered })
 	})
 }
 
@@ -108,7 +92,7 @@ func TestFullFollowerInTheMinority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFullFollower(t)
 		offered := f.offer()
-		f.Until("all batches are acknowledged", func() bool { return f.retry() == offered })
+		f.Until("all batches are acknowledged", func() bool { return f.acked.Load() == offered })
 		f.reports("producers are not slowed")
 	})
 }
