@@ -75,6 +75,8 @@ type CatalogNode struct {
 	Witness     bool   `json:"witness,omitempty"`       // it has no broker
 	Excused     bool   `json:"excused,omitempty"`       // the Raft logs do not wait for its broker
 	ExcuseIndex uint64 `json:"excused_since,omitempty"` // when it was excused
+
+	Drained bool `json:"drained,omitempty"` // it leads only if no other node can; from MajorityLevel on
 }
 
 // CoordinatorSlot says which node coordinates the consumer groups of a slot. The epoch

@@ -25,7 +25,7 @@ import (
 //	6  small batches are merged
 //	7  transactions
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
-//	9  what cannot be undone rests on replicated state
+//	9  what cannot be undone rests on replicated state; drained nodes
 const FeatureLevel = 9
 
 // MajorityLevel is the feature level from which nothing is destroyed on one node's word.

@@ -62,6 +62,7 @@ const (
 	KindAcceptLoss         Kind = 90
 	KindEndLoss            Kind = 91
 	KindReplaceDefaults    Kind = 84
+	KindDrainNode          Kind = 93
 
 	// Consumer groups.
 	KindCommitOffsets    Kind = 40
@@ -155,6 +156,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindRaiseFeatureLevel:  decodeRaise,
 	KindAcceptLoss:         decodeJSON[AcceptLoss],
 	KindEndLoss:            decodeJSON[EndLoss],
+	KindDrainNode:          decodeJSON[DrainNode],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 
 	KindCommitOffsets:    decodeBinary(consumers.ReadCommitOffsets),

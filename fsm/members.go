@@ -98,6 +98,8 @@ func (c *Catalog) applyMembers(index uint64, args any) (Result, bool) {
 		return c.excuseNode(index, a)
 	case *EndExcuse:
 		return Result{}, c.endExcuse(a)
+	case *DrainNode:
+		return c.drainNode(a)
 	}
 	return Result{}, true
 }
@@ -239,7 +241,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 	old := c.Nodes[a.ID]
 	n := *a
 	n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = NodeMember, false, "", false, 0
-	n.Excused, n.ExcuseIndex = false, 0
+	n.Excused, n.ExcuseIndex, n.Drained = false, 0, false
 	if why := c.RoleRefusal(a); why != "" {
 		return rejected(kerr.InvalidRequest.Code, "%s", why), false
 	}
@@ -259,7 +261,7 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 		return Result{}, false
 	default:
 		n.State, n.JoinedLater, n.PreviousIncarnation, n.Replace, n.StateIndex = old.State, old.JoinedLater, old.PreviousIncarnation, old.Replace, old.StateIndex
-		n.Excused, n.ExcuseIndex = old.Excused, old.ExcuseIndex
+		n.Excused, n.ExcuseIndex, n.Drained = old.Excused, old.ExcuseIndex, old.Drained
 	}
 	c.setNode(n)
 	if n.State == NodeJoining {

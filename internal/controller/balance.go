@@ -14,9 +14,9 @@ import (
 	"lockstep/internal/raftnode"
 )
 
-// A leader hands over when its broker is down or slow, when its clock is off, when its node stops, and
-// when the group's preferred leader is healthy and current again. The preferred leader of group g is
-// the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
+// A leader hands over when its broker is down or slow, when its clock is off, when its node stops or
+// is drained, and when the group's preferred leader is healthy and current again. The preferred leader of
+// group g is the g-th node with a broker, so that leaders are spread. Package fitness picks the successor.
 
 const (
 	balanceEvery = 250 * time.Millisecond
@@ -92,6 +92,11 @@ func (c *balancer) transferTarget(g *raftnode.Group, l *raftnode.Leadership, hea
 	own, mine := c.cfg.Broker(), announced[c.cfg.Self]
 	if !own.Up && time.Since(own.Since) > c.cfg.UnreachableAfter {
 		return s.best(fitness.Leave), "the broker of " + self + " is unreachable"
+	}
+	if c.isDrained(c.cfg.Self) {
+		if to := s.best(fitness.Drain); to != 0 {
+			return to, self + " is drained"
+		}
 	}
 	if mine != nil && mine.Clock.Wrong {
 		if to := s.best(fitness.RightClock); to != 0 {

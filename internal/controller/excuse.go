@@ -33,18 +33,6 @@ func (c *Controller) AddWitness(ctx context.Context, id int32, address string) e
 	return c.addNode(ctx, fsm.AddNode{ID: id, Raft: address, Witness: true})
 }
 
-// checkWitnessLevel returns an error if a member's build would stop at a command about a witness.
-func (c *Controller) checkWitnessLevel() error {
-	if c.node.FeatureLevel() >= fsm.WitnessLevel {
-		return nil
-	}
-	_, nodes := c.node.CatalogNodes()
-	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
-		return fmt.Errorf("the cluster cannot have a witness yet: %s; upgrade every node, and have all of them up once", why)
-	}
-	return fmt.Errorf("the cluster is about to reach feature level %d, which a witness needs: try again", fsm.WitnessLevel)
-}
-
 // Excuse lets the Raft logs go on without a node's broker. It returns warnings for the operator. Any
 // goroutine, on any node.
 func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, err error) {
@@ -53,7 +41,7 @@ func (c *Controller) Excuse(ctx context.Context, id int32) (warnings []string, e
 	if err := c.requests.CatalogCurrent(ctx); err != nil {
 		return nil, fmt.Errorf("the catalog has no leader that can be reached: %w", err)
 	}
-	if err := c.checkWitnessLevel(); err != nil {
+	if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
 		return nil, err
 	}
 	known := c.view.Known()

@@ -48,11 +48,23 @@ func (c *Controller) addNode(ctx context.Context, order fsm.AddNode) error {
 		return fmt.Errorf("node %d is at %s: give node %d another address, or remove node %d first", other, address, id, other)
 	}
 	if order.Witness {
-		if err := c.checkWitnessLevel(); err != nil {
+		if err := c.checkLevel(fsm.WitnessLevel, "a witness"); err != nil {
 			return err
 		}
 	}
 	return c.proposeOrder(ctx, fsm.KindAddNode, order)
+}
+
+// checkLevel returns an error if a member's build would stop at a command about what.
+func (c *Controller) checkLevel(level int, what string) error {
+	if c.node.FeatureLevel() >= level {
+		return nil
+	}
+	_, nodes := c.node.CatalogNodes()
+	if _, why := monitor.CommonFeatureLevel(c.node, nodes, c.view.Announcements()); why != "" {
+		return fmt.Errorf("the cluster cannot have %s yet: %s; upgrade every node, and have all of them up once", what, why)
+	}
+	return fmt.Errorf("the cluster is about to reach feature level %d, which %s needs: try again", level, what)
 }
 
 // nodeAt returns another node of the cluster that has the Raft address, 0 if there is none.
@@ -198,6 +210,8 @@ func (c *Controller) transferHere(ctx context.Context, o transferOrder) error {
 		return nil
 	case to == 0:
 		return fmt.Errorf("no other node is eligible to lead Raft group %d", o.Group)
+	case o.To != 0 && c.isDrained(to):
+		return fmt.Errorf("node %d is drained: run lockstep undrain %[1]d first", to)
 	}
 	if why := monitor.UnhealthyReason(announced[to]); why != "" {
 		return fmt.Errorf("node %d %s", to, why)

@@ -19,7 +19,8 @@ func (c *balancer) succession(g *raftnode.Group, announced map[int32]*monitor.An
 	s := succession{own: announced[c.cfg.Self].AsLeader(g)}
 	for _, id := range c.onlyPlaced(g.ID, raftnode.Without(c.node.Remaining(g.Voters()), c.cfg.Self)) {
 		a := announced[id]
-		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID), UpSince: upSince[id]})
+		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(g.ID),
+			Drained: c.isDrained(id), UpSince: upSince[id]})
 	}
 	return s
 }

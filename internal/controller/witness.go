@@ -34,7 +34,7 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 			}
 			continue
 		}
-		if to := successor(g.ID, c.node.WithBroker(g.Voters()), c.node.Remaining(g.Voters()), c.view.Announcements()); to != 0 {
+		if to := successor(g.ID, c.node.WithBroker(g.Voters()), c.node.Remaining(g.Voters()), c.isDrained, c.view.Announcements()); to != 0 {
 			err := c.handOver(ctx, g, to, "node "+itoa(c.cfg.Self)+" is a witness")
 			if err != nil && warned != l && ctx.Err() == nil {
 				warned = l
@@ -46,11 +46,12 @@ func (c *balancer) yieldLoop(ctx context.Context, g *raftnode.Group) {
 }
 
 // successor returns the one of ids that a witness hands a group to, 0 if none can lead it.
-func successor(group uint32, ids, remaining []int32, announced map[int32]*monitor.Announcement) int32 {
+func successor(group uint32, ids, remaining []int32, drained func(int32) bool, announced map[int32]*monitor.Announcement) int32 {
 	var s succession
 	for _, id := range ids {
 		a := announced[id]
-		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(group), Leaving: !slices.Contains(remaining, id)})
+		s.candidates = append(s.candidates, fitness.Candidate{ID: id, Node: a.Fitness(), Replica: a.Replica(group),
+			Leaving: !slices.Contains(remaining, id), Drained: drained(id)})
 	}
 	return s.best(fitness.Yield)
 }

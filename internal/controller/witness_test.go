@@ -107,7 +107,7 @@ func TestSuccessorOfAWitness(t *testing.T) {
 		"one whose broker is down":   {nil, node("follower", false, 0, 5), both, 2},
 		"none that stops or is away": {stopping, nil, both, 0},
 	} {
-		if got := controller.Successor(0, both, c.remaining, map[int32]*monitor.Announcement{1: c.one, 2: c.two}); got != c.want {
+		if got := controller.Successor(0, both, c.remaining, func(int32) bool { return false }, map[int32]*monitor.Announcement{1: c.one, 2: c.two}); got != c.want {
 			t.Errorf("%s: node %d, want %d", name, got, c.want)
 		}
 	}

@@ -82,33 +82,34 @@ func TestProgress(t *testing.T) {
 
 // Node 2 would win each motive, with the fullest broker, the least lag and the most contacts.
 func TestSuccessor(t *testing.T) {
-	motives := []Motive{Yield, Leave, Move, Sounder, RightClock, Faster, BetterConnected, Preferred}
+	motives := []Motive{Yield, Leave, Move, Sounder, RightClock, Faster, BetterConnected, Preferred, Drain}
 	l := Leader{Replica{Applied: 1000, Incomplete: 1, Slow: true, Lag: 2 * time.Second}, 990}
 	for name, c := range map[string]struct {
 		spoil       func(*Candidate)
 		want, alone string // by motive: who leads, with node 3 and without it
 	}{
-		"nothing":             {func(*Candidate) {}, "22222222", "22222222"},
-		"unreachable":         {func(c *Candidate) { c.Node = nil }, "33333333", "00000000"},
-		"stopping":            {func(c *Candidate) { c.Stopping = true }, "33333333", "00000000"},
-		"no broker":           {func(c *Candidate) { c.BrokerUp = false }, "33333333", "20000000"},
-		"its clock is off":    {func(c *Candidate) { c.ClockOff = -year }, "33333333", "22220000"},
-		"leaving":             {func(c *Candidate) { c.Leaving = true }, "33333333", "22222222"},
-		"a candidate":         {func(c *Candidate) { c.Replica.Role = "candidate" }, "23333333", "20000000"},
-		"the former leader":   {func(c *Candidate) { c.Replica.Role = "leader" }, "33333333", "00000000"},
-		"far behind":          {func(c *Candidate) { c.Replica.Applied, c.Replica.Broker = 9, 9 }, "33333333", "22000000"},
-		"as incomplete":       {func(c *Candidate) { c.Replica.Incomplete = 1 }, "33333233", "22202200"},
-		"more incomplete":     {func(c *Candidate) { c.Replica.Incomplete = 2 }, "33333333", "22200000"},
-		"only just up":        {func(c *Candidate) { c.UpSince = start }, "22232322", "22202022"},
-		"unsteady":            {func(c *Candidate) { c.RecentlyLate = true }, "22222322", "22222022"},
-		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "22222333", "22222000"},
-		"late":                {func(c *Candidate) { c.Replica.RecentLag = Late }, "22222333", "22222000"},
-		"contacts, only just": {func(c *Candidate) { c.MoreContactsSince = start }, "22222232", "22222202"},
-		"fewer contacts":      {func(c *Candidate) { c.Contacts = 3 }, "22222232", "22222222"},
+		"nothing":             {func(*Candidate) {}, "222222222", "222222222"},
+		"unreachable":         {func(c *Candidate) { c.Node = nil }, "333333333", "000000000"},
+		"stopping":            {func(c *Candidate) { c.Stopping = true }, "333333333", "000000000"},
+		"no broker":           {func(c *Candidate) { c.BrokerUp = false }, "333333333", "200000000"},
+		"its clock is off":    {func(c *Candidate) { c.ClockOff = -year }, "333333333", "222200000"},
+		"leaving":             {func(c *Candidate) { c.Leaving = true }, "333333333", "222222222"},
+		"drained":             {func(c *Candidate) { c.Drained = true }, "333333333", "222220000"},
+		"a candidate":         {func(c *Candidate) { c.Replica.Role = "candidate" }, "233333333", "200000000"},
+		"the former leader":   {func(c *Candidate) { c.Replica.Role = "leader" }, "333333333", "000000000"},
+		"far behind":          {func(c *Candidate) { c.Replica.Applied, c.Replica.Broker = 9, 9 }, "333333333", "220000000"},
+		"as incomplete":       {func(c *Candidate) { c.Replica.Incomplete = 1 }, "333332333", "222022002"},
+		"more incomplete":     {func(c *Candidate) { c.Replica.Incomplete = 2 }, "333333333", "222000000"},
+		"only just up":        {func(c *Candidate) { c.UpSince = start }, "222323222", "222020222"},
+		"unsteady":            {func(c *Candidate) { c.RecentlyLate = true }, "222223222", "222220222"},
+		"resting":             {func(c *Candidate) { c.Replica.BackingOff = true }, "222223332", "222220002"},
+		"late":                {func(c *Candidate) { c.Replica.RecentLag = Late }, "222223332", "222220002"},
+		"contacts, only just": {func(c *Candidate) { c.MoreContactsSince = start }, "222222322", "222222022"},
+		"fewer contacts":      {func(c *Candidate) { c.Contacts = 3 }, "222222322", "222222222"},
 	} {
 		long := start.Add(-time.Hour)
-		two := Candidate{2, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 1000}, false, long, 5, long}
-		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, long, 4, long}
+		two := Candidate{2, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 1000}, false, false, long, 5, long}
+		three := Candidate{3, &Node{BrokerUp: true}, Replica{Role: "follower", Applied: 1000, Broker: 999, RecentLag: time.Millisecond}, false, false, long, 4, long}
 		c.spoil(&two)
 		var got, alone []byte
 		for _, m := range motives {

@@ -26,6 +26,8 @@ const (
 	BetterConnected
 	// Preferred: the group goes back to its preferred leader.
 	Preferred
+	// Drain: the leader is drained.
+	Drain
 )
 
 const (
@@ -48,6 +50,7 @@ type Candidate struct {
 	*Node
 	Replica Replica
 	Leaving bool      // it is leaving the cluster
+	Drained bool      // an operator wants it to lead nothing
 	UpSince time.Time // since when it has had its broker; zero if it has none
 
 	Contacts          int
@@ -62,15 +65,19 @@ func Successor(m Motive, l Leader, candidates []Candidate, now time.Time) int32 
 		return 0
 	}
 	return slices.MaxFunc(candidates, func(a, b Candidate) int {
-		return cmp.Or(prefer(a.BrokerUp, b.BrokerUp), prefer(!a.Leaving, !b.Leaving), m.compare(a, b),
-			cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
+		return cmp.Or(prefer(a.BrokerUp, b.BrokerUp), prefer(!a.Leaving, !b.Leaving), prefer(!a.Drained, !b.Drained),
+			m.compare(a, b), cmp.Compare(b.Replica.Incomplete, a.Replica.Incomplete), prefer(a.ClockOff == 0, b.ClockOff == 0),
 			cmp.Compare(a.Replica.Broker, b.Replica.Broker))
 	}).ID
 }
 
 // admits lets a node whose clock is off lead only where partitions would otherwise not be served. No two
 // motives hand a group back and forth: none but the urgent ones goes to a node with more incomplete copies.
+// A drained node takes over only from a leader that Drain would not hand back to.
 func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
+	if c.Drained && m > RightClock {
+		return false
+	}
 	r := c.Replica
 	switch m {
 	case Yield:
@@ -82,7 +89,7 @@ func (m Motive) admits(c Candidate, l Leader, now time.Time) bool {
 		return c.Is(HasBroker) && r.CaughtUp(l.Applied)
 	case Sounder:
 		return c.Is(HasBroker) && lasted(c.UpSince, HealthyFor, now) && r.CaughtUp(l.Applied) && r.Incomplete < l.Incomplete
-	case RightClock:
+	case RightClock, Drain:
 		return c.Is(Leads) && r.CaughtUp(l.Applied) && r.Incomplete <= l.Incomplete
 	case Faster:
 		// In an overloaded cluster the brokers take turns in being late, and a hand-over gains nothing.

@@ -16,6 +16,7 @@ type Member struct {
 	Alive       bool   `json:"alive"`
 	Witness     bool   `json:"witness,omitempty"`
 	Excused     bool   `json:"excused,omitempty"`
+	Drained     bool   `json:"drained,omitempty"`
 	// Leads, Votes and Learns are the groups in which the node is the leader, a voter or a
 	// learner.
 	Leads  []uint32 `json:"leads,omitempty"`
@@ -42,7 +43,7 @@ func (c *Reporter) Members() []Member {
 	for _, id := range c.node.KnownNodes(nodes) {
 		m := Member{ID: id, State: "member", Raft: c.node.Address(id), Witness: c.node.IsWitness(id), Problem: strangers[id]}
 		if n := nodes[id]; n != nil {
-			m.Raft, m.Incarnation, m.Witness, m.Excused = n.Raft, n.Incarnation, n.Witness, n.Excused
+			m.Raft, m.Incarnation, m.Witness, m.Excused, m.Drained = n.Raft, n.Incarnation, n.Witness, n.Excused, n.Drained
 			if n.State != fsm.NodeMember {
 				m.State = string(n.State)
 			}

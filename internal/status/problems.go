@@ -24,6 +24,9 @@ func (s *Cluster) addProblems(n *Node) {
 	case n.Broker.State != "up" && !n.Witness:
 		s.Problems = append(s.Problems, "the broker of node "+itoa(n.ID)+" is down: "+n.Broker.Error)
 	}
+	if n.Drained {
+		s.Warnings = append(s.Warnings, "node "+itoa(n.ID)+" is drained, and leads only if no other node can: lockstep undrain "+itoa(n.ID)+" ends that")
+	}
 }
 
 // addFindings adds what a node has found by itself. a is nil if the node is silent.

@@ -71,6 +71,7 @@ type Node struct {
 	Membership  string                  `json:"membership,omitempty"` // awaited, joining or leaving; empty: a member
 	Witness     bool                    `json:"witness,omitempty"`
 	Excused     bool                    `json:"excused,omitempty"` // the Raft logs do not wait for its broker
+	Drained     bool                    `json:"drained,omitempty"` // it leads only if no other node can
 	Problem     string                  `json:"problem,omitempty"`
 	Broker      Broker                  `json:"broker"`
 	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
@@ -194,6 +195,7 @@ func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 	n := Node{ID: id, Raft: c.node.Address(id), Broker: Broker{State: "unknown"}}
 	if reg != nil {
 		n.Kafka, n.Admin, n.Incarnation, n.Rack, n.Membership = reg.Listeners, reg.Admin, reg.Incarnation, reg.Rack, string(reg.State)
+		n.Drained = reg.Drained
 	}
 	if a == nil {
 		return n

@@ -21,6 +21,8 @@ const (
 	OrderRemove  = "remove"
 	OrderReplace = "replace"
 	OrderExcuse  = "excuse"
+	OrderDrain   = "drain"
+	OrderUndrain = "undrain"
 	// OrderAddWitness is no parameter of OrderAdd, which an older node would ignore.
 	OrderAddWitness = "add-witness"
 )
@@ -68,12 +70,17 @@ func (s *Server) orderMember(ctx context.Context, q url.Values) ([]string, error
 		return nil, s.cluster.AddWitness(ctx, int32(id), q.Get("address"))
 	case OrderExcuse:
 		return s.cluster.Excuse(ctx, int32(id))
+	case OrderDrain:
+		return s.cluster.Drain(ctx, int32(id), true)
+	case OrderUndrain:
+		return s.cluster.Drain(ctx, int32(id), false)
 	case OrderRemove:
 		return s.cluster.RemoveNode(ctx, int32(id), false)
 	case OrderReplace:
 		return s.cluster.RemoveNode(ctx, int32(id), true)
 	}
-	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s or %s", errBadOrder, OrderAdd, OrderAddWitness, OrderExcuse, OrderRemove, OrderReplace)
+	return nil, fmt.Errorf("%w: ?order= is %s, %s, %s, %s, %s, %s or %s", errBadOrder,
+		OrderAdd, OrderAddWitness, OrderDrain, OrderUndrain, OrderExcuse, OrderRemove, OrderReplace)
 }
 
 func (s *Server) orderTransfer(ctx context.Context, q url.Values) ([]string, error) {
@@ -111,7 +118,7 @@ func (c *Client) OrderMember(ctx context.Context, addr, order string, node int32
 	return c.orderWithWarnings(ctx, addr, "/members", url.Values{"order": {order}, "node": {strconv.Itoa(int(node))}, "address": {address}})
 }
 
-// Transfer hands a group's leadership to a node, 0 for the preferred one.
+// Transfer hands a group's leadership to a node, 0 for the best follower.
 func (c *Client) Transfer(ctx context.Context, addr string, group uint32, to int32) error {
 	return c.order(ctx, addr, "/transfer", url.Values{"group": {strconv.Itoa(int(group))}, "to": {strconv.Itoa(int(to))}})
 }

@@ -256,6 +256,9 @@ func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	if n.Excused {
 		out.BrokerNote = strings.TrimSpace("excused " + out.BrokerNote)
 	}
+	if n.Drained {
+		out.BrokerNote = strings.TrimSpace("drained " + out.BrokerNote)
+	}
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
 		out.Disk = size(r.Log.Disk)
