@@ -33,6 +33,8 @@ has copied its sound part, so replace the lost node next. That broker also gets 
 logs still have for it, so less may be lost.
 
 This cannot be undone. If the node with the complete replica can return, start it instead.`,
+		Example: `  lockstep accept-loss --admin kafka-2.example:7501
+  lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			losses := make([]namedLoss, len(args))
 			for i, arg := range args {
@@ -46,9 +48,8 @@ This cannot be undone. If the node with the complete replica can return, start i
 			})
 		},
 	}
-	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node whose broker has what is left")
-	tokenFlag(cmd)
-	adminTLSFlags(cmd)
+	connectToOne(cmd, &addr, "the node whose broker has what is left")
+	needsToken(cmd)
 	return cmd
 }
 

@@ -27,18 +27,6 @@ const (
 	adminKeyVariable       = "LOCKSTEP_ADMIN_KEY"
 )
 
-// adminTLSFlags adds the flags for admin ports with TLS.
-func adminTLSFlags(cmd *cobra.Command) {
-	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
-	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
-	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)
-}
-
-// tokenFlag adds --token-file to a command that changes something.
-func tokenFlag(cmd *cobra.Command) {
-	cmd.Flags().String("token-file", "", "file with the nodes' admin token; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
-}
-
 // adminClient returns a client for nodes, as the flags and the environment say. What they leave
 // open comes from this machine's node, which also takes the place of the default of --admin.
 func adminClient(cmd *cobra.Command) (*admin.Client, error) {
@@ -63,7 +51,7 @@ func adminToken(cmd *cobra.Command, ownFile string) (string, error) {
 		return admin.ReadToken(file)
 	}
 	token, file := os.Getenv(adminTokenVariable), cmp.Or(os.Getenv(adminTokenFileVariable), ownFile)
-	if token != "" || file == "" || cmd.Flags().Lookup("token-file") == nil {
+	if token != "" || file == "" || cmd.Annotations[changesCluster] == "" {
 		return token, nil
 	}
 	token, err := admin.ReadToken(file)

@@ -40,6 +40,8 @@ it at once. A majority of the nodes must be able to hold the topic.
 
 A topic may have committed and aborted transactions. One that is still open is an obstacle:
 let its producer end it, or abort it with --abort-open.`,
+		Example: `  lockstep adopt
+  lockstep adopt orders --from 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
 				return errors.New("use either --all or topic names, not both")
@@ -64,7 +66,7 @@ let its producer end it, or abort it with --abort-open.`,
 	cmd.Flags().Int32Var(&o.From, "from", 0, "node whose broker has the correct copy")
 	cmd.Flags().Int32SliceVar(&o.Discard, "discard", nil, "nodes whose brokers' differing copies are deleted")
 	cmd.Flags().BoolVar(&o.AbortOpen, "abort-open", false, "abort the transactions that are open in the topics")
-	tokenFlag(cmd)
+	needsToken(cmd)
 	return cmd
 }
 

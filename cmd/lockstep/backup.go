@@ -20,10 +20,11 @@ both again. One broker has every record, unless lockstep rebalance has placed Ra
 on a subset of the nodes.
 
 The command copies no file itself, and no node leaves the cluster.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
+		Example: `  lockstep backup`,
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
 	}
 	f.add(cmd)
-	tokenFlag(cmd)
+	needsToken(cmd)
 	return cmd
 }

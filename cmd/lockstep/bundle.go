@@ -39,7 +39,8 @@ func bundleCommand() *cobra.Command {
 metrics, partitions with their offsets, goroutines and newest log lines. With --config, the
 archive includes that file, without lines that may hold a secret. It contains names of topics
 and addresses, but no records.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep bundle --out bundle.tar.gz --config /etc/lockstep/lockstep.yaml`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if out == "" {
 				return errors.New("--out is not set: name the file to write")
@@ -49,9 +50,8 @@ and addresses, but no records.`,
 			})
 		},
 	}
-	cmd.Flags().StringSliceVar(&f.addrs, "admin", defaultAdmin, "admin addresses of nodes, host:port; they name the other nodes")
 	f.output = outputTable
-	adminTLSFlags(cmd)
+	connectToAny(cmd, &f.addrs)
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of this machine's node, to include")
 	cmd.Flags().StringVar(&out, "out", "", "file to write, which must not exist yet")
 	return cmd

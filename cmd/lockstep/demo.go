@@ -19,9 +19,10 @@ import (
 func demoCommand() *cobra.Command {
 	cfg := demo.Config{DefaultAdmin: defaultAdmin[0]}
 	cmd := &cobra.Command{
-		Use:   "demo",
-		Short: "Run three nodes with three embedded brokers on this machine",
-		Args:  cobra.NoArgs,
+		Use:     "demo",
+		Short:   "Run three nodes with three embedded brokers on this machine",
+		Example: `  lockstep demo --witness`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cfg.Check(); err != nil {
 				return err
@@ -57,7 +58,8 @@ acknowledged record.
 
 It uses the demo that runs in --data-dir. If none runs, it starts one. Exit code 1: records
 are lost, duplicated or out of order, or the command could not finish.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep demo kill-leader --rate 2000`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := errors.Join(of.Check(), checkOutput(output), cfg.Check()); err != nil {
 				return err

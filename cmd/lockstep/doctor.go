@@ -43,10 +43,11 @@ func doctorCommand() *cobra.Command {
 	var sets, others []string
 	var running doctor.RunningBroker
 	cmd := &cobra.Command{
-		Use:   "doctor --config FILE",
-		Short: "Check a node's environment, before it starts and while it runs",
-		Long:  doctorHelp,
-		Args:  cobra.NoArgs,
+		Use:     "doctor --config FILE",
+		Short:   "Check a node's environment, before it starts and while it runs",
+		Long:    doctorHelp,
+		Example: `  sudo lockstep doctor --config /etc/lockstep/lockstep.yaml`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
 				return err

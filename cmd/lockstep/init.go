@@ -138,7 +138,8 @@ with .before-lockstep. It starts and restarts nothing.
 
 It replaces the package's empty configuration. If any other file exists and differs, it changes
 nothing.`,
-		Args: cobra.ExactArgs(1),
+		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties`,
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Folder, o.Group = args[0], -1
 			switch g, err := user.LookupGroup(group); {
@@ -172,7 +173,8 @@ func initAddCommand() *cobra.Command {
 		Short: "Write the folder of one more node",
 		Long: `Write the folder of one more node, with the next id, and print the next steps. The other nodes
 keep their files. Changes that you made to their configurations are not copied.`,
-		Args: cobra.ExactArgs(1),
+		Example: `  lockstep init add kafka-4.example`,
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := certs.get()
 			if err != nil {
@@ -196,7 +198,8 @@ func initRenewCommand() *cobra.Command {
 		Long: `Replace the certificates and their keys in all nodes' folders. The CA stays, so old and new
 certificates work together. lockstep init install --certificates puts them in place, and the
 nodes use them without a restart.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep init renew --days 365`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := certs.get()
 			if err != nil {

@@ -43,6 +43,8 @@ continues to work.
 A copied log may have fillers, which only a node hides from consumers. So stop the node and
 the broker that clients are to use, and run the command there once more with --log-dir. It
 then asks no node, and empties the fillers in the broker's files.`,
+		Example: `  lockstep leave --end-transactions
+  lockstep leave --log-dir /var/lib/kafka`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(dirs) > 0 {
@@ -55,7 +57,7 @@ then asks no node, and empties the fillers in the broker's files.`,
 	cmd.Flags().BoolVar(&o.EndTransactions, "end-transactions", false, "abort the open transactions, and wait until every broker has all markers")
 	cmd.Flags().StringSliceVar(&dirs, "log-dir", nil, "log.dirs of a stopped Apache Kafka broker, in which fillers are emptied")
 	cmd.MarkFlagsMutuallyExclusive("end-transactions", "log-dir")
-	tokenFlag(cmd)
+	needsToken(cmd)
 	return cmd
 }
 

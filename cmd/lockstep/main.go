@@ -36,36 +36,38 @@ func failed(err error) error {
 // generated from it (make cli-docs).
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "lockstep",
-		Short:         "Makes single-node Kafka-protocol brokers one replicated cluster",
+		Use:   "lockstep",
+		Short: "Makes single-node Kafka-protocol brokers one replicated cluster",
+		Long: `Makes single-node Kafka-protocol brokers one replicated cluster.
+
+Every command that asks a node takes the flags below, before or after its name. On a node's
+machine they are seldom needed: the defaults come from its configuration.`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	root.AddCommand(
-		initCommand(),
-		serveCommand(),
-		demoCommand(),
-		statusCommand(),
-		verifyCommand(),
-		doctorCommand(),
-		bundleCommand(),
-		rebuildCommand(),
-		acceptLossCommand(),
-		adoptCommand(),
-		backupCommand(),
-		leaveCommand(),
-		recoverCommand(),
-		membersCommand(),
-		transferCommand(),
-		rebalanceCommand(),
-		logLevelCommand(),
-		versionCommand(),
-		embeddedBrokerCommand(),
-		manCommand(),
-	)
+	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
+	addGroup(root, "Set up and run", initCommand(), serveCommand(), demoCommand())
+	addGroup(root, "Inspect", statusCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
+	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), transferCommand(), rebalanceCommand())
+	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), leaveCommand())
+	addGroup(root, "Repair (these can lose records)", rebuildCommand(), acceptLossCommand(), recoverCommand())
+	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), manCommand())
+	root.SetHelpCommandGroupID(otherCommands)
+	root.SetCompletionCommandGroupID(otherCommands)
 	root.AddCommand(testCommands()...)
 	completeAll(root)
 	return root
+}
+
+const otherCommands = "Other"
+
+// addGroup adds commands under a heading of the help.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 // execute runs the command line. For a command that only has subcommands, cobra prints the

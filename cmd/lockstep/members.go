@@ -26,30 +26,38 @@ add NODE for a leaving node, members remove NODE for a joining one. Then replace
 node. A new node gets a vote when its broker has everything. A leaving node first hands over
 its leaderships. Any running node accepts the command, and lockstep members list shows the
 progress.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep members list`,
+		Args:    cobra.NoArgs,
 	}
 	cmd.AddCommand(membersListCommand(), membersSetCommand(), membersAddCommand(), membersExcuseCommand(),
-		memberOrder("remove NODE", admin.OrderRemove, "Remove a node permanently",
-			`Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
+		memberOrder(&cobra.Command{
+			Use:   "remove NODE",
+			Short: "Remove a node permanently",
+			Long: `Remove a node permanently. It hands over its leaderships and leaves every Raft group. The
 command is refused unless a majority of the other nodes is healthy and has correct replicas of
 everything. The node's broker keeps its data. Stop the node's proxy when lockstep members list
 shows the node as gone.`,
-			"accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
-		memberOrder("replace NODE", admin.OrderReplace, "Replace a node that lost its disk or moved to a new machine",
-			`Replace a node under the same id. The old node is removed from every Raft group, and the next
+			Example: `  lockstep members remove 3`,
+		}, admin.OrderRemove, "accepted: node %d is leaving; when lockstep members list shows it as gone, stop it\n"),
+		memberOrder(&cobra.Command{
+			Use:   "replace NODE",
+			Short: "Replace a node that lost its disk or moved to a new machine",
+			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
 one that starts with an empty data_dir takes its place. Empty its broker too: the other nodes
 refill it. Without the old data_dir nobody can tell whether the broker's records are the
 cluster's, so such topics would be quarantined.`,
-			"accepted: the old node %[1]d is leaving the Raft groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))
+			Example: `  lockstep members replace 2`,
+		}, admin.OrderReplace, "accepted: the old node %[1]d is leaving the Raft groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))
 	return cmd
 }
 
 func membersListCommand() *cobra.Command {
 	var f adminFlags
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "Show every node's state and progress in the cluster",
-		Args:  cobra.NoArgs,
+		Use:     "list",
+		Short:   "Show every node's state and progress in the cluster",
+		Example: `  lockstep members list -o json`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				ms, raw, err := client.Members(ctx, addr)
@@ -82,6 +90,9 @@ func printMembers(w io.Writer, ms []status.Member) error {
 		if m.Excused {
 			state += ",excused"
 		}
+		if m.Drained {
+			state += ",drained"
+		}
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", m.ID, state, alive, dash(m.Raft), dash(shortID(m.Incarnation)),
 			dash(idList(m.Leads)), dash(idList(m.Votes)), dash(idList(m.Learns)), m.Lag, m.Incomplete, dash(m.Problem))
 	}
@@ -89,8 +100,10 @@ func printMembers(w io.Writer, ms []status.Member) error {
 }
 
 func membersAddCommand() *cobra.Command {
-	cmd := memberOrder("add NODE [--address HOST:PORT]", admin.OrderAdd, "Add a new or removed node, or cancel a removal",
-		`Add a new node, or one that was removed. Then start it with an empty data_dir, its own
+	cmd := memberOrder(&cobra.Command{
+		Use:   "add NODE [--address HOST:PORT]",
+		Short: "Add a new or removed node, or cancel a removal",
+		Long: `Add a new node, or one that was removed. Then start it with an empty data_dir, its own
 broker, raft.join: true, and raft.peers with itself and at least one running node.
 
 With --witness the node has no broker: start it with node.witness: true. It votes and keeps the
@@ -98,15 +111,18 @@ Raft logs, so that two nodes with a broker survive the loss of one. A cluster ha
 
 Without --address: cancel the removal of a node that is still leaving. It stays in the
 cluster, and rejoins the Raft groups that it has left.`,
-		"accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
+		Example: `  lockstep members add 4 --address kafka-4.example:7400`,
+	}, admin.OrderAdd, "accepted: node %d stays; lockstep members list shows it as a member when it is in every Raft group\n")
 	cmd.Flags().String("address", "", "the new node's raft.advertise, host:port")
 	cmd.Flags().Bool("witness", false, "the new node is a witness: a voter without a broker")
 	return cmd
 }
 
 func membersExcuseCommand() *cobra.Command {
-	return memberOrder("excuse NODE", admin.OrderExcuse, "Let a cluster with a witness go on without a node's broker",
-		`Let a cluster with a witness go on without a node's broker.
+	return memberOrder(&cobra.Command{
+		Use:   "excuse NODE",
+		Short: "Let a cluster with a witness go on without a node's broker",
+		Long: `Let a cluster with a witness go on without a node's broker.
 
 The Raft logs of such a cluster keep what a broker lacks. When they reach raft.log_limit_bytes,
 producers wait. After this command the logs no longer wait for that node, and producers go on.
@@ -115,75 +131,45 @@ Risk: new records then have one copy. If the other broker's disk is lost, so are
 
 When the node is back, its broker copies what it lacks. The excuse ends by itself once it has
 everything. With raft.excuse_at_limit: true, the cluster gives this command at the limit.`,
-		"accepted: node %d is excused; new records have one copy until its broker has everything again\n")
+		Example: `  lockstep members excuse 2`,
+	}, admin.OrderExcuse, "accepted: node %d is excused; new records have one copy until its broker has everything again\n")
 }
 
-// memberOrder returns the command for an order about one node. It prints done with the
-// node's id, unless add was given --address.
-func memberOrder(use, order, short, long, done string) *cobra.Command {
+// memberOrder makes cmd give an order about one node. It prints done with the node's id, unless add
+// was given --address.
+func memberOrder(cmd *cobra.Command, order, done string) *cobra.Command {
 	var f adminFlags
-	cmd := &cobra.Command{
-		Use: use, Short: short, Long: long, Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := nodeArg(args[0])
+	cmd.Args = cobra.ExactArgs(1)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		id, err := nodeArg(args[0])
+		if err != nil {
+			return err
+		}
+		address := textFlag(cmd, "address")
+		if address != "" {
+			if err := checkHostPort(address); err != nil {
+				return fmt.Errorf("--address %q: %w", address, err)
+			}
+			done = "accepted: node %d may join; start it with an empty data_dir and raft.join: true\n"
+		}
+		if witness, _ := cmd.Flags().GetBool("witness"); witness { // it fails for a command without the flag
+			if address == "" {
+				return errors.New("--witness needs --address HOST:PORT")
+			}
+			order, done = admin.OrderAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
+		}
+		return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+			warnings, err := client.OrderMember(ctx, addr, order, id, address)
 			if err != nil {
 				return err
 			}
-			address := textFlag(cmd, "address")
-			if address != "" {
-				if err := checkHostPort(address); err != nil {
-					return fmt.Errorf("--address %q: %w", address, err)
-				}
-				done = "accepted: node %d may join; start it with an empty data_dir and raft.join: true\n"
-			}
-			if witness, _ := cmd.Flags().GetBool("witness"); witness { // it fails for a command without the flag
-				if address == "" {
-					return errors.New("--witness needs --address HOST:PORT")
-				}
-				order, done = admin.OrderAddWitness, "accepted: node %d may join; start it with an empty data_dir, node.witness: true and raft.join: true\n"
-			}
-			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				warnings, err := client.OrderMember(ctx, addr, order, id, address)
-				if err != nil {
-					return err
-				}
-				for _, w := range warnings {
-					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), done, id)
-				return err
-			})
-		},
+			printWarnings(cmd, warnings)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), done, id)
+			return err
+		})
 	}
 	f.add(cmd)
-	tokenFlag(cmd)
-	return cmd
-}
-
-func transferCommand() *cobra.Command {
-	var f adminFlags
-	var group uint32
-	var to int32
-	cmd := &cobra.Command{
-		Use:   "transfer --group GROUP [--to NODE]",
-		Short: "Transfer a Raft group's leadership to another node",
-		Long: `Transfer a Raft group's leadership to another node. After raft.leader_rebalance_delay, a
-healthy cluster returns it to the preferred leader.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
-				if err := client.Transfer(ctx, addr, group, to); err != nil {
-					return err
-				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "leadership of Raft group %d was transferred\n", group)
-				return err
-			})
-		},
-	}
-	f.add(cmd)
-	tokenFlag(cmd)
-	cmd.Flags().Uint32Var(&group, "group", 0, "the Raft group")
-	cmd.Flags().Int32Var(&to, "to", 0, "the new leader; 0: the preferred one")
+	needsToken(cmd)
 	return cmd
 }
 
@@ -192,6 +178,7 @@ func logLevelCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:       "log-level LEVEL",
 		Short:     "Change how much a running node logs: trace, debug, info, warn or error",
+		Example:   `  lockstep log-level debug --admin kafka-2.example:7501`,
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: []string{"trace", "debug", "info", "warn", "error"},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -204,9 +191,8 @@ func logLevelCommand() *cobra.Command {
 			})
 		},
 	}
-	tokenFlag(cmd)
-	adminTLSFlags(cmd)
-	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node")
+	needsToken(cmd)
+	connectToOne(cmd, &addr, "the node")
 	return cmd
 }
 

@@ -56,7 +56,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 		},
 	}
 	f.add(cmd)
-	tokenFlag(cmd)
+	needsToken(cmd)
 	cmd.Flags().Int32Var(&f.witness, "witness", 0, "the id in the list that is the witness")
 	cmd.Flags().DurationVar(&f.wait, "wait", 10*time.Minute, "give up after this time")
 	cmd.Flags().BoolVar(&f.remove, "remove", false, "permanently remove the nodes that are not in the list")

@@ -37,6 +37,13 @@ func printResult[T any](w io.Writer, output string, result T, table func(io.Writ
 	return table(w, result)
 }
 
+// printWarnings keeps warnings apart from the output.
+func printWarnings(cmd *cobra.Command, warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+	}
+}
+
 // newTable begins a table whose cells are separated by tabs. The caller flushes it.
 func newTable(w io.Writer, header string) *tabwriter.Writer {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -33,7 +33,8 @@ copies at most recovery.copy_bytes_per_second. Only then does another node leave
 broker keeps its copy. If you interrupt the command, the current move still finishes. Repeat
 the command for the others. If there are only replication.factor nodes, nothing moves, but
 nodes that you add later get no Raft group before the next rebalance.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep rebalance --dry-run`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 				r, raw, err := client.Placement(ctx, addr)
@@ -53,7 +54,7 @@ nodes that you add later get no Raft group before the next rebalance.`,
 		},
 	}
 	f.add(cmd)
-	tokenFlag(cmd)
+	needsToken(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show which Raft groups would move")
 	return cmd
 }

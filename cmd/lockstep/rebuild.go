@@ -25,7 +25,8 @@ recovery.rebuild: auto the node starts the rebuild by itself.
 
 With --force one complete replica elsewhere is enough, and topics from before lockstep are
 deleted too. Records that only this broker had are lost.`,
-		Args: cobra.ExactArgs(1),
+		Example: `  lockstep rebuild orders --admin kafka-2.example:7501`,
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return askOne(cmd, addr, func(ctx context.Context, client *admin.Client) error {
 				if err := client.Rebuild(ctx, addr, args[0], force); err != nil {
@@ -36,9 +37,8 @@ deleted too. Records that only this broker had are lost.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&addr, "admin", defaultAdmin[0], "admin address, host:port, of the node whose broker has the bad replica")
+	connectToOne(cmd, &addr, "the node whose broker has the bad replica")
 	cmd.Flags().BoolVar(&force, "force", false, "accept one complete replica elsewhere, and also delete topics from before lockstep")
-	tokenFlag(cmd)
-	adminTLSFlags(cmd)
+	needsToken(cmd)
 	return cmd
 }

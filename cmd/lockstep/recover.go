@@ -39,7 +39,8 @@ data_dir and their brokers, and add them with lockstep members add. A majority t
 running does not stop: it refuses this node, and there are two clusters.
 
 The node must be stopped. Start it afterwards with the same configuration.`,
-		Args: cobra.NoArgs,
+		Example: `  lockstep recover --config /etc/lockstep/lockstep.yaml --accept-data-loss`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
 				return err

@@ -23,8 +23,14 @@ func serveCommand() *cobra.Command {
 	var sets []string
 	cmd := &cobra.Command{
 		Use:   "serve --config FILE",
-		Short: "Run the proxy of one node",
-		Args:  cobra.NoArgs,
+		Short: "Run one node, beside its broker",
+		Long: `Run one node, beside its broker, until SIGTERM or an interrupt. It then hands over its
+leaderships and stops. The package's systemd unit runs this command.
+
+A key of the configuration comes from --set, from the environment or from the file, in this
+order. lockstep init writes the file, and lockstep doctor checks it.`,
+		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
+		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			cfg, err := configs.Load(file, sets, os.Environ())
 			if err != nil {

@@ -20,9 +20,6 @@ import (
 	"lockstep/internal/status"
 )
 
-// defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
-var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}
-
 // errNotHealthy ends status with exit code 1. The output has the problems.
 var errNotHealthy = errors.New("the cluster is not healthy")
 
@@ -33,10 +30,8 @@ type adminFlags struct {
 }
 
 func (f *adminFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.addrs, "admin", defaultAdmin,
-		"admin addresses of nodes, host:port or https://host:port; one that responds is enough (may be repeated)")
 	outputFlag(cmd, &f.output)
-	adminTLSFlags(cmd)
+	connectToAny(cmd, &f.addrs)
 }
 
 func (f *adminFlags) check() error {
@@ -109,7 +104,7 @@ before you stop the next node.`,
 	f.add(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and no replica is being copied")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
-	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether another node may be stopped in reliance on this one (/readyz?strict=true)")
+	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it is safe to restart the next node (/readyz?strict=true)")
 	cmd.Flags().StringVar(&file, "config", "", "ask the node with this configuration file, which names its port and certificate, instead of --admin")
 	for _, other := range []string{"wait", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
@@ -323,6 +318,9 @@ func nodeState(n *status.Node) string {
 	}
 	if n.Excused {
 		state += ", excused"
+	}
+	if n.Drained {
+		state += ", drained"
 	}
 	return state
 }

@@ -21,9 +21,10 @@ func verifyCommand() *cobra.Command {
 	var f adminFlags
 	cfg := verify.Config{}
 	cmd := &cobra.Command{
-		Use:   "verify",
-		Short: "Compare all brokers' logs batch by batch, with each other and with what was committed",
-		Args:  cobra.NoArgs,
+		Use:     "verify",
+		Short:   "Compare all brokers' logs batch by batch, with each other and with what was committed",
+		Example: `  lockstep verify --topic orders`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Wait <= 0 || cfg.Wait > time.Hour {
 				return fmt.Errorf("--wait %s: must be above 0 and at most 1h", cfg.Wait)

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+)
+
+// Every command that asks a node has the same connection flags, so that an alias may name them
+// before any such command. The others refuse them: recover --admin would act on this machine.
+
+// defaultAdmin are the admin ports of the demo's nodes. The first is a node's default.
+var defaultAdmin = []string{"127.0.0.1:7501", "127.0.0.1:7502", "127.0.0.1:7503"}
+
+const (
+	ownNodeFirst = "; default: this machine's node, or else the demo's"
+	// changesCluster marks a command that takes the token from this machine's node, if no flag names one.
+	changesCluster = "changes-cluster"
+)
+
+// connectToAny adds the connection flags to a command that any node can answer.
+func connectToAny(cmd *cobra.Command, addrs *[]string) {
+	cmd.Flags().StringSliceVar(addrs, "admin", defaultAdmin, "admin addresses of nodes, host:port or https://host:port; one that responds is enough"+ownNodeFirst)
+	cmd.Flags().Lookup("admin").DefValue = "[]"
+	credentialFlags(cmd)
+}
+
+// connectToOne adds the connection flags to a command that concerns one node.
+func connectToOne(cmd *cobra.Command, addr *string, node string) {
+	cmd.Flags().StringVar(addr, "admin", defaultAdmin[0], "admin address, host:port, of "+node+ownNodeFirst)
+	cmd.Flags().Lookup("admin").DefValue = ""
+	credentialFlags(cmd)
+}
+
+func credentialFlags(cmd *cobra.Command) {
+	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
+	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
+	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)
+	cmd.Flags().String("token-file", "", "file with the nodes' admin token, for changes; default: the token in "+adminTokenVariable+", or admin.token_file of this machine's node")
+}
+
+// needsToken marks a command that changes something.
+func needsToken(cmd *cobra.Command) { cmd.Annotations = map[string]string{changesCluster: "true"} }

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/status"
+	"lockstep/internal/watch"
+)
+
+func drainCommand() *cobra.Command {
+	var f adminFlags
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Move all leadership off a node, and keep it off",
+		Long: `Move all leadership off a node, and keep it off until lockstep undrain, also across the node's
+restarts. Use it before you reboot a machine or upgrade its broker.
+
+The node keeps its vote and its replicas. It leads only while no other node can, and for a
+moment after it has won an election. The exit code is 0 when other nodes lead everything, and
+1 after --wait. The node stays drained in both cases.`,
+		Example: `  lockstep drain 2`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := nodeArg(args[0])
+			if err != nil {
+				return err
+			}
+			if wait <= 0 || wait > maxStatusWait {
+				return fmt.Errorf("--wait %s: must be above 0 and at most %s", wait, maxStatusWait)
+			}
+			return f.askAny(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+				warnings, err := client.OrderMember(ctx, addr, admin.OrderDrain, id, "")
+				if err != nil {
+					return err
+				}
+				printWarnings(cmd, warnings)
+				ctx, cancel := context.WithTimeout(ctx, wait)
+				defer cancel()
+				if err := awaitDrained(ctx, client, addr, id); err != nil {
+					return err
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d is drained, and leads nothing; lockstep undrain %[1]d ends that\n", id)
+				return err
+			})
+		},
+	}
+	f.add(cmd)
+	needsToken(cmd)
+	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long the other nodes may take to lead everything")
+	return cmd
+}
+
+// awaitDrained waits until every Raft group has a leader, and it is another node than id.
+func awaitDrained(ctx context.Context, client *admin.Client, addr string, id int32) error {
+	left := "no status was read"
+	for {
+		st, _, err := client.Status(ctx, addr)
+		switch i := slices.IndexFunc(st.Groups, func(g status.Group) bool { return g.Leader == id || g.Leader == 0 }); {
+		case err == nil && i < 0:
+			return nil
+		case err == nil:
+			left = fmt.Sprintf("no other node leads Raft group %d", st.Groups[i].Group)
+		case ctx.Err() == nil:
+			left = err.Error()
+		}
+		if !watch.Pause(ctx, statusAskEvery) {
+			return fmt.Errorf("node %d is drained, but %s: do not stop it yet, and see lockstep status", id, left)
+		}
+	}
+}
+
+func undrainCommand() *cobra.Command {
+	return memberOrder(&cobra.Command{
+		Use:   "undrain NODE",
+		Short: "Let a drained node lead again",
+		Long: `Let a drained node lead again. It gets its Raft groups back when it has been healthy for
+raft.leader_rebalance_delay, and its broker has caught up.`,
+		Example: `  lockstep undrain 2`,
+	}, admin.OrderUndrain, "accepted: node %d may lead again\n")
+}
