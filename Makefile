@@ -67,7 +67,8 @@ RUNS     ?= 20
 # that it must find.
 TIME     ?=
 MUTANT   ?=
-# bench: docs/performance.md explains these. A run without any of them rewrites that page.
+# bench: docs/internals/benchmark.md explains these. A run without any of them rewrites
+# docs/reference/performance.md.
 ROUNDS   ?=
 ROWS     ?=
 OLD      ?=
@@ -158,7 +159,7 @@ coordinators: ## many clients lose their coordinator: make coordinators ROUNDS=1
 cutoff: ## clients while a node is cut off or loses power, in network namespaces: make cutoff ONLY=lockstep/link
 	CUTOFF_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestCutOff$$' ./e2e/compat
 
-one-to-three: ## the commands of docs/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
+one-to-three: ## the commands of docs/start/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
 	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
 
 exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
@@ -194,8 +195,8 @@ bench-page: ## the tables of a run again, from its samples: make bench-page FROM
 bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
 	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|BareBytes)$$' ./e2e/bench
 
-compat: ## every client and feature; a full run writes docs/compat.md: make compat QUICK=1 ONLY=kcat
-	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/compat.md' \
+compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
+	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 60m -run '^TestCompat$$' ./e2e/compat
 
 strangers: ## the client libraries' own test suites: make strangers QUICK=1 ONLY=kgo/TestPing

@@ -7,7 +7,7 @@
 #   curl localhost:7503/readyz
 #
 # The brokers and their nodes are those of docker-compose.yml, with volumes of their own.
-# The witness's settings are in configs/witness.yaml. More: docs/witness.md.
+# The witness's settings are in configs/witness.yaml. More: docs/start/witness.md.
 
 name: lockstep-witness
 

@@ -9,7 +9,7 @@
 # Each broker shares a network with its node alone, so nothing can write to it
 # past the node. The settings of the nodes are in configs/node1.yaml to
 # node3.yaml. Other ports, clients on other machines and upgrades:
-# docs/operations.md, "In containers".
+# docs/start/compose.md.
 
 name: lockstep
 

@@ -196,7 +196,7 @@ func formatValue(v reflect.Value) string {
 
 // The configuration to begin with is valid.
 func TestManualsConfigurationIsValid(t *testing.T) {
-	text, err := os.ReadFile("../docs/operations.md")
+	text, err := os.ReadFile("../docs/start/by-hand.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 // TestGracefulStop stops the proxies by SIGTERM, one after the other, E2E_STOPS
 // times, under producers that look for a new leader after 10 ms: leadership is
 // handed over first, and nothing is lost, repeated or refused for good. It
-// prints how long producing stood still; docs/performance.md has figures.
+// prints how long producing stood still; docs/reference/performance.md has figures.
 func TestGracefulStop(t *testing.T) {
 	c := harness.SharedCluster(t)
 	stops := harness.EnvInt(t, "E2E_STOPS", 3)

@@ -28,7 +28,7 @@ import (
 // the nodes judges by deploy/prometheus/lockstep.rules.yml, with its times
 // divided by hasten: every alert fires on its cause, names the node or the group
 // that it is about, and is gone when the cause is; none fires before. And every
-// metric of the tables in docs/operations.md takes more than one value. Those that need a
+// metric of the tables in docs/reference/metrics.md takes more than one value. Those that need a
 // witness are left to TestMetricsWithAWitness.
 func TestMetrics(t *testing.T) {
 	ca, certs := testcert.NewCA(t, "nodes"), map[*harness.Node]*testcert.Cert{}

@@ -16,10 +16,10 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// documentedMetrics are those of the tables in docs/operations.md.
+// documentedMetrics are those of the tables in docs/reference/metrics.md.
 func documentedMetrics(t *testing.T) []string {
 	t.Helper()
-	raw, err := os.ReadFile("../docs/operations.md")
+	raw, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

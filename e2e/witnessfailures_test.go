@@ -32,7 +32,7 @@ func tinyLog(n *harness.Node) []string {
 }
 
 // TestWitnessFailures takes two brokers, A and B, and a witness, W, through every row of the table of
-// failures in docs/witness.md. The cases share a cluster, so the first that fails ends the test.
+// failures in docs/start/witness.md. The cases share a cluster, so the first that fails ends the test.
 func TestWitnessFailures(t *testing.T) {
 	onBothBrokers(t, func(t *testing.T, opts harness.ClusterOpts) {
 		opts.Settings = tinyLog

@@ -145,10 +145,10 @@ func TestComposeWitness(t *testing.T) {
 	}
 }
 
-// documented is the one block of that kind in docs/operations.md with these words.
+// documented is the one block of that kind in docs/start/compose.md with these words.
 func documented(t *testing.T, kind, words string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "start", "compose.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func documented(t *testing.T, kind, words string) string {
 		}
 	}
 	if len(found) != 1 {
-		t.Fatalf("docs/operations.md has %d blocks of %s with %q", len(found), kind, words)
+		t.Fatalf("docs/start/compose.md has %d blocks of %s with %q", len(found), kind, words)
 	}
 	return found[0]
 }

@@ -57,10 +57,10 @@ func registered(t *testing.T) map[string]bool {
 	return names
 }
 
-// The table of metrics in docs/operations.md has every metric there is, and no other.
+// The table of metrics in docs/reference/metrics.md has every metric there is, and no other.
 func TestEveryMetricIsDocumented(t *testing.T) {
 	t.Parallel()
-	raw, err := os.ReadFile("../../docs/operations.md")
+	raw, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,18 +71,18 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	names := registered(t)
 	for name := range names {
 		if !documented[name] {
-			t.Errorf("%s is not in the table of docs/operations.md", name)
+			t.Errorf("%s is not in the table of docs/reference/metrics.md", name)
 		}
 	}
 	for name := range documented {
 		if !names[name] {
-			t.Errorf("docs/operations.md has %s, which does not exist", name)
+			t.Errorf("docs/reference/metrics.md has %s, which does not exist", name)
 		}
 	}
 }
 
 // Alerts and dashboard use metrics that exist; each alert has a row in
-// docs/operations.md and a case in the rules' own tests (make rules).
+// docs/operating/monitoring.md and a case in the rules' own tests (make rules).
 func TestAlertsAndDashboard(t *testing.T) {
 	t.Parallel()
 	names := registered(t)
@@ -94,7 +94,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 		return string(raw)
 	}
 	rules, cases, dashboard, docs := read("deploy/prometheus/lockstep.rules.yml"), read("deploy/prometheus/lockstep.rules_test.yml"),
-		read("deploy/grafana/lockstep.json"), read("docs/operations.md")
+		read("deploy/grafana/lockstep.json"), read("docs/operating/monitoring.md")
 	if !json.Valid([]byte(dashboard)) {
 		t.Error("the dashboard is no JSON")
 	}
@@ -121,7 +121,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			t.Errorf("no case makes %s fire", name)
 		}
 		if !strings.Contains(docs, "| `"+name+"`") {
-			t.Errorf("docs/operations.md does not say what to do about %s", name)
+			t.Errorf("docs/operating/monitoring.md does not say what to do about %s", name)
 		}
 	}
 }

@@ -161,7 +161,7 @@ func TestMembersChange(t *testing.T) {
 // Each block of values in the manual works.
 func TestManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	page, err := os.ReadFile("../../docs/start/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

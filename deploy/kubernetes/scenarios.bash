@@ -201,7 +201,7 @@ scenario_witness() {
 scenario_login() {
   local client=(timeout 30 kcat -b "login-1.login-nodes.default.svc.cluster.local:9092" -t private -X security.protocol=SASL_SSL
     -X ssl.ca.location="$work/ca.crt" -X sasl.mechanisms=PLAIN -X sasl.username=app)
-  sed -n '/^internal: {protocol: SASL_SSL}/,/^```/p' docs/kubernetes.md | sed '$d' >"$work/login.yaml"
+  sed -n '/^internal: {protocol: SASL_SSL}/,/^```/p' docs/start/kubernetes.md | sed '$d' >"$work/login.yaml"
   kubectl create secret generic kafka-users --from-literal app=right >/dev/null
   use login replicas=1 --values "$work/login.yaml"
   kubectl get secret login-tls -o 'jsonpath={.data.ca\.crt}' | base64 -d >"$work/ca.crt"

@@ -35,7 +35,7 @@ raft:
   #   - {id: 3, address: node-3.example:7400}
   peers:
   # How to make these files, and the token below, is in
-  # /usr/share/doc/lockstep/docs/security.md, "Make certificates". The group lockstep
+  # /usr/share/doc/lockstep/docs/operating/certificates.md, "Make certificates". The group lockstep
   # must be able to read them. On a closed network, remove tls and write
   # insecure: true.
   tls:

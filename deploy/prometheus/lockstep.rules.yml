@@ -1,5 +1,5 @@
 # Alerts for lockstep nodes. Scrape each node's admin port at /metrics under the
-# job name lockstep. docs/operations.md, "Alerts", says what to do about each.
+# job name lockstep. docs/operating/monitoring.md, "Alerts", says what to do about each.
 # promtool test rules lockstep.rules_test.yml checks this file.
 groups:
   - name: lockstep

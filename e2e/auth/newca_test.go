@@ -11,7 +11,7 @@ import (
 	"lockstep/internal/testkit/testcert"
 )
 
-// TestNewCA takes the steps of docs/security.md for raft.tls. Halfway through
+// TestNewCA takes the steps of docs/operating/certificates.md for raft.tls. Halfway through
 // each step a node is restarted, so that nodes with the old files and nodes with
 // the new ones must accept each other.
 func TestNewCA(t *testing.T) {

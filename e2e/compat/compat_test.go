@@ -18,7 +18,7 @@ import (
 
 // TestCompat runs every client against every feature through the proxies of
 // three real brokers, looks for itself whether it worked, and makes the table
-// of docs/compat.md. A feature that does not work must be a known gap, and a
+// of docs/reference/compat.md. A feature that does not work must be a known gap, and a
 // known gap that works must be taken off the list.
 //
 // Environment: COMPAT_QUICK=1 (the features of the quick form), COMPAT_ONLY (a

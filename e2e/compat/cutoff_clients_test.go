@@ -27,7 +27,7 @@ const (
 	steadyEvery      = 500 * time.Millisecond
 )
 
-// The settings that docs/operations.md gives for a machine that loses power.
+// The settings that docs/applications/client-settings.md gives for a machine that loses power.
 var (
 	impatientJava       = []string{"request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000", "socket.connection.setup.timeout.max.ms=5000"}
 	impatientLibrdkafka = []string{"socket.timeout.ms=5000", "request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000"}

@@ -12,7 +12,7 @@ import (
 )
 
 // compatMissing is what a Kafka cluster does and Lockstep does not yet. Each is
-// tried, so that docs/compat.md stops saying so as soon as it works.
+// tried, so that docs/reference/compat.md stops saying so as soon as it works.
 var compatMissing = []*compatFeature{
 	{name: "share groups, KIP-932", run: shareGroup},
 	{name: "monitors that read __consumer_offsets", run: readConsumerOffsets},

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const guidePage = "../docs/from-one-to-three.md"
+const guidePage = "../docs/start/from-one-to-three.md"
 
 // pageStep is a block of commands of the page.
 type pageStep struct {

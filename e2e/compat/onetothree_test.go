@@ -32,7 +32,7 @@ const (
 // streamsGuarantees are the Streams applications; the first has the default.
 var streamsGuarantees = map[string]string{"streams": "at_least_once", "streams-eos": "exactly_once_v2"}
 
-// TestFromOneToThree is make one-to-three: it runs the commands of docs/from-one-to-three.md on
+// TestFromOneToThree is make one-to-three: it runs the commands of docs/start/from-one-to-three.md on
 // three machines, while applications use the first one's broker. Then it kills that machine.
 // compat/README.md says what is real and what is stood in for. Pauses are printed, not judged.
 //

@@ -107,7 +107,7 @@ func tappedBroker(ctx context.Context, t *testing.T, dir string) (*harness.Broke
 	at := harness.Loopback(harness.FreePort(t))
 	b.Settings = []string{"advertised.listeners=PLAINTEXT://" + at, "log.retention.ms=-1",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"}
-	tap := startRequestTap(t, at, b.Addr(), harness.ReadProtocolDoc(t, "../docs/protocol.md").APIs)
+	tap := startRequestTap(t, at, b.Addr(), harness.ReadProtocolDoc(t, "../docs/reference/apis.md").APIs)
 	err := b.Format(ctx)
 	if err == nil {
 		err = b.Start(ctx)

@@ -69,13 +69,13 @@ func TestKnownFailures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../docs/protocol.md")
+	page, err := os.ReadFile("../docs/reference/apis.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, k := range all {
 		if k.where == "here" && !strings.Contains(string(page), "`"+k.pattern+"`") {
-			t.Errorf("%s passes on Kafka and fails here: give the reason in docs/protocol.md", k.pattern)
+			t.Errorf("%s passes on Kafka and fails here: give the reason in docs/reference/apis.md", k.pattern)
 		}
 		if got := all.find(strings.ReplaceAll(k.pattern, "*", "x")); got == nil || got.line != k.line {
 			t.Errorf("line %d is hidden by %+v", k.line, got)

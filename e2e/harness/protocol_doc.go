@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// ProtocolDoc is what docs/protocol.md promises.
+// ProtocolDoc is what docs/reference/apis.md and e2e/protocol/differences.md promise.
 type ProtocolDoc struct {
 	APIs   map[int16]VersionRange
 	Rows   []*Intended // of TestProtocolDifferences

@@ -24,7 +24,7 @@ import (
 // TestAuthorizationMatrix asks every API that the proxy advertises, in its oldest
 // and its newest version, as every principal: of a broker with Kafka's
 // StandardAuthorizer, and of a proxy in front of another one. The answers must be
-// the same, but for what docs/protocol.md lists (and for the words of errors).
+// the same, but for what e2e/protocol/differences.md lists (and for the words of errors).
 func TestAuthorizationMatrix(t *testing.T) {
 	m := newAuthMatrix(t)
 	begin := time.Now()
@@ -51,7 +51,7 @@ func TestAuthorizationMatrix(t *testing.T) {
 	}
 	for _, row := range m.doc.Rights {
 		if len(row.Seen) == 0 && (only == "" || strings.EqualFold(only, row.API)) {
-			t.Errorf("listed in docs/protocol.md, and no longer a difference: line %d: %s, %s: %s", row.Line, row.API, row.Request, row.Field)
+			t.Errorf("listed in e2e/protocol/differences.md, and no longer a difference: line %d: %s, %s: %s", row.Line, row.API, row.Request, row.Field)
 		}
 	}
 	t.Logf("%d principals, %d APIs, %d requests to each side in %s: %d unlike, %d had to be repeated",
@@ -79,7 +79,7 @@ type authMatrix struct {
 }
 
 func newAuthMatrix(t *testing.T) *authMatrix {
-	m := &authMatrix{t: t, doc: harness.ReadProtocolDoc(t, "../docs/protocol.md"), principals: principals(),
+	m := &authMatrix{t: t, doc: readDoc(t), principals: principals(),
 		counts: map[string]int32{}, answers: map[int16]map[string]bool{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)

@@ -26,7 +26,7 @@ type difference struct {
 	kafka, ours string
 }
 
-// String is the difference as a row of the table in docs/protocol.md.
+// String is the difference as a row of the table in e2e/protocol/differences.md.
 func (d difference) String() string {
 	return fmt.Sprintf("| %s | %d | %s | `%s` | %s | %s |", d.api, d.version, d.request, d.field, d.kafka, d.ours)
 }

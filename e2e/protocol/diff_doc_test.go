@@ -101,3 +101,14 @@ func TestProtocolDiffTable(t *testing.T) {
 		t.Errorf("a closed connection in place of an answer: %v", diffs)
 	}
 }
+
+// readDoc joins the versions that the manual offers with the differences that this folder lists.
+func readDoc(t *testing.T) *harness.ProtocolDoc {
+	t.Helper()
+	doc := harness.ReadProtocolDoc(t, "protocol/differences.md")
+	doc.APIs = harness.ReadProtocolDoc(t, "../docs/reference/apis.md").APIs
+	if len(doc.APIs) == 0 || len(doc.Rows) == 0 || len(doc.Rights) == 0 {
+		t.Fatalf("%d APIs, %d differences and %d of rights were read", len(doc.APIs), len(doc.Rows), len(doc.Rights))
+	}
+	return doc
+}

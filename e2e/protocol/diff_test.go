@@ -23,12 +23,12 @@ import (
 // that the proxy advertises, to a Kafka broker and to a proxy in front of
 // another one, and compares the answers field by field. So it does with what
 // client libraries were seen to send. What differs must be in the table of
-// docs/protocol.md, and everything in that table must be seen.
+// e2e/protocol/differences.md, and everything in that table must be seen.
 //
 // Both are node 1 of a cluster of one, so that nothing has to be made equal
 // that need not be: see normal.
 func TestProtocolDifferences(t *testing.T) {
-	doc := harness.ReadProtocolDoc(t, "../docs/protocol.md")
+	doc := readDoc(t)
 	dir := harness.RunDir(t)
 	sides := startSides(t, dir)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -63,7 +63,7 @@ func TestProtocolDifferences(t *testing.T) {
 	}
 	p.run(&recorder{key: 999}, unknownAPI)
 	for _, s := range staleRows(doc, only) {
-		t.Errorf("listed in docs/protocol.md, and no longer a difference: %s", s)
+		t.Errorf("listed in e2e/protocol/differences.md, and no longer a difference: %s", s)
 	}
 	t.Logf("%d requests to each side in %s: %d differences, all but %d of them listed; %d had to be repeated",
 		p.sent, time.Since(begin).Round(100*time.Millisecond), p.found, p.unlisted, p.repeated)
@@ -151,11 +151,11 @@ func (p *protocolDiff) checkAdvertised() []kmsg.ApiVersionsResponseApiKey {
 			r.Min = 0 // advertised for the sake of old clients, and refused
 		}
 		if !ok || r != (harness.VersionRange{Min: api.MinVersion, Max: api.MaxVersion}) {
-			p.t.Errorf("%s (%d) is advertised with %d–%d, docs/protocol.md lists %v", kmsg.NameForKey(api.ApiKey), api.ApiKey, api.MinVersion, api.MaxVersion, r)
+			p.t.Errorf("%s (%d) is advertised with %d–%d, docs/reference/apis.md lists %v", kmsg.NameForKey(api.ApiKey), api.ApiKey, api.MinVersion, api.MaxVersion, r)
 		}
 	}
 	if len(p.doc.APIs) != len(resp.ApiKeys) {
-		p.t.Errorf("%d APIs are advertised, docs/protocol.md lists %d", len(resp.ApiKeys), len(p.doc.APIs))
+		p.t.Errorf("%d APIs are advertised, docs/reference/apis.md lists %d", len(resp.ApiKeys), len(p.doc.APIs))
 	}
 	return resp.ApiKeys
 }
@@ -184,7 +184,7 @@ func (p *protocolDiff) run(r *recorder, script func(*recorder)) {
 			p.found++
 			if !docLists(p.doc, d, true) {
 				p.unlisted++
-				p.t.Errorf("not in docs/protocol.md: %v", d)
+				p.t.Errorf("not in e2e/protocol/differences.md: %v", d)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"lockstep/kafkawire"
 )
 
-// Kind says what an item is. docs/development.md says how to add one.
+// Kind says what an item is. docs/internals/development.md says how to add one.
 type Kind byte
 
 // The kinds of items.

@@ -5,7 +5,7 @@ import "sync/atomic"
 // Path is a way of recovery, as in the metric's label.
 type Path string
 
-// The paths. docs/recovery.md explains when each is taken.
+// The paths. docs/internals/recovery.md explains when each is taken.
 const (
 	PathReplay     Path = "replay"     // after a start: the lane skips batches that the broker has, and appends the rest from the log
 	PathShorter    Path = "shorter"    // the broker lost acknowledged batches: the lane appends them again from the log

@@ -16,7 +16,7 @@ import (
 // them vote there. Each group's leader compares its configuration with the catalog and changes
 // one server at a time. If it dies in between, the next leader finds the same difference. When
 // no group's leader has anything left to change, the catalog's leader moves the joining or
-// leaving node to its next state. docs/architecture.md has the states and crash points.
+// leaving node to its next state. docs/internals/catalog.md has the states and crash points.
 
 const (
 	// memberEvery is the pause before a change that had to wait is tried again.

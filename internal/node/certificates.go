@@ -62,7 +62,7 @@ func (c certificates) load(section string, t configs.TLS, clientAuth string) (*t
 	}
 	c.Add(certwatch.Source{Name: section, Next: "replace " + t.CertFile + " and its key; no restart is needed",
 		InUse: func(now time.Time) *x509.Certificate { own, _ := s.Ends(now); return own }})
-	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "roll out a new CA as docs/security.md says, and remove this one from " + t.CAFile,
+	c.Add(certwatch.Source{Name: section + ".ca_file", Next: "roll out a new CA as docs/operating/certificates.md says, and remove this one from " + t.CAFile,
 		InUse: func(now time.Time) *x509.Certificate { _, ca := s.Ends(now); return ca }})
 	return s, nil
 }

@@ -138,10 +138,10 @@ func (b *localBroker) examine(ctx context.Context) error {
 	b.profile.Set(p)
 	b.appender.SetMode(p.AppendMode)
 	if changed && p.Reason != "" {
-		b.log.Warn("the broker differs from Kafka: see docs/brokers.md", "append-mode", p.AppendMode, "reason", p.Reason, "effect", p.Effect)
+		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "append-mode", p.AppendMode, "reason", p.Reason, "effect", p.Effect)
 	}
 	if changed && len(p.RefusedCodecs) > 0 {
-		b.log.Warn("the broker differs from Kafka: see docs/brokers.md", "refused-codecs", p.RefusedCodecs)
+		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "refused-codecs", p.RefusedCodecs)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 		return
 	}
 	for _, l := range found {
-		b.log.Warn("the broker differs from Kafka: see docs/brokers.md", "limitation", l.What, "effect", l.Effect)
+		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "limitation", l.What, "effect", l.Effect)
 	}
 	b.limitations.Set(append([]broker.Limitation{}, found...))
 }

@@ -70,7 +70,7 @@ func (b *localBroker) examineTransactions(ctx context.Context) (again bool) {
 	if found.Able {
 		b.log.Info("the broker can hold transactions")
 	} else {
-		b.log.Warn("the broker cannot hold transactions: see docs/brokers.md", "reason", found.Reason)
+		b.log.Warn("the broker cannot hold transactions: see docs/reference/brokers.md", "reason", found.Reason)
 	}
 	return again
 }

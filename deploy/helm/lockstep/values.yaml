@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how these work together.
+# docs/start/kubernetes.md explains how these work together.
 
 # Required: no image is published. `make image` builds one, and prints both values.
 image:

@@ -133,9 +133,10 @@ func TestPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manual, err := os.ReadFile("../../../docs/performance.md")
+	manual, err := os.ReadFile("../../../docs/reference/performance.md")
 	must(err)
-	page := filepath.Join(docs, "performance.md")
+	page := filepath.Join(docs, "reference", "performance.md")
+	must(os.Mkdir(filepath.Dir(page), 0o755))
 	must(os.WriteFile(page, manual, 0o644))
 	must(os.Mkdir(filepath.Join(docs, "images"), 0o755))
 	r := example()

@@ -135,7 +135,7 @@ func (r *Run) Publish(docs string) error {
 	if !r.Whole {
 		return errors.New("the run is partial or failed, so the manual stays as it is")
 	}
-	path := filepath.Join(docs, "performance.md")
+	path := filepath.Join(docs, "reference", "performance.md")
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (r *Run) Publish(docs string) error {
 	if !ok {
 		return fmt.Errorf("%s lacks the lines %q and %q: put them back", path, pageBegin, pageEnd)
 	}
-	text := "![Lockstep's figures as multiples of a native cluster's](images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
+	text := "![Lockstep's figures as multiples of a native cluster's](../images/" + chartFile + ")\n\n" + r.Table() + r.Sizing()
 	return errors.Join(os.WriteFile(filepath.Join(docs, "images", chartFile), []byte(r.Chart()), 0o644),
 		os.WriteFile(path, []byte(before+pageBegin+"\n\n"+text+"\n"+pageEnd+after), 0o644))
 }

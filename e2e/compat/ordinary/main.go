@@ -138,7 +138,7 @@ func (c client) saramaConfig() *sarama.Config {
 	conf := sarama.NewConfig()
 	conf.Producer.Return.Successes = true // or nobody would know what was acknowledged
 	if c.name == "sarama-patient" {
-		// As docs/from-one-to-three.md advises.
+		// As docs/start/from-one-to-three.md advises.
 		conf.Producer.Retry.Max, conf.Producer.Retry.Backoff = 120, time.Second
 		conf.Metadata.Retry.Max, conf.Metadata.Retry.Backoff = 120, time.Second
 	}

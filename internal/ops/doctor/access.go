@@ -78,7 +78,7 @@ func anonymousCheck(b Authorizer, listener string, connect func(context.Context)
 		case s.AltersCluster:
 			return []Finding{{Severity: Error, What: fmt.Sprintf("they are %s, and may alter the cluster", cmp.Or(s.Principal, "anonymous")),
 				Why:  "whoever reaches the listener " + listener + " can grant itself every permission, although the broker has an authorizer",
-				Next: "take that principal out of super.users and its ACLs, or call the listener SASL_PLAINTEXT or SASL_SSL; see docs/security.md"}}
+				Next: "take that principal out of super.users and its ACLs, or call the listener SASL_PLAINTEXT or SASL_SSL; see docs/operating/security.md"}}
 		}
 		return ok("they are %s, and may not alter the cluster", cmp.Or(s.Principal, "anonymous"))
 	}}

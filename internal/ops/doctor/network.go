@@ -112,12 +112,12 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 		}
 		var out []Finding
 		for _, p := range st.Problems {
-			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operations.md, and lockstep status"})
+			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operating/troubleshooting.md, and lockstep status"})
 		}
 		for _, w := range st.Warnings {
-			page := "docs/security.md"
+			page := "docs/operating/security.md"
 			if strings.HasPrefix(w, status.OneCopy) {
-				page = "docs/witness.md"
+				page = "docs/operating/witness-failures.md"
 			}
 			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + page})
 		}

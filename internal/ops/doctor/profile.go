@@ -19,7 +19,7 @@ func profileCheck(profile func(ctx context.Context) (*broker.Profile, error)) Ch
 		if err != nil {
 			return unknown("start the broker, then run doctor again", "the broker could not be examined: %v", err)
 		}
-		const next = "read docs/brokers.md: it says which guarantees this weakens"
+		const next = "read docs/reference/brokers.md: it says which guarantees this weakens"
 		out := ok("none that lockstep depends on; batches are pipelined")
 		switch {
 		case p.AppendMode == broker.Serial:

@@ -66,7 +66,7 @@ func (t *Topics) holdings() (out []Finding) {
 		out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds %s from before lockstep, %d records: %s",
 			who, topics(len(names[who])), records[who], firstNames(names[who])),
 			Why:  "until they are adopted, their clients wait, and no topic with such a name can be created",
-			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/adoption.md)"})
+			Next: "stop clients that write to the broker directly, start all nodes, then adopt the topics with `lockstep adopt` (docs/operating/adopt.md)"})
 	}
 	return out
 }

@@ -110,7 +110,7 @@ func (g Goal) check(members []status.Member) error {
 		m := find(members, n.ID)
 		absent := m == nil || m.State == stateAwaited
 		if g.NoNew && (absent || m.State == stateLeaving) {
-			return fmt.Errorf("node %d is not in the cluster, or is leaving it: add it without --no-new; if this is a helm rollback, see \"Rolling back\" in docs/kubernetes.md", n.ID)
+			return fmt.Errorf("node %d is not in the cluster, or is leaving it: add it without --no-new; if this is a helm rollback, see \"Rolling back\" in docs/start/kubernetes.md", n.ID)
 		}
 		if absent {
 			continue

@@ -83,7 +83,7 @@ func loadCA(certFile, keyFile string) (*tls.Certificate, error) {
 	case !ca.Leaf.IsCA:
 		return nil, fmt.Errorf("%s is not the certificate of a CA: name the one that signs the broker's", certFile)
 	case time.Until(ca.Leaf.NotAfter) < warnedFor:
-		return nil, fmt.Errorf(`the CA %s ends on %s: roll out another, as "A new CA" in docs/security.md says`, certFile, ca.Leaf.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf(`the CA %s ends on %s: roll out another, as "A new CA" in docs/operating/certificates.md says`, certFile, ca.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return &ca, nil
 }

@@ -118,7 +118,7 @@ func (in *installer) checkPairs(files tree) error {
 		}
 		if in.Certificates && cert == nodeCert && !in.trusts(pair.Leaf) {
 			return fmt.Errorf("no CA in %s has signed the certificate in %s, so nothing is changed: the folder is from another lockstep init, "+
-				`or the first step of "A new CA" in docs/security.md is missing`, filepath.Join(in.dir, caFile), in.Folder)
+				`or the first step of "A new CA" in docs/operating/certificates.md is missing`, filepath.Join(in.dir, caFile), in.Folder)
 		}
 		for _, l := range in.cfg.AdvertisedListeners {
 			if cert == listenerCert && l.Encrypted() && !covers(pair.Leaf, []string{l.Host}) {

@@ -8,7 +8,7 @@ import (
 
 // Whoever adds a command must write down what it may destroy, and on whose word.
 func TestEveryCommandSaysWhatItRestsOn(t *testing.T) {
-	const page = "docs/irreversible.md"
+	const page = "docs/internals/irreversible.md"
 	text, commands := pages(t)[page], 0
 	for _, s := range sources(t) {
 		if s.path != "fsm/kinds.go" {

@@ -1,6 +1,7 @@
 package treetest
 
 import (
+	"bytes"
 	"go/ast"
 	"io/fs"
 	"path"
@@ -15,13 +16,17 @@ var (
 	link      = regexp.MustCompile(`\]\(([^):#]*)#?([^):]*)\)`)
 	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	notInSlug = regexp.MustCompile(`[^\w -]`)
+	// A page's path, perhaps with a quoted heading before or after it.
+	namedPage = regexp.MustCompile(`(?:"([A-Z][\w ]+)\\?" in )?\b(docs/[\w/-]+\.md)(?:, "([A-Z][\w ]+)")?`)
+	textFile  = regexp.MustCompile(`^[^.]+$|\.(go|java|js|py|sh|bash|ya?ml|tpl|txt|service|html)$`)
+	notOurs   = regexp.MustCompile(`^(\.git|\.cache|bin|data|dist)$|/(node_modules|testdata)$`)
 )
 
 // pages returns the text of the manual's pages by path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/cli/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "e2e/*.md", "e2e/*/*.md"} {
 		names, err := fs.Glob(root, pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("%d pages are %s: %v", len(names), pattern, err)
@@ -56,7 +61,8 @@ func TestManualNamesWhatExists(t *testing.T) {
 			}
 		}
 		for _, m := range namedFile.FindAllStringSubmatch(text, -1) {
-			if found, _ := fs.Glob(root, m[1]); len(found) == 0 && !known[m[1]] {
+			beside, _ := fs.Glob(root, path.Join(path.Dir(page), m[1]))
+			if found, _ := fs.Glob(root, m[1]); len(found)+len(beside) == 0 && !known[m[1]] {
 				t.Errorf("%s names %s, which does not exist", page, m[1])
 			}
 		}
@@ -81,10 +87,42 @@ func TestManualLinks(t *testing.T) {
 }
 
 func hasHeading(text, anchor string) bool {
-	for _, m := range heading.FindAllStringSubmatch(text, -1) {
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 		if strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor {
 			return true
 		}
 	}
 	return false
+}
+
+// Messages, comments, scripts and settings send their readers to pages.
+func TestPagesThatOtherFilesNameExist(t *testing.T) {
+	all, named := pages(t), 0
+	err := fs.WalkDir(root, ".", func(p string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() && notOurs.MatchString(p) {
+			return fs.SkipDir
+		}
+		if !d.Type().IsRegular() || !textFile.MatchString(d.Name()) {
+			return nil
+		}
+		text, err := fs.ReadFile(root, p)
+		if !bytes.Contains(text, []byte("docs/")) {
+			return err
+		}
+		for _, m := range namedPage.FindAllStringSubmatch(string(text), -1) {
+			title, page := m[1]+m[3], m[2]
+			if named++; all[page] == "" {
+				t.Errorf("%s names %s, which does not exist", p, page)
+			} else if title != "" && !strings.Contains(all[page], "# "+title+"\n") {
+				t.Errorf("%s names %q in %s, which is no heading there", p, title, page)
+			}
+		}
+		return err
+	})
+	if err != nil || named < 40 {
+		t.Errorf("%d pages are named: %v", named, err)
+	}
 }

@@ -34,7 +34,7 @@
 {{- end }}
 {{- end }}
 {{- if and (contains "SASL" (print $v.internal.protocol ($v.external.enabled | ternary $v.external.protocol ""))) (not (contains "broker.client_server " (include "lockstep.paths" (list "" $v.config)))) }}
-{{- fail "a protocol with SASL needs a SASL listener in broker.config, and its address in config.broker.client_server: see docs/kubernetes.md" }}
+{{- fail "a protocol with SASL needs a SASL listener in broker.config, and its address in config.broker.client_server: see docs/start/kubernetes.md" }}
 {{- end }}
 {{- if and $v.podMonitor.enabled $v.networkPolicy.enabled (not $v.networkPolicy.adminFrom) }}
 {{- fail "podMonitor.enabled: the NetworkPolicy would keep Prometheus out; name its pods in networkPolicy.adminFrom" }}
