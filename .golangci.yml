@@ -279,6 +279,12 @@ linters:
             - {pkg: lockstep/internal/raftnode, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/hashicorp/raft, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/spf13/cobra, desc: "flags and printing belong to cmd/lockstep"}
+        whereis:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/whereis/**"]
+          allow: [lockstep/configs]
+          deny:
+            - {pkg: lockstep/, desc: "whereis compares a configuration with names and addresses, for init and doctor alike"}
         drill:
           list-mode: lax
           files: ["${base-path}/internal/demo/drill/**"]

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/ops/setup"
+	"lockstep/internal/ops/whereis"
 )
 
 // operatorDir is the default of --dir.
@@ -129,6 +130,7 @@ func (c *certificateFlags) get() (setup.Certificates, error) {
 func initInstallCommand() *cobra.Command {
 	var o setup.InstallOptions
 	var group string
+	var anyMachine bool
 	cmd := &cobra.Command{
 		Use:   "install FOLDER",
 		Short: "Put a node's folder in place on its machine",
@@ -142,6 +144,9 @@ nothing.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Folder, o.Group = args[0], -1
+			if !anyMachine {
+				o.Machine = whereis.This()
+			}
 			switch g, err := user.LookupGroup(group); {
 			case err != nil && cmd.Flags().Changed("group"):
 				return fmt.Errorf("--group: %w", err)
@@ -159,6 +164,7 @@ nothing.`,
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
 	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
+	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install although the node's name does not lead to an address of this machine, as behind NAT")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
 	return cmd

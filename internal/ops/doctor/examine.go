@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/whereis"
 )
 
 // requestTimeout bounds each request to the broker.
@@ -66,7 +67,7 @@ func nodeChecks(cfg configs.Config, l *topicLister) []Check {
 
 // machineChecks do not depend on the port at which the broker listens.
 func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
-	checks := []Check{noticeCheck(cfg.Notices(os.Environ()))}
+	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
 	checks = append(checks, ownFlushCheck(cfg.Broker, own))
 	checks = append(checks, limitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)

@@ -15,6 +15,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/ops/kafkaconf"
+	"lockstep/internal/ops/whereis"
 	"lockstep/internal/tlsfiles"
 )
 
@@ -26,6 +27,8 @@ type InstallOptions struct {
 	Group int
 	// Force replaces files that differ. Certificates replaces only those that Renew writes.
 	Force, Certificates bool
+	// Machine must be the folder's. With nil any will do.
+	Machine *whereis.Machine
 }
 
 // installer is one run of Install.
@@ -49,6 +52,9 @@ func Install(o InstallOptions) (string, error) {
 		return "", fmt.Errorf("raft.tls.ca_file in %s does not end with /%s, so its place is not known: copy the files yourself", o.Folder, caFile)
 	}
 	in := &installer{InstallOptions: o, cfg: cfg, dir: dir}
+	if err := in.checkMachine(); err != nil {
+		return "", err
+	}
 	files, err := in.readFolder()
 	if err != nil {
 		return "", err
