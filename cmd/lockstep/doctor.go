@@ -58,6 +58,9 @@ func doctorCommand() *cobra.Command {
 			}
 			ctx, cancel := interruptible()
 			defer cancel()
+			if found := doctor.WithoutRights(ctx, cfg); found != nil {
+				return failed(showFindings(cmd.OutOrStdout(), output, found))
+			}
 			if cfg.Node.Witness {
 				return failed(showFindings(cmd.OutOrStdout(), output, doctor.ExamineWitness(ctx, cfg)))
 			}

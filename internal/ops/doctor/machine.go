@@ -44,7 +44,9 @@ func nearestExisting(dir string) string {
 
 func space(dir string, need uint64) []Finding {
 	var fs syscall.Statfs_t
-	if err := syscall.Statfs(dir, &fs); err != nil {
+	if err := syscall.Statfs(dir, &fs); os.IsPermission(err) {
+		return unknown(asTheNode+"give yourself the right", "you may not look at %s", dir)
+	} else if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("%s: %v", dir, err), Why: "the node keeps its log there",
 			Next: "make the directory, and let the user who runs lockstep write there"}}
 	}
@@ -64,6 +66,10 @@ func space(dir string, need uint64) []Finding {
 // fsync measures the disk, because every acknowledgement waits for an fsync.
 func fsync(ctx context.Context, dir string, storeTimeout time.Duration) []Finding {
 	f, err := os.CreateTemp(dir, ".doctor-*")
+	if os.IsPermission(err) {
+		return []Finding{{Severity: Error, What: "you cannot write in " + dir, Why: "the node keeps its log there, and the disk is not measured",
+			Next: asTheNode + "give yourself the right"}}
+	}
 	if err != nil {
 		return []Finding{{Severity: Error, What: fmt.Sprintf("cannot write in %s: %v", dir, err), Why: "the node keeps its log there",
 			Next: "let the user who runs lockstep write there"}}

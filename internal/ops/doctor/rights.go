@@ -1,0 +1,61 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/whereis"
+)
+
+// asTheNode is the next step where the doctor's user lacks a right that the node's may have.
+const asTheNode = "run doctor with sudo, or as the user who runs lockstep; if that is you, "
+
+// WithoutRights returns nil if this user may read the node's files. Otherwise the other checks would
+// have to guess, such as whether the node has ever run. It then says so, with the checks that need no file.
+func WithoutRights(ctx context.Context, cfg configs.Config) []Finding {
+	found := deniedFiles(cfg, func(path string) error {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	})
+	if found == nil {
+		return nil
+	}
+	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
+	var advertised []string
+	if !cfg.Node.Witness {
+		advertised = advertisedAddresses(cfg)
+	}
+	return append(found, runChecks(ctx, append(checks, addressChecks(advertised, otherPeers(cfg))...))...)
+}
+
+func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
+	// Of data_dir the doctor only needs to know what is in it.
+	files := []string{cfg.DataDir + string(filepath.Separator) + ".", cfg.Admin.TokenFile}
+	pairs := []configs.TLS{cfg.Raft.TLS, cfg.Admin.TLS}
+	if b := cfg.Broker; !cfg.Node.Witness {
+		files = append(files, cfg.SCRAM.KeyFile, b.SASL.PasswordFile, b.ClientCertificates.CACertFile, b.ClientCertificates.CAKeyFile)
+		pairs = append(pairs, cfg.SSL.TLS, b.SSL)
+	}
+	for _, p := range pairs {
+		files = append(files, p.CertFile, p.KeyFile, p.CAFile)
+	}
+	var denied []string
+	for _, file := range files {
+		if name := filepath.Clean(file); file != "" && !slices.Contains(denied, name) && errors.Is(open(file), fs.ErrPermission) {
+			denied = append(denied, name)
+		}
+	}
+	if denied == nil {
+		return nil
+	}
+	return []Finding{{Check: "rights", Severity: Error, What: "you may not read " + firstNames(denied),
+		Why: "the broker, the disks, the certificates and the node are not checked", Next: asTheNode + "give yourself the right"}}
+}
