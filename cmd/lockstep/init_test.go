@@ -118,11 +118,11 @@ func TestInitMovesABroker(t *testing.T) {
 	}
 }
 
-// 192.0.2.0/24 is for documentation: no machine has it, and nothing is dialled.
+// 203.0.113.0/24 is for documentation: no machine has it, and nothing is dialled.
 func TestInitInstallRefusesAnotherMachinesFolder(t *testing.T) {
 	c := &initCluster{&inCluster{t: t}, filepath.Join(t.TempDir(), "cluster"), t.TempDir()}
-	c.run("init", "--new", "192.0.2.1", "192.0.2.2", "192.0.2.3", "--dir", c.dir, "--root", c.root)
-	if _, _, err := runCommand(rootCommand(), "init", "install", c.folder(3)); err == nil || !strings.Contains(err.Error(), "192.0.2.3") {
+	c.run("init", "--new", "203.0.113.1", "203.0.113.2", "203.0.113.3", "--dir", c.dir, "--root", c.root)
+	if _, _, err := runCommand(rootCommand(), "init", "install", c.folder(3)); err == nil || !strings.Contains(err.Error(), "203.0.113.3") {
 		t.Errorf("got %v, want a refusal that names the machine", err)
 	}
 	c.run("init", "install", c.folder(3), "--any-machine")
