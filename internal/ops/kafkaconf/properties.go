@@ -1,5 +1,6 @@
 // Package kafkaconf reads the files that configure Kafka's brokers and clients, as Kafka reads
-// them: properties, listeners, JAAS options and keystores. No error has a password in it.
+// them: properties, config providers, listeners, JAAS options and keystores. No error has a
+// password in it.
 package kafkaconf
 
 import (
@@ -56,10 +57,12 @@ func ReadFile(path string) ([]byte, error) {
 func Collect(entries []Entry) Properties {
 	p := make(Properties, len(entries))
 	for _, e := range entries {
-		p[e.Key] = strings.TrimFunc(e.Value, func(r rune) bool { return r <= ' ' })
+		p[e.Key] = trim(e.Value)
 	}
 	return p
 }
+
+func trim(value string) string { return strings.TrimFunc(value, func(r rune) bool { return r <= ' ' }) }
 
 // List returns the items of a value with commas.
 func (p Properties) List(key string) (items []string) {
@@ -110,6 +113,13 @@ func Parse(raw []byte) ([]Entry, error) {
 		entries, logical = append(entries, e), nil
 	}
 	return entries, nil
+}
+
+// HidesFirstSetting reports whether a file has a byte order mark right before a setting. Parse skips
+// the mark, and Java takes it for a part of the name.
+func HidesFirstSetting(raw []byte) bool {
+	entries, _ := Parse(raw) // none if it cannot be read
+	return bytes.HasPrefix(raw, []byte(byteOrderMark)) && len(entries) > 0 && entries[0].From == len(byteOrderMark)
 }
 
 // lineAt returns a line without its end, and where the next begins.
