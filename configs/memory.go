@@ -37,6 +37,11 @@ func (c Config) ApplierBytes() int64 {
 	return max(int64(leastApplierBytes), min(share, int64(usualApplierBytes)))
 }
 
+// LargestBatch returns the largest record batch that the node takes, whatever a topic allows.
+func (c Config) LargestBatch() Size {
+	return min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes-entryHeadroom)
+}
+
 // FetchSessionBytes returns the memory for consumers' fetch sessions.
 func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
 

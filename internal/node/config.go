@@ -102,7 +102,7 @@ func proxyConfig(cfg configs.Config, log hclog.Logger, v *monitor.Monitor, b *lo
 			PartialRequestTimeout:   cfg.Limits.PartialRequestTimeout,
 		},
 		Topics: server.Topics{AutoCreate: cfg.Topics.AutoCreateTopicsEnable, NumPartitions: int32(cfg.Topics.NumPartitions),
-			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes)},
+			MaxMessageBytes: int(cfg.Topics.MaxMessageBytes), LargestBatch: int(cfg.LargestBatch())},
 		Logger: log.Named("kafka"),
 	}
 	for _, l := range cfg.Listeners {

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -267,6 +268,7 @@ func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResourc
 
 // changed returns a topic's settings after the edits.
 func (c *configChange) changed(config map[string]string, edits []proxy.SettingEdit) (map[string]string, *proxy.KafkaError) {
+	had := config[topicsettings.SizeLimit]
 	if c.replace {
 		config = make(map[string]string)
 	}
@@ -275,7 +277,8 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 			return nil, p
 		}
 	}
-	return topicsettings.ReadAll(config)
+	next, p := topicsettings.ReadAll(config)
+	return next, cmp.Or(p, c.r.Settings.CheckSize(next, had))
 }
 
 // awaitTopics returns when the broker has those of the topics that the cluster has, so

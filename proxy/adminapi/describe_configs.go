@@ -82,6 +82,7 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 		switch {
 		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
 			describeBroker(r.Settings, v, res)
+			showSizeMet(r.Settings, res, "message.max.bytes")
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
 			describeTopic(r.Settings, v, res)
 		}
@@ -132,6 +133,23 @@ func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.Describe
 	}
 	for i := range res.Configs {
 		describeSetting(s, t, &res.Configs[i])
+	}
+	showSizeMet(s, res, topicsettings.SizeLimit)
+}
+
+// showSizeMet lowers a size limit to the one that a producer meets, also in what stands behind it.
+func showSizeMet(s *topicsettings.Effective, res *kmsg.DescribeConfigsResponseResource, name string) {
+	for i := range res.Configs {
+		c := &res.Configs[i]
+		if c.Name != name || c.Value == nil {
+			continue
+		}
+		c.Value = new(s.Met(*c.Value))
+		for j, syn := range c.ConfigSynonyms {
+			if syn.Value != nil {
+				c.ConfigSynonyms[j].Value = new(s.Met(*syn.Value))
+			}
+		}
 	}
 }
 

@@ -69,7 +69,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		requests:  memory.NewRequests(cfg.Limits.MaxInflightBytes, int64(cfg.Limits.MaxFrameBytes)),
 		responses: memory.NewResponses(int64(cfg.Limits.MaxResponseBytes)),
 		conns:     make(map[*conn]struct{}),
-		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes},
+		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes, LargestBatch: cfg.Topics.LargestBatch},
 		groups:    groupapi.New(),
 		produced:  quota.NewMeter(),
 	}

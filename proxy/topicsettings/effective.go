@@ -14,6 +14,7 @@ type Effective struct {
 	Brokers         proxy.BrokerSettings
 	NumPartitions   int32 // of the node's configuration; 0 if it sets none
 	MaxMessageBytes int   // of the node's configuration; MaxMessageBytes if it sets none
+	LargestBatch    int   // that the node takes, whatever a topic allows; 0 if there is no such limit
 }
 
 // Get returns the value for a topic, "" for a setting that Kafka does not know.

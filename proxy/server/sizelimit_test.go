@@ -1,0 +1,71 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// sizeFixture takes batches of 2,000,000 bytes, before brokers that would take more.
+func sizeFixture(t *testing.T) *fixture {
+	large := map[string]string{"max.message.bytes": "50000000"}
+	f := newFixture(t, func(c *Config) { c.Topics.LargestBatch, c.Brokers = 2_000_000, fakeSettings{all: large} })
+	f.createTopic("adopted", 1, large)
+	f.createTopic("plain", 1, nil)
+	f.createTopic("small", 1, map[string]string{"max.message.bytes": "300"})
+	return f
+}
+
+func TestDescribedSizeLimitIsTheOneThatHolds(t *testing.T) {
+	f := sizeFixture(t)
+	f.broker.ControlKey(int16(kmsg.DescribeConfigs), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		f.broker.KeepControl()
+		asked, resp := r.(*kmsg.DescribeConfigsRequest).Resources[0], r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
+			Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: asked.ConfigNames[0], Value: new("50000000"), Source: kmsg.ConfigSourceStaticBrokerConfig,
+				ConfigSynonyms: []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{{Name: "message.max.bytes", Value: new("50000000")}}}}}}
+		return resp, nil, true
+	})
+	c := f.dial()
+	for name, want := range map[string]string{"adopted": "2000000", "plain": "2000000", "small": "300", "1": "2000000"} {
+		res := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: []string{"max.message.bytes"}}
+		if name == "1" {
+			res.ResourceType, res.ConfigNames = kmsg.ConfigResourceTypeBroker, []string{"message.max.bytes"}
+		}
+		got := do[*kmsg.DescribeConfigsResponse](c, 4, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{res}, IncludeSynonyms: true}).Resources[0]
+		if len(got.Configs) != 1 {
+			t.Fatalf("%s: %+v", name, got)
+		}
+		if shown := got.Configs[0]; *shown.Value != want || *shown.ConfigSynonyms[0].Value != want {
+			t.Errorf("%s: %s with the synonym %s, want %s", name, *shown.Value, *shown.ConfigSynonyms[0].Value, want)
+		}
+	}
+}
+
+func TestSizeLimitThatCannotHoldIsRefused(t *testing.T) {
+	c := sizeFixture(t).dial()
+	for _, tc := range []struct {
+		topic, name, value string
+		code               int16
+	}{
+		{"plain", "max.message.bytes", "2000001", kerr.InvalidConfig.Code},
+		{"plain", "max.message.bytes", "2000000", 0},
+		{"adopted", "retention.ms", "1000", 0},
+		{"adopted", "max.message.bytes", "50000000", 0},
+		{"adopted", "max.message.bytes", "60000000", kerr.InvalidConfig.Code},
+	} {
+		got := do[*kmsg.IncrementalAlterConfigsResponse](c, 1, alterOf(setOp(tc.topic, tc.name, tc.value))).Resources[0]
+		if got.ErrorCode != tc.code || tc.code != 0 && !strings.Contains(*got.ErrorMessage, "raft.max_entry_bytes") {
+			t.Errorf("%+v: %+v", tc, got)
+		}
+	}
+	for value, code := range map[string]int16{"2000001": kerr.InvalidConfig.Code, "2000000": 0} {
+		req := &kmsg.CreateTopicsRequest{TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "new-" + value, NumPartitions: 1, ReplicationFactor: -1,
+			Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "max.message.bytes", Value: &value}}}}}
+		if got := do[*kmsg.CreateTopicsResponse](c, 7, req).Topics[0]; got.ErrorCode != code {
+			t.Errorf("a new topic with %s: %+v", value, got)
+		}
+	}
+}
