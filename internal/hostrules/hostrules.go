@@ -211,7 +211,8 @@ func Problem(acl kafkawire.ACL) string {
 	switch {
 	case !NamesHost(acl):
 	case acl.Permission == int8(kmsg.ACLPermissionTypeAllow):
-		return "an ACL that allows one host cannot be enforced: " + why + ". Allow host *, and deny hosts or use a firewall"
+		return "an ACL that allows one host cannot be enforced: " + why + ". Allow host * (--allow-host '*'), " +
+			"and keep other hosts out with --deny-host, a firewall, or a principal that only this host has"
 	case hosts.Contains(netip.AddrFrom4([4]byte{127, 0, 0, 1})), hosts.Contains(netip.IPv6Loopback()):
 		return "an ACL that denies the loopback address would deny every host: " + why + ". Deny host *, or another address"
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"lockstep/internal/aclsync"
 	"lockstep/internal/broker"
 	"lockstep/internal/hostrules"
@@ -26,8 +28,9 @@ type Authorizer interface {
 // maxListed is how many ACLs get a finding of their own.
 const maxListed = 20
 
-// hostACLCheck names the broker's ACLs that name a host.
-func hostACLCheck(b Authorizer) Check {
+// hostACLCheck names the broker's ACLs that name a host. Before the move, one that will lock out a
+// client which works now is an error.
+func hostACLCheck(b Authorizer, beforeMove bool) Check {
 	return Check{"hosts in ACLs", func(ctx context.Context) (out []Finding) {
 		if class, err := b.Authorizer(ctx); err == nil && class == "" {
 			return ok("the broker has no authorizer")
@@ -41,13 +44,17 @@ func hostACLCheck(b Authorizer) Check {
 		}
 		for _, acl := range acls {
 			if why := hostrules.Problem(acl); why != "" {
-				out = append(out, Finding{Severity: Warning, What: acl.String(), Why: "it may lock clients out; " + why, Next: "replace it, with kafka-acls.sh"})
+				f := Finding{Severity: Warning, What: acl.String(), Why: "it may lock clients out; " + why, Next: "add its replacement with kafka-acls.sh, then remove it"}
+				if beforeMove && locksOut(acl, acls) {
+					f.Severity = Error
+				}
+				out = append(out, f)
 			} else if hostrules.NamesHost(acl) {
 				out = append(out, ok("the node enforces %s, also for super users", acl)...)
 			}
 		}
 		slices.SortFunc(out, func(a, b Finding) int {
-			return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.What, b.What))
+			return cmp.Or(worst[b.Severity]-worst[a.Severity], cmp.Compare(a.What, b.What))
 		})
 		if more := len(out) - maxListed; more > 0 {
 			out = append(out[:maxListed], Finding{Severity: out[maxListed].Severity, What: fmt.Sprintf("and %d more; kafka-acls.sh --list shows them", more)})
@@ -57,6 +64,16 @@ func hostACLCheck(b Authorizer) Check {
 		}
 		return out
 	}}
+}
+
+var worst = map[Severity]int{Warning: 1, Error: 2}
+
+// locksOut reports whether an ACL with a problem will cost a client its right. A grant holds on if
+// it is for the node's own address, or if every host has the same.
+func locksOut(acl kafkawire.ACL, all []kafkawire.ACL) bool {
+	everywhere := acl
+	everywhere.Host = "*"
+	return acl.Permission != int8(kmsg.ACLPermissionTypeAllow) || acl.Host != "127.0.0.1" && !slices.Contains(all, everywhere)
 }
 
 // anonymousCheck reports what a client of a listener may do that has neither a login nor a

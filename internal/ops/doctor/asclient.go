@@ -18,7 +18,7 @@ import (
 func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	b := cfg.Broker
 	if b.AuthorizerHasACLs {
-		checks = append(checks, hostACLCheck(l.own.Admin))
+		checks = append(checks, hostACLCheck(l.own.Admin, false))
 	}
 	if open := withoutLogin(cfg); open != "" {
 		checks = append(checks, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {

@@ -35,7 +35,7 @@ func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Co
 	var props kafkaconf.Properties
 	var err error
 	if r.CommandConfig != "" {
-		if props, err = kafkaconf.Read(r.CommandConfig); err != nil {
+		if props, err = kafkaconf.ReadClient(r.CommandConfig); err != nil {
 			return nil, fmt.Errorf("--command-config: %w", err)
 		}
 	}
@@ -108,7 +108,7 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 	} else {
 		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), ownProfileCheck(cfg, bc, own.Admin))
 		if cfg.Broker.AuthorizerHasACLs {
-			checks = append(checks, hostACLCheck(own.Admin))
+			checks = append(checks, hostACLCheck(own.Admin, true))
 		}
 	}
 	if cfg.Topics.Adopt != configs.AdoptAll {
@@ -142,7 +142,7 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	}
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
-		MaxBatchBytes: int64(min(cfg.Raft.MaxEntryBytes, cfg.Limits.MaxFrameBytes)), Transactions: cfg.Transactions.Enabled,
+		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled,
 		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file

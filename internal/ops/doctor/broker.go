@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -70,6 +71,9 @@ func settings(maxMessage int64) []setting {
 			Why: "it may refuse topics that lockstep creates on the broker, which then has no replica of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
 		{"alter.config.policy.class.name", isNot(""), Finding{Severity: Warning,
 			Why: "it may refuse the settings without which the broker rewrites or refuses what was committed", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
+		{"max.connections.per.ip", below(math.MaxInt32), Finding{Severity: Warning,
+			Why:  "the broker sees every client at this node's address, so the limit counts all of them together, unless an override names that address",
+			Next: "remove it from the broker's configuration file and from its dynamic configs; limits.max_connections bounds this node's clients"}},
 		{"socket.request.max.bytes", below(maxMessage + 1<<20), Finding{Severity: Error,
 			Why:  "the largest batch that this node takes does not fit into a request to the broker",
 			Next: fmt.Sprintf(file, "socket.request.max.bytes=104857600") + ", or lower raft.max_entry_bytes on all nodes"}},

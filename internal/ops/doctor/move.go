@@ -104,7 +104,7 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 	}
 	if most, err := strconv.ParseInt(t.Config["max.message.bytes"], 10, 64); err == nil && most > m.MaxBatchBytes {
 		add(Warning, fmt.Sprintf("max.message.bytes is %d, and the node takes batches of %d", most, m.MaxBatchBytes),
-			"producers of larger ones would be refused", "raise raft.max_entry_bytes and limits.max_frame_bytes on all nodes")
+			"producers of larger ones would be refused", "raise raft.max_entry_bytes (up to 16MiB) and limits.max_frame_bytes on all nodes, or keep producers below that with max.request.size")
 	}
 	return out
 }
@@ -220,4 +220,4 @@ func settingsAtRestart(b Broker, maxMessage int64) Check {
 
 // writtenByInit are the settings that lockstep init puts into the broker's file.
 var writtenByInit = []string{"auto.create.topics.enable", "delete.topic.enable", "min.insync.replicas", "offsets.topic.replication.factor",
-	"transaction.state.log.replication.factor"}
+	"transaction.state.log.replication.factor", "max.connections.per.ip", "socket.request.max.bytes"}
