@@ -279,6 +279,13 @@ linters:
             - {pkg: lockstep/internal/raftnode, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/hashicorp/raft, desc: "doctor looks at a node from outside, and starts none"}
             - {pkg: github.com/spf13/cobra, desc: "flags and printing belong to cmd/lockstep"}
+        brokersettings:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
+          allow: [lockstep/configs]
+          deny:
+            - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
+            - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}
         whereis:
           list-mode: lax
           files: ["${base-path}/internal/ops/whereis/**"]
@@ -313,9 +320,11 @@ linters:
             - {pkg: lockstep/, desc: "weakbroker stands for a foreign process"}
         # groupsides_test.go also asks the coordinator without a node around it, and
         # brokertransactions_test.go gives the broker's client a real Kafka in the same way.
+        # settingstable_test.go compares a table in the code with Kafka's own.
         e2e:
           list-mode: lax
-          files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go"]
+          files: ["${base-path}/e2e/**", "!${base-path}/e2e/protocol/groupsides_test.go", "!${base-path}/e2e/brokertransactions_test.go",
+            "!${base-path}/e2e/settingstable_test.go"]
           allow: [lockstep/e2e, lockstep/internal/testkit/testcert]
           deny:
             - {pkg: lockstep/, desc: "e2e tests the binary from outside and shares none of its code"}

@@ -1,13 +1,9 @@
-import java.util.TreeMap;
+import java.util.TreeSet;
 import kafka.server.KafkaConfig;
-import org.apache.kafka.common.config.ConfigDef;
 
-/** Prints each setting that this release's broker knows: its name, its type and its default, between tabs. */
+/** Prints the name of each setting that this release's broker knows, the internal ones included. */
 public class BrokerSettings {
     public static void main(String[] args) {
-        for (ConfigDef.ConfigKey key : new TreeMap<>(KafkaConfig.configDef().configKeys()).values()) {
-            String value = key.hasDefault() ? ConfigDef.convertToString(key.defaultValue, key.type) : null;
-            System.out.println(key.name + "\t" + key.type + "\t" + (value == null ? "" : value));
-        }
+        new TreeSet<>(KafkaConfig.configDef().names()).forEach(System.out::println);
     }
 }

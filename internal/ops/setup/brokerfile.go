@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -55,7 +56,10 @@ func editBrokerFile(raw []byte, lines kafkaconf.Properties, node configs.Config)
 	if err != nil {
 		return nil, err
 	}
-	own := kafkaconf.Collect(entries)
+	own, refs := kafkaconf.Collect(entries).Resolve(kafkaconf.Here())
+	if err := cmp.Or(checkKind(own), refs.Need(listenerKeys...)); err != nil {
+		return nil, err
+	}
 	if lines, err = withOwnController(lines, own, node); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
-	"lockstep/internal/broker"
+	"lockstep/internal/ops/brokersettings"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -19,30 +19,6 @@ var singleBroker = kafkaconf.Properties{
 	"offsets.topic.replication.factor":         "1",
 	"transaction.state.log.min.isr":            "1",
 	"transaction.state.log.replication.factor": "1",
-}
-
-// Settings on who may do what, by name or by the beginning of it.
-var accessSettings = []string{keyAuthorizer, "super.users", "allow.everyone.if.no.acl.found", "principal.builder.class",
-	"ssl.principal.mapping.rules", "connections.max.reauth.ms", "sasl.", "config.providers"}
-
-// share keeps the settings of the first broker that the others need, too.
-func (p *Plan) share(b *Broker) {
-	p.Shared = kafkaconf.Properties{}
-	for key, value := range b.Settings {
-		name := key
-		for _, l := range p.Listeners {
-			name = strings.TrimPrefix(name, kafkaconf.Prefix(l.Name))
-		}
-		access := slices.ContainsFunc(accessSettings, func(s string) bool { return strings.HasPrefix(name, s) })
-		// A listener's setting may have the name of a mechanism before it.
-		access = access || name != key && (strings.Contains(name, ".sasl.") || strings.HasSuffix(name, ".connections.max.reauth.ms"))
-		if strings.HasPrefix(key, "sasl.mechanism.") {
-			continue // between brokers and controllers
-		}
-		if broker.IsSharedSetting(key) || key == "socket.request.max.bytes" || access && p.User != "" {
-			p.Shared[key] = value
-		}
-	}
 }
 
 // brokerListeners returns the listeners of a node's broker but for its controller's. They keep
@@ -89,6 +65,11 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 	if !p.isFirst(n) {
 		maps.Copy(lines, p.Shared)
 		controllers = []kafkaconf.Listener{p.newController(n)}
+	}
+	for _, key := range brokersettings.Lifted() { // for the first broker, too
+		if value, ok := p.Shared[key]; ok {
+			lines[key] = value
+		}
 	}
 	maps.Copy(lines, singleBroker)
 	lines.SetListeners(slices.Concat(listeners, controllers))

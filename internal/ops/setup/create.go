@@ -101,6 +101,9 @@ func (o Options) plan() (*Plan, error) {
 // Create writes the operator's directory, and returns the next steps.
 func Create(o Options, b *Broker) (string, error) {
 	p, err := o.plan()
+	if err == nil {
+		err = b.check()
+	}
 	if err != nil {
 		return "", err
 	}
@@ -115,8 +118,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if p.ClusterID == "" {
 		return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
 	}
-	p.share(b)
-	if p.Settings = b.nodeSettings(); p.Moved {
+	if notes = append(notes, p.takeSettings(b, o.Sets)...); p.Moved {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}
 	p.Settings = append(p.Settings, o.Sets...)
@@ -178,12 +180,16 @@ func (p *Plan) readStores(b *Broker, shared tree) (notes []string) {
 		return nil
 	}
 	settings := b.Settings.Of(p.Listeners[i].Name)
+	// A store that cannot be opened may only lack what a config provider has.
+	cause := func(err error, prefix string) error {
+		return cmp.Or(b.References.NeedAll(kafkaconf.Prefix(p.Listeners[i].Name)+prefix, prefix), err)
+	}
 	pair, err := settings.KeyPair()
 	if pair != nil {
 		err = shared.putPair(listenerCert, listenerKey, pair)
 	}
 	if err != nil {
-		notes = append(notes, fmt.Sprintf("The broker's certificate is not copied: %v.", err))
+		notes = append(notes, fmt.Sprintf("The broker's certificate is not copied: %v.", cause(err, "ssl.key")))
 	}
 	if p.ClientAuth == configs.ClientAuthNone {
 		return notes
@@ -193,7 +199,7 @@ func (p *Plan) readStores(b *Broker, shared tree) (notes []string) {
 		shared[clientsCA] = append(shared[clientsCA], certificatePEM(c.Raw)...)
 	}
 	if err != nil {
-		notes = append(notes, fmt.Sprintf("The CAs of the broker's clients are not copied: %v.", err))
+		notes = append(notes, fmt.Sprintf("The CAs of the broker's clients are not copied: %v.", cause(err, "ssl.truststore")))
 	}
 	return notes
 }
@@ -258,13 +264,11 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	if len(p.Nodes) == 2 {
 		notes = append(notes, "Two nodes stop when either fails. Add a third, or a small machine as --witness.")
 	}
-	if strings.EqualFold(b.Settings["delete.topic.enable"], "false") {
-		notes = append(notes, "delete.topic.enable becomes true, because Lockstep rebuilds a replica by deleting it. ACLs can forbid clients to delete topics.")
-	}
 	if len(b.Users) > 0 {
 		notes = append(notes, fmt.Sprintf("No broker reveals SCRAM passwords. Before the other nodes join, set those of %s again through node 1, with kafka-configs.sh.", strings.Join(b.Users, ", ")))
 	}
 	for _, l := range p.Listeners {
+		notes = append(notes, p.advertisedNote(l)...)
 		if _, told := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && told.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.Bound.Port}).String() {
 			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), told))
 		}

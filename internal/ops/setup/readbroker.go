@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -34,46 +33,78 @@ type Broker struct {
 	// Settings are the file's, and over them what the running broker reports as set.
 	Settings kafkaconf.Properties
 	HasFile  bool
+	// References are the settings that come from config providers. Dynamic are the dynamic configs.
+	References kafkaconf.References
+	Dynamic    map[string]string
 	// Users have SCRAM passwords.
 	Users []string
+
+	notes []string // on its file
 }
 
 const askTimeout = 10 * time.Second
 
 // ReadBroker reads a broker, and changes nothing.
 func ReadBroker(ctx context.Context, s Source) (*Broker, error) {
-	b := &Broker{Settings: kafkaconf.Properties{}, HasFile: s.File != ""}
-	if b.HasFile {
-		raw, props, err := readBrokerFile(s.File)
-		if err != nil {
-			return nil, err
-		}
-		if strings.Contains(string(raw), blockBegin) {
-			return nil, fmt.Errorf("%s has Lockstep's lines already: lockstep init add adds a node to that cluster; to begin again, restore %[1]s%s", s.File, backupSuffix)
-		}
-		b.Settings = props
+	if s.File == "" {
+		b := &Broker{Settings: kafkaconf.Properties{}}
+		return b, b.Complete(ctx, s)
 	}
+	raw, written, err := readBrokerFile(s.File)
+	if err != nil {
+		return nil, err
+	}
+	if strings.Contains(string(raw), blockBegin) {
+		return nil, fmt.Errorf("%s has Lockstep's lines already: lockstep init add adds a node to that cluster; to begin again, restore %[1]s%s", s.File, backupSuffix)
+	}
+	b, err := NewBroker(written, kafkaconf.Here())
+	if err != nil {
+		return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)
+	}
+	if kafkaconf.HidesFirstSetting(raw) {
+		b.notes = append(b.notes, "The broker's file begins with a byte order mark, so Kafka ignores the setting in its first line, and init does not. Save it as UTF-8 without that mark, or delete the line and run init again.")
+	}
+	return b, b.Complete(ctx, s)
+}
+
+// NewBroker returns a broker with the settings that it is started with, wherever they are written.
+// Its config providers read from around.
+func NewBroker(written map[string]string, around kafkaconf.Surroundings) (*Broker, error) {
+	b := &Broker{HasFile: true}
+	b.Settings, b.References = kafkaconf.Properties(written).Resolve(around)
+	if b.References.Need(kafkaconf.KeyAdvertised) != nil {
+		delete(b.Settings, kafkaconf.KeyAdvertised) // the running broker tells it, or Create refuses
+	}
+	err := cmp.Or(checkKind(b.Settings), b.References.Need(kafkaconf.KeyListeners, kafkaconf.KeyProtocols, kafkaconf.KeyControllers))
+	if err == nil {
+		_, _, err = b.Settings.Listeners()
+	}
+	return b, err
+}
+
+// Complete adds what the running broker tells, or with Offline its log directory. It ignores s.File.
+func (b *Broker) Complete(ctx context.Context, s Source) error {
 	if s.Offline {
 		b.ClusterID = storedClusterID(b.Settings)
-		return b, nil
+		return nil
 	}
 	client := kafkaconf.Properties{}
 	if s.CommandConfig != "" {
 		var err error
-		if client, err = kafkaconf.Read(s.CommandConfig); err != nil {
-			return nil, fmt.Errorf("--command-config: %w", err)
+		if client, err = kafkaconf.ReadClient(s.CommandConfig); err != nil {
+			return fmt.Errorf("--command-config: %w", err)
 		}
 	}
 	addr, host, err := b.address(s.Address, client)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	secure, login, err := kafkaconf.ClientSecurity(client, host)
 	if err != nil {
-		return nil, fmt.Errorf("--command-config: %w; with --offline only the broker's file is read", err)
+		return fmt.Errorf("--command-config: %w; with --offline only the broker's file is read", err)
 	}
 	admin := broker.NewAdmin(broker.Config{BootstrapServer: addr, TLS: secure, SASL: login, RequestTimeout: askTimeout})
-	return b, errors.Join(b.ask(ctx, admin, addr, client.ClientProtocol()), admin.Close())
+	return errors.Join(b.ask(ctx, admin, addr, client.ClientProtocol()), admin.Close())
 }
 
 // readBrokerFile reads a server.properties, and refuses other files.
@@ -86,9 +117,6 @@ func readBrokerFile(path string) ([]byte, kafkaconf.Properties, error) {
 	props := kafkaconf.Collect(entries)
 	if err == nil && cmp.Or(props[kafkaconf.KeyListeners], props["process.roles"], props["zookeeper.connect"], props["log.dirs"]) == "" {
 		err = errors.New("it sets none of listeners, process.roles and log.dirs: name the broker's server.properties")
-	}
-	if err == nil {
-		_, _, err = props.Listeners()
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("--broker-config %s: %w", path, err)
@@ -118,7 +146,7 @@ func (b *Broker) address(given string, client kafkaconf.Properties) (addr, host 
 		}
 		return addr, host, nil
 	}
-	listeners, _, _ := b.Settings.Listeners() // readBrokerFile has checked them
+	listeners, _, _ := b.Settings.Listeners() // NewBroker has checked them
 	for _, l := range listeners {
 		if l.Protocol != client.ClientProtocol() {
 			continue
@@ -181,9 +209,18 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 			return fmt.Errorf("the broker has %s as a dynamic setting, which would override its file: write it into the file, and delete it with kafka-configs.sh", key)
 		}
 	}
-	inFile, _, _ := b.Settings.Listeners() // readBrokerFile has checked them
+	inFile, _, _ := b.Settings.Listeners() // NewBroker has checked them
 	maps.Copy(b.Settings, static)
 	maps.Copy(b.Settings, dynamic)
+	b.Dynamic = dynamic
+	for key, ref := range b.References {
+		if _, overridden := dynamic[key]; overridden {
+			delete(b.References, key)
+		} else if _, told := static[key]; told {
+			ref.Err = nil // the broker has resolved it
+			b.References[key] = ref
+		}
+	}
 	running, _, err := b.Settings.Listeners()
 	if err != nil {
 		return fmt.Errorf("the broker's settings: %w", err)
@@ -192,30 +229,4 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 		return fmt.Errorf("the broker runs with the listeners %q, and --broker-config has others: name the file that it was started with, and set them there instead of by --override", b.Settings[kafkaconf.KeyListeners])
 	}
 	return nil
-}
-
-// nodeSettings returns the settings of a node that take the place of the broker's.
-func (b *Broker) nodeSettings() (sets []string) {
-	if strings.EqualFold(b.Settings["auto.create.topics.enable"], "false") {
-		sets = append(sets, "topics.auto_create_topics_enable=false")
-	}
-	number := func(key string) int64 {
-		n, _ := strconv.ParseInt(b.Settings[key], 10, 64) // 0 if it is not set
-		return n
-	}
-	if n := number("offsets.retention.minutes"); n > 0 {
-		sets = append(sets, fmt.Sprintf("groups.offsets_retention=%dm", min(n, 100*365*24*60)))
-	}
-	if n := number("connections.max.idle.ms"); n != 0 {
-		const day = 24 * 60 * 60
-		seconds := min(max(n/1000, 1), day)
-		if n < 0 { // never
-			seconds = day
-		}
-		sets = append(sets, fmt.Sprintf("limits.idle_timeout=%ds", seconds))
-	}
-	if number("message.max.bytes") > int64(configs.Default().Raft.MaxEntryBytes-4*configs.KiB) {
-		sets = append(sets, "raft.max_entry_bytes="+configs.MaxEntryBytesCeiling.String())
-	}
-	return sets
 }

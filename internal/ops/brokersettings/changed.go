@@ -1,0 +1,130 @@
+package brokersettings
+
+// changed are the settings whose effect the move changes, at least with some values.
+var changed = []row{
+	{fate: Node, names: `max.connections.per.ip=2147483647 max.connections.per.ip.overrides`,
+		change: "Behind a node all clients have one address, so the new lines lift the limit. The nodes have none for each address: use a firewall, or " +
+			"limits.max_connections for all clients together."},
+	{fate: Lost, names: `max.connection.creation.rate=2147483647`,
+		change: "The nodes accept connections at any rate. Limit that with a firewall, and remove the setting: it can only delay the node's connections " +
+			"to its broker."},
+	// The file that Kafka ships sets the buffers to their defaults.
+	{fate: Lost, names: `socket.send.buffer.bytes=102400|-1 socket.receive.buffer.bytes=102400|-1 socket.listen.backlog.size=50`,
+		change: "Clients connect to the node, whose sockets the kernel sizes. Set net.ipv4.tcp_rmem, net.ipv4.tcp_wmem or net.core.somaxconn if they " +
+			"need more."},
+	{fate: Lost, names: `queued.max.request.bytes=-1`,
+		change: "Clients' requests wait in the node. Set limits.max_inflight_bytes to bound their memory."},
+	{fate: Copied, harmless: atMost(8 << 20), names: `fetch.max.bytes`,
+		change: "A node's Fetch response has at most 8 MiB, or one batch. Consumers fetch more often, and need no change."},
+	{fate: Lost, names: `max.incremental.fetch.session.cache.slots`,
+		change: "The nodes keep the fetch sessions, one for each connection, in a sixteenth of limits.memory_budget. Raise that for more."},
+	{fate: Lost, names: `max.request.partition.size.limit=2000`,
+		change: "A page of DescribeTopicPartitions has at most 2000 partitions. Clients ask for the next one, and need no change."},
+	{fate: Node, names: `delete.topic.enable=true`,
+		change: "It becomes true, because Lockstep rebuilds a replica by deleting it. ACLs can forbid clients to delete topics."},
+	{fate: Node, names: `min.insync.replicas=1`,
+		change: "It becomes 1, because each broker stands alone. A majority of the nodes has every acknowledged record; set it on a topic to ask for " +
+			"more brokers."},
+	{fate: Copied, names: `unclean.leader.election.enable=false`,
+		change: "No node leads without all committed records. If a majority is lost for good, run lockstep recover."},
+	{fate: Lost, names: `auto.leader.rebalance.enable=true`,
+		change: "The nodes always take their leaderships back. raft.leader_rebalance_delay says how soon."},
+	{fate: Copied, harmless: atLeast(32 << 20), names: `log.segment.bytes`,
+		change: "Segments get at least 32 MiB, so compaction begins later. Lower log.roll.ms if it must begin soon."},
+	{fate: Copied, names: `log.roll.jitter.ms=0 log.roll.jitter.hours=0`,
+		change: "Segments roll without jitter, so that they are alike on all brokers. Remove the setting."},
+	{fate: Lost, names: `log.message.timestamp.difference.max.ms=9223372036854775807`,
+		change: "The nodes check timestamps, and do not read this setting. Set log.message.timestamp.before.max.ms and " +
+			"log.message.timestamp.after.max.ms on all brokers."},
+	{fate: Lost, names: `log.message.downconversion.enable=false`,
+		change: "The nodes serve no client that needs message format 0 or 1, as Kafka 4 does not. Upgrade clients of Kafka 0.10 and older."},
+	{fate: Lost, names: `remote.log.storage.system.enable=false`,
+		change: "A cluster has no tiered storage, and topics that use it cannot be adopted. lockstep doctor names them, with the remedy."},
+	{fate: Lost, names: `producer.id.expiration.ms=86400000`,
+		change: "The cluster forgets a producer that has been idle for a day. Check producers that pause for longer: a batch that they repeat after that" +
+			" is not known as a duplicate."},
+	{fate: Lost, names: `transactional.id.expiration.ms=604800000`,
+		change: "The cluster forgets a transactional id that is unused for seven days, or earlier above transactions.max_ids. A producer that pauses for" +
+			" longer must be created again."},
+	{fate: Lost, names: `transaction.partition.verification.enable=true`,
+		change: "The nodes always refuse a batch for a partition that its producer has not added to the transaction. Upgrade clients that send such " +
+			"batches."},
+	{fate: Lost, names: `transaction.two.phase.commit.enable=false`,
+		change: "The nodes offer no two-phase commit. Turn it off in the producers."},
+	{fate: Lost, names: `offset.metadata.max.bytes=4096`,
+		change: "A committed offset may have 4096 characters of metadata. Consumers that commit more get OFFSET_METADATA_TOO_LARGE: keep it elsewhere."},
+	{fate: Lost, names: `offsets.retention.check.interval.ms=600000`,
+		change: "Offsets are kept for half an hour beyond their retention. Lower groups.offsets_retention if that is too long."},
+	{fate: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic`,
+		change: "The nodes offer the protocols classic and consumer, and no other. Give Kafka Streams group.protocol=classic, and move share consumers " +
+			"to consumer groups."},
+	{fate: Lost, names: `group.consumer.assignors=uniform,range|org.apache.kafka.coordinator.group.assignor.UniformAssignor,org.apache.kafka.coordinator.group.assignor.RangeAssignor`,
+		change: "The nodes have the assignors uniform, which is the default, and range. Name one in group.remote.assignor, or use group.protocol=classic" +
+			" with the client's own."},
+	{fate: Lost, names: `group.consumer.migration.policy=disabled`,
+		change: "A consumer group changes its protocol only while it has no members. Stop all of them for that."},
+	{fate: Lost, names: `group.consumer.regex.refresh.interval.ms`,
+		change: "The nodes match patterns again every 10 s. Remove the setting."},
+	{fate: Lost, names: `group.share.enable=false group.share.assignment.interval.ms group.share.assignors group.share.delivery.count.limit
+		group.share.heartbeat.interval.ms group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
+		group.share.max.delivery.count.limit group.share.max.groups group.share.max.heartbeat.interval.ms
+		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
+		group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms group.share.min.delivery.count.limit
+		group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms
+		group.share.min.session.timeout.ms group.share.partition.max.record.locks group.share.persister.class.name
+		group.share.record.lock.duration.ms group.share.session.timeout.ms`,
+		change: "The nodes offer no share groups. Move their consumers to consumer groups; lockstep doctor names those that exist."},
+	{fate: Lost, names: `group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
+		group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
+		group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
+		group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.num.standby.replicas
+		group.streams.session.timeout.ms`,
+		change: "The nodes offer no streams groups. Give Kafka Streams group.protocol=classic; lockstep doctor names those that exist."},
+	{fate: Lost, names: `delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
+		delegation.token.max.lifetime.ms delegation.token.secret.key`,
+		change: "The nodes offer no delegation tokens, and only this broker knows the present ones. Give their clients SCRAM users."},
+	{fate: Copied, names: `quota.window.num=11 quota.window.size.seconds=1`,
+		change: "The nodes enforce producer_byte_rate, and allow ten seconds' worth at once; the other quotas keep these windows. Lower the rate if such" +
+			" a burst is too much."},
+	{fate: Lost, names: `controller.quota.window.num=11 controller.quota.window.size.seconds=1`,
+		change: "controller_mutation_rate is not enforced. Use ACLs to limit who creates and deletes topics."},
+	{fate: Lost, names: `client.quota.callback.class`,
+		change: "The nodes enforce producer_byte_rate without this plug-in, which sees them as the only producers. Set the quotas with kafka-configs.sh," +
+			" and let it give the nodes none."},
+	{fate: Own, names: `create.topic.policy.class.name alter.config.policy.class.name`,
+		change: "The policy also judges what the nodes create and change on the broker, and must accept that. Give the new brokers the same setting and " +
+			"its jar."},
+	{fate: Access, harmless: comesWithKafka, names: `authorizer.class.name principal.builder.class`,
+		change: "Copy the plug-in's jar and settings to the new brokers. It sees every client at its node's address. If an authorizer has no ACLs, set " +
+			"broker.authorizer_has_acls to false."},
+	{fate: Access, harmless: comesWithKafka, names: `sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class sasl.oauthbearer.jwt.retriever.class
+		sasl.oauthbearer.jwt.validator.class sasl.server.callback.handler.class`,
+		change: "The new brokers get this setting: copy the plug-in's jar and its own settings to them."},
+	{fate: Own, names: `security.providers`,
+		change: "TLS ends at the node, which uses no Java provider. If logins need it, give the new brokers the same setting and its jar."},
+	{fate: Own, harmless: comesWithKafka, names: `metric.reporters kafka.metrics.reporters`,
+		change: "Each broker reports only itself, with its node as the only producer, and without consumer groups and clients' telemetry. Give the new " +
+			"brokers the same, and read the nodes' /metrics too."},
+	{fate: Lost, names: `telemetry.max.bytes`,
+		change: "The nodes take no telemetry from clients. Read their metrics at the clients."},
+	{fate: Lost, names: `ssl.enabled.protocols=TLSv1.2,TLSv1.3|TLSv1.3,TLSv1.2 ssl.protocol=TLSv1.3|TLS ssl.cipher.suites`,
+		change: "TLS ends at the node, which offers TLS 1.2 and 1.3 with Go's cipher suites. Upgrade clients that need others; if fewer are required, " +
+			"restrict them in the clients."},
+	{fate: Lost, names: `ssl.provider ssl.engine.factory.class ssl.secure.random.implementation ssl.keymanager.algorithm=SunX509|PKIX
+		ssl.trustmanager.algorithm=PKIX|SunX509`,
+		change: "TLS ends at the node, which runs no Java code for it and checks no revocation. Check that the PEM files in each folder's tls are what " +
+			"clients need."},
+	{fate: Lost, names: `ssl.allow.dn.changes=true ssl.allow.san.changes=true`,
+		change: "A node takes a new certificate whatever its names are. Check them before you replace its files."},
+	{fate: Lost, names: `node.id=1|-1 broker.id=1|-1`,
+		change: "Clients see the ids of the nodes, from 1 up. Change scripts that name this broker by its id."},
+	{fate: Lost, names: `broker.rack`,
+		change: "Clients see the rack of the node. Set node.rack in each node's lockstep.yaml."},
+	{fate: Lost, names: `replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector`,
+		change: "A consumer reads from a node whose node.rack is its client.rack, or else from the leader. Set node.rack in each node's lockstep.yaml."},
+	{fate: Own, names: `process.roles=broker,controller|controller,broker`,
+		change: "This broker's controller runs apart from it. Give each new broker a controller of its own: brokers that share one are one Kafka " +
+			"cluster."},
+	{fate: Lost, names: `unstable.api.versions.enable=false`,
+		change: "The nodes offer no unstable versions of requests. Use released clients."},
+}

@@ -1,0 +1,79 @@
+package brokersettings
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Move is a broker, and the cluster that it is to become.
+type Move struct {
+	Settings  map[string]string // those that are set, with the values of their config providers
+	Listeners []string          // names of those that the nodes take over
+	Nodes     int
+	Sets      []string // the operator's key=value for the nodes, which count above all others
+}
+
+// Verdict is what keeps the effect of a broker's settings, and what does not.
+type Verdict struct {
+	Sets  []string          // key=value for every node
+	Lines map[string]string // for every broker, the first included
+	Notes []string
+}
+
+// Judge goes through all settings of a broker.
+func Judge(m Move) Verdict {
+	j := &judge{move: m, verdict: Verdict{Lines: make(map[string]string)}}
+	j.nodeSettings()
+	j.sizes()
+	j.nameChanges()
+	return j.verdict
+}
+
+type judge struct {
+	move    Move
+	verdict Verdict
+}
+
+func (j *judge) set(format string, args ...any) {
+	j.verdict.Sets = append(j.verdict.Sets, fmt.Sprintf(format, args...))
+}
+
+func (j *judge) note(format string, args ...any) {
+	j.verdict.Notes = append(j.verdict.Notes, fmt.Sprintf(format, args...))
+}
+
+// After a lost backslash, the rest of a password or a key is the name of a setting. So only what
+// looks like a name is shown.
+var looksLikeName = regexp.MustCompile(`^([a-z][a-z0-9_-]*(\.[\w$-]+)+|port|[A-Z]+(_[A-Z0-9]+)+)$`)
+
+// nameChanges makes one note for each row.
+func (j *judge) nameChanges() {
+	var rows []*row
+	named, hidden := make(map[*row][]string), 0
+	for _, key := range slices.Sorted(maps.Keys(j.move.Settings)) {
+		value := j.move.Settings[key]
+		switch e := lookup(key, j.move.Listeners); {
+		case e.fate == Unknown && (value == "" || !looksLikeName.MatchString(key)):
+			hidden++
+		case e.fate == Unknown || e.changes(value):
+			if named[e.row] == nil && e.fate != Unknown {
+				rows = append(rows, e.row)
+			}
+			named[e.row] = append(named[e.row], key)
+		}
+	}
+	for _, r := range rows {
+		j.note("%s: %s", strings.Join(named[r], ", "), r.change)
+	}
+	if keys := named[&unknown]; keys != nil {
+		j.note("%s: Kafka 3.9 and 4.3 have no such setting, and the new brokers do not get it. If a plug-in or another release reads it, "+
+			"check whether it works behind a node, and copy it yourself.", strings.Join(keys, ", "))
+	}
+	if hidden > 0 {
+		j.note("Lines that are no settings of Kafka, and are not shown because they may be parts of a secret: %d. "+
+			"Look for an unknown name without a value, and for a missing backslash at the end of a line.", hidden)
+	}
+}

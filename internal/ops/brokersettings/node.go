@@ -1,0 +1,79 @@
+package brokersettings
+
+import (
+	"math"
+	"strconv"
+	"strings"
+)
+
+const (
+	keyAutoCreate  = "auto.create.topics.enable"
+	keyOffsets     = "offsets.retention.minutes"
+	keyIdle        = "connections.max.idle.ms"
+	keyConnections = "max.connections"
+	keyPerAddress  = "max.connections.per.ip"
+	keyAddresses   = "max.connections.per.ip.overrides"
+	keyBatch       = "message.max.bytes"
+	keyRequest     = "socket.request.max.bytes"
+)
+
+// Translated returns the settings whose values the nodes' configuration is made from.
+func Translated() []string {
+	return []string{keyAutoCreate, keyOffsets, keyIdle, keyConnections, keyBatch, keyRequest}
+}
+
+// Lifted returns the settings that Verdict.Lines can have.
+func Lifted() []string { return []string{keyConnections, keyPerAddress, keyAddresses, keyRequest} }
+
+// The most that a node's configuration takes.
+const (
+	mostConnections    = 1_000_000
+	mostIdleSeconds    = 24 * 60 * 60
+	mostOffsetsMinutes = 100 * 365 * 24 * 60
+)
+
+// number returns 0 for a setting that is not set.
+func (j *judge) number(key string) int64 {
+	text := j.move.Settings[key]
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil && text != "" {
+		j.note("%s: It is no whole number, so the nodes keep their default. Kafka does not start with it: correct it, and put a comment on a line of its own.", key)
+		return 0
+	}
+	return n
+}
+
+func (j *judge) nodeSettings() {
+	if strings.EqualFold(j.move.Settings[keyAutoCreate], "false") {
+		j.set("topics.auto_create_topics_enable=false")
+	}
+	if n := j.number(keyOffsets); n > 0 {
+		j.set("groups.offsets_retention=%dm", min(n, mostOffsetsMinutes))
+	}
+	if n := j.number(keyIdle); n != 0 {
+		seconds := min(max(n/1000, 1), mostIdleSeconds)
+		if n < 0 { // never
+			seconds = mostIdleSeconds
+		}
+		if j.set("limits.idle_timeout=%ds", seconds); seconds != n/1000 {
+			j.note("%s: The nodes close an idle connection after %d s, because limits.idle_timeout is between a second and a day. Clients must connect again.", keyIdle, seconds)
+		}
+	}
+	j.connections()
+}
+
+// connections lifts the broker's limits, because they would count the node's own connections too.
+func (j *judge) connections() {
+	n := j.number(keyConnections)
+	if n > mostConnections {
+		j.note("%s: A node needs a limit, and keeps its default. Set limits.max_connections, up to %d, if it has more clients.", keyConnections, mostConnections)
+	} else if n > 0 {
+		j.set("limits.max_connections=%d", n)
+	}
+	none := strconv.Itoa(math.MaxInt32)
+	for key, lifted := range map[string]string{keyConnections: none, keyPerAddress: none, keyAddresses: ""} {
+		if value := j.move.Settings[key]; value != "" && value != lifted {
+			j.verdict.Lines[key] = lifted
+		}
+	}
+}

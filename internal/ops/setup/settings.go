@@ -1,0 +1,111 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/brokersettings"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// checkKind refuses the settings of anything but a broker with KRaft.
+func checkKind(settings kafkaconf.Properties) error {
+	roles := settings.List("process.roles")
+	switch {
+	case roles == nil && settings["zookeeper.connect"] != "":
+		return errors.New("the broker uses ZooKeeper (zookeeper.connect, and no process.roles), and lockstep init only moves brokers with KRaft: " +
+			"migrate it to KRaft with Kafka 3.9 first, or make an empty cluster with --new and copy the topics with MirrorMaker")
+	case slices.Equal(roles, []string{"controller"}):
+		return errors.New("these are the settings of a controller (process.roles): name those of the broker")
+	}
+	return nil
+}
+
+// listenerKeys are the settings from which a broker's listeners are read.
+var listenerKeys = []string{kafkaconf.KeyListeners, kafkaconf.KeyProtocols, kafkaconf.KeyControllers, kafkaconf.KeyAdvertised}
+
+// check refuses a broker of which too little is known. Other values of config providers are not
+// needed: they reach the new brokers as they are written.
+func (b *Broker) check() error {
+	needed := slices.Concat(listenerKeys, brokersettings.Translated())
+	for _, key := range slices.Sorted(maps.Keys(b.References)) {
+		if strings.HasSuffix(key, "ssl.client.auth") { // a guess would let clients in without a certificate
+			needed = append(needed, key)
+		}
+	}
+	if err := checkKind(b.Settings); err != nil {
+		return err
+	}
+	return b.References.Need(needed...)
+}
+
+// takeSettings gives the nodes and the new brokers what keeps the effect of the broker's settings.
+// It returns notes on those whose effect changes.
+func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
+	var listeners []string
+	for _, l := range p.Listeners {
+		listeners = append(listeners, l.Name)
+	}
+	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), Sets: sets})
+	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}
+	var variables []string
+	for key, value := range b.Settings {
+		fate := brokersettings.FateOf(key, listeners)
+		if _, lifted := v.Lines[key]; lifted || fate != brokersettings.Copied && (fate != brokersettings.Access || p.User == "") {
+			continue
+		}
+		// What a provider gives for a login may be a secret. The defaults of topics are none.
+		if ref, is := b.References[key]; is && (fate == brokersettings.Access || ref.Err != nil) {
+			value, variables = ref.Text, append(variables, ref.Variables...)
+		}
+		p.Shared[key] = value
+	}
+	maps.Copy(p.Shared, v.Lines)
+	return slices.Concat(b.notes, v.Notes, p.shareProviders(b, variables), b.dynamicNotes(v.Lines))
+}
+
+// shareProviders gives the new brokers the config providers that their lines refer to.
+func (p *Plan) shareProviders(b *Broker, variables []string) []string {
+	if variables == nil {
+		return nil
+	}
+	for key, value := range b.Settings {
+		if strings.HasPrefix(key, kafkaconf.KeyProviders) {
+			p.Shared[key] = value
+		}
+	}
+	slices.Sort(variables)
+	return []string{fmt.Sprintf("The new brokers' lines refer to config providers, whose values are not copied. Give each machine what these need: %s.",
+		strings.Join(slices.Compact(variables), ", "))}
+}
+
+// dynamicNotes names the dynamic configs that would override the broker's new lines.
+func (b *Broker) dynamicNotes(lifted map[string]string) (notes []string) {
+	lines := maps.Clone(singleBroker)
+	maps.Copy(lines, lifted)
+	for _, key := range slices.Sorted(maps.Keys(lines)) {
+		if value, is := b.Dynamic[key]; is && value != lines[key] {
+			notes = append(notes, fmt.Sprintf("%s is a dynamic config, which overrides the broker's new lines. Delete it with kafka-configs.sh before the restart.", key))
+		}
+	}
+	return notes
+}
+
+// advertisedNote says so if the first node does not advertise a listener as the broker did.
+func (p *Plan) advertisedNote(l Listener) []string {
+	old := l.Advertised
+	if old.Port == 0 {
+		old = l.Bound
+	}
+	_, told := p.addresses(p.Nodes[0], l)
+	host, _ := cleanHost(old.Host)
+	if !p.Moved || old.Port == told.Port && (old.Everywhere() || host == told.Host) {
+		return nil
+	}
+	return []string{fmt.Sprintf("The broker advertises %s as %s, and node 1 will advertise %s, because clients must reach every node. "+
+		"Clients that come through a tunnel or a published port and cannot reach that will stop. For them, give each node an address of its own in advertised_listeners of its %s.",
+		l.nodeName(), old, told, configFile)}
+}
