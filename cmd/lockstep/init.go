@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/setup"
 	"lockstep/internal/ops/whereis"
 )
@@ -33,9 +35,13 @@ The first name is the machine of the broker in service. Run the command there. I
 broker, so that clients find the same ports, cluster id, security and defaults for new topics.
 With --new there is no such broker, and all nodes found an empty cluster.
 
+If the broker runs in a container, name its Compose file in --broker-config. Each folder then
+has a Compose file too: an override for the first machine, and a whole one for the others.
+
 It only writes --dir, which must be new or empty. That directory also has the key of the
 cluster's CA: keep it, on none of the machines.`,
 		Example: `  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config /etc/kafka/server.properties
+  lockstep init kafka-1.example kafka-2.example kafka-3.example --broker-config compose.yaml
   lockstep init --new kafka-1.example kafka-2.example --witness small.example`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -67,7 +73,10 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.StringVar(&o.Dir, "dir", operatorDir, "the directory to write")
 	f.StringVar(&o.Witness, "witness", "", "a machine without a broker that only votes")
 	f.BoolVar(&o.New, "new", false, "no broker is in service; --broker-config is then a pattern for all brokers")
-	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties; needed if it has users or keystores")
+	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
+	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")
+	f.StringVar(&o.Image, "image", "lockstep:"+strings.NewReplacer("+", "_", "~", "-").Replace(version), "the nodes' image, for a broker in a container; default: lockstep, with this version as its tag")
+	f.Lookup("image").DefValue = "" // the manual is the same for every build
 	f.StringVar(&source.Address, "broker", "", "where the broker listens now, host:port; default: from --broker-config, or 127.0.0.1:9092")
 	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that may describe the broker's configs, as for Kafka's tools")
 	f.BoolVar(&source.Offline, "offline", false, "do not ask the broker, only read --broker-config")
@@ -148,6 +157,10 @@ nothing.`,
 				o.Machine = whereis.This()
 			}
 			switch g, err := user.LookupGroup(group); {
+			case setup.IsForCompose(o.Folder) && !cmd.Flags().Changed("group"):
+				if o.Group = container.NodeGroup; os.Geteuid() != 0 {
+					return failed(errors.New("the node's container reads the secrets as another user, and only root can allow that: use sudo"))
+				}
 			case err != nil && cmd.Flags().Changed("group"):
 				return fmt.Errorf("--group: %w", err)
 			case err != nil:

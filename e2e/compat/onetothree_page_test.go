@@ -39,6 +39,9 @@ func readSteps(t *testing.T, page string) (steps []pageStep, others int) {
 	for _, block := range shellBlock.FindAllStringSubmatch(string(text), -1) {
 		lines := strings.Split(block[1], "\n")
 		on := onMachines.FindStringSubmatch(lines[0])
+		if strings.HasPrefix(lines[0], "# with Compose, on ") { // deploy/compose-move-check runs these
+			continue
+		}
 		if on == nil {
 			others++
 			continue

@@ -25,8 +25,8 @@ var singleBroker = kafkaconf.Properties{
 // their names, so that their settings and JAAS sections still apply. TLS ends at the node.
 func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
 	add := func(name, protocol string, port int) {
-		if port != 0 {
-			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: n.onLoopback(port), Advertised: n.onLoopback(port)})
+		if reached, bound := p.brokerAt(n, port); port != 0 {
+			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: bound, Advertised: reached})
 		}
 	}
 	if p.User == "" {
@@ -64,6 +64,9 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
 	if !p.isFirst(n) {
 		maps.Copy(lines, p.Shared)
+	}
+	ownController := !p.isFirst(n) && p.Containers == nil // a new container has the first one's
+	if ownController {
 		controllers = []kafkaconf.Listener{p.newController(n)}
 	}
 	for _, key := range brokersettings.Lifted() { // for the first broker, too
@@ -88,7 +91,7 @@ func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Pro
 	lines["sasl.mechanism.inter.broker.protocol"] = configs.MechanismPlain
 	if p.Shared[keyAuthorizer] != "" {
 		lines["super.users"] = strings.TrimLeft(strings.TrimRight(p.Shared["super.users"], "; ")+";User:"+p.User, ";")
-		if !p.isFirst(n) {
+		if ownController {
 			logIn(controllers[0].Name)
 			lines["sasl.mechanism.controller.protocol"] = configs.MechanismPlain
 		}

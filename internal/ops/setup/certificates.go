@@ -148,12 +148,12 @@ func covers(c *x509.Certificate, hosts []string) bool {
 
 // putIssuer adds the node's own CA for broker.client_certificates, and the broker's stores. Those
 // are PKCS12, because Kafka refuses PEM where another listener's store has a password.
-func (t tree) putIssuer(n Node, storePassword string) error {
+func (t tree) putIssuer(n Node, brokerHost, storePassword string) error {
 	ca, err := newCA("clients of " + n.peerName())
 	if err != nil {
 		return err
 	}
-	server, err := issue(ca, caLife, []string{n.onLoopback(0).Host})
+	server, err := issue(ca, caLife, []string{brokerHost})
 	if err != nil {
 		return err
 	}

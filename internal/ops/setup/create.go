@@ -50,6 +50,7 @@ type Options struct {
 	Listeners []string // to take over; default: all that other machines reach
 	Root      string
 	Sets      []string
+	Image     string // of the nodes, if the broker runs in a container
 	Source    Source // only for the printed commands
 
 	RaftPort, AdminPort, PortOffset int
@@ -107,7 +108,11 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes, err := p.takeListeners(b, o)
+	notes, err := p.takeContainer(b, o)
+	if err != nil {
+		return "", err
+	}
+	ofListeners, err := p.takeListeners(b, o)
 	if err != nil {
 		return "", err
 	}
@@ -118,7 +123,8 @@ func Create(o Options, b *Broker) (string, error) {
 	if p.ClusterID == "" {
 		return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
 	}
-	if notes = append(notes, p.takeSettings(b, o.Sets)...); p.Moved {
+	notes = append(notes, p.takeSettings(b, o.Sets)...)
+	if p.noteConflicts(b); p.Moved {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}
 	p.Settings = append(p.Settings, o.Sets...)
@@ -126,7 +132,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, p.readStores(b, files), p.advice(b))
+	notes = slices.Concat(notes, ofListeners, p.readStores(b, files), p.advice(b))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {
@@ -135,7 +141,7 @@ func Create(o Options, b *Broker) (string, error) {
 		files.put(n.Folder(), folder)
 		notes = append(notes, more...)
 	}
-	steps := p.firstSteps(o, files, notes)
+	steps := p.firstSteps(o, b, files, notes)
 	files[readmeFile] = []byte(steps)
 	if files[planFile], err = p.encode(); err != nil {
 		return "", err
@@ -210,17 +216,16 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 	if t[configFile], err = p.config(n); err != nil {
 		return nil, nil, err
 	}
-	if err := s.putNodeCertificate(t, n); err != nil || n.Witness {
+	password, storePassword := secret(), secret()
+	if err := errors.Join(s.putNodeCertificate(t, n), p.putBroker(t, n, password, storePassword)); err != nil || n.Witness {
 		return t, nil, err
 	}
-	password, storePassword := secret(), secret()
 	t[scramFile] = shared[scramFile]
-	t[brokerFile] = []byte(brokerFileHead + strings.Join(formatLines(p.brokerLines(n, password, storePassword), false), "\n") + "\n")
 	if p.User != "" {
 		t[passwordFile] = []byte(password + "\n")
 	}
 	if p.certified() != nil {
-		if err := t.putIssuer(n, storePassword); err != nil {
+		if err := t.putIssuer(n, p.brokerAddress(n, 0).Host, storePassword); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -245,6 +250,21 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 			"or have it issued: lockstep init renew --listener-ca FILE --listener-ca-key FILE.", n.ID, strings.Join(hosts, " and "), n.Folder(), listenerCert, listenerKey))
 	}
 	return t, notes, nil
+}
+
+// putBroker adds the file that gives a node's broker its settings.
+func (p *Plan) putBroker(t tree, n Node, password, storePassword string) error {
+	var lines kafkaconf.Properties
+	if !n.Witness {
+		lines = p.brokerLines(n, password, storePassword)
+	}
+	if p.Containers != nil {
+		return p.putCompose(t, n, lines)
+	}
+	if lines != nil {
+		t[brokerFile] = []byte(brokerFileHead + strings.Join(formatLines(lines, false), "\n") + "\n")
+	}
+	return nil
 }
 
 // checkConfig loads a configuration as its node will.

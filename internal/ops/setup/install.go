@@ -198,6 +198,9 @@ func (in *installer) editBroker() error {
 	if in.cfg.Node.Witness {
 		return errors.New("a witness has no broker: leave out --broker-config")
 	}
+	if IsForCompose(in.Folder) {
+		return errors.New("the folder's Compose file has the broker's settings: leave out --broker-config")
+	}
 	lines, err := kafkaconf.Read(filepath.Join(in.Folder, brokerFile))
 	if err != nil {
 		return err

@@ -58,11 +58,14 @@ func decodePlan(raw []byte) (*Plan, error) {
 	if err := json.Unmarshal(raw, p); err != nil {
 		return nil, err
 	}
-	if p.Version != planVersion {
-		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, planVersion)
+	if p.Version != planVersion && p.Version != containersVersion {
+		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, containersVersion)
 	}
 	if len(p.Nodes) == 0 || len(p.Listeners) == 0 || p.OwnPort == 0 || slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Name == "" }) {
 		return nil, errors.New("it lacks nodes, listeners or ports: restore it")
+	}
+	if p.Containers != nil && p.Containers.Broker == nil {
+		return nil, errors.New("it lacks the broker's container: restore it")
 	}
 	for _, n := range p.Nodes {
 		if name, err := cleanHost(n.Name); err != nil || name != n.Name || n.ID < 1 {

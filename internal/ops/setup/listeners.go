@@ -55,7 +55,11 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return append(notes, moved...), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
+	private, err := p.checkPublished(b, len(o.Listeners) > 0)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(notes, moved, private), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
 }
 
 // movedInterfaces names the listeners that are bound to another interface than that of the first
@@ -70,8 +74,7 @@ func (p *Plan) movedInterfaces(b *Broker, chosen bool) (notes []string, err erro
 			continue
 		}
 		what := fmt.Sprintf("is bound to the interface of %s. New nodes bind it to their own names, and it is open to all who reach those", l.Bound.Host)
-		login := configs.Authenticated(l.Protocol) || configs.Encrypted(l.Protocol) && b.Settings.ClientAuth(l.Listener) == configs.ClientAuthRequired
-		if !login && p.User != "" && !chosen {
+		if !needsLogin(b, l) && p.User != "" && !chosen {
 			return nil, fmt.Errorf("the listener %q needs no login, and %s: if it is private, name the machines by their addresses in its network, "+
 				"or leave it out of --listeners, which closes it; to open it, name it in --listeners", l.Name, what)
 		}

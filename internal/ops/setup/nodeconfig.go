@@ -81,7 +81,7 @@ func (p *Plan) config(n Node) ([]byte, error) {
 		d.set("node.witness", true)
 	}
 	d.set("cluster.id", p.ClusterID)
-	d.set("data_dir", p.path(n, "var/lib/lockstep"))
+	d.set("data_dir", p.dataDir(n))
 	if !n.Witness {
 		p.setListeners(d, n)
 		p.setBroker(d, n)
@@ -138,7 +138,7 @@ func (p *Plan) setListeners(d *document, n Node) {
 }
 
 func (p *Plan) setBroker(d *document, n Node) {
-	d.set("broker.bootstrap_server", n.onLoopback(p.OwnPort).String())
+	d.set("broker.bootstrap_server", p.brokerAddress(n, p.OwnPort).String())
 	if p.User == "" {
 		return
 	}
@@ -151,12 +151,12 @@ func (p *Plan) setBroker(d *document, n Node) {
 	ways := slices.DeleteFunc(p.brokerListeners(n), func(l kafkaconf.Listener) bool { return l.Name == ownListener || configs.Encrypted(l.Protocol) })
 	if len(ways) > 0 {
 		usual := ways[max(0, slices.IndexFunc(ways, func(l kafkaconf.Listener) bool { return !configs.Authenticated(l.Protocol) }))]
-		d.set("broker.client_server", usual.Bound.String())
+		d.set("broker.client_server", usual.Advertised.String())
 		d.set("broker.client_security_protocol", usual.Protocol)
 		var others []string
 		for _, l := range p.Listeners {
 			if way := kafkaconf.Find(ways, l.Name); way != nil && way.Name != usual.Name {
-				others = append(others, l.nodeName()+"://"+way.Bound.String())
+				others = append(others, l.nodeName()+"://"+way.Advertised.String())
 			}
 		}
 		if others != nil {
@@ -165,7 +165,7 @@ func (p *Plan) setBroker(d *document, n Node) {
 	}
 	if l := p.certified(); l != nil {
 		d.set("broker.ssl.ca_file", p.installed(n, issuerCert))
-		d.set("broker.client_certificates.server", n.onLoopback(l.BrokerPort).String())
+		d.set("broker.client_certificates.server", p.brokerAddress(n, l.BrokerPort).String())
 		d.set("broker.client_certificates.ca_cert_file", p.installed(n, issuerCert))
 		d.set("broker.client_certificates.ca_key_file", p.installed(n, issuerKey))
 	}

@@ -15,11 +15,15 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// planVersion is raised when an older build would misread cluster.json.
-const planVersion = 1
+// The version is raised when an older build would misread cluster.json.
+const (
+	planVersion       = 1
+	containersVersion = 2 // of a Plan with Containers
+)
 
 // Plan is everything that the nodes' folders are made from, but for keys.
 type Plan struct {
@@ -47,6 +51,8 @@ type Plan struct {
 	User string `json:"user,omitempty"`
 	// Shared are the first broker's settings that the others get too.
 	Shared kafkaconf.Properties `json:"shared,omitempty"`
+
+	Containers *Containers `json:"containers,omitempty"`
 }
 
 // Node is one machine.
@@ -81,6 +87,26 @@ func (n Node) onLoopback(port int) kafkaconf.Endpoint {
 		return kafkaconf.Endpoint{Host: n.Name, Port: port}
 	}
 	return kafkaconf.Endpoint{Host: "127.0.0.1", Port: port}
+}
+
+// brokerAt returns where a node reaches a port of its broker, and where the broker binds it.
+func (p *Plan) brokerAt(n Node, port int) (reached, bound kafkaconf.Endpoint) {
+	if p.bridged() {
+		return kafkaconf.Endpoint{Host: container.BrokerHost, Port: port}, kafkaconf.Endpoint{Port: port}
+	}
+	return n.onLoopback(port), n.onLoopback(port)
+}
+
+func (p *Plan) brokerAddress(n Node, port int) kafkaconf.Endpoint {
+	reached, _ := p.brokerAt(n, port)
+	return reached
+}
+
+func (p *Plan) dataDir(n Node) string {
+	if p.Containers != nil {
+		return container.DataDir
+	}
+	return p.path(n, "var/lib/lockstep")
 }
 
 func (p *Plan) raftAddress(n Node) string {

@@ -16,12 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
 
 // Source says where the first broker is read.
 type Source struct {
-	File          string // its server.properties; may be empty
+	File          string // its server.properties, its Compose file or the output of docker inspect; may be empty
+	Service       string // its name among several containers in File
 	Address       string // default: from File
 	CommandConfig string // a client's properties; may be empty
 	Offline       bool   // read only File, and the cluster id in its log directory
@@ -38,17 +40,34 @@ type Broker struct {
 	Dynamic    map[string]string
 	// Users have SCRAM passwords.
 	Users []string
+	// Container is nil unless the broker runs in one.
+	Container *container.Broker
 
-	notes []string // on its file
+	notes   []string // on its file
+	askedAt string
 }
 
 const askTimeout = 10 * time.Second
 
 // ReadBroker reads a broker, and changes nothing.
 func ReadBroker(ctx context.Context, s Source) (*Broker, error) {
+	b, err := readSettings(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return b, b.complete(ctx, s)
+}
+
+func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	if s.File == "" {
-		b := &Broker{Settings: kafkaconf.Properties{}}
-		return b, b.Complete(ctx, s)
+		return &Broker{Settings: kafkaconf.Properties{}}, nil
+	}
+	if raw, _ := kafkaconf.ReadFile(s.File); container.Describes(raw) { // readBrokerFile reports an error
+		b, err := readContainer(ctx, s, raw)
+		if err != nil {
+			return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)
+		}
+		return b, nil
 	}
 	raw, written, err := readBrokerFile(s.File)
 	if err != nil {
@@ -57,19 +76,19 @@ func ReadBroker(ctx context.Context, s Source) (*Broker, error) {
 	if strings.Contains(string(raw), blockBegin) {
 		return nil, fmt.Errorf("%s has Lockstep's lines already: lockstep init add adds a node to that cluster; to begin again, restore %[1]s%s", s.File, backupSuffix)
 	}
-	b, err := NewBroker(written, kafkaconf.Here())
+	b, err := newBroker(written, kafkaconf.Here())
 	if err != nil {
 		return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)
 	}
 	if kafkaconf.HidesFirstSetting(raw) {
 		b.notes = append(b.notes, "The broker's file begins with a byte order mark, so Kafka ignores the setting in its first line, and init does not. Save it as UTF-8 without that mark, or delete the line and run init again.")
 	}
-	return b, b.Complete(ctx, s)
+	return b, nil
 }
 
-// NewBroker returns a broker with the settings that it is started with, wherever they are written.
+// newBroker returns a broker with the settings that it is started with, wherever they are written.
 // Its config providers read from around.
-func NewBroker(written map[string]string, around kafkaconf.Surroundings) (*Broker, error) {
+func newBroker(written map[string]string, around kafkaconf.Surroundings) (*Broker, error) {
 	b := &Broker{HasFile: true}
 	b.Settings, b.References = kafkaconf.Properties(written).Resolve(around)
 	if b.References.Need(kafkaconf.KeyAdvertised) != nil {
@@ -82,10 +101,12 @@ func NewBroker(written map[string]string, around kafkaconf.Surroundings) (*Broke
 	return b, err
 }
 
-// Complete adds what the running broker tells, or with Offline its log directory. It ignores s.File.
-func (b *Broker) Complete(ctx context.Context, s Source) error {
+// complete adds what the running broker tells, or with Offline its log directory.
+func (b *Broker) complete(ctx context.Context, s Source) error {
 	if s.Offline {
-		b.ClusterID = storedClusterID(b.Settings)
+		if b.ClusterID = storedClusterID(b.Settings); b.Container != nil {
+			b.ClusterID = b.Container.ClusterID()
+		}
 		return nil
 	}
 	client := kafkaconf.Properties{}
@@ -99,6 +120,7 @@ func (b *Broker) Complete(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
+	b.askedAt = addr
 	secure, login, err := kafkaconf.ClientSecurity(client, host)
 	if err != nil {
 		return fmt.Errorf("--command-config: %w; with --offline only the broker's file is read", err)
@@ -146,16 +168,14 @@ func (b *Broker) address(given string, client kafkaconf.Properties) (addr, host 
 		}
 		return addr, host, nil
 	}
-	listeners, _, _ := b.Settings.Listeners() // NewBroker has checked them
+	listeners, _, _ := b.Settings.Listeners() // newBroker has checked them
 	for _, l := range listeners {
-		if l.Protocol != client.ClientProtocol() {
-			continue
+		if at := b.reached(l); l.Protocol == client.ClientProtocol() && at.Port != 0 {
+			return at.String(), cmp.Or(l.Advertised.Host, at.Host), nil
 		}
-		at := l.Bound
-		if at.Everywhere() {
-			at.Host = "127.0.0.1"
-		}
-		return at.String(), cmp.Or(l.Advertised.Host, at.Host), nil
+	}
+	if b.Container != nil {
+		return "", "", fmt.Errorf("the container publishes no listener with the protocol %q: pass --broker with the container's address and port, and --command-config if that needs TLS or a login", client.ClientProtocol())
 	}
 	return "", "", fmt.Errorf("the broker has no listener with the protocol %q: pass --command-config with the properties of an administrator's client, as for kafka-configs.sh", client.ClientProtocol())
 }
@@ -209,7 +229,7 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 			return fmt.Errorf("the broker has %s as a dynamic setting, which would override its file: write it into the file, and delete it with kafka-configs.sh", key)
 		}
 	}
-	inFile, _, _ := b.Settings.Listeners() // NewBroker has checked them
+	inFile, _, _ := b.Settings.Listeners() // newBroker has checked them
 	maps.Copy(b.Settings, static)
 	maps.Copy(b.Settings, dynamic)
 	b.Dynamic = dynamic

@@ -69,6 +69,9 @@ func (w *page) copy(dir string, n Node) {
 
 // brokerLines shows the lines of a folder.
 func (w *page) brokerLines(whose, path string, raw []byte) {
+	if raw == nil { // they are in a Compose file
+		return
+	}
 	entries, _ := kafkaconf.Parse(raw) // it was just written
 	w.head("--broker-config adds these lines to the file of %s (%s):", whose, shellWord(path))
 	for _, line := range formatLines(kafkaconf.Collect(entries), true) {
@@ -77,7 +80,11 @@ func (w *page) brokerLines(whose, path string, raw []byte) {
 }
 
 // start shows the commands on the machine of a node whose broker is new.
-func (w *page) start(n Node, brokerFile string) {
+func (w *page) start(p *Plan, n Node, brokerFile string) {
+	if p.Containers != nil {
+		w.startContainers(n)
+		return
+	}
 	if n.Witness {
 		w.head("On %s, the witness:", n.Name)
 		w.command("lockstep init install %s", n.Folder())
@@ -92,7 +99,7 @@ func (w *page) start(n Node, brokerFile string) {
 // someBrokerFile stands for a file whose name is not known.
 const someBrokerFile = "/path/to/server.properties"
 
-func (p *Plan) firstSteps(o Options, files tree, notes []string) string {
+func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) string {
 	w, first, others := new(page), p.Nodes[0], p.Nodes
 	properties := someBrokerFile
 	if path, err := filepath.Abs(o.Source.File); err == nil && o.Source.File != "" {
@@ -110,7 +117,9 @@ func (p *Plan) firstSteps(o Options, files tree, notes []string) string {
 	for _, n := range others {
 		w.copy(o.Dir, n)
 	}
-	if p.Moved {
+	if p.Moved && p.Containers != nil {
+		w.moveContainer(p, o, b)
+	} else if p.Moved {
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
 		w.command("lockstep doctor --config %s%s", shellWord(p.installed(first, configFile)), o.Source.flags())
@@ -120,7 +129,7 @@ func (p *Plan) firstSteps(o Options, files tree, notes []string) string {
 		properties = someBrokerFile // on one machine each broker has another
 	}
 	for _, n := range others {
-		w.start(n, properties)
+		w.start(p, n, properties)
 	}
 	w.head("Then, on %s:", first.Name)
 	last := "status --wait 5m"
@@ -164,7 +173,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	}
 	w.head("Copy the folder:")
 	w.copy(dir, n)
-	w.start(n, someBrokerFile)
+	w.start(p, n, someBrokerFile)
 	w.head("Then, on a machine of the cluster:")
 	w.command("%s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	if len(p.Nodes) == 2 {
@@ -198,6 +207,8 @@ func (in *installer) steps() string {
 	switch {
 	case in.Certificates:
 		w.line("The node uses the certificates for new connections.")
+	case IsForCompose(in.Folder):
+		w.line("Nothing is started or restarted yet.")
 	case in.cfg.Node.Witness:
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now lockstep")

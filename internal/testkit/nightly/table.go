@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,13 +20,14 @@ import (
 type step struct {
 	name    string
 	guess   time.Duration // its time, until the record knows better
-	needs   string        // programs, and "root"
+	needs   string        // programs, "root" and engine
 	command string        // for the shell; $SEED is the seed of the call
 }
 
 const (
 	minute  = time.Minute
 	kafka   = "java mvn"
+	engine  = "docker-engine" // one that answers
 	clients = kafka + " kcat python3 node npm"
 )
 
@@ -39,6 +41,9 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+			{"compose/move", 10 * minute, "root " + engine, "deploy/compose-move-check"},
+			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
+			{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		},
 		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc " + kafka, "deploy/kubernetes-check %"}),
 		[]step{
@@ -149,8 +154,13 @@ func each[S ~string](values []S, s step) (steps []step) {
 // missing names what the step needs and this machine lacks.
 func (s step) missing() string {
 	return strings.Join(slices.DeleteFunc(strings.Fields(s.needs), func(need string) bool {
-		if need == "root" {
+		switch need {
+		case "root":
 			return os.Geteuid() == 0
+		case engine:
+			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			defer cancel()
+			return exec.CommandContext(ctx, "docker", "version").Run() == nil
 		}
 		_, err := exec.LookPath(need)
 		return err == nil

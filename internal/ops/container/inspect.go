@@ -1,0 +1,104 @@
+package container
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// inspected is what is used of a container in the output of docker inspect.
+type inspected struct {
+	ID     string `json:"Id"`
+	Name   string
+	Config struct {
+		Image, Hostname, User string
+		Env, Cmd, Entrypoint  []string
+		Labels                map[string]string
+		Healthcheck           *struct{ Test []string }
+	}
+	HostConfig struct {
+		NetworkMode  string
+		PortBindings map[string][]struct {
+			HostIP   string `json:"HostIp"`
+			HostPort string
+		}
+		Tmpfs map[string]string
+	}
+	Mounts []struct {
+		Type, Name, Source, Destination string
+		RW                              bool
+	}
+	NetworkSettings struct {
+		Networks map[string]struct {
+			Aliases    []string
+			IPAMConfig *struct{ IPv4Address, IPv6Address string }
+		}
+	}
+}
+
+func readInspect(raw []byte) ([]*Broker, error) {
+	if raw = bytes.TrimSpace(raw); raw[0] == '{' { // as from --format json
+		raw = slices.Concat([]byte("["), raw, []byte("]"))
+	}
+	var containers []inspected
+	if err := json.Unmarshal(raw, &containers); err != nil {
+		return nil, fmt.Errorf("read it as the output of docker inspect: %w", err)
+	}
+	var all []*Broker
+	for i := range containers {
+		all = append(all, containers[i].broker())
+	}
+	return all, nil
+}
+
+func (c *inspected) broker() *Broker {
+	b := &Broker{Service: strings.TrimPrefix(c.Name, "/"), Image: c.Config.Image, Hostname: c.Config.Hostname, User: c.Config.User,
+		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
+		HostNetwork: c.HostConfig.NetworkMode == "host", HealthCheck: c.Config.Healthcheck != nil}
+	if b.HostNetwork {
+		b.Hostname = "" // the machine's
+	}
+	b.Names = distinct(b.Service, b.Hostname)
+	if files := c.Config.Labels["com.docker.compose.project.config_files"]; files != "" {
+		b.Files = strings.Split(files, ",")
+	}
+	for _, entry := range c.Config.Env {
+		if name, value, set := strings.Cut(entry, "="); set {
+			b.Env[name] = value
+		}
+	}
+	for _, m := range c.Mounts {
+		if m.Type == volume {
+			m.Source = m.Name
+		}
+		b.Mounts = append(b.Mounts, Mount{Type: m.Type, Source: m.Source, Target: m.Destination, ReadOnly: !m.RW})
+	}
+	for _, target := range slices.Sorted(maps.Keys(c.HostConfig.Tmpfs)) {
+		b.Mounts = append(b.Mounts, Mount{Type: tmpfs, Target: target})
+	}
+	for _, port := range slices.Sorted(maps.Keys(c.HostConfig.PortBindings)) {
+		number, protocol, _ := strings.Cut(port, "/")
+		target, _ := strconv.Atoi(number) // no listener has the port 0
+		for _, at := range c.HostConfig.PortBindings[port] {
+			b.Ports = append(b.Ports, Port{HostIP: at.HostIP, Published: at.HostPort, Target: target, Protocol: protocol})
+		}
+	}
+	for name, n := range c.NetworkSettings.Networks {
+		place := Network{Aliases: n.Aliases}
+		if n.IPAMConfig != nil {
+			place.IPv4, place.IPv6 = n.IPAMConfig.IPv4Address, n.IPAMConfig.IPv6Address
+		}
+		switch name {
+		case "host", "none":
+		case "bridge": // it has no names, and Compose cannot join it beside another
+			b.Networks[defaultNetwork] = Network{}
+		default:
+			b.Networks[name] = place
+		}
+	}
+	return b
+}
