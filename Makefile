@@ -78,7 +78,7 @@ MORE     ?=
 PROFILE  ?=
 KEEP     ?=
 FROM     ?= data/bench
-LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
+LONG     := ^(TestWitness.*|TestChaos|TestMutants|TestKillAtEveryFailpoint|TestCompat|TestBench|TestBenchBeside|TestBenchCeiling|TestBenchBareBytes|TestBenchVerify|TestScale|TestLab|TestStrangers|TestCoordinatorLoss|TestCutOff|TestFromOneToThree|TestLateEndTxn|TestStreamsThroughKills)$$
 
 # nightly, release-check: how long they run, a regular expression on the steps' names, and
 # where the record and the steps' output are.
@@ -112,7 +112,7 @@ ON       ?=
 KARAPACE ?=
 WRITE    ?=
 
-.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff one-to-three exactly-once chaos failpoints mutants bench bench-page bench-limits compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
+.PHONY: rules build demo test matrix largest simulate core e2e nightly coordinators cutoff one-to-three exactly-once chaos failpoints mutants bench bench-page bench-limits bench-verify compat strangers lab lint fuzz fmt clean man cli-docs dist dist-check
 
 build: ## bin/lockstep, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-X main.version=$(VERSION)' -o $(BIN) ./cmd/lockstep
@@ -194,6 +194,9 @@ bench-page: ## the tables of a run again, from its samples: make bench-page FROM
 
 bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes costs
 	BENCH_ROUNDS='$(ROUNDS)' BENCH_SECONDS='$(SPAN)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBench(Ceiling|BareBytes)$$' ./e2e/bench
+
+bench-verify: ## lockstep verify beside a consumer that reads each broker: make bench-verify MIB=256 ROUNDS=1
+	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
 
 compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \

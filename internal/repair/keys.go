@@ -72,9 +72,10 @@ func (c *Copier) Peek(ctx context.Context, node int32, tp fsm.TP, from int64, ma
 }
 
 // CompareKeys returns how the last values of a served partition's keys differ from those on a node's
-// broker, nil if they do not. Any goroutine may call it.
+// broker, nil if they do not. An operator waits for it, so it has no rate, and takes none from a copy.
+// Any goroutine may call it.
 func (c *Copier) CompareKeys(ctx context.Context, p KeySource, node int32) (*KeyDifference, error) {
-	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, c.limiter, false}, node)
+	return c.compareInTurn(ctx, localKeys{c.cfg.Broker, p, newRateLimiter(0), false}, node)
 }
 
 // compareInTurn waits for other comparisons, to bound the memory. Only the scrub's runs beside it.

@@ -243,3 +243,15 @@ func (w *keyedWorld) live(logs []*partLog, more func(), stale int64, faulty bool
 		}
 	}
 }
+
+// The rate is for copies. lockstep verify would read a compacted log four times at it.
+func TestComparingKeysTakesNothingOfTheCopyRate(t *testing.T) {
+	w := newTxnWorld(t, true, 1)
+	w.plain("ab")
+	w.peer(2)
+	w.local.become(w.full, w.full.end)
+	w.c.limiter = newRateLimiter(1 << 20)
+	if d, err := w.c.CompareKeys(t.Context(), w.p, 2); d != nil || err != nil || w.c.limiter.have != 1<<20 {
+		t.Errorf("%+v, %v, and %.0f bytes are left of the rate", d, err, w.c.limiter.have)
+	}
+}

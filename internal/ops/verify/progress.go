@@ -10,11 +10,6 @@ func (r *run) countTotal() {
 	}
 }
 
-// progress reports up to which offset a partition was compared.
-func (r *run) progress(offset int64, p *Partition) {
-	r.cfg.Progress(r.passed+offset, r.total, fmt.Sprintf("%s/%d", p.Topic, p.Partition))
-}
-
 // progressWaiting reports which copies are behind.
 func (r *run) progressWaiting() {
 	late, one := 0, ""

@@ -237,7 +237,8 @@ func (r *run) begin(fsms map[int32]state) {
 				p.run.problem = func(format string, args ...any) {
 					r.problem("%s/%d: %s", p.Topic, p.Partition, fmt.Sprintf(format, args...))
 				}
-				p.run.reached = func(offset int64) { r.progress(min(offset, p.run.committed), p) }
+				name := fmt.Sprintf("%s/%d", p.Topic, p.Partition) // once, and not for each record
+				p.run.reached = func(offset int64) { r.cfg.Progress(r.passed+min(offset, p.run.committed), r.total, name) }
 				r.parts[k] = p
 			}
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)

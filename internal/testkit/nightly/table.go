@@ -108,7 +108,7 @@ var ownSteps = []string{
 var longer = map[string]time.Duration{
 	"TestFailover": 5, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestScale": 8,
-	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5,
+	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
 }
 
 func (t *tree) e2eSteps() (steps []step) {
