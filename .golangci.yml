@@ -286,6 +286,12 @@ linters:
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}
+        container:
+          list-mode: lax
+          files: ["${base-path}/internal/ops/container/**"]
+          allow: [lockstep/internal/ops/kafkaconf]
+          deny:
+            - {pkg: lockstep/, desc: "container knows images and Compose, and nothing of nodes"}
         whereis:
           list-mode: lax
           files: ["${base-path}/internal/ops/whereis/**"]

@@ -115,11 +115,7 @@ func runningCheck(ask func(ctx context.Context) (*Running, error), ports map[str
 			out = append(out, Finding{Severity: Error, What: p, Why: "the cluster is not healthy", Next: "see docs/operating/troubleshooting.md, and lockstep status"})
 		}
 		for _, w := range st.Warnings {
-			page := "docs/operating/security.md"
-			if strings.HasPrefix(w, status.OneCopy) {
-				page = "docs/operating/witness-failures.md"
-			}
-			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + page})
+			out = append(out, Finding{Severity: Warning, What: w, Why: "lockstep status warns of it", Next: "see " + pageOn(w)})
 		}
 		seen := make(map[string]int32)
 		for id, v := range st.Versions {
@@ -185,4 +181,17 @@ func reachFindings(views map[int32]monitor.PeerReach) (out []Finding) {
 		}
 	}
 	return out
+}
+
+// pageOn returns the page of the manual for a warning of the status.
+func pageOn(warning string) string {
+	switch {
+	case strings.HasPrefix(warning, status.OneCopy):
+		return "docs/operating/witness-failures.md"
+	case strings.Contains(warning, "certificate"):
+		return "docs/operating/certificates.md"
+	case strings.Contains(warning, "undrain"):
+		return "docs/operating/reboot.md"
+	}
+	return "docs/operating/troubleshooting.md"
 }
