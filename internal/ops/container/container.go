@@ -132,7 +132,7 @@ func choose(all []*Broker, service string) (*Broker, error) {
 func (b *Broker) check() error {
 	switch {
 	case b.Image == "":
-		return fmt.Errorf("the service %q names no image, and the other machines need one: add image: beside build:", b.Service)
+		return fmt.Errorf("the service %q names no image, and the other machines need one: give it an image beside its build", b.Service)
 	case b.Service == NodeService || b.Env[movedMark] != "":
 		return fmt.Errorf("the container %q stands behind a node already, or has that name: lockstep init add adds a node to a cluster", b.Service)
 	case !b.HostNetwork && len(b.Networks) == 0:
