@@ -286,6 +286,12 @@ linters:
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}
+        backup-reading:
+          list-mode: lax
+          files: ["${base-path}/internal/backup/format/**", "${base-path}/internal/backup/store/**", "${base-path}/internal/backup/archive/**"]
+          allow: [lockstep/internal/backup/, lockstep/internal/keyfile, lockstep/internal/testkit/storetest, lockstep/configs, lockstep/kafkawire]
+          deny:
+            - {pkg: lockstep/, desc: "a backup is read without a cluster, and its format must not follow the state machine's"}
         container:
           list-mode: lax
           files: ["${base-path}/internal/ops/container/**"]

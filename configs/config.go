@@ -30,6 +30,8 @@ type Config struct {
 	Topics              Topics       `yaml:"topics"`
 	Groups              Groups       `yaml:"groups"`
 	Transactions        Transactions `yaml:"transactions"`
+	Backup              Backup       `yaml:"backup"`
+	Disk                Disk         `yaml:"disk"`
 	Reads               string       `yaml:"reads"`
 	Admin               Admin        `yaml:"admin"`
 	Log                 Log          `yaml:"log"`
@@ -266,6 +268,8 @@ func Default() Config {
 		Log:    Log{Level: "info", Format: LogFormatText},
 
 		Transactions: Transactions{Enabled: true, MaxIDs: 100_000},
+		Backup:       Backup{Interval: 10 * time.Second, Keep: 7 * 24 * time.Hour, BytesPerSecond: 32 * MiB},
+		Disk:         Disk{Reserve: usualReserve},
 	}
 }
 

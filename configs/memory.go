@@ -48,7 +48,7 @@ func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) 
 // maxFittingAppendEntries returns the largest raft.max_append_entries that fits
 // limits.memory_budget beside the clients' requests; 0 if not even one fits.
 func (c Config) maxFittingAppendEntries() int {
-	room := int64(c.Limits.MemoryBudget) - int64(c.Limits.MaxInflightBytes)
+	room := int64(c.sharedBudget()) - int64(c.Limits.MaxInflightBytes)
 	if room <= 0 || c.Limits.MaxInflightBytes < 0 {
 		return 0
 	}
@@ -70,7 +70,7 @@ func (c *Config) fitLimits() {
 	if l.MaxInflightBytes == 0 {
 		one := *c
 		one.Raft.MaxAppendEntries = max(1, c.Raft.MaxAppendEntries)
-		room := min(l.MemoryBudget/2, l.MemoryBudget-Size(one.ReplicationBytes()))
+		room := min(l.MemoryBudget/2, c.sharedBudget()-Size(one.ReplicationBytes()))
 		l.MaxInflightBytes = max(smallestInflightBytes, min(max(room, l.MaxInflightBytesPerConnection), usualInflightBytes))
 	}
 	if l.MaxInflightBytesPerConnection == 0 {

@@ -415,6 +415,49 @@ transactions:
   # leader of Raft group 0 and a majority of the nodes allow it, so set the same on all.
   max_ids: 100000
 
+backup:
+  # Where the continuous backup goes: a directory that exists, or s3://BUCKET/PREFIX.
+  # Of the nodes that have it, the healthy one with the lowest id uploads. So set a
+  # bucket or a shared directory on all nodes, and a local directory on one. The
+  # backup then takes 64MiB of limits.memory_budget. Empty: there is no backup.
+  to: ""
+
+  # A file with the key that encrypts the backup: the same on every node. Required;
+  # none stands for a backup that is not encrypted. `openssl rand -hex 32` makes a
+  # key. Keep a copy elsewhere: without it nothing can be restored. Of several keys,
+  # one on each line, the first encrypts and any decrypts.
+  key_file: ""
+
+  # The time between two points. With 0 the node only reads the store, as for a drill.
+  interval: 10s
+
+  # How far back the points reach, at least. Everything is uploaded again once in
+  # this time. The store holds two or three full copies, and up to twice this time of writes.
+  keep: 168h
+
+  # How fast a full copy is read from the brokers. 0: no limit.
+  bytes_per_second: 32MiB
+
+  s3:
+    # The URL of another store than Amazon's, such as https://s3.example.
+    endpoint: ""
+    # The bucket's region. Empty: us-east-1, which most other stores accept.
+    region: ""
+    # With an endpoint: put the bucket into the host name, and not into the path.
+    virtual_host: false
+    # A file with the lines aws_access_key_id = ... and aws_secret_access_key = ...,
+    # as ~/.aws/credentials has them. A new one counts within a minute. Without it,
+    # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the environment count.
+    credentials_file: ""
+    # Ask for the credentials of the machine's or the pod's role instead.
+    role: false
+
+disk:
+  # How much of the broker's disks and of data_dir's must stay free. While half of
+  # the brokers have less, producers get the retriable KAFKA_STORAGE_ERROR. The
+  # default stands for a tenth of a disk below 20GiB. 0 turns that off.
+  reserve: 2GiB
+
 # How the end of a log is determined for consumers. leader: the partition's leader
 # responds alone, as long as its lease lasts (raft.leader_lease_timeout).
 # linearizable: a majority first confirms that it still leads. That costs a round

@@ -52,6 +52,7 @@ func (c Config) Validate() error {
 	sizesOK := c.validateRaftSizes(p)
 	sizesOK = c.validateLimits(p) && sizesOK
 	c.validateRest(p)
+	c.validateBackup(p)
 	if sizesOK {
 		c.validateMemory(p)
 	}
@@ -346,7 +347,7 @@ func (c Config) validateMemory(p *problems) {
 		p.add("limits.memory_budget", budget, fmt.Sprintf("too small: clients may hold %v, and replication needs %v even with one entry per AppendEntries", clients, Size(c.bytesPerAppendEntry())), next)
 		return
 	}
-	if room := int64(budget) - int64(clients); c.ReplicationBytes() > room {
+	if room := int64(c.sharedBudget()) - int64(clients); c.ReplicationBytes() > room {
 		p.add("raft.max_append_entries", c.Raft.MaxAppendEntries, fmt.Sprintf("replication may then hold %v, and of limits.memory_budget %v the clients' %v leave %v", Size(c.ReplicationBytes()), budget, clients, Size(room)),
 			fmt.Sprintf("set it to at most %d, or to 0 to take what fits, or %s", fitting, next))
 	}

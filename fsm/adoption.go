@@ -93,3 +93,6 @@ func (c *Catalog) avoidProducer(id int64) {
 		c.counters.nextProducer = id + 1
 	}
 }
+
+// NextProducer returns the lowest producer id that was not given out.
+func (c *Catalog) NextProducer() int64 { return c.counters.nextProducer }

@@ -285,7 +285,7 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	if a.Replicas < 0 {
 		return rejected(kerr.InvalidReplicationFactor.Code, "a topic has at least one replica")
 	}
-	if other := c.collidingTopic(a.Name); other != "" {
+	if other := c.CollidingTopic(a.Name); other != "" {
 		return rejected(kerr.InvalidTopicException.Code, "topic %q collides with %q: '.' and '_' are the same in metric names", a.Name, other)
 	}
 	t := &CatalogTopic{

@@ -35,9 +35,9 @@ func (c *Catalog) MayBeDeleted(name string) bool {
 	return len(c.deletedNames) >= MaxDeletedNames && !slices.Contains(c.Adoption.Waiting, name)
 }
 
-// collidingTopic returns a topic whose name Kafka treats as equal to a new topic's name, or
+// CollidingTopic returns a topic whose name Kafka treats as equal to a new topic's name, or
 // "". Brokers would refuse one of the two. Topics that are being deleted count.
-func (c *Catalog) collidingTopic(name string) string {
+func (c *Catalog) CollidingTopic(name string) string {
 	found := ""
 	if c.FeatureLevel < 1 || !strings.ContainsAny(name, "._") {
 		return found

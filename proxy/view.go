@@ -111,6 +111,8 @@ type Partition struct {
 
 	// Replacing: the second replica's node is being replaced. That does not lower min.insync.replicas.
 	Replacing bool
+	// Full: half of its running brokers, or more, are low on disk space.
+	Full bool
 }
 
 // Copies counts the in-sync replicas and all replicas, a witness included.

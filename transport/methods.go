@@ -24,6 +24,8 @@ const (
 	MethodTopicDefaults  uint8 = 76 // the settings that a node's broker gives to topics
 	MethodHoldings       uint8 = 77 // the users, ACLs and quotas that were set on a node's broker directly
 	MethodAccessRevision uint8 = 78 // the revision of ACLs, quotas and users, as a majority confirms it
+	MethodLogEnds        uint8 = 80 // the committed logs of a group, from its confirmed leader
+	MethodBackupNow      uint8 = 81 // the uploader takes a point
 
 	// From feature level 7 on.
 	MethodEndTransaction       uint8 = 90 // a group's leader ends a transaction, and waits until its broker has the markers

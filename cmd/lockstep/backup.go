@@ -1,15 +1,42 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
 	"github.com/spf13/cobra"
 
+	"lockstep/configs"
 	"lockstep/internal/adopt"
+	"lockstep/internal/backup"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/progress"
 )
 
+// backupCommand without a subcommand is backup prepare, as it was released.
 func backupCommand() *cobra.Command {
+	cmd := prepareCommand()
+	cmd.Use, cmd.Short = "backup", "Take, list and verify points of the continuous backup"
+	cmd.Long = `Take, list and verify points of the continuous backup, which backup.to turns on.
+lockstep restore brings topics back from it.
+
+Without a subcommand it does what lockstep backup prepare does.`
+	cmd.Example = `  lockstep backup now
+  lockstep backup list --topic orders`
+	cmd.AddCommand(backupNowCommand(), backupListCommand(), backupVerifyCommand(), prepareCommand())
+	return cmd
+}
+
+func prepareCommand() *cobra.Command {
 	var f adminFlags
 	cmd := &cobra.Command{
-		Use:   "backup",
+		Use:   "prepare",
 		Short: "Prepare the brokers for a backup of their directories, while the cluster keeps serving",
 		Long: `Prepare the brokers for a backup of their directories, while the cluster keeps serving.
 
@@ -19,12 +46,224 @@ Within ten minutes, stop one node and its broker, copy the broker's directories,
 both again. One broker has every record, unless lockstep rebalance has placed Raft groups
 on a subset of the nodes.
 
-The command copies no file itself, and no node leaves the cluster.`,
-		Example: `  lockstep backup`,
+The command copies no file itself, and no node leaves the cluster. lockstep backup now
+takes a point of the continuous backup instead, for which nothing is stopped.`,
+		Example: `  lockstep backup prepare`,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
 	}
 	f.add(cmd)
 	needsToken(cmd)
 	return cmd
+}
+
+// withNode runs do with the first node of --admin that responds.
+func (f *adminFlags) withNode(cmd *cobra.Command, do func(ctx context.Context, client *admin.Client, addr string) error) error {
+	return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
+		var errs []error
+		for _, addr := range f.addrs {
+			_, _, err := client.Status(ctx, addr)
+			if err == nil {
+				return do(ctx, client, addr)
+			}
+			errs = append(errs, err)
+		}
+		return fmt.Errorf("no node responds\n%w", errors.Join(errs...))
+	})
+}
+
+func backupNowCommand() *cobra.Command {
+	var f adminFlags
+	var full bool
+	cmd := &cobra.Command{
+		Use:   "now",
+		Short: "Take a point, and wait until it is stored",
+		Long: `Take a point, and wait until it is stored. It has all that was acknowledged before the
+command began. If nothing has changed since the last point, that one is named.`,
+		Example: `  lockstep backup now`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+				bar := progress.Start(cmd.ErrOrStderr(), "backup")
+				bar.Set(0, 0, "waiting for a complete point")
+				taken, err := client.BackupNow(ctx, addr, full)
+				if bar.Done(); err != nil {
+					return err
+				}
+				return printResult(cmd.OutOrStdout(), f.output, taken, printTaken)
+			})
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&full, "full", false, "upload everything again, as a new generation; use it after backup verify has found damage")
+	needsToken(cmd)
+	return cmd
+}
+
+func printTaken(w io.Writer, t *backup.Taken) (err error) {
+	if t.Point == "" {
+		_, err = fmt.Fprintln(w, "the cluster has no topics, so nothing is stored")
+	} else {
+		_, err = fmt.Fprintf(w, "the point of %s is complete (node %d)\n", archive.Stamp(t.Time), t.Node)
+	}
+	return err
+}
+
+// storeFlags name a store without a node.
+type storeFlags struct {
+	file string
+	sets []string
+}
+
+func (f *storeFlags) add(cmd *cobra.Command, usage string) {
+	cmd.Flags().StringVar(&f.file, "config", "", usage)
+	cmd.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as key=value, such as backup.to=/mnt/backup; may be repeated")
+}
+
+func (f *storeFlags) read(do func(context.Context, *archive.Archive) error) error {
+	cfg, err := configs.Read(f.file, f.sets, os.Environ())
+	if err == nil {
+		err = cfg.ValidateBackup()
+	}
+	if err != nil {
+		return fmt.Errorf("configuration: %w", err)
+	}
+	a, err := archive.New(cfg.Backup)
+	if err != nil {
+		return failed(err)
+	}
+	ctx, cancel := interruptible()
+	defer cancel()
+	return failed(do(ctx, a))
+}
+
+func backupListCommand() *cobra.Command {
+	var f adminFlags
+	var direct storeFlags
+	var topic, cluster string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "Show the times that can be restored, and when a topic was deleted or configured",
+		Example: `  lockstep backup list
+  lockstep backup list --topic orders`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			show := func(r *archive.Report, err error) error {
+				if err != nil {
+					return err
+				}
+				return printResult(cmd.OutOrStdout(), f.output, r, printBackup)
+			}
+			if direct.file == "" && direct.sets == nil {
+				return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+					return show(client.ListBackup(ctx, addr, topic, cluster))
+				})
+			}
+			if err := checkOutput(f.output); err != nil {
+				return err
+			}
+			return direct.read(func(ctx context.Context, a *archive.Archive) error { return show(a.Describe(ctx, topic, cluster, "")) })
+		},
+	}
+	f.add(cmd)
+	direct.add(cmd, "read the store that this configuration file names, without a node")
+	cmd.Flags().StringVar(&topic, "topic", "", "also read every point for this topic")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "the cluster of --topic, if the store has several")
+	needsToken(cmd)
+	return cmd
+}
+
+func backupVerifyCommand() *cobra.Command {
+	var direct storeFlags
+	var output string
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Read the whole store, and check every object; needs no cluster",
+		Long: `Read the whole store, and check every object. The exit code is 1 if one is missing or damaged,
+or if there is no complete point.
+
+It needs no cluster, and only the settings under backup. Run it on another machine now and
+then: that shows that the key and the credentials outlive the cluster.`,
+		Example: `  lockstep backup verify --config /etc/lockstep/lockstep.yaml`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkOutput(output); err != nil {
+				return err
+			}
+			return direct.read(func(ctx context.Context, a *archive.Archive) error {
+				bar := progress.Start(cmd.ErrOrStderr(), "verify")
+				r, err := a.Verify(ctx, bar.Set)
+				if bar.Done(); err != nil {
+					return err
+				}
+				return errors.Join(printResult(cmd.OutOrStdout(), output, r, printBackup), verdictOn(r))
+			})
+		},
+	}
+	outputFlag(cmd, &output)
+	direct.add(cmd, "a configuration file that names the store")
+	return cmd
+}
+
+func verdictOn(r *archive.Report) error {
+	switch {
+	case slices.ContainsFunc(r.Generations, func(g archive.Summary) bool { return len(g.Problems) > 0 }):
+		return errors.New("some objects cannot be read, nor can the points after them: unless the key is wrong, run lockstep backup now --full")
+	case !slices.ContainsFunc(r.Generations, func(g archive.Summary) bool { return !g.Last.IsZero() }):
+		return errors.New("the store has no complete point: check backup.to, and see lockstep status")
+	}
+	return nil
+}
+
+func stamp(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return archive.Stamp(t)
+}
+
+func printBackup(w io.Writer, r *archive.Report) error {
+	t := newTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE")
+	for _, g := range r.Generations {
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\n", g.Cluster, g.Generation, stamp(g.First), stamp(g.Last), g.Points, progress.Bytes(g.Bytes))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for _, g := range r.Generations {
+		for _, p := range g.Problems {
+			fmt.Fprintf(w, "! %s\n", p)
+		}
+	}
+	for _, name := range r.Foreign {
+		fmt.Fprintf(w, "warning: %.300q is no object of a backup, and is ignored\n", name)
+	}
+	if r.Topic == nil {
+		return nil
+	}
+	return printHistory(w, r.Topic)
+}
+
+func printHistory(w io.Writer, h *archive.History) error {
+	if h.Damage != "" {
+		fmt.Fprintf(w, "! %s\n", h.Damage)
+	}
+	if len(h.Lives) == 0 {
+		_, err := fmt.Fprintln(w, "\nno point has a topic of that name")
+		return err
+	}
+	fmt.Fprintln(w)
+	t := newTable(w, "TOPIC ID\tFIRST POINT\tLAST\tPOINTS")
+	for _, l := range h.Lives {
+		fmt.Fprintf(t, "%d\t%s\t%s\t%d\n", l.Topic, stamp(l.First), stamp(l.Last), l.Points)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	t = newTable(w, "TOPIC ID\tSEEN\tLAST POINT BEFORE\tWHAT")
+	for _, e := range h.Events {
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", e.Topic, stamp(e.Time), stamp(e.Before), e.What)
+	}
+	return t.Flush()
 }

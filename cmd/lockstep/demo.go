@@ -12,8 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo"
 	"lockstep/internal/demo/drill"
+	"lockstep/internal/ops/admin"
 )
 
 func demoCommand() *cobra.Command {
@@ -35,7 +37,7 @@ func demoCommand() *cobra.Command {
 			return failed(demo.Run(ctx, cfg, cmd.OutOrStdout(), nil))
 		},
 	}
-	cmd.AddCommand(killLeaderCommand(&cfg))
+	cmd.AddCommand(killLeaderCommand(&cfg), demoRestoreCommand(&cfg))
 	cmd.PersistentFlags().StringVar(&cfg.Dir, "data-dir", demo.DefaultDir, "directory for all data; a demo continues with existing data")
 	cmd.PersistentFlags().IntSliceVar(&cfg.KafkaPorts, "kafka-ports", []int{9092, 9093, 9094}, "ports of 127.0.0.1 for Kafka clients, one per node")
 	cmd.PersistentFlags().IntSliceVar(&cfg.AdminPorts, "admin-ports", []int{7501, 7502, 7503}, "ports of 127.0.0.1 for status and metrics, one per node")
@@ -75,6 +77,30 @@ are lost, duplicated or out of order, or the command could not finish.`,
 	cmd.Flags().DurationVar(&cfg.Timeout, "timeout", time.Minute, "how long the cluster may take for each step")
 	outputFlag(cmd, &output)
 	return cmd
+}
+
+func demoRestoreCommand(of *demo.Config) *cobra.Command {
+	return &cobra.Command{
+		Use:   "restore",
+		Short: "Delete a topic of the demo, and bring it back from the backup",
+		Long: `Delete a topic of the demo, and bring it back from the backup.
+
+The command writes a topic of its own, and reads it again in the end. It uses the demo that
+runs in --data-dir. If none runs, it starts one.`,
+		Example: `  lockstep demo restore`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := of.Check(); err != nil {
+				return err
+			}
+			ctx, cancel := stopSignals()
+			defer cancel()
+			return failed(demo.DeleteAndRestore(ctx, of, func(ctx context.Context, client *admin.Client, addr, topic string) error {
+				f := restoreFlags{order: restore.Order{Topic: topic}, yes: true}
+				return f.run(ctx, cmd, client, addr)
+			}, cmd.OutOrStdout()))
+		},
+	}
 }
 
 func printDrill(w io.Writer, r *drill.Result) error {

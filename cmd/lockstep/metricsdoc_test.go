@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/internal/backup"
 	"lockstep/internal/certwatch"
 	"lockstep/internal/ops/admin"
 	"lockstep/internal/raftnode"
@@ -41,7 +42,7 @@ func registered(t *testing.T) map[string]bool {
 	}
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log),
-		new(transactions.Transactions), new(statesize.Meter)) {
+		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader)) {
 		c.Describe(descs)
 	}
 	close(descs)

@@ -181,6 +181,9 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	}
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
+	if st.Backup != nil {
+		fmt.Fprintln(w, "  backup:", st.Backup)
+	}
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")
 	for _, n := range st.Nodes {

@@ -113,6 +113,26 @@ groups:
         annotations:
           summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: "Nothing is deleted by that clock, and the node leads only what no other can. Set the clock, and keep it synchronized with chrony or ntpd."
+      - alert: LockstepDiskFillsSoon
+        expr: lockstep_disk_seconds_left > 0 < 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "a disk of {{ $labels.instance }} reaches its reserve in {{ $value | humanizeDuration }}"
+          description: "Producers are refused then. lockstep status names the largest topics: lower a retention, or add space."
+      - alert: LockstepDiskLow
+        expr: lockstep_disk_low == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "a disk of {{ $labels.instance }} has reached disk.reserve"
+          description: "Producers are refused while half of the brokers have. Delete a topic, lower a retention, or add space."
+      # Raise the limit if backup.interval is longer than a few minutes.
+      - alert: LockstepBackupLate
+        expr: lockstep_backup_age_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen no complete point of the backup for {{ $value | humanizeDuration }}"
+          description: "What was written since cannot be restored. lockstep status names the reason."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

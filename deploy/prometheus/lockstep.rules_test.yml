@@ -48,6 +48,9 @@ tests:
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '0x20 1x60'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '0x20 3x60'}
       - {series: 'lockstep_clock_offset_seconds{instance="a"}', values: '-3600x80'}
+      - {series: 'lockstep_disk_seconds_left{instance="a"}', values: '18000x80'}
+      - {series: 'lockstep_disk_low{instance="b"}', values: '1x80'}
+      - {series: 'lockstep_backup_age_seconds{instance="a"}', values: '0+15x80'}
       - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2505600x80'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -67,6 +70,9 @@ tests:
           - {labels: '{alertname="LockstepScrubFoundDamage"}', value: 1}
           - {labels: '{alertname="LockstepBrokerFlushFails"}', value: 1}
           - {labels: '{alertname="LockstepClockOff"}', value: 1}
+          - {labels: '{alertname="LockstepDiskFillsSoon"}', value: 1}
+          - {labels: '{alertname="LockstepDiskLow"}', value: 1}
+          - {labels: '{alertname="LockstepBackupLate"}', value: 1}
           - {labels: '{alertname="LockstepCertificateExpires"}', value: 1}
   - interval: 15s
     name: one transaction stays open, and others follow each other every ten minutes

@@ -187,8 +187,14 @@ func (s *killedStreams) killInstance(round int) string {
 	return fmt.Sprintf("instance %d", i)
 }
 
-// finish waits until all input has come out, stops the instances, and counts on every broker.
 func (s *killedStreams) finish(sent int) {
+	if s.counted(sent) == 0 {
+		s.t.Error("no kill aborted a transaction: nothing was shown")
+	}
+}
+
+// counted waits until all input has come out, stops the instances, and counts on every broker.
+func (s *killedStreams) counted(sent int) (aborted int) {
 	ctx, r := s.t.Context(), &compatRun{c: s.c}
 	outputs := map[string]func([]fullRecord) error{
 		killedApp + "-joined": joinOf(sent),
@@ -198,16 +204,13 @@ func (s *killedStreams) finish(sent int) {
 		s.until(func(ctx context.Context) error { return r.holds(ctx, topic, streamsPartitions, want) })
 	}
 	s.must(errors.Join(s.apps[0].stop(ctx), s.apps[1].stop(ctx)))
-	aborted := 0
 	for topic, want := range outputs {
 		l, err := settledLog(ctx, s.c, topic, streamsPartitions)
 		s.must(errors.Join(err, want(l.records)))
 		s.t.Logf("%s is exact for %d inputs: %d committed records, %d aborted, %d markers", topic, sent, len(l.records), l.aborted, l.markers)
 		aborted += l.aborted
 	}
-	if aborted == 0 {
-		s.t.Error("no kill aborted a transaction: nothing was shown")
-	}
+	return aborted
 }
 
 // countsRise wants no count of a word twice, and none below an earlier one.

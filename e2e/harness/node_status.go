@@ -173,3 +173,13 @@ func (n *Node) WaitCutPast(t *testing.T) {
 		return nil
 	})
 }
+
+// Must runs a command of lockstep against the node.
+func (n *Node) Must(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := n.CLI(t.Context(), args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

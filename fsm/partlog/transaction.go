@@ -38,6 +38,12 @@ func NewWriter(number uint64) Writer {
 	return Writer{Producer: brokerProducerBase + int64(number%uint64(brokerProducerBase))}
 }
 
+// NoOlderThan reports whether its broker producer stands for the number of another's, or for a later one.
+// A seed is added to the numbers, so they may wrap around.
+func (w Writer) NoOlderThan(other Writer) bool {
+	return (w.Producer-other.Producer)&(brokerProducerBase-1) < brokerProducerBase/2
+}
+
 // Valid reports whether the catalog can have given it out.
 func (w Writer) Valid() bool {
 	return w.Producer >= brokerProducerBase && w.Turn >= 0 && w.Turn < Turns

@@ -153,6 +153,11 @@ func (ts *Transactions) EndedBelow(recovery int16) uint64 {
 	return ts.nextTransaction(recovery)
 }
 
+// NextWriter returns the broker producer that the next transaction gets, if it needs a new one.
+func (ts *Transactions) NextWriter(seed uint64, recovery int16) partlog.Writer {
+	return partlog.NewWriter(seed + ts.nextTransaction(recovery))
+}
+
 func (ts *Transactions) nextTransaction(recovery int16) uint64 {
 	return max(ts.lastNumber, uint64(recovery)<<counterBits) + 1
 }
@@ -215,7 +220,7 @@ func (ts *Transactions) beginTransaction(env Env, t *TransactionalID, nowMs int6
 	next := partlog.Transaction{Number: ts.nextTransaction(env.Recovery), Writer: partlog.Writer{Producer: t.Current.Producer, Turn: t.Current.Turn + 1}}
 	// After a recovery brokers may have seen later turns than the catalog.
 	if t.Current.Number == 0 || next.Turn == partlog.Turns || t.Current.Number>>counterBits != next.Number>>counterBits {
-		next.Writer = partlog.NewWriter(env.Seed + next.Number)
+		next.Writer = ts.NextWriter(env.Seed, env.Recovery)
 	}
 	t.State, t.Current, t.Outcome, t.BeganMs = TransactionOpen, next, partlog.Undecided, nowMs
 	t.Handover &^= Committed | Aborted

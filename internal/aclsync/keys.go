@@ -9,10 +9,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
 
+	"lockstep/fsm"
+	"lockstep/internal/keyfile"
 	"lockstep/kafkawire"
 )
 
@@ -25,9 +24,8 @@ import (
 //	          4 bytes iterations, 4 bytes length of the salt (both big-endian), salt, salted password
 
 const (
-	sealFormat  = 1
-	keyIDBytes  = 8
-	minKeyChars = 32
+	sealFormat = 1
+	keyIDBytes = 8
 )
 
 // Keys seal and open credentials. The first seals, and any opens. They are immutable.
@@ -40,26 +38,13 @@ type key struct {
 
 // ReadKeys reads a file with one key on each line. Empty lines and comments are skipped.
 func ReadKeys(file string) (Keys, error) {
-	text, err := os.ReadFile(file)
+	secrets, err := keyfile.Read(file)
+	keys := make(Keys, len(secrets))
+	for i := 0; i < len(keys) && err == nil; i++ {
+		keys[i], err = newKey(secrets[i])
+	}
 	if err != nil {
 		return nil, err
-	}
-	var keys Keys
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-		if len(line) < minKeyChars || strings.ContainsFunc(line, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			return nil, fmt.Errorf("%s, line %d: a key has at least %d ASCII characters and no space; openssl rand -hex 32 makes one", file, i+1, minKeyChars)
-		}
-		k, err := newKey(line)
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, k)
-	}
-	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s holds no key; openssl rand -hex 32 makes one", file)
 	}
 	return keys, nil
 }
@@ -110,4 +95,10 @@ func (keys Keys) open(u kafkawire.User, sealed []byte) (kafkawire.Credential, er
 		return kafkawire.Credential{Iterations: int32(binary.BigEndian.Uint32(plain)), Salt: plain[8:salted], SaltedPassword: plain[salted:]}, nil
 	}
 	return kafkawire.Credential{}, errNoKey
+}
+
+// Opens returns an error unless this node can decrypt a user's credential.
+func (a *Enforcer) Opens(u fsm.SealedUser) error {
+	_, err := a.cfg.Keys.open(u.User, u.Sealed)
+	return err
 }

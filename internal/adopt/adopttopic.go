@@ -53,6 +53,11 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	byNode, silent := c.brokers.byNode(ask, o.Topic)
 	cancel()
+	for _, topics := range byNode {
+		if len(topics) > 0 && topics[0].Restoring {
+			return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, errRestoring)
+		}
+	}
 	p := &adoptPlan{order: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
 	if err := p.choose(); err != nil {
 		return nil, err

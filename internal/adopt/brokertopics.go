@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/peercall"
 	"lockstep/internal/raftnode"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 	"lockstep/transport"
 )
@@ -25,6 +26,7 @@ type ForeignTopics interface {
 	// Former says whether an earlier cluster was the last to write to the topic.
 	Former(ctx context.Context, t *foreigntopics.ForeignTopic) (bool, error)
 	Named(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
+	Unbound(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error)
 	Scan(ctx context.Context, name string, topic uint64) (*foreigntopics.Content, error)
 	AbortOpen(ctx context.Context, name string) error
 	Judge(ctx context.Context, name string, partitions int32, config map[string]string) (*foreigntopics.Obstacle, error)
@@ -40,6 +42,8 @@ type BrokerTopics struct {
 	awaitAll bool                                                    // see unsurveyed
 	tookOver bool                                                    // the cluster's clients were those of the local broker
 	adopt    func(context.Context, AdoptOrder) (*AdoptResult, error) // Adopter.Adopt
+
+	restoring watch.Value[[]string] // sorted; see restore.go
 }
 
 // NewBrokerTopics returns BrokerTopics, and registers the peer calls by which other nodes ask this
@@ -89,7 +93,11 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 // name.
 func (c *BrokerTopics) localForeignTopics(ctx context.Context, q scanQuery) ([]foreigntopics.ForeignTopic, error) {
 	if q.Name == "" {
-		return c.foreign.Foreign(ctx)
+		all, err := c.foreign.Foreign(ctx)
+		return c.withRestoring(all), err
+	}
+	if c.restores(q.Name) {
+		return []foreigntopics.ForeignTopic{{Name: q.Name, Restoring: true}}, nil
 	}
 	t, err := c.foreign.Named(ctx, q.Name)
 	switch {
@@ -153,6 +161,9 @@ func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaE
 	byNode, silent := c.byNode(ctx, name)
 	var nodes []string
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
+		if len(byNode[id]) > 0 && byNode[id][0].Restoring {
+			return proxy.Errorf(kerr.TopicAlreadyExists, "node %d is restoring topic %q from the backup", id, name)
+		}
 		if len(byNode[id]) > 0 && c.inTheWay(&byNode[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}

@@ -73,13 +73,7 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 		}
 	}
 	s.c.deleted.Set(deleted)
-	slices.Sort(waiting)
-	waiting = slices.Compact(waiting)
-	for i, size := 0, 0; i < len(waiting); i++ {
-		if size += len(waiting[i]) + 3; size > maxWaitingBytes {
-			waiting = waiting[:i]
-		}
-	}
+	waiting = boundedNames(waiting)
 	if known.Done && slices.Equal(waiting, known.Waiting) {
 		return nil
 	}
@@ -88,6 +82,18 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 		s.at = time.Time{} // it is due again
 	}
 	return err
+}
+
+// boundedNames sorts names, and keeps as many as the catalog should have.
+func boundedNames(names []string) []string {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	for i, size := 0, 0; i < len(names); i++ {
+		if size += len(names[i]) + 3; size > maxWaitingBytes {
+			names = names[:i]
+		}
+	}
+	return names
 }
 
 func wasDeleted(n *raftnode.Node, name string) (deleted bool) {
@@ -147,7 +153,7 @@ func (c *Adopter) Findings() (problems, warnings []string) {
 		return []string{"clients wait until it has taken over from its broker: " + c.progress.Get()}, nil
 	case awaited:
 		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unsurveyed.Get(), ": ")}, nil
-	case len(known.Waiting) == 0:
+	case len(known.Waiting) == 0, c.anyRestores():
 		return nil, c.deletedWarnings()
 	case c.cfg.TakeOver != nil:
 		return []string{fmt.Sprintf("clients wait for %d topics that are not adopted: `lockstep adopt %s` says why", len(known.Waiting), known.Waiting[0])}, c.deletedWarnings()

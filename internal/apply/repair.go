@@ -15,6 +15,7 @@ type copier interface {
 	StartsAboveZero(tp fsm.TP) bool
 	RestoreLogStart(ctx context.Context, p repair.Partition, committed, start, end int64) (int64, error)
 	Serve(ctx context.Context, payload []byte, find func(fsm.TP) repair.CopySource) ([]byte, error)
+	Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) repair.CopySource) (repair.Stretch, error)
 	Progress() repair.CopyProgress
 	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
@@ -39,12 +40,19 @@ func (a *Applier) HandleCopy(ctx context.Context, payload []byte) ([]byte, error
 	if a.copier == nil {
 		return nil, errors.New("respond to a request for a copy: copying is not set up on this node")
 	}
-	return a.copier.Serve(ctx, payload, func(tp fsm.TP) repair.CopySource {
-		if l := a.lane(tp); l != nil {
-			return repairLane{l}
-		}
-		return nil
-	})
+	return a.copier.Serve(ctx, payload, a.copySource)
+}
+
+func (a *Applier) copySource(tp fsm.TP) repair.CopySource {
+	if l := a.lane(tp); l != nil {
+		return repairLane{l}
+	}
+	return nil
+}
+
+// Read returns a part of a log that a node serves. Any goroutine may call it after CopyFrom and Open.
+func (a *Applier) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	return a.copier.Read(ctx, node, tp, from, a.copySource)
 }
 
 // CopyProgress reports on the copies to this node's broker. Any goroutine may call it after Open.

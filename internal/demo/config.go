@@ -199,6 +199,7 @@ func (n *demoNode) writeConfig(all []demoNode) error {
 	if err != nil {
 		return err
 	}
+	backup := filepath.Join(data, "../../backup")
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Node %d of lockstep demo, which overwrites this file at every start.\n", n.id)
 	if n.witness {
@@ -207,6 +208,7 @@ func (n *demoNode) writeConfig(all []demoNode) error {
 		fmt.Fprintf(&b, "node: {id: %d, rack: rack-%d}\n", n.id, n.id)
 		fmt.Fprintf(&b, "listeners: [\"PLAINTEXT://%s\"]\n", n.kafka)
 		fmt.Fprintf(&b, "broker: {bootstrap_server: \"%s\"}\n", n.broker)
+		fmt.Fprintf(&b, "backup: {to: %s, key_file: none, keep: 1h}\n", yamlText(backup))
 	}
 	fmt.Fprintf(&b, "cluster: {id: demo}\n")
 	fmt.Fprintf(&b, "data_dir: %s\n", yamlText(data))
@@ -216,7 +218,7 @@ func (n *demoNode) writeConfig(all []demoNode) error {
 	}
 	fmt.Fprintf(&b, "  leader_rebalance_delay: 1s\n")
 	fmt.Fprintf(&b, "admin: {listen: \"%s\"}\n", n.admin)
-	if err := os.MkdirAll(n.dir, 0o750); err != nil {
+	if err := errors.Join(os.MkdirAll(n.dir, 0o750), os.MkdirAll(backup, 0o750)); err != nil {
 		return err
 	}
 	return os.WriteFile(n.config, []byte(b.String()), 0o640)

@@ -65,10 +65,12 @@ in another terminal:
   %[4]s
 kill a leader with its broker under load, and have everything read back and counted:
   %[8]s
+delete a topic, and have it brought back from the backup:
+  %[9]s
 or kill node %[7]d yourself and do all of it again (verify --allow-missing):
   kill -9 %[5]d %[6]d
 Ctrl-C stops everything and keeps the data`,
 		first.kafka, last.kafka, command(append([]string{"status"}, flags...)...), command(append([]string{"verify"}, flags...)...),
 		d.nodeProcesses[victim].PID(), d.brokers[victim].PID(), d.nodes[victim].id,
-		command(KillLeader...))
+		command(KillLeader...), command(append([]string{"demo", "restore"}, KillLeader[2:]...)...))
 }

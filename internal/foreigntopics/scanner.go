@@ -61,6 +61,8 @@ type ForeignTopic struct {
 	// Deleted says that the broker has no topic ids, and that Lockstep deleted a topic of that name.
 	// This may be the same one, from a backup.
 	Deleted bool `json:"deleted,omitempty"`
+	// Restoring says that its node writes it from the backup. Only the name is set then.
+	Restoring bool `json:"restoring,omitempty"`
 }
 
 // ForeignPartition is the log start and log end of one of its partitions.
@@ -141,15 +143,20 @@ func listTopics(ctx context.Context, b Listed, node int32, ours func(broker.Topi
 // Named returns the foreign topic of that name, nil if it is Lockstep's or internal. If the
 // broker has no topic of that name, it fails with broker.ErrNoTopic.
 func (s *Scanner) Named(ctx context.Context, name string) (*ForeignTopic, error) {
+	t, err := s.Unbound(ctx, name)
+	if t == nil || s.leftOver(*t) {
+		return nil, err
+	}
+	return t, nil
+}
+
+// Unbound is Named, also for an empty topic that this node may have created itself.
+func (s *Scanner) Unbound(ctx context.Context, name string) (*ForeignTopic, error) {
 	info, err := s.b.Topic(ctx, name)
 	if err != nil || info.Internal || s.owner.IsBound(info) {
 		return nil, err
 	}
-	t, err := bounds(ctx, s.b, s.self, info)
-	if err != nil || s.leftOver(*t) {
-		return nil, err
-	}
-	return t, nil
+	return bounds(ctx, s.b, s.self, info)
 }
 
 func bounds(ctx context.Context, b Listed, node int32, info broker.TopicInfo) (*ForeignTopic, error) {

@@ -51,6 +51,9 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		problems, warnings := find()
 		a.Findings.Problems, a.Findings.Warnings = append(a.Findings.Problems, problems...), append(a.Findings.Warnings, warnings...)
 	}
+	if c.cfg.Reports != nil {
+		c.cfg.Reports(a)
+	}
 	c.addClock(a)
 	a.Host, a.Keeping = c.own.host, c.cfg.Keeping
 	if former := c.own.formerTopics.Load(); former != nil {

@@ -11,6 +11,7 @@ import (
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/topics"
 	"lockstep/internal/broker"
+	"lockstep/internal/diskspace"
 )
 
 // BrokerReport is a node's report on its broker.
@@ -143,6 +144,10 @@ type Announcement struct {
 	Findings     Findings    `json:"findings,omitzero"`
 	Keeping      Keeping     `json:"keeping,omitzero"`
 	Clock        ClockReport `json:"clock,omitzero"`
+
+	Disk    *diskspace.Report `json:"disk,omitempty"`
+	Backup  *BackupReport     `json:"backup,omitempty"`
+	Restore *RestoreReport    `json:"restore,omitempty"`
 
 	receivedAt time.Time // owned by the store
 	noted      receipt   // owned by the store

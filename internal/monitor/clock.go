@@ -123,6 +123,14 @@ func (c *Monitor) DeleteByMs() (ms int64, known bool) {
 	return judged.DeleteByMs()
 }
 
+// ClusterTime returns the time that a majority has reached. If that is not known, it returns NowMs and false.
+func (c *Monitor) ClusterTime() (time.Time, bool) {
+	if ms, known := c.DeleteByMs(); known {
+		return time.UnixMilli(ms), true
+	}
+	return time.UnixMilli(c.NowMs()), false
+}
+
 // NowMs implements proxy.Cluster.
 func (c *Monitor) NowMs() int64 {
 	judged, wallMs := c.clocks.judged.Load(), c.cfg.Clock().UnixMilli()

@@ -40,6 +40,9 @@ type Config struct {
 	// Findings are called as often, and must not wait.
 	Findings []func() (problems, warnings []string)
 
+	// Reports adds those on disks and backup, as often; nil: there are none.
+	Reports func(*Announcement)
+
 	// Keeping is announced to the others.
 	Keeping Keeping
 

@@ -61,3 +61,27 @@ func PlacedReplicas(p *fsm.Placement, said *GroupReport, shown []int32) []int32 
 		return !p.Includes(id)
 	})
 }
+
+// preferredFirst rotates a group's replicas so that its preferred leader comes first. Kafka's
+// clients and tools take the first replica for the preferred leader.
+func preferredFirst(replicas []int32, group int) []int32 {
+	if len(replicas) == 0 {
+		return replicas
+	}
+	preferred := group % len(replicas)
+	return slices.Concat(replicas[preferred:], replicas[:preferred])
+}
+
+// limitReplicas picks as many of a partition's replicas as its topic was created with; 0 stands
+// for all. Kafka's tools compare the two numbers. The result only depends on the leader: it is
+// the preferred leader and those after it, and always contains the leader.
+func limitReplicas(replicas []int32, number int, leader int32) []int32 {
+	if number <= 0 || number >= len(replicas) {
+		return replicas
+	}
+	out := slices.Clone(replicas[:number])
+	if leader >= 0 && !slices.Contains(out, leader) {
+		out[number-1] = leader
+	}
+	return out
+}

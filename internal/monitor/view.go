@@ -64,6 +64,7 @@ type topicInputs struct {
 	members       []int32   // the nodes with a broker that stay
 	replacing     bool      // a node's successor is no member yet
 	lacks         []lack
+	full          []bool // by group: see disksFull
 }
 
 func (f *topicInputs) same(old *topicInputs) bool {
@@ -71,7 +72,7 @@ func (f *topicInputs) same(old *topicInputs) bool {
 		slices.Equal(f.isr, old.isr) && slices.EqualFunc(f.groupISR, old.groupISR, slices.Equal) &&
 		slices.EqualFunc(f.groupReplicas, old.groupReplicas, slices.Equal) && slices.Equal(f.notReady, old.notReady) &&
 		f.witness == old.witness && slices.Equal(f.witnessed, old.witnessed) && slices.Equal(f.members, old.members) &&
-		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks)
+		f.replacing == old.replacing && slices.Equal(f.lacks, old.lacks) && slices.Equal(f.full, old.full)
 }
 
 // View implements proxy.Cluster. After this process was suspended the view shows no partition
@@ -284,7 +285,7 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 		}
 		p.WitnessIsReplica = f.witness && (t.Replicas == 0 || int(t.Replicas) > len(p.Replicas))
 		p.WitnessInSync = int(g) < len(f.witnessed) && f.witnessed[g] && len(f.keeping(f.members, g, tp, p.Leader)) >= 2
-		p.Replacing = f.replacing && t.Replicas != 1
+		p.Replacing, p.Full = f.replacing && t.Replicas != 1, int(g) < len(f.full) && f.full[g]
 		out.Partitions[n] = p
 	}
 	return out
@@ -293,30 +294,6 @@ func (f *topicInputs) buildTopic(t *fsm.CatalogTopic) *proxy.Topic {
 // intersect returns those of ids that are in replicas.
 func intersect(ids, replicas []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !slices.Contains(replicas, id) })
-}
-
-// preferredFirst rotates a group's replicas so that its preferred leader comes first. Kafka's
-// clients and tools take the first replica for the preferred leader.
-func preferredFirst(replicas []int32, group int) []int32 {
-	if len(replicas) == 0 {
-		return replicas
-	}
-	preferred := group % len(replicas)
-	return slices.Concat(replicas[preferred:], replicas[:preferred])
-}
-
-// limitReplicas picks as many of a partition's replicas as its topic was created with; 0 stands
-// for all. Kafka's tools compare the two numbers. The result only depends on the leader: it is
-// the preferred leader and those after it, and always contains the leader.
-func limitReplicas(replicas []int32, number int, leader int32) []int32 {
-	if number <= 0 || number >= len(replicas) {
-		return replicas
-	}
-	out := slices.Clone(replicas[:number])
-	if leader >= 0 && !slices.Contains(out, leader) {
-		out[number-1] = leader
-	}
-	return out
 }
 
 // groupLeader returns the leader of a group as clients are told it, with its report. It also

@@ -132,7 +132,7 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 	control.BrokerTopics = n.broker.countTopics
 	return parts.Config{
 		Monitor: monitor.Config{Self: self, ClusterID: cfg.Cluster.ID, Version: n.version,
-			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery,
+			Broker: n.broker.Report, BrokerChanged: n.broker.health.Changed, Recovery: n.recovery, Reports: func(a *monitor.Announcement) { n.safe.announce(a) },
 			Findings: []func() (problems, warnings []string){n.access.Findings, n.certs.Findings, n.retentionFindings, n.topicFindings},
 			Lease:    cfg.Raft.LeaderLeaseTimeout, UnreachableAfter: cfg.Broker.UnreachableAfter, Logger: n.log},
 		Requests: requests.Config{Self: self, Groups: groups, MaxBatchBytes: int(cfg.Raft.MaxEntryBytes),

@@ -38,7 +38,9 @@ const (
 type localBroker struct {
 	*broker.Admin
 	*broker.Reader
+	cfg      broker.Config
 	scans    *broker.Readers
+	space    *broker.Admin // asks for its free space, and never waits behind a change of topics
 	appender *broker.Appender
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health's goroutine
@@ -58,7 +60,7 @@ type localBroker struct {
 }
 
 func newLocalBroker(cfg broker.Config) *localBroker {
-	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), scans: broker.NewReaders(cfg, scanReaders),
+	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
 		appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
@@ -83,7 +85,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close())
+	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.space.Close())
 }
 
 // watch reads the broker's features and changes its settings whenever it comes up. Kafka

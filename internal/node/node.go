@@ -54,6 +54,7 @@ type Node struct {
 	parts   *parts.Parts
 
 	retention *retention.Enforcer
+	safe      *safekeeping
 
 	serving     chan error         // what ended the Kafka listeners; nil before Open
 	stopPassing context.CancelFunc // ends passTopicDefaults and passLeader
@@ -106,6 +107,9 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return n.applier.HandleCopy(ctx, payload)
 	})
+	if n.safe, err = n.newSafekeeping(); err != nil {
+		return nil, err
+	}
 	if n.proxy, err = n.newProxy(); err != nil {
 		return nil, err
 	}
@@ -154,6 +158,9 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	cfg.Transactions = n.applier.Transactions
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.StateSize)
+	if cfg.Backups = n.safe; n.safe.uploader != nil {
+		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
+	}
 	return admin.New(cfg, adminCluster(n.parts), n.raft, n.broker), nil
 }
 
@@ -246,6 +253,7 @@ func (n *Node) Open() error {
 	}
 	n.parts.Open()
 	n.retention.Open()
+	n.safe.Open()
 	if err := n.admin.Open(); err != nil {
 		return err
 	}
@@ -287,6 +295,7 @@ func (n *Node) Close() error {
 	n.passing.Wait()
 	n.topics.Close()
 	errs = append(errs, n.admin.Close())
+	n.safe.Close()
 	n.retention.Close()
 	n.parts.Close()
 	n.certs.Close()

@@ -266,15 +266,24 @@ func (c *Copier) ask(ctx context.Context, node int32, req copyRequest) (copyAnsw
 		return copyAnswer{}, fmt.Errorf("ask for the log from offset %d: %w", req.from, err)
 	}
 	answer, err := decodeCopyAnswer(raw)
-	switch {
-	case err != nil:
+	if err == nil {
+		err = answer.refusal(req)
+	}
+	if err != nil {
 		return copyAnswer{}, err
-	case answer.status == copyBelowStart && answer.start <= req.from:
-		return copyAnswer{}, fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, answer.start)
-	case answer.status == copyNotReady:
-		return copyAnswer{}, errors.New("the partition is not ready there")
-	case answer.status == copyUnknown:
-		return copyAnswer{}, errors.New("the partition is unknown there")
 	}
 	return answer, nil
+}
+
+// refusal returns an error unless the node serves the partition.
+func (a *copyAnswer) refusal(req copyRequest) error {
+	switch {
+	case a.status == copyBelowStart && a.start <= req.from:
+		return fmt.Errorf("%w: offset %d is not below the log start %d", errCopyMessage, req.from, a.start)
+	case a.status == copyNotReady:
+		return errors.New("the partition is not ready there")
+	case a.status == copyUnknown:
+		return errors.New("the partition is unknown there")
+	}
+	return nil
 }

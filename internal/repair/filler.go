@@ -86,79 +86,32 @@ func (s *peerCopy) takeSurvivors(ctx context.Context, it partlog.Item) error {
 
 // takeRecords makes batches of an item's records that the copy lacks.
 func (s *peerCopy) takeRecords(ctx context.Context, it partlog.Item) error {
-	b, end := it.Batch, s.r.want.NextOffset
-	run := survivors{s: s, of: it}
-	stamped := s.r.p.LeaderStamps() && b.LostAppendTime() // the new batches show no sign of compaction
-	err := kafkawire.VisitRecords(b, partlog.MaxRecordBytes, func(rec kafkawire.Record) bool {
-		offset := b.BaseOffset() + int64(rec.OffsetDelta)
-		if offset >= s.at.Offset+int64(len(run.records)) && offset < end {
-			rec.Stamped = rec.Stamped || stamped
-			run.err = run.add(ctx, offset, rec)
+	var failed error // not by the peer's fault
+	err := it.Runs(s.at.Offset, s.r.want.NextOffset, s.r.p.LeaderStamps(), func(base int64, records []kafkawire.Record) error {
+		here := it.At(base)
+		here.Flat = s.at.Flat
+		if failed = s.advanceTo(ctx, here); failed != nil {
+			return failed
 		}
-		return run.err == nil
+		made, err := here.NewRecords(s.r.p.TP().Topic, it.Batch.Codec(), records)
+		if err == nil {
+			s.hold(made)
+		}
+		return err
 	})
-	if err != nil {
-		return badPeerLogf("the records at offset %d: %v", b.BaseOffset(), err)
-	}
-	if run.err == nil {
-		run.err = run.close(ctx)
-	}
-	if run.err != nil {
-		return run.err
+	switch {
+	case failed != nil:
+		return failed
+	case err != nil:
+		return badPeerLogf("the records at offset %d: %v", it.Base, err)
 	}
 	return s.flushIfLarge()
 }
-
-// runBytes limits a run of records. Otherwise a batch that compressed well could become too large.
-const runBytes = 1 << 20
 
 // flushIfLarge pushes the held batches if they are many. Nothing will prove them.
 func (s *peerCopy) flushIfLarge() error {
 	if s.bytes > maxBufferedBytes {
 		return s.flush()
 	}
-	return nil
-}
-
-// survivors collects records with consecutive offsets.
-type survivors struct {
-	s       *peerCopy
-	of      partlog.Item
-	base    int64 // offset of the first record
-	records []kafkawire.Record
-	bytes   int
-	err     error
-}
-
-func (v *survivors) add(ctx context.Context, offset int64, rec kafkawire.Record) error {
-	if n := int64(len(v.records)); n > 0 && (offset != v.base+n || v.bytes > runBytes) {
-		if err := v.close(ctx); err != nil {
-			return err
-		}
-	}
-	if len(v.records) == 0 {
-		v.base = offset
-	}
-	v.records = append(v.records, rec)
-	v.bytes += len(rec.Payload)
-	return nil
-}
-
-// close makes a batch of the collected records.
-func (v *survivors) close(ctx context.Context) error {
-	if len(v.records) == 0 {
-		return nil
-	}
-	here := v.of.At(v.base)
-	here.Flat = v.s.at.Flat
-	if err := v.s.advanceTo(ctx, here); err != nil {
-		return err
-	}
-	made, err := here.NewRecords(v.s.r.p.TP().Topic, v.of.Batch.Codec(), v.records)
-	if err != nil {
-		return badPeerLogf("the records at offset %d: %v", v.base, err)
-	}
-	v.s.hold(made)
-	v.records, v.bytes = nil, 0
 	return nil
 }

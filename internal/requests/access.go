@@ -88,7 +88,12 @@ func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChang
 	if err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
 	}
-	return refusals, changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
+	return refusals, c.SetSealedUsers(ctx, sealed)
+}
+
+// SetSealedUsers sets and deletes users whose credentials are encrypted already.
+func (c *Requests) SetSealedUsers(ctx context.Context, sealed []fsm.SealedUser) error {
+	return changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
 		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
 	})
 }

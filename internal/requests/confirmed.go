@@ -47,6 +47,16 @@ func (c *Requests) Leads(p proxy.TopicPartition) bool {
 	return g != nil && g.HoldsLease()
 }
 
+// ConfirmLeader returns nil if a majority has confirmed since the call that this node leads a group. Its
+// state machine then has all that the group has acknowledged.
+func (c *Requests) ConfirmLeader(ctx context.Context, group uint32) error {
+	check := c.leaderChecks[group]
+	if check == nil || c.node.Group(group).Leading.Get() == nil {
+		return proposer.ErrNotLeader
+	}
+	return check.wait(ctx, c.ctx.Done())
+}
+
 // confirmLeader asks a majority whether this node leads a group. After a suspension the node
 // serves nothing until all its leaderships count as confirmed.
 func (c *Requests) confirmLeader(ctx context.Context, g *raftnode.Group) error {

@@ -34,7 +34,7 @@ func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
 	case <-ctx.Done(): // another caller still waits for a block
 		return 0, &proxy.KafkaError{Code: kerr.RequestTimedOut.Code, Message: "no producer id was allocated in time"}
 	}
-	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime {
+	if c.producerIDs.next == c.producerIDs.end || time.Since(c.producerIDs.reserved) > blockLifetime || c.blockLeftBehind() {
 		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindAllocateProducers, fsm.AllocateProducers{Count: producerBlock})
 		if err != nil {
 			return 0, err
@@ -45,4 +45,11 @@ func (c *Requests) ProducerID(ctx context.Context) (int64, error) {
 	id := c.producerIDs.next
 	c.producerIDs.next++
 	return id, nil
+}
+
+// blockLeftBehind reports whether a restore has moved the catalog's ids past those of an earlier cluster,
+// whose producers may still run. Nodes reserve far fewer in the lifetime of a block.
+func (c *Requests) blockLeftBehind() (left bool) {
+	c.node.Catalog().Read(func(g *fsm.Group) { left = g.Catalog.NextProducer()-c.producerIDs.end > 1<<31 })
+	return left
 }

@@ -12,6 +12,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/apply"
 	"lockstep/internal/broker"
+	"lockstep/internal/diskspace"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 )
@@ -50,6 +51,8 @@ type Cluster struct {
 	OneCopy []string `json:"one_copy,omitempty"`
 	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
 	LogWait *LogWait `json:"log_wait,omitempty"`
+	// Backup is set if a node that is up has backup.to.
+	Backup *Backup `json:"backup,omitempty"`
 	// NotReady counts the partitions that no client can use now.
 	NotReady int `json:"partitions_not_ready"`
 	// Rebuilds are the topics that the asked node rebuilds, or has to.
@@ -75,6 +78,8 @@ type Node struct {
 	Problem     string                  `json:"problem,omitempty"`
 	Broker      Broker                  `json:"broker"`
 	Recovery    *monitor.RecoveryReport `json:"recovery,omitempty"`
+	Disk        *diskspace.Report       `json:"disk,omitempty"`
+	Restore     *monitor.RestoreReport  `json:"restore,omitempty"`
 	Rack        string                  `json:"rack,omitempty"`
 	State       NodeState               `json:"state"`
 	// Silent is the time since the node's last announcement, -1 if there was none.
@@ -172,6 +177,9 @@ func (c *Reporter) Status() Cluster {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
 	c.addTransactions(&out)
+	out.addDisks(announced)
+	now, _ := c.monitor.ClusterTime()
+	out.addBackup(announced, monitor.Uploader(c.monitor.BackupReports()), now)
 	out.LeaderChanges = c.node.LeaderChanges()
 	out.Rebuilds = c.rebuilds()
 	for _, r := range out.Rebuilds {
@@ -201,7 +209,7 @@ func (c *Reporter) nodeStatus(id int32, a *monitor.Announcement, reg *fsm.Catalo
 		return n
 	}
 	n.Alive, n.Version, n.Problem, n.Recovery, n.Rebuilds = true, a.Version, a.Problem, a.Recovery, a.Rebuilds
-	if a.Clock.WallMs != 0 {
+	if n.Disk, n.Restore = a.Disk, a.Restore; a.Clock.WallMs != 0 {
 		n.ClockOffset = new(a.Clock.OffsetSeconds)
 	}
 	if reg == nil && n.Problem == "" {

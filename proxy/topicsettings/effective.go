@@ -34,6 +34,15 @@ func (e *Effective) Default(name string) string {
 	return orKafkas(all, name)
 }
 
+// Defaults returns Default of every setting.
+func (e *Effective) Defaults() map[string]string {
+	all := make(map[string]string, len(definitions))
+	for name := range definitions {
+		all[name] = e.Default(name)
+	}
+	return all
+}
+
 // LocalDefault returns the value that this node's broker alone gives a topic.
 func (e *Effective) LocalDefault(name string) string {
 	_, own := e.Brokers.TopicDefaults()

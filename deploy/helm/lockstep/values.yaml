@@ -92,6 +92,14 @@ tls:
 keys:
   existingSecret: ""
 
+# The continuous backup. Its other settings go into config: {backup: {s3: {endpoint: https://s3.example}}}.
+backup:
+  # s3://BUCKET/PREFIX, or a share from extraVolumes. Empty: no backup.
+  to: ""
+  # Your Secret with backup.key, from `openssl rand -hex 32`, and for a bucket with credentials, a file as
+  # ~/.aws/credentials. The chart makes none: keep a copy that outlives this cluster.
+  existingSecret: ""
+
 upgrade:
   # Change nothing unless the cluster is healthy: a rollout stops a pod even if another is down.
   # Helm may carry false over to later upgrades, so set it back.

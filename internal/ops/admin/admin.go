@@ -64,6 +64,9 @@ type Config struct {
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
+	// Backups is nil on a witness.
+	Backups Backups
+
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector
 
@@ -121,6 +124,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
+	s.handleBackups(mux)
 	mux.HandleFunc("GET /members", serveJSON(func() []status.Member { return c.Members() }))
 	mux.HandleFunc("POST /members", handleOrder(s.orderMember))
 	mux.HandleFunc("GET /placement", serveJSON(func() controller.PlacementReport { return c.Placement() }))

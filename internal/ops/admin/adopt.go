@@ -1,31 +1,15 @@
 package admin
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
-	"time"
 
 	"lockstep/internal/adopt"
 )
-
-// adoptBeat is the interval of lines that say that the node still works.
-const adoptBeat = 2 * time.Second
-
-// adoptLine is one line of an answer to /adopt. It is empty until the result or the error
-// is known.
-type adoptLine struct {
-	Result *adopt.AdoptResult `json:"result,omitempty"`
-	Error  string             `json:"error,omitempty"`
-}
 
 // foreign lists the topics that brokers hold and the catalog does not have.
 func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
@@ -37,40 +21,14 @@ func (s *Server) foreign(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, report)
 }
 
-// adopt adopts a topic that brokers hold. Reading it takes long, so the answer has an
-// empty line from time to time, and the last line is the outcome.
+// adopt adopts a topic that brokers hold. Reading it takes long.
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	o, err := adoptOrder(r.URL.Query())
 	if err != nil {
 		writeError(w, http.StatusBadRequest, err)
 		return
 	}
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	w.WriteHeader(http.StatusOK)
-	lines := json.NewEncoder(w)
-	say := func(l adoptLine) {
-		_ = lines.Encode(l) // if the client is gone, the request's context ends
-		_ = http.NewResponseController(w).Flush()
-	}
-	done := make(chan adoptLine, 1)
-	go func() {
-		result, err := s.cluster.Adopt(r.Context(), o)
-		if err != nil {
-			done <- adoptLine{Error: err.Error()}
-			return
-		}
-		done <- adoptLine{Result: result}
-	}()
-	beat := time.Tick(adoptBeat)
-	for {
-		say(adoptLine{})
-		select {
-		case <-beat:
-		case l := <-done:
-			say(l)
-			return
-		}
-	}
+	handleLong(func(ctx context.Context, _ url.Values) (*adopt.AdoptResult, error) { return s.cluster.Adopt(ctx, o) })(w, r)
 }
 
 func adoptOrder(q url.Values) (adopt.AdoptOrder, error) {
@@ -124,25 +82,9 @@ func (c *Client) Adopt(ctx context.Context, addr string, o adopt.AdoptOrder) (*a
 	for _, id := range o.Discard {
 		q.Add("discard", strconv.Itoa(int(id)))
 	}
-	resp, err := c.do(ctx, http.MethodPost, addr, "/adopt", q)
-	if err != nil {
-		return nil, fmt.Errorf("have %s adopt topic %s: %w", addr, o.Topic, err)
+	result, err := askLong[adopt.AdoptResult](ctx, c, addr, "/adopt", q)
+	if errors.Is(err, errCutShort) {
+		err = fmt.Errorf("adopt topic %s: %w; `lockstep adopt` lists what is left", o.Topic, err)
 	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		var l adoptLine
-		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
-			return nil, fmt.Errorf("have %s adopt topic %s: %w", addr, o.Topic, err)
-		}
-		switch {
-		case l.Error != "":
-			return nil, errors.New(strings.TrimSpace(l.Error))
-		case l.Result != nil:
-			return l.Result, nil
-		}
-	}
-	err = cmp.Or(lines.Err(), io.ErrUnexpectedEOF)
-	return nil, fmt.Errorf("have %s adopt topic %s: the outcome is not known, `lockstep adopt` lists what is left: %w", addr, o.Topic, err)
+	return result, err
 }

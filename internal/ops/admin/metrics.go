@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"lockstep/internal/diskspace"
 	"lockstep/internal/monitor"
 	"lockstep/internal/status"
 )
@@ -44,6 +45,9 @@ var metrics = []struct {
 	{"one_copy", "With a witness: 1 if acknowledged records may be on one disk only.", nil},
 	{"log_wait_percent", "With a witness: how full the fastest filling Raft log is of what a broker lacks, 0 if all brokers keep up.", nil},
 	{"log_wait_seconds_left", "Time until that log is full at the present rate: 0 if producers wait, -1 if no log is filling.", nil},
+	{"disk_room_bytes", "Free space of this node's fullest disk, less what its broker has yet to get.", nil},
+	{"disk_low", "1 if that is below disk.reserve.", nil},
+	{"disk_seconds_left", "Time until the reserve is reached, by the last hour's growth; -1 if the free space does not shrink.", nil},
 	{"copy_partitions", "Partitions that are still copied from a peer's broker.", nil},
 	{"copy_received_bytes_total", "Bytes received for copies.", nil},
 	{"copy_percent", "How much of the copies in progress is done, 100 if there are none.", nil},
@@ -110,6 +114,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		emit("node_alive", flag(n.Alive), strconv.Itoa(int(n.ID)))
 		if n.ID == c.self {
 			collectRecovery(emit, n.Recovery)
+			collectDisk(emit, n.Disk)
 		}
 		if n.ID == c.self && n.ClockOffset != nil {
 			emit("clock_offset_seconds", *n.ClockOffset)
@@ -190,6 +195,19 @@ func collectRecovery(emit emit, r *monitor.RecoveryReport) {
 	emit("scrub_partitions_verified", float64(r.Scrub.Verified))
 	emit("broker_flushes_total", float64(r.Flushes))
 	emit("broker_flush_errors_total", float64(r.FlushErrors))
+}
+
+func collectDisk(emit emit, d *diskspace.Report) {
+	if d == nil {
+		return
+	}
+	left := d.FullIn
+	if left == 0 && !d.Low {
+		left = -1
+	}
+	emit("disk_room_bytes", float64(d.Room))
+	emit("disk_low", flag(d.Low))
+	emit("disk_seconds_left", left)
 }
 
 func flag(b bool) float64 {

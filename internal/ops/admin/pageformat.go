@@ -30,19 +30,6 @@ func count[N int | int64 | uint64](n N) string {
 	return s
 }
 
-// size formats a number of bytes in the largest unit that fits.
-func size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	v, u := float64(n), 0
-	for v >= 1024 && u < len(units)-1 {
-		v, u = v/1024, u+1
-	}
-	if u == 0 || v >= 100 {
-		return fmt.Sprintf("%.0f %s", v, units[u])
-	}
-	return fmt.Sprintf("%.1f %s", v, units[u])
-}
-
 // shortSpan formats a duration with about two significant digits.
 func shortSpan(d time.Duration) string {
 	switch {

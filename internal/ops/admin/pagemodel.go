@@ -12,6 +12,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
+	"lockstep/internal/progress"
 	"lockstep/internal/status"
 )
 
@@ -261,8 +262,8 @@ func newPageNode(n *status.Node, leads int, asked bool) pageNode {
 	}
 	out.Kafka = KafkaAddresses(n)
 	if r := n.Recovery; r != nil {
-		out.Disk = size(r.Log.Disk)
-		out.Held = size(r.Log.Held) + " of " + size(r.Log.Limit) + " held"
+		out.Disk = progress.Bytes(r.Log.Disk)
+		out.Held = progress.Bytes(r.Log.Held) + " of " + progress.Bytes(r.Log.Limit) + " held"
 	}
 	return out
 }
@@ -289,7 +290,7 @@ func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
 				m.Chip = plain(s.Role)
 			}
 			if s.LagSeconds >= 1 {
-				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + size(s.LagBytes)
+				m.Behind = shortSpan(time.Duration(s.LagSeconds*float64(time.Second))) + " behind · " + progress.Bytes(s.LagBytes)
 			}
 			if s.Lag > fitness.FarBehind {
 				m.Chip = warn(s.Role + ", far behind")
@@ -317,7 +318,7 @@ func (p *page) addCopies(n *status.Node) {
 		offsets, bytes = offsets+max(0, w.To-w.At), bytes+w.Bytes
 	}
 	whole := pageCopy{Node: n.ID, Whole: true, Percent: fmt.Sprintf("%.1f", c.Percent), Partition: "all: " + plural(c.Partitions, "partition") + " to go",
-		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, size(int64(c.BytesPerSecond)), left), Left: count(offsets), Bytes: size(bytes)}
+		Note: fmt.Sprintf("%.1f %% · %s/s · %s", c.Percent, progress.Bytes(int64(c.BytesPerSecond)), left), Left: count(offsets), Bytes: progress.Bytes(bytes)}
 	if len(c.UnderWay) < c.Partitions {
 		whole.Left = "more than " + whole.Left
 	}
@@ -325,7 +326,7 @@ func (p *page) addCopies(n *status.Node) {
 	for i := range c.UnderWay {
 		w := &c.UnderWay[i]
 		line := pageCopy{Node: n.ID, Percent: "0", Partition: partitionName(w.Topic, w.Partition), Reason: w.Reason,
-			From: "waits", Left: count(max(0, w.To-w.At)), Bytes: size(w.Bytes)}
+			From: "waits", Left: count(max(0, w.To-w.At)), Bytes: progress.Bytes(w.Bytes)}
 		if w.To > w.From {
 			line.Percent = fmt.Sprintf("%.1f", 100*float64(w.At-w.From)/float64(w.To-w.From))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
+	"lockstep/internal/progress"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/internal/status"
@@ -244,7 +245,7 @@ func TestStatusPagePolicy(t *testing.T) {
 func TestWords(t *testing.T) {
 	for got, want := range map[string]string{
 		count(0): "0", count(999): "999", count(1000): "1\u202f000", count(-1234567): "-1\u202f234\u202f567", count(-123): "-123",
-		size(0): "0 B", size(1023): "1023 B", size(1536): "1.5 KiB", size(200 << 20): "200 MiB", size(5 << 40): "5.0 TiB",
+		progress.Bytes(0): "0 B", progress.Bytes(1023): "1023 B", progress.Bytes(1536): "1.5 KiB", progress.Bytes(200 << 20): "200 MiB", progress.Bytes(5 << 40): "5.0 TiB",
 		shortSpan(0): "0 ms", shortSpan(1500 * time.Millisecond): "1.5 s", shortSpan(59 * time.Second): "59 s", shortSpan(61 * time.Minute): "1 h",
 		shortSpan(72 * time.Hour): "3 days", ago(-time.Second): "just now", ago(1500 * time.Millisecond): "1 s ago", ago(2 * time.Minute): "2 min ago",
 		plural(1, "topic"): "1 topic", plural(2, "topic"): "2 topics",

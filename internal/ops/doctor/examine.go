@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,6 +18,7 @@ import (
 	"lockstep/internal/broker"
 	"lockstep/internal/node"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/whereis"
 )
 
@@ -69,10 +73,19 @@ func nodeChecks(cfg configs.Config, l *topicLister) []Check {
 func machineChecks(cfg configs.Config, own *broker.Admin) []Check {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	checks = append(checks, diskChecks(cfg.DataDir, cfg.Broker.LogDirs, cfg.Raft.Log.StoreTimeout, int64(cfg.Raft.Log.LogLimitBytes))...)
-	checks = append(checks, ownFlushCheck(cfg.Broker, own))
+	checks = append(checks, ownFlushCheck(cfg.Broker, own), diskGuardCheck(cfg, own.Disks), backupCheck(cfg))
 	checks = append(checks, limitChecks(cfg.Limits.MaxConnections, int64(cfg.Limits.MemoryBudget))...)
-	checks = append(checks, addressChecks(advertisedAddresses(cfg), otherPeers(cfg))...)
+	checks = append(checks, addressChecks(resolvedHere(cfg), otherPeers(cfg))...)
 	return append(checks, certificateChecks(cfg)...)
+}
+
+// resolvedHere leaves out the names of a node in a container that only other containers know. The doctor
+// runs on their machine.
+func resolvedHere(cfg configs.Config) []string {
+	return slices.DeleteFunc(advertisedAddresses(cfg), func(addr string) bool {
+		host, _, _ := net.SplitHostPort(addr) // the configuration was checked
+		return strings.HasPrefix(cfg.Broker.BootstrapServer, container.BrokerHost+":") && !strings.ContainsAny(host, ".:")
+	})
 }
 
 func advertisedAddresses(cfg configs.Config) (all []string) {

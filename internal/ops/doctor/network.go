@@ -188,6 +188,8 @@ func pageOn(warning string) string {
 	switch {
 	case strings.HasPrefix(warning, status.OneCopy):
 		return "docs/operating/witness-failures.md"
+	case strings.HasPrefix(warning, status.OfBackup):
+		return "docs/operating/backup.md"
 	case strings.Contains(warning, "certificate"):
 		return "docs/operating/certificates.md"
 	case strings.Contains(warning, "undrain"):

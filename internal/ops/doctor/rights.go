@@ -31,7 +31,7 @@ func WithoutRights(ctx context.Context, cfg configs.Config) []Finding {
 	checks := []Check{noticeCheck(cfg.Notices(os.Environ())), ownNameCheck(whereis.This(), cfg)}
 	var advertised []string
 	if !cfg.Node.Witness {
-		advertised = advertisedAddresses(cfg)
+		advertised = resolvedHere(cfg)
 	}
 	return append(found, runChecks(ctx, append(checks, addressChecks(advertised, otherPeers(cfg))...))...)
 }
@@ -42,6 +42,9 @@ func deniedFiles(cfg configs.Config, open func(path string) error) []Finding {
 	pairs := []configs.TLS{cfg.Raft.TLS, cfg.Admin.TLS}
 	if b := cfg.Broker; !cfg.Node.Witness {
 		files = append(files, cfg.SCRAM.KeyFile, b.SASL.PasswordFile, b.ClientCertificates.CACertFile, b.ClientCertificates.CAKeyFile)
+		if cfg.Backup.To != "" {
+			files = append(files, cfg.Backup.KeyFile, cfg.Backup.S3.CredentialsFile)
+		}
 		pairs = append(pairs, cfg.SSL.TLS, b.SSL)
 	}
 	for _, p := range pairs {

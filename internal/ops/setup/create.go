@@ -132,7 +132,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, ofListeners, p.readStores(b, files), p.advice(b))
+	notes = slices.Concat(notes, ofListeners, p.readStores(b, files), p.backupNotes(), p.advice(b))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {
@@ -164,6 +164,9 @@ func (p *Plan) encode() ([]byte, error) {
 // newSecrets returns the CA and what all nodes share.
 func newSecrets(p *Plan, c Certificates) (tree, signers, error) {
 	files := tree{tokenFile: []byte(secret() + "\n"), scramFile: []byte(secret() + "\n")}
+	if p.makesBackupKey() {
+		files[backupKeyFile] = []byte(secret() + "\n")
+	}
 	ca, err := newCA("Lockstep CA " + secret()[:12])
 	if err == nil {
 		err = files.putPair(ownCA, ownCAKey, ca)
@@ -220,7 +223,9 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 	if err := errors.Join(s.putNodeCertificate(t, n), p.putBroker(t, n, password, storePassword)); err != nil || n.Witness {
 		return t, nil, err
 	}
-	t[scramFile] = shared[scramFile]
+	if t[scramFile] = shared[scramFile]; p.makesBackupKey() {
+		t[backupKeyFile] = shared[backupKeyFile]
+	}
 	if p.User != "" {
 		t[passwordFile] = []byte(password + "\n")
 	}

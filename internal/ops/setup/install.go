@@ -88,6 +88,9 @@ func (in *installer) readFolder() (tree, error) {
 		cc := c.Broker.ClientCertificates
 		paths = append(paths, filepath.Join(in.dir, configFile), c.Admin.TokenFile, c.Admin.TLS.CAFile, c.SCRAM.KeyFile, c.SSL.CAFile,
 			c.Broker.SASL.PasswordFile, c.Broker.SSL.CAFile, c.Broker.SSL.CertFile, c.Broker.SSL.KeyFile, cc.CACertFile, cc.CAKeyFile)
+		if !c.Node.Witness && filepath.Base(c.Backup.KeyFile) == backupKeyFile {
+			paths = append(paths, c.Backup.KeyFile)
+		}
 		if cc.Enabled() {
 			paths = append(paths, filepath.Join(in.dir, brokerKeystore), filepath.Join(in.dir, brokerTrust))
 		}

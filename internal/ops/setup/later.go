@@ -92,8 +92,8 @@ func Add(dir, name string, witness bool, c Certificates) (string, error) {
 		return "", fmt.Errorf("%s exists, and %s has no node %d: move that folder away", place, planFile, n.ID)
 	}
 	shared := tree{}
-	for _, name := range []string{tokenFile, scramFile, listenerCert, listenerKey, clientsCA} {
-		optional := filepath.Dir(name) != "."
+	for _, name := range []string{tokenFile, scramFile, backupKeyFile, listenerCert, listenerKey, clientsCA} {
+		optional := filepath.Dir(name) != "." || name == backupKeyFile && !p.makesBackupKey()
 		if shared[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil && (!optional || !errors.Is(err, fs.ErrNotExist)) {
 			return "", fmt.Errorf("copy this file from a node: %w", err)
 		}

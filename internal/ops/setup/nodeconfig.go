@@ -86,7 +86,9 @@ func (p *Plan) config(n Node) ([]byte, error) {
 		p.setListeners(d, n)
 		p.setBroker(d, n)
 	}
-	p.setRaft(d, n)
+	if p.setRaft(d, n); p.makesBackupKey() {
+		d.set("backup.key_file", p.installed(n, backupKeyFile))
+	}
 	d.set("admin.listen", kafkaconf.Endpoint{Host: n.bind(), Port: p.AdminPort}.String())
 	d.set("admin.token_file", p.installed(n, tokenFile))
 	d.set("admin.tls.cert_file", p.installed(n, nodeCert))

@@ -122,3 +122,7 @@ func ForeignRig(t *testing.T) (*Rig, map[int32]*ForeignBroker) {
 	held := map[int32]*ForeignBroker{1: {}, 2: {}, 3: {}}
 	return Running(t, func(c *Config) { c.Auto.Foreign = held[c.Self] }), held
 }
+
+func (b *ForeignBroker) Unbound(ctx context.Context, name string) (*foreigntopics.ForeignTopic, error) {
+	return b.Named(ctx, name)
+}

@@ -66,6 +66,19 @@ const (
 	CountTimeTwice Mutant = "count-time-twice"
 )
 
+// Bugs that the restored points must show (internal/backup, and the bank of e2e/backup).
+const (
+	// EndsBeforeCatalog asks for the log ends before it copies the catalog.
+	EndsBeforeCatalog Mutant = "ends-before-catalog"
+	// MarkersDecide counts a transaction in each partition that has its marker.
+	MarkersDecide Mutant = "markers-decide"
+	// CountLaterTransaction counts one that began after the catalog was copied.
+	CountLaterTransaction Mutant = "count-later-transaction"
+)
+
+// OfBackup returns those mutants.
+func OfBackup() []Mutant { return []Mutant{EndsBeforeCatalog, MarkersDecide, CountLaterTransaction} }
+
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
 	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice}

@@ -79,6 +79,7 @@ func table(root fs.FS) ([]step, error) {
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
+		each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds}),
 		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
 		each([]string{"A-C", "D", "E-L", "M-O"}, step{"largest/%", 12 * minute, "", "make largest ONLY='^[%]'"}),
 		[]step{
@@ -95,6 +96,9 @@ func table(root fs.FS) ([]step, error) {
 // simulatorFinds wants a finding. A run that fails without one, as by not compiling, does not count.
 const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_SEED=[0-9]* SIM_ROUNDS=1:'`
 
+// backupFinds wants a point that restores something wrong.
+const backupFinds = `said=$(LOCKSTEP_TEST_MUTANT=% go test -tags mutants -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 20 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point'`
+
 var both = []string{"embedded", "kafka"}
 
 // ownSteps are the tests of e2e that the table names, or runs by a target of the Makefile.
@@ -109,6 +113,7 @@ var longer = map[string]time.Duration{
 	"TestFailover": 5, "TestKillAnything": 4, "TestRollingUpgrade": 4, "TestRollingUpgradeUnderFlood": 4, "TestCoordinatorKills": 5,
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
+	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestBenchBackup": 15,
 }
 
 func (t *tree) e2eSteps() (steps []step) {

@@ -66,10 +66,12 @@ func (s source) checkSize(t *testing.T, n ast.Node, structs map[string]*ast.Stru
 	}
 }
 
-// isMessage says whether a struct is sent or stored as JSON. Its fields are a released format, and a
+// isMessage says whether a struct is sent or stored as JSON or YAML. Its fields are a released format, and a
 // limit would only move data to where it does not belong.
 func isMessage(st *ast.StructType) bool {
-	return slices.ContainsFunc(st.Fields.List, func(f *ast.Field) bool { return f.Tag != nil && strings.Contains(f.Tag.Value, "json:") })
+	return slices.ContainsFunc(st.Fields.List, func(f *ast.Field) bool {
+		return f.Tag != nil && (strings.Contains(f.Tag.Value, "json:") || strings.Contains(f.Tag.Value, "yaml:"))
+	})
 }
 
 // structsOf returns the named structs by directory.

@@ -79,6 +79,15 @@ spec:
                 {{- if eq (index . 1) "node" }}
                 - {key: scram.key, path: scram.key}
                 {{- end }}
+          {{- if and ($.Values.backup).to (eq (index . 1) "node") }}
+          - secret:
+              name: {{ required "backup.to needs backup.existingSecret, with the key of the backup" $.Values.backup.existingSecret | quote }}
+              items:
+                - {key: backup.key, path: backup.key}
+                {{- if (include "lockstep.ownSettings" $ | fromYaml).backup.s3 }}
+                - {key: credentials, path: s3}
+                {{- end }}
+          {{- end }}
           {{- if and $.Values.tls.listenersSecret (eq (index . 1) "node") }}
           - secret:
               name: {{ quote $.Values.tls.listenersSecret }}

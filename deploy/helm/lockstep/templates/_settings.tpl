@@ -26,6 +26,15 @@ ssl: {{ toJson $certificate }}
 {{- end }}
 {{- end }}
 scram: {key_file: /etc/lockstep/scram.key}
+{{- /* With --reuse-values, a release from before the backup has no such section. */}}
+{{- with (.Values.backup).to }}
+backup:
+  to: {{ quote . }}
+  key_file: /etc/lockstep/backup.key
+  {{- if and (hasPrefix "s3://" .) (not (dig "backup" "s3" "role" false $.Values.config)) }}
+  s3: {credentials_file: /etc/lockstep/s3}
+  {{- end }}
+{{- end }}
 broker: {bootstrap_server: "127.0.0.1:19092", log_dirs: [/var/lib/kafka/data]}
 raft: {listen: "0.0.0.0:7400", tls: {{ merge (dict "ca_file" "/etc/lockstep/ca.crt") $certificate | toJson }}}
 admin: {listen: "0.0.0.0:7501", token_file: /etc/lockstep/admin.token, tls: {{ toJson $certificate }}}

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/restore"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/progress"
+	"lockstep/internal/watch"
+)
+
+const (
+	restorePollEvery = 200 * time.Millisecond
+	// restorePatience is how long the command waits for a node that is away, or stands still.
+	restorePatience = 5 * time.Minute
+	// plannedTopics is how many topics a plan for people lists.
+	plannedTopics = 50
+)
+
+// restoreFlags are an order as it is typed.
+type restoreFlags struct {
+	adminFlags
+	order                    restore.Order
+	at                       string
+	configs                  []string
+	all, cancel, yes, dryRun bool
+}
+
+func restoreCommand() *cobra.Command {
+	var f restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore",
+		Short: "Bring a topic back from the backup, or everything into a new cluster",
+		Long: `Bring a topic back from the backup, or everything into a new cluster.
+
+A topic gets what a consumer with read_committed could read at the point, at the same offsets,
+with its configs and the committed offsets of its consumer groups. --all adds ACLs, quotas and
+SCRAM users. Nothing is overwritten, and clients see a topic only when it is whole.
+
+The command prints its plan and asks. The node that it asks does the work, and goes on after a
+restart, also if the command has ended.`,
+		Example: `  lockstep restore --topic orders
+  lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
+  lockstep restore --all`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.read(time.Now()); err != nil {
+				return err
+			}
+			return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
+				return f.run(ctx, cmd, client, addr)
+			})
+		},
+	}
+	f.add(cmd)
+	set, o := cmd.Flags(), &f.order
+	set.StringVar(&o.Topic, "topic", "", "the topic to restore, also a deleted one")
+	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster must have no topics")
+	set.BoolVar(&f.cancel, "cancel", false, "remove what the node's unfinished restore has written")
+	set.StringVar(&f.at, "at", "", "take the last point up to this time, such as 2026-12-27T09:30:00Z, or 90m for so long ago; default: the last of all")
+	set.StringVar(&o.As, "as", "", "another name for the restored topic; it gets no ACLs")
+	set.StringVar(&o.Cluster, "cluster", "", "whose backup to read, if the store has several")
+	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
+	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
+	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")
+	set.BoolVar(&o.Incomplete, "incomplete", false, "with --all: take a point that is not complete, without the topics that it lacks")
+	set.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	set.BoolVar(&f.dryRun, "dry-run", false, "only print the plan")
+	cmd.MarkFlagsOneRequired("topic", "all", "cancel")
+	cmd.MarkFlagsMutuallyExclusive("topic", "all", "cancel")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel")
+	needsToken(cmd)
+	return cmd
+}
+
+func (f *restoreFlags) read(now time.Time) (err error) {
+	if f.order.Topic == "" && !f.all && !f.cancel { // as from a variable that is not set
+		return errors.New("name a topic with --topic, or pass --all")
+	}
+	if f.order.At, err = parseMoment(f.at, now); err != nil {
+		return err
+	}
+	f.order.Config = make(map[string]string)
+	for _, c := range f.configs {
+		name, value, ok := strings.Cut(c, "=")
+		if !ok {
+			return fmt.Errorf("--topic-config %q: write name=value", c)
+		}
+		f.order.Config[strings.TrimSpace(name)] = value
+	}
+	return f.order.Check()
+}
+
+// parseMoment takes a time without a zone for a local one. The plan shows what it was understood as.
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(strings.TrimSpace(strings.TrimSuffix(text, "ago"))); err == nil {
+		return now.Add(-ago.Abs()), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(strings.TrimSpace(text), " ", "T", 1), now.Location()); err == nil && t.Unix() > 0 {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("--at %q is no time: write 2026-12-27T09:30:00Z, \"2026-12-27 09:30\" for local time, or 90m for so long ago", text)
+}
+
+func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admin.Client, addr string) error {
+	out, said := cmd.OutOrStdout(), cmd.ErrOrStderr()
+	if f.cancel {
+		err := client.CancelRestore(ctx, addr)
+		if err == nil {
+			fmt.Fprintln(said, "what was unfinished is removed; topics that clients can see stay")
+		}
+		return err
+	}
+	bar := progress.Start(said, "restore")
+	bar.Set(0, 0, "reading the store")
+	plan, err := client.PlanRestore(ctx, addr, f.order)
+	if bar.Done(); err != nil {
+		return err
+	}
+	if err := printResult(out, f.output, plan, printPlan); err != nil || f.dryRun {
+		return err
+	}
+	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), said) {
+		return errors.New("nothing was restored: answer yes, or pass --yes")
+	}
+	if err := client.StartRestore(ctx, addr, plan.ID); err != nil {
+		return err
+	}
+	if err := awaitRestore(ctx, client, addr, plan.ID, said); err != nil || f.output == outputJSON {
+		return err
+	}
+	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
+	return err
+}
+
+func confirmed(ctx context.Context, in io.Reader, said io.Writer) bool {
+	fmt.Fprint(said, "Restore? [y/N] ")
+	answer := make(chan string, 1)
+	go func() { // ends with the program
+		line, _ := bufio.NewReader(in).ReadString('\n')
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case a := <-answer:
+		return a == "y" || a == "yes"
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func printPlan(w io.Writer, p *restore.Plan) error {
+	cluster, _, _ := strings.Cut(p.Point, "/")
+	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.Stamp(p.Time), cluster, p.Node)
+	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tCONFIGS")
+	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
+		var configs []string
+		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
+			configs = append(configs, name+"="+strings.Trim(fmt.Sprintf("%.60q", topic.Config[name]), `"`))
+		}
+		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.Expired),
+			topic.Groups, dash(strings.Join(configs, " ")))
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	if more := len(p.Topics) - plannedTopics; more > 0 {
+		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
+	}
+	room := "their free space is not known"
+	if p.Room >= 0 {
+		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
+	}
+	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(p.Bytes), room)
+	if p.Order.Topic == "" {
+		fmt.Fprintf(w, "%d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
+	}
+	for _, warning := range p.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+	return nil
+}
+
+// awaitRestore outlasts a restart of the node.
+func awaitRestore(ctx context.Context, client *admin.Client, addr, plan string, said io.Writer) error {
+	const goesOn = "the node goes on trying: lockstep status shows it, and lockstep restore --cancel removes what is unfinished"
+	bar := progress.Start(said, "restore")
+	defer bar.Done()
+	for moved := time.Now(); ; {
+		p, err := client.RestoreProgress(ctx, addr)
+		switch {
+		case err == nil && p.Plan != plan:
+			return errors.New("the node no longer knows this restore: lockstep status and a client show whether it had finished")
+		case err == nil && p.Done:
+			return nil
+		case err == nil && p.Ended:
+			return fmt.Errorf("the restore has ended: %s", p.Problem)
+		case err == nil && p.Problem == "":
+			moved = time.Now()
+		case err == nil:
+			err = errors.New(p.Problem)
+		}
+		if p.Lasts || time.Since(moved) > restorePatience {
+			return fmt.Errorf("%w; %s", err, goesOn)
+		}
+		bar.Set(p.Bytes, p.Total, cmp.Or(p.Problem, p.Step))
+		if !watch.Pause(ctx, restorePollEvery) {
+			return errors.New("interrupted; " + goesOn)
+		}
+	}
+}

@@ -1,0 +1,39 @@
+package partlog
+
+import (
+	"cmp"
+
+	"lockstep/kafkawire"
+)
+
+// runBytes limits a run of records. Otherwise a batch that compressed well could become too large.
+const runBytes = 1 << 20
+
+// Runs passes an item's records from one offset to below another, as runs of consecutive ones: a broker takes
+// no batch with a gap. stamps says that the topic has LogAppendTime.
+func (it Item) Runs(from, to int64, stamps bool, take func(base int64, records []kafkawire.Record) error) error {
+	var run []kafkawire.Record
+	var base int64
+	var bytes int
+	var failed error
+	stamped := stamps && it.Batch.LostAppendTime() // the new batches show no sign of compaction
+	err := kafkawire.VisitRecords(it.Batch, MaxRecordBytes, func(r kafkawire.Record) bool {
+		offset := it.Base + int64(r.OffsetDelta)
+		if offset < from || offset >= to {
+			return true
+		}
+		if len(run) > 0 && (offset != base+int64(len(run)) || bytes > runBytes) {
+			failed, run, bytes = take(base, run), nil, 0
+		}
+		if len(run) == 0 {
+			base = offset
+		}
+		r.Stamped = r.Stamped || stamped
+		run, bytes = append(run, r), bytes+len(r.Payload)
+		return failed == nil
+	})
+	if err = cmp.Or(failed, err); err != nil || len(run) == 0 {
+		return err
+	}
+	return take(base, run)
+}

@@ -1,0 +1,190 @@
+package adopt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
+)
+
+// A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as
+// foreign, so they wait for adoption as any others do: clients are told "not yet", and create none of them.
+
+var errRestoring = errors.New("it is being restored, and only the restore adopts it; lockstep restore --cancel removes it")
+
+// Restored is a topic that a restore has written onto the local broker.
+type Restored struct {
+	Name         string
+	Ends         []int64 // by partition
+	Config       map[string]string
+	Offsets      []fsm.AdoptedOffset
+	Epochs       []int32 // as in fsm.KnownAs
+	LastProducer int64
+}
+
+// Restoring sets the names that this node restores. Any goroutine.
+func (c *Adopter) Restoring(names []string) {
+	c.brokers.restoring.Set(slices.Sorted(slices.Values(names)))
+}
+
+// restores reports whether this node restores a name. That ends when the catalog has it.
+func (c *BrokerTopics) restores(name string) bool {
+	_, found := slices.BinarySearch(c.restoring.Get(), name)
+	return found && c.node.TopicNamed(name) == nil
+}
+
+// withRestoring lists the names that this node restores, in place of what the broker has of them.
+func (c *BrokerTopics) withRestoring(topics []foreigntopics.ForeignTopic) []foreigntopics.ForeignTopic {
+	topics = slices.DeleteFunc(topics, func(t foreigntopics.ForeignTopic) bool { return c.restores(t.Name) })
+	for _, name := range c.restoring.Get() {
+		if c.restores(name) {
+			topics = append(topics, foreigntopics.ForeignTopic{Name: name, Restoring: true})
+		}
+	}
+	return topics
+}
+
+// anyRestores reports whether a node that is up has an unfinished restore. Status then says that.
+func (c *Adopter) anyRestores() bool {
+	for _, a := range c.view.Announcements() {
+		if a.Restore != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// NameTaken reports whether the catalog has a topic of that name. Any goroutine.
+func (c *Adopter) NameTaken(name string) bool { return c.node.TopicNamed(name) != nil }
+
+// MayRestore returns why topics cannot be restored under these names. With onlyOnes there may be no others.
+func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	c.node.Catalog().Read(func(g *fsm.Group) { err = mayRestore(g.Catalog, names, onlyOnes) })
+	if err != nil {
+		return err
+	}
+	byNode, silent := c.brokers.byNode(ctx, "")
+	if why, down := silent[c.cfg.Self]; down {
+		return fmt.Errorf("node %d cannot restore, because %s: name another with --admin", c.cfg.Self, why)
+	}
+	for _, id := range slices.Sorted(maps.Keys(byNode)) {
+		for _, t := range byNode[id] {
+			switch {
+			case t.Restoring && (onlyOnes || slices.Contains(names, t.Name)):
+				return fmt.Errorf("node %d restores topic %s already: wait for it, or run lockstep restore --cancel there", id, t.Name)
+			case slices.Contains(names, t.Name):
+				return fmt.Errorf("the broker of node %d holds a topic %s of its own: delete it directly on that broker, or pass another name with --as", id, t.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func mayRestore(c *fsm.Catalog, names []string, onlyOnes bool) error {
+	switch {
+	case c.FeatureLevel < fsm.MajorityLevel: // an older node might adopt half a topic
+		return errors.New("a restore needs every node to be upgraded; lockstep status names their versions")
+	case len(c.Placements) > 0:
+		return errors.New("topics are restored while every node holds every Raft group, and lockstep rebalance has placed them: restore into a new cluster, and copy from there")
+	case !c.Adoption.Done:
+		return errors.New("the cluster has not asked its brokers for their topics yet: lockstep status --wait 5m")
+	case onlyOnes && len(c.Topics) > 0:
+		return fmt.Errorf("--all needs a cluster without topics, and this one has %d: keep clients away from a new cluster until the restore has begun, or restore each with --topic", len(c.Topics))
+	}
+	for _, name := range names {
+		if t := c.TopicByName(name); t != nil && t.State == fsm.TopicDeleting {
+			return fmt.Errorf("topic %s is still being deleted: try again in a moment", name)
+		} else if t != nil {
+			return fmt.Errorf("topic %s exists, and a restore overwrites nothing: pass another name with --as, or delete it first", name)
+		}
+		if other := c.CollidingTopic(name); other != "" {
+			return fmt.Errorf("topic %s would collide with %s, because '.' and '_' are the same in metric names: pass another name with --as", name, other)
+		}
+	}
+	return nil
+}
+
+// AwaitRestored makes the names wait at once, and not only from the next survey on. The catalog is current afterwards.
+func (c *Adopter) AwaitRestored(ctx context.Context) error {
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	known, _ := surveyOf(c.node)
+	waiting := boundedNames(slices.Concat(known.Waiting, slices.DeleteFunc(slices.Clone(c.brokers.restoring.Get()), c.NameTaken)))
+	if slices.Equal(waiting, known.Waiting) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	_, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: waiting})
+	return err
+}
+
+// Unadopted reports whether the local broker has a topic that is not the catalog's, and never was.
+func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
+	t, err := c.brokers.foreign.Unbound(ctx, name)
+	if errors.Is(err, broker.ErrNoTopic) || err == nil && t == nil {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	// An adoption whose answer was lost may still be committed. A new reservation makes it void.
+	if !c.NameTaken(name) {
+		if r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {
+			return false, err
+		}
+	}
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return false, err
+	}
+	// The applier binds an adopted topic only a moment later, and may have made an empty one for another.
+	in := c.node.TopicNamed(name)
+	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsHolder(in.Adopted, t.CopyID)), nil
+}
+
+// AdoptRestored enters a restored topic in the catalog, with its configs and offsets at once.
+func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
+	submit := func(kind fsm.Kind, body any) (fsm.Result, error) {
+		ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+		defer cancel()
+		return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+	}
+	reserved, err := submit(fsm.KindReserveTopic, fsm.ReserveTopic{Name: t.Name})
+	if err != nil {
+		return err
+	}
+	scan, err := c.brokers.foreign.Scan(ctx, t.Name, reserved.Topic)
+	switch {
+	case err != nil:
+		return fmt.Errorf("read it from the broker: %w", err)
+	case scan.Problem != "":
+		return fmt.Errorf("%w: %s", ErrNotAdoptable, scan.Problem)
+	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
+		return errors.New("the broker has lost some of what it was given") // the next attempt writes that again
+	}
+	order := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, LastProducer: t.LastProducer,
+		Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+	if t.Epochs != nil {
+		order.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
+	}
+	if _, err := submit(fsm.KindAdoptTopic, order); err != nil {
+		return err
+	}
+	c.log.Info("restored a topic", "topic", t.Name, "topic-id", reserved.Topic)
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	return c.requests.AwaitPartitions(ctx, reserved.Topic, t.Name, len(t.Ends))
+}

@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"context"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/repair"
+	"lockstep/internal/testkit/mutant"
+)
+
+// Cluster is what the uploader reads. Any goroutine may call its methods.
+type Cluster interface {
+	// Catalog returns a copy that has all that was acknowledged before the call.
+	Catalog(ctx context.Context) (*Catalog, error)
+	// Logs describes the committed logs, as of some moment of the call. It lacks those of a group that has
+	// no leader, and the error then says so.
+	Logs(ctx context.Context) (map[fsm.TP]Log, error)
+	// Sources returns the nodes that may serve a partition, the best first.
+	Sources(tp fsm.TP) []int32
+	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
+	// Now returns the cluster's time, and whether a majority vouches for it.
+	Now() (time.Time, bool)
+}
+
+// Catalog is a copy of the catalog.
+type Catalog struct {
+	Folder string       // see format.ClusterFolder
+	State  format.State // without Partitions and Skipped
+	// Turns are the newest transactions by their broker producers, and NextWriter the first of those to come.
+	Turns      map[int64]Turn
+	NextWriter partlog.Writer
+}
+
+// Turn is a transaction, with its outcome if it has one.
+type Turn struct {
+	Turn    int16
+	Outcome partlog.Outcome
+}
+
+// Log is a partition's committed log. Its JSON is a peer's answer.
+type Log struct {
+	TP       fsm.TP `json:"tp"`
+	Start    int64  `json:"s,omitempty"`
+	End      int64  `json:"e,omitempty"`
+	Hash     uint64 `json:"h,omitempty"`
+	Unhashed int64  `json:"u,omitempty"` // see fsm.Adopted
+	// From is the offset of its first hash point, which has FromHash.
+	From     int64  `json:"f,omitempty"`
+	FromHash uint64 `json:"fh,omitempty"`
+}
+
+// capture is the moment of a point.
+type capture struct {
+	*Catalog
+	at      time.Time
+	logs    map[fsm.TP]Log
+	missing error // why some logs are not there
+}
+
+// takeCapture copies the catalog first, and then asks for the log ends. So every record that an offset or a
+// commit of that copy refers to lies below an end.
+func takeCapture(ctx context.Context, cluster Cluster) (c *capture, err error) {
+	c = new(capture)
+	c.at, _ = cluster.Now()
+	if mutant.On(mutant.EndsBeforeCatalog) {
+		c.logs, c.missing = cluster.Logs(ctx)
+	}
+	if c.Catalog, err = cluster.Catalog(ctx); err == nil && c.logs == nil {
+		c.logs, c.missing = cluster.Logs(ctx)
+	}
+	return c, err
+}
+
+// committed reports whether the copy of the catalog has a transaction's commit. marker is what a partition
+// says. It counts only for one that had ended. Of any other, some markers may lie above the log ends, and
+// the offsets are not in the copy.
+func (c *Catalog) committed(w partlog.Writer, marker partlog.Outcome) bool {
+	if newest, known := c.Turns[w.Producer]; known && w.Turn == newest.Turn && !mutant.On(mutant.MarkersDecide) {
+		return newest.Outcome == partlog.Commit
+	}
+	return marker == partlog.Commit && (c.endedBefore(w) || mutant.On(mutant.MarkersDecide) || mutant.On(mutant.CountLaterTransaction))
+}
+
+// endedBefore reports whether a transaction is older than the newest that the copy has. Its markers then
+// lie below the log ends.
+func (c *Catalog) endedBefore(w partlog.Writer) bool {
+	if newest, known := c.Turns[w.Producer]; known {
+		return w.Turn < newest.Turn
+	}
+	return !w.NoOlderThan(c.NextWriter)
+}
+
+// contradicts says why a generation cannot go on from a state, "" if it can. Topic ids may then mean other topics.
+func (c *Catalog) contradicts(s *format.State) string {
+	switch {
+	case c.State.Cluster.Recovery != s.Cluster.Recovery:
+		return "the cluster was recovered"
+	case c.State.Cluster.Version < s.Cluster.Version:
+		return "the catalog is older than the last point"
+	}
+	for id, t := range c.State.Topics {
+		if was, known := s.Topics[id]; known && (was.Name != t.Name || was.Partitions > t.Partitions) {
+			return "the catalog has other topics than the last point"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,99 @@
+package format
+
+import "lockstep/kafkawire"
+
+// Changes lead from one point's state to the next.
+type Changes struct {
+	Cluster    *Cluster                        `json:"cluster,omitempty"`
+	Topics     Edits[uint64, Topic]            `json:"topics,omitzero"`
+	Partitions Edits[Place, Partition]         `json:"partitions,omitzero"`
+	Skipped    Edits[Transaction, Skipped]     `json:"skipped,omitzero"`
+	Offsets    Edits[GroupPlace, Offset]       `json:"offsets,omitzero"`
+	ACLs       Edits[kafkawire.ACL, bool]      `json:"acls,omitzero"`
+	Quotas     Edits[kafkawire.Quota, float64] `json:"quotas,omitzero"`
+	Users      Edits[kafkawire.User, Bytes]    `json:"users,omitzero"`
+}
+
+// Edits are the changes of one map.
+type Edits[K comparable, V any] struct {
+	Set  []Entry[K, V] `json:"set,omitempty"`
+	Gone []K           `json:"gone,omitempty"`
+}
+
+// Entry is a key with its new value.
+type Entry[K comparable, V any] struct {
+	Key   K `json:"key"`
+	Value V `json:"value"`
+}
+
+// Since returns what has changed since an earlier state.
+func (s *State) Since(old *State) Changes {
+	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
+		Skipped: edits(old.Skipped, s.Skipped, same), Offsets: edits(old.Offsets, s.Offsets, same),
+		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same)}
+	if !s.Cluster.equal(old.Cluster) {
+		c.Cluster = new(s.Cluster)
+	}
+	return c
+}
+
+func same[V comparable](a, b V) bool { return a == b }
+
+func edits[K comparable, V any](old, now map[K]V, equal func(V, V) bool) (e Edits[K, V]) {
+	kept := 0
+	for k, v := range now {
+		was, known := old[k]
+		if known {
+			kept++
+		}
+		if !known || !equal(was, v) {
+			e.Set = append(e.Set, Entry[K, V]{k, v})
+		}
+	}
+	if kept == len(old) {
+		return e
+	}
+	for k := range old {
+		if _, stays := now[k]; !stays {
+			e.Gone = append(e.Gone, k)
+		}
+	}
+	return e
+}
+
+func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Gone) }
+
+// None reports whether the two states are equal.
+func (c *Changes) None() bool {
+	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count() == 0
+}
+
+// Apply makes the state that of the next object.
+func (s *State) Apply(o *Object) {
+	if o.Name.Full() {
+		*s = State{}
+	}
+	c := &o.Changes
+	if c.Cluster != nil {
+		s.Cluster = *c.Cluster
+	}
+	c.Topics.apply(&s.Topics)
+	c.Partitions.apply(&s.Partitions)
+	c.Skipped.apply(&s.Skipped)
+	c.Offsets.apply(&s.Offsets)
+	c.ACLs.apply(&s.ACLs)
+	c.Quotas.apply(&s.Quotas)
+	c.Users.apply(&s.Users)
+}
+
+func (e Edits[K, V]) apply(m *map[K]V) {
+	if *m == nil {
+		*m = make(map[K]V, len(e.Set))
+	}
+	for _, entry := range e.Set {
+		(*m)[entry.Key] = entry.Value
+	}
+	for _, k := range e.Gone {
+		delete(*m, k)
+	}
+}

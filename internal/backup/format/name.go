@@ -1,0 +1,91 @@
+// Package format is the backup's format: the names of objects, what a point holds, and how both are sealed.
+// It is a promise: every later build reads version 1. docs/reference/backup-format.md describes it.
+package format
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"strconv"
+	"time"
+)
+
+// FullEvery is the distance of the points that hold the whole state. The first of a generation is one.
+const FullEvery = 360
+
+const timeLayout = "20060102T150405.000Z"
+
+// Generation is a folder with one full copy, and the points that follow it.
+type Generation struct {
+	Cluster string // see ClusterFolder
+	Number  int    // a later generation has a higher one, whatever the clocks said
+	BeganMs int64
+	ID      uint64 // random
+}
+
+// ClusterFolder names a cluster's folder. A cluster that is built again has the same id, and another seed.
+func ClusterFolder(clusterID string, seed uint64) string {
+	return fmt.Sprintf("%s-%016x", clusterID, seed)
+}
+
+func (g Generation) String() string {
+	return fmt.Sprintf("%s/%06d-%s-%012x", g.Cluster, g.Number, stamp(g.BeganMs), g.ID)
+}
+
+// Name is the name of an object. Each object is one point. The names alone tell which earlier objects a
+// point needs, so no reader has to follow them one by one.
+type Name struct {
+	Generation *Generation
+	Number     int64 // from 1 on; the parent's is one less
+	TimeMs     int64
+	ID, Parent uint64 // random, so that no name is ever used twice
+	Complete   bool   // every partition is whole
+}
+
+// Next returns the name of an object that follows this one. Number 0 stands before a generation's first.
+func (n Name) Next(at time.Time, complete bool) Name {
+	return Name{n.Generation, n.Number + 1, at.UnixMilli(), NewID(), n.ID, complete}
+}
+
+// NewID returns 48 random bits.
+func NewID() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[2:]) // never fails
+	return binary.BigEndian.Uint64(b[:])
+}
+
+// Full reports whether the object holds the whole state.
+func (n Name) Full() bool { return n.Number%FullEvery == 1 }
+
+// Time returns when the point was taken.
+func (n Name) Time() time.Time { return time.UnixMilli(n.TimeMs).UTC() }
+
+func (n Name) String() string {
+	kind := "partial"
+	if n.Complete {
+		kind = "complete"
+	}
+	return fmt.Sprintf("%s/%010d-%s-%012x-%012x.%s", n.Generation, n.Number, stamp(n.TimeMs), n.ID, n.Parent, kind)
+}
+
+func stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format(timeLayout) }
+
+var namePattern = regexp.MustCompile(`^([\w.-]+-[0-9a-f]{16})/(\d{6})-([\dT.]{19}Z)-([0-9a-f]{12})/(\d{10})-([\dT.]{19}Z)-([0-9a-f]{12})-([0-9a-f]{12})\.(complete|partial)$`)
+
+// ParseName returns false for a name that no uploader gives.
+func ParseName(text string) (Name, bool) {
+	m := namePattern.FindStringSubmatch(text)
+	if m == nil {
+		return Name{}, false
+	}
+	number := func(digits string, base int) uint64 {
+		n, _ := strconv.ParseUint(digits, base, 64) // the pattern has checked them
+		return n
+	}
+	began, err1 := time.Parse(timeLayout, m[3])
+	at, err2 := time.Parse(timeLayout, m[6])
+	n := Name{&Generation{m[1], int(number(m[2], 10)), began.UnixMilli(), number(m[4], 16)},
+		int64(number(m[5], 10)), at.UnixMilli(), number(m[7], 16), number(m[8], 16), m[9] == "complete"}
+	return n, err1 == nil && err2 == nil && n.Number > 0
+}

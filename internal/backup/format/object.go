@@ -1,0 +1,136 @@
+package format
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+
+	"github.com/klauspost/compress/zstd"
+
+	"lockstep/kafkawire"
+)
+
+// Object is an object whose header is read and checked.
+type Object struct {
+	Name Name
+	Header
+	starts []int64 // of the frames
+	sealer *sealer
+}
+
+// firstRead is how much of an object is asked for to get its header.
+const firstRead = 32 << 10
+
+// maxPartitions is the most of a topic in this version.
+const maxPartitions = 1 << 20
+
+var decoder, _ = zstd.NewReader(nil, zstd.WithDecoderConcurrency(2), zstd.WithDecoderMaxMemory(maxHeaderBytes)) // these options are valid
+
+// Open reads the header of an object of that size. read returns a part of it, which is shorter if the
+// object ends before.
+func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]byte, error)) (*Object, error) {
+	if size < preludeLen {
+		return nil, ErrDamaged
+	}
+	head, err := read(0, min(size, firstRead))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(head) < preludeLen || string(head[:4]) != magic:
+		return nil, ErrDamaged
+	case binary.BigEndian.Uint16(head[4:]) != Version:
+		return nil, fmt.Errorf("%w: it has version %d, and this build reads version %d; use a newer one", ErrVersion, binary.BigEndian.Uint16(head[4:]), Version)
+	}
+	o := &Object{Name: name}
+	if o.sealer, err = keys.sealer(keyID(head[6:]), [16]byte(head[14:])); err != nil {
+		return nil, err
+	}
+	end := preludeLen + int64(binary.BigEndian.Uint32(head[30:]))
+	if end > min(size, maxHeaderBytes) {
+		return nil, ErrDamaged
+	}
+	if have := int64(len(head)); end > have {
+		rest, err := read(have, end-have)
+		if err != nil {
+			return nil, err
+		}
+		head = append(head, rest...)
+	}
+	o.sealer.name = name.String()
+	text, err := o.unpack(0, head[preludeLen:min(end, int64(len(head)))], 0)
+	if err != nil || json.Unmarshal(text, &o.Header) != nil || !o.place(end, size) {
+		return nil, ErrDamaged
+	}
+	return o, nil
+}
+
+// place finds the frames, and reports whether the header is one that a Writer makes.
+func (o *Object) place(at, size int64) bool {
+	for _, f := range o.Frames {
+		if f.Size <= 0 || f.Size > maxFrameBytes || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
+			return false
+		}
+		o.starts, at = append(o.starts, at), at+f.Size
+	}
+	for _, e := range o.Topics.Set {
+		if e.Value.Partitions < 1 || e.Value.Partitions > maxPartitions || kafkawire.TopicNameProblem(e.Value.Name) != "" {
+			return false
+		}
+	}
+	for _, e := range o.Partitions.Set {
+		if p := e.Value; p.Start < 0 || p.End < p.Start || p.End > 1<<62 {
+			return false
+		}
+	}
+	return at == size
+}
+
+func (o *Object) unpack(part int, sealed []byte, bytes int64) ([]byte, error) {
+	packed, err := o.sealer.open(part, sealed)
+	if err != nil {
+		return nil, err
+	}
+	return decoder.DecodeAll(packed, make([]byte, 0, bytes))
+}
+
+// Start returns where a frame begins in the object.
+func (o *Object) Start(frame int) int64 { return o.starts[frame] }
+
+// Section is consecutive batches of a partition.
+type Section struct {
+	Place
+	Run     uint64
+	Batches []kafkawire.Batch
+}
+
+// Sections opens a frame, and checks each of its batches.
+func (o *Object) Sections(frame int, sealed []byte) (all []Section, err error) {
+	f := o.Frames[frame]
+	plain, err := o.unpack(frame+1, sealed, f.Bytes)
+	if err != nil || int64(len(plain)) != f.Bytes {
+		return nil, ErrDamaged
+	}
+	for len(plain) > 0 {
+		var numbers [3]uint64 // partition, run, length
+		for i := range numbers {
+			n, used := binary.Uvarint(plain)
+			if used <= 0 {
+				return nil, ErrDamaged
+			}
+			numbers[i], plain = n, plain[used:]
+		}
+		if numbers[0] >= maxPartitions || numbers[2] > uint64(len(plain)) {
+			return nil, ErrDamaged
+		}
+		s := Section{Place: Place{f.Topic, int32(numbers[0])}, Run: numbers[1]}
+		for raw := plain[:numbers[2]]; len(raw) > 0; {
+			var b kafkawire.Batch
+			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || !b.ChecksumOK() || b.LastOffsetDelta() < 0 {
+				return nil, ErrDamaged
+			}
+			s.Batches = append(s.Batches, b)
+		}
+		all, plain = append(all, s), plain[numbers[2]:]
+	}
+	return all, nil
+}

@@ -1,0 +1,105 @@
+package format
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// What is wrong with an object. None of it passes by itself, as an error of the store may.
+var (
+	ErrDamaged = errors.New("it is damaged, or was not written under this name")
+	ErrKey     = errors.New("backup.key_file does not fit it")
+	ErrVersion = errors.New("this build does not know its format")
+)
+
+// Lasts reports whether an error is one of those above.
+func Lasts(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrKey) || errors.Is(err, ErrVersion)
+}
+
+// Keys are the lines of backup.key_file. The first seals, and any opens. Without one, objects are plain.
+type Keys []string
+
+type keyID [8]byte // all zeros: no key
+
+func idOf(secret string) keyID { return keyID(derive(secret, "lockstep backup key id")) }
+
+func derive(secret, purpose string) []byte {
+	key, _ := hkdf.Key(sha256.New, []byte(secret), nil, purpose, 32) // fails only for a length that is too large
+	return key
+}
+
+// sealer binds the parts of one object to its name, and each to its place.
+type sealer struct {
+	id   keyID
+	salt [16]byte
+	name string
+	aead cipher.AEAD // nil without a key
+}
+
+func (k Keys) sealer(id keyID, salt [16]byte) (*sealer, error) {
+	s := &sealer{id: id, salt: salt}
+	i := slices.IndexFunc(k, func(secret string) bool { return idOf(secret) == id })
+	switch plain := id == (keyID{}); {
+	case plain && len(k) == 0:
+		return s, nil
+	case plain: // anybody who may write to the store could have made it
+		return nil, fmt.Errorf("%w: it is not encrypted; set backup.key_file to none if that is right", ErrKey)
+	case i < 0:
+		return nil, fmt.Errorf("%w: it was encrypted with another key; add that one to the file, as a line of its own", ErrKey)
+	}
+	block, err := aes.NewCipher(derive(k[i], "lockstep backup object "+string(salt[:])))
+	if err == nil {
+		s.aead, err = cipher.NewGCM(block)
+	}
+	return s, err
+}
+
+// bound returns the nonce of a part, and what else it must fit. The header is part 0. Only that knows the
+// name, which is given last. The salt ties the frames to it.
+func (s *sealer) bound(part int) (nonce, context []byte) {
+	nonce = binary.BigEndian.AppendUint64(make([]byte, 4), uint64(part))
+	context = slices.Concat(s.salt[:], nonce)
+	if part == 0 {
+		context = append(context, s.name...)
+	}
+	return nonce, context
+}
+
+func (s *sealer) seal(dst []byte, part int, plain []byte) []byte {
+	nonce, context := s.bound(part)
+	if s.aead != nil {
+		return s.aead.Seal(dst, nonce, plain, context)
+	}
+	return append(append(dst, plain...), checksum(context, plain)...)
+}
+
+func (s *sealer) open(part int, sealed []byte) ([]byte, error) {
+	nonce, context := s.bound(part)
+	if s.aead != nil {
+		plain, err := s.aead.Open(nil, nonce, sealed, context)
+		if err != nil {
+			return nil, ErrDamaged
+		}
+		return plain, nil
+	}
+	n := len(sealed) - sha256.Size
+	if n < 0 || !bytes.Equal(sealed[n:], checksum(context, sealed[:n])) {
+		return nil, ErrDamaged
+	}
+	return sealed[:n], nil
+}
+
+func checksum(context, plain []byte) []byte {
+	h := sha256.New()
+	h.Write(context)
+	h.Write(plain)
+	return h.Sum(nil)
+}

@@ -1,0 +1,186 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
+	"lockstep/internal/raftnode"
+	"lockstep/internal/repair"
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+	"lockstep/transport"
+)
+
+// Requests confirms that what a node reads is current.
+type Requests interface {
+	CatalogCurrent(ctx context.Context) error
+	ConfirmLeader(ctx context.Context, group uint32) error
+}
+
+// Live is the Cluster of a running node.
+type Live struct {
+	Self      int32
+	ClusterID string
+	Node      *raftnode.Node
+	Monitor   *monitor.Monitor
+	Requests  Requests
+	// Defaults returns the configs of a topic that sets none, nil while they are unknown.
+	Defaults func() map[string]string
+	// Stretch is apply.Applier.Read.
+	Stretch func(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
+}
+
+// Serve registers the call by which the uploader asks a leader. Every node answers it, with or without backup.to.
+func (l *Live) Serve() {
+	l.Node.Handle(transport.MethodLogEnds, peercall.Handler("a question about log ends", l.groupLogs))
+}
+
+// Folder returns the cluster's folder in the store, "" while it has no seed.
+func (l *Live) Folder() (folder string) {
+	l.Node.Catalog().Read(func(g *fsm.Group) { folder = l.folder(g.Catalog) })
+	return folder
+}
+
+func (l *Live) folder(c *fsm.Catalog) string {
+	if c.TopicSeed == 0 {
+		return ""
+	}
+	return format.ClusterFolder(l.ClusterID, uint64(c.TopicSeed))
+}
+
+// Catalog implements Cluster.
+func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
+	if err := l.Requests.CatalogCurrent(ctx); err != nil {
+		return nil, err
+	}
+	c := &Catalog{Turns: make(map[int64]Turn)}
+	var offsets []format.Entry[format.GroupPlace, format.Offset] // a map would hold the catalog's lock longer
+	l.Node.Catalog().Read(func(g *fsm.Group) {
+		c.Folder, c.NextWriter = l.folder(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
+		c.State = copyCatalog(g)
+		for t := range g.Catalog.Transactions.All() {
+			if t.Current.Number != 0 {
+				c.Turns[t.Current.Producer] = Turn{t.Current.Turn, t.Outcome}
+			}
+		}
+		for name, group := range g.Catalog.Consumers.Groups {
+			for tp, o := range group.Offsets {
+				offsets = append(offsets, format.Entry[format.GroupPlace, format.Offset]{
+					Key: format.GroupPlace{Group: format.Bytes(name), Place: format.Place(tp)}, Value: format.Offset{Offset: o.Offset, Metadata: format.Bytes(o.Metadata)}})
+			}
+		}
+	})
+	c.State.Offsets = make(map[format.GroupPlace]format.Offset, len(offsets))
+	for _, e := range offsets {
+		c.State.Offsets[e.Key] = e.Value
+	}
+	if c.State.Cluster.Defaults = l.Defaults(); c.Folder == "" || c.State.Cluster.Defaults == nil {
+		return nil, errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
+	}
+	return c, nil
+}
+
+func copyCatalog(g *fsm.Group) format.State {
+	c := g.Catalog
+	s := format.State{Cluster: format.Cluster{Recovery: g.Recovery, Version: c.Version, NextProducer: c.NextProducer()},
+		Topics: make(map[uint64]format.Topic, len(c.Topics)), ACLs: make(map[kafkawire.ACL]bool),
+		Quotas: make(map[kafkawire.Quota]float64), Users: make(map[kafkawire.User]format.Bytes)}
+	for id, t := range c.Topics {
+		if t.State == fsm.TopicDeleting || t.Opened == 0 {
+			continue
+		}
+		copied := format.Topic{Name: t.Name, Partitions: t.Opened, Config: t.Config}
+		if t.KnownAs != nil {
+			copied.Epochs = t.KnownAs.Epochs
+		}
+		s.Topics[id] = copied
+	}
+	copyRules(s.ACLs, c.Access.ACLs, func(fsm.Rule) bool { return true })
+	copyRules(s.Quotas, c.Access.Quotas, func(r fsm.Rule) float64 { return r.Value })
+	copyRules(s.Users, c.Access.Users, func(r fsm.Rule) format.Bytes { return format.Bytes(r.Sealed) })
+	return s
+}
+
+func copyRules[K comparable, V any](to map[K]V, rules map[K]fsm.Rule, value func(fsm.Rule) V) {
+	for k, r := range rules {
+		if !r.Deleted {
+			to[k] = value(r)
+		}
+	}
+}
+
+// Logs implements Cluster.
+func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
+	type answer struct {
+		logs []Log
+		err  error
+	}
+	published, _ := l.Monitor.Published()
+	var groups []int32
+	for _, g := range l.Node.Groups() {
+		groups = append(groups, int32(g.ID))
+	}
+	answers := watch.Gather(groups, func(group int32) (a answer) {
+		switch leader := published.Leaders[group]; {
+		case leader <= 0:
+			a.err = errors.New("it has no leader")
+		case leader == l.Self:
+			a.logs, a.err = l.groupLogs(ctx, uint32(group))
+		default:
+			a.logs, a.err = peercall.Ask[[]Log](ctx, l.Node, leader, transport.MethodLogEnds, group)
+		}
+		return a
+	})
+	all = make(map[fsm.TP]Log)
+	for _, group := range slices.Sorted(maps.Keys(answers)) {
+		if err := answers[group].err; err != nil {
+			missing = fmt.Errorf("ask Raft group %d for its log ends: %w", group, err)
+			continue
+		}
+		for _, log := range answers[group].logs {
+			all[log.TP] = log
+		}
+	}
+	return all, missing
+}
+
+// groupLogs describes the logs of a group, once a majority has confirmed that this node leads it.
+func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err error) {
+	if err := l.Requests.ConfirmLeader(ctx, group); err != nil {
+		return nil, err
+	}
+	l.Node.Group(group).Read(func(g *fsm.Group) {
+		logs = make([]Log, 0, len(g.Partitions))
+		for tp, p := range g.Partitions {
+			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash}
+			if o := g.Topics[tp.Topic]; o != nil {
+				log.Unhashed = o.Adopted.Unhashed(tp.Partition)
+			}
+			if i := slices.IndexFunc(p.HashPoints, func(h partlog.HashPoint) bool { return h.Offset >= p.LogStart }); i >= 0 {
+				log.From, log.FromHash = p.HashPoints[i].Offset, p.HashPoints[i].Hash
+			}
+			logs = append(logs, log)
+		}
+	})
+	return logs, nil
+}
+
+// Sources implements Cluster.
+func (l *Live) Sources(tp fsm.TP) []int32 { return append([]int32{l.Self}, l.Monitor.Complete(tp)...) }
+
+// Read implements Cluster.
+func (l *Live) Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	return l.Stretch(ctx, node, tp, from)
+}
+
+// Now implements Cluster.
+func (l *Live) Now() (time.Time, bool) { return l.Monitor.ClusterTime() }

@@ -1,0 +1,59 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/internal/watch"
+)
+
+// unreadFor is how long Now waits for a partition that cannot be read. An election takes far less.
+const unreadFor = 30 * time.Second
+
+// Taken is the answer to lockstep backup now.
+type Taken struct {
+	Node int32 `json:"node"`
+	// Point is empty if the cluster has no topics. If nothing has changed, it is an earlier one.
+	Point string    `json:"point,omitempty"`
+	Time  time.Time `json:"time,omitzero"`
+}
+
+// Now returns when a complete point is stored that has all that was acknowledged before the call. With
+// full, it is the first of a new generation. Any goroutine.
+func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
+	if full {
+		u.fullDue.Store(true)
+	}
+	seen, read := u.begun.Load(), time.Now()
+	watch.Signal(u.wake)
+	for {
+		o, changed := u.outcome.Changed()
+		if o.round > seen {
+			if seen = o.round; o.unread == nil {
+				read = time.Now()
+			}
+			switch {
+			case o.failed != nil:
+				return Taken{}, o.failed
+			case o.complete && o.point.Number == 0:
+				return Taken{Node: u.cfg.Self}, nil
+			case o.complete && !(full && o.copying):
+				return Taken{u.cfg.Self, o.point.String(), o.point.Time()}, nil
+			case time.Since(read) > unreadFor:
+				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)
+			}
+		}
+		select {
+		case <-changed:
+		case <-time.After(2 * lookEvery):
+			if !u.Report().Uploading {
+				return Taken{}, errors.New("another node has become the uploader: try again")
+			}
+			watch.Signal(u.wake)
+		case <-ctx.Done():
+			return Taken{}, context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,250 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
+	"lockstep/internal/repair"
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+)
+
+// readTimeout bounds one read of a broker.
+const readTimeout = 5 * time.Second
+
+var (
+	errBehind   = errors.New("its broker does not have the newest records yet")
+	errNoSource = errors.New("no node that serves it responds")
+)
+
+// wrongLog is a partition whose batches did not lead to the committed hash.
+type wrongLog struct {
+	node  int32 // that gave the last of them
+	times int
+	until time.Time // it is left alone, so that it is not uploaded again and again
+}
+
+// beginPartition returns how many offsets must be read.
+func (p *point) beginPartition(at format.Place) int64 {
+	part, known := p.state.Partitions[at]
+	defer func() { p.state.Partitions[at] = part }()
+	log, described := p.c.logs[fsm.TP(at)]
+	if part.Whole = false; !described {
+		return 0
+	}
+	if !known || part.Stored > log.End || part.Stored == log.End && part.Hashed && part.Hash != log.Hash {
+		part.Start = log.Start
+		part = p.restart(at, part)
+	}
+	part.End = log.End
+	p.moveStart(&part, log.Start)
+	if part.Stored == part.End {
+		p.markWhole(at, &part)
+	}
+	return part.End - part.Stored
+}
+
+// restart begins a new run.
+func (p *point) restart(at format.Place, old format.Partition) format.Partition {
+	if old.Run > 0 {
+		maps.DeleteFunc(p.state.Skipped, func(t format.Transaction, _ format.Skipped) bool { return t.Place == at })
+	}
+	delete(p.rereads, at)
+	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
+}
+
+// moveStart follows retention, which waits for no backup.
+func (p *point) moveStart(part *format.Partition, start int64) {
+	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
+		return
+	}
+	if part.WasWhole {
+		p.unstored += part.Start - part.Stored
+	}
+	part.Stored, part.Hash, part.Hashed = part.Start, 0, false
+}
+
+func (p *point) markWhole(at format.Place, part *format.Partition) {
+	part.Whole, part.WasWhole, part.Hash, part.Hashed = true, true, p.c.logs[fsm.TP(at)].Hash, true
+	delete(p.rereads, at)
+	delete(p.g.wrong, at)
+}
+
+// readPartition reads a partition to its end, or until the point's time is up. unread is the brokers'
+// error, and err the store's.
+func (p *point) readPartition(ctx context.Context, at format.Place, lastTry bool) (unread, err error) {
+	if w := p.g.wrong[at]; time.Now().Before(w.until) {
+		return wrongHash(w.node), nil
+	}
+	for part := p.state.Partitions[at]; part.Stored < part.End; part = p.state.Partitions[at] {
+		if time.Now().After(p.until) {
+			p.unfinished = true
+			return nil, nil
+		}
+		node, s, unread := p.readAny(ctx, at, part, lastTry)
+		if unread == nil {
+			unread = p.takeStretch(ctx, at, node, &s)
+		}
+		if unread != nil {
+			return unread, context.Cause(ctx)
+		}
+		if p.u.writer.Len() >= p.u.cfg.objectBytes {
+			if err := p.store(ctx); err != nil {
+				return nil, err
+			}
+		}
+		// Only the backlog has a rate. Otherwise a full copy would never catch up with faster producers.
+		if rate := p.u.cfg.BytesPerSecond; rate > 0 && part.Stored < p.g.backlog[at] {
+			watch.Pause(ctx, time.Duration(len(s.Batches))*time.Second/time.Duration(rate))
+		}
+	}
+	return nil, nil
+}
+
+// readAny returns the next stretch of the first node that has one.
+func (p *point) readAny(ctx context.Context, at format.Place, part format.Partition, lastTry bool) (node int32, s repair.Stretch, err error) {
+	nodes := p.u.cluster.Sources(fsm.TP(at))
+	if i := slices.Index(nodes, p.g.wrong[at].node); i >= 0 {
+		nodes = slices.Concat(nodes[i+1:], nodes[:i+1])
+	}
+	if r, pinned := p.rereads[at]; pinned && lastTry {
+		nodes = append([]int32{r.node}, nodes...)
+	} else if pinned { // another node would begin it again
+		nodes = []int32{r.node}
+	}
+	err = errNoSource
+	for _, node := range nodes {
+		if p.silent[node] {
+			continue
+		}
+		s, failed := p.read(ctx, node, at, part.Stored)
+		if failed == nil && len(s.Batches) == 0 && s.Start <= part.Stored && s.End < part.End {
+			failed = errBehind
+		}
+		if failed == nil {
+			return node, s, nil
+		}
+		err = fmt.Errorf("node %d: %w", node, failed)
+	}
+	return 0, s, err
+}
+
+func (p *point) read(ctx context.Context, node int32, at format.Place, from int64) (repair.Stretch, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	s, err := p.u.cluster.Read(ctx, node, fsm.TP(at), from)
+	p.silent[node] = ctx.Err() != nil
+	return s, err
+}
+
+// takeStretch adds a stretch to the object, and judges the partition if that is its last.
+func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s *repair.Stretch) (err error) {
+	part, log := p.state.Partitions[at], p.c.logs[fsm.TP(at)]
+	defer func() { p.state.Partitions[at] = part }()
+	if s.Holes && !p.pin(at, &part, node) {
+		return nil
+	}
+	if len(s.Batches) == 0 && s.Start > part.Stored {
+		p.moveStart(&part, s.Start)
+	} else if err := p.takeBatches(at, &part, s); err != nil {
+		p.g.wrong[at] = wrongLog{node: node, times: p.g.wrong[at].times}
+		return fmt.Errorf("node %d: %w", node, err)
+	}
+	switch proved := part.Hashed && part.Hash == log.Hash; {
+	case part.Stored < part.End:
+	case proved, part.Start == part.End, !part.Hashed && !s.Holes:
+		p.markWhole(at, &part)
+	case s.Holes:
+		return p.settleCleaned(ctx, at, &part)
+	default:
+		times := p.g.wrong[at].times + 1
+		p.g.wrong[at] = wrongLog{node, times, time.Now().Add(min(time.Hour, time.Second<<min(times, 12)-2*time.Second))}
+		part = p.restart(at, part)
+		return wrongHash(node)
+	}
+	return nil
+}
+
+func wrongHash(node int32) error {
+	return fmt.Errorf("the batches of node %d are not those that were committed: run lockstep verify", node)
+}
+
+// takeBatches keeps what may be restored: no marker, no filler, and nothing that is known to be aborted.
+func (p *point) takeBatches(at format.Place, part *format.Partition, s *repair.Stretch) (err error) {
+	log := p.c.logs[fsm.TP(at)]
+	kept, newestMs := s.Batches[:0], int64(0) // never overtakes what is read
+	defer func() {
+		if len(kept) > 0 {
+			p.u.writer.Add(at, part.Run, kept, newestMs)
+		}
+	}()
+	if len(s.Batches) == 0 {
+		return passHole(part, part.End, s.Holes || part.End <= log.Unhashed)
+	}
+	for raw := s.Batches; len(raw) > 0 && part.Stored < part.End; {
+		var b kafkawire.Batch
+		var it partlog.Item
+		if b, raw, err = kafkawire.ParseBatch(raw); err == nil {
+			it, err = partlog.Read(at.Topic, b)
+		}
+		if err != nil {
+			return err
+		}
+		fate := s.Fates.Of(b)
+		if fate == broker.Undecided && it.Base < log.Unhashed {
+			return fmt.Errorf("the transaction at offset %d is not decided there yet", it.Base)
+		}
+		if err := advance(part, it, log, s.Holes); err != nil || it.Base >= part.End {
+			return err
+		}
+		p.countRecords(at, b)
+		records := it.Kind != partlog.Marker && it.Kind != partlog.Filler && b.Count() > 0 && fate != broker.Aborted
+		if partlog.OfTransaction(b) && it.Base >= log.Unhashed {
+			p.noteTransaction(at, it, records, fate)
+		}
+		if records {
+			newestMs = max(newestMs, b.MaxTimestamp())
+			kept = append(kept, b...)
+		}
+	}
+	return nil
+}
+
+// advance moves the position and the hash behind an item.
+func advance(part *format.Partition, it partlog.Item, log Log, holes bool) error {
+	switch {
+	case it.End() <= part.Stored:
+		return fmt.Errorf("the batch at offset %d comes when offset %d was asked for", it.Base, part.Stored)
+	case it.Base < part.End && it.End() > part.End && it.Kind != partlog.Filler:
+		return fmt.Errorf("the batch at offset %d passes the log end %d", it.Base, part.End) // as after a truncation
+	case it.Base > part.Stored:
+		if err := passHole(part, min(it.Base, part.End), holes || it.Base <= log.Unhashed); err != nil || part.Stored == part.End {
+			return err
+		}
+	}
+	if !part.Hashed && !holes && it.Base == log.From && it.Base > 0 {
+		part.Hash, part.Hashed = log.FromHash, true
+	}
+	part.Hash = partlog.Position{Offset: it.Base, Hash: part.Hash}.Advance(it).Hash
+	if !part.Hashed || !it.Kind.Committed() || it.ByCopier() || it.Base < log.Unhashed {
+		part.Hash, part.Hashed = 0, false
+	}
+	part.Stored = min(it.End(), part.End)
+	return nil
+}
+
+func passHole(part *format.Partition, to int64, allowed bool) error {
+	if !allowed {
+		return fmt.Errorf("there is nothing at offset %d", part.Stored)
+	}
+	part.Stored, part.Hash, part.Hashed = to, 0, false
+	return nil
+}

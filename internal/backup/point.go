@@ -1,0 +1,202 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
+	"lockstep/internal/watch"
+)
+
+const (
+	objectBytes = 16 << 20
+	// A broker gets a batch a moment after its commit, so a partition is tried several times.
+	passes    = 4
+	passEvery = 100 * time.Millisecond
+)
+
+// generation is one that this node writes.
+type generation struct {
+	last     format.Name // its Number is 0 before the first object
+	complete int64       // the number of its first complete point, 0 if there is none
+	progress progress    // at last
+
+	backlog map[format.Place]int64 // the log ends when this node began its full copy
+	wrong   map[format.Place]wrongLog
+	// troubled are the topics of which the last point could not read a partition at once.
+	troubled map[uint64]bool
+}
+
+// progress is how far the logs are read. It counts once its object is stored.
+type progress struct {
+	state   *format.State
+	rereads map[format.Place]reread
+}
+
+func (p progress) clone() progress {
+	s := *p.state // its other maps are replaced, never modified
+	s.Partitions, s.Skipped = cloneMap(s.Partitions), cloneMap(s.Skipped)
+	return progress{&s, cloneMap(p.rereads)}
+}
+
+func cloneMap[K comparable, V any](m map[K]V) map[K]V {
+	if m == nil {
+		return make(map[K]V)
+	}
+	return maps.Clone(m)
+}
+
+// point brings one generation to one capture, with as many objects as that takes.
+type point struct {
+	u *Uploader
+	g *generation
+	c *capture
+	progress
+
+	until  time.Time      // it stops reading then, so that other topics get their next point
+	silent map[int32]bool // nodes that have let a read time out
+	result
+}
+
+// result is how a point went.
+type result struct {
+	unfinished bool  // the next one should follow at once
+	unread     error // why a partition could not be read
+	unstored   int64 // offsets that retention deleted before they were read
+}
+
+// take returns an error if the store fails.
+func (p *point) take(ctx context.Context) error {
+	todo := p.begin()
+	p.g.troubled = make(map[uint64]bool)
+	for pass := 1; len(todo) > 0 && pass <= passes && !p.unfinished; pass++ {
+		if pass > 1 && !watch.Pause(ctx, p.u.cfg.passEvery) {
+			return context.Cause(ctx)
+		}
+		var again []format.Place
+		for _, at := range todo {
+			unread, err := p.readPartition(ctx, at, pass == passes)
+			if err != nil {
+				return err
+			}
+			if unread != nil {
+				p.g.troubled[at.Topic] = p.g.troubled[at.Topic] || !errors.Is(unread, errNoSource)
+				again, p.unread = append(again, at), fmt.Errorf("%s/%d: %w", p.state.Topics[at.Topic].Name, at.Partition, unread)
+			}
+		}
+		if todo = again; len(again) == 0 && !p.unfinished {
+			p.unread = nil
+		}
+	}
+	p.unfinished = p.unfinished || p.awaitsRange() && p.unread == nil && p.c.missing == nil
+	return p.store(ctx)
+}
+
+// begin gives the state the capture's catalog and log ends. It returns the partitions that must be read,
+// by topic. Those that lack least come first, so that no large copy holds them up, nor one that hangs.
+func (p *point) begin() (todo []format.Place) {
+	p.progress = p.g.progress.clone()
+	s := p.c.State
+	s.Partitions, s.Skipped = p.state.Partitions, p.state.Skipped
+	p.state = &s
+	maps.DeleteFunc(s.Partitions, func(at format.Place, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
+	maps.DeleteFunc(p.rereads, func(at format.Place, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })
+	lacks := make(map[uint64]int64)
+	for id, t := range s.Topics {
+		for n := range t.Partitions {
+			at := format.Place{Topic: id, Partition: n}
+			if left := p.beginPartition(at); left > 0 {
+				todo, lacks[id] = append(todo, at), lacks[id]+left
+			}
+		}
+	}
+	for id, troubled := range p.g.troubled {
+		if troubled {
+			lacks[id] = math.MaxInt64
+		}
+	}
+	slices.SortFunc(todo, func(a, b format.Place) int {
+		return cmp.Or(cmp.Compare(lacks[a.Topic], lacks[b.Topic]), fsm.TP(a).Compare(fsm.TP(b)))
+	})
+	if p.g.backlog == nil && p.g.complete == 0 {
+		p.g.backlog = make(map[format.Place]int64)
+		for _, at := range todo {
+			p.g.backlog[at] = s.Partitions[at].End
+		}
+	}
+	return todo
+}
+
+// store writes what was read as the next object, unless nothing has changed.
+func (p *point) store(ctx context.Context) error {
+	p.settleTransactions()
+	name, w := p.g.last.Next(p.c.at, p.state.Complete()), p.u.writer
+	changes := p.state.Since(p.g.progress.state)
+	if changes.None() {
+		p.g.progress.rereads = cloneMap(p.rereads)
+		return w.Reset()
+	}
+	if name.Full() {
+		changes = p.state.Since(new(format.State))
+	}
+	object, err := w.Finish(name, changes)
+	if err == nil {
+		err = p.u.put(ctx, name, object)
+	}
+	if err != nil {
+		return err
+	}
+	p.g.last, p.g.progress = name, p.clone()
+	if name.Complete && p.g.complete == 0 {
+		p.g.complete, p.g.backlog = name.Number, nil
+	}
+	return w.Reset()
+}
+
+// noteTransaction notes a transaction's item. stored says that the object has it.
+func (p *point) noteTransaction(at format.Place, it partlog.Item, stored bool, fate broker.Fate) {
+	w := it.Writer()
+	key := format.Transaction{Place: at, Producer: w.Producer, Turn: w.Turn}
+	s, skipped := p.state.Skipped[key]
+	switch {
+	case stored && fate == broker.Kept:
+		s = format.Skipped{End: it.End(), Outcome: byte(partlog.Commit)}
+	case stored:
+		s.End = it.End()
+	case skipped && it.Outcome != partlog.Undecided:
+		s.Outcome = byte(it.Outcome)
+	default:
+		return
+	}
+	if p.state.Skipped[key] = s; p.counts(w, s) {
+		delete(p.state.Skipped, key)
+	}
+}
+
+func (p *point) counts(w partlog.Writer, s format.Skipped) bool {
+	return p.c.committed(w, partlog.Outcome(s.Outcome))
+}
+
+// settleTransactions stops skipping those whose commit the capture has.
+func (p *point) settleTransactions() {
+	for key, s := range p.state.Skipped {
+		part, known := p.state.Partitions[key.Place]
+		w := partlog.Writer{Producer: key.Producer, Turn: key.Turn}
+		switch {
+		case !known, s.End <= part.Start, p.counts(w, s):
+			delete(p.state.Skipped, key)
+		case s.Outcome == 0 && part.Whole && p.c.endedBefore(w):
+			// Its broker has been rebuilt since, and has a filler in place of the marker.
+			p.state.Partitions[key.Place] = p.restart(key.Place, part)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
+)
+
+// noTopic is the topic id of a restore's copier. The catalog counts from 1, so no broker ever takes an
+// applier for it.
+const noTopic = 0
+
+// Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain
+// records, and fillers for all else.
+type Log struct {
+	At     int64 // where it ends so far
+	Stamps bool  // its topic has LogAppendTime
+	// Append gets the items in order.
+	Append func(partlog.Item) error
+}
+
+// needs returns the topics of which an object has batches that count, above those that from names.
+func needs(o *format.Object, s *format.State, from func(format.Place) int64) map[uint64]bool {
+	needed := make(map[uint64]bool)
+	for _, e := range o.Partitions.Set {
+		if at, known := s.Partitions[e.Key]; known && e.Value.Run == at.Run && e.Value.Stored > from(e.Key) {
+			needed[e.Key.Topic] = true
+		}
+	}
+	return needed
+}
+
+// Replay continues logs up to the point at the end of a chain, whose state is s, and skip offsets beyond.
+// read is told the bytes of the frames that are done, perhaps by several goroutines.
+func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, logs map[format.Place]*Log, skip int64, read func(bytes int64)) error {
+	from := make(map[format.Place]int64, len(logs))
+	for at, l := range logs {
+		from[at] = max(l.At, s.Partitions[at].Start)
+	}
+	wanted := func(o *format.Object) func(uint64) bool {
+		all := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
+		left := needs(o, s, func(at format.Place) int64 { return from[at] })
+		restored := func(topic uint64) bool { return logs[format.Place{Topic: topic}] != nil }
+		for _, f := range o.Frames {
+			if restored(f.Topic) && all[f.Topic] && !left[f.Topic] { // before a crash
+				read(f.Bytes)
+			}
+		}
+		return func(topic uint64) bool { return restored(topic) && left[topic] }
+	}
+	for f, err := range a.Frames(ctx, chain, wanted) {
+		for i := 0; err == nil && i < len(f.Sections); i++ {
+			if section := f.Sections[i]; logs[section.Place] != nil {
+				err = logs[section.Place].take(section, s)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		read(f.Bytes)
+	}
+	for at, l := range logs {
+		if err := l.fill(s.Partitions[at].End + skip); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Log) take(section format.Section, s *format.State) error {
+	part := s.Partitions[section.Place]
+	if section.Run != part.Run {
+		return nil
+	}
+	for _, b := range section.Batches {
+		it, from := partlog.Of(b), max(l.At, part.Start)
+		w := it.Writer()
+		if _, skipped := s.Skipped[format.Transaction{Place: section.Place, Producer: w.Producer, Turn: w.Turn}]; skipped || it.End() <= from || b.IsControl() {
+			continue
+		}
+		if flat, whole := it.Flattened(noTopic); whole && it.Base >= from && it.End() <= part.End {
+			if err := l.put(flat); err != nil {
+				return err
+			}
+			continue
+		}
+		err := it.Runs(from, part.End, l.Stamps, func(base int64, records []kafkawire.Record) error {
+			made, err := partlog.Position{Offset: base, Flat: true}.NewRecords(noTopic, b.Codec(), records)
+			if err != nil {
+				return err
+			}
+			return l.put(made)
+		})
+		if err != nil {
+			return fmt.Errorf("restore the records at offset %d: %w", it.Base, err)
+		}
+	}
+	return nil
+}
+
+func (l *Log) put(it partlog.Item) error {
+	if err := l.fill(it.Base); err != nil {
+		return err
+	}
+	l.At = it.End()
+	return l.Append(it)
+}
+
+func (l *Log) fill(to int64) error {
+	for l.At < to {
+		it, err := partlog.Position{Offset: l.At, Flat: true}.NewFiller(noTopic, int32(min(to-l.At, kafkawire.MaxFillerCount)))
+		if err != nil {
+			return err
+		}
+		l.At = it.End()
+		if err := l.Append(it); err != nil {
+			return err
+		}
+	}
+	return nil
+}

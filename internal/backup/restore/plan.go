@@ -1,0 +1,245 @@
+// Package restore brings topics back from the backup. It writes a flat copy of each onto the node's own
+// broker, where no client sees it, and has the cluster adopt that. The other brokers then copy it.
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/progress"
+	"lockstep/kafkawire"
+	"lockstep/proxy/topicsettings"
+)
+
+// MaxSkipOffsets takes each broker about half an hour for each partition.
+const MaxSkipOffsets = 10_000_000_000
+
+// Order is what an operator asks for.
+type Order struct {
+	Topic   string    `json:"topic,omitempty"` // empty: all, with the access rules
+	As      string    `json:"as,omitempty"`
+	At      time.Time `json:"at,omitzero"`
+	Cluster string    `json:"cluster,omitempty"`
+	// Config overrides the topics' configs.
+	Config map[string]string `json:"config,omitempty"`
+	// SkipOffsets are added to each partition, without records.
+	SkipOffsets  int64 `json:"skip_offsets,omitempty"`
+	WithoutUsers bool  `json:"without_users,omitempty"`
+	Incomplete   bool  `json:"incomplete,omitempty"` // the newest point, without the topics that it lacks
+}
+
+// Check returns what is wrong with an order, whatever the store holds.
+func (o Order) Check() error {
+	for _, name := range []string{o.Topic, o.As} {
+		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
+			return fmt.Errorf("%.300q is no topic's name: %s", name, why)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Config)) {
+		if _, why := topicsettings.Read(name, o.Config[name]); why != "" {
+			return fmt.Errorf("--topic-config %.100q: %s", name, why)
+		}
+	}
+	switch {
+	case kafkawire.IsScratchTopic(o.As) || o.As == "__consumer_offsets" || o.As == "__transaction_state":
+		return fmt.Errorf("--as %s: brokers use that name themselves", o.As)
+	case o.SkipOffsets < 0 || o.SkipOffsets > MaxSkipOffsets:
+		return fmt.Errorf("--skip-offsets must be between 0 and %d", MaxSkipOffsets)
+	case o.Topic == "" && o.As != "":
+		return errors.New("--as needs --topic")
+	case o.Topic != "" && (o.WithoutUsers || o.Incomplete):
+		return errors.New("--without-users and --incomplete need --all")
+	}
+	return nil
+}
+
+// Plan is what a restore will do. The node keeps it in data_dir until it is done.
+type Plan struct {
+	ID     string    `json:"id"`
+	Node   int32     `json:"node"`
+	Order  Order     `json:"order"`
+	Point  string    `json:"point"` // the name of its object
+	Time   time.Time `json:"time"`
+	Topics []Topic   `json:"topics"`
+	Bytes  int64     `json:"bytes"`
+	// Room is the least free space of a broker, -1 if it is not known.
+	Room     int64    `json:"room"`
+	ACLs     int      `json:"acls"`
+	Quotas   int      `json:"quotas"`
+	Users    int      `json:"users"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Topic is one topic of a plan.
+type Topic struct {
+	ID         uint64            `json:"id"`   // in the backup
+	Name       string            `json:"name"` // that it gets
+	Partitions int32             `json:"partitions"`
+	Offsets    int64             `json:"offsets"`
+	Bytes      int64             `json:"bytes"`
+	Expired    int64             `json:"expired_bytes"` // about what retention deletes at once
+	Groups     int               `json:"groups"`
+	Config     map[string]string `json:"config,omitempty"`
+}
+
+func (p *Plan) names() (names []string) {
+	for _, t := range p.Topics {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Setting is where a restore goes.
+type Setting struct {
+	Folder   string            // the cluster's own, in the store
+	Defaults map[string]string // of topics' configs
+	Now      time.Time
+	Room     int64
+	LogLimit int64 // raft.log_limit_bytes
+}
+
+// MakePlan reads the store, and changes nothing.
+func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*Plan, *format.State, error) {
+	chain, id, err := choose(ctx, a, o, here.Folder)
+	if err != nil {
+		return nil, nil, err
+	}
+	state, err := a.State(ctx, chain)
+	if err != nil {
+		return nil, nil, err
+	}
+	last := chain[len(chain)-1]
+	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Order: o, Point: last.String(), Time: last.Time(), Room: here.Room}
+	ids := []uint64{id}
+	if o.Topic == "" {
+		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)
+		if !o.WithoutUsers {
+			p.Users = len(state.Users)
+		}
+	}
+	p.addTopics(state, ids, here.Defaults)
+	if err := p.measure(ctx, a, chain, state, here); err != nil {
+		return nil, nil, err
+	}
+	p.warn(here)
+	return p, state, nil
+}
+
+func choose(ctx context.Context, a *archive.Archive, o Order, own string) (chain []archive.Point, topic uint64, err error) {
+	l, err := a.List(ctx, "")
+	if err != nil {
+		return nil, 0, err
+	}
+	if o.Topic == "" { // what this cluster has written itself is not meant before any other
+		own = ""
+	}
+	generations, err := l.Of(o.Cluster, own)
+	if err != nil {
+		return nil, 0, err
+	}
+	if o.Topic != "" {
+		return a.ForTopic(ctx, generations, o.Topic, o.At)
+	}
+	chain, err = archive.ForAll(generations, o.At, !o.Incomplete)
+	return chain, 0, err
+}
+
+func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
+	groups := make(map[uint64]map[format.Bytes]bool)
+	for at := range s.Offsets {
+		if groups[at.Topic] == nil {
+			groups[at.Topic] = make(map[format.Bytes]bool)
+		}
+		groups[at.Topic][at.Group] = true
+	}
+	// A default that is another one here becomes the topic's own.
+	differ, _ := topicsettings.Adoptable(s.Cluster.Defaults)
+	maps.DeleteFunc(differ, func(name, value string) bool { return defaults[name] == value })
+	for _, id := range ids {
+		was := s.Topics[id]
+		if !s.Whole(id) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s is left out, because this point lacks some of it: restore --topic takes its own last point", was.Name))
+			continue
+		}
+		config := maps.Clone(differ)
+		maps.Copy(config, was.Config)
+		maps.Copy(config, p.Order.Config)
+		config, dropped := topicsettings.Adoptable(config)
+		t := Topic{ID: id, Name: cmp.Or(p.Order.As, was.Name), Partitions: was.Partitions, Groups: len(groups[id]), Config: config}
+		if len(dropped) > 0 {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("topic %s loses configs that this cluster cannot keep: %s", t.Name, strings.Join(dropped, ", ")))
+		}
+		for n := range t.Partitions {
+			part := s.Partitions[format.Place{Topic: id, Partition: n}]
+			t.Offsets += part.End - part.Start
+		}
+		p.Topics = append(p.Topics, t)
+	}
+}
+
+// measure reads the header of every object that the point needs.
+func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
+	topics := make(map[uint64]*Topic)
+	for i := range p.Topics {
+		topics[p.Topics[i].ID] = &p.Topics[i]
+	}
+	for o, err := range a.Objects(ctx, chain) {
+		if err != nil {
+			return fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
+		}
+		needed := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
+		for _, f := range o.Frames {
+			t := topics[f.Topic]
+			if t == nil || !needed[f.Topic] {
+				continue
+			}
+			t.Bytes, p.Bytes = t.Bytes+f.Bytes, p.Bytes+f.Bytes
+			if ms := t.retention("retention.ms", here); ms >= 0 && f.NewestMs > 0 && f.NewestMs < here.Now.UnixMilli()-ms {
+				t.Expired += f.Bytes
+			}
+		}
+	}
+	for _, t := range topics {
+		if each := t.retention("retention.bytes", here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
+			t.Expired = max(t.Expired, t.Bytes-each*int64(t.Partitions))
+		}
+	}
+	return nil
+}
+
+// retention returns a limit of the restored topic, -1 if it has none.
+func (t *Topic) retention(name string, here Setting) int64 {
+	limit, err := strconv.ParseInt(strings.TrimSpace(cmp.Or(t.Config[name], here.Defaults[name])), 10, 64)
+	if err != nil || !strings.Contains(cmp.Or(t.Config["cleanup.policy"], here.Defaults["cleanup.policy"]), "delete") {
+		return -1
+	}
+	return limit
+}
+
+func (p *Plan) warn(here Setting) {
+	var expired int64
+	for _, t := range p.Topics {
+		expired += t.Expired
+	}
+	if expired > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("retention will delete about %s at once: --topic-config retention.ms=-1 and --topic-config retention.bytes=-1 keep it", progress.Bytes(expired)))
+	}
+	if p.Room >= 0 && p.Bytes > p.Room {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("each broker needs %s, and one has %s above its reserve: free space first, or producers will be refused", progress.Bytes(p.Bytes), progress.Bytes(p.Room)))
+	}
+	if p.Bytes > here.LogLimit {
+		p.Warnings = append(p.Warnings, "while the other brokers copy this much, their Raft logs grow, and at raft.log_limit_bytes they slow all producers")
+	}
+	if p.Order.As == "" && p.Order.SkipOffsets == 0 {
+		p.Warnings = append(p.Warnings, "offsets beyond the point are given out again: restart the clients, and pass --skip-offsets if one keeps its position outside Kafka")
+	}
+}

@@ -1,0 +1,94 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+
+	"lockstep/configs"
+)
+
+// credentialsLast is how long it takes until a new file counts.
+const credentialsLast = time.Minute
+
+// credentials come from the file, or else from the environment. The machine's role is asked for only if
+// the operator says so: elsewhere that would be a request to an address that nobody has named.
+type credentials struct {
+	cfg    configs.S3
+	region string
+}
+
+type credentialsError struct{ error }
+
+func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err error) {
+	switch {
+	case c.cfg.Role:
+		var chain aws.Config
+		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region)); err == nil {
+			found, err = chain.Credentials.Retrieve(ctx)
+		}
+		if err != nil {
+			err = fmt.Errorf("backup.s3.role: this machine's role gives no credentials: %w", err)
+		}
+	case c.cfg.CredentialsFile != "":
+		found, err = readCredentials(c.cfg.CredentialsFile)
+	default:
+		if found = credentialsOf(os.Getenv); !found.HasKeys() {
+			err = fmt.Errorf("there are no credentials for S3: set backup.s3.credentials_file, or %s and %s, or backup.s3.role", keyVariable, secretVariable)
+		}
+	}
+	if err != nil {
+		return found, &credentialsError{err}
+	}
+	return found, nil
+}
+
+const (
+	keyVariable    = "AWS_ACCESS_KEY_ID"
+	secretVariable = "AWS_SECRET_ACCESS_KEY"
+)
+
+func credentialsOf(get func(string) string) aws.Credentials {
+	return aws.Credentials{AccessKeyID: get(keyVariable), SecretAccessKey: get(secretVariable), SessionToken: get("AWS_SESSION_TOKEN"),
+		CanExpire: true, Expires: time.Now().Add(credentialsLast)}
+}
+
+// readCredentials reads a file of Amazon's tools, or one of variables. Of several profiles it takes the default.
+func readCredentials(file string) (aws.Credentials, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return aws.Credentials{}, fmt.Errorf("backup.s3.credentials_file: %w", err)
+	}
+	profiles, name := map[string]map[string]string{}, "default"
+	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+		line = strings.TrimPrefix(strings.TrimSpace(line), "export ")
+		key, value, assigns := strings.Cut(line, "=")
+		switch {
+		case strings.HasPrefix(line, "["):
+			name = strings.Trim(line, "[] ")
+		case assigns && !strings.ContainsAny(key, "#;"):
+			if profiles[name] == nil {
+				profiles[name] = map[string]string{}
+			}
+			value, _, _ = strings.Cut(strings.TrimSpace(value), " ") // before a comment
+			profiles[name][strings.ToUpper(strings.TrimSpace(key))] = strings.Trim(value, `"'`)
+		}
+	}
+	only := ""
+	if len(profiles) == 1 {
+		for only = range profiles {
+		}
+	}
+	found := credentialsOf(func(key string) string { return profiles[cmp.Or(only, "default")][key] })
+	if !found.HasKeys() {
+		return found, fmt.Errorf("backup.s3.credentials_file: %s needs the lines %s = … and %s = …, under [default] if it has several profiles",
+			file, strings.ToLower(keyVariable), strings.ToLower(secretVariable))
+	}
+	return found, nil
+}

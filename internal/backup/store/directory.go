@@ -1,0 +1,183 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	// unfinished ends the name of a file that is being written, or whose writer was killed.
+	unfinished = ".unfinished"
+	// callsAtOnce bounds the threads that a file system can keep for ever.
+	callsAtOnce = 32
+)
+
+type directory struct {
+	root  string
+	calls chan struct{} // a token for each call in progress
+}
+
+// NewDirectory returns the store in a directory. That must exist: if it were created, a share that is
+// not mounted would leave the backup on the machine's own disk.
+func NewDirectory(root string) Store { return &directory{root, make(chan struct{}, callsAtOnce)} }
+
+// call gives up on a file system that hangs, as a lost share does. No system call can be interrupted there.
+func call[T any](ctx context.Context, d *directory, do func() (T, error)) (none T, _ error) {
+	select {
+	case d.calls <- struct{}{}:
+	case <-ctx.Done():
+		return none, d.hangs(ctx)
+	}
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		defer func() { <-d.calls }()
+		_, err := os.Stat(d.root)
+		if err != nil {
+			err = fmt.Errorf("backup.to: %w; create or mount that directory, for the node's user", err)
+		} else {
+			result, err = do()
+		}
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, d.hangs(ctx)
+	}
+}
+
+func (d *directory) hangs(ctx context.Context) error {
+	return fmt.Errorf("%s does not respond: %w", d.root, context.Cause(ctx))
+}
+
+func (d *directory) file(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+func (d *directory) Put(ctx context.Context, name string, data []byte) error {
+	_, err := call(ctx, d, func() (bool, error) {
+		file := d.file(name)
+		_, missing := os.Stat(filepath.Dir(file))
+		if err := os.MkdirAll(filepath.Dir(file), 0o750); err != nil {
+			return false, err
+		}
+		if err := writeSynced(file, data); err != nil {
+			_ = os.Remove(file + unfinished) // it may not exist
+			return false, err
+		}
+		for folder := path.Dir(name); ; folder = path.Dir(folder) {
+			if err := syncDirectory(d.file(folder)); err != nil || missing == nil || folder == "." {
+				return true, err
+			}
+		}
+	})
+	return err
+}
+
+func writeSynced(file string, data []byte) error {
+	f, err := os.OpenFile(file+unfinished, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file+unfinished, file)
+}
+
+func syncDirectory(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+func (d *directory) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	return call(ctx, d, func() ([]byte, error) {
+		f, err := os.Open(d.file(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, ErrNotFound
+		} else if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		data := make([]byte, length)
+		n, err := f.ReadAt(data, offset)
+		if errors.Is(err, io.EOF) {
+			err = nil
+		}
+		return data[:n], err
+	})
+}
+
+// List reads a folder in steps, so that its memory does not grow with the number of objects.
+func (d *directory) List(ctx context.Context, folder string, visit func(string, int64)) error {
+	f, err := call(ctx, d, func() (*os.File, error) {
+		f, err := os.Open(d.file(folder))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, nil
+		}
+		return f, err
+	})
+	if f == nil {
+		return err
+	}
+	defer f.Close()
+	for {
+		infos, err := call(ctx, d, func() ([]fs.FileInfo, error) { return f.Readdir(1000) })
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // or it was deleted meanwhile
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, info := range infos {
+			switch name := path.Join(folder, info.Name()); {
+			case name == "lost+found" || strings.HasSuffix(name, unfinished):
+			case !info.IsDir():
+				visit(name, info.Size())
+			default:
+				if err := d.List(ctx, name, visit); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
+
+func (d *directory) Delete(ctx context.Context, name string) error {
+	_, err := call(ctx, d, func() (bool, error) {
+		if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return false, err
+		}
+		removeIfSpent(filepath.Dir(d.file(name)))
+		return true, nil
+	})
+	return err
+}
+
+// removeIfSpent removes a folder that has nothing left but a few unfinished files. If it stays, it harms nothing.
+func removeIfSpent(dir string) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(16)
+	if slices.ContainsFunc(names, func(name string) bool { return !strings.HasSuffix(name, unfinished) }) {
+		return
+	}
+	for _, name := range names {
+		_ = os.Remove(filepath.Join(dir, name))
+	}
+	_ = os.Remove(dir)
+}

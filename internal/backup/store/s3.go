@@ -1,0 +1,126 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go"
+
+	"lockstep/configs"
+)
+
+// requestTimeout is long enough for an object of the usual size at 1 Mbit/s.
+const requestTimeout = 3 * time.Minute
+
+type bucket struct {
+	client       *s3.Client
+	name, prefix string
+}
+
+func newS3(name, prefix string, cfg configs.S3) *bucket {
+	region := cmp.Or(cfg.Region, "us-east-1")
+	o := s3.Options{Region: region, Credentials: aws.NewCredentialsCache(&credentials{cfg: cfg, region: region}),
+		HTTPClient: awshttp.NewBuildableClient().WithTimeout(requestTimeout),
+		// Other stores than Amazon's refuse the checksums that the library would add.
+		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
+		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired}
+	if cfg.Endpoint != "" {
+		o.BaseEndpoint, o.UsePathStyle = &cfg.Endpoint, !cfg.VirtualHost
+	}
+	return &bucket{s3.New(o), name, strings.Trim(prefix, "/")}
+}
+
+func (b *bucket) key(name string) *string { return new(path.Join(b.prefix, name)) }
+
+func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
+	sum := md5.Sum(data) // a bucket with a lock demands it
+	_, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: bytes.NewReader(data),
+		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:]))})
+	return b.explain(err)
+}
+
+func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	out, err := b.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.name, Key: b.key(name), Range: new(fmt.Sprintf("bytes=%d-%d", offset, offset+length-1))})
+	switch code(err) {
+	case "InvalidRange":
+		return nil, nil
+	case "NoSuchKey":
+		return nil, ErrNotFound
+	}
+	if err != nil {
+		return nil, b.explain(err)
+	}
+	defer out.Body.Close()
+	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
+	_, err = data.ReadFrom(io.LimitReader(out.Body, length))
+	return data.Bytes(), b.explain(err)
+}
+
+func (b *bucket) List(ctx context.Context, folder string, visit func(string, int64)) error {
+	below := strings.TrimPrefix(*b.key(folder)+"/", "/")
+	pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: &below})
+	for pages.HasMorePages() {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return b.explain(err)
+		}
+		for _, o := range page.Contents {
+			if key := aws.ToString(o.Key); !strings.HasSuffix(key, "/") { // some stores list folders
+				visit(path.Join(folder, strings.TrimPrefix(key, below)), aws.ToInt64(o.Size))
+			}
+		}
+	}
+	return nil
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	_, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
+	if code(err) == "NoSuchKey" {
+		return nil
+	}
+	return b.explain(err)
+}
+
+func code(err error) string {
+	if refused, ok := errors.AsType[smithy.APIError](err); ok {
+		return refused.ErrorCode()
+	}
+	return ""
+}
+
+// remedies are by S3's error code.
+var remedies = map[string]string{
+	"NoSuchBucket":                 "create the bucket, or correct backup.to",
+	"InvalidAccessKeyId":           "correct the key in backup.s3.credentials_file",
+	"SignatureDoesNotMatch":        "correct the secret in backup.s3.credentials_file, and check backup.s3.region",
+	"AccessDenied":                 "check backup.s3.credentials_file; its key must be allowed to put, get, list and delete objects there",
+	"AuthorizationHeaderMalformed": "correct backup.s3.region",
+	"PermanentRedirect":            "correct backup.s3.region",
+	"RequestTimeTooSkewed":         "set this machine's clock",
+}
+
+// explain leaves out the store's own text, which may quote the request with its credentials.
+func (b *bucket) explain(err error) error {
+	if missing, ok := errors.AsType[*credentialsError](err); ok {
+		return missing
+	}
+	switch code := code(err); {
+	case err == nil:
+		return nil
+	case code != "":
+		return fmt.Errorf("the bucket %s responds with %.100q: %s", b.name, code, cmp.Or(remedies[code], "see the store's log"))
+	}
+	return fmt.Errorf("the bucket %s cannot be reached; check backup.s3.endpoint and the network: %w", b.name, err)
+}

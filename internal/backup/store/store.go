@@ -1,0 +1,35 @@
+// Package store keeps the backup's objects, in a directory or in an S3 bucket. It needs no lock and no
+// conditional write, because no name is written twice.
+package store
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"lockstep/configs"
+)
+
+// ErrNotFound is returned for an object that the store does not have.
+var ErrNotFound = errors.New("the store does not have it")
+
+// Store is safe for use by many goroutines. Every call returns when its context ends. Names have slashes.
+type Store interface {
+	// Put returns when the object is durable. After an error it may be there, and data may still be read.
+	Put(ctx context.Context, name string, data []byte) error
+	// Get returns a part of an object, which is shorter if the object ends before.
+	Get(ctx context.Context, name string, offset, length int64) ([]byte, error)
+	// List visits the objects below a folder, or all for "".
+	List(ctx context.Context, folder string, visit func(name string, size int64)) error
+	// Delete succeeds for an object that is not there.
+	Delete(ctx context.Context, name string) error
+}
+
+// New returns the store of backup.to. It does not reach for it yet.
+func New(cfg configs.Backup) Store {
+	if rest, ok := strings.CutPrefix(cfg.To, configs.S3Scheme); ok {
+		bucket, prefix, _ := strings.Cut(rest, "/")
+		return newS3(bucket, prefix, cfg.S3)
+	}
+	return NewDirectory(cfg.To)
+}

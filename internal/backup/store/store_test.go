@@ -1,0 +1,66 @@
+package store
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lockstep/configs"
+	"lockstep/internal/testkit/storetest"
+)
+
+func TestDirectory(t *testing.T) {
+	root := t.TempDir()
+	storetest.Run(t, NewDirectory(root), ErrNotFound)
+	// What a killed writer left is no object, and goes with the last one.
+	s := NewDirectory(root)
+	if err := s.Put(t.Context(), "c/g/1", nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(root, "c/g/2"+unfinished), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.List(t.Context(), "c", func(name string, _ int64) { _ = s.Delete(t.Context(), name) }); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := filepath.Glob(root + "/c/*"); left != nil {
+		t.Errorf("%q is left", left)
+	}
+}
+
+func TestDirectoryIsNotCreated(t *testing.T) {
+	root := filepath.Join(t.TempDir(), "not mounted")
+	if err := NewDirectory(root).Put(t.Context(), "a/b", nil); err == nil || !strings.Contains(err.Error(), "create or mount") {
+		t.Error(err)
+	}
+}
+
+func TestCredentialsFile(t *testing.T) {
+	for text, want := range map[string]string{
+		"[default]\naws_access_key_id = id\naws_secret_access_key = a/b+c=\n":                                           "id a/b+c=",
+		"\ufeff[other]\r\naws_access_key_id=id\r\n# aws_access_key_id=old\r\naws_secret_access_key=s ; new\r\n":         "id s",
+		"export AWS_ACCESS_KEY_ID=\"id\"\nAWS_SECRET_ACCESS_KEY='s'":                                                    "id s",
+		"[a]\naws_access_key_id=x\naws_secret_access_key=y\n[default]\naws_access_key_id=id\naws_secret_access_key=s\n": "id s",
+		"[a]\naws_access_key_id=x\naws_secret_access_key=hidden\n[b]\naws_access_key_id=x\naws_secret_access_key=y\n":   "",
+		"id:hidden": "",
+	} {
+		file := filepath.Join(t.TempDir(), "s3")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := (&credentials{cfg: configs.S3{CredentialsFile: file}}).Retrieve(t.Context())
+		if want != "" && got.AccessKeyID+" "+got.SecretAccessKey != want || want == "" && (err == nil || strings.Contains(err.Error(), "hidden")) {
+			t.Errorf("%q: %+v, %v", text, got, err)
+		}
+	}
+}
+
+// Nothing is sent without credentials, and no machine's role is asked for.
+func TestBucketWithoutCredentials(t *testing.T) {
+	t.Setenv(keyVariable, "")
+	s := New(configs.Backup{To: "s3://acme", S3: configs.S3{Endpoint: "http://127.0.0.1:1"}})
+	if err := s.Put(t.Context(), "a", nil); err == nil || !strings.HasPrefix(err.Error(), "there are no credentials for S3: set backup.s3.credentials_file") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,298 @@
+package backup
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
+	"lockstep/internal/repair"
+	"lockstep/kafkawire"
+)
+
+// world is a cluster with two brokers, whose clients, retention and cleaners go on between any two calls
+// of the uploader. Its logs are made by partlog, as the state machine's are. One goroutine uses it.
+type world struct {
+	t        *testing.T
+	rng      *rand.Rand
+	busy     int // the most steps between two calls
+	nowMs    int64
+	recovery int16
+	version  uint64
+	topics   map[uint64]format.Topic
+	logs     map[fsm.TP]*worldLog
+	ids      []*worldID
+	number   uint64 // of the last transaction
+	commits  int64
+	// truths are by the time of a capture.
+	truths map[int64]*truth
+	down   map[int32]bool
+	reads  int
+	// lie changes a stretch, if it is not nil.
+	lie func(node int32, s *repair.Stretch)
+}
+
+// worldSeed makes the broker producers wrap around.
+const worldSeed = 1<<62 - 5
+
+type truth struct {
+	commits int64
+	ends    map[fsm.TP]int64
+}
+
+type worldID struct {
+	current *worldTransaction
+	writer  partlog.Writer
+}
+
+type worldTransaction struct {
+	writer   partlog.Writer
+	outcome  partlog.Outcome
+	commit   int64            // its place among the commits
+	unmarked map[fsm.TP]int32 // with the number of records
+}
+
+type worldLog struct {
+	start int64
+	end   partlog.Position
+	items []*worldItem
+}
+
+type worldItem struct {
+	partlog.Item
+	records []record
+	of      *worldTransaction
+	// cleaned is by node: 1 if the cleaner has seen it, 2 if it has removed it.
+	cleaned map[int32]int
+}
+
+type record struct {
+	Offset     int64
+	Key, Value string // no value: a tombstone
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), nowMs: 1_800_000_000_000, topics: map[uint64]format.Topic{}, logs: map[fsm.TP]*worldLog{},
+		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}}
+	w.create("plain", 2, nil)
+	w.create("brief", 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"})
+	w.create("table", 1, map[string]string{"cleanup.policy": "compact"})
+	return w
+}
+
+func (w *world) create(name string, partitions int32, config map[string]string) uint64 {
+	w.version++
+	w.topics[w.version] = format.Topic{Name: name, Partitions: partitions, Config: config}
+	for n := range partitions {
+		w.logs[fsm.TP{Topic: w.version, Partition: n}] = &worldLog{end: partlog.Position{Next: partlog.EpochStart(0)}}
+	}
+	return w.version
+}
+
+func (w *world) compacted(topic uint64) bool { return w.topics[topic].Config["cleanup.policy"] != "" }
+
+func (w *world) partitions() []fsm.TP {
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(w.logs), fsm.TP.Compare), func(tp fsm.TP) bool { return w.topics[tp.Topic].Name == "" })
+}
+
+func (w *world) steps(n int) {
+	for range n {
+		all := w.partitions()
+		tp := all[w.rng.IntN(len(all))]
+		switch roll := w.rng.IntN(100); {
+		case roll < 20:
+			w.write(tp, nil)
+		case roll < 92:
+			w.transact(w.ids[w.rng.IntN(len(w.ids))], tp)
+		case w.compacted(tp.Topic):
+			w.clean(tp, 1+w.rng.Int32N(2))
+		case roll < 93:
+			l := w.logs[tp]
+			l.start += w.rng.Int64N(max(0, w.stable(tp)-l.start) + 1)
+		}
+	}
+}
+
+func (w *world) stir() { w.steps(w.rng.IntN(w.busy + 1)) }
+
+// write appends a batch. Those of compacted topics have one record.
+func (w *world) write(tp fsm.TP, of *worldTransaction) {
+	l, it := w.logs[tp], &worldItem{of: of}
+	var records []kafkawire.Record
+	for i := range 1 + w.rng.Int64N(3) {
+		r := record{l.end.Offset + i, fmt.Sprint("k", w.rng.IntN(6)), fmt.Sprint("v", w.rng.Uint32())}
+		payload := append(binary.AppendVarint(nil, int64(len(r.Key))), r.Key...)
+		if w.compacted(tp.Topic) && w.rng.IntN(3) == 0 {
+			r.Value, payload = "", binary.AppendVarint(payload, -1)
+		} else {
+			payload = append(binary.AppendVarint(payload, int64(len(r.Value))), r.Value...)
+		}
+		it.records, records = append(it.records, r), append(records, kafkawire.Record{TimestampMs: w.nowMs, Payload: append(payload, 0)})
+		if w.compacted(tp.Topic) {
+			break
+		}
+	}
+	b := kafkawire.Batch(must(kafkawire.AppendBatch(nil, 0, records, 7, 0, 0)))
+	if of == nil {
+		it.Item = l.end.Place(tp.Topic, b)
+	} else {
+		kafkawire.MarkTransactional(b)
+		it.Item = l.end.PlaceIn(of.writer, of.unmarked[tp], b)
+		of.unmarked[tp] += it.Count
+	}
+	w.append(tp, it)
+}
+
+func (w *world) append(tp fsm.TP, it *worldItem) {
+	l := w.logs[tp]
+	head, body := it.Wire(tp.Topic)
+	binary.BigEndian.PutUint64(head[:], uint64(it.Base))
+	l.end, it.cleaned = l.end.Advance(it.Item), map[int32]int{}
+	it.Batch, l.items = append(head[:], body...), append(l.items, it)
+}
+
+// transact takes the next step of a transactional id.
+func (w *world) transact(id *worldID, tp fsm.TP) {
+	switch t := id.current; {
+	case t == nil || t.outcome != partlog.Undecided && len(t.unmarked) == 0:
+		w.number++
+		if id.writer.Turn++; t == nil || w.rng.IntN(4) == 0 {
+			id.writer = partlog.NewWriter(worldSeed + w.number)
+		}
+		id.current = &worldTransaction{writer: id.writer, unmarked: map[fsm.TP]int32{}}
+	case t.outcome != partlog.Undecided:
+		tp = slices.MinFunc(slices.Collect(maps.Keys(t.unmarked)), fsm.TP.Compare)
+		w.append(tp, &worldItem{Item: w.logs[tp].end.NewMarker(t.writer, t.outcome), of: t})
+		delete(t.unmarked, tp)
+	case w.rng.IntN(3) > 0:
+		w.write(tp, t)
+	case w.rng.IntN(4) == 0:
+		t.outcome = partlog.Abort
+	default:
+		w.commits++
+		t.outcome, t.commit = partlog.Commit, w.commits
+	}
+}
+
+func (w *world) stable(tp fsm.TP) int64 {
+	for _, it := range w.logs[tp].items {
+		if it.of != nil && it.of.unmarked[tp] > 0 {
+			return it.Base
+		}
+	}
+	return w.logs[tp].end.Offset
+}
+
+// clean is a pass of a node's cleaner. It leaves the newest batch alone, and needs two passes for a tombstone.
+func (w *world) clean(tp fsm.TP, node int32) {
+	below, later := min(w.stable(tp), w.logs[tp].end.Offset-1), map[string]bool{}
+	for _, it := range slices.Backward(w.logs[tp].items) {
+		if it.Base >= below || it.records == nil || it.cleaned[node] == 2 {
+			continue
+		}
+		r, aborted := it.records[0], it.of != nil && it.of.outcome == partlog.Abort
+		expired := r.Value == "" && it.cleaned[node] == 1 && w.topics[tp.Topic].Config["delete.retention.ms"] == "0"
+		if it.cleaned[node] = 1; aborted || expired || later[r.Key] {
+			it.cleaned[node] = 2
+		}
+		later[r.Key] = later[r.Key] || !aborted
+	}
+}
+
+var bankOffset = format.GroupPlace{Group: "bank\xff", Place: format.Place{Topic: 1}}
+
+func (w *world) Now() (time.Time, bool) {
+	w.nowMs++
+	return time.UnixMilli(w.nowMs), true
+}
+
+func (w *world) truth() *truth {
+	if w.truths[w.nowMs] == nil {
+		w.truths[w.nowMs] = &truth{ends: map[fsm.TP]int64{}}
+	}
+	return w.truths[w.nowMs]
+}
+
+func (w *world) Catalog(context.Context) (*Catalog, error) {
+	w.stir()
+	c := &Catalog{Folder: format.ClusterFolder("test", 1), Turns: map[int64]Turn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
+		State: format.State{Cluster: format.Cluster{Recovery: w.recovery, Version: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
+			Topics: maps.Clone(w.topics), Offsets: map[format.GroupPlace]format.Offset{bankOffset: {Offset: w.commits, Metadata: "\xfe"}}}}
+	for _, id := range w.ids {
+		if id.current != nil {
+			c.Turns[id.writer.Producer] = Turn{id.writer.Turn, id.current.outcome}
+		}
+	}
+	w.truth().commits = w.commits
+	return c, nil
+}
+
+func (w *world) Logs(context.Context) (map[fsm.TP]Log, error) {
+	all := make(map[fsm.TP]Log)
+	for _, tp := range w.partitions() {
+		w.stir()
+		l := w.logs[tp]
+		all[tp], w.truth().ends[tp] = Log{TP: tp, Start: l.start, End: l.end.Offset, Hash: l.end.Hash}, l.end.Offset
+	}
+	return all, nil
+}
+
+func (w *world) Sources(fsm.TP) []int32 { return []int32{1, 2} }
+
+func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	if w.stir(); w.down[node] {
+		return repair.Stretch{}, errors.New("it is down")
+	}
+	w.reads++
+	l, stable := w.logs[tp], w.stable(tp)
+	s := repair.Stretch{Start: l.start, End: l.end.Offset, Holes: w.compacted(tp.Topic)}
+	left := 2 + w.rng.IntN(20)
+	for _, it := range l.items {
+		if from < l.start || it.End() <= from || it.cleaned[node] == 2 {
+			continue
+		}
+		if s.Batches == nil {
+			s.Fates = broker.Fates{Stable: stable, Decided: it.Base < stable}
+		}
+		if left--; left < 0 || s.Fates.Decided && it.Base >= stable {
+			break
+		}
+		if s.Batches = append(s.Batches, it.Batch...); s.Fates.Decided && it.records != nil && it.of != nil && it.of.outcome == partlog.Abort {
+			s.Fates.Aborted = append(s.Fates.Aborted, it.Base)
+		}
+	}
+	if w.lie != nil {
+		w.lie(node, &s)
+	}
+	return s, nil
+}
+
+// want returns what a restore must give from an offset on, for the capture at a time.
+func (w *world) want(tp fsm.TP, from, timeMs int64) (all []record) {
+	was := w.truths[timeMs]
+	for _, it := range w.logs[tp].items {
+		counts := it.of == nil && it.Base < was.ends[tp] || it.of != nil && it.of.outcome == partlog.Commit && it.of.commit <= was.commits
+		for _, r := range it.records {
+			if counts && r.Offset >= from {
+				all = append(all, r)
+			}
+		}
+	}
+	return all
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

@@ -1,0 +1,196 @@
+// Package diskspace watches the free space of a node's disks. Three equal disks fill at the same moment, and
+// a broker whose disk is full dies. So producers are refused before that, and operators are told a day ahead.
+package diskspace
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/internal/watch"
+)
+
+const (
+	// WarnAhead is how long before the reserve is reached status warns.
+	WarnAhead = 24 * time.Hour
+
+	measureEvery = time.Second
+	// nearEvery is the pause near the reserve. Producers fill that of a small disk within seconds.
+	nearEvery = 100 * time.Millisecond
+	nearBytes = 1 << 30
+	// askTimeout bounds a question to the broker. Its last answer counts for staleAfter.
+	askTimeout = 5 * time.Second
+	staleAfter = time.Minute
+
+	largestTopics = 3
+)
+
+// Disk is a file system.
+type Disk struct{ Free, Total int64 }
+
+// Report is what a node announces.
+type Report struct {
+	// Room is the free space of its fullest disk, less what its broker still lacks.
+	Room    int64 `json:"room_bytes"`
+	Reserve int64 `json:"reserve_bytes"`
+	Low     bool  `json:"low,omitempty"`
+	// FullIn is the time until the reserve is reached, in seconds; 0 if that is not in sight.
+	FullIn float64 `json:"full_in_seconds,omitempty"`
+	// BrokerUnknown says that only data_dir is watched.
+	BrokerUnknown bool `json:"broker_unknown,omitempty"`
+	// Largest are only there while the node is low, or will be within WarnAhead.
+	Largest []TopicSize `json:"largest_topics,omitempty"`
+}
+
+// Soon reports whether the reserve will be reached within WarnAhead.
+func (r *Report) Soon() bool { return r.FullIn > 0 && r.FullIn < WarnAhead.Seconds() }
+
+// TopicSize is what a topic takes on the broker.
+type TopicSize struct {
+	Topic string `json:"topic"`
+	Bytes int64  `json:"bytes"`
+}
+
+// Config are the settings of a Guard.
+type Config struct {
+	// Reserve returns how much of a disk of that size must stay free.
+	Reserve func(total int64) int64
+	DataDir string
+	LogDirs []string // of the broker, for one that does not tell
+	// BrokerDisks returns none if the broker does not tell.
+	BrokerDisks func(context.Context) ([]Disk, error)
+	TopicSizes  func(context.Context) (map[string]int64, error)
+	// Lacked is what the broker has yet to get.
+	Lacked func() int64
+	Logger hclog.Logger
+
+	stat func(dir string) (Disk, error)
+}
+
+// Guard measures. The leaders act on what all nodes announce.
+type Guard struct {
+	cfg    Config
+	report atomic.Pointer[Report]
+	stop   func()
+
+	// These belong to the goroutine.
+	ofBroker   []Disk
+	answeredAt time.Time
+	sizedAt    time.Time
+	trend      trend
+}
+
+// New returns a Guard that knows nothing until Open.
+func New(cfg Config) *Guard {
+	if cfg.stat == nil {
+		cfg.stat = Stat
+	}
+	return &Guard{cfg: cfg, stop: func() {}}
+}
+
+// Open starts to measure.
+func (g *Guard) Open() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for watch.Pause(ctx, g.measure(ctx)) {
+		}
+	})
+	g.stop = func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// Close returns when the goroutine has ended.
+func (g *Guard) Close() { g.stop() }
+
+// Report returns nil while no free space is known. Any goroutine.
+func (g *Guard) Report() *Report { return g.report.Load() }
+
+// measure returns when to measure again.
+func (g *Guard) measure(ctx context.Context) time.Duration {
+	disks := g.brokerDisks(ctx)
+	r, was := &Report{BrokerUnknown: len(disks) == 0}, cmp.Or(g.Report(), new(Report))
+	if own, err := g.cfg.stat(g.cfg.DataDir); err == nil {
+		disks = append(slices.Clip(disks), own)
+	}
+	if len(disks) == 0 {
+		g.report.Store(nil)
+		return measureEvery
+	}
+	fullest := slices.MinFunc(disks, func(a, b Disk) int { return cmp.Compare(a.Free-g.cfg.Reserve(a.Total), b.Free-g.cfg.Reserve(b.Total)) })
+	r.Room, r.Reserve = max(0, fullest.Free-g.cfg.Lacked()), g.cfg.Reserve(fullest.Total)
+	r.Low = r.Room < r.Reserve || was.Low && r.Room < r.Reserve+r.Reserve/4
+	if rate := g.trend.shrinks(time.Now(), fullest.Free-r.Reserve); rate > 0 && !r.Low {
+		r.FullIn = max(1, float64(r.Room-r.Reserve)/rate)
+	}
+	if r.Low || r.Soon() {
+		r.Largest = was.Largest
+	}
+	g.report.Store(r)
+	switch {
+	case r.Low && !was.Low:
+		g.cfg.Logger.Warn("the disk is low on space; producers are refused while half of the brokers are", "room", r.Room, "reserve", r.Reserve, "next", "lockstep status")
+	case was.Low && !r.Low:
+		g.cfg.Logger.Info("the disk has room again", "room", r.Room)
+	}
+	g.addLargest(ctx, *r)
+	if !r.Low && r.Reserve > 0 && r.Room-r.Reserve < nearBytes {
+		return nearEvery
+	}
+	return measureEvery
+}
+
+func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if told, err := g.cfg.BrokerDisks(ctx); err == nil {
+		g.ofBroker, g.answeredAt = told, time.Now()
+	}
+	if len(g.ofBroker) > 0 && time.Since(g.answeredAt) < staleAfter {
+		return g.ofBroker
+	}
+	for _, dir := range g.cfg.LogDirs {
+		if d, err := g.cfg.stat(dir); err == nil {
+			disks = append(disks, d)
+		}
+	}
+	return disks
+}
+
+// addLargest comes after the report, because the broker needs long to size many partitions.
+func (g *Guard) addLargest(ctx context.Context, r Report) {
+	if !r.Low && !r.Soon() || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	sizes, _ := g.cfg.TopicSizes(ctx) // the warning stands without them
+	g.sizedAt, r.Largest = time.Now(), []TopicSize{}
+	for _, name := range slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) }) {
+		if len(r.Largest) < largestTopics && sizes[name] > 0 {
+			r.Largest = append(r.Largest, TopicSize{name, sizes[name]})
+		}
+	}
+	g.report.Store(&r)
+}
+
+// Stat returns the file system of a directory, as a user without privileges has it.
+func Stat(dir string) (Disk, error) {
+	var fs syscall.Statfs_t
+	err := syscall.Statfs(dir, &fs)
+	unit := uint64(fs.Bsize)
+	if err == nil && fs.Blocks == 0 { // some file systems have no size
+		err = errors.ErrUnsupported
+	}
+	return Disk{int64(fs.Bavail * unit), int64(fs.Blocks * unit)}, err
+}

@@ -1,0 +1,43 @@
+package diskspace
+
+import "time"
+
+const (
+	sampleEvery = time.Minute
+	trendOver   = time.Hour
+	// leastTrend keeps a burst, or the Raft logs of a new cluster, from passing for a trend.
+	leastTrend = 15 * time.Minute
+)
+
+// trend remembers the last hour's free space.
+type trend struct{ samples []sample }
+
+type sample struct {
+	at   time.Time
+	free int64
+}
+
+// shrinks notes the free space, and returns how many bytes it loses in a second.
+func (t *trend) shrinks(now time.Time, free int64) float64 {
+	if n := len(t.samples); n == 0 || now.Sub(t.samples[n-1].at) >= sampleEvery {
+		t.samples = append(t.samples, sample{now, free})
+	}
+	for now.Sub(t.samples[0].at) > trendOver {
+		t.samples = t.samples[1:]
+	}
+	span := now.Sub(t.samples[0].at)
+	if span < leastTrend {
+		return 0
+	}
+	// Retention frees whole segments, so the space is a sawtooth. Its lowest points show the trend.
+	half := len(t.samples) / 2
+	return max(0, float64(lowest(t.samples[:half])-min(free, lowest(t.samples[half:])))/(span.Seconds()/2))
+}
+
+func lowest(samples []sample) int64 {
+	least := int64(1 << 62)
+	for _, s := range samples {
+		least = min(least, s.free)
+	}
+	return least
+}

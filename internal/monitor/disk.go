@@ -1,0 +1,50 @@
+package monitor
+
+import "lockstep/internal/diskspace"
+
+// disksFull reports whether at least half of a group's running brokers are low on space. One of three stops
+// nobody. A broker that does not tell counts as one with room.
+func disksFull(group uint32, announced map[int32]*Announcement) bool {
+	running, low := 0, 0
+	for _, a := range announced {
+		if !a.Broker.Up || a.Groups[group].Role == RoleAway {
+			continue
+		}
+		if running++; a.Disk != nil && a.Disk.Low {
+			low++
+		}
+	}
+	return low > 0 && 2*low >= running
+}
+
+// DisksFull reports whether any Raft group takes no records for lack of space.
+func DisksFull(announced map[int32]*Announcement) bool {
+	for _, a := range announced {
+		for _, g := range a.Groups {
+			if disksFull(g.Group, announced) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Disks returns the reports of the nodes that know their free space. Any goroutine.
+func (c *Monitor) Disks() (all []*diskspace.Report) {
+	for _, a := range c.Announcements() {
+		if a.Disk != nil {
+			all = append(all, a.Disk)
+		}
+	}
+	return all
+}
+
+// LackedBytes returns the size of what is committed, and not on the local broker yet. Any goroutine.
+func (c *Monitor) LackedBytes() (n int64) {
+	if a := c.Announcements()[c.cfg.Self]; a != nil {
+		for i := range a.Groups {
+			n += a.Groups[i].LagBytes
+		}
+	}
+	return n
+}

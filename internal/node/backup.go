@@ -1,0 +1,175 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/aclsync"
+	"lockstep/internal/backup"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/restore"
+	"lockstep/internal/broker"
+	"lockstep/internal/diskspace"
+	"lockstep/internal/monitor"
+	"lockstep/internal/peercall"
+	"lockstep/internal/requests"
+	"lockstep/proxy/topicsettings"
+	"lockstep/transport"
+)
+
+// safekeeping has the parts that guard against what replication repeats on every node: a mistake, and a
+// full disk. It implements admin.Backups.
+type safekeeping struct {
+	*restore.Restorer
+	n        *Node
+	live     *backup.Live
+	archive  *archive.Archive // nil without backup.to
+	uploader *backup.Uploader // likewise
+	disk     *diskspace.Guard
+}
+
+func (n *Node) newSafekeeping() (s *safekeeping, err error) {
+	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
+	s = &safekeeping{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
+		Defaults: n.topicDefaults, Stretch: n.applier.Read}}
+	s.live.Serve()
+	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("an order to take a point", s.nowHere))
+	if cfg.Backup.To != "" {
+		if s.archive, err = archive.New(cfg.Backup); err != nil {
+			return nil, err
+		}
+		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
+			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
+	}
+	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
+		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
+	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
+		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n.access}, Logger: n.log.Named("restore")})
+	return s, err
+}
+
+func (s *safekeeping) Open() {
+	s.disk.Open()
+	s.Restorer.Open()
+	if s.uploader != nil {
+		s.uploader.Open()
+	}
+}
+
+func (s *safekeeping) Close() {
+	if s.uploader != nil {
+		s.uploader.Close()
+	}
+	s.Restorer.Close()
+	s.disk.Close()
+}
+
+// announce adds the reports of these parts.
+func (s *safekeeping) announce(a *monitor.Announcement) {
+	if a.Disk, a.Restore = s.disk.Report(), s.Report(); s.uploader != nil {
+		a.Backup = new(s.uploader.Report())
+	}
+}
+
+func (s *safekeeping) setting() restore.Setting {
+	now, _ := s.live.Now()
+	here := restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, Room: -1, LogLimit: int64(s.n.cfg.Raft.Log.LogLimitBytes)}
+	for _, d := range s.n.parts.Monitor.Disks() {
+		if room := max(0, d.Room-d.Reserve); here.Room < 0 || room < here.Room {
+			here.Room = room
+		}
+	}
+	return here
+}
+
+// topicDefaults returns the configs of a topic that sets none, nil while they are unknown.
+func (n *Node) topicDefaults() map[string]string {
+	e := topicsettings.Effective{Brokers: brokerSettings{defaults: n.topics}, MaxMessageBytes: int(n.cfg.Topics.MaxMessageBytes)}
+	if !e.DefaultsKnown() {
+		return nil
+	}
+	return e.Defaults()
+}
+
+// Now has the uploader take a point.
+func (s *safekeeping) Now(ctx context.Context, full bool) (backup.Taken, error) {
+	switch id := monitor.Uploader(s.n.parts.Monitor.BackupReports()); id {
+	case 0:
+		return backup.Taken{}, errors.New("no node that is up, with its broker, has backup.to and a backup.interval: see docs/operating/backup.md")
+	case s.n.cfg.Node.ID:
+		return s.nowHere(ctx, full)
+	default:
+		return peercall.Ask[backup.Taken](ctx, s.n.raft, id, transport.MethodBackupNow, full)
+	}
+}
+
+func (s *safekeeping) nowHere(ctx context.Context, full bool) (backup.Taken, error) {
+	if err := s.hasStore(); err != nil {
+		return backup.Taken{}, err
+	}
+	return s.uploader.Now(ctx, full)
+}
+
+func (s *safekeeping) hasStore() error {
+	if s.archive != nil {
+		return nil
+	}
+	if ids := slices.Sorted(maps.Keys(s.n.parts.Monitor.BackupReports())); len(ids) > 0 {
+		return fmt.Errorf("node %d has no backup.to: run the command at node %d, or name that with --admin", s.n.cfg.Node.ID, ids[0])
+	}
+	return errors.New("no node that is up has backup.to: see docs/operating/backup.md")
+}
+
+// List describes the store.
+func (s *safekeeping) List(ctx context.Context, topic, cluster string) (*archive.Report, error) {
+	if err := s.hasStore(); err != nil {
+		return nil, err
+	}
+	return s.archive.Describe(ctx, topic, cluster, s.live.Folder())
+}
+
+// Plan says what a restore would do.
+func (s *safekeeping) Plan(ctx context.Context, o restore.Order) (*restore.Plan, error) {
+	if err := s.hasStore(); err != nil {
+		return nil, err
+	}
+	return s.Restorer.Plan(ctx, o)
+}
+
+// restoredAccess implements restore.Access.
+type restoredAccess struct {
+	*requests.Requests
+	enforcer *aclsync.Enforcer
+}
+
+func (a restoredAccess) Opens(u fsm.SealedUser) error { return a.enforcer.Opens(u) }
+
+// NewAppender implements restore.Broker.
+func (b *localBroker) NewAppender() *broker.Appender {
+	a := broker.NewAppender(b.cfg)
+	if p := b.profile.Get(); p != nil {
+		a.SetMode(p.AppendMode)
+	} else { // it is safe with every broker
+		a.SetMode(broker.Serial)
+	}
+	return a
+}
+
+// disks asks only a broker that is up, and that offers the request: some close the connection at others.
+func (b *localBroker) disks(ctx context.Context) (all []diskspace.Disk, err error) {
+	if !b.health.State().Up {
+		return nil, errUnhealthy
+	}
+	if !broker.TellsDisks(b.apis.Get()) {
+		return nil, nil
+	}
+	disks, err := b.space.Disks(ctx)
+	for _, d := range disks {
+		all = append(all, diskspace.Disk(d))
+	}
+	return all, err
+}

@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// longBeat is the interval of lines that say that the node still works.
+const longBeat = 2 * time.Second
+
+// errCutShort is returned if a node's answer ends before its outcome.
+var errCutShort = errors.New("the outcome is not known")
+
+// longLine is one line of the answer to an order that takes long. It is empty until the result or the
+// error is known.
+type longLine[T any] struct {
+	Result *T     `json:"result,omitempty"`
+	Error  string `json:"error,omitempty"`
+}
+
+// handleLong answers with an empty line from time to time, and last with the outcome.
+func handleLong[T any](do func(context.Context, url.Values) (T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		w.WriteHeader(http.StatusOK)
+		lines := json.NewEncoder(w)
+		say := func(l longLine[T]) {
+			_ = lines.Encode(l) // if the client is gone, the request's context ends
+			_ = http.NewResponseController(w).Flush()
+		}
+		done := make(chan longLine[T], 1)
+		go func() {
+			if result, err := do(r.Context(), r.URL.Query()); err != nil {
+				done <- longLine[T]{Error: err.Error()}
+			} else {
+				done <- longLine[T]{Result: &result}
+			}
+		}()
+		beat := time.Tick(longBeat)
+		for {
+			say(longLine[T]{})
+			select {
+			case <-beat:
+			case l := <-done:
+				say(l)
+				return
+			}
+		}
+	}
+}
+
+// askLong reads such an answer. The node's own error is returned as it is.
+func askLong[T any](ctx context.Context, c *Client, addr, path string, q url.Values) (*T, error) {
+	resp, err := c.do(ctx, http.MethodPost, addr, path, q)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s: %w", addr, err)
+	}
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
+	lines.Buffer(nil, maxAnswer)
+	for lines.Scan() {
+		var l longLine[T]
+		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
+			return nil, fmt.Errorf("ask %s: %w", addr, err)
+		}
+		switch {
+		case l.Error != "":
+			return nil, errors.New(strings.TrimSpace(l.Error))
+		case l.Result != nil:
+			return l.Result, nil
+		}
+	}
+	return nil, fmt.Errorf("ask %s: %w: %w", addr, errCutShort, cmp.Or(lines.Err(), io.ErrUnexpectedEOF))
+}

@@ -1,0 +1,91 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"lockstep/configs"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/broker"
+)
+
+// backupCheck reads the store, and its newest point. Whether the node may write there, its status says.
+func backupCheck(cfg configs.Config) Check {
+	return Check{"backup", func(ctx context.Context) []Finding {
+		b := cfg.Backup
+		if b.To == "" {
+			return ok("backup.to is not set on this node: replication repeats a mistake on every broker, see docs/operating/backup.md")
+		}
+		a, err := archive.New(b)
+		if err != nil {
+			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start", Next: "correct backup.key_file"}}
+		}
+		found := storeFindings(ctx, a, b.To)
+		if filepath.IsAbs(b.To) && sameDisk(b.To, cfg.DataDir) {
+			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "it fills that disk, and is lost with it",
+				Next: "name a bucket, or a directory of another machine"})
+		}
+		if b.KeyFile == configs.NoKey {
+			found = append(found, Finding{Severity: Warning, What: "the backup is not encrypted", Why: "whoever can read the store has every record", Next: "set backup.key_file"})
+		}
+		return found
+	}}
+}
+
+func storeFindings(ctx context.Context, a *archive.Archive, to string) []Finding {
+	l, err := a.List(ctx, "")
+	switch {
+	case ctx.Err() != nil:
+		return unknown("run lockstep backup list", "%s was not listed in time", to)
+	case err != nil:
+		return []Finding{{Severity: Error, What: err.Error(), Why: "nothing is backed up, and nothing can be restored", Next: "correct the settings under backup"}}
+	case len(l.Generations) == 0:
+		return ok("%s can be read, and has no points yet", to)
+	}
+	var newest archive.Point
+	for _, g := range l.Generations {
+		if p, found := g.Newest(time.Time{}, false); found && p.TimeMs >= newest.TimeMs {
+			newest = p
+		}
+	}
+	for _, err := range a.Objects(ctx, []archive.Point{newest}) {
+		if err != nil {
+			return []Finding{{Severity: Warning, What: err.Error(), Why: "this node could not restore the newest point", Next: "run lockstep backup verify"}}
+		}
+	}
+	return ok("%s has a point of %s", to, archive.Stamp(newest.Time()))
+}
+
+func sameDisk(a, b string) bool {
+	device := func(path string) any {
+		if info, err := os.Stat(path); err == nil {
+			return info.Sys().(*syscall.Stat_t).Dev
+		}
+		return path
+	}
+	return device(a) == device(b)
+}
+
+// diskGuardCheck says whether the node can see its broker's disks fill.
+func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Disk, error)) Check {
+	return Check{"disk.reserve", func(ctx context.Context) []Finding {
+		const why = "three equal disks fill at the same moment, and the brokers die"
+		if cfg.Disk.Reserve == 0 {
+			return []Finding{{Severity: Warning, What: "it is 0, so producers are never refused", Why: why, Next: "remove disk.reserve"}}
+		}
+		told, err := disks(ctx)
+		switch {
+		case len(told) > 0:
+			return ok("%d MiB of the broker's disk stay free", cfg.Disk.ReserveOf(told[0].Total)>>20)
+		case len(cfg.Broker.LogDirs) > 0:
+			return ok("the node measures broker.log_dirs")
+		case err != nil:
+			return unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err)
+		}
+		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not tell its free space, so only %s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs"}}
+	}}
+}

@@ -1,0 +1,38 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+)
+
+func TestBackupCheck(t *testing.T) {
+	const fixture = "../../backup/testdata/version1"
+	for want, b := range map[string]configs.Backup{
+		"ok backup.to is not set":          {},
+		"error backup.key_file: open":      {To: fixture, KeyFile: "/no/such/key"},
+		"create or mount that directory":   {To: "/no/such/directory", KeyFile: configs.NoKey},
+		"was encrypted with another key":   {To: fixture, KeyFile: configs.NoKey},
+		"is on the disk of data_dir":       {To: t.TempDir(), KeyFile: configs.NoKey},
+		"warning the backup is not encryp": {To: t.TempDir(), KeyFile: configs.NoKey},
+	} {
+		cfg := configs.Default()
+		cfg.Backup, cfg.DataDir = b, t.TempDir()
+		if got := fmt.Sprint(backupCheck(cfg).Run(t.Context())); !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q", got, want)
+		}
+	}
+}
+
+func TestDiskGuardCheck(t *testing.T) {
+	for want, told := range map[string][]broker.Disk{"ok 1024 MiB": {{Total: 10 << 30}}, "warning the broker does not tell": nil} {
+		check := diskGuardCheck(configs.Default(), func(context.Context) ([]broker.Disk, error) { return told, nil })
+		if got := fmt.Sprint(check.Run(t.Context())); !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q", got, want)
+		}
+	}
+}

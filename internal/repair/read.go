@@ -1,0 +1,32 @@
+package repair
+
+import (
+	"context"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+)
+
+// Stretch is a part of a served partition's log.
+type Stretch struct {
+	// Start and End are those of the log, as far as it was compared with the committed one.
+	Start, End int64
+	// Batches are empty if the offset lies outside the log, or if compaction has removed the rest.
+	Batches []byte
+	Holes   bool // the log may have some
+	Fates   broker.Fates
+}
+
+// Read returns what a copy would get of a node's log, from an offset on. The node may be this one: find is
+// as for Serve. Any goroutine may call it.
+func (c *Copier) Read(ctx context.Context, node int32, tp fsm.TP, from int64, find func(fsm.TP) CopySource) (Stretch, error) {
+	req := copyRequest{tp: tp, from: from, max: copyBytes}
+	var a copyAnswer
+	var err error
+	if node != c.cfg.Self {
+		a, err = c.ask(ctx, node, req)
+	} else if a, err = c.answer(ctx, req, find(tp)); err == nil {
+		err = a.refusal(req)
+	}
+	return Stretch{a.start, a.end, a.batches, a.status == copyHoles, a.fates}, err
+}
