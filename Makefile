@@ -62,6 +62,7 @@ FAULTS   ?=
 EVERY    ?=
 POLL     ?=
 WITNESS  ?=
+BACKUP   ?=
 RUNS     ?= 20
 # simulate: TIME in place of ROUNDS runs as many as fit; MUTANT builds a mistake in
 # that it must find.
@@ -171,7 +172,7 @@ witness: ## two brokers and a witness through every failure: make witness ONLY=F
 
 chaos: ## seeded faults under load: make chaos SEED=7 DURATION=2m BROKER=kafka
 	CHAOS_SEED='$(SEED)' CHAOS_DURATION='$(DURATION)' CHAOS_BROKER='$(BROKER)' CHAOS_SHRINK='$(SHRINK)' \
-	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' CHAOS_WITNESS='$(WITNESS)' \
+	CHAOS_LOAD='$(LOAD)' CHAOS_FAULTS='$(FAULTS)' CHAOS_EVERY='$(EVERY)' CHAOS_POLL='$(POLL)' CHAOS_WITNESS='$(WITNESS)' CHAOS_BACKUP='$(BACKUP)' \
 	  $(GO) test -tags e2e -count=1 -v -timeout 12h -run '^TestChaos$$' ./e2e/chaos
 
 lab: ## three real brokers with nodes, to try things: make lab RUN='kcat -b $NODE -L'
@@ -197,6 +198,10 @@ bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes co
 
 bench-verify: ## lockstep verify beside a consumer that reads each broker: make bench-verify MIB=256 ROUNDS=1
 	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
+
+bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|size|idle'
+	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
+	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
 
 compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat
 	COMPAT_QUICK='$(QUICK)' COMPAT_ONLY='$(ONLY)' COMPAT_KARAPACE='$(abspath $(KARAPACE))' COMPAT_TABLE='$(CURDIR)/docs/reference/compat.md' \

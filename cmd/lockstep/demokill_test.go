@@ -114,6 +114,16 @@ func TestKillLeaderWithAWitness(t *testing.T) {
 	d.stop()
 }
 
+func TestDemoBringsATopicBack(t *testing.T) {
+	t.Parallel()
+	ports := testPorts(t, 6)
+	raw, err := exec.CommandContext(t.Context(), buildLockstep(t), "demo", "restore", "--data-dir", filepath.Join(t.TempDir(), "demo"),
+		"--kafka-ports", commas(ports[:3]), "--admin-ports", commas(ports[3:])).CombinedOutput()
+	if err != nil || !bytes.Contains(raw, []byte("a consumer reads all 1000 records again")) {
+		t.Errorf("%v\n%s", err, raw)
+	}
+}
+
 // interruptedDrill has kill-leader start a demo of its own and presses Ctrl-C
 // while a node is dead.
 func (d *runningDemo) interruptedDrill() {

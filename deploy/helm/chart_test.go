@@ -124,6 +124,21 @@ func TestEverything(t *testing.T) {
 	equal(t, "rules", r["PrometheusRule/kafka"].at("spec"), rules.String())
 }
 
+func TestBackup(t *testing.T) {
+	t.Parallel()
+	r := render(t, chart, `backup: {to: "s3://acme/kafka", existingSecret: keys}`+"\nconfig: {backup: {s3: {region: eu-1}}}")
+	b := r.pods(t)[2].Backup
+	equal(t, "backup", []any{b.To, b.KeyFile, b.S3.CredentialsFile, b.S3.Region}, "[s3://acme/kafka /etc/lockstep/backup.key /etc/lockstep/s3 eu-1]")
+	for _, want := range []string{"keys", "backup.key", "credentials"} {
+		if volumes := r["StatefulSet/kafka"].at("spec", "template", "spec", "volumes").String(); !strings.Contains(volumes, want) {
+			t.Errorf("no volume has %s: %s", want, volumes)
+		}
+	}
+	if _, err := helm(t, `backup: {to: "s3://acme/kafka"}`, "template", "kafka", chart, withImage); err == nil || !strings.Contains(err.Error(), "needs backup.existingSecret") {
+		t.Errorf("without a key: %v", err)
+	}
+}
+
 // New pods must never start a cluster, and a change of the members restarts no pod.
 func TestMembersChange(t *testing.T) {
 	t.Parallel()

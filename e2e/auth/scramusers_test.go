@@ -35,18 +35,7 @@ import (
 // refilled. A user that only one broker has is named. No node writes a salted
 // password or the key where others could read it.
 func TestSCRAMUsers(t *testing.T) {
-	ports, keyFile := map[int]int{}, harness.KeyFileSetting(t)
-	c := harness.NewClusterWith(t, harness.ClusterOpts{
-		Settings: func(n *harness.Node) []string {
-			ports[n.ID] = harness.FreePort(t)
-			return []string{keyFile, "broker.client_server=" + harness.Loopback(ports[n.ID]), "log.level=trace", "raft.snapshot_bytes=1MiB"}
-		},
-		Prepare: func(_ *testing.T, n *harness.Node) {
-			harness.Secure(n.Broker, ports[n.ID])
-			n.Broker.Settings = append(n.Broker.Settings, "listener.name.clients.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
-				"listener.name.clients.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
-		},
-	})
+	c := newUsersCluster(t, "log.level=trace", "raft.snapshot_bytes=1MiB")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 
@@ -81,6 +70,22 @@ func TestSCRAMUsers(t *testing.T) {
 			t.Errorf("the bundle holds the secret %q", s)
 		}
 	}
+}
+
+// newUsersCluster has brokers that take PLAIN and SCRAM.
+func newUsersCluster(t *testing.T, settings ...string) *harness.Cluster {
+	ports, keyFile := map[int]int{}, harness.KeyFileSetting(t)
+	return harness.NewClusterWith(t, harness.ClusterOpts{
+		Settings: func(n *harness.Node) []string {
+			ports[n.ID] = harness.FreePort(t)
+			return append([]string{keyFile, "broker.client_server=" + harness.Loopback(ports[n.ID])}, settings...)
+		},
+		Prepare: func(_ *testing.T, n *harness.Node) {
+			harness.Secure(n.Broker, ports[n.ID])
+			n.Broker.Settings = append(n.Broker.Settings, "listener.name.clients.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
+				"listener.name.clients.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
+		},
+	})
 }
 
 // configUsers runs kafka-configs as a super user.

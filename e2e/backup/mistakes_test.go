@@ -77,12 +77,8 @@ func (s *site) holds(topic string, partitions int32, acks []acknowledged, before
 }
 
 // continues wants a Java consumer to get each partition from the consumer group's committed offset on.
-func (s *site) continues(topic string, partitions int32) {
+func (s *site) continues(topic string, committed map[int32]int64) {
 	s.t.Helper()
-	committed := s.committed("commit-sync", topic)
-	if len(committed) != int(partitions) || slices.Min(slices.Collect(maps.Values(committed))) < 1 {
-		s.t.Fatalf("the committed offsets of %s are %v", topic, committed)
-	}
 	java, first := harness.StartCommitSync(s.t, s.t.TempDir(), s.Bootstrap(), topic), map[int32]int64{}
 	java.WaitFor(s.t, harness.NewHistory(topic), "after the restore", func(lines []string) bool {
 		for _, line := range slices.Backward(lines) {
@@ -92,7 +88,7 @@ func (s *site) continues(topic string, partitions int32) {
 				first[p] = offset
 			}
 		}
-		return len(first) == int(partitions)
+		return len(first) == len(committed)
 	})
 	if java.Stop(s.t); !maps.Equal(first, committed) {
 		s.t.Errorf("Java continues %s at %v, and had committed %v", topic, first, committed)
@@ -102,15 +98,19 @@ func (s *site) continues(topic string, partitions int32) {
 // TestMistakesAreUndone deletes a topic under load, and gives another a retention of a second.
 func TestMistakesAreUndone(t *testing.T) {
 	s := newSite(t, harness.ClusterOpts{Settings: stores.S3(t).With("backup.interval=1s", "topics.retention_check_interval=1s")})
-	stop := map[string]func() []acknowledged{}
+	stop, committed := map[string]func() []acknowledged{}, map[string]map[int32]int64{}
 	for _, topic := range []string{"orders", "clicks"} {
 		s.create(topic, 3)
 		stop[topic] = s.load(topic, 3)
 		java := harness.StartCommitSync(t, t.TempDir(), s.Bootstrap(), topic)
-		java.WaitFor(t, harness.NewHistory(topic), "before the mistake", func(lines []string) bool {
-			return harness.RecordsSeen(lines, "load") > 300 && harness.CommittedAfterLast(lines)
+		harness.WaitFor(t, "a commit of each partition", time.Minute, func(context.Context) error {
+			if c := s.committed("commit-sync", topic); min(c[0], c[1], c[2]) < 100 {
+				return fmt.Errorf("it has %v", c)
+			}
+			return nil
 		})
 		java.Stop(t)
+		committed[topic] = s.committed("commit-sync", topic)
 	}
 	watch.Pause(t.Context(), 4*time.Second)
 	mistake := time.Now()
@@ -128,7 +128,7 @@ func TestMistakesAreUndone(t *testing.T) {
 	t.Log(s.Node(3).Must(t, "restore", "--topic", "clicks", "--at", archive.Stamp(mistake), "--as", "clicks-before", "--yes"))
 	for was, topic := range map[string]string{"orders": "orders", "clicks": "clicks-before"} {
 		s.holds(topic, 3, acks[was], mistake.Add(-3*time.Second))
-		s.continues(topic, 3)
+		s.continues(topic, committed[was])
 	}
 	s.WaitHealthy()
 	s.Verify()

@@ -33,7 +33,7 @@ const healWithin = 3 * time.Minute
 //
 // CHAOS_SEED (random), CHAOS_DURATION (60s), CHAOS_BROKER (embedded; weak: the
 // same without what weaker brokers lack; kafka; or the command of any other, see
-// otherCommand); CHAOS_WITNESS (0);
+// otherCommand); CHAOS_WITNESS (0); CHAOS_BACKUP (0);
 // CHAOS_LOAD (1), CHAOS_FAULTS (all), CHAOS_EVERY (at random) and CHAOS_POLL (0s), as chaosConfig has them;
 // CHAOS_SCHEDULE replays a file in place of these. CHAOS_SHRINK (0s) is how
 // long a schedule that failed is made smaller. A seed repeats the faults, not
@@ -74,8 +74,9 @@ type chaos struct {
 	d       *deletion
 	tx      *transactions // nil if the brokers hold none
 	loss    loss
-	raises  int    // of raisedTopic's retention, so far
-	jumps   uint64 // of clocks, so far
+	backup  *backupRun // nil without one
+	raises  int        // of raisedTopic's retention, so far
+	jumps   uint64     // of clocks, so far
 	active  []*running
 	pending []action
 }
@@ -113,6 +114,9 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	if cfg.Broker == "embedded" {
 		opts.Seed = eagerEmbedded
 	}
+	if cfg.Backup {
+		opts.Settings = x.withBackup(opts.Settings)
+	}
 	x.c = harness.NewClusterWith(t, opts)
 	raw, err := json.MarshalIndent(cfg, "", " ")
 	if err == nil {
@@ -129,7 +133,9 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	// Twenty a second are far below what is sent.
 	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed,
 		Transactions: cfg.transactionsNeed()})
-	x.log = check.NewLog(file, checker)
+	if x.log = check.NewLog(file, checker); cfg.Backup {
+		x.backup.began = time.Now()
+	}
 	x.start(cmp.Or(cfg.Load, 1), cfg.Poll)
 	x.startTransactions()
 	x.startDeletion()
@@ -303,6 +309,11 @@ func (x *chaos) finish(checker *check.Checker) {
 	x.l.report(checker)
 	if err := x.log.Flush(); err != nil {
 		x.t.Error(err)
+	}
+	if x.backup != nil {
+		if err := x.checkBackup(ctx, filepath.Join(x.c.Dir, "history.jsonl")); err != nil {
+			x.t.Errorf("the backup: %v", err)
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ type chaosConfig struct {
 	Every    time.Duration `json:"every"`             // from one fault to the next; 0: at random
 	Poll     time.Duration `json:"poll"`              // a consumer's pause between fetches
 	Witness  bool          `json:"witness,omitempty"` // node 3 has no broker
+	Backup   bool          `json:"backup,omitempty"`  // one is written, and its points are checked
 	Steps    []step        `json:"steps"`
 }
 
@@ -62,7 +63,7 @@ func chaosFromEnv(t *testing.T) (cfg chaosConfig) {
 	if cfg.Load, err = strconv.ParseFloat(load, 64); err != nil || !(cfg.Load >= 0.1 && cfg.Load <= 1000) {
 		t.Fatalf("CHAOS_LOAD=%q: want a number from 0.1 to 1000", load)
 	}
-	cfg.Faults = os.Getenv("CHAOS_FAULTS")
+	cfg.Faults, cfg.Backup = os.Getenv("CHAOS_FAULTS"), harness.EnvInt(t, "CHAOS_BACKUP", 0) > 0
 	if cfg.Witness, err = strconv.ParseBool(harness.EnvOr("CHAOS_WITNESS", "0")); err != nil {
 		t.Fatalf("CHAOS_WITNESS: want 1 or 0: %v", err)
 	}

@@ -150,13 +150,13 @@ func (m *moveRun) furnish(first *host) {
 	}
 }
 
-func (m *moveRun) startApplications(python string) {
+// startOrdinary returns the names of those that need a feed.
+func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 	t, only := m.t, regexp.MustCompile(os.Getenv("MOVE_ONLY"))
 	program := filepath.Join(m.dir, "ordinary")
 	_, err := harness.RunTool(t.Context(), "go", "build", "-tags", "e2e", "-o", program, "./compat/ordinary")
 	check(t, err)
-	var fed []string
-	for _, name := range []string{"Java", "librdkafka", "franz-go", "sarama", "sarama-patient", "streams", "streams-eos"} {
+	for _, name := range names {
 		if !only.MatchString(name) {
 			continue
 		}
@@ -166,17 +166,17 @@ func (m *moveRun) startApplications(python string) {
 			roles: []string{"producer", "consumer", "transactions"}, events: map[string][]ordinaryEvent{}}
 		switch name {
 		case "Java":
-			o.runningApp, err = startWith(appJars, dir, name, "compat/java/Ordinary.java", firstBroker, name)
+			o.runningApp, err = startWith(appJars, dir, name, "compat/java/Ordinary.java", m.seeds[0], name)
 		case "librdkafka":
-			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, python, "-B", "compat/python/ordinary.py", firstBroker, name))
+			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, python, "-B", "compat/python/ordinary.py", m.seeds[0], name))
 		case "franz-go", "sarama", "sarama-patient":
-			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, program, firstBroker, name))
+			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, program, m.seeds[0], name))
 			if name != "franz-go" {
 				o.roles = o.roles[:2] // its defaults allow no transactions
 			}
 		default:
 			t.Setenv("ROCKSDB_SHAREDLIB_DIR", dir) // a killed instance leaves that library behind
-			o.runningApp, err = startWith(appJars, dir, name, "compat/apps/StreamsApp.java", firstBroker, name, streamsGuarantees[name], dir)
+			o.runningApp, err = startWith(appJars, dir, name, "compat/apps/StreamsApp.java", m.seeds[0], name, streamsGuarantees[name], dir)
 			o.roles, fed = []string{"join"}, append(fed, name)
 			m.watchJoin(o)
 		}
@@ -189,6 +189,12 @@ func (m *moveRun) startApplications(python string) {
 	if len(m.apps) == 0 {
 		t.Fatalf("no application matches %q", only)
 	}
+	return fed
+}
+
+func (m *moveRun) startApplications(python string) {
+	t, fed := m.t, m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama", "sarama-patient", "streams", "streams-eos")
+	var err error
 	m.feed, err = startFeed(t.Context(), m.seeds, func(i int) (records []*kgo.Record) {
 		for _, app := range fed {
 			records = append(records, streamsInput(app, i)...)

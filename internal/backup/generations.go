@@ -136,7 +136,8 @@ func (u *Uploader) spent(ctx context.Context, l *archive.Listing) ([]*archive.Ge
 	if !vouched {
 		return nil, nil
 	}
-	limit := now.Add(-u.cfg.Keep).UnixMilli()
+	keep := u.longestKeep()
+	limit := now.Add(-keep).UnixMilli()
 	for i, g := range slices.Backward(l.Generations) {
 		if first, ok := g.FirstComplete(); i == 0 || !ok || first.TimeMs >= limit {
 			continue
@@ -152,7 +153,7 @@ func (u *Uploader) spent(ctx context.Context, l *archive.Listing) ([]*archive.Ge
 			return nil, err
 		}
 		young := slices.IndexFunc(l.Generations[:i], func(g *archive.Generation) bool {
-			return slices.ContainsFunc(g.Points, func(p archive.Point) bool { return p.TimeMs >= limit && p.TimeMs <= now.Add(u.cfg.Keep).UnixMilli() })
+			return slices.ContainsFunc(g.Points, func(p archive.Point) bool { return p.TimeMs >= limit && p.TimeMs <= now.Add(keep).UnixMilli() })
 		})
 		if young >= 0 {
 			i = young
@@ -178,4 +179,13 @@ func (u *Uploader) delete(ctx context.Context, g *archive.Generation) error {
 		points = points[:n]
 	}
 	return nil
+}
+
+// longestKeep is of all nodes, so that a wrong setting on one deletes nothing.
+func (u *Uploader) longestKeep() time.Duration {
+	keep := u.cfg.Keep
+	for _, r := range u.cfg.Reports() {
+		keep = max(keep, time.Duration(r.KeepMs)*time.Millisecond)
+	}
+	return keep
 }

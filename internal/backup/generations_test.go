@@ -64,6 +64,24 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 	}
 }
 
+func TestOneNodesShortKeepDeletesNothing(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	u := newUploader(a, w)
+	u.cfg.Reports = func() map[int32]Report { return map[int32]Report{2: {KeepMs: 100 * testKeep.Milliseconds()}} }
+	for range 20 {
+		w.nowMs += testKeep.Milliseconds() / 2
+		w.write(plain, nil)
+		w.settle(u)
+		if err := u.tidy(t.Context(), testFolder); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if all := must(a.List(t.Context(), testFolder)).Generations; len(all) < 5 || all[0].Number != 1 {
+		t.Errorf("%d generations from number %d on", len(all), all[0].Number)
+	}
+}
+
 type unvouched struct{ *world }
 
 func (w unvouched) Now() (time.Time, bool) {

@@ -194,7 +194,7 @@ func (w *world) checkAll(a *archive.Archive) (complete int) {
 func (w *world) simulate(run func(t *testing.T)) {
 	outer := w.t
 	defer func() { w.t = outer }()
-	synctest.Test(outer, func(t *testing.T) {
+	synctest.Test(outer.(*testing.T), func(t *testing.T) {
 		w.t = t
 		run(t)
 	})

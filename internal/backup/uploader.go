@@ -90,7 +90,7 @@ type outcome struct {
 func New(cfg Config, a *archive.Archive, c Cluster) *Uploader {
 	cfg.objectBytes, cfg.passEvery = cmp.Or(cfg.objectBytes, objectBytes), cmp.Or(cfg.passEvery, passEvery)
 	return &Uploader{cfg: cfg, log: cfg.Logger, archive: a, cluster: c, wake: make(chan struct{}, 1), tidyDue: make(chan string, 1),
-		report: Report{IntervalMs: cfg.Interval.Milliseconds()}, stop: func() {}}
+		report: Report{IntervalMs: cfg.Interval.Milliseconds(), KeepMs: cfg.Keep.Milliseconds()}, stop: func() {}}
 }
 
 // Open starts the Uploader.

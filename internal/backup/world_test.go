@@ -22,7 +22,7 @@ import (
 // world is a cluster with two brokers, whose clients, retention and cleaners go on between any two calls
 // of the uploader. Its logs are made by partlog, as the state machine's are. One goroutine uses it.
 type world struct {
-	t        *testing.T
+	t        testing.TB
 	rng      *rand.Rand
 	busy     int // the most steps between two calls
 	nowMs    int64
@@ -80,7 +80,7 @@ type record struct {
 	Key, Value string // no value: a tombstone
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), nowMs: 1_800_000_000_000, topics: map[uint64]format.Topic{}, logs: map[fsm.TP]*worldLog{},
 		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}}
 	w.create("plain", 2, nil)

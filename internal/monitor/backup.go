@@ -8,6 +8,7 @@ import (
 // BackupReport is what a node with backup.to announces. Times are the cluster's.
 type BackupReport struct {
 	IntervalMs int64 `json:"interval_ms,omitempty"` // 0: it only reads
+	KeepMs     int64 `json:"keep_ms,omitempty"`
 	Uploading  bool  `json:"uploading,omitempty"`
 	// CompleteMs is when the store last had everything, and OldestMs the time of its first complete point.
 	CompleteMs int64 `json:"complete_ms,omitempty"`

@@ -214,6 +214,23 @@ func (p *page) judge(st *status.Cluster) {
 		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
 		{"", "Largest lag", count(lag), "entries"},
 	}
+	if st.Backup != nil {
+		p.Tiles = append(p.Tiles, backupTile(st.Backup))
+	}
+}
+
+func backupTile(b *status.Backup) tile {
+	t := tile{Name: "Last complete point", Value: "none", Note: "of the backup"}
+	if b.Age >= 0 {
+		t.Value, t.Note = shortSpan(time.Duration(b.Age*float64(time.Second))), "ago"
+	}
+	switch {
+	case b.ReadOnly:
+		t.Value, t.Note = "–", "the backup is only read"
+	case b.Age < 0 || b.Problem != "":
+		t.Tone = "warn"
+	}
+	return t
 }
 
 func newPageNode(n *status.Node, leads int, asked bool) pageNode {

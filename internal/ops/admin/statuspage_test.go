@@ -22,6 +22,7 @@ var pageNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 func troubledStatus() status.Cluster {
 	return status.Cluster{
 		ClusterID: "prod", NodeID: 1, Topics: 7, NotReady: 3, Problems: []string{"node 3 is unreachable"},
+		Backup: &status.Backup{Uploader: 1, Age: 90},
 		Nodes: []status.Node{
 			{ID: 1, Alive: true, State: status.NodeUp, Version: "v1", Rack: "east", Raft: "node-1:7400", Admin: "node-1:7501",
 				Incarnation: "0123456789abcdef", Kafka: map[string]string{"PLAINTEXT": "kafka-1:9092"}, Coordinators: 16,
@@ -80,7 +81,7 @@ func TestStatusPageShowsEachState(t *testing.T) {
 		"pay/2 node 1 ✕ quarantined 1 h ago checksum differs", "old node 1 ✕ rebuild: frozen", "no majority of copies", // trouble
 		"3 s ago group 0 node 3 → node 2 the process of node 3 is gone: killed or crashed 8 640 ms", // changes
 		"1 h ago group 0 node 3 first leader seen",
-		"Partitions not ready 3 of 7 topics",
+		"Partitions not ready 3 of 7 topics", "Last complete point 1 min ago",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not show %q:\n%s", want, text)

@@ -1,0 +1,250 @@
+//go:build e2e
+
+package bench
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"lockstep/e2e/bench/report"
+	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/stores"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// TestBenchBackup is make bench-backup: what the continuous backup costs, each figure beside its goal.
+// Environment: BENCH_MIB (2048) to restore, BENCH_ROUNDS (5) of throughput.
+func TestBenchBackup(t *testing.T) {
+	var table strings.Builder
+	for _, row := range []struct {
+		name string
+		run  func(*backupBench)
+	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput}, {"size", (*backupBench).size}, {"idle", (*backupBench).idle}} {
+		t.Run(row.name, func(t *testing.T) { row.run(&backupBench{bench: &bench{t: t}, table: &table}) })
+	}
+	t.Logf("\n| Figure | Measured | Goal |\n|---|---|---|\n%s", &table)
+}
+
+type backupBench struct {
+	*bench
+	table *strings.Builder
+	c     *harness.Cluster
+	side  *side
+}
+
+func (b *backupBench) start(o harness.ClusterOpts) {
+	b.c = harness.NewClusterWith(b.t, o)
+	b.side = &side{Contestant: &harness.Contestant{What: "Lockstep", Seeds: b.c.Bootstrap(), Cluster: b.c, Copies: 3}}
+}
+
+func (b *backupBench) row(figure, goal, measured string, args ...any) {
+	line := fmt.Sprintf("| %s | %s | %s |\n", figure, fmt.Sprintf(measured, args...), goal)
+	b.table.WriteString(line)
+	b.t.Log(line)
+}
+
+// restart gives every node other settings. The brokers stay warm.
+func (b *backupBench) restart(settings []string) {
+	for _, n := range b.c.Nodes {
+		b.must(n.Proc.Kill9())
+	}
+	for _, n := range b.c.Nodes {
+		n.Settings = settings
+		n.StartProxy(b.t)
+	}
+	b.c.WaitHealthyWithin(5 * time.Minute)
+}
+
+func (b *backupBench) points(s *stores.Store) (all []archive.Point) {
+	l, err := s.Archive().List(b.t.Context(), "")
+	b.must(err)
+	for _, g := range l.Generations {
+		all = append(all, g.Points...)
+	}
+	return all
+}
+
+// age asks the store, as one would who has lost the cluster.
+func (b *backupBench) age() {
+	store := stores.Directory(b.t)
+	b.start(harness.ClusterOpts{Settings: store.With()})
+	ctx, load := b.t.Context(), report.Load{Partitions: 6, Producers: 4, Record: 1000, Window: 100_000, Rate: 10_000}
+	p := b.producers(ctx, b.newTopic(ctx, b.side, load.Partitions), load)
+	defer p.close()
+	open, err := kgo.NewClient(append(harness.ClientOpts(b.side.Seeds), kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Minute))...)
+	b.must(err)
+	defer open.Close()
+	b.must(open.BeginTransaction())
+	b.must(open.ProduceSync(ctx, &kgo.Record{Topic: p.log.name}).FirstErr())
+	defer p.pace(ctx, 100)()
+	b.c.Node(1).Must(b.t, "backup", "now")
+	oldest := func(span time.Duration) (worst time.Duration) {
+		for began := time.Now(); time.Since(began) < span; pause(ctx, 100*time.Millisecond) {
+			complete := slices.DeleteFunc(b.points(store), func(p archive.Point) bool { return !p.Complete })
+			worst = max(worst, time.Since(complete[len(complete)-1].Time()))
+		}
+		return worst
+	}
+	began := time.Now()
+	worst := oldest(49 * time.Second) // the kill then comes just before a point
+	b.row("Greatest age of the last complete point, with a transaction open", "≤ 15 s at 10 MB/s", "%.1f s at %.1f MB/s",
+		worst.Seconds(), float64(p.acked.Load())/1000/time.Since(began).Seconds())
+	b.must(b.c.Node(1).Proc.Kill9())
+	b.row("The same after the uploader's `kill -9`", "≤ 45 s", "%.1f s", oldest(45*time.Second).Seconds())
+}
+
+// throughput alternates, and compares the medians. A sample has three points.
+func (b *backupBench) throughput() {
+	const span, interval = 6 * time.Second, "backup.interval=2s"
+	directory, server := stores.Directory(b.t), stores.S3(b.t)
+	b.start(harness.ClusterOpts{})
+	kinds := [][]string{nil, directory.With(interval)(nil), server.With(interval)(nil)}
+	loads := map[string]report.Load{"small batches": report.FirstLoad, "large batches": report.LargeLoad}
+	const hung = 2
+	samples := map[string]*[3][]float64{"small batches": {}, "large batches": {}}
+	for round := range 1 + harness.EnvInt(b.t, "BENCH_ROUNDS", 5) { // the first warms the brokers
+		for i := range kinds {
+			kind := (round + i) % len(kinds)
+			b.restart(kinds[kind])
+			if kind == hung {
+				b.must(server.Server.Signal(syscall.SIGCONT))
+				b.c.CreateTopic(b.c.Node(1), fmt.Sprint("begun", round), 1)
+				b.c.Node(1).Must(b.t, "backup", "now")
+			}
+			b.must(server.Server.Signal(syscall.SIGSTOP))
+			for _, name := range []string{"small batches", "large batches"} {
+				if rate := b.flooded(loads[name], span); round > 0 {
+					samples[name][kind] = append(samples[name][kind], rate)
+				}
+			}
+		}
+	}
+	for _, name := range []string{"small batches", "large batches"} {
+		all := samples[name]
+		median := func(kind int) float64 { slices.Sort(all[kind]); return all[kind][len(all[kind])/2] }
+		b.row("Throughput without a backup, "+name, "", "%.1f MiB/s (%.1f to %.1f)", median(0), slices.Min(all[0]), slices.Max(all[0]))
+		for kind, what := range []string{1: "With a backup, ≥ 0.85", hung: "With a hung store, ≥ 0.97"} {
+			if figure, goal, ok := strings.Cut(what, ", "); ok {
+				b.row(figure, goal, "%.2f of that (%.2f to %.2f)", median(kind)/median(0), slices.Min(all[kind])/median(0), slices.Max(all[kind])/median(0))
+			}
+		}
+	}
+}
+
+// flooded returns MiB a second, until every broker has everything.
+func (b *backupBench) flooded(load report.Load, span time.Duration) (rate float64) {
+	b.on(b.side, load.Partitions, func(ctx context.Context, l *topicLog) {
+		p := b.producers(ctx, l, load)
+		defer p.close()
+		syscall.Sync()
+		began, before := time.Now(), p.acked.Load()
+		p.flood(ctx, span, 0)
+		b.settle(ctx, p)
+		rate = float64(p.acked.Load()-before) * float64(load.Record) / (1 << 20) / time.Since(began).Seconds()
+	})
+	return rate
+}
+
+// size measures a full copy of some data and of ten times as much, and then a restore of all.
+func (b *backupBench) size() {
+	b.start(harness.ClusterOpts{})
+	ctx, load, mib := b.t.Context(), report.LargeLoad, harness.EnvInt(b.t, "BENCH_MIB", 2048)
+	l := b.newTopic(ctx, b.side, load.Partitions)
+	var store *stores.Store
+	written := 0
+	for _, upTo := range []int{mib / 10, mib} {
+		b.restart(nil)
+		p := b.newProducers(l, load, func(int) []kgo.Opt { return nil })
+		p.flood(ctx, time.Hour, (upTo-written)<<20/load.Record/load.Producers)
+		b.flush(ctx, p)
+		p.close()
+		b.c.WaitHealthyWithin(5 * time.Minute)
+		written, store = upTo, stores.Directory(b.t)
+		b.restart(nil)
+		without := b.peak(func() { pause(ctx, 3*time.Second) })
+		b.restart(store.With("backup.bytes_per_second=0")(nil))
+		with := b.peak(func() { b.c.Node(1).Must(b.t, "backup", "now") })
+		b.row(fmt.Sprintf("The uploader's greatest resident size in a full copy of %d MiB", upTo), "≤ 64 MiB more", "%.0f MiB more than %.0f MiB", with-without, without)
+	}
+	b.restart(store.With("backup.interval=0s")(nil))
+	b.c.WipeBrokerOf(ctx, b.c.Node(3))
+	refill := b.timed(func() { b.held(l) })
+	b.must(l.drop(ctx))
+	var served time.Duration
+	restore := b.timed(func() {
+		served = b.timed(func() { b.c.Node(1).Must(b.t, "restore", "--topic", l.name, "--yes") })
+		b.held(l)
+	})
+	b.row(fmt.Sprintf("A restore of %d MiB", mib), "≤ 2 × the time to refill a broker", "%.0f s, and %.0f s until three brokers have it; a refill takes %.0f s",
+		served.Seconds(), restore.Seconds(), refill.Seconds())
+}
+
+// peak is that of node 1 since its start, in MiB.
+func (b *backupBench) peak(after func()) float64 {
+	after()
+	return harness.Used([]*harness.Process{b.c.Node(1).Proc}).Peak / (1 << 20)
+}
+
+func (b *backupBench) timed(do func()) time.Duration {
+	began := time.Now()
+	do()
+	return time.Since(began)
+}
+
+// held waits until every broker has as much as the first.
+func (b *backupBench) held(l *topicLog) {
+	harness.WaitFor(b.t, "the copies", samplePatience, func(ctx context.Context) error {
+		want, err := l.recordsOn(ctx, 1)
+		if err != nil {
+			return err
+		}
+		return l.drained(ctx, want)
+	})
+}
+
+// idle runs on embedded brokers, unless SCALE_BROKER is kafka.
+func (b *backupBench) idle() {
+	const topics, span = 1000, 40 * time.Second
+	b.start(harness.ClusterOpts{Embedded: os.Getenv("SCALE_BROKER") != "kafka"})
+	for i := 0; i < topics; i += 50 {
+		scaleTopics(b.t, b.c.Node(1), i, i+50, 10)
+	}
+	ctx, store := b.t.Context(), stores.Directory(b.t)
+	percent := func() float64 {
+		pause(ctx, 5*time.Second)
+		node := []*harness.Process{b.c.Node(1).Proc}
+		before := cpuOf(node)
+		pause(ctx, span)
+		return 100 * (cpuOf(node) - before) / span.Seconds()
+	}
+	b.restart(nil)
+	without := percent()
+	b.restart(store.With()(nil))
+	b.c.Node(1).Must(b.t, "backup", "now")
+	first := b.points(store)
+	with := percent()
+	b.row("10,000 idle partitions", "no object; ≤ 2 % of a core", "%d objects; %.1f %% of a core, and %.1f %% without a backup", len(b.points(store))-len(first), with, without)
+	for began := time.Now(); time.Since(began) < span; pause(ctx, time.Second) {
+		addr, err := b.c.LeaderAddr(ctx, "scale-0000", 0, 10)
+		b.must(err)
+		_, code, err := harness.RawProduce(ctx, addr, "scale-0000", 0, harness.FixedBatch(""))
+		if b.must(err); code != 0 {
+			b.t.Fatal(harness.CodeName(code))
+		}
+	}
+	later, bytes := b.points(store)[len(first):], int64(0)
+	for _, p := range later {
+		bytes += p.Size
+	}
+	b.row("The same, and one that is written", "≤ 8,640 objects a day; ≤ 4 KiB each", "%.0f objects a day; %.1f KiB each, with the records and the full points",
+		float64(len(later))*24*60*60/span.Seconds(), (float64(bytes)/float64(len(later))+float64(first[0].Size)/format.FullEvery)/1024)
+}

@@ -1,0 +1,99 @@
+//go:build e2e
+
+package compat
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/stores"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/watch"
+)
+
+// TestClientsThroughARestore deletes the topic of running applications, and restores an earlier point.
+// The manual says to restart clients. These run on, and must be told nothing wrong.
+func TestClientsThroughARestore(t *testing.T) {
+	python, err := virtualEnv(t.Context(), "python", "compat/python/requirements.txt")
+	check(t, err)
+	for _, skip := range []int64{0, 100_000} {
+		t.Run(fmt.Sprint("skip-", skip), func(t *testing.T) {
+			c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: stores.Directory(t).With("backup.interval=1s", "topics.auto_create_topics_enable=false")})
+			c.CreateTopic(c.Node(1), "orders", orderPartitions)
+			c.CreateTopic(c.Node(1), "payments", orderPartitions)
+			m := &moveRun{t: t, dir: harness.RunDir(t), seeds: c.Bootstrap()[:1]}
+			m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama")
+			m.busy("before the mistake", time.Now())
+			point := time.Now()
+			c.Node(1).Must(t, "backup", "now")
+			at := archive.Stamp(time.Now())
+			watch.Pause(t.Context(), 5*time.Second) // offsets that are given again
+			check(t, harness.DeleteTopic(t.Context(), c.Node(1).KafkaAddr(), "orders"))
+			watch.Pause(t.Context(), 2*time.Second)
+			deleted := time.Now()
+			c.Node(1).Must(t, "restore", "--topic", "orders", "--at", at, "--skip-offsets", strconv.FormatInt(skip, 10), "--yes")
+			m.busy("after the restore", time.Now())
+			m.judgeRestored(c, point, deleted, skip > 0)
+			c.WaitHealthy()
+			c.Verify()
+		})
+	}
+}
+
+func (m *moveRun) busy(when string, since time.Time) {
+	m.t.Helper()
+	back := map[string]bool{}
+	harness.WaitFor(m.t, "the applications "+when, 2*time.Minute, func(context.Context) (err error) {
+		for _, o := range m.apps {
+			if idle := o.busySince(since); idle != nil {
+				err = idle
+			} else if !back[o.name] {
+				back[o.name] = true
+				m.t.Logf("%s works %s %s", o.name, harness.Ms(time.Since(since)), when)
+			}
+		}
+		return err
+	})
+}
+
+// judgeRestored wants what was acknowledged or read before the point, or after the deletion, at its offset.
+func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, noGaps bool) {
+	t, events := m.t, map[string][2][]ordinaryEvent{}
+	for _, o := range m.apps {
+		events[o.name] = [2][]ordinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
+	}
+	ends := map[int32]int64{}
+	for p := range int32(orderPartitions) {
+		addr, err := c.LeaderAddr(t.Context(), "orders", p, orderPartitions)
+		check(t, err)
+		ends[p], err = harness.EndOffset(t.Context(), addr, "orders", p)
+		check(t, err)
+	}
+	log, err := harness.ReadTo(t.Context(), c.Bootstrap(), "orders", ends)
+	check(t, err)
+	find := func(e ordinaryEvent) (int, bool) {
+		return slices.BinarySearchFunc(log[e.partition], e.offset, func(s harness.Stored, offset int64) int { return int(s.Offset - offset) })
+	}
+	for name, both := range events {
+		for _, e := range slices.Concat(both[:]...) {
+			if i, there := find(e); (e.at.Before(point) || e.at.After(deleted)) && (!there || log[e.partition][i].Value != e.text) {
+				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", name, archive.Stamp(e.at), e.text, e.partition, e.offset)
+			}
+		}
+		next := map[int32]int{}
+		for _, e := range both[1] {
+			i, there := find(e)
+			if want, began := next[e.partition]; noGaps && there && began && i > want {
+				t.Fatalf("%s skipped %d records before %d/%d", name, i-want, e.partition, e.offset)
+			}
+			if there {
+				next[e.partition] = max(next[e.partition], i+1)
+			}
+		}
+	}
+}

@@ -1,0 +1,46 @@
+package backup
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/restore"
+	"lockstep/internal/watch"
+)
+
+// distant is a store that takes a while for each request.
+type distant struct{ *memory }
+
+func (d distant) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	watch.Pause(ctx, 20*time.Millisecond)
+	return d.memory.Get(ctx, name, offset, length)
+}
+
+// BenchmarkTopicOutOfAWeek finds and reads a topic of which each of a week's points has records.
+func BenchmarkTopicOutOfAWeek(b *testing.B) {
+	const points = 60_000
+	m, a := newMemory()
+	w, ctx, tp := newWorld(b, 1), b.Context(), fsm.TP{Topic: 1}
+	u := newUploader(a, w)
+	for range points {
+		w.logs[tp].items = nil
+		w.write(tp, nil)
+		w.settle(u)
+	}
+	a.Store = distant{m}
+	for b.Loop() {
+		chain, topic, err := a.ForTopic(ctx, must(a.List(ctx, "")).Generations, "plain", time.Time{})
+		if err != nil || len(chain) != points {
+			b.Fatal(len(chain), err)
+		}
+		batches := 0
+		logs := map[format.Place]*restore.Log{{Topic: topic}: {Append: func(partlog.Item) error { batches++; return nil }}}
+		if err := restore.Replay(ctx, a, chain, must(a.State(ctx, chain)), logs, 0, func(int64) {}); err != nil || batches != points {
+			b.Fatal(batches, err)
+		}
+	}
+}
