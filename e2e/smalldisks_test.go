@@ -33,7 +33,7 @@ var (
 // waits and loses nothing, and writes resume soon after the large topic is deleted.
 func TestSmallDisks(t *testing.T) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Settings: func(*harness.Node) []string {
-		return []string{"raft.log_retain_bytes=16MiB", "raft.snapshot_bytes=8MiB", "raft.segment_bytes=4MiB"}
+		return []string{"raft.log_retain_bytes=16MiB", "raft.snapshot_bytes=8MiB", "raft.segment_bytes=8MiB"}
 	}, Dir: smallDisks(t)})
 	c.CreateTopic(c.Node(1), "large", 3)
 	c.CreateTopic(c.Node(1), "steady", 3)

@@ -139,6 +139,11 @@ func (c *Catalog) reserveTopic(a *ReserveTopic) Result {
 	return Result{Topic: id}
 }
 
+// Reserved reports whether an id is reserved for a name.
+func (c *Catalog) Reserved(name string) bool {
+	return slices.Contains(slices.Collect(maps.Values(c.reserved)), name)
+}
+
 // unreserve ends the reservations for a name. A name's newest topic must have the highest
 // id, so an id that was reserved earlier may not be used after it.
 func (c *Catalog) unreserve(name string) {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +18,7 @@ import (
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 
@@ -210,5 +213,34 @@ func TestMoments(t *testing.T) {
 		if got, err := parseMoment(text, now); (err != nil) != (want == "") || err == nil && got.UTC().Format("15:04:05.9") != want {
 			t.Errorf("%s is %s, %v", text, got, err)
 		}
+	}
+}
+
+// A client's topic has got the name a moment after the restore was ordered.
+func TestRestoreThatLosesItsName(t *testing.T) {
+	c := startConfigured(t, 0, withBackup(t, t.TempDir()))
+	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
+	c.createTopic(1, "orders", 1)
+	c.prints(1, backupCommand, []string{"now"}, 0)
+	client, cfg := admin.NewClient(nil), c.nodes[2].cfg
+	defer client.Close()
+	plan, err := client.PlanRestore(c.ctx, cfg.Admin.Listen, restore.Order{Topic: "orders", As: "late"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.createTopic(1, "late", 1)
+	c.stop(2)
+	text, err := json.Marshal(plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, filepath.Join(cfg.DataDir, restore.FileName), fmt.Appendf(nil, "%x\n%s", sha256.Sum256(text), text))
+	c.start(2)
+	var p restore.Progress
+	for !p.Ended && watch.Pause(c.ctx, 20*time.Millisecond) {
+		p, _ = client.RestoreProgress(c.ctx, cfg.Admin.Listen) // the node is starting
+	}
+	if p.Done || !strings.Contains(p.Problem, "another topic has got the name") {
+		t.Errorf("%+v", p)
 	}
 }

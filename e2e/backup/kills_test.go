@@ -17,6 +17,7 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
+	"lockstep/internal/backup/archive"
 )
 
 // tripwire stands between a node and its broker. It kills the node once the broker has got so many
@@ -82,10 +83,10 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 	s.must(err)
 	s.must(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	s.Node(1).Must(t, "backup", "now")
-	n, resumed := s.Node(2), 0
+	n, resumed, at := s.Node(2), 0, archive.Stamp(time.Now()) // each comparison makes the source longer
 	for nth := 1; ; nth++ {
 		name, proc := fmt.Sprintf("restored-%03d", nth), n.Proc
-		restore := []string{"restore", "--topic", "source", "--as", name, "--yes"}
+		restore := []string{"restore", "--topic", "source", "--at", at, "--as", name, "--yes"}
 		killed, done := make(chan error, 1), make(chan error, 1)
 		wire.arm(name, nth, func() { killed <- proc.Kill9() })
 		go func() {

@@ -63,6 +63,12 @@ func (c *Adopter) anyRestores() bool {
 // NameTaken reports whether the catalog has a topic of that name. Any goroutine.
 func (c *Adopter) NameTaken(name string) bool { return c.node.TopicNamed(name) != nil }
 
+// Adopted reports whether that topic came from a broker, as a restored one does. Any goroutine.
+func (c *Adopter) Adopted(name string) bool {
+	t := c.node.TopicNamed(name)
+	return t != nil && t.Adopted != nil
+}
+
 // MayRestore returns why topics cannot be restored under these names. With onlyOnes there may be no others.
 func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
@@ -139,20 +145,27 @@ func (c *Adopter) Unadopted(ctx context.Context, name string) (bool, error) {
 	} else if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
-	defer cancel()
-	// An adoption whose answer was lost may still be committed. A new reservation makes it void.
-	if !c.NameTaken(name) {
-		if r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {
-			return false, err
-		}
-	}
-	if err := c.requests.CatalogCurrent(ctx); err != nil {
+	if err := c.voidAdoption(ctx, name); err != nil {
 		return false, err
 	}
 	// The applier binds an adopted topic only a moment later, and may have made an empty one for another.
 	in := c.node.TopicNamed(name)
 	return in == nil || !t.Empty() && (in.Adopted == nil || !foreigntopics.IsHolder(in.Adopted, t.CopyID)), nil
+}
+
+// voidAdoption renews a name's reservation, if it has one: an adoption whose answer was lost could still be
+// committed. The catalog is current afterwards.
+func (c *Adopter) voidAdoption(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	err, reserved := c.requests.CatalogCurrent(ctx), false
+	if c.node.Catalog().Read(func(g *fsm.Group) { reserved = g.Catalog.Reserved(name) }); err != nil || !reserved {
+		return err
+	}
+	if r, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindReserveTopic, fsm.ReserveTopic{Name: name}); err != nil && r.Verdict != fsm.Rejected {
+		return err
+	}
+	return c.requests.CatalogCurrent(ctx)
 }
 
 // AdoptRestored enters a restored topic in the catalog, with its configs and offsets at once.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -155,7 +156,33 @@ func TestChoiceOfThePoint(t *testing.T) {
 	expect(plan(restore.Order{Cluster: "test"}), testFolder)
 	expect(plan(restore.Order{Cluster: "second"}), "was not written under this name")
 	expect(plan(restore.Order{Topic: "table"}), testFolder)
+	expect(plan(restore.Order{Topic: "other"}), "--cluster chooses among second-")
 	expect(fmt.Sprint(must(a.Describe(t.Context(), "", "", "")).Foreign), "notes.txt")
+}
+
+// passing is a store whose first listing misses an object, as one may that is written meanwhile.
+type passing struct {
+	*memory
+	missed *string
+}
+
+func (p passing) List(ctx context.Context, folder string, visit func(string, int64)) error {
+	defer func() { *p.missed = "" }()
+	return p.memory.List(ctx, folder, func(name string, size int64) {
+		if name != *p.missed {
+			visit(name, size)
+		}
+	})
+}
+
+func TestObjectThatAListingMissesIsNotLost(t *testing.T) {
+	m, a := newMemory()
+	someBackup(t, a)
+	missed := must(a.List(t.Context(), "")).Generations[0].Points[1].String()
+	a.Store = passing{m, &missed}
+	if r := must(a.Describe(t.Context(), "", "", "")); r.Generations[0].Problems != nil {
+		t.Error(r.Generations[0].Problems)
+	}
 }
 
 var writeFixture = flag.Bool("write-fixture", false, "write testdata/version1, which must not exist: it is never written again")

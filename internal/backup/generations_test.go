@@ -120,6 +120,21 @@ func TestNewGenerationBegins(t *testing.T) {
 	}
 }
 
+func TestUploaderThatWasCutOffContinuesTheNewestGeneration(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	away, other := newUploader(a, w), newUploader(a, w)
+	w.settle(away)
+	other.fullDue.Store(true)
+	w.settle(other)
+	away.noteOthers(1, map[int32]Report{2: other.Report()})
+	w.write(plain, nil)
+	last := w.settle(away).point
+	if chain := must(archive.ForAll(must(a.List(t.Context(), "")).Generations, time.Time{}, true)); chain[len(chain)-1].ID != last.ID {
+		t.Errorf("a restore takes %s, and the last point is %s", chain[len(chain)-1], last)
+	}
+}
+
 func TestOldGenerationGoesOnDuringAFullCopy(t *testing.T) {
 	w := newWorld(t, 1)
 	_, a := newMemory()

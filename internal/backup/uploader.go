@@ -177,7 +177,7 @@ func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
 			r.CompleteMs, r.OldestMs = other.CompleteMs, other.OldestMs
 		}
 		for _, other := range reports {
-			r.CompleteMs = cmp.Or(r.CompleteMs, other.CompleteMs)
+			r.CompleteMs, r.Generation = cmp.Or(r.CompleteMs, other.CompleteMs), max(r.Generation, other.Generation)
 		}
 	})
 }
@@ -210,10 +210,12 @@ func (u *Uploader) round(ctx context.Context) (o outcome) {
 }
 
 func (u *Uploader) takePoints(ctx context.Context, c *capture, o *outcome) (err error) {
-	if u.session == nil || u.session.folder != c.Folder {
+	// While this node was cut off, another may have begun a generation. A restore would prefer that.
+	if known := u.Report().Generation; u.session == nil || u.session.folder != c.Folder || u.session.newest < known {
 		if u.session, err = u.resume(ctx, c.Folder); err != nil {
 			return err
 		}
+		u.session.newest = max(u.session.newest, known)
 	}
 	if u.writer == nil {
 		if u.writer, err = format.NewWriter(u.archive.Keys); err != nil {
@@ -253,6 +255,7 @@ func (u *Uploader) noteWritten() {
 	for _, g := range u.session.writing {
 		if g.last.Number > 0 {
 			names = append(names, g.last)
+			u.update(func(r *Report) { r.Generation = max(r.Generation, g.last.Generation.Number) })
 		}
 	}
 	u.written.Set(names)

@@ -23,9 +23,10 @@ const (
 	WarnAhead = 24 * time.Hour
 
 	measureEvery = time.Second
-	// nearEvery is the pause near the reserve. Producers fill that of a small disk within seconds.
-	nearEvery = 100 * time.Millisecond
-	nearBytes = 1 << 30
+	// nearEvery is the pause while the room falls near the reserve. Producers fill that of a small disk within seconds.
+	nearEvery    = 100 * time.Millisecond
+	fallingBytes = 1 << 20
+	nearBytes    = 1 << 30
 	// askTimeout bounds a question to the broker. Its last answer counts for staleAfter.
 	askTimeout = 5 * time.Second
 	staleAfter = time.Minute
@@ -44,6 +45,8 @@ type Report struct {
 	Low     bool  `json:"low,omitempty"`
 	// FullIn is the time until the reserve is reached, in seconds; 0 if that is not in sight.
 	FullIn float64 `json:"full_in_seconds,omitempty"`
+	// InDataDir says that this is about data_dir, on a disk that has no topics.
+	InDataDir bool `json:"in_data_dir,omitempty"`
 	// BrokerUnknown says that only data_dir is watched.
 	BrokerUnknown bool `json:"broker_unknown,omitempty"`
 	// Largest are only there while the node is low, or will be within WarnAhead.
@@ -85,6 +88,7 @@ type Guard struct {
 	ofBroker   []Disk
 	answeredAt time.Time
 	sizedAt    time.Time
+	fellAt     time.Time
 	trend      trend
 }
 
@@ -118,22 +122,17 @@ func (g *Guard) Report() *Report { return g.report.Load() }
 
 // measure returns when to measure again.
 func (g *Guard) measure(ctx context.Context) time.Duration {
-	disks := g.brokerDisks(ctx)
-	r, was := &Report{BrokerUnknown: len(disks) == 0}, cmp.Or(g.Report(), new(Report))
-	if own, err := g.cfg.stat(g.cfg.DataDir); err == nil {
-		disks = append(slices.Clip(disks), own)
-	}
-	if len(disks) == 0 {
+	r, was := new(Report), cmp.Or(g.Report(), new(Report))
+	free, known := g.fullest(ctx, r)
+	if !known {
 		g.report.Store(nil)
 		return measureEvery
 	}
-	fullest := slices.MinFunc(disks, func(a, b Disk) int { return cmp.Compare(a.Free-g.cfg.Reserve(a.Total), b.Free-g.cfg.Reserve(b.Total)) })
-	r.Room, r.Reserve = max(0, fullest.Free-g.cfg.Lacked()), g.cfg.Reserve(fullest.Total)
 	r.Low = r.Room < r.Reserve || was.Low && r.Room < r.Reserve+r.Reserve/4
-	if rate := g.trend.shrinks(time.Now(), fullest.Free-r.Reserve); rate > 0 && !r.Low {
+	if rate := g.trend.shrinks(time.Now(), free-r.Reserve); rate > 0 && !r.Low {
 		r.FullIn = max(1, float64(r.Room-r.Reserve)/rate)
 	}
-	if r.Low || r.Soon() {
+	if (r.Low || r.Soon()) && !r.InDataDir {
 		r.Largest = was.Largest
 	}
 	g.report.Store(r)
@@ -144,10 +143,35 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 		g.cfg.Logger.Info("the disk has room again", "room", r.Room)
 	}
 	g.addLargest(ctx, *r)
-	if !r.Low && r.Reserve > 0 && r.Room-r.Reserve < nearBytes {
+	if was.Room-r.Room > fallingBytes {
+		g.fellAt = time.Now()
+	}
+	if !r.Low && r.Reserve > 0 && r.Room-r.Reserve < nearBytes && time.Since(g.fellAt) < staleAfter {
 		return nearEvery
 	}
 	return measureEvery
+}
+
+// fullest reports on the disk that is nearest to its reserve, and returns its free space.
+func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool) {
+	note := func(d Disk, lacked int64, inDataDir bool) {
+		if room, reserve := max(0, d.Free-lacked), g.cfg.Reserve(d.Total); !known || room-reserve < r.Room-r.Reserve {
+			r.Room, r.Reserve, r.InDataDir, free, known = room, reserve, inDataDir, d.Free, true
+		}
+	}
+	disks, lacked := g.brokerDisks(ctx), g.cfg.Lacked()
+	for _, d := range disks {
+		note(d, lacked, false)
+	}
+	own, err := g.cfg.stat(g.cfg.DataDir)
+	switch r.BrokerUnknown = len(disks) == 0; {
+	case err != nil:
+	case r.BrokerUnknown: // the broker may share it
+		note(own, lacked, false)
+	default: // the Raft logs have those bytes already
+		note(own, 0, !slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
+	}
+	return free, known
 }
 
 func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
@@ -169,7 +193,7 @@ func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 
 // addLargest comes after the report, because the broker needs long to size many partitions.
 func (g *Guard) addLargest(ctx context.Context, r Report) {
-	if !r.Low && !r.Soon() || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
+	if !r.Low && !r.Soon() || r.InDataDir || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

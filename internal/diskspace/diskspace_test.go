@@ -60,6 +60,29 @@ func TestLowBelowTheReserveUntilAQuarterMore(t *testing.T) {
 	}
 }
 
+func TestDataDirOnADiskOfItsOwn(t *testing.T) {
+	m := newMachine()
+	m.dirs["data"], m.lacked = Disk{4 * gib, 8 * gib}, 3*gib
+	if m.measure(t.Context()); m.Report().Low {
+		t.Errorf("what the Raft logs hold counts twice: %+v", m.Report())
+	}
+	m.dirs["data"] = Disk{gib, 8 * gib}
+	m.measure(t.Context())
+	if r := m.Report(); !r.Low || !r.InDataDir || r.Largest != nil {
+		t.Errorf("topics are blamed: %+v", r)
+	}
+}
+
+func TestMeasuresOftenOnlyWhileTheRoomFalls(t *testing.T) {
+	m := newMachine()
+	m.broker[0].Free = 2*gib + gib/2
+	idle := m.measure(t.Context())
+	m.broker[0].Free -= 2 * fallingBytes
+	if falling := m.measure(t.Context()); idle != measureEvery || falling != nearEvery {
+		t.Errorf("after %s while idle, and after %s while it falls", idle, falling)
+	}
+}
+
 func TestUnknownCountsAsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine()

@@ -14,6 +14,8 @@ type BackupReport struct {
 	CompleteMs int64 `json:"complete_ms,omitempty"`
 	OldestMs   int64 `json:"oldest_ms,omitempty"`
 	Copying    bool  `json:"copying,omitempty"` // a full copy is under way
+	// Generation is the highest number that any uploader is known to have written.
+	Generation int `json:"generation,omitempty"`
 	// Unstored counts the offsets that were deleted before this process could store them.
 	Unstored  int64  `json:"unstored_offsets,omitempty"`
 	Problem   string `json:"problem,omitempty"`   // of the last point

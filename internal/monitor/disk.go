@@ -3,11 +3,17 @@ package monitor
 import "lockstep/internal/diskspace"
 
 // disksFull reports whether at least half of a group's running brokers are low on space. One of three stops
-// nobody. A broker that does not tell counts as one with room.
+// nobody. A broker that does not tell counts as one with room, and that of a learner not at all.
 func disksFull(group uint32, announced map[int32]*Announcement) bool {
-	running, low := 0, 0
+	var leader GroupReport
 	for _, a := range announced {
-		if !a.Broker.Up || a.Groups[group].Role == RoleAway {
+		if g := &a.Groups[group]; len(g.Servers) > 0 && g.Term >= leader.Term {
+			leader = *g
+		}
+	}
+	running, low := 0, 0
+	for id, a := range announced {
+		if !a.Broker.Up || a.Groups[group].Role == RoleAway || leader.Servers != nil && !leader.Servers[id] {
 			continue
 		}
 		if running++; a.Disk != nil && a.Disk.Low {

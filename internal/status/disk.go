@@ -30,7 +30,10 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 			first = d
 		}
 	}
-	const next = "; delete a topic, lower a retention or add space"
+	next := "; delete a topic, lower a retention or add space"
+	if first != nil && first.InDataDir {
+		next = "; add space"
+	}
 	lowText := fmt.Sprintf("%d of %d disks have reached disk.reserve (%s)", len(low), disks, strings.Join(low, ", "))
 	switch {
 	case first == nil:
@@ -44,6 +47,9 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 }
 
 func largest(d *diskspace.Report) string {
+	if d.InDataDir {
+		return "; it is the disk of data_dir, which has no topics"
+	}
 	var all []string
 	for _, t := range d.Largest {
 		all = append(all, t.Topic+" "+progress.Bytes(t.Bytes))

@@ -162,6 +162,8 @@ func (p *producing) rejection(topic *proxy.Topic, partition int32, may rights.De
 		return &proxy.KafkaError{Code: code}
 	case !p.r.Settings.DefaultsKnown():
 		return proxy.Errorf(kerr.NotLeaderForPartition, "the broker has not reported its default topic configs yet")
+	case topic.Partitions[partition].Full && p.r.Version < 4: // as Kafka does: these clients do not know the next code
+		return &proxy.KafkaError{Code: kerr.NotLeaderForPartition.Code}
 	case topic.Partitions[partition].Full:
 		return proxy.Errorf(kerr.KafkaStorageError, "the brokers' disks have reached disk.reserve; lockstep status names the largest topics")
 	case p.acks == -1:

@@ -63,6 +63,42 @@ const maxForeign = 20
 
 // List lists the folder of a cluster, or the whole store for "".
 func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
+	l, err := a.list(ctx, cluster)
+	for i := 0; err == nil && i < len(l.Generations); i++ {
+		// A listing is no snapshot: of two objects that are written meanwhile, it may have only the later.
+		if g := l.Generations[i]; g.hasGap() {
+			err = a.listAgain(ctx, g)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.Generations = slices.DeleteFunc(l.Generations, func(g *Generation) bool { return len(g.Points) == 0 })
+	return l, nil
+}
+
+func (g *Generation) hasGap() bool {
+	there := map[uint64]bool{0: true}
+	return slices.ContainsFunc(g.Points, func(p Point) bool {
+		there[p.ID] = true
+		return !there[p.Parent]
+	})
+}
+
+// listAgain gives a generation the objects that it has now, up to its last number so far.
+func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
+	l, err := a.list(ctx, g.String())
+	if err != nil {
+		return err
+	}
+	last := g.Points[len(g.Points)-1].Number
+	if g.Points = nil; len(l.Generations) > 0 {
+		g.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
+	}
+	return nil
+}
+
+func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 	l, found := new(Listing), make(map[format.Generation]*Generation)
 	err := a.Store.List(ctx, cluster, func(text string, size int64) {
 		name, ok := format.ParseName(text)

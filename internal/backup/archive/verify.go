@@ -101,7 +101,14 @@ func (a *Archive) Verify(ctx context.Context, progress func(done, total int64, w
 			done += f.Size
 			progress(done, total, g.String())
 		}
-		r.Generations = append(r.Generations, g.summary(bad))
+		if len(bad) > 0 { // the uploader may be deleting it, from its end
+			if err := a.listAgain(ctx, g); err != nil {
+				return nil, err
+			}
+		}
+		if len(g.Points) > 0 {
+			r.Generations = append(r.Generations, g.summary(bad))
+		}
 	}
 	return r, nil
 }

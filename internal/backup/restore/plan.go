@@ -147,7 +147,11 @@ func choose(ctx context.Context, a *archive.Archive, o Order, own string) (chain
 		return nil, 0, err
 	}
 	if o.Topic != "" {
-		return a.ForTopic(ctx, generations, o.Topic, o.At)
+		chain, topic, err = a.ForTopic(ctx, generations, o.Topic, o.At)
+		if all := l.Clusters(); err != nil && len(all) > 1 {
+			err = fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
+		}
+		return chain, topic, err
 	}
 	chain, err = archive.ForAll(generations, o.At, !o.Incomplete)
 	return chain, 0, err

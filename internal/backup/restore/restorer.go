@@ -39,6 +39,7 @@ type Adopter interface {
 	AwaitRestored(ctx context.Context) error
 	AdoptRestored(ctx context.Context, t adopt.Restored) error
 	NameTaken(name string) bool
+	Adopted(name string) bool
 	Unadopted(ctx context.Context, name string) (bool, error)
 }
 

@@ -33,7 +33,7 @@ const (
 
 var (
 	errWrittenTo = errors.New("something else writes to that topic on the broker")
-	errTaken     = errors.New("another topic has got the name meanwhile")
+	errTaken     = errors.New("another topic has got the name meanwhile: delete that and restore again, or pass --as")
 	errNoStore   = errors.New("backup.to is no longer set")
 )
 
@@ -84,7 +84,7 @@ func (r *Restorer) attempt(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return err
 	}
-	if p.Order.Topic == "" && len(todo) == len(p.Topics) {
+	if p.Order.Topic == "" && !slices.ContainsFunc(p.names(), r.cfg.Adopter.Adopted) {
 		if err := r.restoreAccess(ctx, p, state); err != nil {
 			return fmt.Errorf("restore the ACLs, quotas and users: %w", err)
 		}
@@ -125,8 +125,11 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 			continue
 		}
 		left, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
+		if left || !r.cfg.Adopter.Adopted(t.Name) {
+			taken = fmt.Errorf("topic %s: %w", t.Name, errTaken)
+		}
 		if left {
-			taken, err = fmt.Errorf("topic %s: %w", t.Name, errTaken), r.remove(ctx, t)
+			err = r.remove(ctx, t)
 		}
 		if err != nil {
 			return nil, nil, err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 )
 
 const (
@@ -132,9 +133,19 @@ func (d *directory) List(ctx context.Context, folder string, visit func(string, 
 	if f == nil {
 		return err
 	}
-	defer f.Close()
+	var reading sync.Mutex // a Readdir that was given up may still run, and panics if its file is closed
+	defer func() {
+		if reading.TryLock() {
+			defer reading.Unlock()
+			f.Close()
+		} // else the garbage collector closes it
+	}()
 	for {
-		infos, err := call(ctx, d, func() ([]fs.FileInfo, error) { return f.Readdir(1000) })
+		infos, err := call(ctx, d, func() ([]fs.FileInfo, error) {
+			reading.Lock()
+			defer reading.Unlock()
+			return f.Readdir(1000)
+		})
 		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // or it was deleted meanwhile
 			return nil
 		} else if err != nil {

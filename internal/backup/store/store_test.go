@@ -1,10 +1,14 @@
 package store
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"lockstep/configs"
 	"lockstep/internal/testkit/storetest"
@@ -62,5 +66,22 @@ func TestBucketWithoutCredentials(t *testing.T) {
 	s := New(configs.Backup{To: "s3://acme", S3: configs.S3{Endpoint: "http://127.0.0.1:1"}})
 	if err := s.Put(t.Context(), "a", nil); err == nil || !strings.HasPrefix(err.Error(), "there are no credentials for S3: set backup.s3.credentials_file") {
 		t.Error(err)
+	}
+}
+
+func TestListingMayBeGivenUpAtAnyMoment(t *testing.T) {
+	dir := t.TempDir()
+	for i := range 1500 {
+		if err := os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := NewDirectory(dir)
+	for i := range 100 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i)*20*time.Microsecond)
+		if err := s.List(ctx, "", func(string, int64) {}); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+		cancel()
 	}
 }
