@@ -4,9 +4,11 @@ package compat
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,7 +29,7 @@ func TestClientsThroughARestore(t *testing.T) {
 			c.CreateTopic(c.Node(1), "orders", orderPartitions)
 			c.CreateTopic(c.Node(1), "payments", orderPartitions)
 			m := &moveRun{t: t, dir: harness.RunDir(t), seeds: c.Bootstrap()[:1]}
-			m.startOrdinary(python, "Java", "librdkafka", "franz-go", "sarama")
+			m.startOrdinary(python, "Java", "librdkafka", "sarama", "franz-go")
 			m.busy("before the mistake", time.Now())
 			point := time.Now()
 			c.Node(1).Must(t, "backup", "now")
@@ -37,7 +39,19 @@ func TestClientsThroughARestore(t *testing.T) {
 			watch.Pause(t.Context(), 2*time.Second)
 			deleted := time.Now()
 			c.Node(1).Must(t, "restore", "--topic", "orders", "--at", at, "--skip-offsets", strconv.FormatInt(skip, 10), "--yes")
+			// As before Kafka, franz-go keeps a topic's first id. Its application is told, and starts again.
+			franz := m.apps[len(m.apps)-1]
+			harness.WaitFor(t, "franz-go's error", time.Minute, func(context.Context) error {
+				if said := franz.errorsOf("producer"); !strings.Contains(said, "UNKNOWN_TOPIC_ID") {
+					return errors.New(said)
+				}
+				return nil
+			})
+			check(t, franz.proc.Kill9())
+			m.apps, m.dir = m.apps[:len(m.apps)-1], harness.RunDir(t)
+			m.startOrdinary(python, "franz-go")
 			m.busy("after the restore", time.Now())
+			m.apps = append(m.apps, franz)
 			m.judgeRestored(c, point, deleted, skip > 0)
 			c.WaitHealthy()
 			c.Verify()
@@ -63,9 +77,9 @@ func (m *moveRun) busy(when string, since time.Time) {
 
 // judgeRestored wants what was acknowledged or read before the point, or after the deletion, at its offset.
 func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, noGaps bool) {
-	t, events := m.t, map[string][2][]ordinaryEvent{}
+	t, events := m.t, map[*ordinary][2][]ordinaryEvent{}
 	for _, o := range m.apps {
-		events[o.name] = [2][]ordinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
+		events[o] = [2][]ordinaryEvent{o.with("producer", "ok"), o.with("consumer", "ok")}
 	}
 	ends := map[int32]int64{}
 	for p := range int32(orderPartitions) {
@@ -79,17 +93,17 @@ func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, no
 	find := func(e ordinaryEvent) (int, bool) {
 		return slices.BinarySearchFunc(log[e.partition], e.offset, func(s harness.Stored, offset int64) int { return int(s.Offset - offset) })
 	}
-	for name, both := range events {
+	for o, both := range events {
 		for _, e := range slices.Concat(both[:]...) {
 			if i, there := find(e); (e.at.Before(point) || e.at.After(deleted)) && (!there || log[e.partition][i].Value != e.text) {
-				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", name, archive.Stamp(e.at), e.text, e.partition, e.offset)
+				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, archive.Stamp(e.at), e.text, e.partition, e.offset)
 			}
 		}
 		next := map[int32]int{}
 		for _, e := range both[1] {
 			i, there := find(e)
 			if want, began := next[e.partition]; noGaps && there && began && i > want {
-				t.Fatalf("%s skipped %d records before %d/%d", name, i-want, e.partition, e.offset)
+				t.Fatalf("%s skipped %d records before %d/%d", o.name, i-want, e.partition, e.offset)
 			}
 			if there {
 				next[e.partition] = max(next[e.partition], i+1)
