@@ -78,7 +78,7 @@ func (l *committedLog) add(got *kmsg.FetchResponseTopicPartition, from int64) (i
 	for _, r := range shown.Records {
 		if r.Attrs.IsControl() {
 			l.markers++
-		} else {
+		} else if string(r.Key) != "lockstep.filler" { // of a restored topic; nodes hide them from clients
 			l.records = append(l.records, toFull(r))
 		}
 	}
