@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/watch"
 )
 
 // These take longer to show than TestMetrics may, or need another cluster. The rules' own tests have the alerts.
@@ -61,7 +60,7 @@ func TestSmallDisks(t *testing.T) {
 	var said string
 	harness.WaitFor(t, "the refusal", 5*time.Minute, func(ctx context.Context) error {
 		before := taken.Load()
-		watch.Pause(ctx, 5*time.Second)
+		harness.Pause(ctx, 5*time.Second)
 		said, _ = c.Node(1).CLI(ctx, "status") // it is not healthy
 		if taken.Load() != before || !strings.Contains(said, "producers are refused") || !strings.Contains(said, "largest topics: large ") {
 			return fmt.Errorf("%d MiB are taken, and status says\n%s", taken.Load()>>20, said)
@@ -82,7 +81,7 @@ func TestSmallDisks(t *testing.T) {
 	}
 	c.WaitHealthyWithin(2 * time.Minute)
 	t.Logf("writes resume %s after the deletion", time.Since(deleted).Round(time.Second))
-	watch.Pause(t.Context(), 5*time.Second)
+	harness.Pause(t.Context(), 5*time.Second)
 	acks := java.Stop(t)
 	c.Verify()
 	harness.CheckJava(t, acks, c.ReadBrokers(c.Nodes, "steady", 3))

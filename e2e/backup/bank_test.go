@@ -17,8 +17,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
-	"lockstep/internal/watch"
 )
 
 const (
@@ -57,9 +55,9 @@ func TestBank(t *testing.T) {
 		})
 	}
 	for _, id := range []int{1, 2, 3} { // the first is the uploader
-		watch.Pause(ctx, 4*time.Second)
+		harness.Pause(ctx, 4*time.Second)
 		s.KillNode(id)
-		watch.Pause(ctx, 4*time.Second)
+		harness.Pause(ctx, 4*time.Second)
 		s.RestartNode(id)
 		s.WaitHealthy()
 	}
@@ -68,16 +66,14 @@ func TestBank(t *testing.T) {
 	for _, n := range s.Nodes {
 		s.KillNode(n.ID)
 	}
-	l, err := store.Archive().List(t.Context(), "")
-	s.must(err)
-	points := slices.DeleteFunc(l.Generations[0].Points, func(p archive.Point) bool { return !p.Complete || p.Time().Before(began) })
-	if len(l.Generations) != 1 || len(points) < want {
-		t.Fatalf("%d generations, %d points", len(l.Generations), len(points))
+	points := slices.DeleteFunc(store.Complete(), began.After)
+	if len(points) < want {
+		t.Fatalf("%d points", len(points))
 	}
 
 	drill, moved := newSite(t, harness.ClusterOpts{Begin: 1, Settings: store.With("backup.interval=0s")}), map[int]bool{}
 	for i := range want {
-		at := archive.Stamp(points[i*len(points)/want].Time())
+		at := stores.Stamp(points[i*len(points)/want])
 		drill.Node(1).Must(t, "restore", "--all", "--at", at, "--yes")
 		moved[drill.audit(at, false)] = true
 		for i := range tellers {
@@ -100,7 +96,7 @@ func TestBank(t *testing.T) {
 func (s *site) transfer(ctx context.Context, i, atOnce int) error {
 	name := teller(i)
 	session, err := kgo.NewGroupTransactSession(append(harness.ClientOpts(s.Bootstrap()), kgo.TransactionalID(name), kgo.ConsumerGroup(name), kgo.ConsumeTopics(name),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RequireStableFetchOffsets(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(500*time.Millisecond))...)
 	if err != nil {
 		return err

@@ -17,7 +17,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
 )
 
 // tripwire stands between a node and its broker. It kills the node once the broker has got so many
@@ -83,7 +82,7 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 	s.must(err)
 	s.must(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 	s.Node(1).Must(t, "backup", "now")
-	n, resumed, at := s.Node(2), 0, archive.Stamp(time.Now()) // each comparison makes the source longer
+	n, resumed, at := s.Node(2), 0, stores.Stamp(time.Now()) // each comparison makes the source longer
 	for nth := 1; ; nth++ {
 		name, proc := fmt.Sprintf("restored-%03d", nth), n.Proc
 		restore := []string{"restore", "--topic", "source", "--at", at, "--as", name, "--yes"}
@@ -97,7 +96,7 @@ func TestKillAtEveryStepOfARestore(t *testing.T) {
 		case err = <-killed:
 			s.must(err)
 			n.StartProxy(t)
-			<-done // the node goes on, whether the command does or not
+			t.Logf("kill %d: the command ends with %v", nth, <-done) // the node goes on either way
 		case err = <-done:
 			if !wire.arm("", 0, nil) {
 				if s.must(err); resumed < 5 {

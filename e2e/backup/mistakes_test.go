@@ -20,8 +20,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
-	"lockstep/internal/watch"
 )
 
 // acknowledged is a record, and when its producer was told.
@@ -38,7 +36,7 @@ func (s *site) load(topic string, partitions int32) (stop func() []acknowledged)
 	var all []acknowledged
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for i := int32(0); watch.Pause(ctx, 5*time.Millisecond); i++ {
+		for i := int32(0); harness.Pause(ctx, 5*time.Millisecond); i++ {
 			cl.Produce(ctx, &kgo.Record{Topic: topic, Partition: i % partitions, Value: fmt.Appendf(nil, "load/%d", i)}, func(r *kgo.Record, err error) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -112,7 +110,7 @@ func TestMistakesAreUndone(t *testing.T) {
 		java.Stop(t)
 		committed[topic] = s.committed("commit-sync", topic)
 	}
-	watch.Pause(t.Context(), 4*time.Second)
+	harness.Pause(t.Context(), 4*time.Second)
 	mistake := time.Now()
 	s.configure("clicks", "retention.ms", "1000")
 	s.delete("orders")
@@ -125,7 +123,7 @@ func TestMistakesAreUndone(t *testing.T) {
 	acks := map[string][]acknowledged{"orders": stop["orders"](), "clicks": stop["clicks"]()}
 	t.Log(s.Node(2).Must(t, "backup", "list", "--topic", "clicks"))
 	t.Log(s.Node(2).Must(t, "restore", "--topic", "orders", "--yes"))
-	t.Log(s.Node(3).Must(t, "restore", "--topic", "clicks", "--at", archive.Stamp(mistake), "--as", "clicks-before", "--yes"))
+	t.Log(s.Node(3).Must(t, "restore", "--topic", "clicks", "--at", stores.Stamp(mistake), "--as", "clicks-before", "--yes"))
 	for was, topic := range map[string]string{"orders": "orders", "clicks": "clicks-before"} {
 		s.holds(topic, 3, acks[was], mistake.Add(-3*time.Second))
 		s.continues(topic, committed[was])
@@ -224,7 +222,7 @@ func (s *site) transact(topic string, rounds int, opts ...kgo.Opt) {
 		}
 		s.must(cl.ProduceSync(s.t.Context(), records...).FirstErr())
 		s.must(cl.EndTransaction(s.t.Context(), round%3 != 1))
-		watch.Pause(s.t.Context(), 60*time.Millisecond)
+		harness.Pause(s.t.Context(), 60*time.Millisecond)
 	}
 }
 

@@ -17,8 +17,6 @@ import (
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
-	"lockstep/internal/backup/format"
 )
 
 // TestBenchBackup is make bench-backup: what the continuous backup costs, each figure beside its goal.
@@ -64,15 +62,6 @@ func (b *backupBench) restart(settings []string) {
 	b.c.WaitHealthyWithin(5 * time.Minute)
 }
 
-func (b *backupBench) points(s *stores.Store) (all []archive.Point) {
-	l, err := s.Archive().List(b.t.Context(), "")
-	b.must(err)
-	for _, g := range l.Generations {
-		all = append(all, g.Points...)
-	}
-	return all
-}
-
 // age asks the store, as one would who has lost the cluster.
 func (b *backupBench) age() {
 	store := stores.Directory(b.t)
@@ -88,9 +77,9 @@ func (b *backupBench) age() {
 	defer p.pace(ctx, 100)()
 	b.c.Node(1).Must(b.t, "backup", "now")
 	oldest := func(span time.Duration) (worst time.Duration) {
-		for began := time.Now(); time.Since(began) < span; pause(ctx, 100*time.Millisecond) {
-			complete := slices.DeleteFunc(b.points(store), func(p archive.Point) bool { return !p.Complete })
-			worst = max(worst, time.Since(complete[len(complete)-1].Time()))
+		for began := time.Now(); time.Since(began) < span; harness.Pause(ctx, 100*time.Millisecond) {
+			complete := store.Complete()
+			worst = max(worst, time.Since(complete[len(complete)-1]))
 		}
 		return worst
 	}
@@ -170,7 +159,7 @@ func (b *backupBench) size() {
 		b.c.WaitHealthyWithin(5 * time.Minute)
 		written, store = upTo, stores.Directory(b.t)
 		b.restart(nil)
-		without := b.peak(func() { pause(ctx, 3*time.Second) })
+		without := b.peak(func() { harness.Pause(ctx, 3*time.Second) })
 		b.restart(store.With("backup.bytes_per_second=0")(nil))
 		with := b.peak(func() { b.c.Node(1).Must(b.t, "backup", "now") })
 		b.row(fmt.Sprintf("The uploader's greatest resident size in a full copy of %d MiB", upTo), "≤ 64 MiB more", "%.0f MiB more than %.0f MiB", with-without, without)
@@ -213,27 +202,27 @@ func (b *backupBench) held(l *topicLog) {
 
 // idle runs on embedded brokers, unless SCALE_BROKER is kafka.
 func (b *backupBench) idle() {
-	const topics, span = 1000, 40 * time.Second
+	const topics, span, fullEvery = 1000, 40 * time.Second, 360
 	b.start(harness.ClusterOpts{Embedded: os.Getenv("SCALE_BROKER") != "kafka"})
 	for i := 0; i < topics; i += 50 {
 		scaleTopics(b.t, b.c.Node(1), i, i+50, 10)
 	}
 	ctx, store := b.t.Context(), stores.Directory(b.t)
 	percent := func() float64 {
-		pause(ctx, 5*time.Second)
+		harness.Pause(ctx, 5*time.Second)
 		node := []*harness.Process{b.c.Node(1).Proc}
 		before := cpuOf(node)
-		pause(ctx, span)
+		harness.Pause(ctx, span)
 		return 100 * (cpuOf(node) - before) / span.Seconds()
 	}
 	b.restart(nil)
 	without := percent()
 	b.restart(store.With()(nil))
 	b.c.Node(1).Must(b.t, "backup", "now")
-	first := b.points(store)
+	first := store.Points()
 	with := percent()
-	b.row("10,000 idle partitions", "no object; ≤ 2 % of a core", "%d objects; %.1f %% of a core, and %.1f %% without a backup", len(b.points(store))-len(first), with, without)
-	for began := time.Now(); time.Since(began) < span; pause(ctx, time.Second) {
+	b.row("10,000 idle partitions", "no object; ≤ 2 % of a core", "%d objects; %.1f %% of a core, and %.1f %% without a backup", len(store.Points())-len(first), with, without)
+	for began := time.Now(); time.Since(began) < span; harness.Pause(ctx, time.Second) {
 		addr, err := b.c.LeaderAddr(ctx, "scale-0000", 0, 10)
 		b.must(err)
 		_, code, err := harness.RawProduce(ctx, addr, "scale-0000", 0, harness.FixedBatch(""))
@@ -241,10 +230,10 @@ func (b *backupBench) idle() {
 			b.t.Fatal(harness.CodeName(code))
 		}
 	}
-	later, bytes := b.points(store)[len(first):], int64(0)
+	later, bytes := store.Points()[len(first):], int64(0)
 	for _, p := range later {
 		bytes += p.Size
 	}
 	b.row("The same, and one that is written", "≤ 8,640 objects a day; ≤ 4 KiB each", "%.0f objects a day; %.1f KiB each, with the records and the full points",
-		float64(len(later))*24*60*60/span.Seconds(), (float64(bytes)/float64(len(later))+float64(first[0].Size)/format.FullEvery)/1024)
+		float64(len(later))*24*60*60/span.Seconds(), (float64(bytes)/float64(len(later))+float64(first[0].Size)/fullEvery)/1024)
 }

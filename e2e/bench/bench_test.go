@@ -237,16 +237,6 @@ func (b *bench) keepUp() {
 	<-ctx.Done()
 }
 
-// pause lets time pass that is part of a measurement.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 func commitHere() string {
 	out, err := exec.Command("git", "describe", "--always", "--dirty").Output()
 	if err != nil {

@@ -51,7 +51,7 @@ func (b *bench) wake(key string) *side {
 		b.must(signalAll(s.proxies(), syscall.SIGCONT))
 		s.frozen = false
 		// They find their leases expired, and elect. Until then their status is the old one.
-		pause(b.t.Context(), time.Second)
+		harness.Pause(b.t.Context(), time.Second)
 		s.Cluster.WaitHealthy()
 	}
 	return s
@@ -182,7 +182,7 @@ func (b *bench) quiet(ctx context.Context) {
 	servers := b.servers()
 	for begin := time.Now(); time.Since(begin) < patience; {
 		before := cpuOf(servers)
-		pause(ctx, moment)
+		harness.Pause(ctx, moment)
 		if cpuOf(servers)-before < idleCores*moment.Seconds() {
 			return
 		}

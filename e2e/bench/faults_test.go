@@ -28,7 +28,7 @@ func (b *bench) kill(s *side, row report.Row) {
 			b.quiet(ctx)
 			stop := sync.OnceFunc(p.pace(ctx, 1))
 			defer stop()
-			pause(ctx, ramp)
+			harness.Pause(ctx, ramp)
 			var probes []*kgo.Record
 			for n := range p.to {
 				probes = append(probes, p.record(0, n))
@@ -76,11 +76,11 @@ func (b *bench) catchUp(s *side, row report.Row) {
 		b.quiet(ctx)
 		stop := sync.OnceFunc(p.pace(ctx, load.Window))
 		defer stop()
-		pause(ctx, ramp)
+		harness.Pause(ctx, ramp)
 		away := s.Cluster.Node(3)
 		b.must(away.Proc.Kill9())
 		left, before := time.Now(), p.acked.Load()
-		pause(ctx, report.AwaySpans*b.span)
+		harness.Pause(ctx, report.AwaySpans*b.span)
 		reached := float64(p.acked.Load()-before) / time.Since(left).Seconds()
 		b.logf("%s: %.0f records/s were offered while the node was away, and %.0f acknowledged", s.What, load.Rate, reached)
 
@@ -90,7 +90,7 @@ func (b *bench) catchUp(s *side, row report.Row) {
 		profiled := b.profile(ctx, s, b.span)
 		b.must(harness.WaitUntil(ctx, moment, func(ctx context.Context) error {
 			acked := p.acked.Load()
-			pause(ctx, moment)
+			harness.Pause(ctx, moment)
 			held, err := l.recordsOn(ctx, away.ID)
 			if err == nil && held < acked {
 				err = fmt.Errorf("the broker of the node that was away holds %d of %d records", held, acked)
@@ -111,13 +111,13 @@ func (b *bench) catchUp(s *side, row report.Row) {
 // idle is what the mean node uses without clients, before it has seen any load.
 func (b *bench) idle(s *side, row report.Row) {
 	b.on(s, row.Load.Partitions, func(ctx context.Context, _ *topicLog) {
-		pause(ctx, b.span)
+		harness.Pause(ctx, b.span)
 		ps := s.proxies()
 		for range b.run.Rounds {
 			b.profileAs(s, row)
 			profiled := b.profile(ctx, s, b.span/2)
 			begin, before := time.Now(), cpuOf(ps)
-			pause(ctx, b.span/2)
+			harness.Pause(ctx, b.span/2)
 			sample := report.Sample{report.IdleCPU: (cpuOf(ps) - before) / time.Since(begin).Seconds() * 100 / float64(len(ps))}
 			for _, p := range ps {
 				sample[report.Resident] += float64(harness.ResidentBytes(p.PID)) / (1 << 20) / float64(len(ps))

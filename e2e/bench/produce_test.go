@@ -69,7 +69,7 @@ func (b *bench) latency(s *side, row report.Row) (sample report.Sample) {
 		sample = b.measured(ctx, p, func(d time.Duration) {
 			defer b.stutter(ctx, slow)()
 			defer p.pace(ctx, 1)()
-			pause(ctx, d)
+			harness.Pause(ctx, d)
 		})
 	})
 	return sample
@@ -88,7 +88,7 @@ func (b *bench) stutter(ctx context.Context, ps []*harness.Process) (stop func()
 				if err := signalAll(ps, sig); err != nil {
 					b.t.Error(err)
 				}
-				pause(ctx, stall)
+				harness.Pause(ctx, stall)
 			}
 		}
 	})

@@ -62,7 +62,7 @@ func (b *bench) transact(ctx context.Context, p *transactional, span time.Durati
 					errs[i] = p.commit(ctx, i, p.load.Transaction)
 					continue
 				}
-				pause(ctx, time.Until(begin.Add(time.Duration(float64(n)/p.load.Rate*float64(time.Second)))))
+				harness.Pause(ctx, time.Until(begin.Add(time.Duration(float64(n)/p.load.Rate*float64(time.Second)))))
 				errs[i] = p.commit(ctx, i, 0)
 			}
 		})

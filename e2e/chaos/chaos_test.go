@@ -311,7 +311,7 @@ func (x *chaos) finish(checker *check.Checker) {
 		x.t.Error(err)
 	}
 	if x.backup != nil {
-		if err := x.checkBackup(ctx, filepath.Join(x.c.Dir, "history.jsonl")); err != nil {
+		if err := x.checkBackup(filepath.Join(x.c.Dir, "history.jsonl")); err != nil {
 			x.t.Errorf("the backup: %v", err)
 		}
 	}

@@ -87,22 +87,13 @@ func newDeletion(l *load, topics ...*agingTopic) *deletion {
 	return d
 }
 
-// pause waits, and reports whether ctx goes on.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // produce starts a producer of one record at every tick. It takes the next key when a record
 // is acknowledged.
 func (d *deletion) produce(topic *agingTopic, tick time.Duration) {
 	d.workers.Go(func() {
 		leader := &harness.KeptConn{}
 		defer leader.Close()
-		for step := 0; pause(d.working, tick); {
+		for step := 0; harness.Pause(d.working, tick); {
 			if !d.l.findLeader(loadTopic{topic.name, 1}, 0, leader) {
 				continue
 			}
@@ -258,7 +249,7 @@ func (d *deletion) expire(ctx context.Context, topic *agingTopic, within time.Du
 		d.l.fatal("the settings of %s cannot be changed after the last fault", topic.name)
 		return
 	}
-	pause(ctx, cmp.Or(topic.last, topic.first).Age)
+	harness.Pause(ctx, cmp.Or(topic.last, topic.first).Age)
 	d.l.log.Add(check.Event{Kind: check.Due, Topic: topic.name})
 	_ = harness.WaitUntil(ctx, 100*time.Millisecond, func(context.Context) error { // else a finding of the checker
 		if start, due := d.starts(topic); start < due {

@@ -56,7 +56,7 @@ func (d *deletion) alter(ctx context.Context, topic *agingTopic, to check.Settin
 // insist asks until a change is acknowledged, or ctx ends.
 func (d *deletion) insist(ctx context.Context, topic *agingTopic, to check.Settings) bool {
 	for !d.alter(ctx, topic, to) {
-		if !pause(ctx, 200*time.Millisecond) {
+		if !harness.Pause(ctx, 200*time.Millisecond) {
 			return false
 		}
 	}
@@ -80,7 +80,7 @@ func wasAltered(resp kmsg.Response) bool {
 func (d *deletion) deleteRecords(ctx context.Context, topic *agingTopic) {
 	offset := d.ends[topic.name].Load() - 5
 	for try := 0; try < 5 && offset > 0; try++ {
-		if d.deleteBelow(ctx, topic, offset) || !pause(ctx, 200*time.Millisecond) {
+		if d.deleteBelow(ctx, topic, offset) || !harness.Pause(ctx, 200*time.Millisecond) {
 			return
 		}
 	}
@@ -123,7 +123,7 @@ type chore struct {
 // operate starts an operator who does chores over and over, from a random round on.
 func (d *deletion) operate(topic *agingTopic, rounds ...[]chore) {
 	d.workers.Go(func() {
-		for i := rand.IntN(len(rounds)); pause(d.working, time.Second+rand.N(2*time.Second)); i++ {
+		for i := rand.IntN(len(rounds)); harness.Pause(d.working, time.Second+rand.N(2*time.Second)); i++ {
 			for _, c := range rounds[i%len(rounds)] {
 				if c.set != (check.Settings{}) && !d.insist(d.working, topic, c.set) {
 					return
@@ -131,7 +131,7 @@ func (d *deletion) operate(topic *agingTopic, rounds ...[]chore) {
 				if c.delete {
 					d.deleteRecords(d.working, topic)
 				}
-				if !pause(d.working, c.stay) {
+				if !harness.Pause(d.working, c.stay) {
 					return
 				}
 			}

@@ -55,7 +55,7 @@ func (d *deletion) keepReading(n *harness.Node) {
 	defer r.conn.Close()
 	// A Fetch may be expensive for the broker. But records leave within seconds, and some must be seen.
 	round := max(600*time.Millisecond, d.l.pollPause/10)
-	for i := 0; pause(d.reading, round/time.Duration(len(d.topics))); i++ {
+	for i := 0; harness.Pause(d.reading, round/time.Duration(len(d.topics))); i++ {
 		_ = r.scan(d.reading, d.topics[i%len(d.topics)]) // a node may be down, or not serve
 	}
 }
@@ -100,7 +100,7 @@ func (r *copyReader) scanLast(ctx, patience context.Context, topic *agingTopic) 
 		v, err := r.look(ctx, topic)
 		// A broker's log may start earlier, with fillers.
 		behind := v.end < r.d.ends[topic.name].Load() || !r.direct && v.from < start || len(v.records) > 0 && v.records[0].Offset < start
-		if now, _ := r.d.starts(topic); (err != nil || behind || now != start) && pause(patience, 100*time.Millisecond) {
+		if now, _ := r.d.starts(topic); (err != nil || behind || now != start) && harness.Pause(patience, 100*time.Millisecond) {
 			continue
 		}
 		if err == nil {

@@ -246,9 +246,9 @@ func (x *chaos) slow(p *harness.Process) (undo func(), landed func() bool) {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		for err == nil && pause(ctx, 50*time.Millisecond) {
+		for err == nil && harness.Pause(ctx, 50*time.Millisecond) {
 			err = p.Signal(syscall.SIGSTOP)
-			pause(ctx, 950*time.Millisecond)
+			harness.Pause(ctx, 950*time.Millisecond)
 			err = errors.Join(err, p.Signal(syscall.SIGCONT))
 			pauses.Add(1)
 		}

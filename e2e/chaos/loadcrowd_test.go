@@ -205,7 +205,7 @@ var mergesNeed = check.Merges{Batches: 20, Parts: 40, Repeats: 5}
 func (l *load) watchMerges(every time.Duration) {
 	for _, n := range l.c.Nodes {
 		l.clients.reading.Go(func() {
-			for pause(l.clients.readers, every) {
+			for harness.Pause(l.clients.readers, every) {
 				groups, _ := n.MergesByGroup(l.clients.readers) // it may be down
 				for g, m := range groups {
 					for name, value := range map[string]int64{check.MergedBatches: m.Batches, check.MergedParts: m.Parts, check.MergedRepeats: m.Repeats} {

@@ -203,7 +203,7 @@ func (x *transactions) producePlain(tick time.Duration) {
 		x.workers.Go(func() {
 			var leader harness.KeptConn
 			defer leader.Close()
-			for pause(x.working, tick) {
+			for harness.Pause(x.working, tick) {
 				x.sendPlain(p, &leader)
 			}
 		})

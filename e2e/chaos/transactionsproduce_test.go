@@ -94,7 +94,7 @@ func (w *writer) repeat(tick time.Duration, f func(ctx context.Context, nth int)
 	w.x.workers.Go(func() {
 		defer w.relay.close()
 		defer w.drop()
-		for nth := 0; pause(w.x.working, tick); nth++ {
+		for nth := 0; harness.Pause(w.x.working, tick); nth++ {
 			ctx, cancel := context.WithTimeout(w.x.alive, patience)
 			if f(ctx, nth) != nil {
 				w.drop()

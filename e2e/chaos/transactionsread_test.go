@@ -59,7 +59,7 @@ func (x *transactions) reader(n *harness.Node, name string, direct bool) *commit
 func (x *transactions) keepReading(n *harness.Node) {
 	for pass := 0; x.alive.Err() == nil; pass++ {
 		r := x.reader(n, fmt.Sprintf("committed-node-%d.%d", n.ID, pass), false)
-		for i := 0; i < 60 && pause(x.alive, 250*time.Millisecond); i++ {
+		for i := 0; i < 60 && harness.Pause(x.alive, 250*time.Millisecond); i++ {
 			if i%4 == 0 {
 				r.findLeaders(x.alive)
 			}
@@ -99,7 +99,7 @@ func (r *committedReader) readAll(ctx context.Context) error {
 			}
 		}
 		r.x.mu.Unlock()
-		if err == nil || !pause(ctx, 50*time.Millisecond) {
+		if err == nil || !harness.Pause(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}

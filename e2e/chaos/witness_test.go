@@ -100,7 +100,7 @@ func (x *chaos) lose(lost, away *harness.Node) error {
 	ctx, cancel := context.WithTimeout(x.t.Context(), healWithin)
 	defer cancel()
 	x.c.TakeAway(away)
-	pause(ctx, awayFor)
+	harness.Pause(ctx, awayFor)
 	if err := x.l.waitAcks(ctx, 10); err != nil {
 		return fmt.Errorf("with node %d away: %w", away.ID, err)
 	}

@@ -14,8 +14,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
-	"lockstep/internal/watch"
 )
 
 // TestClientsThroughARestore deletes the topic of running applications, and restores an earlier point.
@@ -33,10 +31,10 @@ func TestClientsThroughARestore(t *testing.T) {
 			m.busy("before the mistake", time.Now())
 			point := time.Now()
 			c.Node(1).Must(t, "backup", "now")
-			at := archive.Stamp(time.Now())
-			watch.Pause(t.Context(), 5*time.Second) // offsets that are given again
+			at := stores.Stamp(time.Now())
+			harness.Pause(t.Context(), 5*time.Second) // offsets that are given again
 			check(t, harness.DeleteTopic(t.Context(), c.Node(1).KafkaAddr(), "orders"))
-			watch.Pause(t.Context(), 2*time.Second)
+			harness.Pause(t.Context(), 2*time.Second)
 			deleted := time.Now()
 			c.Node(1).Must(t, "restore", "--topic", "orders", "--at", at, "--skip-offsets", strconv.FormatInt(skip, 10), "--yes")
 			// As before Kafka, franz-go keeps a topic's first id. Its application is told, and starts again.
@@ -96,7 +94,7 @@ func (m *moveRun) judgeRestored(c *harness.Cluster, point, deleted time.Time, no
 	for o, both := range events {
 		for _, e := range slices.Concat(both[:]...) {
 			if i, there := find(e); (e.at.Before(point) || e.at.After(deleted)) && (!there || log[e.partition][i].Value != e.text) {
-				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, archive.Stamp(e.at), e.text, e.partition, e.offset)
+				t.Fatalf("%s was told at %s of %s at %d/%d, which is not there", o.name, stores.Stamp(e.at), e.text, e.partition, e.offset)
 			}
 		}
 		next := map[int32]int{}

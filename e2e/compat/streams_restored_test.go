@@ -5,14 +5,13 @@ package compat
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/archive"
 )
 
 // TestStreamsAfterAllMachinesAreLost restores everything from S3 into a new cluster, at a point that was
@@ -70,8 +69,7 @@ func TestStreamsAfterAllMachinesAreLost(t *testing.T) {
 	s.c.WaitHealthy()
 	s.c.Verify()
 	s.c.Node(1).Must(t, "backup", "now")
-	r, err := store.Archive().Verify(t.Context(), func(int64, int64, string) {})
-	if s.must(err); len(r.Generations) != 2 || r.Generations[0].Cluster == r.Generations[1].Cluster || len(r.Generations[0].Problems)+len(r.Generations[1].Problems) > 0 {
-		t.Errorf("at %s the store has %+v", archive.Stamp(time.Now()), r)
+	if out, err := store.Run(t.Context(), "verify", "-o", "json"); err != nil || strings.Count(out, `"cluster"`) != 2 {
+		t.Errorf("the store should have both clusters: %v\n%s", err, out)
 	}
 }

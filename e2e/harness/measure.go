@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -63,4 +64,13 @@ func BoolInt(b bool) int {
 		return 1
 	}
 	return 0
+}
+
+// Pause returns false if ctx ends first.
+func Pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

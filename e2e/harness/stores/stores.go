@@ -4,20 +4,21 @@
 package stores
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
-	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"lockstep/configs"
 	"lockstep/e2e/harness"
-	"lockstep/internal/backup/archive"
 )
 
 // seaweedVersion is the release of SeaweedFS, whose S3 server the tests use.
@@ -28,6 +29,7 @@ type Store struct {
 	Settings []string         // of a node, for --set
 	Server   *harness.Process // nil for a directory
 	t        *testing.T
+	to       string
 }
 
 func newStore(t *testing.T, dir, to string) *Store {
@@ -35,7 +37,7 @@ func newStore(t *testing.T, dir, to string) *Store {
 	if err := os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return &Store{t: t, Settings: []string{"backup.to=" + to, "backup.key_file=" + key}}
+	return &Store{t: t, to: to, Settings: []string{"backup.to=" + to, "backup.key_file=" + key}}
 }
 
 // Directory returns an empty directory.
@@ -46,19 +48,54 @@ func (s *Store) With(more ...string) func(*harness.Node) []string {
 	return func(*harness.Node) []string { return append(s.Settings[:len(s.Settings):len(s.Settings)], more...) }
 }
 
-// Archive reads the store as lockstep backup verify does.
-func (s *Store) Archive(more ...string) *archive.Archive {
-	s.t.Helper()
-	cfg, err := configs.Read("", s.With(more...)(nil), nil)
-	if err != nil {
-		s.t.Fatal(err)
+// Run runs a command of lockstep backup that needs no cluster.
+func (s *Store) Run(ctx context.Context, args ...string) (string, error) {
+	for _, setting := range s.Settings {
+		args = append(args, "--set", setting)
 	}
-	a, err := archive.New(cfg.Backup)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return a
+	return harness.RunTool(ctx, harness.LockstepBinary(s.t), append([]string{"backup"}, args...)...)
 }
+
+// Point is an object of a directory.
+type Point struct {
+	Time     time.Time
+	Complete bool
+	Size     int64
+}
+
+// Points reads the names in a directory, as docs/reference/backup-format.md describes them. The oldest is first.
+func (s *Store) Points() (all []Point) {
+	s.t.Helper()
+	files, _ := filepath.Glob(filepath.Join(s.to, "*", "*", "*")) // the pattern is sound
+	for _, file := range files {
+		kind := filepath.Ext(file)
+		if kind != ".complete" && kind != ".partial" {
+			continue
+		}
+		at, err := time.Parse("20060102T150405.000Z", strings.Split(filepath.Base(file), "-")[1])
+		info, err2 := os.Stat(file)
+		if err := errors.Join(err, err2); err != nil {
+			s.t.Fatal(err)
+		}
+		all = append(all, Point{at, kind == ".complete", info.Size()})
+	}
+	slices.SortStableFunc(all, func(a, b Point) int { return a.Time.Compare(b.Time) })
+	return all
+}
+
+// Complete returns the times of the complete points.
+func (s *Store) Complete() (all []time.Time) {
+	s.t.Helper()
+	for _, p := range s.Points() {
+		if p.Complete {
+			all = append(all, p.Time)
+		}
+	}
+	return all
+}
+
+// Stamp writes a time for --at.
+func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // S3 starts a real S3 server on loopback, with one empty bucket. conda-forge has it.
 func S3(t *testing.T) *Store {
@@ -78,8 +115,8 @@ func S3(t *testing.T) *Store {
 		"-master.volumeSizeLimitMB=1024", "-volume.max=64", "-s3.port.iceberg=0"}
 	ports := map[string]int{}
 	for _, part := range []string{"master", "volume", "filer", "s3"} {
-		ports[part] = harness.FreePort(t)
-		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[part]), fmt.Sprintf("-%s.port.grpc=%d", part, harness.FreePort(t)))
+		ports[part], ports[part+".grpc"] = harness.FreePort(t), harness.FreePort(t)
+		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[part]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[part+".grpc"]))
 	}
 	said := harness.NewLines()
 	var err error
@@ -92,29 +129,21 @@ func S3(t *testing.T) *Store {
 		}
 	})
 	s.Settings = append(s.Settings, "backup.s3.endpoint=http://127.0.0.1:"+strconv.Itoa(ports["s3"]), "backup.s3.credentials_file="+credentials)
-	bucket := s.Archive("backup.to=s3://backups").Store
 	harness.WaitFor(t, "the S3 server", 90*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		shell := exec.CommandContext(ctx, weed, "shell", fmt.Sprintf("-master=%s", masterAddress(args)))
-		shell.Stdin, shell.Stdout = strings.NewReader("s3.bucket.create -name backups\n"), io.Discard
-		_ = shell.Run() // the next call tells
-		return bucket.Put(ctx, "ready", []byte("yes"))
+		shell := exec.CommandContext(ctx, weed, "shell", fmt.Sprintf("-master=127.0.0.1:%d.%d", ports["master"], ports["master.grpc"]))
+		shell.Stdin = strings.NewReader("s3.bucket.create -name backups\ns3.bucket.list\n")
+		if out, _ := shell.Output(); !bytes.Contains(out, []byte("backups\t")) { // its exit code tells nothing
+			return fmt.Errorf("no bucket yet: %s", out)
+		}
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", harness.Loopback(ports["s3"]))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
 	})
 	return s
-}
-
-// masterAddress is host:port.grpcport, as SeaweedFS writes it.
-func masterAddress(args []string) (addr string) {
-	addr = "127.0.0.1"
-	for _, arg := range args {
-		if port, ok := strings.CutPrefix(arg, "-master.port="); ok {
-			addr += ":" + port
-		} else if port, ok := strings.CutPrefix(arg, "-master.port.grpc="); ok {
-			addr += "." + port
-		}
-	}
-	return addr
 }
 
 func seaweed(t *testing.T) string {

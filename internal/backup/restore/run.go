@@ -212,7 +212,7 @@ func (r *Restorer) write(ctx context.Context, p *Plan, topics []Topic, chain []a
 		return err
 	}
 	appender := r.cfg.Broker.NewAppender()
-	defer appender.Close()
+	defer func() { _ = appender.Close() }() // drain has told of every append
 	session, err := appender.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)

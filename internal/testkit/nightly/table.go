@@ -56,6 +56,7 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
 			{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
+			{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
 			{"chaos/weak", 5 * minute, "", "make chaos SEED=$SEED DURATION=2m BROKER=weak"},
 			{"chaos/boltdb", 5 * minute, "", "E2E_LOG_STORE=boltdb make chaos SEED=$SEED DURATION=2m"},
 			{"failpoints", 8 * minute, "", "make failpoints"},

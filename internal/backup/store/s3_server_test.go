@@ -1,6 +1,6 @@
 //go:build e2e
 
-package backup
+package store
 
 import (
 	"os"
@@ -8,14 +8,23 @@ import (
 	"strings"
 	"testing"
 
+	"lockstep/configs"
 	"lockstep/e2e/harness/stores"
-	"lockstep/internal/backup/store"
 	"lockstep/internal/testkit/storetest"
 )
 
+// TestS3 runs against a real server.
 func TestS3(t *testing.T) {
-	s := stores.S3(t)
-	storetest.Run(t, s.Archive().Store, store.ErrNotFound, 1100) // more than one page
+	t.Chdir("../../../e2e")
+	server := stores.S3(t)
+	open := func(more ...string) Store {
+		cfg, err := configs.Read("", server.With(more...)(nil), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return New(cfg.Backup)
+	}
+	storetest.Run(t, open(), ErrNotFound, 1100) // more than one page
 	credentials := func(text string) string {
 		file := filepath.Join(t.TempDir(), "credentials")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -30,7 +39,7 @@ func TestS3(t *testing.T) {
 		"create the bucket":        "backup.to=s3://other",
 		"check backup.s3.endpoint": "backup.s3.endpoint=http://127.0.0.1:1",
 	} {
-		if _, err := s.Archive(setting).List(t.Context(), ""); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
+		if err := open(setting).List(t.Context(), "", func(string, int64) {}); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}
