@@ -40,6 +40,9 @@ type backupBench struct {
 }
 
 func (b *backupBench) start(o harness.ClusterOpts) {
+	o.Prepare = func(_ *testing.T, n *harness.Node) { // a sample waits until the last one's files are gone
+		n.Broker.Settings = append(n.Broker.Settings, "log.segment.delete.delay.ms=0")
+	}
 	b.c = harness.NewClusterWith(b.t, o)
 	b.side = &side{Contestant: &harness.Contestant{What: "Lockstep", Seeds: b.c.Bootstrap(), Cluster: b.c, Copies: 3}}
 }
