@@ -26,7 +26,8 @@ func TestBenchBackup(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		run  func(*backupBench)
-	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput}, {"size", (*backupBench).size}, {"idle", (*backupBench).idle}} {
+	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput},
+		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"idle", (*backupBench).idle}} {
 		t.Run(row.name, func(t *testing.T) { row.run(&backupBench{bench: &bench{t: t}, table: &table}) })
 	}
 	t.Logf("\n| Figure | Measured | Goal |\n|---|---|---|\n%s", &table)
@@ -41,7 +42,7 @@ type backupBench struct {
 
 func (b *backupBench) start(o harness.ClusterOpts) {
 	o.Prepare = func(_ *testing.T, n *harness.Node) { // a sample waits until the last one's files are gone
-		n.Broker.Settings = append(n.Broker.Settings, "log.segment.delete.delay.ms=0")
+		n.Broker.Settings = append(n.Broker.Settings, promptDeletion...)
 	}
 	b.c = harness.NewClusterWith(b.t, o)
 	b.side = &side{Contestant: &harness.Contestant{What: "Lockstep", Seeds: b.c.Bootstrap(), Cluster: b.c, Copies: 3}}
@@ -146,27 +147,44 @@ func (b *backupBench) flooded(load report.Load, span time.Duration) (rate float6
 	return rate
 }
 
-// size measures a full copy of some data and of ten times as much, and then a restore of all.
-func (b *backupBench) size() {
+// fill adds so many MiB to a topic.
+func (b *backupBench) fill(l *topicLog, mib int) {
+	ctx, load := b.t.Context(), report.LargeLoad
+	p := b.newProducers(l, load, func(int) []kgo.Opt { return nil })
+	defer p.close()
+	p.flood(ctx, time.Hour, mib<<20/load.Record/load.Producers)
+	b.flush(ctx, p)
+	b.c.WaitHealthyWithin(5 * time.Minute)
+}
+
+// memory measures a full copy of some data, and of ten times as much. The Raft logs are kept short,
+// because reading a long one at the start takes more memory than the copy, and would hide it.
+func (b *backupBench) memory() {
+	short := []string{"raft.snapshot_bytes=1MiB", "raft.log_retain_bytes=1MiB", "raft.segment_bytes=8MiB"}
 	b.start(harness.ClusterOpts{})
-	ctx, load, mib := b.t.Context(), report.LargeLoad, harness.EnvInt(b.t, "BENCH_MIB", 2048)
-	l := b.newTopic(ctx, b.side, load.Partitions)
-	var store *stores.Store
-	written := 0
+	ctx, mib, written := b.t.Context(), harness.EnvInt(b.t, "BENCH_MIB", 2048), 0
+	l := b.newTopic(ctx, b.side, report.LargeLoad.Partitions)
 	for _, upTo := range []int{mib / 10, mib} {
-		b.restart(nil)
-		p := b.newProducers(l, load, func(int) []kgo.Opt { return nil })
-		p.flood(ctx, time.Hour, (upTo-written)<<20/load.Record/load.Producers)
-		b.flush(ctx, p)
-		p.close()
-		b.c.WaitHealthyWithin(5 * time.Minute)
-		written, store = upTo, stores.Directory(b.t)
-		b.restart(nil)
+		b.fill(l, upTo-written)
+		b.restart(short)
+		harness.Pause(ctx, 20*time.Second) // for a flush, and a snapshot after it
+		b.restart(short)
 		without := b.peak(func() { harness.Pause(ctx, 3*time.Second) })
-		b.restart(store.With("backup.bytes_per_second=0")(nil))
+		b.restart(stores.Directory(b.t).With(append(short, "backup.bytes_per_second=0")...)(nil))
 		with := b.peak(func() { b.c.Node(1).Must(b.t, "backup", "now") })
 		b.row(fmt.Sprintf("The uploader's greatest resident size in a full copy of %d MiB", upTo), "≤ 64 MiB more", "%.0f MiB more than %.0f MiB", with-without, without)
+		b.restart(nil)
+		written = upTo
 	}
+}
+
+func (b *backupBench) restore() {
+	b.start(harness.ClusterOpts{})
+	ctx, mib, store := b.t.Context(), harness.EnvInt(b.t, "BENCH_MIB", 2048), stores.Directory(b.t)
+	l := b.newTopic(ctx, b.side, report.LargeLoad.Partitions)
+	b.fill(l, mib)
+	b.restart(store.With("backup.bytes_per_second=0")(nil))
+	b.c.Node(1).Must(b.t, "backup", "now")
 	b.restart(store.With("backup.interval=0s")(nil))
 	b.c.WipeBrokerOf(ctx, b.c.Node(3))
 	refill := b.timed(func() { b.held(l) })
