@@ -20,13 +20,13 @@ import (
 )
 
 // TestBenchBackup is make bench-backup: what the continuous backup costs, each figure beside its goal.
-// Environment: BENCH_MIB (2048) to restore, BENCH_ROUNDS (5) of throughput.
+// Environment: BENCH_MIB (2048) to restore, BENCH_ROUNDS (12) of throughput.
 func TestBenchBackup(t *testing.T) {
 	var table strings.Builder
 	for _, row := range []struct {
 		name string
 		run  func(*backupBench)
-	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput},
+	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput}, {"hung", (*backupBench).hung},
 		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"idle", (*backupBench).idle}} {
 		t.Run(row.name, func(t *testing.T) { row.run(&backupBench{bench: &bench{t: t}, table: &table}) })
 	}
@@ -95,41 +95,47 @@ func (b *backupBench) age() {
 	b.row("The same after the uploader's `kill -9`", "≤ 45 s", "%.1f s", oldest(45*time.Second).Seconds())
 }
 
-// throughput alternates, and compares the medians. A sample has three points.
+// throughput has three points in each sample.
 func (b *backupBench) throughput() {
-	const span, interval = 6 * time.Second, "backup.interval=2s"
-	directory, server := stores.Directory(b.t), stores.S3(b.t)
+	store := stores.Directory(b.t)
+	b.compare("Throughput with a backup", "≥ 0.85", func() { b.restart(store.With("backup.interval=1s")(nil)) })
+}
+
+// hung stops the S3 server once the uploader has begun, so that it hangs with an object in its hands.
+func (b *backupBench) hung() {
+	store := stores.S3(b.t)
+	b.compare("Throughput with a hung store", "≥ 0.97", func() {
+		b.must(store.Server.Signal(syscall.SIGCONT))
+		b.restart(store.With("backup.interval=1s")(nil))
+		b.c.Node(1).Must(b.t, "backup", "now")
+		b.must(store.Server.Signal(syscall.SIGSTOP))
+	})
+}
+
+// compare takes short samples in pairs, each kind first in turn, because the machine drifts by more than
+// the difference.
+func (b *backupBench) compare(figure, goal string, withBackup func()) {
+	const span, warming = 3 * time.Second, 2
 	b.start(harness.ClusterOpts{})
-	kinds := [][]string{nil, directory.With(interval)(nil), server.With(interval)(nil)}
-	loads := map[string]report.Load{"small batches": report.FirstLoad, "large batches": report.LargeLoad}
-	const hung = 2
-	samples := map[string]*[3][]float64{"small batches": {}, "large batches": {}}
-	for round := range 1 + harness.EnvInt(b.t, "BENCH_ROUNDS", 5) { // the first warms the brokers
-		for i := range kinds {
-			kind := (round + i) % len(kinds)
-			b.restart(kinds[kind])
-			if kind == hung {
-				b.must(server.Server.Signal(syscall.SIGCONT))
-				b.c.CreateTopic(b.c.Node(1), fmt.Sprint("begun", round), 1)
-				b.c.Node(1).Must(b.t, "backup", "now")
+	b.c.CreateTopic(b.c.Node(1), "begun", 1)
+	loads, ratios := []report.Load{report.FirstLoad, report.LargeLoad}, [2][]float64{}
+	for round := range warming + harness.EnvInt(b.t, "BENCH_ROUNDS", 12) {
+		var rates [2][2]float64 // by kind and load
+		for _, kind := range []int{round % 2, 1 - round%2} {
+			[]func(){func() { b.restart(nil) }, withBackup}[kind]()
+			for i, load := range loads {
+				rates[kind][i] = b.flooded(load, span)
 			}
-			b.must(server.Server.Signal(syscall.SIGSTOP))
-			for _, name := range []string{"small batches", "large batches"} {
-				if rate := b.flooded(loads[name], span); round > 0 {
-					samples[name][kind] = append(samples[name][kind], rate)
-				}
-			}
+		}
+		b.t.Logf("MiB/s without and with: %.1f", rates)
+		for i := 0; i < len(loads) && round >= warming; i++ {
+			ratios[i] = append(ratios[i], rates[1][i]/rates[0][i])
 		}
 	}
-	for _, name := range []string{"small batches", "large batches"} {
-		all := samples[name]
-		median := func(kind int) float64 { slices.Sort(all[kind]); return all[kind][len(all[kind])/2] }
-		b.row("Throughput without a backup, "+name, "", "%.1f MiB/s (%.1f to %.1f)", median(0), slices.Min(all[0]), slices.Max(all[0]))
-		for kind, what := range []string{1: "With a backup, ≥ 0.85", hung: "With a hung store, ≥ 0.97"} {
-			if figure, goal, ok := strings.Cut(what, ", "); ok {
-				b.row(figure, goal, "%.2f of that (%.2f to %.2f)", median(kind)/median(0), slices.Min(all[kind])/median(0), slices.Max(all[kind])/median(0))
-			}
-		}
+	for i, name := range []string{"small", "large"} {
+		all := slices.Sorted(slices.Values(ratios[i]))
+		n := len(all)
+		b.row(figure+", "+name+" batches", goal, "%.2f of that without (quartiles %.2f and %.2f)", (all[(n-1)/2]+all[n/2])/2, all[n/4], all[n-1-n/4])
 	}
 }
 
