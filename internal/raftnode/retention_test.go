@@ -129,6 +129,11 @@ func TestFollowerBeyondTheLog(t *testing.T) {
 			if _, err := g.Log().SnapshotsInstalled().Wait(ctx, 1); err != nil {
 				t.Fatal("no snapshot was installed")
 			}
+			// The leader may trim again meanwhile, and send a second one.
+			if _, err := g.Log().Applied().Wait(ctx, lead.Log().Applied().Get()); err != nil {
+				t.Fatal("node 3 does not catch up")
+			}
+			synctest.Wait()
 			base, err := g.Log().Checkpoint()
 			if err != nil || base.Index <= stale {
 				t.Fatalf("the checkpoint is at %d, %v; the snapshot is above %d", base.Index, err, stale)
