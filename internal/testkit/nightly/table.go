@@ -55,8 +55,6 @@ func table(root fs.FS) ([]step, error) {
 		each([]string{"1", "2"}, step{"chaos/kafka-witness/%", 6 * minute, kafka, "make chaos SEED=$((SEED + %500)) DURATION=2m BROKER=kafka WITNESS=1"}),
 		[]step{
 			{"chaos/embedded-witness", 6 * minute, "", "make chaos SEED=$SEED DURATION=2m WITNESS=1"},
-			{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
-			{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
 			{"chaos/weak", 5 * minute, "", "make chaos SEED=$SEED DURATION=2m BROKER=weak"},
 			{"chaos/boltdb", 5 * minute, "", "E2E_LOG_STORE=boltdb make chaos SEED=$SEED DURATION=2m"},
 			{"failpoints", 8 * minute, "", "make failpoints"},
@@ -78,11 +76,10 @@ func table(root fs.FS) ([]step, error) {
 			// These measure, or are for trying things. One short run shows that they still work.
 			{"lab", minute, "kcat " + kafka, "make lab RUN='kcat -b $NODE -L'"},
 			{"bench/large", 5 * minute, kafka, "make bench ROWS=large ROUNDS=1"},
-			{"bench/backup", 15 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
 			{"bench/limits", 3 * minute, "", "make bench-limits ROUNDS=1"},
 		},
 		each(append(mutant.Simulated(), mutant.IgnoreFloor), step{"simulator-finds/%", 4 * minute, "", simulatorFinds}),
-		each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds}),
+		backupSteps(),
 		each(t.matrix, step{"matrix/%", 8 * minute, "", "make matrix ONLY=%"}),
 		each([]string{"A-C", "D", "E-L", "M-O"}, step{"largest/%", 12 * minute, "", "make largest ONLY='^[%]'"}),
 		[]step{
@@ -98,6 +95,14 @@ func table(root fs.FS) ([]step, error) {
 
 // simulatorFinds wants a finding. A run that fails without one, as by not compiling, does not count.
 const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); echo "$said"; echo "$said" | grep -q 'SIM_SEED=[0-9]* SIM_ROUNDS=1:'`
+
+func backupSteps() []step {
+	return append([]step{
+		{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
+		{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
+		{"bench/backup", 15 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
+	}, each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds})...)
+}
 
 // backupFinds wants a point that restores something wrong.
 const backupFinds = `said=$(LOCKSTEP_TEST_MUTANT=% go test -tags mutants -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 20 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point'`
