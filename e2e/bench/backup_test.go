@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -163,22 +164,28 @@ func (b *backupBench) fill(l *topicLog, mib int) {
 	b.c.WaitHealthyWithin(5 * time.Minute)
 }
 
-// memory measures a full copy of some data, and of ten times as much. The Raft logs are kept short,
-// because reading a long one at the start takes more memory than the copy, and would hide it.
+// memory measures a full copy of some data, and of ten times as much. A node's start takes more memory
+// than the copy, and would hide it. So the store appears only when the node has given that back.
 func (b *backupBench) memory() {
-	short := []string{"raft.snapshot_bytes=1MiB", "raft.log_retain_bytes=1MiB", "raft.segment_bytes=8MiB"}
+	const restingMiB = 64
 	b.start(harness.ClusterOpts{})
 	ctx, mib, written := b.t.Context(), harness.EnvInt(b.t, "BENCH_MIB", 2048), 0
-	l := b.newTopic(ctx, b.side, report.LargeLoad.Partitions)
+	l, n := b.newTopic(ctx, b.side, report.LargeLoad.Partitions), b.c.Node(1)
 	for _, upTo := range []int{mib / 10, mib} {
 		b.fill(l, upTo-written)
-		b.restart(short)
-		harness.Pause(ctx, 20*time.Second) // for a flush, and a snapshot after it
-		b.restart(short)
-		without := b.peak(func() { harness.Pause(ctx, 3*time.Second) })
-		b.restart(stores.Directory(b.t).With(append(short, "backup.bytes_per_second=0")...)(nil))
-		with := b.peak(func() { b.c.Node(1).Must(b.t, "backup", "now") })
-		b.row(fmt.Sprintf("The uploader's greatest resident size in a full copy of %d MiB", upTo), "≤ 64 MiB more", "%.0f MiB more than %.0f MiB", with-without, without)
+		dir, resting := filepath.Join(b.t.TempDir(), "store"), int64(0)
+		b.restart(stores.Directory(b.t).With("backup.to="+dir, "backup.bytes_per_second=0")(nil))
+		harness.WaitFor(b.t, "the node to rest", samplePatience, func(context.Context) error {
+			if resting = harness.ResidentBytes(n.Proc.PID) >> 20; resting > restingMiB {
+				return fmt.Errorf("it has %d MiB", resting)
+			}
+			return nil
+		})
+		b.must(os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.Proc.PID), []byte("5"), 0))
+		b.must(os.Mkdir(dir, 0o700))
+		n.Must(b.t, "backup", "now")
+		peak := int64(harness.Used([]*harness.Process{n.Proc}).Peak) >> 20
+		b.row(fmt.Sprintf("The uploader's greatest resident size in a full copy of %d MiB", upTo), "≤ 64 MiB more", "%d MiB more than %d MiB", peak-resting, resting)
 		b.restart(nil)
 		written = upTo
 	}
@@ -202,12 +209,6 @@ func (b *backupBench) restore() {
 	})
 	b.row(fmt.Sprintf("A restore of %d MiB", mib), "≤ 2 × the time to refill a broker", "%.0f s, and %.0f s until three brokers have it; a refill takes %.0f s",
 		served.Seconds(), restore.Seconds(), refill.Seconds())
-}
-
-// peak is that of node 1 since its start, in MiB.
-func (b *backupBench) peak(after func()) float64 {
-	after()
-	return harness.Used([]*harness.Process{b.c.Node(1).Proc}).Peak / (1 << 20)
 }
 
 func (b *backupBench) timed(do func()) time.Duration {
