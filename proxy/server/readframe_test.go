@@ -209,7 +209,7 @@ func TestLargeAnswerToASlowReader(t *testing.T) {
 	c, other := f.dial(), f.dial()
 	eventually(t, "the connection", func() bool { return len(f.srv.snapshot()) == 2 })
 	for _, open := range f.srv.snapshot() {
-		if err := open.raw.(*net.TCPConn).SetWriteBuffer(16 << 10); err != nil {
+		if err := open.raw.(interface{ SetWriteBuffer(int) error }).SetWriteBuffer(16 << 10); err != nil {
 			t.Fatal(err)
 		}
 	}

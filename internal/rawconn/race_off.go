@@ -1,0 +1,6 @@
+//go:build !race && linux
+
+package rawconn
+
+func noteRead([]byte)    {}
+func noteWrite([][]byte) {}
