@@ -5,28 +5,22 @@ import (
 	"math"
 )
 
-// stampedByLeader says whether the leader set the timestamps of the first batch in records.
-// It returns false if the header is incomplete.
-func stampedByLeader(records []byte) bool {
-	return len(records) > offMagic && records[offMagic] == 2 && len(records) >= offLastOffsetDelta &&
-		binary.BigEndian.Uint16(records[offAttributes:])&attrLeaderTime != 0
-}
-
 // ShowAppendTime replaces the leader's mark by the timestamp type that consumers know. It
 // changes batches in records, as in a Fetch response, in place. It reads only headers, and
 // ignores what cannot be parsed, such as an incomplete last batch.
 func ShowAppendTime(records []byte) {
-	for len(records) > 0 {
-		b, rest, err := ParseBatch(records)
-		if err != nil {
-			return
-		}
-		if attributes := uint16(b.Attributes()); attributes&attrLeaderTime != 0 {
-			var shown [2]byte
-			binary.BigEndian.PutUint16(shown[:], attributes&^attrLeaderTime|attrLogAppendTime)
-			b.patch(offAttributes, shown[:])
-		}
-		records = rest
+	for size := batchSize(records, len(records)); size > 0; size = batchSize(records, len(records)) {
+		showAppendTime(records, size)
+		records = records[size:]
+	}
+}
+
+// showAppendTime needs only the header of a batch of size bytes.
+func showAppendTime(header Batch, size int) {
+	if attributes := uint16(header.Attributes()); attributes&attrLeaderTime != 0 {
+		var shown [2]byte
+		binary.BigEndian.PutUint16(shown[:], attributes&^attrLeaderTime|attrLogAppendTime)
+		header.patchHeader(size, offAttributes, shown[:])
 	}
 }
 

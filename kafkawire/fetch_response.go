@@ -29,6 +29,8 @@ type FetchResponsePartition struct {
 	preferred []byte
 	// size is that of the whole partition in the response.
 	size int
+	// coming is the length of the records that a FetchStream has not read yet.
+	coming int
 }
 
 // Offsets of fields from a response partition's start.
@@ -106,7 +108,7 @@ func WalkFetchResponse(version int16, body []byte, visit func(*FetchResponsePart
 // ShowBatches changes stored batches, in place, to what consumers see.
 func ShowBatches(records []byte) {
 	ShowAppendTime(records)
-	clearEpochs(records)
+	SetEpochs(records, 0)
 }
 
 func (w *fetchWalk) response(visit func(*FetchResponsePartition)) (FetchResponse, error) {

@@ -40,27 +40,12 @@ type FetchOutcome struct {
 	HasRecords                                      bool
 }
 
-// outcome needs a version with a log start offset.
-func (p *FetchResponsePartition) outcome() FetchOutcome {
+// Outcome needs a version with a log start offset.
+func (p *FetchResponsePartition) Outcome() FetchOutcome {
 	r := reader{buf: p.head}
 	return FetchOutcome{Topic: p.Topic, Partition: r.int32(), ErrorCode: r.int16(),
 		HighWatermark: r.int64(), LastStableOffset: r.int64(), LogStartOffset: r.int64(),
-		PreferredReadReplica: p.PreferredReadReplica(), HasRecords: len(p.Records) > 0}
-}
-
-// FetchHeadInSession writes a session's id into a head that PatchFetchHead has accepted in
-// version 7 or later, and returns what it says of its partition.
-func FetchHeadInSession(version int16, head []byte, id int32) FetchOutcome {
-	binary.BigEndian.PutUint32(head[respSessionID:], uint32(id))
-	w := newFetchWalk(version, head)
-	w.responseHead()
-	w.length(w.flexible)
-	p := FetchResponsePartition{Topic: w.string(w.flexible)}
-	w.length(w.flexible)
-	p.head = w.partitionHead()
-	o := p.outcome()
-	o.HasRecords = true
-	return o
+		PreferredReadReplica: p.PreferredReadReplica(), HasRecords: len(p.Records) > 0 || p.coming > 0}
 }
 
 // FetchResponseInSession writes a session's id into the body of a Fetch response (versions 7 to
@@ -77,7 +62,7 @@ func FetchResponseInSession(version int16, body []byte, id int32, needed func(Fe
 	saving := 0
 	w := newFetchWalk(version, body)
 	_, err := w.response(func(p *FetchResponsePartition) {
-		keep = append(keep, needed(p.outcome()))
+		keep = append(keep, needed(p.Outcome()))
 		if !keep[len(keep)-1] {
 			saving += p.size
 		}

@@ -117,7 +117,7 @@ func TestLargeFetchResponseIsNotMoved(t *testing.T) {
 	}
 }
 
-// FuzzFetchInSession checks whole responses, and the heads of those that are passed on while they come.
+// FuzzFetchInSession checks whole responses.
 func FuzzFetchInSession(f *testing.F) {
 	rng := rand.New(rand.NewPCG(23, 24))
 	for v := int16(fetchSessionMin); v <= fetchMax; v++ {
@@ -129,19 +129,5 @@ func FuzzFetchInSession(f *testing.F) {
 	f.Fuzz(func(t *testing.T, version int16, body []byte, mask uint64) {
 		FetchSessionOf(version, body)
 		checkInSession(t, version, bytes.Clone(body), mask)
-		if version < fetchSessionMin || PatchFetchHead(version, len(body), body, 0, 0) == nil {
-			return
-		}
-		whole := bytes.Clone(body)
-		head := FetchHeadInSession(version, body, 77)
-		_, err := FetchResponseInSession(version, whole, 77, func(o FetchOutcome) bool {
-			if o.HasRecords && !reflect.DeepEqual(o, head) {
-				t.Errorf("the head says %+v, the whole %+v", head, o)
-			}
-			return true
-		})
-		if err == nil && !bytes.Equal(whole, body) {
-			t.Errorf("the head became\n%x, the whole\n%x", body, whole)
-		}
 	})
 }

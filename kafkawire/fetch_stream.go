@@ -1,47 +1,233 @@
 package kafkawire
 
-// PatchFetchHead checks whether the body of a Fetch response (versions 4 to 12) can be
-// passed on before it has arrived completely. size is the body's length, and head its first
-// bytes. The response must have one partition, and no errors, session or aborted
-// transactions. After head only records may follow, and the leader must not have set the
-// first batch's timestamps. Then PatchFetchHead removes the preferred read replica and raises
-// the log start offset and sets the batches' leader epoch in place, and returns what patches the rest. Otherwise it changes nothing and returns nil, and the
-// caller needs the whole response for WalkFetchResponse.
-//
-// From version 12 on, three sections of tagged fields follow the records. The lengths show
-// that each has one byte, and so is empty.
-func PatchFetchHead(version int16, size int, head []byte, logStart int64, epoch int32) *BatchEpochs {
-	if version < fetchMin || version > fetchMax || size < len(head) {
-		return nil
-	}
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+)
+
+// FetchStream passes the body of a Fetch response (versions 4 to 12) on while it comes, through one
+// buffer. It changes what has a fixed width, so the length stays.
+type FetchStream struct {
+	Version   int16
+	SessionID int32
+	// Visit is called for each partition, and returns the leader epoch of its batches. The partition has
+	// no Records. Its Set methods work, except that the preferred read replica is always removed.
+	Visit func(*FetchResponsePartition) (epoch int32)
+}
+
+// MinStreamBuffer holds the longest field.
+const MinStreamBuffer = math.MaxInt16 + 1
+
+// MayStream reports whether a body that begins with head is one for a FetchStream: it has neither an
+// error nor a session of the broker's.
+func MayStream(version int16, head []byte) bool {
 	w := newFetchWalk(version, head)
-	if resp := w.responseHead(); resp.ErrorCode != 0 || resp.SessionID != 0 {
+	resp := w.responseHead()
+	return version >= fetchMin && version <= fetchMax && w.err == nil && resp.ErrorCode == 0 && resp.SessionID == 0
+}
+
+// Pass reads a body of size bytes that MayStream has accepted, and writes what consumers see. It reads
+// nothing beyond, and before each read it writes all that is ready. Its error is ErrMalformed, or that of
+// the reader or writer; a part of the body may then have been written.
+func (s FetchStream) Pass(to io.Writer, from io.Reader, size int, buf []byte) error {
+	w := &window{to: to, from: from, buf: buf, left: size, flexible: s.Version >= 12}
+	if w.next(4); s.Version >= 7 { // throttle time
+		if fields := w.next(6); fields != nil { // error code, session id
+			binary.BigEndian.PutUint32(fields[2:], uint32(s.SessionID))
+		}
+	}
+	var topic []byte
+	for topics := w.count(); topics > 0 && w.err == nil; topics-- {
+		topic = append(topic[:0], w.name()...)
+		for partitions := w.count(); partitions > 0 && w.err == nil; partitions-- {
+			s.partition(w, topic)
+		}
+		w.tags()
+	}
+	if w.tags(); w.left > 0 {
+		w.fail("bytes after the end")
+	}
+	if w.flush(); w.err != nil {
+		return fmt.Errorf("pass a fetch response on: %w", w.err)
+	}
+	return nil
+}
+
+func (s FetchStream) partition(w *window, topic []byte) {
+	headLen := respLogStartOffset
+	if s.Version >= 5 {
+		headLen += 8
+	}
+	// The length of the records comes after the aborted transactions, of which there may be many. So the
+	// head waits for it only if there are none. With them, there are records.
+	const afterHead = 2*binary.MaxVarintLen32 + 4
+	walk := newFetchWalk(s.Version, w.peek(min(headLen+afterHead, w.left)))
+	p := FetchResponsePartition{Topic: topic, head: walk.partitionHead(), coming: 1}
+	if walk.err != nil {
+		w.fail("partition is cut off")
+		return
+	}
+	if walk.length(w.flexible) <= 0 {
+		if s.Version >= 11 {
+			walk.span(4)
+		}
+		p.coming = walk.length(w.flexible)
+	}
+	p.Partition = int32(binary.BigEndian.Uint32(p.head))
+	epoch := s.Visit(&p)
+	w.next(headLen)
+	for aborted := w.length(); aborted > 0 && w.err == nil; aborted-- {
+		w.next(minAbortedTxn)
+		w.tags()
+	}
+	if s.Version >= 11 {
+		p.preferred = w.next(4)
+		p.SetPreferredReadReplica(-1)
+	}
+	w.records(w.length(), epoch)
+	w.tags()
+}
+
+// window is the part of a message that is in memory. It keeps the first error, and returns zero values
+// after it. What a method returns is valid until the next one is called.
+type window struct {
+	to       io.Writer
+	from     io.Reader
+	buf      []byte
+	pos, end int // buf[:pos] is ready to be written, and buf[pos:end] follows
+	left     int // of the message, from pos on
+	flexible bool
+	err      error
+}
+
+func (w *window) fail(what string) {
+	if w.err == nil {
+		w.err = fmt.Errorf("%w: %s, %d bytes before the end", ErrMalformed, what, w.left)
+	}
+}
+
+func (w *window) flush() {
+	if w.err == nil && w.pos > 0 {
+		_, w.err = w.to.Write(w.buf[:w.pos])
+		w.pos, w.end = 0, copy(w.buf, w.buf[w.pos:w.end])
+	}
+}
+
+// peek returns the next n bytes, which fit the buffer.
+func (w *window) peek(n int) []byte {
+	if n > w.left {
+		w.fail("length out of bounds")
+	}
+	if w.end-w.pos < n {
+		if w.flush(); w.err == nil {
+			var read int
+			read, w.err = io.ReadAtLeast(w.from, w.buf[w.end:min(len(w.buf), w.left)], n-w.end)
+			w.end += read
+		}
+	}
+	if w.err != nil {
 		return nil
 	}
-	const one = 1
-	if w.array(w.flexible, one) != 1 {
-		return nil
+	return w.buf[w.pos : w.pos+n : w.pos+n]
+}
+
+// next is peek, and steps over the bytes.
+func (w *window) next(n int) []byte {
+	b := w.peek(n)
+	w.pos, w.left = w.pos+len(b), w.left-len(b)
+	return b
+}
+
+// skip steps over any number of bytes.
+func (w *window) skip(n int) {
+	if n > w.left {
+		w.fail("length out of bounds")
 	}
-	w.string(w.flexible)
-	if w.array(w.flexible, one) != 1 {
-		return nil
+	for n > 0 && w.err == nil {
+		w.peek(1)
+		n -= len(w.next(min(n, w.end-w.pos)))
 	}
-	p := FetchResponsePartition{head: w.partitionHead()}
-	if w.err != nil || p.ErrorCode() != 0 || w.arrayLen(w.flexible, one) > 0 {
-		return nil
+}
+
+// decode steps over the field that read takes from the next bytes, at most so many.
+func (w *window) decode(most int, read func(reader) (value, size int, err error)) int {
+	value, size, err := read(reader{buf: w.peek(min(most, w.left))})
+	if err != nil {
+		w.fail("number is cut off or too long")
+		return 0
 	}
-	if version >= 11 {
-		p.preferred = w.span(4)
-	}
-	records, tags := w.length(w.flexible), 0
+	w.next(size)
+	return value
+}
+
+func (w *window) uvarint() int {
+	return w.decode(binary.MaxVarintLen32, func(r reader) (int, int, error) { v := r.uvarint(); return int(v), r.pos, r.err })
+}
+
+// length is that of an array or of bytes; null is −1.
+func (w *window) length() int {
 	if w.flexible {
-		tags = 3
+		return w.uvarint() - 1
 	}
-	if w.err != nil || records < 0 || w.pos+records+tags != size || len(head)-w.pos <= offMagic || stampedByLeader(head[w.pos:]) {
+	n := w.decode(4, func(r reader) (int, int, error) { v := r.int32(); return int(v), r.pos, r.err })
+	if n < -1 {
+		w.fail("length out of bounds")
+	}
+	return n
+}
+
+func (w *window) count() int {
+	n := w.length()
+	if n < 0 {
+		w.fail("array is null")
+	}
+	return n
+}
+
+func (w *window) name() []byte {
+	n := -1
+	if w.flexible {
+		n = w.length()
+	} else if b := w.next(2); b != nil {
+		n = int(int16(binary.BigEndian.Uint16(b)))
+	}
+	if n < 0 || n > math.MaxInt16 {
+		w.fail("name is null or too long")
 		return nil
 	}
-	p.SetPreferredReadReplica(-1)
-	p.RaiseLogStart(logStart)
-	epochs := fillEpochs(head[w.pos:min(len(head), w.pos+records)], epoch)
-	return &epochs
+	return w.next(n)
+}
+
+// tags hides tagged fields, which name the broker's own id and epochs. They cannot be removed, so they
+// get numbers that no client knows.
+func (w *window) tags() {
+	const unknownTags = 0x40
+	if !w.flexible {
+		return
+	}
+	for n := w.uvarint(); n > 0 && w.err == nil; n-- {
+		if tag := w.peek(1); tag != nil && tag[0] < unknownTags {
+			tag[0] |= unknownTags
+		}
+		w.uvarint()
+		w.skip(w.uvarint())
+	}
+}
+
+// records does to n bytes what ShowBatches and SetEpochs do.
+func (w *window) records(n int, epoch int32) {
+	for n > 0 && w.err == nil {
+		header := w.peek(min(n, BatchHeaderLen))
+		setEpoch(header, epoch)
+		size := batchSize(header, n)
+		if size > 0 {
+			showAppendTime(header, size)
+		} else {
+			size = n
+		}
+		w.skip(size)
+		n -= size
+	}
 }

@@ -2,6 +2,11 @@ package kafkawire
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -22,101 +27,119 @@ func plainFetchResponse(version int16, topic string, records []byte) *kmsg.Fetch
 	return resp
 }
 
-func TestPatchFetchHead(t *testing.T) {
-	records := bytes.Repeat([]byte("records"), 3000)
+// pieces returns at most n bytes with each Read.
+type pieces struct {
+	io.Reader
+	n int
+}
+
+func (p pieces) Read(b []byte) (int, error) { return p.Reader.Read(b[:min(len(b), p.n)]) }
+
+// passedOn passes a body on in pieces of a size, with epoch 5 and session 77.
+func passedOn(t *testing.T, version int16, body []byte, piece int) (out []byte, outcomes []FetchOutcome, err error) {
+	var to bytes.Buffer
+	from := bytes.NewReader(append(bytes.Clone(body), "next"...))
+	err = FetchStream{Version: version, SessionID: 77, Visit: func(p *FetchResponsePartition) int32 {
+		outcomes = append(outcomes, patchedOutcome(p))
+		return 5
+	}}.Pass(&to, pieces{from, piece}, len(body), make([]byte, MinStreamBuffer))
+	if from.Len() < len("next") {
+		t.Error("it has read beyond the response")
+	}
+	return to.Bytes(), outcomes, err
+}
+
+func patchedOutcome(p *FetchResponsePartition) FetchOutcome {
+	p.RaiseLogStart(3)
+	p.SetPreferredReadReplica(-1)
+	o := p.Outcome()
+	o.Topic = bytes.Clone(o.Topic)
+	return o
+}
+
+// checkStream compares a stream with WalkFetchResponse.
+func checkStream(t *testing.T, version int16, body []byte, piece int) {
+	t.Helper()
+	if !MayStream(version, body) {
+		return
+	}
+	got, outcomes, streamErr := passedOn(t, version, body, piece)
+	want, seen := bytes.Clone(body), 0
+	info, err := WalkFetchResponse(version, want, func(p *FetchResponsePartition) {
+		SetEpochs(p.Records, 5)
+		o := patchedOutcome(p)
+		if seen < len(outcomes) && !o.HasRecords {
+			o.HasRecords = outcomes[seen].HasRecords // aborted transactions count as records
+		}
+		if streamErr == nil && !reflect.DeepEqual(o, outcomes[seen]) {
+			t.Errorf("v%d: partition %d is %+v in the stream, and %+v in the whole", version, seen, outcomes[seen], o)
+		}
+		seen++
+	})
+	if err != nil {
+		return // a stream may have been passed on by then
+	}
+	if version >= 7 {
+		binary.BigEndian.PutUint32(want[respSessionID:], 77)
+	}
+	if streamErr != nil || len(got) != len(want) || !info.Tagged && !bytes.Equal(got, want) {
+		t.Fatalf("v%d in pieces of %d: %v; the stream is\n%x, the whole\n%x", version, piece, streamErr, got[:min(len(got), 300)], want[:min(len(want), 300)])
+	}
+}
+
+// mixedFetchResponse has two topics, with all that a partition can hold.
+func mixedFetchResponse(t testing.TB, version int16) *kmsg.FetchResponse {
+	stamped := stampedBatch(t)
+	resp := plainFetchResponse(version, "t", slices.Concat(batchesOfEpoch(7), stamped, batchesOfEpoch(8), stamped[:len(stamped)-1]))
+	resp.Topics = append(resp.Topics, plainFetchResponse(version, strings.Repeat("n", 249), bytes.Repeat(batchesOfEpoch(2), 200)).Topics...)
+	empty := resp.Topics[0].Partitions[0]
+	empty.RecordBatches = nil
+	failed, aborted := empty, resp.Topics[0].Partitions[0]
+	failed.ErrorCode, aborted.AbortedTransactions = 1, make([]kmsg.FetchResponseTopicPartitionAbortedTransaction, 3000)
+	resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, empty, failed, aborted)
+	return resp
+}
+
+func TestStreamIsLikeTheWhole(t *testing.T) {
 	for version := int16(fetchMin); version <= fetchMax; version++ {
-		for _, topic := range []string{"t", strings.Repeat("n", 249)} {
-			resp := plainFetchResponse(version, topic, records)
-			body := resp.AppendTo(nil)
-			if PatchFetchHead(version, len(body), body[:400], 0, 0) == nil {
-				t.Fatalf("v%d: a plain answer is refused", version)
-			}
-			resp.Topics[0].Partitions[0].PreferredReadReplica = -1
-			if !bytes.Equal(body, resp.AppendTo(nil)) {
-				t.Errorf("v%d: more was changed than the preferred replica", version)
-			}
+		body := mixedFetchResponse(t, version).AppendTo(nil)
+		if !MayStream(version, body[:10]) {
+			t.Fatalf("v%d: refused", version)
 		}
-		for name, spoil := range map[string]func(*kmsg.FetchResponse){
-			"error of the whole": func(r *kmsg.FetchResponse) { r.ErrorCode = 70 },
-			"session":            func(r *kmsg.FetchResponse) { r.SessionID = 9 },
-			"no topic":           func(r *kmsg.FetchResponse) { r.Topics = nil },
-			"two topics":         func(r *kmsg.FetchResponse) { r.Topics = append(r.Topics, r.Topics[0]) },
-			"no partition":       func(r *kmsg.FetchResponse) { r.Topics[0].Partitions = nil },
-			"two partitions":     func(r *kmsg.FetchResponse) { p := &r.Topics[0].Partitions; *p = append(*p, (*p)[0]) },
-			"error":              func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].ErrorCode = 1 },
-			"no records":         func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].RecordBatches = nil },
-			"aborted transaction": func(r *kmsg.FetchResponse) {
-				p := &r.Topics[0].Partitions[0]
-				p.AbortedTransactions = make([]kmsg.FetchResponseTopicPartitionAbortedTransaction, 1)
-			},
-			"the leader's time": func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].RecordBatches = stampedBatch(t) },
-			"current leader":    func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].CurrentLeader.LeaderID = 2 },
-		} {
-			resp := plainFetchResponse(version, "t", records)
-			spoil(resp)
-			if there := version >= 12 || name != "current leader"; !there || version < 7 && (name == "session" || name == "error of the whole") {
-				continue
-			}
-			body := resp.AppendTo(nil)
-			before := bytes.Clone(body)
-			if PatchFetchHead(version, len(body), body[:min(len(body), 400)], 0, 0) != nil || !bytes.Equal(body, before) {
-				t.Errorf("v%d: %s: taken, or changed", version, name)
-			}
+		for _, piece := range []int{1, 7, 61, 1000, 1 << 20} {
+			checkStream(t, version, body, piece)
 		}
-		body := plainFetchResponse(version, "t", records).AppendTo(nil)
-		for n := range 40 { // the head is incomplete
-			if PatchFetchHead(version, len(body), bytes.Clone(body[:n]), 0, 0) != nil {
-				t.Errorf("v%d: taken by its first %d bytes", version, n)
+		for _, wrong := range [][]byte{body[:len(body)-1], body[:100], append(bytes.Clone(body), 0)} {
+			if _, _, err := passedOn(t, version, wrong, 1<<20); !errors.Is(err, ErrMalformed) {
+				t.Errorf("v%d with %d of %d bytes: %v", version, len(wrong), len(body), err)
 			}
-		}
-		if PatchFetchHead(version, len(body)+1, body[:400], 0, 0) != nil || PatchFetchHead(version, len(body)-1, body[:400], 0, 0) != nil {
-			t.Errorf("v%d: taken with another length", version)
 		}
 	}
 }
 
-// FuzzFetchHead checks answers that are accepted by their head. If the whole is valid,
-// WalkFetchResponse must find nothing else in it and make the same changes.
-func FuzzFetchHead(f *testing.F) {
-	for v := int16(fetchMin); v <= fetchMax; v++ {
-		f.Add(v, 100, plainFetchResponse(v, "topic", make([]byte, 300)).AppendTo(nil))
-		f.Add(v, 100, plainFetchResponse(v, "topic", batchesOfEpoch(7)).AppendTo(nil))
-		f.Add(v, 100, plainFetchResponse(v, "", nil).AppendTo(nil))
+func TestStreamHidesWhatIsTheBrokers(t *testing.T) {
+	resp := plainFetchResponse(12, "t", nil)
+	resp.Topics[0].Partitions[0].CurrentLeader.LeaderID = 2
+	out, _, err := passedOn(t, 12, resp.AppendTo(nil), 3)
+	got := kmsg.FetchResponse{Version: 12}
+	if err := errors.Join(err, got.ReadFrom(out)); err != nil || got.Topics[0].Partitions[0].CurrentLeader.LeaderID != -1 {
+		t.Errorf("%+v, %v", got, err)
 	}
-	f.Fuzz(func(t *testing.T, version int16, cut int, body []byte) {
-		cut = min(max(cut, 0), len(body))
-		walked, before := bytes.Clone(body), bytes.Clone(body)
-		epochs := PatchFetchHead(version, len(body), body[:cut], 0, 0)
-		if epochs == nil {
-			if !bytes.Equal(body, before) {
-				t.Fatal("refused, and changed")
-			}
-			return
+	for _, spoiled := range []kmsg.FetchResponse{{Version: 7, ErrorCode: 70}, {Version: 12, SessionID: 9}} {
+		if MayStream(spoiled.Version, spoiled.AppendTo(nil)) {
+			t.Errorf("taken: %+v", spoiled)
 		}
-		epochs.Clear(body[cut:])
-		parts := 0
-		info, err := WalkFetchResponse(version, walked, func(p *FetchResponsePartition) {
-			parts++
-			// The head does not tell whether later batches have the leader's time.
-			end := len(body)
-			if version >= 12 {
-				end -= 3
-			}
-			ShowAppendTime(body[end-len(p.Records) : end])
-			if p.ErrorCode() != 0 || p.Records == nil {
-				t.Errorf("code %d, %d bytes of records", p.ErrorCode(), len(p.Records))
-			}
-			p.SetPreferredReadReplica(-1)
-		})
-		if err != nil {
-			if version < 12 { // from version 12 on, the bytes after the records may be no tagged fields
-				t.Fatal(err)
-			}
-			return
-		}
-		if parts != 1 || info.Tagged || info.ErrorCode != 0 || info.SessionID != 0 || !bytes.Equal(body, walked) {
-			t.Errorf("%d partitions, %+v", parts, info)
-		}
+	}
+}
+
+func FuzzFetchStream(f *testing.F) {
+	rng := rand.New(rand.NewPCG(49, 5))
+	for v := int16(fetchMin); v <= fetchMax; v++ {
+		f.Add(v, 100, plainFetchResponse(v, "topic", slices.Concat(batchesOfEpoch(7), stampedBatch(f))).AppendTo(nil))
+		f.Add(v, 1, randomFetchResponse(rng, v).AppendTo(nil))
+	}
+	f.Fuzz(func(t *testing.T, version int16, piece int, body []byte) {
+		checkStream(t, version, body, max(piece, 1))
 	})
 }
 
@@ -128,18 +151,9 @@ func batchesOfEpoch(epoch int32) (records []byte) {
 	return records
 }
 
-func TestEpochsAreClearedInPiecesOfAnySize(t *testing.T) {
-	want := batchesOfEpoch(0)
-	for size := 1; size < len(want); size++ {
-		got := batchesOfEpoch(-1)
-		epochs := clearEpochs(got[:offMagic+1])
-		for piece := range slices.Chunk(got[offMagic+1:], size) {
-			if !epochs.Skip(int64(len(piece))) {
-				epochs.Clear(piece)
-			}
-		}
-		if !bytes.Equal(got, want) {
-			t.Fatalf("in pieces of %d bytes: %x", size, got)
-		}
+func TestSetEpochs(t *testing.T) {
+	got := batchesOfEpoch(-1)
+	if SetEpochs(got, 4); !bytes.Equal(got, batchesOfEpoch(4)) {
+		t.Errorf("%x", got)
 	}
 }

@@ -149,11 +149,14 @@ func storedHeader(b Batch, lim *Limits, newest int64) (head [storedHeaderLen]byt
 
 // patch replaces bytes that the checksum covers and corrects it, without reading the rest
 // of b. The checksum must be correct before.
-func (b Batch) patch(at int, to []byte) {
+func (b Batch) patch(at int, to []byte) { b.patchHeader(len(b), at, to) }
+
+// patchHeader is patch for a batch of size bytes, of which b has the header.
+func (b Batch) patchHeader(size, at int, to []byte) {
 	diff := make([]byte, 0, storedHeaderLen)
 	for i, c := range to {
 		diff = append(diff, b[at+i]^c)
 	}
 	copy(b[at:], to)
-	binary.BigEndian.PutUint32(b[offCRC:], b.CRC()^crcShift(bareCRC(diff), len(b)-at-len(to)))
+	binary.BigEndian.PutUint32(b[offCRC:], b.CRC()^crcShift(bareCRC(diff), size-at-len(to)))
 }

@@ -171,7 +171,7 @@ func stampedAs(t *testing.T, n int) Batch {
 }
 
 // stampedBatch returns a batch with the leader's timestamps, as brokers store it.
-func stampedBatch(t *testing.T) Batch {
+func stampedBatch(t testing.TB) Batch {
 	t.Helper()
 	b, rejection := CheckProduce(plainBatch(1), Limits{AppendTimeMs: baseMs})
 	if rejection != nil {

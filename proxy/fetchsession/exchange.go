@@ -53,13 +53,18 @@ func (x *Exchange) AnswerFrame(version int16, frame []byte) ([]byte, error) {
 	return frame[:len(frame)-len(body)+len(short)], nil
 }
 
-// AnswerHead is Answer for one that is passed on while it comes. kafkawire.PatchFetchHead has
-// accepted head.
-func (x *Exchange) AnswerHead(version int16, head []byte) {
-	if x != nil {
-		x.tell(kafkawire.FetchHeadInSession(version, head, x.session.id))
-		x.cache.answered(x.session)
+// AnswerStream is Answer for one that is passed on while it comes: pass writes it with the stream that it
+// is given. All partitions stay.
+func (x *Exchange) AnswerStream(s kafkawire.FetchStream, pass func(kafkawire.FetchStream) error) error {
+	if x == nil {
+		return pass(s)
 	}
+	defer x.cache.answered(x.session)
+	return pass(kafkawire.FetchStream{Version: s.Version, SessionID: x.session.id, Visit: func(p *kafkawire.FetchResponsePartition) int32 {
+		epoch := s.Visit(p)
+		x.tell(p.Outcome())
+		return epoch
+	}})
 }
 
 // tell reports whether the client must be told an outcome, and notes that it knows it then. The rules

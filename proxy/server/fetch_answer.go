@@ -16,30 +16,6 @@ import (
 	"lockstep/proxy/upstream"
 )
 
-// answerStream passes an answer on while it comes, if there is nothing in it that only the
-// whole answer shows.
-func (f *fetching) answerStream(head []byte, size int, rest *upstream.Stream) bool {
-	r := f.r
-	if r.c.awaited.Load() != r.slot || f.lostSince() {
-		return false
-	}
-	_, body, err := kafkawire.ParseResponseHeader(r.Key, r.Version, head)
-	if err != nil {
-		return false
-	}
-	epochs := kafkawire.PatchFetchHead(r.Version, size-(len(head)-len(body)), body, f.parts[0].start, f.batchEpoch(&f.parts[0]))
-	if epochs == nil {
-		return false
-	}
-	f.session.AnswerHead(r.Version, body) // if the slot is finished by now, so is the connection
-	theirs := upstream.CorrelationOf(head)
-	if kafkawire.SetCorrelationID(head, r.CorrelationID) != nil || !r.slot.finishStream(head, size, rest, epochs) {
-		_ = kafkawire.SetCorrelationID(head, theirs) // the rest is read, and matched by it
-		return false
-	}
-	return true
-}
-
 // answerWhole passes the broker's answer on. If this node leads no longer, or is not sure of
 // it after a suspension, the answer says nothing of the log's end.
 func (f *fetching) answerWhole(raw []byte, mem *memory.Hold, err error) {

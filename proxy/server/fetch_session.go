@@ -1,6 +1,8 @@
 package server
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -15,6 +17,8 @@ type fetches struct {
 	client  fetchsession.Client
 	read    uint64      // how many; owned by the reader
 	written watch.Index // how many are answered; raised by the writer
+	// wholeUntil is the Unix time in nanoseconds before which no answer is streamed; see visitStreamed.
+	wholeUntil atomic.Int64
 }
 
 // joinSession opens, continues or closes the connection's fetch session, as the request says. Afterwards

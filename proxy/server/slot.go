@@ -1,10 +1,10 @@
 package server
 
 import (
+	"io"
 	"sync/atomic"
 	"time"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy/memory"
 	"lockstep/proxy/upstream"
 )
@@ -15,12 +15,12 @@ type slot struct {
 	finished atomic.Bool
 
 	// Set by finish, read by the writer after doneCh.
-	resp     []byte                 // the frame without its length; nil: nothing to write
-	rest     *upstream.Stream       // what follows resp, nil if nothing does
-	epochs   *kafkawire.BatchEpochs // patches rest
-	size     int                    // of the frame, with rest
-	mem      *memory.Hold           // of the broker's answer
-	closeErr error                  // close the connection in place of an answer
+	resp     []byte                // the frame without its length; nil: nothing to write
+	rest     *upstream.Stream      // what follows resp, nil if nothing does
+	pass     func(io.Writer) error // writes rest
+	size     int                   // of the frame, with rest
+	mem      *memory.Hold          // of the broker's answer
+	closeErr error                 // close the connection in place of an answer
 
 	request *memory.Hold // of the request; released by the writer
 
@@ -46,11 +46,11 @@ func (s *slot) abandon(err error) { s.finish(0, nil, nil, err) }
 
 // finishStream is finish for an answer of which only the start has come. It reports
 // false, and has done nothing, if the slot was finished before. The writer must wait for it.
-func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, epochs *kafkawire.BatchEpochs) bool {
+func (s *slot) finishStream(head []byte, size int, rest *upstream.Stream, pass func(io.Writer) error) bool {
 	if !s.finished.CompareAndSwap(false, true) {
 		return false
 	}
-	s.resp, s.size, s.rest, s.epochs = head, size, rest, epochs
+	s.resp, s.size, s.rest, s.pass = head, size, rest, pass
 	close(s.doneCh)
 	return true
 }

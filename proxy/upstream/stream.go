@@ -8,30 +8,34 @@ import (
 	"time"
 )
 
-// Large answers to a Fetch of one partition are passed on while they come. The fixed part in front of
-// the records and the batches' headers are patched; the rest goes by splice(2) where the kernel can
-// (net.TCPConn.ReadFrom), so little of it is in memory. Only the connection's writer may write to the
-// client. So an answer is passed on only if the writer waits for it. Otherwise it is read first: the
-// writer may wait for an earlier slot that in turn needs this connection.
+// Large answers to a Fetch are passed on while they come, so little of them is in memory. Only the
+// connection's writer may write to the client. So an answer is passed on only if the writer waits for it.
+// Otherwise it is read first: the writer may wait for an earlier slot that in turn needs this connection.
 
 const (
 	// MinStream is the size from which an answer is passed on while it comes.
 	MinStream = 64 << 10
-	// streamHead is how much of an answer is read first. That is more than precedes the records of one
-	// partition with the longest name of a topic.
+	// streamHead is how much of an answer is read first.
 	streamHead = 512
 )
 
 // Stream is the rest of an answer that is passed on while it comes. The client's writer reads it, and
 // the goroutine that reads from the broker waits for its end.
 type Stream struct {
-	Src     net.Conn
-	Size    int64         // bytes left
-	Timeout time.Duration // the broker's, without progress
+	src     net.Conn
+	timeout time.Duration // the broker's, without progress
 
 	once sync.Once
 	done chan struct{} // closed by End
 	err  error         // set before
+}
+
+// Read implements io.Reader. The caller must not read beyond the answer.
+func (s *Stream) Read(b []byte) (int, error) {
+	if err := s.src.SetReadDeadline(time.Now().Add(s.timeout)); err != nil {
+		return 0, err
+	}
+	return s.src.Read(b)
 }
 
 // End ends the stream, with nil if it was read completely. Only the first call counts.
@@ -70,7 +74,7 @@ func (l *link) tryStream(c *Call, n int) (passed bool, head []byte, err error) {
 		}
 		l.mu.Unlock()
 	}()
-	rest := &Stream{Src: l.nc, Size: int64(n - len(head)), Timeout: l.conn.Timeout, done: make(chan struct{})}
+	rest := &Stream{src: l.nc, timeout: l.conn.Timeout, done: make(chan struct{})}
 	taken := false
 	l.conn.Guard("upstream", func() { taken = c.Offer(head, n, rest) })
 	if !taken {
