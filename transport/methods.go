@@ -7,6 +7,7 @@ const (
 	MethodSubmit       uint8 = 2 // propose a control command on a group's leader
 	MethodTransferNote uint8 = 3 // a leader says why it hands over
 	MethodWatch        uint8 = 4 // stays open until one of the two processes ends
+	MethodLeaderGone   uint8 = 5 // whether a follower has seen its leader's process end
 
 	MethodAnnounce       uint8 = 16 // what a node leads, and its state
 	MethodCopyBatches    uint8 = 17 // batches from a peer's broker

@@ -54,6 +54,7 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 		if m.trans, err = n.RaftTransport(group, conf.Logger); err != nil {
 			t.Fatal(err)
 		}
+		m.trans.UsePipelines(noLinger)
 		store := raft.NewInmemStore()
 		snaps := raft.NewInmemSnapshotStore()
 		if err := raft.BootstrapCluster(conf, store, store, snaps, m.trans, raft.Configuration{Servers: servers}); err != nil {

@@ -8,7 +8,11 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/transport/pipeline"
 )
+
+var noLinger = pipeline.Config{MaxEntries: 8, Voters: func() []int32 { return nil }}
 
 // raftPair returns the Raft transports of two nodes.
 func raftPair(t *testing.T) (from, to *GroupTransport, at raft.ServerAddress) {
@@ -21,18 +25,26 @@ func raftPair(t *testing.T) (from, to *GroupTransport, at raft.ServerAddress) {
 		if ends[i], err = n.RaftTransport(0, n.log); err != nil {
 			t.Fatal(err)
 		}
+		ends[i].UsePipelines(noLinger)
 	}
 	return ends[0], ends[1], raft.ServerAddress(y.Addr().String())
 }
 
-// Answers come in the order of the requests.
+// entryAfter is a request with one entry.
+func entryAfter(index uint64) *raft.AppendEntriesRequest {
+	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: index, PrevLogTerm: 1, Entries: []*raft.Log{{Index: index + 1, Term: 1}}}
+}
+
+// Entries arrive once and in order, and so do the answers.
 func TestRaftPipelineKeepsItsOrder(t *testing.T) {
 	from, to, at := raftPair(t)
 	const n = 2000
 	go func() {
-		for range n {
+		for last := uint64(1); last <= n; {
 			rpc := <-to.Consumer()
-			rpc.Respond(&raft.AppendEntriesResponse{Success: true, LastLog: rpc.Command.(*raft.AppendEntriesRequest).PrevLogEntry}, nil)
+			req := rpc.Command.(*raft.AppendEntriesRequest)
+			rpc.Respond(&raft.AppendEntriesResponse{Success: req.PrevLogEntry == last}, nil)
+			last += uint64(len(req.Entries))
 		}
 	}()
 	p, err := from.AppendEntriesPipeline("2", at)
@@ -40,27 +52,19 @@ func TestRaftPipelineKeepsItsOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	sent := make(chan error, 1)
-	go func() {
-		for i := range uint64(n) {
-			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: i + 1}, new(raft.AppendEntriesResponse)); err != nil {
-				sent <- err
-				return
-			}
-		}
-		sent <- nil
-	}()
 	for i := range uint64(n) {
-		f := within(t, p.Consumer(), "an answer")
-		if err := f.Error(); err != nil {
+		if _, err := p.AppendEntries(entryAfter(i+1), new(raft.AppendEntriesResponse)); err != nil {
 			t.Fatal(err)
 		}
-		if got := f.Response().LastLog; got != i+1 || f.Request().PrevLogEntry != i+1 {
-			t.Fatalf("answer %d is that of request %d", i+1, got)
+		if i%5 < 4 {
+			continue
 		}
-	}
-	if err := within(t, sent, "the sender"); err != nil {
-		t.Error(err)
+		for want := i - 3; want <= i+1; want++ {
+			f := within(t, p.Consumer(), "an answer")
+			if f.Error() != nil || !f.Response().Success || f.Request().PrevLogEntry != want {
+				t.Fatalf("answer %d is %+v, to %+v: %v", want, f.Response(), f.Request(), f.Error())
+			}
+		}
 	}
 }
 
@@ -80,8 +84,8 @@ func TestRaftPipelineEnds(t *testing.T) {
 			defer p.Close()
 			futures, ended := make(chan raft.AppendFuture, 100), make(chan error, 1)
 			go func() {
-				for range cap(futures) {
-					f, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1}, new(raft.AppendEntriesResponse))
+				for i := range uint64(cap(futures)) {
+					f, err := p.AppendEntries(entryAfter(i+1), new(raft.AppendEntriesResponse))
 					if err != nil {
 						ended <- err
 						return
@@ -138,17 +142,17 @@ func TestRaftPipelineEndsAtBadAnswer(t *testing.T) {
 	defer p.Close()
 	ended := make(chan error, 1)
 	go func() {
-		for {
-			if _, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1}, new(raft.AppendEntriesResponse)); err != nil {
+		for i := uint64(1); ; i++ {
+			if _, err := p.AppendEntries(entryAfter(i), new(raft.AppendEntriesResponse)); err != nil {
 				ended <- err
 				return
 			}
 		}
 	}()
-	for _, good := range []bool{true, false} {
-		if f := within(t, p.Consumer(), "an answer"); f.Response().Success != good {
-			t.Fatalf("got the answer %+v, want success %t", f.Response(), good)
-		}
+	if f := within(t, p.Consumer(), "the first answer"); !f.Response().Success {
+		t.Fatal("the first request was rejected")
+	}
+	for within(t, p.Consumer(), "the bad answer").Response().Success {
 	}
 	_ = within(t, ended, "the sender to be set free") // answers are not read now
 }

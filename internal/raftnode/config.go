@@ -99,7 +99,7 @@ type testHooks struct {
 	log    func(group uint32, s raft.LogStore) raft.LogStore
 	stable func(group uint32, s raft.StableStore) raft.StableStore
 	snaps  func(group uint32, s raft.SnapshotStore) raft.SnapshotStore
-	trans  func(group uint32, t raft.Transport) raft.Transport
+	trans  func(group uint32, t raftTransport) raftTransport
 	files  walstore.Files
 	meta   func(types.MetaStore) types.MetaStore
 }

@@ -22,7 +22,7 @@ type slowRaft struct {
 	out   chan raft.RPC
 }
 
-func newSlowRaft(t *testing.T, inner raft.Transport, delay func() time.Duration) raft.Transport {
+func newSlowRaft(t *testing.T, inner raftTransport, delay func() time.Duration) raftTransport {
 	s := &slowRaft{GroupTransport: inner.(*transport.GroupTransport), delay: delay, out: make(chan raft.RPC)}
 	go func() {
 		for {
@@ -62,7 +62,7 @@ func TestLeaderDeposedByAHeartbeat(t *testing.T) {
 			cfg.Timing.CommitTimeout, cfg.Timing.LeaseTimeout = 50*time.Millisecond, 400*time.Millisecond
 		})
 		for id := range c.peers {
-			c.startHooked(id, testHooks{trans: func(group uint32, inner raft.Transport) raft.Transport {
+			c.startHooked(id, testHooks{trans: func(group uint32, inner raftTransport) raftTransport {
 				return newSlowRaft(t, inner, func() time.Duration {
 					if group == 1 && id == late.Load() {
 						return 400 * time.Millisecond

@@ -126,15 +126,41 @@ func awaitRaft(ctx context.Context, request func() raft.Future) error {
 // barrierPause is the pause before another barrier is proposed.
 const barrierPause = 20 * time.Millisecond
 
-// HoldsLease reports whether this node leads, and no other can yet. A transfer ends the lease: its
-// target does not wait for the election timeout, and may commit before this node hears of it. That
-// holds for the rest of the term, because the order may arrive after the transfer has failed.
+// HoldsLease reports whether this node leads, and no other can yet: a majority has heard it within the
+// read lease. A transfer ends the lease: its target does not wait for the election timeout, and may
+// commit before this node hears of it. That holds for the rest of the term, because the order may arrive
+// after the transfer has failed.
 func (g *Group) HoldsLease() bool {
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	l := g.Leading.Get()
-	return l != nil && l.Term > g.transfers.ownTerm
+	l, transferred := g.Leading.Get(), g.transfers.ownTerm
+	g.mu.Unlock()
+	if l == nil || l.Term <= transferred {
+		return false
+	}
+	now := time.Now()
+	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) {
+		return true
+	}
+	// Every Fetch asks, so a recent majority is good for a while.
+	const parts = 8
+	lease := g.n.cfg.Timing.readLease()
+	if !g.majorityFollowed(l.Term, now.Add(lease/parts-lease)) {
+		return false
+	}
+	g.lease.Store(&knownLease{l.Term, now.Add(lease / parts)})
+	return true
 }
+
+// knownLease is a time up to which the read lease of a term lasts, at least.
+type knownLease struct {
+	term  uint64
+	until time.Time
+}
+
+// readLease is how long a leader answers alone after a majority has heard it, and so how long an early
+// election waits. It outlasts the pause between two heartbeats, which is up to a fifth of their timeout.
+// A leader whose read lease has ended asks a majority. It steps down only after LeaseTimeout.
+func (t Timing) readLease() time.Duration { return min(t.LeaseTimeout, t.HeartbeatTimeout/4) }
 
 // VerifyLeader asks a majority whether this node still leads (ReadIndex, Raft section
 // 6.4, without the log entry). Raft also counts answers to requests from before the call, so it

@@ -21,13 +21,14 @@ func init() {
 // laziness is how long entries stay in memory while Raft believes that they are on disk.
 const laziness = 2 * time.Second
 
-// writeLater reports entries as stored before they are on disk.
-func writeLater(s raft.LogStore) raft.LogStore {
-	return &lazyLog{LogStore: s, waiting: make(map[uint64]*raft.Log)}
+// writeLater reports entries as stored before they are on disk, while lazy says so.
+func writeLater(s raft.LogStore, lazy func() bool) raft.LogStore {
+	return &lazyLog{LogStore: s, lazy: lazy, waiting: make(map[uint64]*raft.Log)}
 }
 
 type lazyLog struct {
 	raft.LogStore
+	lazy        func() bool
 	mu          sync.Mutex
 	waiting     map[uint64]*raft.Log // not on disk yet
 	first, last uint64               // indexes of waiting; last is 0 if there are none
@@ -38,8 +39,9 @@ func (s *lazyLog) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 func (s *lazyLog) StoreLogs(ls []*raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ls[0].Index == 1 {
-		return s.LogStore.StoreLogs(ls) // the first configuration: the store is closed after it
+	if ls[0].Index == 1 || !s.lazy() { // the store is closed after the first configuration
+		s.writeLocked()
+		return s.LogStore.StoreLogs(ls)
 	}
 	if s.last == 0 {
 		s.first = ls[0].Index
@@ -66,9 +68,7 @@ func (s *lazyLog) writeLocked() {
 	for i := s.first; i <= s.last; i++ {
 		ls = append(ls, s.waiting[i])
 	}
-	if err := s.LogStore.StoreLogs(ls); err != nil {
-		panic(err)
-	}
+	_ = s.LogStore.StoreLogs(ls) // a simulated process may be gone by now
 	clear(s.waiting)
 	s.first, s.last = 0, 0
 }

@@ -98,6 +98,7 @@ func (n *Node) Init() error {
 	n.transport.Handle(transport.MethodSubmit, n.handleSubmit)
 	n.Handle(transport.MethodTransferNote, peercall.HandlerFrom("a transfer note", n.handleTransferNote))
 	n.transport.Handle(transport.MethodWatch, n.handleWatch)
+	n.Handle(transport.MethodLeaderGone, peercall.Handler("a question about a leader", n.handleLeaderGone))
 	return nil
 }
 

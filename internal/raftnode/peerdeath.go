@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"syscall"
 	"time"
 
@@ -15,18 +14,10 @@ import (
 
 // Raft notices a dead leader only because heartbeats stop. The death of a process is visible at
 // once: its connections end, and its port refuses new ones. So each node keeps a call open to
-// every peer. When a leader's process is dead, the followers elect as soon as its lease has
-// ended. The heartbeat timeout can therefore be long enough for a busy machine.
-//
-// A false alarm does no harm: nodes that still hear the leader refuse the pre-vote.
+// every peer, and a dead leader is replaced early (earlyelection.go). The heartbeat timeout can
+// therefore be long enough for a busy machine.
 
 const (
-	// electionStagger separates the followers' attempts. The next follower still trusts the
-	// leader and refuses the first attempt; then it stands itself, and the first one votes for
-	// it.
-	electionStagger = 100 * time.Millisecond
-	// hasteTimeout is when a group returns to its normal timeouts, even without a new leader.
-	hasteTimeout = 5 * time.Second
 	// watchRetry is the pause before a failed watch is repeated.
 	watchRetry = 250 * time.Millisecond
 	// watchAccepted is how long a watch must stay open to show that the peer does not claim
@@ -105,66 +96,13 @@ func (n *Node) portClosed(ctx context.Context, peer int32) bool {
 	return false
 }
 
-// notePeerDeath hastens the election in every group that the peer led.
+// notePeerDeath begins an early election in every group that the peer led.
 func (n *Node) notePeerDeath(ctx context.Context, peer int32) {
 	n.log.Info("peer's process is gone", "node", peer)
 	n.changes.noteDeath(peer)
 	for _, g := range n.groups {
 		if g.Leader.Get() == peer {
-			n.spawn(func() { g.hastenElection(ctx, peer) })
+			n.spawn(func() { g.electEarly(ctx, peer) })
 		}
 	}
-}
-
-// hastenElection reduces the heartbeat timeout when the dead leader's lease has ended, until
-// the group has a new leader.
-func (g *Group) hastenElection(ctx context.Context, dead int32) {
-	r := g.Raft()
-	if r == nil {
-		return
-	}
-	g.hastening <- struct{}{} // else a second alarm would take the reduced timeout for the normal one
-	defer func() { <-g.hastening }()
-	lease := g.n.cfg.Timing.LeaseTimeout
-	due := time.After(time.Until(r.LastContact().Add(lease + g.n.rank(dead)*electionStagger + time.Millisecond)))
-	end := time.After(hasteTimeout)
-	normal := r.ReloadableConfig()
-	hasty := normal
-	hasty.HeartbeatTimeout = lease
-	for {
-		leader, changed := g.Leader.Changed()
-		if leader != 0 && leader != dead {
-			break
-		}
-		select {
-		case <-changed:
-			continue
-		case <-due:
-			if err := r.ReloadConfig(hasty); err != nil {
-				g.log.Warn("cannot speed up the election", "error", err)
-			}
-			due = nil
-			continue
-		case <-end:
-		case <-ctx.Done():
-		}
-		break
-	}
-	if due != nil {
-		return // the timeout is still the normal one
-	}
-	if err := r.ReloadConfig(normal); err != nil {
-		g.log.Warn("cannot go back to the normal heartbeat timeout", "error", err)
-	}
-}
-
-// rank is this node's position among the survivors. A witness is first, because the first attempt
-// fails: see electionStagger.
-func (n *Node) rank(dead int32) time.Duration {
-	ids := n.WithBroker(n.Peers())
-	if witness := n.Witness(); witness != 0 {
-		ids = slices.Insert(ids, 0, witness)
-	}
-	ids = slices.DeleteFunc(ids, func(id int32) bool { return id == dead })
-	return time.Duration(slices.Index(ids, n.cfg.NodeID))
 }

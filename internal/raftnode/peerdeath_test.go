@@ -1,8 +1,6 @@
 package raftnode
 
 import (
-	"context"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,75 +8,103 @@ import (
 	"lockstep/fsm"
 )
 
-// The heartbeat timeout is far longer than the test. So only the notice that the leader's
-// process is dead can lead to a new leader. Close ends the connections differently from a
-// crash, so the test gives the notice itself.
+// withoutTimeouts gives the catalog's followers a heartbeat timeout that is far longer than the test.
+// So only the notice that a process is dead can lead to a new leader.
+func (c *testCluster) withoutTimeouts() (leader *Node) {
+	leader = c.leader(fsm.CatalogGroup)
+	for _, n := range c.nodes {
+		rc := n.Catalog().Raft().ReloadableConfig()
+		rc.HeartbeatTimeout, rc.ElectionTimeout = 10*testWait, 10*testWait
+		if n != leader { // it would send heartbeats as rarely
+			if err := n.Catalog().Raft().ReloadConfig(rc); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+	}
+	return leader
+}
+
+// Close ends the connections differently from a crash, so the tests give the notice themselves.
 func TestDeadLeaderIsReplacedEarly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, nil)
 		c.start(1, 2, 3)
 		c.waitReady()
-		normal := 10 * testWait
+		dead := c.withoutTimeouts()
+		c.createTopic(dead, "last") // one follower does not have it yet, and must not stand
+		term, stopped := dead.Catalog().Raft().CurrentTerm(), time.Now()
+		c.stop(dead.cfg.NodeID)
 		for _, n := range c.nodes {
-			for _, g := range n.Groups() {
-				rc := g.Raft().ReloadableConfig()
-				rc.HeartbeatTimeout, rc.ElectionTimeout = normal, normal
-				if err := g.Raft().ReloadConfig(rc); err != nil {
-					t.Fatal(err)
-				}
-			}
+			n.notePeerDeath(n.life.ctx, dead.cfg.NodeID)
 		}
-		dead := c.leader(fsm.CatalogGroup).cfg.NodeID
-		c.stop(dead)
-		for _, n := range c.nodes {
-			n.notePeerDeath(n.life.ctx, dead)
-		}
-		next := c.leader(fsm.CatalogGroup)
-		if next.cfg.NodeID == dead {
-			t.Fatalf("node %d leads after it was stopped", dead)
-		}
-		// After the election the timeouts are normal again.
-		back := time.NewTicker(10 * time.Millisecond)
-		defer back.Stop()
-		patience := time.After(testWait)
-		for _, n := range c.nodes {
-			for n.Catalog().Raft().ReloadableConfig().HeartbeatTimeout != normal {
-				select {
-				case <-back.C:
-				case <-patience:
-					t.Fatalf("node %d stays at a heartbeat timeout of %s", n.cfg.NodeID, n.Catalog().Raft().ReloadableConfig().HeartbeatTimeout)
-				}
-			}
+		l := c.leader(fsm.CatalogGroup).Catalog().Leading.Get()
+		lease := dead.cfg.Timing.readLease()
+		if took := l.Since.Sub(stopped); l.Term != term+1 || took < lease*3/4 || took > lease+100*time.Millisecond {
+			t.Errorf("term %d began %s after the end of term %d; the read lease is %s", l.Term, took, term, lease)
 		}
 	})
 }
 
-// A peer that dies twice within hasteTimeout raises two alarms. The second must not take the
-// reduced timeout of the first for the normal one.
-func TestTwoAlarmsLeaveTheNormalTimeout(t *testing.T) {
+// A firewall may reset connections. While the leader is heard, or only one node takes it for dead, it
+// stays.
+func TestFalseAlarmsElectNobody(t *testing.T) {
+	t.Parallel()
+	for _, heard := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newTestCluster(t, 3, nil)
+			c.start(1, 2, 3)
+			c.waitReady()
+			leader := c.withoutTimeouts()
+			term, id := leader.Catalog().Raft().CurrentTerm(), leader.cfg.NodeID
+			alarmed := []*Node{c.nodes[id%3+1], c.nodes[(id+1)%3+1]}
+			if !heard {
+				alarmed = alarmed[:1]
+				c.net.Cut(id, alarmed[0].cfg.NodeID, 1)
+			}
+			for _, n := range alarmed {
+				n.notePeerDeath(n.life.ctx, id)
+			}
+			<-time.After(2 * earlyFor)
+			for _, n := range c.nodes {
+				if got := n.Catalog().Raft().CurrentTerm(); got != term {
+					t.Errorf("leader heard %t: node %d went from term %d to %d", heard, n.cfg.NodeID, term, got)
+				}
+			}
+		})
+	}
+}
+
+// A leader that is cut off stops answering alone before its followers may elect, long before it steps down.
+func TestReadLeaseEndsBeforeAnEarlyElection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Timing.HeartbeatTimeout, cfg.Timing.ElectionTimeout = time.Second, time.Second })
+		c := newTestCluster(t, 3, nil)
 		c.start(1, 2, 3)
 		c.waitReady()
-		c.stop(2, 3)
-		g := c.nodes[1].Catalog()
-		timeout := func() time.Duration { return g.Raft().ReloadableConfig().HeartbeatTimeout }
-		c.eventually("the group to be without a leader", func() (bool, string) { return g.Leader.Get() == 0, "it has one" })
-
-		first, endFirst := context.WithCancel(c.ctx())
-		defer endFirst()
-		var alarms sync.WaitGroup
-		alarms.Go(func() { g.hastenElection(first, 2) })
-		c.eventually("the reduced timeout", func() (bool, string) { return timeout() < time.Second, timeout().String() })
-		second, endSecond := context.WithTimeout(c.ctx(), time.Second)
-		defer endSecond()
-		time.AfterFunc(300*time.Millisecond, endFirst)
-		g.hastenElection(second, 2)
-		alarms.Wait()
-		if got := timeout(); got != time.Second {
-			t.Errorf("the heartbeat timeout stays at %s", got)
+		leader := c.leader(fsm.CatalogGroup)
+		g := leader.Catalog()
+		if err := g.VerifyLeader(c.ctx()); err != nil || !g.HoldsLease() {
+			t.Fatalf("a leader with a majority holds no lease: %v", err)
+		}
+		for id := range c.nodes {
+			c.net.Cut(leader.cfg.NodeID, id, 1)
+		}
+		<-time.After(leader.cfg.Timing.readLease())
+		if leads := g.Leading.Get() != nil; !leads || g.HoldsLease() {
+			t.Errorf("it leads: %t, and holds the lease: %t", leads, g.HoldsLease())
 		}
 	})
+}
+
+func TestWhoStands(t *testing.T) {
+	order := []survivor{{Node: 5, LastTerm: 3, LastIndex: 1}, {Node: 4, Witness: true, LastTerm: 2, LastIndex: 9},
+		{Node: 2, LastTerm: 2, LastIndex: 8}, {Node: 3, LastTerm: 2, LastIndex: 8}, {Node: 1, Witness: true, LastTerm: 2, LastIndex: 8}}
+	for i, s := range order {
+		for j, o := range order {
+			if s.before(o) != (i < j) {
+				t.Errorf("%+v before %+v: %t", s, o, s.before(o))
+			}
+		}
+	}
 }

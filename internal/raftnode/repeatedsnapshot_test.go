@@ -57,7 +57,7 @@ func testSnapshotTwice(t *testing.T, kind string) {
 	var mu sync.Mutex
 	var last sentSnapshot
 	for id := range c.peers {
-		c.startHooked(id, testHooks{trans: func(group uint32, inner raft.Transport) raft.Transport {
+		c.startHooked(id, testHooks{trans: func(group uint32, inner raftTransport) raftTransport {
 			if group == 1 {
 				return sentSnapshots{inner.(*transport.GroupTransport), &mu, &last}
 			}

@@ -49,7 +49,8 @@ type simMachine struct {
 
 	damaged *simDamaged // owned by run
 
-	gotSnapshot atomic.Bool // from a leader, in a cluster with a witness
+	diesSending atomic.Int64 // nanoseconds; see simRaft.SendAhead
+	gotSnapshot atomic.Bool  // from a leader, in a cluster with a witness
 
 	mu   sync.Mutex // guards what follows
 	node *Node      // nil while it is down
@@ -99,7 +100,7 @@ func simLogger(id int32) hclog.Logger {
 func (m *simMachine) newNode() *Node {
 	n := New(m.config())
 	n.hooks = testHooks{
-		trans: func(group uint32, inner raft.Transport) raft.Transport {
+		trans: func(group uint32, inner raftTransport) raftTransport {
 			return &simRaft{inner.(*transport.GroupTransport), m.w, m.id, group}
 		},
 		stable: func(_ uint32, s raft.StableStore) raft.StableStore { return simStable{s, m.disk} },

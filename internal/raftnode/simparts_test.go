@@ -100,6 +100,7 @@ type simCounts struct {
 	Repeats    int // parts that were taken out of one as repeats
 	Gaps       int // and for a gap in their sequence
 	Withdrawn  int
+	SentOnly   int // entries that a follower got from a leader that crashed before it wrote them
 	Unknown    int // batches whose leader lost its leadership, and did not learn their outcome
 	Recognised int // repeats of batches that were appended by an attempt without an answer
 

@@ -99,6 +99,7 @@ func newSimPlan(seed uint64) *simPlan {
 	}
 	p.addKnock()
 	p.addDamage()
+	p.addLeaderCrashes()
 	return p
 }
 
@@ -175,6 +176,8 @@ func (w *simWorld) happen(ctx context.Context, e simEvent) {
 		w.knock(ctx, m, e)
 	case simDamage, simForgetful:
 		w.damage(ctx, e)
+	case simSentOnly, simLoneCopy:
+		w.crashLeader(ctx, e)
 	case simOldMajority:
 		w.oldMajority(ctx, m, w.machines[e.Peer-1])
 	default:

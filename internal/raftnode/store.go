@@ -68,6 +68,7 @@ type storeConfig struct {
 	inFlight     uint64 // see floor.Keeper.Open
 	group        uint32 // for hooks
 	hooks        testHooks
+	leads        func() bool // for a mutant
 }
 
 func groupDir(dataDir string, group uint32) string {
@@ -101,7 +102,10 @@ func openStores(c storeConfig) (*stores, error) {
 		inner = c.hooks.log(c.group, inner)
 	}
 	if mutant.On(mutant.DropFsync) {
-		inner = writeLater(inner)
+		inner = writeLater(inner, func() bool { return true })
+	}
+	if mutant.On(mutant.CountUnwrittenLeader) && c.leads != nil {
+		inner = writeLater(inner, c.leads)
 	}
 	s.disk = newGuardedLog(inner, stable, s.guard, c.logger)
 	s.disk.rules.retain, s.disk.marks.began = c.retain, s.hasMark(logBeganKey)

@@ -21,7 +21,8 @@ import (
 // witnessCacheBytes replaces cacheBytes. Only a witness's own state machine reads its newest entries.
 const witnessCacheBytes = 2 << 20
 
-// unansweredAppends is more than the AppendEntries that a leader has in flight to one follower.
+// unansweredAppends is more than the full AppendEntries that a leader has in flight to one follower
+// (pipeline.Config).
 const unansweredAppends = 4
 
 // errMovedWitness is errSetBack for a node that has no broker to ask.

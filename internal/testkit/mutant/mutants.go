@@ -64,6 +64,8 @@ const (
 	SkipChecksum Mutant = "skip-checksum"
 	// CountTimeTwice lets a leader count the time since its own last entry, which other leaders have counted.
 	CountTimeTwice Mutant = "count-time-twice"
+	// CountUnwrittenLeader counts a leader's own copy of an entry before its fsync. Followers write as they should.
+	CountUnwrittenLeader Mutant = "count-unwritten-leader"
 )
 
 // Bugs that the restored points must show (internal/backup, and the bank of e2e/backup).
@@ -81,7 +83,7 @@ func OfBackup() []Mutant { return []Mutant{EndsBeforeCatalog, MarkersDecide, Cou
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {
-	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice}
+	return []Mutant{HeartbeatRaisesTerm, SealedTailStays, VoteByAddress, OldLogVotes, SkipChecksum, CountTimeTwice, CountUnwrittenLeader}
 }
 
 // List returns every other mutant.

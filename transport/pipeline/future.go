@@ -1,0 +1,44 @@
+package pipeline
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// future is a request of Raft. err and resp may be read when done is closed.
+type future struct {
+	start time.Time
+	req   *raft.AppendEntriesRequest
+	after uint64 // only the answer to a later request than this one counts
+	resp  *raft.AppendEntriesResponse
+	err   error
+	done  chan struct{}
+}
+
+func (f *future) finish(resp raft.AppendEntriesResponse, err error) {
+	*f.resp, f.err = resp, err
+	close(f.done)
+}
+
+func (f *future) bytes() (n int) {
+	for _, e := range f.req.Entries {
+		n += len(e.Data)
+	}
+	return n
+}
+
+// Error implements raft.Future: it waits for the answer.
+func (f *future) Error() error {
+	<-f.done
+	return f.err
+}
+
+// Start implements raft.AppendFuture.
+func (f *future) Start() time.Time { return f.start }
+
+// Request implements raft.AppendFuture.
+func (f *future) Request() *raft.AppendEntriesRequest { return f.req }
+
+// Response implements raft.AppendFuture.
+func (f *future) Response() *raft.AppendEntriesResponse { return f.resp }

@@ -1,0 +1,293 @@
+package pipeline
+
+import (
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/watch"
+)
+
+// Stream is a connection to a follower. One goroutine sends, and another receives the answers in the
+// same order. Close ends both.
+type Stream interface {
+	Send(req *raft.AppendEntriesRequest) error
+	// Receive reads the answer to req, which was sent after asked.
+	Receive(req *raft.AppendEntriesRequest, asked time.Time, resp *raft.AppendEntriesResponse) error
+	Close() error
+}
+
+// freshFor is how long an answer may be kept for Raft, which takes it for a contact with the follower
+// at that moment.
+const freshFor = 50 * time.Millisecond
+
+// Pipeline implements raft.AppendPipeline. Two requests are on their way at most, as with
+// raft.DefaultMaxRPCsInFlight. The memory budget counts on that.
+//
+// In hashicorp/raft 1.8.0 the goroutine that reads answers ends at the first bad one, while the sender
+// may wait for room in the pipeline. So the pipeline closes itself at a bad answer: otherwise the sender
+// would wait for ever, and the follower would get no more entries.
+type Pipeline struct {
+	leader   *Leader
+	node     int32
+	stream   Stream
+	wake     chan struct{} // of write
+	room     chan struct{} // of AppendEntries
+	sent     chan request  // from write to read; no buffer
+	answered chan raft.AppendFuture
+	done     chan struct{}
+
+	// Guarded by leader.mu.
+	next        raft.AppendEntriesRequest // what is queued; its Term is 0 before Raft's first request
+	queuedBytes int
+	queuedAt    time.Time // of the oldest queued entry
+	due         bool      // next is sent at once, even without entries
+	lingers     bool
+	taken       uint64 // requests, from the queue
+	toldCommit  uint64 // by the last of them; 0: the follower may have forgotten it
+	reported    uint64 // Raft knows that the follower has the log up to here
+	answer      answer // the newest
+	waiting     []*future
+}
+
+// request is one that goes to the follower.
+type request struct {
+	*raft.AppendEntriesRequest
+	number   uint64 // from 1
+	at       time.Time
+	lingered bool
+}
+
+type answer struct {
+	raft.AppendEntriesResponse
+	number uint64 // of the request
+	stored uint64 // with Success: the follower has the log up to here
+	at     time.Time
+}
+
+func newPipeline(l *Leader, node int32, s Stream) *Pipeline {
+	return &Pipeline{leader: l, node: node, stream: s, wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		sent: make(chan request), answered: make(chan raft.AppendFuture, 64+4*l.cfg.MaxEntries), done: make(chan struct{})}
+}
+
+func lastIndex(req *raft.AppendEntriesRequest) uint64 {
+	return req.PrevLogEntry + uint64(len(req.Entries))
+}
+
+// AppendEntries implements raft.AppendPipeline. One goroutine calls it, with requests of one term that
+// follow each other. Raft never gets the future of an empty request that is not sent.
+func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	f := &future{start: time.Now(), req: req, resp: resp, done: make(chan struct{})}
+	// Raft may close the pipeline right after the entry that removes the follower. And it repeats an
+	// empty request without a pause while it transfers leadership.
+	awaited := len(req.Entries) == 0 || slices.ContainsFunc(req.Entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
+	mu := &p.leader.mu
+	mu.Lock()
+	defer mu.Unlock()
+	if watch.Closed(p.done) {
+		return nil, raft.ErrPipelineShutdown
+	}
+	p.accept(f, awaited)
+	for awaited && len(p.waiting) > 0 || p.crowded() {
+		mu.Unlock()
+		select {
+		case <-p.room:
+		case <-p.done:
+		}
+		mu.Lock()
+	}
+	if f.err != nil {
+		return nil, f.err
+	}
+	return f, nil
+}
+
+// accept queues what was not sent ahead, and answers at once if it can.
+func (p *Pipeline) accept(f *future, due bool) {
+	req := f.req
+	if p.next.Term == 0 {
+		p.next, p.reported = *req, req.PrevLogEntry
+		p.next.Entries = nil
+	}
+	// Raft repeats the commit index after each raft.commit_timeout, also if the follower has it.
+	if len(req.Entries) == 0 && len(p.waiting) == 0 && p.toldCommit > 0 && p.toldCommit >= req.LeaderCommitIndex {
+		f.finish(p.answer.AppendEntriesResponse, nil)
+		return
+	}
+	if len(req.Entries) == 0 || p.answer.stored >= lastIndex(req) && f.start.Sub(p.answer.at) > freshFor {
+		f.after, due = p.taken, true
+	}
+	p.waiting = append(p.waiting, f)
+	p.queue(req.Entries, req.LeaderCommitIndex, f.start)
+	if due && (len(p.next.Entries) > 0 || f.after == p.taken) {
+		p.due = true
+		watch.Signal(p.wake)
+	}
+	p.report()
+}
+
+// queue adds the entries that follow those before.
+func (p *Pipeline) queue(entries []*raft.Log, commit uint64, now time.Time) {
+	p.next.LeaderCommitIndex = max(p.next.LeaderCommitIndex, commit)
+	had := len(p.next.Entries)
+	for _, e := range entries {
+		if e.Index == lastIndex(&p.next)+1 {
+			p.next.Entries, p.queuedBytes = append(p.next.Entries, e), p.queuedBytes+len(e.Data)
+		}
+	}
+	if len(p.next.Entries) == had {
+		return
+	}
+	if had == 0 {
+		p.queuedAt = now
+	}
+	if had == 0 || p.lingerLeft(now) == 0 {
+		watch.Signal(p.wake)
+	}
+}
+
+// crowded reports whether Raft's requests before the newest are too large for it to make another.
+func (p *Pipeline) crowded() bool {
+	entries, bytes := 0, 0
+	for _, f := range p.waiting[:max(len(p.waiting)-1, 0)] {
+		entries, bytes = entries+len(f.req.Entries), bytes+f.bytes()
+	}
+	return entries > p.leader.cfg.MaxEntries || bytes >= 4*fullBytes
+}
+
+// report answers the requests of Raft that the follower's newest answer covers.
+func (p *Pipeline) report() {
+	for len(p.waiting) > 0 {
+		f := p.waiting[0]
+		if p.answer.number == 0 || p.answer.Success && (p.answer.stored < lastIndex(f.req) || p.answer.number <= f.after) {
+			return
+		}
+		p.waiting[0], p.waiting = nil, p.waiting[1:]
+		p.reported = lastIndex(f.req)
+		f.finish(p.answer.AppendEntriesResponse, nil)
+		watch.Signal(p.room)
+		select {
+		case p.answered <- f:
+		default: // Raft reads no more
+			p.end()
+		}
+		if !p.answer.Success {
+			return
+		}
+	}
+}
+
+// write sends what is queued when it is due.
+func (p *Pipeline) write() {
+	defer func() { _ = p.Close() }()
+	timer := time.NewTimer(linger)
+	defer timer.Stop()
+	for {
+		r, wait := p.take()
+		if r.number == 0 {
+			if wait > 0 {
+				timer.Reset(wait)
+			}
+			select {
+			case <-p.wake:
+			case <-timer.C:
+			case <-p.done:
+				return
+			}
+			continue
+		}
+		if p.stream.Send(r.AppendEntriesRequest) != nil {
+			return
+		}
+		select {
+		case p.sent <- r:
+		case <-p.done:
+			return
+		}
+	}
+}
+
+// take returns the next request, or else how long its entries linger.
+func (p *Pipeline) take() (r request, wait time.Duration) {
+	p.leader.mu.Lock()
+	defer p.leader.mu.Unlock()
+	now := time.Now()
+	if len(p.next.Entries) == 0 && !p.due {
+		return r, 0
+	}
+	if wait = p.lingerLeft(now); wait > 0 {
+		return r, wait
+	}
+	req, n := p.next, min(len(p.next.Entries), p.leader.cfg.MaxEntries)
+	req.Entries, p.next.Entries = req.Entries[:n], slices.Clone(req.Entries[n:])
+	// hashicorp/raft commits what the follower has, which beyond this request may be another leader's.
+	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastIndex(&req))
+	for _, e := range req.Entries {
+		p.next.PrevLogEntry, p.next.PrevLogTerm, p.queuedBytes = e.Index, e.Term, p.queuedBytes-len(e.Data)
+	}
+	p.due = p.due && len(p.next.Entries) > 0
+	p.taken, p.toldCommit = p.taken+1, req.LeaderCommitIndex
+	return request{&req, p.taken, now, p.lingers && n > 0}, 0
+}
+
+// read receives the follower's answers.
+func (p *Pipeline) read() {
+	defer func() { _ = p.Close() }()
+	asked := time.Now() // for the voters
+	for {
+		select {
+		case r := <-p.sent:
+			var resp raft.AppendEntriesResponse
+			if p.stream.Receive(r.AppendEntriesRequest, r.at, &resp) != nil {
+				return
+			}
+			if p.noteAnswer(r, resp); !resp.Success {
+				return
+			}
+			if r.at.Sub(asked) > votersFor {
+				asked = r.at
+				p.leader.askVoters()
+			}
+		case <-p.done:
+			return
+		}
+	}
+}
+
+func (p *Pipeline) noteAnswer(r request, resp raft.AppendEntriesResponse) {
+	p.leader.mu.Lock()
+	defer p.leader.mu.Unlock()
+	p.answer = answer{resp, r.number, lastIndex(r.AppendEntriesRequest), time.Now()}
+	if p.report(); !resp.Success {
+		p.end()
+	} else if r.lingered {
+		p.leader.noteLateAnswer(p, r.PrevLogEntry+1)
+	}
+}
+
+// Consumer implements raft.AppendPipeline. Raft counts every answer that it gets as a contact with the
+// follower, so it gets none that never came.
+func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
+
+// Close implements raft.AppendPipeline. It is idempotent.
+func (p *Pipeline) Close() error {
+	p.leader.mu.Lock()
+	p.end()
+	p.leader.mu.Unlock()
+	_ = p.stream.Close() // it has nothing to flush
+	return nil
+}
+
+// end fails what waits. write or read then closes the stream.
+func (p *Pipeline) end() {
+	if watch.Closed(p.done) {
+		return
+	}
+	close(p.done)
+	for _, f := range p.waiting {
+		f.finish(raft.AppendEntriesResponse{}, raft.ErrPipelineShutdown)
+	}
+	p.waiting = nil
+	p.leader.remove(p)
+}
