@@ -35,7 +35,8 @@ func TestBench(t *testing.T) {
 	b.oneByOne(of(report.Idle), b.idle)
 	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions)
 	b.warmUp(append(loads, of(report.CatchUp)...))
-	b.alternate(loads)
+	b.alternate(slices.DeleteFunc(slices.Clone(loads), func(r report.Row) bool { return r.TLS }))
+	b.withTLS(slices.DeleteFunc(loads, func(r report.Row) bool { return !r.TLS }))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
 	b.oneByOne(of(report.Traffic), b.traffic)
 	b.oneByOne(of(report.Kill), b.kill)
@@ -70,9 +71,13 @@ type bench struct {
 }
 
 func newBench(t *testing.T) *bench {
+	rounds, span := 5, 3
+	if os.Getenv("BENCH_OLD") != "" {
+		rounds, span = 12, 1
+	}
 	b := &bench{t: t, whole: true, begin: time.Now(), sides: map[string]*side{},
 		run: &report.Run{Commit: commitHere(), Older: os.Getenv("BENCH_OLD"), Machine: machine(harness.Kafka(t)),
-			Rounds: harness.EnvInt(t, "BENCH_ROUNDS", 5), Span: harness.EnvInt(t, "BENCH_SECONDS", 3)}}
+			Rounds: harness.EnvInt(t, "BENCH_ROUNDS", rounds), Span: harness.EnvInt(t, "BENCH_SECONDS", span)}}
 	b.span = time.Duration(b.run.Span) * time.Second
 	b.dir = filepath.Join(harness.EnvOr("BENCH_OUT", "../data/bench"), b.begin.UTC().Format("2006-01-02-150405"))
 	for _, name := range []string{"ROUNDS", "SECONDS", "ROWS", "ONLY", "OLD", "WARM", "PROFILE", "MORE"} {
@@ -165,9 +170,25 @@ func (b *bench) warmOnce(s *side, loads []report.Load, turn time.Duration) float
 	return math.Abs(compilerSeconds(s.jvms())-before) / time.Since(begin).Seconds() // it falls if a thread ends
 }
 
+// withTLS alternates while the nodes have TLS between them.
+func (b *bench) withTLS(rows []report.Row) {
+	for _, key := range b.sidesOf(rows...) {
+		if s := b.wake(key); s.Cluster != nil {
+			defer b.secure(s)()
+		}
+	}
+	b.alternate(rows)
+}
+
 // alternate gives each side a turn with all rows in each round. No side always follows the
-// same one.
+// same one. Two builds take turns in each row, so that the samples that are compared are seconds apart.
 func (b *bench) alternate(rows []report.Row) {
+	if len(rows) > 1 && strings.Trim(b.only, report.Lockstep+report.Older) == "" {
+		for i := range rows {
+			b.alternate(rows[i : i+1])
+		}
+		return
+	}
 	measure := map[report.Kind]func(*side, report.Row) report.Sample{report.Throughput: b.throughput,
 		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
 		report.Transactions: b.transactions}

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/e2e/bench/report"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testkit/testcert"
 )
 
 // side is a contestant of TestBench. Its Name is its letter.
@@ -33,10 +34,11 @@ var promptDeletion = []string{"log.segment.delete.delay.ms=100", "log.initial.ta
 
 // wake gives a side its turn, and starts it if this is its first. The nodes of the others are
 // stopped meanwhile, since their heartbeats would take CPU from it. Idle brokers stay: both
-// clusters have three, and a stopped one would lose its session.
+// clusters have three, and a stopped one would lose its session. Two builds do not stop each other: the
+// elections afterwards would take longer than their short samples.
 func (b *bench) wake(key string) *side {
-	for other, s := range b.sides {
-		if other != key && s.Cluster != nil && !s.frozen {
+	for _, s := range b.sides {
+		if key != report.Lockstep && key != report.Older && s.Cluster != nil && !s.frozen {
 			b.must(signalAll(s.proxies(), syscall.SIGSTOP))
 			s.frozen = true
 		}
@@ -97,6 +99,27 @@ func lockstep(t *testing.T, name string, build *harness.Program) *harness.Contes
 			n.Settings = append(n.Settings, "raft.store_timeout=1m")
 		}})
 	return &harness.Contestant{Name: name, Seeds: c.Bootstrap(), Cluster: c, Copies: 3}
+}
+
+// secure restarts a side's nodes with TLS between them, as lockstep init sets it up, until undo is called.
+func (b *bench) secure(s *side) (undo func()) {
+	ca, plain := testcert.NewCA(b.t, "bench"), map[*harness.Node][]string{}
+	restart := func(settings func(*harness.Node) []string) {
+		b.wake(s.Name)
+		for _, n := range s.nodes() {
+			n.StopProxy(b.t)
+		}
+		for _, n := range s.nodes() {
+			n.Settings = settings(n)
+			n.StartProxy(b.t)
+		}
+		s.Cluster.WaitHealthy()
+	}
+	restart(func(n *harness.Node) []string {
+		plain[n] = n.Settings
+		return slices.Concat(n.Settings, harness.RaftTLS(n.CertificateOf(b.t, ca), ca.CertFile))
+	})
+	return func() { restart(func(n *harness.Node) []string { return plain[n] }) }
 }
 
 func (s *side) nodes() []*harness.Node {

@@ -33,6 +33,7 @@ type meter struct {
 	side     *side
 	begin    time.Time
 	cpu      map[string]float64
+	switches float64
 	counters map[string]float64
 	profiled func()
 }
@@ -45,14 +46,14 @@ func (b *bench) startMeter(ctx context.Context, s *side, profile time.Duration) 
 	m := &meter{b: b, side: s}
 	m.counters = m.readCounters()
 	m.profiled = b.profile(ctx, s, profile)
-	m.cpu, m.begin = m.readCPU(), time.Now()
+	m.switches, m.cpu, m.begin = contextSwitches(s.proxies()), m.readCPU(), time.Now()
 	return m
 }
 
 // stop returns the sample of so many records, and how long it took.
 func (m *meter) stop(records int64, size int) (s report.Sample, seconds float64) {
 	seconds = time.Since(m.begin).Seconds()
-	cpu := growth(m.cpu, m.readCPU())
+	cpu, switches := growth(m.cpu, m.readCPU()), contextSwitches(m.side.proxies())-m.switches
 	counted := growth(m.counters, m.readCounters())
 	m.profiled()
 	bytes := float64(records) * float64(size)
@@ -70,6 +71,8 @@ func (m *meter) stop(records int64, size int) (s report.Sample, seconds float64)
 		return s, seconds
 	}
 	s.Set(report.ProxyCost, 1000*cpu[report.ProxyCPU]/machines/mib)
+	s.Set(report.RecordCPU, 1000*cpu[report.ProxyCPU]/float64(records))
+	s.Set(report.RecordSwitches, switches/float64(records))
 	s.Set(report.Parts, counted["lockstep_raft_merged_parts_total"]/counted["lockstep_raft_merged_batches_total"])
 	s[report.Peak] = harness.Used(m.side.proxies()).Peak / (1 << 20)
 	for figure, stage := range map[string]string{report.Queue: "queue", report.Commit: "commit", report.Visible: "visible"} {
@@ -167,6 +170,20 @@ func compilerSeconds(jvms []*harness.Process) (seconds float64) {
 		}
 	}
 	return seconds
+}
+
+// contextSwitches are those of all threads. Go ends none of its own.
+func contextSwitches(ps []*harness.Process) (n float64) {
+	for _, p := range ps {
+		tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.PID))
+		for _, task := range tasks {
+			var ran, waited, turns float64
+			stat, _ := os.ReadFile(task)
+			_, _ = fmt.Sscan(string(stat), &ran, &waited, &turns) // 0 if it has ended
+			n += turns
+		}
+	}
+	return n
 }
 
 // busySeconds are the seconds that all cores were not idle (proc(5), stat).

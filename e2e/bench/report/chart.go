@@ -80,7 +80,7 @@ func (c *chart) panel(title string, results []result) {
 		}
 		c.text(barsFrom-10, ` text-anchor="end"`, x.Short)
 		fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%.0f\" height=\"16\" fill=\"%s\"/>\n", barsFrom, c.y-12, min(x.ratio*c.scale, barsWidth), colour)
-		if goal := max(x.AtLeast, x.AtMost); goal > 0 {
+		if goal := max(x.AtLeast, x.AtMost); goal > 0 && !x.InUnit {
 			fmt.Fprintf(&c.body, "<path d=\"M%.0f %dl6 6-6 6-6-6z\" stroke=\"%s\"/>\n", barsFrom+goal*c.scale, c.y-10, paper)
 		}
 		c.text(chartWidth-14, ` text-anchor="end"`, ratio(x.ratio)+"×")

@@ -25,9 +25,9 @@ func example() *Run {
 	add(FirstRow, Lockstep, MiB, Sample{Batch: 900, NodeCost: 20, ProxyCost: 15, Peak: 300}, 30, 90, 10)
 	add(FirstRow, Native, MiB, Sample{Batch: 400, NodeCost: 35}, 20, 19, 21)
 	add(FirstRow, Flushed, MiB, nil, 5)
-	add(largeRow, Lockstep, MiB, Sample{Peak: 1100}, 64.9)
+	add(largeRow, Lockstep, MiB, Sample{Peak: 1100}, 79.9)
 	add(largeRow, Native, MiB, nil, 100)
-	add(largeRow, Flushed, MiB, nil, 64.9)
+	add(largeRow, Flushed, MiB, nil, 79.9)
 	add("large-one", Lockstep, MiB, nil, 900)
 	add("large-one", Flushed, MiB, nil, 1)
 	add("latency", Lockstep, P50, Sample{P99: 90}, 4)
@@ -56,11 +56,11 @@ func TestMedian(t *testing.T) {
 func TestTable(t *testing.T) {
 	hasLines(t, example().Table(),
 		"| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Native cluster | Native, flushed | One plain broker | Ratio | Goal | Met |",
-		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 1.5 | yes |",
+		"| 64 producers, 100 B, 64 records under way each | 900, 400 | MiB/s | 30.0 | 20.0 | 5.00 | – | 1.50 | ≥ 2.5 | **no** |",
 		// Rounding meets no goal, and an extra row does not count for the median.
-		"| 8 producers, 1 KiB, 2,048 under way each | – | MiB/s | 64.9 | 100 | 64.9 | – | 0.65 | ≥ 0.65 | **no** |",
+		"| 8 producers, 1 KiB, 2,048 under way each | – | MiB/s | 79.9 | 100 | 79.9 | – | 0.80 | ≥ 0.8 | **no** |",
 		"| Median of these rows, against `flush.messages=1` | – |  | – | – | – | – | 3.50 | ≥ 2 | yes |",
-		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 | ≤ 2 | yes |",
+		"| 1,000 single records a second: p50 | – | ms | 4.00 | 2.00 | – | – | 2.00 | ≤ 1.5 | **no** |",
 		"| 1,000 single records a second: p99 | – | ms | 90.0 | 10.0 | – | – | 9.00 | ≤ 1 | **no** |",
 		"| A consumer of 600 idle partitions: traffic for each record | – | B | 300 | – | – | 200 | 1.50 | ≤ 2 | yes |",
 		"| A node that was away for 60 s under half of the first row's load catches up | – | s | 16.0 | – | – | – | – | ≤ 15 s | **no** |",
@@ -73,10 +73,12 @@ func TestTable(t *testing.T) {
 
 func TestTableBesideAnOlderBuild(t *testing.T) {
 	r := &Run{}
-	r.Add(smallestRow, Lockstep, Sample{MiB: 6})
-	r.Add(smallestRow, Older, Sample{MiB: 2})
-	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older | Ratio | Goal | Met |",
-		"| The same with 4 under way | – | MiB/s | 6.00 | 2.00 | 3.00 | – | ≥ 1.2 | – |")
+	for _, round := range [][2]float64{{6, 2}, {1, 1}, {90, 10}, {4, 2}, {12, 3}} {
+		r.Add(smallestRow, Lockstep, Sample{MiB: round[0]})
+		r.Add(smallestRow, Older, Sample{MiB: round[1]})
+	}
+	hasLines(t, r.Table(), "| Workload | Batch in bytes: Lockstep, native | Unit | Lockstep | Older build | Ratio to older (middle half) | Ratio | Goal | Met |",
+		"| The same with 4 under way | – | MiB/s | 6.00 | 2.00 | 3.00 (2.00 to 4.00) | – | ≥ 2 | – |")
 }
 
 func TestChart(t *testing.T) {
@@ -95,7 +97,7 @@ func TestChart(t *testing.T) {
 		widths, fills = append(widths, bar.Width), append(fills, bar.Fill)
 	}
 	// The last is cut off. More time is worse, more throughput better.
-	if !slices.Equal(widths, []float64{150, 65, 200, barsWidth}) || !slices.Equal(fills, []string{ahead, behind, behind, behind}) {
+	if !slices.Equal(widths, []float64{150, 80, 200, barsWidth}) || !slices.Equal(fills, []string{ahead, behind, behind, behind}) {
 		t.Errorf("bars of %v in %v", widths, fills)
 	}
 }

@@ -60,6 +60,7 @@ type Row struct {
 	Kind  Kind
 	Load  Load
 	Sides string // who takes part
+	TLS   bool   // between the nodes
 	Extra bool   // not in a whole run, unless MORE or ROWS asks for it
 	Lines []Line
 }
@@ -73,6 +74,7 @@ type Line struct {
 	Against string // the side that the ratio and the goal refer to; empty: the goal is in Unit
 	AtLeast float64
 	AtMost  float64
+	InUnit  bool // the goal is, although there is a ratio
 }
 
 // FirstLoad is the load of the first row, which other rows refer to.
@@ -96,7 +98,7 @@ const AwaySpans = 20
 
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), transactionRows(), otherRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), otherRows(span))
 }
 
 func throughputRows() []Row {
@@ -113,12 +115,12 @@ func throughputRows() []Row {
 	perf := row("perf-test", "Kafka's `producer-perf-test`, 1 KiB, defaults", "producer-perf-test, 1 KiB", 1, Load{Partitions: 6, Record: 1024})
 	perf.Kind = PerfTest
 	return []Row{
-		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 1.5, FirstLoad),
-		row(smallestRow, "The same with 4 under way", "with 4 under way", 1.2, few),
+		row(FirstRow, "64 producers, 100 B, 64 records under way each", "64 producers, 100 B, 64 under way", 2.5, FirstLoad),
+		row(smallestRow, "The same with 4 under way", "with 4 under way", 2, few),
 		row("partitions48", "The first row with 48 partitions", "with 48 partitions", 1.5, wide),
 		row("snappy", "The first row with snappy", "with snappy", 1.2, snappy),
 		perf,
-		row(largeRow, "8 producers, 1 KiB, 2,048 under way each", "8 producers, 1 KiB, large batches", 0.65, LargeLoad),
+		row(largeRow, "8 producers, 1 KiB, 2,048 under way each", "8 producers, 1 KiB, large batches", 0.8, LargeLoad),
 		extra("large-one", 1, 1, 1024, ""),
 		extra("large-100b", 6, 1, 100, ""),
 		extra("large-lz4", 6, 8, 1024, "lz4"),
@@ -132,34 +134,52 @@ func transactionRows() []Row {
 	heavy.Transaction = 100 * time.Millisecond
 	light := Load{Partitions: 6, Producers: 4, Record: 1024, Window: 64, Rate: 20, Transaction: time.Nanosecond}
 	return []Row{
-		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bcd", Lines: []Line{
+		{ID: "transactions", Kind: Transactions, Load: heavy, Sides: "bcdo", Lines: []Line{
 			{Title: "8 producers, 1 KiB, transactions of 100 ms", Short: "transactions of 100 ms", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 0.8}}},
-		{ID: "commit", Kind: Transactions, Load: light, Sides: "bc", Lines: []Line{
+		{ID: "commit", Kind: Transactions, Load: light, Sides: "bco", Lines: []Line{
 			{Title: "20 transactions a second: p50 of the commit", Short: "a commit, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
 			{Title: "The same: p50 from the first record to the commit", Figure: Transaction, Unit: "ms", Against: Native}}},
 	}
 }
 
-func otherRows(span int) []Row {
-	single := Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
+func latencyRows() []Row {
+	busy := Load{Partitions: 6, Producers: 64, Record: 100, Window: 10000, Rate: 1000}
+	calm := busy
+	calm.Rate = 200
+	costs := []Line{{Title: "The same: the nodes' CPU for each record", Figure: RecordCPU, Unit: "ms"},
+		{Title: "The same: the nodes' context switches for each record", Figure: RecordSwitches}}
+	return []Row{
+		{ID: "latency200", Kind: Latency, Load: calm, Sides: "bco", Lines: append([]Line{
+			{Title: "200 single records a second: p50", Short: "200 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+		{ID: "latency-tls", Kind: Latency, Load: calm, Sides: "bo", TLS: true, Lines: []Line{
+			{Title: "The same with TLS between the nodes: p50", Figure: P50, Unit: "ms"}, costs[0]}},
+		{ID: "latency", Kind: Latency, Load: busy, Sides: "bco", Lines: append([]Line{
+			{Title: "1,000 single records a second: p50", Short: "1,000 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.5},
+			{Title: "1,000 single records a second: p99", Short: "1,000 records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}, costs...)},
+		{ID: "slow", Kind: SlowFollower, Load: busy, Sides: "bco", Lines: []Line{
+			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+	}
+}
+
+func consumeRows() []Row {
 	return []Row{
 		{ID: "consume", Kind: Consume, Load: FirstLoad, Sides: "bco", Lines: []Line{
-			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
+			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
 		{ID: "consume-large", Kind: Consume, Load: LargeLoad, Sides: "bco", Extra: true, Lines: []Line{
 			{Title: "Consuming large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},
-		{ID: "latency", Kind: Latency, Load: single, Sides: "bco", Lines: []Line{
-			{Title: "1,000 single records a second: p50", Short: "1,000 records/s, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 2},
-			{Title: "1,000 single records a second: p99", Short: "1,000 records/s, p99", Figure: P99, Unit: "ms", Against: Native, AtMost: 1}}},
-		{ID: "slow", Kind: SlowFollower, Load: single, Sides: "bco", Lines: []Line{
-			{Title: "The same with one slow follower: p99", Short: "p99 with a slow follower", Figure: P99, Unit: "ms", Against: Native}}},
+	}
+}
+
+func otherRows(span int) []Row {
+	return []Row{
 		{ID: "kill", Kind: Kill, Load: Load{Partitions: 6, Producers: 1, Record: 100, Window: 100000, Rate: 200}, Sides: "bco", Lines: []Line{
-			{Title: "Pause after `kill -9` of a leader", Short: "pause after kill -9", Figure: Wait, Unit: "s", Against: Native}}},
+			{Title: "Pause after `kill -9` of a leader", Short: "pause after kill -9", Figure: Wait, Unit: "s", Against: Native, AtMost: 0.3, InUnit: true}}},
 		{ID: "sessions", Kind: Traffic, Load: Load{Partitions: 600, Producers: 1, Record: 4, Window: 1000}, Sides: "abo", Lines: []Line{
 			{Title: "A consumer of 600 idle partitions: traffic for each record", Figure: Bytes, Unit: "B", Against: Plain, AtMost: 2}}},
 		{ID: "catch-up", Kind: CatchUp, Load: FirstLoad, Sides: "bo", Lines: []Line{
 			{Title: fmt.Sprintf("A node that was away for %d s under half of the first row's load catches up", AwaySpans*span), Figure: Wait, Unit: "s", AtMost: 15}}},
 		{ID: "idle", Kind: Idle, Load: Load{Partitions: 6}, Sides: "bo", Lines: []Line{
-			{Title: "An idle node: CPU", Figure: IdleCPU, Unit: "% of a core"},
+			{Title: "An idle node: CPU", Figure: IdleCPU, Unit: "% of a core", AtMost: 1.5},
 			{Title: "An idle node: memory", Figure: Resident, Unit: "MiB"}}},
 	}
 }

@@ -40,6 +40,8 @@ const (
 	MachineCPU     = "machine_cores"
 	NodeCost       = "node_millicores_per_mib" // proxy and broker of one machine, for each MiB/s
 	ProxyCost      = "proxy_millicores_per_mib"
+	RecordCPU      = "proxy_ms_per_record" // of all nodes, like the next
+	RecordSwitches = "proxy_switches_per_record"
 	Written        = "written_per_byte"
 	Queue          = "queue_p50_ms"
 	Commit         = "commit_p50_ms"

@@ -16,6 +16,7 @@ type result struct {
 	of    map[string]float64 // by side
 	batch [2]float64         // bytes, at Lockstep and at the side that it is compared with
 	ratio float64
+	older []float64 // ratios to the older build, one for each round, sorted
 }
 
 // results are the lines of the rows that have samples, and the two that sum them up.
@@ -36,7 +37,7 @@ func (r *Run) results() (all []result) {
 			for side := range r.Samples[row.ID] {
 				x.of[side] = r.Median(row.ID, side, line.Figure)
 			}
-			x.ratio = x.at(Lockstep) / x.at(line.Against)
+			x.ratio, x.older = x.at(Lockstep)/x.at(line.Against), r.ratiosToOlder(row.ID, line.Figure)
 			if v := x.at(Lockstep) / x.at(Flushed); produces && !row.Extra && !math.IsNaN(v) {
 				overFlushed = append(overFlushed, v)
 			}
@@ -48,6 +49,25 @@ func (r *Run) results() (all []result) {
 			Line: Line{Title: "Most memory of a node in any row; the goal is `limits.memory_budget`", Unit: "MiB", AtMost: BudgetMiB}})
 	}
 	return all
+}
+
+// ratiosToOlder pairs the samples of a round: the machine's speed changes between rounds.
+func (r *Run) ratiosToOlder(row, figure string) (ratios []float64) {
+	ours, older := r.values(row, Lockstep, figure), r.values(row, Older, figure)
+	for i := range min(len(ours), len(older)) {
+		ratios = append(ratios, ours[i]/older[i])
+	}
+	slices.Sort(ratios)
+	return ratios
+}
+
+// toOlder is the median ratio, with the range of the middle half.
+func (x result) toOlder() string {
+	n := len(x.older)
+	if n < 2 {
+		return ratio(x.at(Lockstep) / x.at(Older))
+	}
+	return fmt.Sprintf("%s (%s to %s)", ratio(Median(x.older)), ratio(x.older[n/4]), ratio(x.older[n-1-n/4]))
 }
 
 // peaks are by side. A limit is about the worst sample, not the median.
@@ -73,7 +93,7 @@ func (x result) at(side string) float64 {
 // goal returns the goal as text, and whether it is met.
 func (x result) goal() (goal, met string) {
 	got, unit := x.ratio, ""
-	if x.Against == "" {
+	if x.Against == "" || x.InUnit {
 		got, unit = x.at(Lockstep), " "+x.Unit
 	}
 	var ok bool
@@ -115,7 +135,7 @@ func (r *Run) Table() string {
 	}
 	older := slices.Contains(shown, Older)
 	if older {
-		head = append(head, "Ratio to older")
+		head = append(head, "Ratio to older (middle half)")
 	}
 	lines := [][]string{append(head, "Ratio", "Goal", "Met")}
 	for _, x := range results {
@@ -128,7 +148,7 @@ func (r *Run) Table() string {
 			cells = append(cells, number(x.at(side)))
 		}
 		if older {
-			cells = append(cells, ratio(x.at(Lockstep)/x.at(Older)))
+			cells = append(cells, x.toOlder())
 		}
 		goal, met := x.goal()
 		lines = append(lines, append(cells, ratio(x.ratio), goal, met))
