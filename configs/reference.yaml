@@ -207,7 +207,7 @@ raft:
 
   # How long a follower waits for a silent leader before it starts an election. A
   # new leader takes one to three times as long. If a leader's process has ended,
-  # the others notice at once and replace it after leader_lease_timeout.
+  # the others notice at once and replace it after a quarter of this time.
   heartbeat_timeout: 500ms
 
   # How long a candidate waits before it tries again; at least heartbeat_timeout.
