@@ -459,7 +459,7 @@ disk:
   reserve: 2GiB
 
 # How the end of a log is determined for consumers. leader: the partition's leader
-# responds alone, as long as its lease lasts (raft.leader_lease_timeout).
+# responds alone, for a quarter of raft.heartbeat_timeout after a majority heard it.
 # linearizable: a majority first confirms that it still leads. That costs a round
 # trip to another node whenever a consumer is at the end.
 reads: leader

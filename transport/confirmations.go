@@ -12,7 +12,6 @@ import (
 type confirmations struct {
 	mu     sync.Mutex
 	newest map[int32]confirmation
-	heard  time.Time // see LastHeard
 }
 
 type confirmation struct {
@@ -42,18 +41,4 @@ func (g *GroupTransport) Followed(node int32, term uint64, since time.Time) bool
 	defer c.mu.Unlock()
 	newest := c.newest[node]
 	return newest.term == term && !newest.asked.Before(since)
-}
-
-func (c *confirmations) noteHeard() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.heard = time.Now()
-}
-
-// LastHeard returns when the last AppendEntries arrived. No leader has a later confirmation from this
-// node. Raft's own last contact may be earlier, because it does not answer all heartbeats itself.
-func (g *GroupTransport) LastHeard() time.Time {
-	g.confirmed.mu.Lock()
-	defer g.confirmed.mu.Unlock()
-	return g.confirmed.heard
 }

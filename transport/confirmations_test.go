@@ -15,7 +15,7 @@ func TestFollowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	req := &raft.AppendEntriesRequest{Term: 7}
+	req := &raft.AppendEntriesRequest{Term: 1}
 	for name, send := range map[string]func() error{
 		"alone": func() error { return from.AppendEntries("2", at, req, new(raft.AppendEntriesResponse)) },
 		"in a pipeline": func() error {
@@ -30,14 +30,14 @@ func TestFollowed(t *testing.T) {
 			go func() { sent <- send() }()
 			rpc := within(t, to.Consumer(), "the request")
 			meanwhile := time.Now()
-			rpc.Respond(&raft.AppendEntriesResponse{Term: 7, Success: yes}, nil)
+			rpc.Respond(&raft.AppendEntriesResponse{Term: 1, Success: yes}, nil)
 			if err := within(t, sent, "the answer"); err != nil {
 				t.Fatal(err)
 			}
-			if got := from.Followed(2, 7, before); got != yes {
+			if got := from.Followed(2, 1, before); got != yes {
 				t.Errorf("%s: followed is %v after the answer %v", name, got, yes)
 			}
-			if from.Followed(2, 7, meanwhile) || from.Followed(2, 8, before) || from.Followed(3, 7, before) {
+			if from.Followed(2, 1, meanwhile) || from.Followed(2, 2, before) || from.Followed(3, 1, before) {
 				t.Errorf("%s: the answer counts for a later time, another term or another node", name)
 			}
 		}

@@ -54,7 +54,8 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 		if m.trans, err = n.RaftTransport(group, conf.Logger); err != nil {
 			t.Fatal(err)
 		}
-		m.trans.UsePipelines(noLinger)
+		started := make(chan struct{})
+		m.trans.UsePipelines(noLinger(func() uint64 { <-started; return m.raft.CurrentTerm() }))
 		store := raft.NewInmemStore()
 		snaps := raft.NewInmemSnapshotStore()
 		if err := raft.BootstrapCluster(conf, store, store, snaps, m.trans, raft.Configuration{Servers: servers}); err != nil {
@@ -63,6 +64,7 @@ func startRaft(t *testing.T, group uint32, nodes ...*testNode) ([]*member, <-cha
 		if m.raft, err = raft.NewRaft(conf, m.fsm, store, store, snaps, m.trans); err != nil {
 			t.Fatal(err)
 		}
+		close(started)
 		stopped := make(chan struct{})
 		go func() {
 			for {

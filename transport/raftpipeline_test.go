@@ -12,7 +12,9 @@ import (
 	"lockstep/transport/pipeline"
 )
 
-var noLinger = pipeline.Config{MaxEntries: 8, Voters: func() []int32 { return nil }}
+func noLinger(term func() uint64) pipeline.Config {
+	return pipeline.Config{MaxEntries: 8, Term: term, Voters: func() []int32 { return nil }}
+}
 
 // raftPair returns the Raft transports of two nodes.
 func raftPair(t *testing.T) (from, to *GroupTransport, at raft.ServerAddress) {
@@ -25,7 +27,7 @@ func raftPair(t *testing.T) (from, to *GroupTransport, at raft.ServerAddress) {
 		if ends[i], err = n.RaftTransport(0, n.log); err != nil {
 			t.Fatal(err)
 		}
-		ends[i].UsePipelines(noLinger)
+		ends[i].UsePipelines(noLinger(func() uint64 { return 1 }))
 	}
 	return ends[0], ends[1], raft.ServerAddress(y.Addr().String())
 }

@@ -58,10 +58,20 @@ func (s survivor) before(o survivor) bool {
 
 // handleLeaderGone answers transport.MethodLeaderGone.
 func (n *Node) handleLeaderGone(_ context.Context, q leaderGone) (survivor, error) {
-	if g := n.Group(q.Group); g != nil {
-		return g.asSurvivor(q), nil
+	g := n.Group(q.Group)
+	if g == nil {
+		return survivor{}, nil
 	}
-	return survivor{}, nil
+	s := g.asSurvivor(q)
+	s.Agrees = s.Agrees && g.giveUpLeader(q)
+	return s, nil
+}
+
+// giveUpLeader keeps the leader from renewing its lease with this node while another is elected. It
+// fails if the leader was heard just now.
+func (g *Group) giveUpLeader(q leaderGone) bool {
+	timing := g.n.cfg.Timing
+	return g.running.Load().trans.StopHearing(q.Term, timing.readLease(), timing.ElectionTimeout)
 }
 
 // asSurvivor agrees if this node has seen the leader's process end, and has not heard a leader for the
@@ -71,8 +81,8 @@ func (g *Group) asSurvivor(q leaderGone) survivor {
 	if i == nil || i.raft.CurrentTerm() != q.Term {
 		return survivor{}
 	}
-	heard := i.trans.LastHeard()
-	if time.Since(heard) < g.n.cfg.Timing.readLease() || !g.n.DiedAt(q.Leader).After(heard.Add(-lateRequest)) {
+	heard, died := i.trans.LastHeard(), g.n.DiedAt(q.Leader)
+	if time.Since(heard) < g.n.cfg.Timing.readLease() || died.IsZero() || heard.After(died.Add(lateRequest)) {
 		return survivor{}
 	}
 	stats := i.raft.Stats()
@@ -130,5 +140,5 @@ func (g *Group) mayStand(ctx context.Context, q leaderGone, own survivor) bool {
 func (g *Group) stand(ctx context.Context, q leaderGone) bool {
 	ctx, cancel := context.WithTimeout(ctx, earlyPause)
 	defer cancel()
-	return g.asSurvivor(q).Agrees && g.running.Load().trans.Stand(ctx)
+	return g.term() == q.Term && g.giveUpLeader(q) && g.running.Load().trans.Stand(ctx)
 }

@@ -77,14 +77,14 @@ func (g *Group) noteStored(node int32, index uint64) {
 // needsFullFollower reports whether a follower's log is full, and what is committed is not on a
 // majority without it. So a node that dies is missed at once. The proposer calls it.
 func (g *Group) needsFullFollower() bool {
-	fs, sizes, committed := &g.limiter.followers, &g.limiter.disk.sizes, g.Raft().CommitIndex()
+	fs, committed := &g.limiter.followers, g.Raft().CommitIndex()
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	var full []int32
 	copies := 1 // the leader's
 	for node, room := range fs.rooms {
 		switch {
-		case room != nil && sizes.BytesAfter(room.After) > room.Bytes:
+		case g.overflows(room):
 			full = append(full, node)
 		case fs.stored[node] >= committed:
 			copies++
@@ -98,6 +98,24 @@ func (g *Group) needsFullFollower() bool {
 	}
 	fs.full = full
 	return len(full) > 0
+}
+
+// hasFullFollower reports whether any follower's log is full. Any goroutine.
+func (g *Group) hasFullFollower() bool {
+	fs := &g.limiter.followers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for _, room := range fs.rooms {
+		if g.overflows(room) {
+			return true
+		}
+	}
+	return false
+}
+
+// overflows reports whether this log has more entries than fit a follower's room, which may be unknown.
+func (g *Group) overflows(room *LogRoom) bool {
+	return room != nil && g.limiter.disk.sizes.BytesAfter(room.After) > room.Bytes
 }
 
 // HeldFor returns the followers whose full logs make this leader hold records. Any goroutine.

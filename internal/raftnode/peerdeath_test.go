@@ -108,3 +108,36 @@ func TestWhoStands(t *testing.T) {
 		}
 	}
 }
+
+// A follower that has agreed confirms the old leader no more, even if that is heard again. One that has
+// seen no end does not agree, even if it has never heard a leader.
+func TestAgreeingEndsTheLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, nil)
+		c.start(1, 2, 3)
+		c.waitReady()
+		leader := c.withoutTimeouts()
+		id, g := leader.cfg.NodeID, leader.Catalog()
+		q, follower, other := leaderGone{Leader: id, Term: g.term()}, c.nodes[id%3+1], (id+1)%3+1
+		c.stop(other)
+		c.net.Cut(id, other, 1)
+		c.net.Cut(id, follower.cfg.NodeID, 1)
+		<-time.After(leader.cfg.Timing.readLease() + 20*time.Millisecond)
+		follower.changes.noteDeath(id)
+		if s, _ := follower.handleLeaderGone(c.ctx(), q); !s.Agrees {
+			t.Fatal("the follower does not agree")
+		}
+		c.net.Cut(id, follower.cfg.NodeID, -1)
+		for range 15 {
+			if <-time.After(10 * time.Millisecond); g.HoldsLease() {
+				t.Fatal("the leader has renewed its lease")
+			}
+		}
+		c.start(other)
+		c.eventually("Raft to run", func() (bool, string) { return c.nodes[other].Catalog().Raft() != nil, "it does not" })
+		if s, _ := c.nodes[other].handleLeaderGone(c.ctx(), q); s.Agrees {
+			t.Error("a node that has just started agrees")
+		}
+	})
+}

@@ -219,7 +219,7 @@ func TestDirectWritesAreRefused(t *testing.T) {
 // If the system forbids asynchronous writes, the log works without and says so once. A write that failed
 // is never repeated in another way.
 func TestDurableWritesAreRefused(t *testing.T) {
-	for cause, want := range map[error]error{errors.ErrUnsupported: nil, syscall.EINVAL: nil, syscall.EIO: syscall.EIO} {
+	for cause, want := range map[error]error{errors.ErrUnsupported: nil, syscall.EINVAL: nil, syscall.EINTR: nil, syscall.EIO: syscall.EIO} {
 		open := func(path string) (directWriter, error) { return os.OpenFile(path, os.O_WRONLY, 0) }
 		var said strings.Builder
 		dir := t.TempDir()
@@ -234,7 +234,7 @@ func TestDurableWritesAreRefused(t *testing.T) {
 			err = l.StoreLogs(es.add(9000))
 		}
 		must(t, l.Close())
-		if n := strings.Count(said.String(), "refuses asynchronous writes"); !errors.Is(err, want) || (n == 1) != (want == nil) {
+		if n := strings.Count(said.String(), "refuses asynchronous writes"); !errors.Is(err, want) || (n == 1) != (want == nil && !errors.Is(cause, syscall.EINTR)) {
 			t.Errorf("%v: got %v, and the log says: %s", cause, err, &said)
 		}
 		if want == nil {

@@ -21,6 +21,8 @@ type Config struct {
 	// MaxEntries is Raft's MaxAppendEntries. No request has more, and a follower has at most three times
 	// as many that Raft does not know of.
 	MaxEntries int
+	// Term returns Raft's current term.
+	Term func() uint64
 	// Voters returns the nodes that vote, the leader among them. If it returns none, no follower gets
 	// entries late.
 	Voters func() []int32

@@ -82,6 +82,11 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	// Raft may close the pipeline right after the entry that removes the follower. And it repeats an
 	// empty request without a pause while it transfers leadership.
 	awaited := len(req.Entries) == 0 || slices.ContainsFunc(req.Entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })
+	// Raft's sender outlives its term for a moment, and then takes entries and commit index from a later
+	// leader's log. They must not follow those that were sent ahead. The term rises before the log changes.
+	if p.leader.cfg.Term() != req.Term {
+		_ = p.Close()
+	}
 	mu := &p.leader.mu
 	mu.Lock()
 	defer mu.Unlock()
