@@ -183,7 +183,7 @@ func (b *bench) withTLS(rows []report.Row) {
 // alternate gives each side a turn with all rows in each round. No side always follows the
 // same one. Two builds take turns in each row, so that the samples that are compared are seconds apart.
 func (b *bench) alternate(rows []report.Row) {
-	if len(rows) > 1 && strings.Trim(b.only, report.Lockstep+report.Older) == "" {
+	if len(rows) > 1 && b.twoBuilds() {
 		for i := range rows {
 			b.alternate(rows[i : i+1])
 		}

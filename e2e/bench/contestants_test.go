@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -63,9 +64,9 @@ func (b *bench) start(key string) *harness.Contestant {
 	t := b.t
 	switch key {
 	case report.Lockstep:
-		return lockstep(t, key, &harness.Built)
+		return lockstep(t, key, &harness.Built, b.jvm()...)
 	case report.Older:
-		return lockstep(t, key, harness.OlderBinary(t, b.run.Older))
+		return lockstep(t, key, harness.OlderBinary(t, b.run.Older), b.jvm()...)
 	case report.Plain:
 		broker := harness.NewBenchBroker(t, filepath.Join(harness.RunDir(t), key), 1)
 		broker.Settings = promptDeletion
@@ -89,12 +90,26 @@ func (b *bench) start(key string) *harness.Contestant {
 	return &k
 }
 
+// twoBuilds reports whether no other side takes part.
+func (b *bench) twoBuilds() bool {
+	return b.run.Older != "" && strings.Trim(b.only, report.Lockstep+report.Older) == ""
+}
+
+// jvm leaves the optimizing compiler out where only builds are compared. It works for many minutes, in
+// bursts that are larger than their difference.
+func (b *bench) jvm() []string {
+	if b.twoBuilds() {
+		return []string{"-XX:TieredStopAtLevel=1"}
+	}
+	return nil
+}
+
 // lockstep is a cluster of a build, with brokers of its own.
-func lockstep(t *testing.T, name string, build *harness.Program) *harness.Contestant {
+func lockstep(t *testing.T, name string, build *harness.Program, jvm ...string) *harness.Contestant {
 	t.Helper()
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: build, Dir: filepath.Join(harness.RunDir(t), name),
 		Prepare: func(_ *testing.T, n *harness.Node) {
-			n.Broker.Tuning, n.Broker.Settings = harness.BenchJVM, promptDeletion
+			n.Broker.Tuning, n.Broker.Settings = slices.Concat(harness.BenchJVM, jvm), promptDeletion
 			// A disk that six writers share may stall. That must cost throughput, and not end the run.
 			n.Settings = append(n.Settings, "raft.store_timeout=1m")
 		}})
