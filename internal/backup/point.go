@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	objectBytes = 16 << 20
+	objectBytes = format.ObjectBytes
 	// A broker gets a batch a moment after its commit, so a partition is tried several times.
 	passes    = 4
 	passEvery = 100 * time.Millisecond

@@ -22,7 +22,9 @@ const (
 	Version    = 1
 	preludeLen = 34
 
-	frameBytes = 1 << 20
+	// ObjectBytes is the size at which an object should be finished. Readers take any.
+	ObjectBytes = 8 << 20
+	frameBytes  = 1 << 20
 	// The limits of a reader. A frame may end with a batch of the largest size.
 	maxFrameBytes  = 64 << 20
 	maxHeaderBytes = 1 << 30
@@ -102,7 +104,11 @@ func (w *Writer) closeFrame() {
 	}
 	before := len(w.body)
 	w.packed = w.encoder.EncodeAll(w.plain, w.packed[:0])
-	w.body = w.sealer.seal(slices.Grow(w.body, len(w.packed)+64), len(w.frames)+1, w.packed)
+	if need := before + len(w.packed) + 64; need > cap(w.body) && need > frameBytes {
+		// In one step: append would leave four times as much behind as garbage.
+		w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-before)
+	}
+	w.body = w.sealer.seal(w.body, len(w.frames)+1, w.packed)
 	w.open.Size, w.open.Bytes = int64(len(w.body)-before), int64(len(w.plain))
 	w.frames, w.plain = append(w.frames, w.open), w.plain[:0]
 }
