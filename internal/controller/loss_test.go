@@ -22,7 +22,7 @@ func TestAcknowledgedRecordsAreGivenUpOnlyByName(t *testing.T) {
 		group := clustertest.TopicGroup(topic, 0)
 		r.Produce(r.LeaderOf(group), topic, 0, clustertest.Batch(-1, -1, "acknowledged"))
 		one := r.Members[1]
-		r.Holds(one, group, "the record", func(g *fsm.Group) bool { return g.Partitions[fsm.TP{Topic: topic.ID}].NextOffset == 1 })
+		r.HoldsPartition(one, group, fsm.TP{Topic: topic.ID}, "the record", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
 		r.LevelIs(one, fsm.FeatureLevel)
 		one.Applier.Edit(func() {
 			one.Applier.Unready[fsm.TP{Topic: topic.ID}] = true

@@ -193,6 +193,6 @@ func TestAcknowledgedByTheDeadIsNotTruncated(t *testing.T) {
 			t.Errorf("the operator is told %q", warnings)
 		}
 		awaitLog(r, &said, "batches that other brokers refuse", "node=3", "t/0")
-		r.Holds(r.Members[1], group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+		r.HoldsPartition(r.Members[1], group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 	})
 }

@@ -246,7 +246,7 @@ func TestRefusedByAllIsTruncated(t *testing.T) {
 		r := clustertest.Running(t, nil)
 		tp, group, _ := refusedBatch(t, r, map[int32]string{1: apply.BatchRefused, 2: apply.BatchRefused, 3: apply.BatchRefused})
 		for _, m := range r.Members {
-			r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+			r.HoldsPartition(m, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 			m.Applier.Mu.Lock()
 			if m.Applier.Refused.Pledges == 0 || len(m.Applier.Refused.Guilty) > 0 {
 				t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Refused.Pledges, m.Applier.Refused.Guilty)

@@ -42,7 +42,7 @@ func TestTruncationWithANodeThatLacksTheBatch(t *testing.T) {
 					setBatchStatus(m, group, b, said)
 				}
 				for _, m := range r.Members {
-					r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+					r.HoldsPartition(m, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 					m.Applier.Edit(func() {
 						if m.Applier.Refused.Pledges == 0 || len(m.Applier.Refused.Guilty) > 0 {
 							t.Errorf("node %d pledged %d times, quarantined %v", m.ID, m.Applier.Refused.Pledges, m.Applier.Refused.Guilty)
@@ -117,7 +117,7 @@ func TestTruncationUnderALaterLeader(t *testing.T) {
 		for _, m := range r.Members {
 			setBatchStatus(m, group, b, apply.BatchRefused)
 		}
-		r.Holds(lead, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+		r.HoldsPartition(lead, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 		lead.Applier.Edit(func() { lead.Applier.Refused.Refused = nil })
 		r.Sees(lead, "the leader of the partition", func(s *monitor.Published) bool { return clustertest.Leads(s, "t", 0) == next })
 		if lead.Node.Group(group).Leading.Get() != office {
@@ -144,7 +144,7 @@ func TestTruncationAfterANodeIsRemoved(t *testing.T) {
 		if _, err := lead.Cluster.RemoveNode(r.Ctx(), out, false); err != nil {
 			t.Fatal(err)
 		}
-		r.Holds(lead, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+		r.HoldsPartition(lead, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 		for _, s := range lead.Node.Group(group).Servers() {
 			if s.Node == out {
 				t.Errorf("cut while node %d, which may hold the batch, is in the group", out)

@@ -181,7 +181,7 @@ func refusedBatchWith(t *testing.T, r *clustertest.Rig, code int16, say map[int3
 	})
 	r.Holds(lead, group, "the batch", func(g *fsm.Group) bool { index = g.Index; return g.Partitions[tp].NextOffset == 1 })
 	for _, m := range r.Members {
-		r.Holds(m, group, "the batch", func(g *fsm.Group) bool { return g.Partitions[tp] != nil && g.Partitions[tp].NextOffset == 1 })
+		r.HoldsPartition(m, group, tp, "the batch", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
 	}
 	for id, m := range r.Members {
 		m.Applier.Edit(func() {

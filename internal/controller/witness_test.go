@@ -42,7 +42,7 @@ func TestWitnessWinsAndHandsOver(t *testing.T) {
 		r.Sees(two, "itself as every leader", func(s *monitor.Published) bool {
 			return slices.Equal(s.Leaders, []int32{2, 2, 2}) && clustertest.Leads(s, "t", 0) == 2
 		})
-		r.Holds(two, group, "the record", func(g *fsm.Group) bool { return g.Partitions[fsm.TP{Topic: topic.ID}].NextOffset == 1 })
+		r.HoldsPartition(two, group, fsm.TP{Topic: topic.ID}, "the record", func(p *fsm.Partition) bool { return p.NextOffset == 1 })
 		r.Reports(r.Members[3], "that it handed over", func(s status.Cluster) bool {
 			return slices.ContainsFunc(s.LeaderChanges, func(c raftnode.LeaderChange) bool { return c.Group == group && c.From == 3 && c.To == 2 })
 		})
@@ -215,7 +215,7 @@ func TestTruncationBesideAWitness(t *testing.T) {
 		r := clustertest.Witnessed(t, nil)
 		tp, group, _ := refusedBatch(t, r, map[int32]string{1: apply.BatchRefused, 2: apply.BatchRefused})
 		for _, m := range r.Members {
-			r.Holds(m, group, "the cut", func(g *fsm.Group) bool { return g.Partitions[tp].NextOffset == 0 })
+			r.HoldsPartition(m, group, tp, "the cut", func(p *fsm.Partition) bool { return p.NextOffset == 0 })
 		}
 	})
 }

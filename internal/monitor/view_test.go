@@ -53,7 +53,9 @@ func TestPreviousSettings(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		r.Holds(r.Members[1], now.Groups[0], "the settings", func(g *fsm.Group) bool { return g.Topics[now.ID].Revision == now.Revision })
+		r.Holds(r.Members[1], now.Groups[0], "the settings", func(g *fsm.Group) bool {
+			return g.Topics[now.ID] != nil && g.Topics[now.ID].Revision == now.Revision
+		})
 		if config, still := before(0); still {
 			t.Errorf("when the group has them: %v", config)
 		}

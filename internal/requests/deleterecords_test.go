@@ -35,7 +35,7 @@ func TestDeleteRecords(t *testing.T) {
 			}
 		}
 		for _, m := range r.Members {
-			r.Holds(m, group, "the log start", func(g *fsm.Group) bool { return g.Partitions[tp].LogStart == 6 })
+			r.HoldsPartition(m, group, tp, "the log start", func(p *fsm.Partition) bool { return p.LogStart == 6 })
 		}
 		if _, err := leader.Cluster.DeleteRecords(r.Ctx(), topic, 3, 0); err == nil {
 			t.Error("a partition that does not exist")

@@ -129,8 +129,8 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 				t.Fatalf("%+v", res)
 			}
 		}
-		r.Holds(m, 1, "the marker", func(g *fsm.Group) bool { return g.Partitions[r.at(1)].NextOffset == 2 })
-		r.Holds(m, 2, "the batches", func(g *fsm.Group) bool { return g.Partitions[r.at(2)].NextOffset == 2 })
+		r.HoldsPartition(m, 1, r.at(1), "the marker", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
+		r.HoldsPartition(m, 2, r.at(2), "the batches", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
 		r.Stop(1, 2, 3)
 		_, err := raftnode.Recover(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
 			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})

@@ -90,6 +90,12 @@ func (r *Rig) Holds(m *Member, group uint32, what string, ok func(*fsm.Group) bo
 	}
 }
 
+// HoldsPartition is Holds for one partition, which a follower may not have yet.
+func (r *Rig) HoldsPartition(m *Member, group uint32, tp fsm.TP, what string, ok func(*fsm.Partition) bool) {
+	r.T.Helper()
+	r.Holds(m, group, what, func(g *fsm.Group) bool { return g.Partitions[tp] != nil && ok(g.Partitions[tp]) })
+}
+
 // Reports waits until ok accepts a node's status.
 func (r *Rig) Reports(m *Member, what string, ok func(status.Cluster) bool) {
 	r.T.Helper()
