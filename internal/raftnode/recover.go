@@ -43,9 +43,10 @@ type RecoveredGroup struct {
 //
 // The recovery number is saved first. Nodes of the old cluster are strangers from then on, and
 // stop unless they still are a majority. After a crash Recover may be repeated.
-func Recover(cfg Config) (*Recovered, error) { return New(cfg).recover() }
+func Recover(cfg Config) (*Recovered, error) { return New(cfg).Recover() }
 
-func (n *Node) recover() (*Recovered, error) {
+// Recover is the function of that name, for a node on another network (UseNetwork).
+func (n *Node) Recover() (*Recovered, error) {
 	cfg := n.cfg
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); err != nil {
 		return nil, fmt.Errorf("recover from %s: this node has never been a member of the cluster: %w", cfg.DataDir, err)

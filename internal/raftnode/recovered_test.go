@@ -29,7 +29,7 @@ func (c *testCluster) recoverUnheard(cfg Config) {
 	c.t.Helper()
 	n := New(cfg)
 	n.UseNetwork(simnet.New(1).Host(cfg.NodeID))
-	if _, err := n.recover(); err != nil {
+	if _, err := n.Recover(); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -60,7 +60,7 @@ func TestRecoverRefusesBesideAMajority(t *testing.T) {
 		backup := c.backUp(1)
 		refused := func(want string) {
 			t.Helper()
-			if _, err := c.newNode(backup).recover(); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := c.newNode(backup).Recover(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Fatalf("want a refusal with %q, got %v", want, err)
 			}
 			if id, err := loadIdentity(backup.DataDir, "test", 1, 2); err != nil || id.Recovery != 0 {
@@ -71,7 +71,7 @@ func TestRecoverRefusesBesideAMajority(t *testing.T) {
 		c.stop(3)
 		refused("nodes [1 2] of this cluster respond") // the original counts
 		c.stop(1)
-		if _, err := c.newNode(c.config(3)).recover(); err != nil {
+		if _, err := c.newNode(c.config(3)).Recover(); err != nil {
 			t.Fatalf("one node of three responds: %v", err)
 		}
 		c.start(3)
@@ -136,7 +136,7 @@ func TestOldMajorityGivesWayAtItsStart(t *testing.T) {
 		c.start(1, 2, 3)
 		c.waitReady()
 		c.stop(1, 2, 3)
-		if _, err := c.newNode(c.config(1)).recover(); err != nil {
+		if _, err := c.newNode(c.config(1)).Recover(); err != nil {
 			t.Fatal(err)
 		}
 		c.start(1)

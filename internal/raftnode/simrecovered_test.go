@@ -35,7 +35,7 @@ func (w *simWorld) knock(ctx context.Context, m *simMachine, e simEvent) {
 	<-started
 	n := New(cfg)
 	n.UseNetwork(simnet.New(w.plan.Seed).Host(m.id))
-	if _, err := n.recover(); err != nil {
+	if _, err := n.Recover(); err != nil {
 		return // another fault has left nothing to recover
 	}
 	n = New(cfg)

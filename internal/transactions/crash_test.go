@@ -132,8 +132,10 @@ func TestRecoveryEndsEveryTransaction(t *testing.T) {
 		r.HoldsPartition(m, 1, r.at(1), "the marker", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
 		r.HoldsPartition(m, 2, r.at(2), "the batches", func(p *fsm.Partition) bool { return p.NextOffset == 2 })
 		r.Stop(1, 2, 3)
-		_, err := raftnode.Recover(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
+		n := raftnode.New(raftnode.Config{ClusterID: "test", NodeID: m.ID, DataDir: r.DataDir(m.ID), Peers: r.Peers, Groups: clustertest.Groups,
 			LogStore: raftnode.StoreWAL, SegmentBytes: 1 << 20, Timing: raftnode.Timing{StoreTimeout: clustertest.Wait}, Logger: hclog.NewNullLogger()})
+		n.UseNetwork(r.Net.Host(m.ID))
+		_, err := n.Recover()
 		if err != nil {
 			t.Fatal(err)
 		}
