@@ -55,7 +55,7 @@ linters:
         below-the-core:
           list-mode: lax
           files: ["${base-path}/proxy/**", "${base-path}/transport/**", "!$test"]
-          allow: [lockstep/internal/watch, lockstep/internal/gather, lockstep/internal/rawconn, lockstep/internal/hostrules, lockstep/internal/quota,
+          allow: [lockstep/internal/watch, lockstep/internal/gather, lockstep/internal/rawconn, lockstep/internal/hostrules, lockstep/internal/quota, lockstep/internal/groupconfig,
             lockstep/internal/testkit/failpoint, lockstep/internal/testkit/mutant, lockstep/internal/testkit/poison]
           deny:
             - {pkg: lockstep/internal/, desc: "proxy and transport know the core by interfaces of their own"}
@@ -98,7 +98,8 @@ linters:
             - {pkg: lockstep/proxy/, desc: "topicsettings knows values, not requests"}
         proxy-client:
           list-mode: lax
-          files: ["${base-path}/proxy/client/**", "${base-path}/proxy/groupapi/**", "${base-path}/proxy/adminapi/**", "${base-path}/proxy/transactionapi/**"]
+          files: ["${base-path}/proxy/client/**", "${base-path}/proxy/groupapi/**", "${base-path}/proxy/adminapi/**", "${base-path}/proxy/transactionapi/**",
+            "${base-path}/proxy/shareapi/**"]
           deny:
             - {pkg: lockstep/proxy/server, desc: "APIs know a client's request, not the server"}
         proxy-groupapi:
@@ -240,7 +241,7 @@ linters:
         coordinator:
           list-mode: lax
           files: ["${base-path}/internal/coordinator/**"]
-          allow: [lockstep/internal/coordinator, lockstep/fsm, lockstep/kafkawire]
+          allow: [lockstep/internal/coordinator, lockstep/internal/groupconfig, lockstep/fsm, lockstep/kafkawire]
           deny:
             - {pkg: lockstep/, desc: "coordinator judges members and commits through an interface of its own"}
             - {pkg: github.com/hashicorp/raft, desc: "coordinator commits through an interface of its own"}

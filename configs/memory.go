@@ -42,6 +42,9 @@ func (c Config) LargestBatch() Size {
 	return min(c.Raft.MaxEntryBytes, c.Limits.MaxFrameBytes-entryHeadroom)
 }
 
+// ReadAheadBytes returns the memory for the batches that are read for share groups.
+func (c Config) ReadAheadBytes() int { return int(c.Limits.MemoryBudget / 32) }
+
 // FetchSessionBytes returns the memory for consumers' fetch sessions.
 func (c Config) FetchSessionBytes() int64 { return int64(c.Limits.MemoryBudget) / 16 }
 

@@ -90,6 +90,8 @@ type AdoptTopic struct {
 	// From WitnessLevel on.
 	KnownAs      *KnownAs `json:"known_as,omitempty"`
 	LastProducer int64    `json:"last_producer,omitempty"` // the highest id of a client in its logs
+
+	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // from ShareLevel on
 }
 
 // AdoptedOffset is an offset that a consumer group had committed.
@@ -98,6 +100,8 @@ type AdoptedOffset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Metadata  []byte `json:"metadata,omitempty"`
+	// Share says that it is the start offset of a share group, which may be -1. From ShareLevel on.
+	Share bool `json:"share,omitempty"`
 }
 
 // problem says why a log cannot be as described, or returns "".
@@ -176,10 +180,22 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	c.byName[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)
 	c.avoidProducer(a.LastProducer)
-	for _, o := range a.Offsets {
-		c.Consumers.AdoptOffset(c.consumersEnv(clockMs), string(o.Group), consumers.OffsetToCommit{TP: TP{Topic: t.ID, Partition: o.Partition}, Offset: o.Offset, Metadata: string(o.Metadata)})
-	}
+	c.adoptGroups(a, c.consumersEnv(clockMs))
 	return Result{Topic: t.ID}
+}
+
+func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
+	for _, o := range a.Offsets {
+		tp := TP{Topic: a.Topic, Partition: o.Partition}
+		if !o.Share {
+			c.Consumers.AdoptOffset(env, string(o.Group), consumers.OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)})
+		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start beyond its end would pass over new records
+			c.Consumers.AdoptQueue(env, string(o.Group), consumers.QueueStart{TP: tp, Offset: min(o.Offset, log.End)})
+		}
+	}
+	for _, config := range a.GroupConfigs {
+		c.Consumers.AdoptConfig(env, config)
+	}
 }
 
 // partition returns the description of one partition, nil if there is none.

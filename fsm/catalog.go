@@ -8,6 +8,7 @@ import (
 
 	"lockstep/fsm/access"
 	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
 	"lockstep/fsm/txnids"
 )
 
@@ -110,7 +111,12 @@ type Catalog struct {
 	Adoption     Adoption
 	Defaults     Defaults
 
-	term uint64 // Raft's term of the entry that is being applied
+	entry entry // that is being applied
+}
+
+type entry struct {
+	term  uint64
+	stamp queue.Stamp
 }
 
 // counters give out numbers that must never repeat.

@@ -27,7 +27,7 @@ func (g *Group) applyTransaction(a txnids.Command) Result {
 		}
 		c.noteTransactionalIDs(g.Index, ids)
 	}
-	if c.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
+	if c.entry.term == 0 { // it follows only the partitions, and may have begun with a leader's snapshot
 		if ids, _ := c.Transactions.Count(); ids > 0 {
 			c.Transactions = txnids.New()
 			c.Consumers.ForgetStaged()

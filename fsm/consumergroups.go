@@ -1,6 +1,9 @@
 package fsm
 
-import "lockstep/fsm/consumers"
+import (
+	"lockstep/fsm/consumers"
+	"lockstep/kafkawire"
+)
 
 // Package consumers has the consumer groups. The catalog says who may change them.
 
@@ -11,7 +14,7 @@ const CoordinatorLevel = 2
 
 // ConsumerProtocolLevel is the feature level from which on members may use the consumer
 // protocol.
-const ConsumerProtocolLevel = 3
+const ConsumerProtocolLevel = kafkawire.ConsumerProtocolLevel
 
 // LeaderEpochLevel is the feature level from which committed offsets keep their leader epoch. An older
 // build stops at a commit that has one.
@@ -19,7 +22,8 @@ const LeaderEpochLevel = WitnessLevel
 
 func (c *Catalog) consumersEnv(clockMs int64) consumers.Env {
 	return consumers.Env{Catalog: c, ClockMs: clockMs, Generations: c.FeatureLevel >= CoordinatorLevel,
-		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel}
+		ConsumerProtocol: c.FeatureLevel >= ConsumerProtocolLevel, LeaderEpochs: c.FeatureLevel >= LeaderEpochLevel,
+		Shares: c.FeatureLevel >= ShareLevel, Stamp: c.entry.stamp}
 }
 
 // applyConsumers applies the commands of consumer groups, and returns false for any other command.
@@ -49,11 +53,18 @@ func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
 
 // IsCurrentTerm says whether the catalog's leader coordinates, and the entry that is being applied has that term.
 func (c *Catalog) IsCurrentTerm(term uint64) bool {
-	return c.FeatureLevel >= CoordinatorLevel && term != 0 && term == c.term
+	return c.FeatureLevel >= CoordinatorLevel && term != 0 && term == c.entry.term
 }
 
 // HasPartition says whether offsets of a partition may be committed.
 func (c *Catalog) HasPartition(tp TP) bool {
-	t := c.Topics[tp.Topic]
-	return t != nil && t.State != TopicDeleting && tp.Partition >= 0 && int(tp.Partition) < len(t.Groups)
+	return tp.Partition >= 0 && tp.Partition < c.Partitions(tp.Topic)
+}
+
+// Partitions returns how many partitions a topic has, 0 once it is being deleted.
+func (c *Catalog) Partitions(topic uint64) int32 {
+	if t := c.Topics[topic]; t != nil && t.State != TopicDeleting {
+		return int32(len(t.Groups))
+	}
+	return 0
 }

@@ -25,7 +25,7 @@ import (
 //	6  small batches are merged
 //	7  transactions
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
-//	9  what cannot be undone rests on replicated state; drained nodes
+//	9  what cannot be undone rests on replicated state; drained nodes; share groups
 const FeatureLevel = 9
 
 // MajorityLevel is the feature level from which nothing is destroyed on one node's word.
@@ -94,7 +94,7 @@ func (c *Catalog) raiseFeatureLevel(a *RaiseFeatureLevel) (Result, bool) {
 	if a.Level >= MajorityLevel && c.HashKey == "" {
 		c.HashKey = a.HashKey
 	}
-	if a.Level >= CoordinatorLevel && c.term == 0 {
+	if a.Level >= CoordinatorLevel && c.entry.term == 0 {
 		clear(c.Consumers.Groups) // state machines that follow only the partitions do not need them any longer
 	}
 	return Result{}, true

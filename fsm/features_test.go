@@ -63,7 +63,7 @@ func TestLeveledStateFormat(t *testing.T) {
 	g.Catalog.FeatureLevel, g.Catalog.TopicSeed = 1, seedA
 	compareWithFile(t, g, "testdata/state-v5.hex")
 
-	g.Catalog.FeatureLevel, g.Catalog.term = ConsumerProtocolLevel, 3
+	g.Catalog.FeatureLevel, g.Catalog.entry.term = ConsumerProtocolLevel, 3
 	begin := consumers.BeginGeneration{Term: 3, Group: "classic", Number: 4, Roster: twoMembers()}
 	assign := consumers.AssignGeneration{Term: 3, Group: "classic", Number: 4, Assignments: [][]byte{{1, 2}, {}}}
 	for _, cmd := range []Command{Binary(&begin), Binary(&assign), Binary(epochUpdate(3))} {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/queue"
 	"lockstep/fsm/txnids"
 )
 
@@ -111,6 +112,7 @@ type Group struct {
 
 	Partitions map[TP]*Partition
 	Topics     map[uint64]*Open // the newest Open of each topic that has partitions here; never modified
+	Queues     queue.Queues     // of share groups; beside the partitions, which lanes copy
 	Catalog    *Catalog         // nil except in group 0
 
 	onlyPartition *TP // if not nil, Apply processes this partition only
@@ -118,7 +120,7 @@ type Group struct {
 
 // NewGroup returns the state machine of an empty log.
 func NewGroup(id uint32) *Group {
-	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open)}
+	g := &Group{ID: id, Partitions: make(map[TP]*Partition), Topics: make(map[uint64]*Open), Queues: make(queue.Queues)}
 	if id == CatalogGroup {
 		g.Catalog = newCatalog()
 	}
@@ -139,7 +141,7 @@ func (g *Group) OnlyPartition(tp TP) *Group {
 }
 
 // Apply is ApplyInTerm for callers that follow the partitions' logs. From CoordinatorLevel on
-// it ignores consumer groups, and the catalog's transactions.
+// it ignores consumer groups, queues, and the catalog's transactions.
 func (g *Group) Apply(index uint64, data []byte) (a Applied, err error) {
 	a.Answers, err = g.applyEntry(0, index, data, &a.Items)
 	return a, err
@@ -187,19 +189,19 @@ func (g *Group) applyEntry(term, index uint64, data []byte, items *[]Item) ([]Re
 	g.Index = index
 	g.ClockMs += int64(min(elapsed, MaxElapsedMs))
 	if g.Catalog != nil {
-		g.Catalog.term = term
+		g.Catalog.entry = entry{term, g.Stamp()}
 	}
 	results := make([]Result, 0, len(cmds))
 	for i, c := range cmds {
 		at := LogPosition{Index: index, Nth: i}
-		r := g.apply(decoded[i], gains{g, at, items})
+		r := g.apply(term, decoded[i], gains{g, at, items})
 		r.At, r.Kind = at, c.Kind
 		results = append(results, r)
 	}
 	return results, nil
 }
 
-func (g *Group) apply(args any, log gains) Result {
+func (g *Group) apply(term uint64, args any, log gains) Result {
 	switch a := args.(type) {
 	case appendArgs:
 		return g.append(a, log)
@@ -227,6 +229,8 @@ func (g *Group) apply(args any, log gains) Result {
 		return g.keepSpans()
 	case *AdoptProducers:
 		return g.adoptProducers(a)
+	case queue.Command:
+		return g.applyQueue(term, a)
 	}
 	if r, ok := g.applyInPartitions(args, log); ok {
 		return r
@@ -319,6 +323,7 @@ func (g *Group) close(a *Close) Result {
 	slices.SortFunc(r.Partitions, TP.Compare)
 	for _, tp := range r.Partitions {
 		delete(g.Partitions, tp)
+		delete(g.Queues, tp)
 	}
 	delete(g.Topics, a.Topic)
 	if len(r.Partitions) > 0 {

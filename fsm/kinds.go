@@ -5,6 +5,7 @@ import (
 
 	"lockstep/fsm/codec"
 	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
 	"lockstep/fsm/txnids"
 )
 
@@ -31,6 +32,9 @@ const (
 	KindAdoptProducers       Kind = 15 // the idempotent producers of an adopted partition
 	KindOpenAdopted          Kind = 33 // as KindOpen, for an adopted topic
 	KindForgetLostBatches    Kind = 92 // producers may write again what an operator gave up
+	KindOpenQueue            Kind = 94 // a share group begins to read a partition
+	KindSettleQueue          Kind = 95 // it has acknowledged or released records
+	KindDropQueue            Kind = 96 // it no longer has the partition
 )
 
 // The commands of the catalog, in group 0 only.
@@ -74,6 +78,9 @@ const (
 	KindAssignGeneration Kind = 46
 	KindReplaceMember    Kind = 47
 	KindUpdateMembers    Kind = 51
+	KindResumeGeneration Kind = 52
+	KindAlterQueues      Kind = 53
+	KindAlterGroupConfig Kind = 54
 
 	// ACLs, quotas and SCRAM users.
 	KindCreateACLs  Kind = 60
@@ -98,7 +105,8 @@ const (
 // groups, as a client's request about a transaction may. Such commands are committed in the order in
 // which they were proposed.
 func (k Kind) OfConsumerGroup() bool {
-	return k >= KindCommitOffsets && k <= KindReplaceMember || k == KindUpdateMembers || k >= KindInitProducer && k <= KindDecideTransaction
+	return k >= KindCommitOffsets && k <= KindReplaceMember || k >= KindUpdateMembers && k <= KindAlterQueues ||
+		k >= KindInitProducer && k <= KindDecideTransaction
 }
 
 // OfPartition says whether a command may add items to a partition's log, or decides about the next
@@ -129,6 +137,10 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindAppendInTransaction:  decodeAppendInTransaction,
 	KindEndTransaction:       decodeJSON[EndTransaction],
 	KindEndTransactionsBelow: decodeJSON[EndTransactionsBelow],
+
+	KindOpenQueue:   decodeBinary(queue.ReadOpen),
+	KindSettleQueue: decodeBinary(queue.ReadSettle),
+	KindDropQueue:   decodeBinary(queue.ReadDrop),
 
 	KindRegisterNode:       decodeJSON[RegisterNode],
 	KindCreateTopic:        decodeJSON[CreateTopic],
@@ -168,6 +180,9 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindAssignGeneration: decodeBinary(consumers.ReadAssignGeneration),
 	KindReplaceMember:    decodeBinary(consumers.ReadReplaceMember),
 	KindUpdateMembers:    decodeBinary(consumers.ReadUpdateMembers),
+	KindResumeGeneration: decodeBinary(consumers.ReadResumeGeneration),
+	KindAlterQueues:      decodeJSON[consumers.AlterQueues],
+	KindAlterGroupConfig: decodeJSON[consumers.AlterConfig],
 
 	KindCreateACLs:  decodeJSON[CreateACLs],
 	KindDeleteACLs:  decodeJSON[DeleteACLs],
@@ -233,6 +248,14 @@ func Binary(args interface{ Body() []byte }) Command {
 		c.Kind = KindReplaceMember
 	case *consumers.UpdateMembers:
 		c.Kind = KindUpdateMembers
+	case *consumers.ResumeGeneration:
+		c.Kind = KindResumeGeneration
+	case *queue.Open:
+		c.Kind = KindOpenQueue
+	case *queue.Settle:
+		c.Kind = KindSettleQueue
+	case *queue.Drop:
+		c.Kind = KindDropQueue
 	case *txnids.InitProducer:
 		c.Kind = KindInitProducer
 	case *txnids.AddToTransaction:

@@ -18,7 +18,7 @@ import (
 //
 //	4 bytes   "LSG" and the format version: 3; 4 if groups have placements; 4 plus the
 //	          feature level if the catalog has one; at least 8 if producers have expired,
-//	          9 if the group keeps spans, and 11 if a partition knows transactions
+//	          9 if the group keeps spans, 11 if a partition knows transactions, and 13 with queues
 //	numbers   group, index, clock in ms, CatalogIndex, PartitionsVersion, recovery number
 //	byte      1 if the group keeps spans (from version 9 on)
 //	count     topics, sorted by id: the newest Open as JSON
@@ -27,6 +27,8 @@ import (
 //	          consumer groups: see consumers/offsetscodec.go (from version 2 on)
 //	          ACLs, quotas and users: see access/codec.go (from version 3 on)
 //	          transactions: see txnids/codec.go (from version 11 on)
+//	optional  queues: see queue/codec.go; in group 0 then share groups and group configs: see
+//	          consumers/sharescodec.go (from version 13 on, and only if there are any)
 //	4 bytes   CRC-32C of everything before, little-endian
 //
 // A state has one encoding. It contains no records: its size depends on the number of
@@ -97,6 +99,7 @@ func (g *Group) Encode() []byte {
 			b = g.Catalog.Transactions.AppendTo(b, g.transactionsEnv())
 		}
 	}
+	b = g.appendShares(b)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -105,6 +108,8 @@ func (g *Group) Encode() []byte {
 // it may add fields to the catalog.
 func (g *Group) stateVersion() byte {
 	switch {
+	case (g.Catalog == nil || g.Catalog.FeatureLevel < ShareLevel) && g.hasShares():
+		return sharesStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < TransactionLevel) && g.knowsTransactions():
 		return transactionsStateVersion
 	case (g.Catalog == nil || g.Catalog.FeatureLevel < RetentionLevel) && (g.KeepsSpans || g.hasLateStarts()):
@@ -153,6 +158,7 @@ func decodeGroup(data []byte) (*Group, error) {
 	g.decodeTopics(r)
 	g.decodePartitions(r)
 	g.decodeCatalog(r, version)
+	g.decodeShares(r, version)
 	if err := r.End(); err != nil {
 		return nil, err
 	}

@@ -310,7 +310,7 @@ func TestCountsAreCheckedBeforeMemoryIsTaken(t *testing.T) {
 }
 
 func FuzzDecodeGroup(f *testing.F) {
-	for _, g := range []*Group{NewGroup(0), NewGroup(1), fullState(f)} {
+	for _, g := range []*Group{NewGroup(0), NewGroup(1), fullState(f), sharesState(f)} {
 		f.Add(g.Encode())
 		(&machine{t: f, Group: g}).applyOne(Control(KindKeepSpans, KeepSpans{})) // for the newest format
 		raw := g.Encode()

@@ -15,10 +15,16 @@ type API struct {
 	// NeedsNoBroker is set if the proxy answers without a broker. Then the versions that
 	// the brokers support do not matter.
 	NeedsNoBroker bool
-	// ConsumerProtocol is set for requests of KIP-848's protocol. They are served once
-	// every node supports it.
-	ConsumerProtocol bool
+	// Level is the catalog's feature level from which it is offered.
+	Level int
 }
+
+// Feature levels of package fsm that clients notice.
+const (
+	TopicIDLevel          = 1
+	ConsumerProtocolLevel = 3
+	ShareLevel            = 9
+)
 
 // kmsg has constants for the type Key only, but its messages return int16.
 const (
@@ -35,13 +41,14 @@ const advertisedProduceMin = 0
 // served is the allow-list, sorted by key. Some versions are left out:
 //
 //   - Versions with topic ids instead of names, if a broker is asked: the brokers' own ids
-//     differ (Produce 13, Fetch 13, OffsetCommit and OffsetFetch 10). Clients then use names.
-//   - The second transaction protocol (KIP-890: Produce 12; InitProducerId, EndTxn and
-//     TxnOffsetCommit 5), and AddPartitionsToTxn 4, which only brokers send.
+//     differ (Fetch 13, OffsetCommit and OffsetFetch 10). Clients then use names.
+//   - InitProducerId and TxnOffsetCommit 5, of the second transaction protocol (KIP-890), and
+//     AddPartitionsToTxn 4, which only brokers send. Clients choose that protocol by a feature. One that
+//     came with a broker may keep it, and cannot do without Produce 12 and EndTxn 5.
 //
 // Metadata must reach above 11: otherwise an assertion ends librdkafka's process.
 var served = []API{
-	{Key: keyProduce, Min: 3, Max: 11},
+	{Key: keyProduce, Min: 3, Max: 13, NeedsNoBroker: true},
 	{Key: keyFetch, Min: 4, Max: 12},
 	{Key: int16(kmsg.ListOffsets), Min: 1, Max: 11},
 	{Key: int16(kmsg.Metadata), Min: 0, Max: 13, NeedsNoBroker: true},
@@ -63,7 +70,7 @@ var served = []API{
 	{Key: int16(kmsg.OffsetForLeaderEpoch), Min: 2, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.AddPartitionsToTxn), Min: 0, Max: 3, NeedsNoBroker: true},
 	{Key: int16(kmsg.AddOffsetsToTxn), Min: 0, Max: 4, NeedsNoBroker: true},
-	{Key: int16(kmsg.EndTxn), Min: 0, Max: 4, NeedsNoBroker: true},
+	{Key: int16(kmsg.EndTxn), Min: 0, Max: 5, NeedsNoBroker: true},
 	{Key: int16(kmsg.TxnOffsetCommit), Min: 0, Max: 4, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeACLs), Min: 1, Max: 3},
 	{Key: int16(kmsg.CreateACLs), Min: 1, Max: 3},
@@ -88,10 +95,17 @@ var served = []API{
 	{Key: int16(kmsg.DescribeProducers), Min: 0, Max: 0, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeTransactions), Min: 0, Max: 0, NeedsNoBroker: true},
 	{Key: int16(kmsg.ListTransactions), Min: 0, Max: 2, NeedsNoBroker: true},
-	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
-	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true, ConsumerProtocol: true},
+	{Key: int16(kmsg.ConsumerGroupHeartbeat), Min: 0, Max: 1, NeedsNoBroker: true, Level: ConsumerProtocolLevel},
+	{Key: int16(kmsg.ConsumerGroupDescribe), Min: 0, Max: 1, NeedsNoBroker: true, Level: ConsumerProtocolLevel},
 	{Key: int16(kmsg.ListConfigResources), Min: 0, Max: 1, NeedsNoBroker: true},
 	{Key: int16(kmsg.DescribeTopicPartitions), Min: 0, Max: 0, NeedsNoBroker: true},
+	{Key: int16(kmsg.ShareGroupHeartbeat), Min: 1, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.ShareGroupDescribe), Min: 1, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.ShareFetch), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.ShareAcknowledge), Min: 1, Max: 2, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.DescribeShareGroupOffsets), Min: 0, Max: 1, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.AlterShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},
+	{Key: int16(kmsg.DeleteShareGroupOffsets), Min: 0, Max: 0, NeedsNoBroker: true, Level: ShareLevel},
 }
 
 func init() {
@@ -113,23 +127,9 @@ func Lookup(key int16) (API, bool) {
 	return API{}, false
 }
 
-// SecondProtocol returns the version of an API that a producer of the second transaction protocol cannot
-// do without, 0 if there is none. In that of Produce it need not add its partitions first, and from that
-// of EndTxn it takes its next epoch. Each request has the fields of the version before. They are always
-// accepted, and offered only where such producers may have come with a broker.
-func SecondProtocol(key int16) int16 {
-	switch kmsg.Key(key) {
-	case kmsg.Produce:
-		return 12
-	case kmsg.EndTxn:
-		return 5
-	}
-	return 0
-}
-
 // Accepts reports whether a request of this version is served.
 func (a API) Accepts(version int16) bool {
-	return version >= a.Min && version <= a.Max || version > 0 && version == SecondProtocol(a.Key)
+	return version >= a.Min && version <= a.Max
 }
 
 // Intersect reduces served to the versions that the brokers support. It removes an API that
@@ -159,8 +159,7 @@ func narrow(api API, broker []kmsg.ApiVersionsResponseApiKey) (API, bool) {
 }
 
 // ApiVersionsResponse returns the answer to an ApiVersions request of a served version. It
-// names no features, because transaction.version would make clients use the second
-// transaction protocol.
+// names no features.
 func ApiVersionsResponse(version int16, offered []API) *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.SetVersion(version)

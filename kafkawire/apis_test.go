@@ -13,8 +13,8 @@ import (
 // instead of names or the second transaction protocol.
 func TestServed(t *testing.T) {
 	firstForbidden := map[kmsg.Key]int16{
-		kmsg.Produce: 12, kmsg.Fetch: 13, kmsg.OffsetCommit: 10, kmsg.OffsetFetch: 10, kmsg.InitProducerID: 5,
-		kmsg.AddPartitionsToTxn: 4, kmsg.EndTxn: 5, kmsg.TxnOffsetCommit: 5,
+		kmsg.Fetch: 13, kmsg.OffsetCommit: 10, kmsg.OffsetFetch: 10, kmsg.InitProducerID: 5,
+		kmsg.AddPartitionsToTxn: 4, kmsg.TxnOffsetCommit: 5,
 	}
 	apis := Served()
 	if !slices.IsSortedFunc(apis, func(a, b API) int { return int(a.Key) - int(b.Key) }) {
@@ -36,13 +36,13 @@ func TestServed(t *testing.T) {
 		if !ok || got != api {
 			t.Errorf("lookup %s: %+v", api.Name, got)
 		}
-		if got.Accepts(api.Min-1) || !got.Accepts(api.Min) || !got.Accepts(api.Max) || got.Accepts(api.Max+1) != (api.Key == keyProduce || api.Key == int16(kmsg.EndTxn)) || got.Accepts(api.Max+2) {
+		if got.Accepts(api.Min-1) || !got.Accepts(api.Min) || !got.Accepts(api.Max) || got.Accepts(api.Max+1) {
 			t.Errorf("%s accepts the wrong versions", api.Name)
 		}
 	}
 	for _, key := range []kmsg.Key{
 		kmsg.LeaderAndISR, kmsg.WriteTxnMarkers,
-		kmsg.StreamsGroupHeartbeat, kmsg.ShareFetch, -1, 999,
+		kmsg.StreamsGroupHeartbeat, kmsg.WriteShareGroupState, -1, 999,
 	} {
 		if api, ok := Lookup(int16(key)); ok {
 			t.Errorf("%s is served", api.Name)
@@ -101,7 +101,7 @@ func TestIntersect(t *testing.T) {
 	for _, want := range []struct {
 		key      kmsg.Key
 		min, max int16
-	}{{kmsg.Produce, 3, 9}, {kmsg.Fetch, 6, 12}, {kmsg.ListOffsets, 3, 5}, {kmsg.Metadata, 0, 13}} {
+	}{{kmsg.Produce, 3, 13}, {kmsg.Fetch, 6, 12}, {kmsg.ListOffsets, 3, 5}, {kmsg.Metadata, 0, 13}} {
 		if api := got[int16(want.key)]; api.Min != want.min || api.Max != want.max {
 			t.Errorf("%s: got %+v, want %d to %d", want.key.Name(), api, want.min, want.max)
 		}

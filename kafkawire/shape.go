@@ -18,7 +18,7 @@ import (
 // fields, which are written out only if kmsg decodes them, in whatever version: {n x} is
 // the tagged field n, and <x y> a struct outside an array.
 var requestShapes = map[kmsg.Key]string{
-	kmsg.Produce:                 "s 2 4 [s [4 b]]",
+	kmsg.Produce:                 "s 2 4 [s@0-12 8@13 8@13 [4 b]]",
 	kmsg.Fetch:                   "4 4 4 4 1 4@7 4@7 [s [4 4@9 8 4@12 8@5 4 {0 8 8} {1 8}]] [s (4)]@7 s@11 {0 s} {1 <4 8>}",
 	kmsg.ListOffsets:             "4 1@2 [s [4 4@4 8]] 4@10",
 	kmsg.Metadata:                "[8@10 8@10 s] 1@4 1@8-10 1@8",
@@ -72,6 +72,14 @@ var requestShapes = map[kmsg.Key]string{
 	kmsg.DescribeQuorum:             "[s [4]]",
 	kmsg.ListConfigResources:        "(1)@1",
 	kmsg.DescribeTopicPartitions:    "[s] 4", // and a cursor: see checkRequestShape
+
+	kmsg.ShareGroupHeartbeat:       "s s 4 s (s)",
+	kmsg.ShareGroupDescribe:        "(s) 1",
+	kmsg.ShareFetch:                "s s 4 4 4 4 4 4 1@2 1@2 [8 8 [4 [8 8 (1)]]] [8 8 (4)]",
+	kmsg.ShareAcknowledge:          "s s 4 1@2 [8 8 [4 [8 8 (1)]]]",
+	kmsg.DescribeShareGroupOffsets: "[s [s (4)]]",
+	kmsg.AlterShareGroupOffsets:    "s [s [4 8]]",
+	kmsg.DeleteShareGroupOffsets:   "s [s]",
 }
 
 // field is one field of a shape.

@@ -16,6 +16,7 @@ import (
 // node failed, for example at shutdown, and clients get a retriable code.
 type Cluster interface {
 	ConsumerGroups
+	ShareGroups
 	AccessRules
 
 	// View returns the newest picture of the cluster. It is immutable, never nil, and cheap to

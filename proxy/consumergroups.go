@@ -24,6 +24,16 @@ type ConsumerGroups interface {
 	// CommittedGroups returns the names of all consumer groups that have committed something. It
 	// is as up to date as Committed.
 	CommittedGroups(ctx context.Context) ([]string, error)
+
+	// HasGroups reports whether this node knows of any group.
+	HasGroups() bool
+	// OffsetsLog returns nil unless this node leads the catalog.
+	OffsetsLog() OffsetsLog
+
+	// GroupConfigs returns what is set for each group. It is as up to date as Committed.
+	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
+	// AlterGroupConfig deletes some configs of a group, and then sets some. They are valid.
+	AlterGroupConfig(ctx context.Context, group string, set map[string]string, deleted []string) error
 }
 
 // CommittedOffset is what a consumer group has committed for a partition.

@@ -15,6 +15,11 @@ type Coordinator interface {
 	ConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, from Sender, visible func(topics []string) ([]string, int16),
 		answer func(*kmsg.ConsumerGroupHeartbeatResponse))
 
+	ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Sender, answer func(*kmsg.ShareGroupHeartbeatResponse))
+	DescribeShare(group string) (d kmsg.ShareGroupDescribeResponseGroup, known bool)
+	// AlterQueues sets a share group's start offsets, or deletes those of topics. It waits for the commit.
+	AlterQueues(group string, starts map[TopicPartition]int64, deleted []uint64) *KafkaError
+
 	List() []kmsg.ListGroupsResponseGroup
 	Describe(group string) (d kmsg.DescribeGroupsResponseGroup, known bool)
 	DescribeEpochs(group string) (d kmsg.ConsumerGroupDescribeResponseGroup, known bool)

@@ -19,8 +19,10 @@ type View struct {
 	// Coordinator is the node that coordinates all consumer groups: the catalog's leader. It is -1
 	// if there is none, if that is the witness, or if the catalog is below fsm.CoordinatorLevel.
 	Coordinator int32
-	// ConsumerProtocol says that members may use the protocol of KIP-848.
-	ConsumerProtocol bool
+	// FeatureLevel is the catalog's; see kafkawire.API.
+	FeatureLevel int
+	// MetadataVersion is the lowest metadata.version of the brokers, 0 if none names one.
+	MetadataVersion int16
 	// Transactions says that producers may begin transactions. If not, NoTransactions says why, in
 	// words for a client's user. It is empty while this node cannot know yet.
 	Transactions   bool
@@ -55,6 +57,11 @@ func (v *View) Awaits(topic string) bool {
 // MayLack reports whether a topic or a partition of it may exist although the View does not have it.
 // Clients are told "not yet" then. After "unknown" they would drop records, or create the topic.
 func (v *View) MayLack(topic string) bool { return !v.CatalogReady || v.Awaits(topic) }
+
+// MayLackID is MayLack for a topic that is named by its id.
+func (v *View) MayLackID() bool {
+	return !v.CatalogReady || v.Adoption.Unsurveyed || len(v.Adoption.Waiting) > 0
+}
 
 // Contact is how well a node is connected with the others, from best to worst.
 type Contact uint8
@@ -161,10 +168,11 @@ var NoTopicID [16]byte
 func (v *View) TopicsByID() map[[16]byte]*Topic {
 	all := make(map[[16]byte]*Topic, len(v.Topics))
 	for _, t := range v.Topics {
-		if t.KafkaID != NoTopicID {
-			all[t.KafkaID] = t
-		}
+		all[t.KafkaID] = t
 	}
+	offsets := v.Shown(OffsetsTopic)
+	all[offsets.KafkaID] = offsets
+	delete(all, NoTopicID)
 	return all
 }
 

@@ -78,7 +78,7 @@ func printLeave(w io.Writer, reports map[int32]adopt.LeaveReport, o adopt.LeaveO
 		return err
 	}
 	for _, r := range reports {
-		if r.Error != "" || len(r.Occupied) > 0 || o.EndTransactions && len(r.Transactions)+len(r.Busy) > 0 {
+		if r.Error != "" || len(r.Occupied)+len(r.Unsupported) > 0 || o.EndTransactions && len(r.Transactions)+len(r.Busy) > 0 {
 			return errIncompleteLeave
 		}
 	}
@@ -101,6 +101,12 @@ func tableLeave(w io.Writer, reports map[int32]adopt.LeaveReport, backup bool) e
 		}
 		if len(r.Occupied) > 0 {
 			fmt.Fprintf(w, "! node %d: consumer groups with members, stop their consumers: %s\n", id, strings.Join(r.Occupied, ", "))
+		}
+		if len(r.Unsupported) > 0 {
+			fmt.Fprintf(w, "! node %d: its broker has no share groups or group configs, upgrade it to Kafka 4.2 or delete these: %q\n", id, r.Unsupported)
+		}
+		if r.Again > 0 {
+			fmt.Fprintf(w, "node %d: its broker will deliver up to %d records again that share groups have acknowledged\n", id, r.Again)
 		}
 		if len(r.Busy) > 0 {
 			fmt.Fprintf(w, "! node %d: topics without their own settings, stop their producers: %s\n", id, strings.Join(r.Busy, ", "))

@@ -181,6 +181,7 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	}
 	printProfiles(w, st)
 	printTransactions(w, st.Transactions)
+	printShareGroups(w, st.ShareGroups)
 	if st.Backup != nil {
 		fmt.Fprintln(w, "  backup:", st.Backup)
 	}
@@ -209,6 +210,15 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 		return err
 	}
 	return printRecovery(w, st)
+}
+
+func printShareGroups(w io.Writer, s status.ShareGroups) {
+	for _, g := range s.Groups {
+		fmt.Fprintf(w, "  share group %q: %d members, lag %d, %d records locked\n", g.Name, g.Members, g.Lag, g.Locks)
+	}
+	if more := s.Total - len(s.Groups); more > 0 {
+		fmt.Fprintf(w, "  %d more share groups: kafka-share-groups.sh lists them\n", more)
+	}
 }
 
 // printTransactions prints nothing for a node whose build has none.

@@ -250,3 +250,10 @@ func receive(ctx context.Context, answers <-chan kmsg.Response) (kmsg.Response, 
 		return nil, context.Cause(ctx)
 	}
 }
+
+// Read implements coordinator.Log.
+func (s *lockstepSide) Read(f func(*fsm.Group)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(s.catalog)
+}

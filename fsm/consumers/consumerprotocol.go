@@ -42,6 +42,7 @@ type EpochMember struct {
 	Topics      []string // subscriptions by name
 	Pattern     string   // subscription by regular expression
 	Matches     []string // topics that Pattern matches, and that the member may read
+	Classic     *Classic // nil unless the member uses the classic protocol; never modified
 
 	Epoch      int32
 	Previous   int32        // the epoch before: the member may have missed the answer with Epoch
@@ -77,9 +78,20 @@ type UpdateMembers struct {
 	Epochs  Epochs
 	Changed []EpochMember // includes new members
 	Removed []string      // member ids
+	Of      UpdateOf
 
 	encoded [][]byte // Changed as it was encoded; set by the decoder
 }
+
+// UpdateOf says what an UpdateMembers changes. All but the first need Env.Shares.
+type UpdateOf byte
+
+// The values are part of the command's format.
+const (
+	OfConsumerGroup UpdateOf = iota
+	OfShareGroup
+	FromClassic // the members take the place of a generation
+)
 
 // All decodes the members, sorted by id.
 func (m *EpochMembers) All() ([]EpochMember, error) {
@@ -108,6 +120,12 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 		return rejected(kerr.InvalidRequest.Code, "not every node knows the consumer protocol yet")
 	case len(a.Group) > MaxGroupID:
 		return rejected(kerr.InvalidGroupID.Code, "the name of a consumer group has at most %d bytes", MaxGroupID)
+	case a.Of == OfShareGroup:
+		if g, r := s.shareGroup(env, a.Group); g == nil {
+			return r
+		}
+	case s.Shared(a.Group) != nil:
+		return otherType()
 	}
 	g := s.Groups[a.Group]
 	if g == nil {
@@ -115,7 +133,7 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	}
 	next := &EpochMembers{Epochs: a.Epochs, members: make(map[string][]byte)}
 	switch before := g.Members; {
-	case g.Generation != nil && g.Generation.Size > 0:
+	case g.Generation != nil && g.Generation.Size > 0 && (a.Of != FromClassic || !env.Shares):
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group has members of the classic protocol")
 	case before != nil && (a.Epochs.Group < before.Group || a.Epochs.Target < before.Target):
 		return rejected(kerr.IllegalGeneration.Code, "the consumer group is in epoch %d already", before.Group)
@@ -127,6 +145,9 @@ func (s *State) updateMembers(env Env, a *UpdateMembers) Result {
 	}
 	for i := range a.Changed {
 		next.members[a.Changed[i].ID] = bytes.Clone(a.encoded[i])
+	}
+	if g.Shared != nil {
+		g.Shared.addTargets(env, a.Changed)
 	}
 	g.Generation, g.Members, g.LastMemberMs = nil, next, env.ClockMs
 	s.Groups[a.Group] = g

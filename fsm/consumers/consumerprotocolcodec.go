@@ -14,20 +14,22 @@ import (
 // are uvarints, strings and bytes have their length before them.
 //
 //	update   number term, string group, epochs, count members: bytes of each,
-//	         count removed: string id
+//	         count removed: string id; byte UpdateOf, unless it is 0
 //	epochs   number group epoch, number target epoch, 8 bytes hash of the topics
 //	member   string id, instance, rack, client id, client host, assignor, pattern, number
 //	         rebalance timeout, count topics: string each, count matches: string each,
-//	         number epoch, number previous epoch, byte flags (1 away, 2 waits), partitions
-//	         assigned, revoking, target, number epoch of each assigned and revoking
+//	         number epoch, number previous epoch, byte flags (1 away, 2 waits, 4 classic), partitions
+//	         assigned, revoking, target, number epoch of each assigned and revoking;
+//	         if classic: number session timeout, protocols as in generationcodec.go
 //	partitions  count, number topic and partition each
 //
 // In a state they follow a consumer group's generation: byte 1 if there are any, epochs,
 // count members: bytes of each, in the order of their ids.
 
 const (
-	memberAway  = 1
-	memberWaits = 2
+	memberAway    = 1
+	memberWaits   = 2
+	memberClassic = 4
 
 	// The smallest encodings in bytes, by which counts are checked before memory is
 	// allocated.
@@ -45,6 +47,9 @@ func (a *UpdateMembers) Body() []byte {
 		b = codec.AppendBytes(b, appendEpochMember(nil, &a.Changed[i]))
 	}
 	b = codec.AppendStrings(b, a.Removed)
+	if a.Of != OfConsumerGroup {
+		b = append(b, byte(a.Of))
+	}
 	return b
 }
 
@@ -62,7 +67,7 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 	b = codec.AppendStrings(codec.AppendStrings(b, m.Topics), m.Matches)
 	b = binary.AppendUvarint(b, uint64(m.Epoch))
 	b = binary.AppendUvarint(b, uint64(m.Previous))
-	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits)
+	b = append(b, codec.Flag(m.Away)*memberAway|codec.Flag(m.Waits)*memberWaits|codec.Flag(m.Classic != nil)*memberClassic)
 	for _, partitions := range [][]partlog.TP{m.Assigned, m.Revoking, m.Target} {
 		b = binary.AppendUvarint(b, uint64(len(partitions)))
 		for _, tp := range partitions {
@@ -71,6 +76,9 @@ func appendEpochMember(b []byte, m *EpochMember) []byte {
 	}
 	for _, epoch := range m.SinceEpoch {
 		b = binary.AppendUvarint(b, uint64(epoch))
+	}
+	if c := m.Classic; c != nil {
+		b = appendProtocols(binary.AppendUvarint(b, uint64(c.SessionMs)), c.Protocols)
 	}
 	return b
 }
@@ -86,6 +94,9 @@ func ReadUpdateMembers(r *codec.Reader) *UpdateMembers {
 		a.Changed, a.encoded = append(a.Changed, readEpochMemberIn(r, raw)), append(a.encoded, raw)
 	}
 	a.Removed = r.Strings("removed member")
+	if len(r.Rest) > 0 && r.Rest[0] != byte(OfConsumerGroup) {
+		a.Of = UpdateOf(r.Number("kind of update", uint64(FromClassic)))
+	}
 	return a
 }
 
@@ -116,11 +127,14 @@ func readEpochMember(r *codec.Reader) (m EpochMember) {
 	m.RebalanceMs = r.Int31("rebalance timeout")
 	m.Topics, m.Matches = r.Strings("topic"), r.Strings("match")
 	m.Epoch, m.Previous = r.Int31("epoch"), r.Int31("previous epoch")
-	flags := r.Number("flags", memberAway|memberWaits)
+	flags := r.Number("flags", memberAway|memberWaits|memberClassic)
 	m.Away, m.Waits = flags&memberAway != 0, flags&memberWaits != 0
 	m.Assigned, m.Revoking, m.Target = readPartitions(r), readPartitions(r), readPartitions(r)
 	for range len(m.Assigned) + len(m.Revoking) {
 		m.SinceEpoch = append(m.SinceEpoch, r.Int31("epoch of a partition"))
+	}
+	if flags&memberClassic != 0 {
+		m.Classic = &Classic{r.Int31("session timeout"), readProtocols(r)}
 	}
 	if m.ID == "" {
 		r.Fail("a member without an id")

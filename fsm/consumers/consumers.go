@@ -9,11 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm/partlog"
+	"lockstep/fsm/queue"
 )
 
 // State holds all consumer groups. It is modified in place.
 type State struct {
 	Groups map[string]*Group
+	// Configs are by group. Those of one group are replaced, never modified.
+	Configs map[string]map[string]string
 
 	// LastStaged is the order of the newest staged offset.
 	LastStaged uint64
@@ -22,12 +25,14 @@ type State struct {
 
 // New returns a state without consumer groups.
 func New() *State {
-	return &State{Groups: make(map[string]*Group), staged: make(map[string]map[partlog.TP][]*stagedOffset)}
+	return &State{Groups: make(map[string]*Group), Configs: make(map[string]map[string]string),
+		staged: make(map[string]map[partlog.TP][]*stagedOffset)}
 }
 
 // Catalog is what consumer groups ask of the rest of the catalog.
 type Catalog interface {
 	HasPartition(partlog.TP) bool
+	Partitions(topic uint64) int32
 	IsCurrentTerm(term uint64) bool
 	IsCoordinator(slot int, epoch, proposalNumber int64) bool
 }
@@ -35,10 +40,11 @@ type Catalog interface {
 // Env is what a command is applied in, or a state is encoded in.
 type Env struct {
 	Catalog
-	ClockMs int64 // the replicated clock
+	ClockMs int64       // the replicated clock
+	Stamp   queue.Stamp // of the entry
 
 	// What the catalog's feature level has.
-	Generations, ConsumerProtocol, LeaderEpochs bool
+	Generations, ConsumerProtocol, LeaderEpochs, Shares bool
 }
 
 // Result is the answer to a command.
@@ -78,6 +84,12 @@ func (s *State) Apply(env Env, args any) (Result, bool) {
 		return env.fenced(a.Term, func() Result { return s.replaceMember(a) }), true
 	case *UpdateMembers:
 		return env.fenced(a.Term, func() Result { return s.updateMembers(env, a) }), true
+	case *ResumeGeneration:
+		return env.fenced(a.Term, func() Result { return s.resumeGeneration(env, a) }), true
+	case *AlterQueues:
+		return env.fenced(a.Term, func() Result { return s.alterQueues(env, a) }), true
+	case *AlterConfig:
+		return s.alterConfig(env, a), true
 	}
 	return Result{}, false
 }
@@ -98,6 +110,9 @@ func (s *State) Size() (n int) {
 	for name, g := range s.Groups {
 		n += len(name) + g.size()
 	}
+	for name, config := range s.Configs {
+		n += len(name) + 192*len(config)
+	}
 	return n
 }
 
@@ -109,6 +124,7 @@ type Group struct {
 
 	Generation *Generation   // of the classic protocol; nil if there was none since CoordinatorLevel
 	Members    *EpochMembers // of the consumer protocol; nil if the last members used the classic one
+	Shared     SharedTopics  // nil unless it is a share group, which always has Members
 }
 
 // HasMembers says whether a consumer group has members.
@@ -118,6 +134,9 @@ func (g *Group) HasMembers() bool {
 
 func (g *Group) size() int {
 	n := 64
+	for _, t := range g.Shared {
+		n += 32 * (1 + len(t.Starts))
+	}
 	for _, o := range g.Offsets {
 		n += 48 + len(o.Metadata)
 	}

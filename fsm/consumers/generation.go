@@ -105,6 +105,8 @@ func (s *State) beginGeneration(env Env, a *BeginGeneration) Result {
 		g = &Group{Offsets: make(map[partlog.TP]CommittedOffset)}
 	}
 	switch {
+	case g.Shared != nil:
+		return otherType()
 	case g.Generation != nil && a.Number <= g.Generation.Number:
 		return rejected(kerr.IllegalGeneration.Code, "generation %d has already begun", g.Generation.Number)
 	case g.Members.Size() > 0:

@@ -75,8 +75,12 @@ func appendMember(b []byte, m *GroupMember) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(m.SessionMs))
 	b = binary.AppendUvarint(b, uint64(m.RebalanceMs))
-	b = binary.AppendUvarint(b, uint64(len(m.Protocols)))
-	for _, p := range m.Protocols {
+	return appendProtocols(b, m.Protocols)
+}
+
+func appendProtocols(b []byte, protocols []OfferedProtocol) []byte {
+	b = binary.AppendUvarint(b, uint64(len(protocols)))
+	for _, p := range protocols {
 		b = codec.AppendBytes(codec.AppendString(b, p.Name), p.Metadata)
 	}
 	return b
@@ -148,10 +152,15 @@ func readMember(r *codec.Reader) (m GroupMember) {
 	m.ClientHost = r.String("client host")
 	m.SessionMs = r.Int31("session timeout")
 	m.RebalanceMs = r.Int31("rebalance timeout")
-	for range r.Each("protocols", minOfferedSize) {
-		m.Protocols = append(m.Protocols, OfferedProtocol{Name: r.String("protocol"), Metadata: r.Owned("metadata")})
-	}
+	m.Protocols = readProtocols(r)
 	return m
+}
+
+func readProtocols(r *codec.Reader) (all []OfferedProtocol) {
+	for range r.Each("protocols", minOfferedSize) {
+		all = append(all, OfferedProtocol{Name: r.String("protocol"), Metadata: r.Owned("metadata")})
+	}
+	return all
 }
 
 func readAssignments(r *codec.Reader) (all [][]byte) {

@@ -102,6 +102,8 @@ func (s *State) commitOffsets(env Env, a *CommitOffsets) Result {
 			code = kerr.InvalidGroupID.Code
 		case !env.IsCoordinator(commit.Slot, commit.Epoch, commit.ProposalNumber):
 			code = kerr.NotCoordinator.Code
+		case s.Shared(commit.Group) != nil:
+			code = kerr.GroupIDNotFound.Code
 		}
 		for j := range commit.Offsets {
 			one := code
@@ -137,7 +139,7 @@ func (s *State) commitOffset(env Env, commit *OffsetCommit, o *OffsetToCommit) i
 // AdoptOffset stores an offset that a consumer group had committed at a broker. It skips offsets that
 // no consumer group could commit.
 func (s *State) AdoptOffset(env Env, group string, o OffsetToCommit) {
-	if len(group) > MaxGroupID || o.Offset < 0 {
+	if len(group) > MaxGroupID || o.Offset < 0 || s.Shared(group) != nil {
 		return
 	}
 	if metadataTooLarge(o.Metadata) {
@@ -196,7 +198,7 @@ func (s *State) deleteOffsets(env Env, a *DeleteOffsets) Result {
 	if !env.IsCoordinator(a.Slot, a.Epoch, a.ProposalNumber) {
 		return rejected(kerr.NotCoordinator.Code, "another node coordinates the consumer group")
 	}
-	if !s.Has(string(a.Group)) {
+	if !s.Has(string(a.Group)) || s.Shared(string(a.Group)) != nil {
 		return rejected(kerr.GroupIDNotFound.Code, "no such consumer group")
 	}
 	if a.Before == 0 { // expiry spares what is staged
@@ -218,7 +220,7 @@ func (s *State) deleteOffsets(env Env, a *DeleteOffsets) Result {
 }
 
 func (s *State) dropIfEmpty(group string) {
-	if g := s.Groups[group]; len(g.Offsets) == 0 && !g.HasMembers() {
+	if g := s.Groups[group]; len(g.Offsets) == 0 && !g.HasMembers() && g.Shared == nil {
 		delete(s.Groups, group)
 	}
 }
@@ -251,6 +253,7 @@ func (s *State) DeleteTopic(topic uint64) {
 	s.dropStagedOfTopic(topic)
 	for name, g := range s.Groups {
 		maps.DeleteFunc(g.Offsets, func(tp partlog.TP, _ CommittedOffset) bool { return tp.Topic == topic })
+		delete(g.Shared, topic)
 		s.dropIfEmpty(name)
 	}
 }

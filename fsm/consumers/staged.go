@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"lockstep/fsm/partlog"
 )
 
@@ -50,7 +52,10 @@ func (t Staging) LacksOffsets() bool {
 func (s *State) Stage(env Env, t Staging, group string, offsets []OffsetToCommit) []int16 {
 	codes := make([]int16, len(offsets))
 	for i, o := range offsets {
-		if codes[i] = env.checkOffset(&o); codes[i] != 0 {
+		if codes[i] = env.checkOffset(&o); s.Shared(group) != nil {
+			codes[i] = kerr.GroupIDNotFound.Code
+		}
+		if codes[i] != 0 {
 			continue
 		}
 		if old := t[group][o.TP]; old != nil {

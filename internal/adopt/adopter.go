@@ -30,6 +30,9 @@ type Config struct {
 	Broker func() monitor.BrokerReport
 	// Offsets is the local broker's consumer group API; nil: it has none.
 	Offsets OffsetBroker
+	Shares  ShareBroker
+	// QueuePositions is that of proxy.ShareGroups.
+	QueuePositions func(ctx context.Context, group string) ([]proxy.QueuePosition, error)
 	// HandBackRetention gives the local broker the retention of its topics; nil: it has it.
 	HandBackRetention func(ctx context.Context) error
 	// HandBackSettings gives it all their settings, and names the topics that are being written to.

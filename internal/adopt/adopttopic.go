@@ -95,6 +95,9 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	if c.node.FeatureLevel() >= fsm.WitnessLevel {
 		order.KnownAs, order.LastProducer = &p.scan.KnownAs, p.scan.LastProducer
 	}
+	if err := c.addGroupConfigs(ctx, &order, p.scan.GroupConfigs); err != nil {
+		return nil, err
+	}
 	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, order); err != nil {
 		return nil, err
 	}

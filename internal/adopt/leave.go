@@ -40,6 +40,10 @@ type LeaveReport struct {
 	Missing int `json:"missing,omitempty"`
 	// Occupied are consumer groups that still have members, and so may commit again.
 	Occupied []string `json:"occupied,omitempty"`
+	// Again counts records that a share group is done with, and that the broker will deliver again.
+	Again int64 `json:"delivered_again,omitempty"`
+	// Unsupported are share groups, and groups with configs, that the broker is too old for.
+	Unsupported []string `json:"unsupported_groups,omitempty"`
 	// Transactions are the transactional ids with an open transaction. Only the node that took the
 	// order names them.
 	Transactions []string `json:"open_transactions,omitempty"`
@@ -145,7 +149,8 @@ func (c *Adopter) commitToBroker(ctx context.Context, backup bool) (r LeaveRepor
 		r.Groups, r.Missing, r.Offsets = r.Groups+1, r.Missing+missing, r.Offsets+len(all[group])-missing
 	}
 	c.log.Info("wrote the consumer groups' committed offsets to the broker", "groups", r.Groups, "offsets", r.Offsets, "groups-with-members", len(r.Occupied))
-	return r, nil
+	err = c.handBackShares(ctx, backup, &r)
+	return r, err
 }
 
 // committedOffsets returns the offsets in the catalog by consumer group, sorted by topic and

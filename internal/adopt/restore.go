@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 )
@@ -24,7 +25,8 @@ type Restored struct {
 	Ends         []int64 // by partition
 	Config       map[string]string
 	Offsets      []fsm.AdoptedOffset
-	Epochs       []int32 // as in fsm.KnownAs
+	GroupConfigs []consumers.GroupConfig // of all groups
+	Epochs       []int32                 // as in fsm.KnownAs
 	LastProducer int64
 }
 
@@ -192,6 +194,9 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 		Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
 	if t.Epochs != nil {
 		order.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
+	}
+	if err := c.addGroupConfigs(ctx, &order, t.GroupConfigs); err != nil {
+		return err
 	}
 	if _, err := submit(fsm.KindAdoptTopic, order); err != nil {
 		return err

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"lockstep/fsm"
@@ -28,7 +29,7 @@ type Cluster interface {
 // Catalog is a copy of the catalog.
 type Catalog struct {
 	Folder string       // see format.ClusterFolder
-	State  format.State // without Partitions and Skipped
+	State  format.State // without Partitions, Skipped and Queues
 	// Turns are the newest transactions by their broker producers, and NextWriter the first of those to come.
 	Turns      map[int64]Turn
 	NextWriter partlog.Writer
@@ -50,6 +51,8 @@ type Log struct {
 	// From is the offset of its first hash point, which has FromHash.
 	From     int64  `json:"f,omitempty"`
 	FromHash uint64 `json:"fh,omitempty"`
+	// Queues are the start offsets of its share groups. They were read before End.
+	Queues []format.Entry[format.Bytes, int64] `json:"q,omitempty"`
 }
 
 // capture is the moment of a point.
@@ -72,6 +75,21 @@ func takeCapture(ctx context.Context, cluster Cluster) (c *capture, err error) {
 		c.logs, c.missing = cluster.Logs(ctx)
 	}
 	return c, err
+}
+
+// queues returns the start offsets of the share groups. A partition whose leader did not answer keeps the last ones.
+func (c *capture) queues(last map[format.GroupPlace]int64) map[format.GroupPlace]int64 {
+	all := cloneMap(last)
+	maps.DeleteFunc(all, func(at format.GroupPlace, _ int64) bool {
+		_, answered := c.logs[fsm.TP(at.Place)]
+		return answered || c.State.Topics[at.Topic].Partitions == 0
+	})
+	for tp, log := range c.logs {
+		for _, q := range log.Queues {
+			all[format.GroupPlace{Group: q.Key, Place: format.Place(tp)}] = q.Value
+		}
+	}
+	return all
 }
 
 // committed reports whether the copy of the catalog has a transaction's commit. marker is what a partition

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/monitor"
 	"lockstep/internal/peercall"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/internal/watch"
@@ -23,7 +24,6 @@ import (
 // Requests confirms that what a node reads is current.
 type Requests interface {
 	CatalogCurrent(ctx context.Context) error
-	ConfirmLeader(ctx context.Context, group uint32) error
 }
 
 // Live is the Cluster of a running node.
@@ -33,6 +33,7 @@ type Live struct {
 	Node      *raftnode.Node
 	Monitor   *monitor.Monitor
 	Requests  Requests
+	Queues    *queues.Queues
 	// Defaults returns the configs of a topic that sets none, nil while they are unknown.
 	Defaults func() map[string]string
 	// Stretch is apply.Applier.Read.
@@ -104,6 +105,10 @@ func copyCatalog(g *fsm.Group) format.State {
 		}
 		s.Topics[id] = copied
 	}
+	s.GroupConfigs = make(map[format.Bytes]map[string]string)
+	for group, config := range c.Consumers.Configs {
+		s.GroupConfigs[format.Bytes(group)] = config
+	}
 	copyRules(s.ACLs, c.Access.ACLs, func(fsm.Rule) bool { return true })
 	copyRules(s.Quotas, c.Access.Quotas, func(r fsm.Rule) float64 { return r.Value })
 	copyRules(s.Users, c.Access.Users, func(r fsm.Rule) format.Bytes { return format.Bytes(r.Sealed) })
@@ -155,13 +160,18 @@ func (l *Live) Logs(ctx context.Context) (all map[fsm.TP]Log, missing error) {
 
 // groupLogs describes the logs of a group, once a majority has confirmed that this node leads it.
 func (l *Live) groupLogs(ctx context.Context, group uint32) (logs []Log, err error) {
-	if err := l.Requests.ConfirmLeader(ctx, group); err != nil {
+	positions, err := l.Queues.LedPositions(ctx, group, nil)
+	if err != nil {
 		return nil, err
+	}
+	starts := make(map[fsm.TP][]format.Entry[format.Bytes, int64])
+	for k, p := range positions {
+		starts[k.TP] = append(starts[k.TP], format.Entry[format.Bytes, int64]{Key: format.Bytes(k.Group), Value: p.Start})
 	}
 	l.Node.Group(group).Read(func(g *fsm.Group) {
 		logs = make([]Log, 0, len(g.Partitions))
 		for tp, p := range g.Partitions {
-			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash}
+			log := Log{TP: tp, Start: p.LogStart, End: p.NextOffset, Hash: p.Hash, Queues: starts[tp]}
 			if o := g.Topics[tp.Topic]; o != nil {
 				log.Unhashed = o.Adopted.Unhashed(tp.Partition)
 			}

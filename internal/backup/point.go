@@ -106,7 +106,7 @@ func (p *point) take(ctx context.Context) error {
 func (p *point) begin() (todo []format.Place) {
 	p.progress = p.g.progress.clone()
 	s := p.c.State
-	s.Partitions, s.Skipped = p.state.Partitions, p.state.Skipped
+	s.Partitions, s.Skipped, s.Queues = p.state.Partitions, p.state.Skipped, p.c.queues(p.state.Queues)
 	p.state = &s
 	maps.DeleteFunc(s.Partitions, func(at format.Place, _ format.Partition) bool { return s.Topics[at.Topic].Partitions == 0 })
 	maps.DeleteFunc(p.rereads, func(at format.Place, _ reread) bool { return s.Topics[at.Topic].Partitions == 0 })

@@ -15,6 +15,7 @@ type GroupOffset struct {
 	Partition int32
 	Offset    int64
 	Metadata  string
+	Share     bool // it is a share group's start offset
 }
 
 // TopicOffsets returns what all consumer groups have committed to the broker for the first
@@ -41,7 +42,11 @@ func (a *Admin) committed(ctx context.Context, topics []kmsg.OffsetFetchRequestT
 	for _, g := range groups {
 		var offsets map[string][]GroupOffset
 		err := await(ctx, func() (done bool, err error) { // the broker may still be loading the group
-			offsets, err = a.groupOffsets(ctx, g.Group, topics)
+			if g.ProtocolType == shareProtocol {
+				offsets, err = a.shareOffsets(ctx, g.Group)
+			} else {
+				offsets, err = a.groupOffsets(ctx, g.Group, topics)
+			}
 			return err == nil, err
 		})
 		if err != nil && !HasCode(err, kerr.GroupIDNotFound) {

@@ -27,14 +27,3 @@ func (a *Admin) SettingsFrom(ctx context.Context, node int32, sources ...kmsg.Co
 		return slices.Contains(sources, c.Source)
 	})
 }
-
-// IsSharedSetting reports whether all brokers of a cluster should have the same value of a
-// setting, because topics, consumer groups or transactions follow it.
-func IsSharedSetting(name string) bool {
-	for _, settings := range topicDefaults {
-		if slices.ContainsFunc(settings, func(s brokerSetting) bool { return s.name == name }) {
-			return true
-		}
-	}
-	return false
-}

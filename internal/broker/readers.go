@@ -24,10 +24,32 @@ func NewReaders(cfg Config, n int) *Readers {
 
 // Batches is Reader.Batches, once a reader is free.
 func (r *Readers) Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error {
+	return r.with(ctx, func(one *Reader) error { return one.Batches(ctx, topic, partition, from, to, fn) })
+}
+
+// Range is Reader.Range, once a reader is free.
+func (r *Readers) Range(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, err error) {
+	err = r.with(ctx, func(one *Reader) error {
+		batches, start, err = one.Range(ctx, topic, partition, from, to, maxBytes)
+		return err
+	})
+	return batches, start, err
+}
+
+// RangeWithFates is Reader.RangeWithFates, once a reader is free.
+func (r *Readers) RangeWithFates(ctx context.Context, topic string, partition int32, from, to int64, maxBytes int32) (batches []byte, start int64, f Fates, err error) {
+	err = r.with(ctx, func(one *Reader) error {
+		batches, start, f, err = one.RangeWithFates(ctx, topic, partition, from, to, maxBytes)
+		return err
+	})
+	return batches, start, f, err
+}
+
+func (r *Readers) with(ctx context.Context, read func(*Reader) error) error {
 	select {
 	case one := <-r.free:
 		defer func() { r.free <- one }()
-		return one.Batches(ctx, topic, partition, from, to, fn)
+		return read(one)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

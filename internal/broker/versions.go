@@ -10,6 +10,7 @@ import (
 var usable = map[kmsg.Key][2]int16{
 	kmsg.AlterClientQuotas:            {0, 1},
 	kmsg.AlterConfigs:                 {0, 2},
+	kmsg.AlterShareGroupOffsets:       {0, 0},
 	kmsg.AlterUserSCRAMCredentials:    {0, 0},
 	kmsg.DescribeUserSCRAMCredentials: {0, 0},
 	kmsg.ApiVersions:                  {0, 3},
@@ -26,12 +27,14 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.DescribeGroups:               {0, 5}, // v6 answers unknown groups with an error
 	kmsg.DescribeLogDirs:              {1, 4},
 	kmsg.DescribeProducers:            {0, 0},
+	kmsg.DescribeShareGroupOffsets:    {0, 0},
 	kmsg.DescribeTransactions:         {0, 0},
 	kmsg.Fetch:                        {4, 12}, // v4 is the first with v2 batches, v13 the first with topic ids
 	kmsg.FindCoordinator:              {0, 3},  // v4 has several keys
 	kmsg.IncrementalAlterConfigs:      {0, 1},
 	kmsg.InitProducerID:               {0, 4},
 	kmsg.LeaveGroup:                   {3, 5}, // v3 is the first with several members
+	kmsg.ListConfigResources:          {1, 1}, // v0 lists only client metrics
 	kmsg.ListGroups:                   {0, 4},
 	kmsg.ListOffsets:                  {2, 7}, // v2 is the first with an isolation level
 	kmsg.ListTransactions:             {0, 0},

@@ -35,3 +35,5 @@ func (a *alarm) stop() {
 	a.due = time.Time{}
 	a.timer.Stop()
 }
+
+func (a *alarm) isSet() bool { return !a.due.IsZero() }

@@ -76,6 +76,8 @@ func (c *Coordinator) limitToLevel(offsets []consumers.OffsetToCommit) {
 func (g *group) mayCommit(by Committer) int16 {
 	tool := by.Generation < 0 && by.MemberID == "" && by.Instance == nil
 	switch {
+	case g.isShare():
+		return kerr.GroupIDNotFound.Code
 	case g != nil && g.epochs.size() > 0:
 		return g.epochs.mayCommit(by)
 	case by.Generation < 0 && (g == nil || g.state == empty):
@@ -111,10 +113,17 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 			c.answerUnknown(done)
 			return
 		}
+		cmd := fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)})
+		if g.isShare() { // lookUp would find it again until the commit
+			c.proposeFor(g, cmd, func(fsm.Result) {
+				c.forget(g)
+				done(codeNone)
+			}, func() { done(kerr.NotCoordinator.Code) })
+			return
+		}
 		answer := done
 		if g != nil { // a member that joins from now on joins after the deletion
-			g.end()
-			delete(c.groups, name)
+			c.forget(g)
 			answer = func(code int16) {
 				if code == kerr.GroupIDNotFound.Code { // no member had joined, so nothing was committed
 					code = codeNone
@@ -122,7 +131,7 @@ func (c *Coordinator) Delete(name string, done func(code int16)) {
 				done(code)
 			}
 		}
-		c.commitDeletion(fsm.Control(fsm.KindDeleteGroup, consumers.DeleteGroup{Group: []byte(name), Epoch: int64(c.term)}), answer)
+		c.commitDeletion(cmd, answer)
 	}, func() { done(kerr.NotCoordinator.Code) })
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
@@ -36,7 +37,10 @@ type Settings struct {
 	MaxBytes int  // raft.max_entry_bytes; see limits.go
 	Full     bool // consumer groups have reached their limit in the catalog
 
-	LeaderEpochs bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
+	LeaderEpochs  bool // every member reads commits with leader epochs: fsm.LeaderEpochLevel
+	BothProtocols bool // a consumer group may have members of both: fsm.ShareLevel
+
+	Brokers map[string]string // the settings of all brokers together, for groupconfig.Config
 }
 
 // Log is the catalog's log, as the leader of one term sees it. Propose and Confirm do not
@@ -52,6 +56,8 @@ type Log interface {
 	HasGroup(group string) bool
 	// Topics returns the catalog's topics, nil if they still have the known version.
 	Topics(known uint64) *Topics
+	// Read calls f with the state of the catalog's Raft group, which f must neither keep nor change.
+	Read(f func(*fsm.Group))
 }
 
 // Coordinator manages the members of all consumer groups in one term.
@@ -77,6 +83,7 @@ type Coordinator struct {
 type Committed struct {
 	Generation *consumers.Generation
 	Members    *consumers.EpochMembers
+	Share      bool // Members are those of a share group
 }
 
 // New returns a Coordinator with the committed members of each consumer group. All members'
@@ -129,7 +136,7 @@ func (c *Coordinator) withGroup(name string, f func(g *group), ended func()) {
 }
 
 func (c *Coordinator) whenIdle(name string, f func(g *group), ended func()) {
-	g := c.groups[name]
+	g := c.lookUp(name)
 	switch {
 	case c.closed:
 		ended()
@@ -153,6 +160,11 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 	c.log.Propose(cmd, func(r fsm.Result, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		if err == nil && r.Code == kerr.GroupIDNotFound.Code { // the other type of group has just got the name
+			c.forget(g)
+			ended()
+			return
+		}
 		if err != nil || r.Verdict != fsm.Done {
 			c.close()
 		}
@@ -171,6 +183,12 @@ func (c *Coordinator) proposeFor(g *group, cmd fsm.Command, then func(fsm.Result
 	})
 }
 
+// forget drops a group. The requests that wait for it find none, or the catalog's.
+func (c *Coordinator) forget(g *group) {
+	delete(c.groups, g.name)
+	g.end()
+}
+
 // logRemoval tells the operator why a member loses its partitions without having left.
 func (c *Coordinator) logRemoval(g *group, member, reason string) {
 	c.logger.Info("removed a member of a consumer group", "consumer-group", hclog.Quote(g.name), "member", hclog.Quote(member), "reason", reason)
@@ -182,8 +200,7 @@ func (c *Coordinator) DropDeleted(known func(group string) bool) {
 	defer c.mu.Unlock()
 	for name, g := range c.groups {
 		if !g.hasMembers() && !g.proposing && len(g.pendingIDs) == 0 && !known(name) {
-			g.end()
-			delete(c.groups, name)
+			c.forget(g)
 		}
 	}
 }

@@ -9,11 +9,11 @@ func (c *Coordinator) Describe(name string) (d kmsg.DescribeGroupsResponseGroup,
 	d.Group = name
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g := c.groups[name]
+	g := c.lookUp(name)
 	if g == nil {
 		return d, false
 	}
-	if g.epochs.size() > 0 { // as in Kafka: ConsumerGroupDescribe returns its members
+	if g.epochs.size() > 0 || g.isShare() { // as in Kafka: ConsumerGroupDescribe returns its members
 		d.State = "Dead"
 		return d, true
 	}
@@ -37,12 +37,13 @@ func (c *Coordinator) Describe(name string) (d kmsg.DescribeGroupsResponseGroup,
 func (c *Coordinator) List() []kmsg.ListGroupsResponseGroup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.lookUpShareGroups()
 	all := make([]kmsg.ListGroupsResponseGroup, 0, len(c.groups))
 	for name, g := range c.groups {
 		one := kmsg.NewListGroupsResponseGroup()
 		one.Group, one.ProtocolType, one.GroupState, one.GroupType = name, g.protocolType, g.state.String(), "classic"
 		if g.epochs != nil {
-			one.GroupState, one.GroupType = g.epochs.state(), "consumer"
+			one.GroupState, one.GroupType = g.epochs.state(), g.protocolType
 		}
 		all = append(all, one)
 	}

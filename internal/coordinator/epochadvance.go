@@ -15,11 +15,11 @@ import (
 // advance stores what a member reports about itself. If necessary it computes all targets
 // again. Then it moves the member towards its target. m is nil for a new member.
 func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned []fsm.TP) {
-	e := g.epochs
+	e, t := g.epochs, c.timingOf(g)
 	u := &consumers.UpdateMembers{Epochs: e.Epochs}
 	var before consumers.EpochMember
 	if m != nil {
-		m.session.set(c.settings().ConsumerSession)
+		m.session.set(t.sessionOf(m))
 		before = m.EpochMember
 	}
 	next := before
@@ -37,14 +37,24 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 		h.refuse(refused(kerr.GroupMaxSizeReached, "The members and their subscriptions would have more than %d bytes (raft.max_entry_bytes).", c.settings().MaxBytes))
 		return
 	}
-	c.updateTargets(e, &next, u, changed)
+	if h.share && (changed || e.topics != c.topics.Version) {
+		if r := c.tooManyQueues(g.name, c.topics.subscribed(&next)); r != nil {
+			h.refuse(r)
+			return
+		}
+	}
+	if h.classic != nil || h.share && changed { // the answer has the assignment
+		t.interval = 0
+	}
+	full := h.full() || h.share && h.MemberEpoch != before.Epoch // it has missed an answer
+	c.updateTargets(e, &next, u, changed, t.interval)
 	e.reconcile(&next, u.Epochs.Target, c.topics, changed, owned)
 	answer := func() {
 		if h.Matches != nil {
 			stored := e.members[next.ID]
 			stored.matched, stored.matchedAt = h.Matches.version, time.Now()
 		}
-		h.answerWith(c, &next, h.full() || !slices.Equal(next.Assigned, before.Assigned))
+		h.answerWith(c.topics, t, &next, full || !slices.Equal(next.Assigned, before.Assigned))
 	}
 	if changed || !withoutNames(next).Equal(withoutNames(before)) {
 		u.Changed = append(u.Changed, next)
@@ -52,7 +62,7 @@ func (c *Coordinator) advance(g *group, m *epochMember, h *EpochHeartbeat, owned
 	switch {
 	case u.Epochs != e.Epochs || len(u.Changed) > 0:
 		c.update(g, u, answer, h.refuseNotCoordinator)
-	case h.full():
+	case full:
 		c.answerConfirmed(next.ID, h)
 	default:
 		answer()
@@ -72,11 +82,11 @@ func withoutNames(m consumers.EpochMember) *consumers.EpochMember {
 
 // updateTargets starts a new epoch if the topics of the consumer group have changed, and
 // computes all targets again if that is due. next is the member that sent the heartbeat.
-func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool) {
+func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, u *consumers.UpdateMembers, changed bool, interval time.Duration) {
 	// If several members join at the same time, compute the targets only once: each
 	// computation writes all members.
 	due := func() bool {
-		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= c.settings().ConsumerInterval
+		return u.Epochs.Group > u.Epochs.Target && time.Since(e.assigned) >= interval
 	}
 	if !changed && e.topics == c.topics.Version && !due() {
 		return // the usual heartbeat, whose cost must not grow with the number of members
@@ -91,7 +101,7 @@ func (c *Coordinator) updateTargets(e *epochGroup, next *consumers.EpochMember, 
 	if !due() {
 		return
 	}
-	topics.assign(all)
+	topics.assign(all, e.share)
 	// The interval begins after the work, so that long work leaves time for other consumer groups.
 	u.Epochs.Target, e.assigned = u.Epochs.Group, time.Now()
 	for _, m := range all {
@@ -114,7 +124,7 @@ func (c *Coordinator) answerConfirmed(member string, h *EpochHeartbeat) {
 				h.refuse(refused(kerr.UnknownMemberID, "Member %s is not a member of group %s.", member, h.Group))
 				return
 			}
-			h.answerWith(c, &g.epochs.members[member].EpochMember, true)
+			h.answerWith(c.topics, c.timingOf(g), &g.epochs.members[member].EpochMember, true)
 		}, h.refuseNotCoordinator)
 	})
 }
@@ -140,7 +150,7 @@ func (h *EpochHeartbeat) describe(m *consumers.EpochMember) {
 	} else if h.Matches != nil {
 		m.Matches = h.Matches.Topics
 	}
-	m.ClientID, m.ClientHost = h.Client.ID, h.Client.Host
+	m.ClientID, m.ClientHost, m.Classic = h.Client.ID, h.Client.Host, h.classic
 }
 
 // membersAfter returns copies of all members after an update: with next, and without the
@@ -166,7 +176,7 @@ func (t *Topics) subscribedByAny(members []*consumers.EpochMember) (all []uint64
 }
 
 // assign computes all members' targets.
-func (t *Topics) assign(members []*consumers.EpochMember) {
+func (t *Topics) assign(members []*consumers.EpochMember, share bool) {
 	partitions := make(map[uint64]int32)
 	subscribers := make([]*subscriber, len(members))
 	byID := make(map[string]*consumers.EpochMember, len(members))
@@ -178,9 +188,12 @@ func (t *Topics) assign(members []*consumers.EpochMember) {
 		partitions[topic] = t.ByName[t.names[topic]].Partitions
 	}
 	sortSubscribers(subscribers)
-	if assignorOf(members) == rangeAssignor {
+	switch {
+	case share:
+		assignShared(subscribers, partitions)
+	case assignorOf(members) == rangeAssignor:
 		assignRanges(subscribers, partitions)
-	} else {
+	default:
 		assignEvenly(subscribers, partitions)
 	}
 	for _, s := range subscribers {
@@ -191,15 +204,15 @@ func (t *Topics) assign(members []*consumers.EpochMember) {
 
 // answerWith answers a heartbeat with a member's epoch, and with its assignment if that is
 // asked for.
-func (h *EpochHeartbeat) answerWith(c *Coordinator, m *consumers.EpochMember, assignment bool) {
+func (h *EpochHeartbeat) answerWith(topics *Topics, t timing, m *consumers.EpochMember, assignment bool) {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.ID), m.Epoch
-	resp.HeartbeatIntervalMillis = int32(c.settings().ConsumerHeartbeat.Milliseconds())
+	resp.HeartbeatIntervalMillis = int32(t.heartbeat.Milliseconds())
 	if assignment {
 		a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, tp := range m.Assigned {
-			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != c.topics.kafkaID(tp.Topic) {
-				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: c.topics.kafkaID(tp.Topic)})
+			if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != topics.kafkaID(tp.Topic) {
+				a.Topics = append(a.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: topics.kafkaID(tp.Topic)})
 			}
 			last := &a.Topics[len(a.Topics)-1]
 			last.Partitions = append(last.Partitions, tp.Partition)

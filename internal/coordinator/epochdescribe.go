@@ -10,18 +10,25 @@ import (
 	"lockstep/fsm/consumers"
 )
 
-// consumerMember is Kafka's type for members of the consumer protocol.
-const consumerMember = 1
+// Kafka's types of members.
+const (
+	classicMember  = 0
+	consumerMember = 1
+)
 
 // DescribeEpochs returns a consumer group that uses the consumer protocol. It returns false
 // for any other.
-func (c *Coordinator) DescribeEpochs(name string) (d kmsg.ConsumerGroupDescribeResponseGroup, ok bool) {
+func (c *Coordinator) DescribeEpochs(name string) (kmsg.ConsumerGroupDescribeResponseGroup, bool) {
+	return c.describeEpochs(name, false)
+}
+
+func (c *Coordinator) describeEpochs(name string, share bool) (d kmsg.ConsumerGroupDescribeResponseGroup, ok bool) {
 	d = kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group = name
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g := c.groups[name]
-	if g == nil || g.epochs == nil {
+	g := c.lookUp(name)
+	if g == nil || g.epochs == nil || g.isShare() != share {
 		return d, false
 	}
 	e, topics := g.epochs, c.latestTopics()
@@ -31,6 +38,9 @@ func (c *Coordinator) DescribeEpochs(name string) (d kmsg.ConsumerGroupDescribeR
 		all = append(all, m)
 		one := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		one.MemberID, one.MemberEpoch, one.ClientID, one.ClientHost, one.MemberType = m.ID, m.Epoch, m.ClientID, m.ClientHost, consumerMember
+		if m.Classic != nil {
+			one.MemberType = classicMember
+		}
 		one.SubscribedTopics, one.SubscribedTopicRegex = m.Topics, kmsg.StringPtr(m.Pattern)
 		one.InstanceID, one.RackID = nullable(m.Instance), nullable(m.Rack)
 		one.Assignment, one.TargetAssignment = topics.show(m.Assigned), topics.show(m.Target)

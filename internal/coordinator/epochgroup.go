@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
@@ -28,12 +27,17 @@ type epochGroup struct {
 
 	assigned  time.Time // when the targets were last computed
 	committed bool      // the catalog has it
+	share     bool      // see share.go
+
+	classic    int            // members of the classic protocol
+	supporters map[string]int // how many of them support a protocol
 }
 
 type epochMember struct {
 	consumers.EpochMember
 	session *alarm
 	revoke  *alarm // removes the member if it does not give up its partitions in time
+	step    *alarm // removes a classic member that does not join or sync in time
 
 	matched   uint64 // version of the topics that its pattern was matched against
 	matchedAt time.Time
@@ -55,20 +59,29 @@ func (g *group) hasMembers() bool { return g.state != empty || g.epochs.size() >
 func newEpochGroup(generation int32) *epochGroup {
 	epoch := max(generation, 1)
 	return &epochGroup{
-		Epochs:  consumers.Epochs{Group: epoch, Target: epoch},
-		members: make(map[string]*epochMember),
-		static:  make(map[string]string),
-		owners:  make(map[fsm.TP]string),
+		Epochs:     consumers.Epochs{Group: epoch, Target: epoch},
+		members:    make(map[string]*epochMember),
+		static:     make(map[string]string),
+		owners:     make(map[fsm.TP]string),
+		supporters: make(map[string]int),
+	}
+}
+
+// useEpochs makes a group without members a share group, or one of the consumer protocol.
+func (g *group) useEpochs(share bool) {
+	g.epochs, g.protocolType = newEpochGroup(g.generation), consumerProtocol
+	if share {
+		g.epochs.share, g.protocolType = true, shareProtocol
 	}
 }
 
 // loadEpochs is load for the consumer protocol. The members' timers start at full length.
-func (c *Coordinator) loadEpochs(g *group, committed *consumers.EpochMembers) error {
+func (c *Coordinator) loadEpochs(g *group, committed *consumers.EpochMembers, share bool) error {
 	all, err := committed.All()
 	if err != nil {
 		return err
 	}
-	g.protocolType, g.epochs = consumerProtocol, newEpochGroup(0)
+	g.useEpochs(share)
 	g.epochs.Epochs, g.epochs.committed = committed.Epochs, true
 	for i := range all {
 		c.putEpochMember(g, &all[i])
@@ -94,17 +107,25 @@ func (c *Coordinator) applyUpdate(g *group, update *consumers.UpdateMembers) {
 func (c *Coordinator) putEpochMember(g *group, committed *consumers.EpochMember) {
 	e, id := g.epochs, committed.ID
 	m := e.members[id]
-	if m == nil {
+	isNew := m == nil
+	if isNew {
 		m = &epochMember{
+			step:    c.removalAlarm(g, id, "it did not join or fetch its assignment within the rebalance timeout"),
 			session: c.removalAlarm(g, id, sessionExpired),
 			revoke:  c.removalAlarm(g, id, "it did not give up partitions within the rebalance timeout"),
 		}
-		m.session.set(c.settings().ConsumerSession)
 	}
 	e.release(m)
 	revoking := m.Revoking
 	m.EpochMember = *committed
 	e.members[id] = m
+	e.countClassic(m, 1)
+	if isNew {
+		m.session.set(c.timingOf(g).sessionOf(m))
+	}
+	if e.share { // nobody owns a partition
+		return
+	}
 	if m.Instance != "" {
 		e.static[m.Instance] = id
 	}
@@ -127,8 +148,9 @@ func (c *Coordinator) removalAlarm(g *group, id, reason string) *alarm {
 	})
 }
 
-// release removes the member's ownership of its partitions.
+// release removes the member's ownership of its partitions, and its protocols.
 func (e *epochGroup) release(m *epochMember) {
+	e.countClassic(m, -1)
 	for _, tp := range slices.Concat(m.Assigned, m.Revoking) {
 		if e.owners[tp] == m.ID {
 			delete(e.owners, tp)
@@ -136,9 +158,14 @@ func (e *epochGroup) release(m *epochMember) {
 	}
 }
 
-func (e *epochGroup) drop(m *epochMember) {
+func (m *epochMember) stopAlarms() {
 	m.session.stop()
 	m.revoke.stop()
+	m.step.stop()
+}
+
+func (e *epochGroup) drop(m *epochMember) {
+	m.stopAlarms()
 	e.release(m)
 	delete(e.members, m.ID)
 	if e.static[m.Instance] == m.ID {
@@ -148,8 +175,7 @@ func (e *epochGroup) drop(m *epochMember) {
 
 func (e *epochGroup) end() {
 	for _, m := range e.members {
-		m.session.stop()
-		m.revoke.stop()
+		m.stopAlarms()
 	}
 }
 
@@ -175,6 +201,8 @@ func (e *epochGroup) state() string {
 	switch {
 	case len(e.members) == 0:
 		return "Empty"
+	case e.share:
+		return "Stable"
 	case e.Group > e.Target:
 		return "Assigning"
 	}
@@ -219,6 +247,9 @@ func (e *epochGroup) mayCommit(by Committer) int16 {
 	switch {
 	case m == nil:
 		return kerr.UnknownMemberID.Code
+	case m.Classic != nil:
+		_, code := e.inEpoch(by.MemberID, by.Instance, by.Generation)
+		return code
 	case by.Version < 9:
 		return kerr.UnsupportedVersion.Code
 	case by.Generation != m.Epoch:
@@ -230,10 +261,10 @@ func (e *epochGroup) mayCommit(by Committer) int16 {
 // olderEpoch returns the member if it commits in one of its earlier epochs, else nil. It
 // may commit for the partitions that it has had since that epoch.
 func (g *group) olderEpoch(by Committer) *epochMember {
-	if g == nil || g.epochs.size() == 0 || by.Version < 9 || by.Generation < 0 {
+	if g == nil || g.epochs.size() == 0 || g.isShare() || by.Version < 9 || by.Generation < 0 {
 		return nil
 	}
-	if m := g.epochs.members[by.MemberID]; m != nil && by.Generation < m.Epoch {
+	if m := g.epochs.members[by.MemberID]; m != nil && m.Classic == nil && by.Generation < m.Epoch {
 		return m
 	}
 	return nil
@@ -254,34 +285,6 @@ func (c *Coordinator) MayFetch(group, member string, epoch int32) int16 {
 		return kerr.StaleMemberEpoch.Code
 	}
 	return codeNone
-}
-
-// removeStatic removes static members that an administrator names. Other members leave by
-// themselves.
-func (c *Coordinator) removeStatic(g *group, req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse), ended func()) {
-	r := kmsg.NewPtrLeaveGroupResponse()
-	if req.Version < 3 {
-		r.ErrorCode = kerr.UnknownMemberID.Code
-	}
-	var ids []string
-	for _, m := range req.Members {
-		one := kmsg.NewLeaveGroupResponseMember()
-		one.MemberID, one.InstanceID = m.MemberID, m.InstanceID
-		id := ""
-		if m.InstanceID != nil {
-			id = g.epochs.static[*m.InstanceID]
-		}
-		switch {
-		case id == "":
-			one.ErrorCode = kerr.UnknownMemberID.Code
-		case m.MemberID != "" && m.MemberID != id:
-			one.ErrorCode = kerr.FencedInstanceID.Code
-		default:
-			ids = append(ids, id)
-		}
-		r.Members = append(r.Members, one)
-	}
-	c.removeEpochMembers(g, ids, func() { answer(r) }, ended)
 }
 
 // isStable says whether all members have their assignments.

@@ -37,6 +37,9 @@ type EpochHeartbeat struct {
 	Client  Client
 	Matches *Matches // from Match, without topics that the member may not read
 	Answer  func(*kmsg.ConsumerGroupHeartbeatResponse)
+
+	share   bool               // it stands for a ShareGroupHeartbeat
+	classic *consumers.Classic // it stands for a JoinGroup
 }
 
 func (h *EpochHeartbeat) refuse(r *refusal) {
@@ -102,11 +105,14 @@ func (c *Coordinator) EpochHeartbeat(h *EpochHeartbeat) {
 }
 
 func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
+	if r := c.otherType(g, h); r != nil {
+		return r
+	}
 	switch {
-	case g != nil && g.state != empty:
-		return refused(kerr.GroupIDNotFound, "Group %s has members of the classic protocol: stop them first.", h.Group)
 	case h.MemberEpoch != epochJoins && (g == nil || g.epochs == nil):
 		return refused(kerr.UnknownMemberID, "Group %s has no member %s.", h.Group, h.MemberID)
+	case g != nil && g.state != empty:
+		return c.convert(g, h)
 	case c.hasNoRoom(g, h.Group):
 		return refused(kerr.GroupMaxSizeReached, "The cluster has no room for another consumer group: delete unused ones.")
 	case g == nil:
@@ -115,7 +121,7 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 	}
 	defer c.dropUnused(g)
 	if g.epochs == nil {
-		g.epochs, g.protocolType = newEpochGroup(g.generation), consumerProtocol
+		g.useEpochs(h.share)
 	}
 	topics := c.latestTopics()
 	owned := h.owned(topics)
@@ -125,8 +131,8 @@ func (c *Coordinator) beat(g *group, h *EpochHeartbeat) *refusal {
 		return r
 	case h.MemberEpoch >= epochJoins && g.epochs.Group >= lastEpoch:
 		return refused(kerr.InvalidGroupID, "Group %s has used up its epochs: delete it, or use another name.", h.Group)
-	case m == nil && g.epochs.size() >= c.settings().ConsumerMaxSize:
-		return refused(kerr.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", c.settings().ConsumerMaxSize)
+	case m == nil && g.epochs.size() >= c.timingOf(g).maxSize:
+		return refused(kerr.GroupMaxSizeReached, "The %s group has reached its maximum capacity of %d members.", g.protocolType, c.timingOf(g).maxSize)
 	case h.MemberEpoch < epochJoins:
 		c.leaveEpochs(g, m, h)
 		return nil
@@ -145,7 +151,7 @@ func (e *epochGroup) find(h *EpochHeartbeat, owned []fsm.TP) (*epochMember, *ref
 			return nil, refused(kerr.UnknownMemberID, "Instance id %s is unknown.", *h.InstanceID)
 		case now != nil && now.ID != h.MemberID && h.MemberEpoch != epochJoins:
 			return nil, refused(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", h.MemberID, *h.InstanceID, now.ID)
-		case now != nil && now.ID != h.MemberID && !now.Away:
+		case now != nil && now.ID != h.MemberID && !now.Away && now.Classic == nil:
 			return nil, refused(kerr.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", h.MemberID, *h.InstanceID, now.ID)
 		}
 		m = now
@@ -183,6 +189,9 @@ func (c *Coordinator) leaveEpochs(g *group, m *epochMember, h *EpochHeartbeat) {
 // update commits a change of members and applies it.
 func (c *Coordinator) update(g *group, u *consumers.UpdateMembers, then, ended func()) {
 	u.Term, u.Group = c.term, g.name
+	if g.isShare() {
+		u.Of = consumers.OfShareGroup
+	}
 	c.proposeFor(g, fsm.Binary(u), func(fsm.Result) {
 		c.applyUpdate(g, u)
 		then()

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -85,7 +86,7 @@ func (c *Coordinator) newGroup(name string) *group {
 // load gives a new consumer group its committed members.
 func (c *Coordinator) load(g *group, has Committed) error {
 	if has.Members != nil {
-		return c.loadEpochs(g, has.Members)
+		return c.loadEpochs(g, has.Members, has.Share)
 	}
 	committed := has.Generation
 	if committed == nil {
@@ -100,26 +101,33 @@ func (c *Coordinator) load(g *group, has Committed) error {
 	if err != nil {
 		return err
 	}
-	g.generation, g.protocolType, g.protocol = committed.Number, roster.ProtocolType, roster.Protocol
+	c.loadGeneration(g, committed.Number, roster, assignments)
+	return nil
+}
+
+// loadGeneration gives a consumer group without members a generation. assignments is nil if it has none yet.
+func (c *Coordinator) loadGeneration(g *group, number int32, roster consumers.Roster, assignments [][]byte) {
+	g.generation, g.protocolType, g.protocol = number, roster.ProtocolType, roster.Protocol
 	for i := range roster.Members {
-		m := &member{GroupMember: roster.Members[i], unsynced: !committed.Assigned}
-		if committed.Assigned {
+		m := &member{GroupMember: roster.Members[i], unsynced: assignments == nil}
+		if assignments != nil {
 			m.assignment = assignments[i]
 		}
 		c.add(g, m)
 		m.session.set(ms(m.SessionMs))
 	}
-	g.leader = roster.Leader
+	g.leader = cmp.Or(roster.Leader, g.leader)
 	switch {
-	case committed.Size == 0:
+	case len(roster.Members) == 0:
 		g.state = empty
-	case committed.Assigned:
-		g.state = stable
+	case assignments != nil:
+		if g.state = stable; roster.Leader == "" { // see resumeClassic
+			c.startJoining(g)
+		}
 	default:
 		g.state = assigning
 		g.syncTimer.set(g.rebalanceTimeout())
 	}
-	return nil
 }
 
 func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }
@@ -172,14 +180,18 @@ func (c *Coordinator) add(g *group, m *member) {
 // however often it names one.
 func (g *group) count(m *member, n int) {
 	g.sums.bytes += n * memberBytes(&m.GroupMember)
+	countSupport(g.sums.supporters, m.Protocols, n)
+}
+
+func countSupport(supporters map[string]int, protocols []consumers.OfferedProtocol, n int) {
 	counted := make(map[string]bool)
-	for _, p := range m.Protocols {
+	for _, p := range protocols {
 		if counted[p.Name] {
 			continue
 		}
 		counted[p.Name] = true
-		if g.sums.supporters[p.Name] += n; g.sums.supporters[p.Name] == 0 {
-			delete(g.sums.supporters, p.Name)
+		if supporters[p.Name] += n; supporters[p.Name] == 0 {
+			delete(supporters, p.Name)
 		}
 	}
 }
@@ -214,19 +226,26 @@ func (g *group) closeRanks() {
 
 // find returns the member that a request names, or the error code of the answer.
 func (g *group) find(id string, instance *string) (*member, int16) {
-	if instance != nil {
-		switch now, ok := g.static[*instance]; {
-		case !ok:
-			return nil, kerr.UnknownMemberID.Code
-		case now != id:
-			return nil, kerr.FencedInstanceID.Code
-		}
+	if code := fenced(g.static, id, instance); code != codeNone {
+		return nil, code
 	}
 	m := g.members[id]
 	if m == nil {
 		return nil, kerr.UnknownMemberID.Code
 	}
 	return m, codeNone
+}
+
+// fenced returns the error of a static member that does not have its group.instance.id.
+func fenced(static map[string]string, id string, instance *string) int16 {
+	switch {
+	case instance == nil:
+	case static[*instance] == "":
+		return kerr.UnknownMemberID.Code
+	case static[*instance] != id:
+		return kerr.FencedInstanceID.Code
+	}
+	return codeNone
 }
 
 // rebalanceTimeout returns the longest rebalance timeout of the members.

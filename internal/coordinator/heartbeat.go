@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Heartbeat extends a member's session and returns the error code of the answer. It neither
-// waits for proposals nor makes any.
+// Heartbeat extends a member's session and returns the error code of the answer. It does not
+// wait for proposals.
 func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -19,6 +19,9 @@ func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) int16 {
 	g := c.groups[req.Group]
 	if g == nil {
 		return kerr.UnknownMemberID.Code
+	}
+	if g.epochs.size() > 0 {
+		return c.heartbeatInEpochs(g, req)
 	}
 	m, code := g.find(req.MemberID, req.InstanceID)
 	switch {
@@ -51,7 +54,7 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest, answer func(*kmsg.Leave
 			g = c.newGroup(req.Group)
 		}
 		if g.epochs.size() > 0 {
-			c.removeStatic(g, req, answer, func() { refuse(kerr.NotCoordinator.Code) })
+			c.leaveEpochGroup(g, req, answer, func() { refuse(kerr.NotCoordinator.Code) })
 			return
 		}
 		r := kmsg.NewPtrLeaveGroupResponse()

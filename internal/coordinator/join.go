@@ -40,6 +40,13 @@ func (j *joinRequest) idPrefix() string {
 	return j.client.ID
 }
 
+func (j *joinRequest) rebalanceMs() int32 {
+	if j.Version == 0 || j.RebalanceTimeoutMillis < 0 { // -1 is the protocol's default
+		return j.SessionTimeoutMillis
+	}
+	return j.RebalanceTimeoutMillis
+}
+
 // offered returns a copy of the request's protocols.
 func (j *joinRequest) offered() []consumers.OfferedProtocol {
 	all := make([]consumers.OfferedProtocol, len(j.Protocols))
@@ -77,8 +84,12 @@ func (c *Coordinator) join(g *group, j *joinRequest) {
 		c.groups[j.Group] = g
 	}
 	defer c.dropUnused(g)
-	if g.epochs.size() > 0 {
+	if g.isShare() {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
+		return
+	}
+	if g.epochs.size() > 0 {
+		c.joinEpochs(g, j)
 		return
 	}
 	g.toClassic()
@@ -205,10 +216,7 @@ func (c *Coordinator) addMember(g *group, id string, j *joinRequest) {
 // update stores the fields of a member's request. The member waits for the next generation.
 func (g *group) update(m *member, j *joinRequest) {
 	g.count(m, -1)
-	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.RebalanceTimeoutMillis
-	if j.Version == 0 || m.RebalanceMs < 0 { // -1 is the protocol's default
-		m.RebalanceMs = j.SessionTimeoutMillis
-	}
+	m.SessionMs, m.RebalanceMs = j.SessionTimeoutMillis, j.rebalanceMs()
 	m.Protocols = j.offered()
 	g.count(m, 1)
 	m.answerJoin(kerr.RebalanceInProgress.Code) // an earlier request, whose connection is gone

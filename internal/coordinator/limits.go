@@ -85,6 +85,9 @@ func (c *Coordinator) membersFit(g *group, before, next *consumers.EpochMember) 
 
 func epochMemberBytes(m *consumers.EpochMember) int {
 	size := memberOverhead + 2*len(m.ID) + len(m.Instance) + len(m.Rack) + len(m.ClientID) + len(m.ClientHost) + len(m.Pattern)
+	if m.Classic != nil {
+		size += memberBytes(&consumers.GroupMember{Protocols: m.Classic.Protocols})
+	}
 	for _, names := range [][]string{m.Topics, m.Matches} {
 		for _, name := range names {
 			size += stringOverhead + len(name)

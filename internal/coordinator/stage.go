@@ -47,6 +47,8 @@ func (c *Coordinator) Stage(by Committer, stage txnids.StageOffsets, done func(c
 // beside members. A rebalance does not hold it up. g may be nil.
 func (g *group) mayStage(by Committer, offsets []consumers.OffsetToCommit) int16 {
 	switch {
+	case g.isShare():
+		return kerr.GroupIDNotFound.Code
 	case by.Generation < 0 && (g == nil || !g.hasMembers() || by.MemberID == "" && by.Instance == nil):
 		return codeNone
 	case g == nil:

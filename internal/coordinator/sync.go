@@ -26,6 +26,10 @@ func (c *Coordinator) Sync(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGro
 		return
 	}
 	c.withGroup(req.Group, func(g *group) {
+		if g != nil && g.epochs.size() > 0 {
+			c.syncInEpochs(req, answer)
+			return
+		}
 		if g == nil || g.state == empty {
 			refuse(kerr.UnknownMemberID.Code)
 			return

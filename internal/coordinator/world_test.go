@@ -58,15 +58,15 @@ func (w *world) takeOver() {
 		c.Close()
 	}
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.term++
 	w.held, w.hold = nil, false
 	committed := make(map[string]Committed)
 	for name, g := range w.catalog.Catalog.Consumers.Groups {
 		if g.Generation != nil || g.Members != nil || g.LastMemberMs != 0 {
-			committed[name] = Committed{g.Generation, g.Members}
+			committed[name] = Committed{g.Generation, g.Members, g.Shared != nil}
 		}
 	}
+	w.mu.Unlock()
 	c, err := New(w.term, committed, func() Settings { return *w.settings.Load() }, &testLog{w, w.term}, hclog.New(&hclog.LoggerOptions{Output: &w.logged}))
 	if err != nil {
 		w.t.Fatal(err)
@@ -129,6 +129,12 @@ func (l *testLog) Committed(group string) map[fsm.TP]int64 {
 		}
 	}
 	return offsets
+}
+
+func (l *testLog) Read(f func(*fsm.Group)) {
+	l.w.mu.Lock()
+	defer l.w.mu.Unlock()
+	f(l.w.catalog)
 }
 
 func (l *testLog) HasGroup(group string) bool {

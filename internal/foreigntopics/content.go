@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
@@ -15,10 +16,11 @@ import (
 
 // Content is one topic on a broker, read completely.
 type Content struct {
-	CopyID     string                 `json:"uuid"`             // see CopyID
-	Config     map[string]string      `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
-	Partitions []fsm.AdoptedPartition `json:"partitions"`
-	Offsets    []fsm.AdoptedOffset    `json:"offsets,omitempty"` // committed offsets of consumer groups
+	CopyID       string                  `json:"uuid"`             // see CopyID
+	Config       map[string]string       `json:"config,omitempty"` // the topic's own settings, and its cleanup.policy
+	Partitions   []fsm.AdoptedPartition  `json:"partitions"`
+	Offsets      []fsm.AdoptedOffset     `json:"offsets,omitempty"`       // committed offsets of consumer groups
+	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
 	// Stamped says that some records have the broker's time (LogAppendTime).
 	Stamped bool `json:"stamped,omitempty"`
 	// Transactions says that only flat copies can be made of it; see fsm.Adopted.
@@ -87,7 +89,13 @@ func (s *Scanner) scanOnce(ctx context.Context, name string, topic uint64) (*Con
 		}
 	}
 	out.CopyID = CopyID(s.self, info.UUID, ends)
-	out.Offsets, err = s.offsets(ctx, name, info.Partitions)
+	if out.Offsets, err = s.offsets(ctx, name, info.Partitions); err != nil {
+		return nil, err
+	}
+	configs, err := s.b.GroupConfigs(ctx)
+	for group, config := range configs {
+		out.GroupConfigs = append(out.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
+	}
 	return out, err
 }
 
@@ -157,7 +165,7 @@ func (s *Scanner) offsets(ctx context.Context, name string, partitions int32) ([
 	}
 	var out []fsm.AdoptedOffset
 	for _, o := range committed {
-		out = append(out, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata)})
+		out = append(out, fsm.AdoptedOffset{Group: []byte(o.Group), Partition: o.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata), Share: o.Share})
 	}
 	return out, nil
 }

@@ -24,6 +24,7 @@ type Broker interface {
 	OwnTopicConfig(ctx context.Context, name string) (map[string]string, error)
 	TopicConfig(ctx context.Context, name string) (map[string]string, error)
 	TopicOffsets(ctx context.Context, topic string, partitions int32) ([]broker.GroupOffset, error)
+	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
 	ValidateTopic(ctx context.Context, name string, partitions int32, config map[string]string) error
 	Producers(ctx context.Context, topic string, partitions int32) ([]broker.Producer, error)
 	CoordinatedTransactions(ctx context.Context, topic string) ([]broker.Coordinated, error)

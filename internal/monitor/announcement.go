@@ -28,6 +28,8 @@ type BrokerReport struct {
 	Profile *broker.Profile `json:"profile,omitempty"`
 	// APIs are the broker's API keys, each with its lowest and highest version.
 	APIs [][3]int16 `json:"apis,omitempty"`
+	// MetadataVersion is its level of that feature, 0 if it names none.
+	MetadataVersion int16 `json:"metadata_version,omitempty"`
 	// Topics are some of Lockstep's topics on the broker, with the broker's own topic ids.
 	Topics []topics.Bound `json:"topics,omitempty"`
 }
@@ -148,6 +150,8 @@ type Announcement struct {
 	Disk    *diskspace.Report `json:"disk,omitempty"`
 	Backup  *BackupReport     `json:"backup,omitempty"`
 	Restore *RestoreReport    `json:"restore,omitempty"`
+
+	ShareGroups []ShareGroupReport `json:"share_groups,omitempty"`
 
 	receivedAt time.Time // owned by the store
 	noted      receipt   // owned by the store

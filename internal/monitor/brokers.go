@@ -12,6 +12,16 @@ func (c *Monitor) BrokerAPIs() [][][3]int16 {
 	return out
 }
 
+// metadataVersion returns the lowest that a broker names, 0 if none does.
+func metadataVersion(announced map[int32]*Announcement) (lowest int16) {
+	for _, a := range announced {
+		if v := a.Broker.MetadataVersion; v > 0 && (lowest == 0 || v < lowest) {
+			lowest = v
+		}
+	}
+	return lowest
+}
+
 // Authorizers reports whether the broker of any other node has an authorizer, and whether any has
 // none, by the nodes that are heard of.
 func (c *Monitor) Authorizers() (with, without bool) {

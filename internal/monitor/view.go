@@ -97,7 +97,7 @@ func (c *Monitor) buildView() *Published {
 	last := c.store.lastKnown()
 	announced, expires := unexpired(last)
 	s := &Published{expires: expires, heard: len(c.Announcements())}
-	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1}
+	v := &proxy.View{ClusterID: c.cfg.ClusterID, Self: c.cfg.Self, Coordinator: -1, MetadataVersion: metadataVersion(last)}
 	s.View, s.unconfirmed = v, sync.OnceValue(func() *proxy.View { return withoutOwnLeaders(v) })
 	from := topicInputs{}
 	var nodes []*fsm.CatalogNode
@@ -113,7 +113,7 @@ func (c *Monitor) buildView() *Published {
 		nodes = slices.Collect(maps.Values(g.Catalog.Nodes))
 		places, v.Adoption = g.Catalog.Placements, c.adoption(g.Catalog)
 		coordinates = g.Catalog.FeatureLevel >= fsm.CoordinatorLevel
-		v.ConsumerProtocol = g.Catalog.FeatureLevel >= fsm.ConsumerProtocolLevel
+		v.FeatureLevel = g.Catalog.FeatureLevel
 		v.Transactions, v.NoTransactions = g.Catalog.Transactions.On, g.Catalog.Transactions.WhyOff
 		if g.Catalog.FeatureLevel < fsm.TransactionLevel {
 			v.NoTransactions = outdatedForTransactions(announced)

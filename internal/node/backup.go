@@ -35,7 +35,7 @@ type safekeeping struct {
 func (n *Node) newSafekeeping() (s *safekeeping, err error) {
 	cfg, self, m := n.cfg, n.cfg.Node.ID, n.parts.Monitor
 	s = &safekeeping{n: n, live: &backup.Live{Self: self, ClusterID: cfg.Cluster.ID, Node: n.raft, Monitor: m, Requests: n.parts.Requests,
-		Defaults: n.topicDefaults, Stretch: n.applier.Read}}
+		Defaults: n.topicDefaults, Stretch: n.applier.Read, Queues: n.parts.Queues}}
 	s.live.Serve()
 	n.raft.Handle(transport.MethodBackupNow, peercall.Handler("an order to take a point", s.nowHere))
 	if cfg.Backup.To != "" {

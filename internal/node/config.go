@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/tlsfiles"
@@ -139,9 +140,10 @@ func (n *Node) partsConfig(groups uint32) parts.Config {
 			GroupSettings:    n.coordinatorSettings,
 			OffsetsRetention: cfg.Groups.OffsetsRetention, AccessApplied: n.access.Applied(), SealUsers: n.access.Seal, Logger: n.log},
 		Controller:   control,
+		Queues:       queues.Config{Broker: n.broker.queues, Applier: n.applier, ReadAheadBytes: cfg.ReadAheadBytes(), Linearizable: cfg.Reads == configs.ReadsLinearizable},
 		Transactions: transactions.Config{Self: self, MaxIDs: cfg.Transactions.MaxIDs, MaxCommandBytes: int(cfg.Raft.MaxEntryBytes), Logger: n.log},
 		Adopter: adopt.Config{Self: self, Groups: groups, AutoAdopt: cfg.Topics.Adopt != configs.AdoptAsk,
-			Broker: n.broker.Report, Offsets: n.broker, HandBackRetention: n.handBackRetention,
+			Broker: n.broker.Report, Offsets: n.broker, Shares: n.broker, HandBackRetention: n.handBackRetention,
 			AwaitMarkers: n.awaitMarkers, RestoreVerification: n.broker.RestoreVerification, Logger: n.log},
 	}
 }

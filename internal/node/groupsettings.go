@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/coordinator"
 )
 
@@ -13,6 +13,7 @@ import (
 func (n *Node) coordinatorSettings() coordinator.Settings {
 	s := groupSettings(n.topics.State().Own, int(n.cfg.Raft.MaxEntryBytes))
 	s.InitialDelay = n.parts.Adopter.InitialRebalanceDelay(s.InitialDelay, time.Now())
+	s.Brokers = n.topics.State().Merged
 	return s
 }
 
@@ -29,15 +30,15 @@ func groupSettings(own map[string]string, maxEntryBytes int) coordinator.Setting
 		return time.Duration(min(number(name, fallback), math.MaxInt32)) * time.Millisecond
 	}
 	return coordinator.Settings{
-		MinSession:   ms(broker.GroupMinSession, 6_000),
-		MaxSession:   ms(broker.GroupMaxSession, 1_800_000),
-		InitialDelay: ms(broker.GroupInitialDelay, 3_000),
-		MaxSize:      int(number(broker.GroupMaxSize, math.MaxInt32)),
+		MinSession:   ms(synonyms.GroupMinSession, 6_000),
+		MaxSession:   ms(synonyms.GroupMaxSession, 1_800_000),
+		InitialDelay: ms(synonyms.GroupInitialDelay, 3_000),
+		MaxSize:      int(number(synonyms.GroupMaxSize, math.MaxInt32)),
 
-		ConsumerHeartbeat: ms(broker.GroupConsumerHeartbeat, 5_000),
-		ConsumerInterval:  ms(broker.GroupConsumerInterval, 1_000),
-		ConsumerMaxSize:   int(number(broker.GroupConsumerMaxSize, math.MaxInt32)),
-		ConsumerSession:   ms(broker.GroupConsumerSession, 45_000),
+		ConsumerHeartbeat: ms(synonyms.GroupConsumerHeartbeat, 5_000),
+		ConsumerInterval:  ms(synonyms.GroupConsumerInterval, 1_000),
+		ConsumerMaxSize:   int(number(synonyms.GroupConsumerMaxSize, math.MaxInt32)),
+		ConsumerSession:   ms(synonyms.GroupConsumerSession, 45_000),
 
 		MaxBytes: maxEntryBytes,
 	}

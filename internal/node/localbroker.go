@@ -28,6 +28,9 @@ var errUnhealthy = errors.New("the broker does not respond to its health check")
 // consumer groups.
 const groupsTimeout = 2 * time.Minute
 
+// queueReaders is how many partitions are read for share groups at the same time.
+const queueReaders = 4
+
 // Back-off of readFeatures.
 const (
 	minFeaturesPause = time.Second
@@ -40,7 +43,8 @@ type localBroker struct {
 	*broker.Reader
 	cfg      broker.Config
 	scans    *broker.Readers
-	space    *broker.Admin // asks for its free space, and never waits behind a change of topics
+	queues   *broker.Readers // for share groups, which never wait behind a copy or a scan
+	space    *broker.Admin   // asks for its free space, and never waits behind a change of topics
 	appender *broker.Appender
 	health   *broker.Health
 	examiner *examine.Examiner // owned by the health's goroutine
@@ -50,6 +54,7 @@ type localBroker struct {
 	wg     sync.WaitGroup
 
 	apis        watch.Value[[][3]int16]          // key, lowest and highest version of each API
+	metadata    watch.Value[int16]               // its metadata.version
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
 
@@ -61,7 +66,7 @@ type localBroker struct {
 
 func newLocalBroker(cfg broker.Config) *localBroker {
 	b := &localBroker{Admin: broker.NewAdmin(cfg), Reader: broker.NewReader(cfg), cfg: cfg, space: broker.NewAdmin(cfg), scans: broker.NewReaders(cfg, scanReaders),
-		appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
+		queues: broker.NewReaders(cfg, queueReaders), appender: broker.NewAppender(cfg), examiner: examine.New(cfg, examine.ByNode), log: cfg.Logger}
 	b.transactions.examiner = examine.NewTransactions(cfg, examine.ByNode)
 	b.health = broker.NewHealth(cfg, b.examine)
 	return b
@@ -85,7 +90,7 @@ func (b *localBroker) Close() error {
 		b.cancel()
 	}
 	b.wg.Wait()
-	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.space.Close())
+	return errors.Join(b.health.Close(), b.appender.Close(), b.Admin.Close(), b.Reader.Close(), b.scans.Close(), b.queues.Close(), b.space.Close())
 }
 
 // watch reads the broker's features and changes its settings whenever it comes up. Kafka
@@ -187,6 +192,11 @@ func (b *localBroker) readFeatures(ctx context.Context) error {
 		apis = append(apis, [3]int16{k.ApiKey, k.MinVersion, k.MaxVersion})
 	}
 	b.apis.Set(apis)
+	level, err := b.MetadataVersion(ctx)
+	if err != nil {
+		return err
+	}
+	b.metadata.Set(level)
 	name, err := b.Authorizer(ctx)
 	var refused *broker.CodeError
 	switch { // other errors may be temporary
@@ -258,7 +268,8 @@ func (b *localBroker) Session(ctx context.Context) (apply.Session, error) {
 // Report returns what this node tells its peers about its broker.
 func (b *localBroker) Report() monitor.BrokerReport {
 	s := b.health.State()
-	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get()}
+	r := monitor.BrokerReport{Up: s.Up, Since: s.Since, Error: s.Err, Kind: s.Kind, Authorizer: b.authorizer.Load(), APIs: b.apis.Get(),
+		MetadataVersion: b.metadata.Get()}
 	if known := b.profile.Get(); known != nil {
 		p := *known
 		p.Limitations, p.Transactions = b.limitations.Get(), b.transactions.found.Get()

@@ -25,6 +25,7 @@ import (
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
 	"lockstep/internal/requests"
@@ -141,7 +142,8 @@ func (n *Node) newProxy() (*server.Server, error) {
 	forClients := struct {
 		*monitor.Monitor
 		*requests.Requests
-	}{n.parts.Monitor, n.parts.Requests}
+		*queues.Queues
+	}{n.parts.Monitor, n.parts.Requests, n.parts.Queues}
 	s, err := server.New(cfg, forClients, n.parts.Requests)
 	if err != nil {
 		return nil, fmt.Errorf("kafka listeners: %w", err)
@@ -157,7 +159,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	cfg.Compacted, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Compacted, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
-	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.StateSize)
+	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.Queues, n.parts.StateSize)
 	if cfg.Backups = n.safe; n.safe.uploader != nil {
 		cfg.Metrics = append(cfg.Metrics, n.safe.uploader)
 	}

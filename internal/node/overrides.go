@@ -10,6 +10,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy"
 )
@@ -25,7 +26,7 @@ func (b brokerSettings) Overrides(v *proxy.View) map[string]proxy.Override {
 func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.Override {
 	all := make(map[string]proxy.Override)
 	for name, value := range s.Merged {
-		if strings.HasPrefix(name, "group.") { // see groupSettings
+		if strings.HasPrefix(name, "group.") && !strings.HasPrefix(name, "group.share.") { // see groupSettings
 			value = s.Nodes[coordinator][name]
 			if value == "" {
 				continue
@@ -34,7 +35,7 @@ func othersSettings(s *topicdefaults.State, coordinator int32) map[string]proxy.
 		if s.Own == nil || value == s.Own[name] {
 			continue
 		}
-		for behind, value := range broker.SettingsBehind(name, value) {
+		for behind, value := range synonyms.SettingsBehind(name, value) {
 			all[behind] = proxy.Override{Value: value}
 		}
 	}
@@ -70,9 +71,10 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 
 		"auto.leader.rebalance.enable":              true,
 		"group.consumer.assignors":                  "uniform,range",
-		"group.consumer.migration.policy":           "disabled",
-		"group.coordinator.rebalance.protocols":     "classic,consumer",
-		"group.share.enable":                        false,
+		"group.consumer.migration.policy":           "bidirectional",
+		"group.coordinator.rebalance.protocols":     "classic,consumer,share",
+		"group.share.assignors":                     "simple",
+		"group.share.enable":                        true,
 		"max.incremental.fetch.session.cache.slots": cfg.Limits.MaxConnections, // one for each
 		"offset.metadata.max.bytes":                 consumers.MaxOffsetMetadata,
 		"producer.id.expiration.ms":                 fsm.ProducerExpiryMs,
@@ -86,7 +88,7 @@ func fixedSettings(cfg configs.Config) map[string]proxy.Override {
 		all[name] = o
 	}
 	if every := cfg.Topics.RetentionCheckInterval; every > 0 {
-		all[broker.RetentionCheckInterval] = proxy.Override{Value: new(fmt.Sprint(every.Milliseconds())), Fixed: true}
+		all[synonyms.RetentionCheckInterval] = proxy.Override{Value: new(fmt.Sprint(every.Milliseconds())), Fixed: true}
 	}
 	for _, name := range privateSettings {
 		all[name] = proxy.Override{Fixed: true}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/configs"
-	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/topicdefaults"
 	"lockstep/proxy"
 )
@@ -22,11 +22,11 @@ func shown(all map[string]proxy.Override) map[string]string {
 }
 
 func TestOtherBrokersSettingsAreDescribed(t *testing.T) {
-	own := map[string]string{"retention.ms": "3600000", "num.partitions": "2", "segment.ms": "5", broker.GroupMaxSize: "10"}
-	s := &topicdefaults.State{Own: own, Nodes: map[int32]map[string]string{1: own, 2: {broker.GroupMaxSize: "20"}},
-		Merged: map[string]string{"retention.ms": "5400000", "num.partitions": "3", "segment.ms": "5", broker.GroupMaxSize: "30"}}
+	own := map[string]string{"retention.ms": "3600000", "num.partitions": "2", "segment.ms": "5", synonyms.GroupMaxSize: "10"}
+	s := &topicdefaults.State{Own: own, Nodes: map[int32]map[string]string{1: own, 2: {synonyms.GroupMaxSize: "20"}},
+		Merged: map[string]string{"retention.ms": "5400000", "num.partitions": "3", "segment.ms": "5", synonyms.GroupMaxSize: "30"}}
 	want := map[string]string{"log.retention.ms": "5400000", "log.retention.minutes": "90", "log.retention.hours": "null",
-		"num.partitions": "3", broker.GroupMaxSize: "20"}
+		"num.partitions": "3", synonyms.GroupMaxSize: "20"}
 	if got := shown(othersSettings(s, 2)); !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
@@ -41,8 +41,8 @@ func TestTheNodesSettingsAreDescribed(t *testing.T) {
 	for name, want := range map[string]string{
 		"node.id": "2", "broker.rack": "null", "controller.quorum.voters": "null", "auto.create.topics.enable": "true",
 		"advertised.listeners": "INSIDE://a:1,SASL_SSL://b:2", "listener.security.protocol.map": "INSIDE:PLAINTEXT,SASL_SSL:SASL_SSL",
-		broker.RetentionCheckInterval: "1000",
-		"offsets.retention.minutes":   "120", "socket.request.max.bytes": "104857600", "producer.id.expiration.ms": "86400000",
+		synonyms.RetentionCheckInterval: "1000",
+		"offsets.retention.minutes":     "120", "socket.request.max.bytes": "104857600", "producer.id.expiration.ms": "86400000",
 	} {
 		if got[name] != want {
 			t.Errorf("%s is %q, want %q", name, got[name], want)

@@ -1,4 +1,5 @@
-// Package quota limits how fast clients produce. A broker cannot: it sees only the node's writes.
+// Package quota limits how fast clients produce, and how fast share groups consume. A broker cannot: it sees
+// only the node's requests.
 // Each node counts for itself, as each Kafka broker does.
 package quota
 
@@ -13,7 +14,8 @@ import (
 )
 
 const (
-	rateKey = "producer_byte_rate"
+	producerKey = "producer_byte_rate"
+	consumerKey = "consumer_byte_rate"
 
 	// burst is for how long a client may write its rate at once: Kafka measures over ten whole
 	// windows of a second (quota.window.num, quota.window.size.seconds).
@@ -23,17 +25,17 @@ const (
 	longest = math.MaxInt32 * time.Millisecond
 )
 
-// Table has the producers' quotas. It is immutable. A nil Table has none.
+// Table has the byte rates. It is immutable. A nil Table has none.
 type Table struct {
 	rates map[kafkawire.Quota]float64
 	users bool
 }
 
-// NewTable picks the producers' quotas from all of a broker's.
+// NewTable picks the byte rates from all of a broker's quotas.
 func NewTable(all map[kafkawire.Quota]float64) *Table {
 	t := &Table{rates: make(map[kafkawire.Quota]float64)}
 	for q, rate := range all {
-		if q.Key == rateKey && rate > 0 {
+		if (q.Key == producerKey || q.Key == consumerKey) && rate > 0 {
 			t.rates[q], t.users = rate, t.users || q.UserIs != kafkawire.NameAbsent
 		}
 	}
@@ -46,10 +48,11 @@ func NewTable(all map[kafkawire.Quota]float64) *Table {
 // HasUsers reports whether a quota depends on the client's user.
 func (t *Table) HasUsers() bool { return t != nil && t.users }
 
-// Client is who produces.
+// Client is who produces or consumes.
 type Client struct {
-	User string // empty if it is not known: quotas of users then do not apply
-	ID   string
+	User     string // empty if it is not known: quotas of users then do not apply
+	ID       string
+	Consumes bool
 }
 
 // precedence is Kafka's order of the kinds of names, for users and within that for client ids.
@@ -58,11 +61,15 @@ var precedence = []kafkawire.NameKind{kafkawire.NameGiven, kafkawire.NameDefault
 // find returns a client's rate, 0 if it has none, and who shares it: a default gives each name a
 // rate of its own, and an absent name is shared by all.
 func (t *Table) find(c Client) (rate float64, shared Client) {
+	key := producerKey
+	if c.Consumes {
+		key = consumerKey
+	}
 	for _, user := range precedence {
 		for _, id := range precedence {
-			q := kafkawire.Quota{UserIs: user, User: given(user, c.User), ClientIs: id, Client: given(id, c.ID), Key: rateKey}
+			q := kafkawire.Quota{UserIs: user, User: given(user, c.User), ClientIs: id, Client: given(id, c.ID), Key: key}
 			if rate := t.rates[q]; rate > 0 && (c.User != "" || user == kafkawire.NameAbsent) {
-				return rate, Client{present(user, c.User), present(id, c.ID)}
+				return rate, Client{present(user, c.User), present(id, c.ID), c.Consumes}
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func entity(user, id string) kafkawire.Quota {
 		}
 		return kafkawire.NameGiven, name
 	}
-	q := kafkawire.Quota{Key: rateKey}
+	q := kafkawire.Quota{Key: producerKey}
 	q.UserIs, q.User = kind(user)
 	q.ClientIs, q.Client = kind(id)
 	return q
@@ -36,12 +36,12 @@ func TestPrecedence(t *testing.T) {
 		t.Errorf("an unknown user has quota %v", rate)
 	}
 	for i, q := range order {
-		if rate, _ := NewTable(all).find(Client{"u", "c"}); rate != float64(i+1) {
+		if rate, _ := NewTable(all).find(Client{User: "u", ID: "c"}); rate != float64(i+1) {
 			t.Errorf("quota %v applies, want %d", rate, i+1)
 		}
 		delete(all, q)
 	}
-	if rate, _ := NewTable(all).find(Client{"u", "c"}); rate != 0 {
+	if rate, _ := NewTable(all).find(Client{User: "u", ID: "c"}); rate != 0 {
 		t.Errorf("another's quota %v applies", rate)
 	}
 }
@@ -52,14 +52,14 @@ func TestWhoSharesAQuota(t *testing.T) {
 		second Client
 		shared bool
 	}{
-		{entity("u", ""), Client{"u", "d"}, true},
-		{entity("u", "*"), Client{"u", "d"}, false},
-		{entity("*", ""), Client{"v", "c"}, false},
-		{entity("", "c"), Client{"v", "c"}, true},
-		{entity("", "*"), Client{"u", "d"}, false},
+		{entity("u", ""), Client{User: "u", ID: "d"}, true},
+		{entity("u", "*"), Client{User: "u", ID: "d"}, false},
+		{entity("*", ""), Client{User: "v", ID: "c"}, false},
+		{entity("", "c"), Client{User: "v", ID: "c"}, true},
+		{entity("", "*"), Client{User: "u", ID: "d"}, false},
 	} {
 		table, m, now := NewTable(map[kafkawire.Quota]float64{c.quota: 100}), NewMeter(), time.Now()
-		m.Record(table, Client{"u", "c"}, 1000, now)
+		m.Record(table, Client{User: "u", ID: "c"}, 1000, now)
 		if wait := m.Record(table, c.second, 200, now); (wait == 2*time.Second) != c.shared || (wait == 0) == c.shared {
 			t.Errorf("%+v: the second waits %s", c, wait)
 		}

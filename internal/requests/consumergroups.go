@@ -40,13 +40,8 @@ func (c *Requests) offsetsLoop(ctx context.Context) {
 // expireOffsets lets the catalog drop expired offsets. Only the coordinator does that: while there
 // is none, members cannot show that they are there.
 func (c *Requests) expireOffsets(ctx context.Context) error {
-	g, co := c.node.Catalog(), c.GroupCoordinator()
-	if co == nil {
-		return nil
-	}
-	some := false
-	g.Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups) > 0 })
-	if !some {
+	co := c.GroupCoordinator()
+	if co == nil || !c.HasGroups() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, submitTimeout)

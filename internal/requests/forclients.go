@@ -59,3 +59,17 @@ func (c forClients) DeleteOffsets(group string, topics []proxy.TopicOffsets, don
 	}
 	c.Coordinator.DeleteOffsets(group, offsets, done)
 }
+
+func (c forClients) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from proxy.Sender, answer func(*kmsg.ShareGroupHeartbeatResponse)) {
+	c.Coordinator.ShareHeartbeat(req, coordinator.Client(from), answer)
+}
+
+func (c forClients) AlterQueues(group string, starts map[proxy.TopicPartition]int64, deleted []uint64) *proxy.KafkaError {
+	a := consumers.AlterQueues{Group: []byte(group), Deleted: deleted}
+	for tp, offset := range starts {
+		a.Starts = append(a.Starts, consumers.QueueStart{TP: fsm.TP(tp), Offset: offset})
+	}
+	done := make(chan *proxy.KafkaError, 1)
+	c.Coordinator.AlterQueues(a, func(code int16, message string) { done <- proxy.ReadError(code, &message) })
+	return <-done // the coordinator answers also when it ends
+}

@@ -8,6 +8,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
 	"lockstep/internal/coordinator"
+	"lockstep/internal/offsetslog"
 	"lockstep/internal/proposer"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
@@ -19,8 +20,9 @@ import (
 
 // groupCoordinator holds this node's coordinator of consumer groups, if it has one.
 type groupCoordinator struct {
-	now  watch.Value[*coordinator.Coordinator]
-	term uint64 // of the last coordinator; owned by manageGroups
+	now     watch.Value[*coordinator.Coordinator]
+	term    uint64 // of the last coordinator; owned by manageGroups
+	offsets atomic.Pointer[offsetslog.Log]
 }
 
 // Coordinator implements proxy.ConsumerGroups.
@@ -64,6 +66,7 @@ func (c *Requests) manageGroups(ctx context.Context) {
 		if c.node.FeatureLevel() < fsm.CoordinatorLevel {
 			leading, raised = nil, changed
 		}
+		c.keepOffsetsLog(g, leading)
 		var again <-chan time.Time
 		if err := c.coordinateIn(ctx, g, leading); err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot coordinate consumer groups yet", "error", err, "next", "retrying shortly")
@@ -91,18 +94,11 @@ func (c *Requests) endCoordinator() {
 	}
 }
 
-// groupSettings returns the settings for a coordinator. The feature level never falls, so the catalog is
-// read only until it is reached.
-func (c *Requests) groupSettings() func() coordinator.Settings {
-	var epochs atomic.Bool
-	return func() coordinator.Settings {
-		if !epochs.Load() && c.node.FeatureLevel() >= fsm.LeaderEpochLevel {
-			epochs.Store(true)
-		}
-		s := c.cfg.GroupSettings()
-		s.LeaderEpochs = epochs.Load()
-		return s
-	}
+// groupSettings returns the settings for a coordinator.
+func (c *Requests) groupSettings() coordinator.Settings {
+	s := c.cfg.GroupSettings()
+	s.LeaderEpochs, s.BothProtocols = c.hasLevel(fsm.LeaderEpochLevel), c.hasLevel(fsm.ShareLevel)
+	return s
 }
 
 // coordinateIn makes sure that there is a coordinator for the leadership, and none without one.
@@ -127,11 +123,11 @@ func (c *Requests) coordinateIn(ctx context.Context, g *raftnode.Group, leading 
 	g.Read(func(s *fsm.Group) {
 		for name, consumer := range s.Catalog.Consumers.Groups {
 			if consumer.Generation != nil || consumer.Members != nil || consumer.LastMemberMs != 0 {
-				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members}
+				committed[name] = coordinator.Committed{Generation: consumer.Generation, Members: consumer.Members, Share: consumer.Shared != nil}
 			}
 		}
 	})
-	next, err := coordinator.New(leading.Term, committed, c.groupSettings(), &groupsLog{c, g, leading.Term}, c.log)
+	next, err := coordinator.New(leading.Term, committed, c.groupSettings, &groupsLog{c, g, leading.Term}, c.log)
 	if err != nil {
 		return err
 	}
@@ -152,6 +148,9 @@ func (l *groupsLog) Propose(cmd fsm.Command, done func(fsm.Result, error)) { l.g
 
 // HasGroup implements coordinator.Log.
 func (l *groupsLog) HasGroup(group string) bool { return l.c.HasCommitted(group) }
+
+// Read implements coordinator.Log.
+func (l *groupsLog) Read(f func(*fsm.Group)) { l.g.Read(f) }
 
 // Topics implements coordinator.Log.
 func (l *groupsLog) Topics(known uint64) (topics *coordinator.Topics) {

@@ -127,10 +127,13 @@ func (c *Requests) append(in *partlog.Transaction, topic *proxy.Topic, partition
 	return g.Gate()
 }
 
-// mayMerge reports whether every member reads a merged command with this batch. The level is never
-// lowered.
+// mayMerge reports whether every member reads a merged command with this batch.
 func (c *Requests) mayMerge(b kafkawire.Batch) bool {
-	need := int32(fsm.MergeLevelOf(b))
+	return c.hasLevel(int32(fsm.MergeLevelOf(b)))
+}
+
+// hasLevel reads the catalog only until a feature level is reached: it is never lowered.
+func (c *Requests) hasLevel(need int32) bool {
 	if c.levelSeen.Load() < need {
 		c.levelSeen.Store(int32(c.node.FeatureLevel()))
 	}

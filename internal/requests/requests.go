@@ -92,7 +92,7 @@ type Requests struct {
 	stages       stages
 	producerIDs  producerIDs
 	appends      map[uint32]*groupAppends // by group
-	levelSeen    atomic.Int32             // see mayMerge
+	levelSeen    atomic.Int32             // see hasLevel
 	catalogCheck *sharedCheck
 	leaderChecks map[uint32]*sharedCheck // by group; fixed after Open
 	coordinator  groupCoordinator

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
@@ -142,7 +143,7 @@ func (e *Enforcer) checkInterval(defaults map[string]string) time.Duration {
 }
 
 func brokersInterval(defaults map[string]string) time.Duration {
-	return time.Duration(min(number(broker.RetentionCheckInterval, kafkasCheckIntervalMs, defaults), maxCheckIntervalMs)) * time.Millisecond
+	return time.Duration(min(number(synonyms.RetentionCheckInterval, kafkasCheckIntervalMs, defaults), maxCheckIntervalMs)) * time.Millisecond
 }
 
 func (e *Enforcer) submit(ctx context.Context, group uint32, kind fsm.Kind, body any) error {

@@ -47,6 +47,7 @@ type Cluster struct {
 	FeatureLevel int `json:"feature_level"`
 	// Transactions is missing in the status of a build without them.
 	Transactions Transactions `json:"transactions,omitzero"`
+	ShareGroups  ShareGroups  `json:"share_groups,omitzero"`
 	// OneCopy says why acknowledged records of a cluster with a witness may be on one disk only.
 	OneCopy []string `json:"one_copy,omitempty"`
 	// LogWait is set while the Raft logs of such a cluster grow for a broker that is behind.
@@ -176,6 +177,7 @@ func (c *Reporter) Status() Cluster {
 	if out.NotReady = s.Unserved(); out.NotReady > 0 {
 		out.Problems = append(out.Problems, strconv.Itoa(out.NotReady)+" partitions have no leader that can serve them")
 	}
+	out.ShareGroups = c.shareGroups()
 	c.addTransactions(&out)
 	out.addDisks(announced)
 	now, _ := c.monitor.ClusterTime()

@@ -39,6 +39,7 @@ type Log struct {
 	Partition  int32
 	Start, End int64
 	Spans      []fsm.Span
+	Thorough   bool // no part is left unread
 }
 
 // LogOf copies what a search needs of a partition. With committed the log ends at the stable offset.
@@ -67,6 +68,7 @@ func (l Log) First(ctx context.Context, b Broker, ms int64) (Found, error) {
 	for _, span := range l.Spans {
 		budget := int64(math.MaxInt64)
 		switch {
+		case l.Thorough:
 		case span.Unread:
 			budget = unreadBytes
 		case span.End >= l.End:

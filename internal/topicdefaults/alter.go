@@ -14,6 +14,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 )
 
 // Alter changes the settings of all nodes' brokers. First it asks every broker to check the
@@ -86,7 +87,7 @@ func edited(d fsm.Defaults, c broker.SettingsChange) fsm.Defaults {
 			continue
 		}
 		set[e.Name] = editedValue(set, e)
-		if name, _ := broker.TopicSettingOf(e.Name); slices.Contains(guarded, name) {
+		if name, _ := synonyms.TopicSettingOf(e.Name); slices.Contains(guarded, name) {
 			inForce[name] = strings.TrimSpace(set[e.Name])
 		}
 	}

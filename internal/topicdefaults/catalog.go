@@ -9,6 +9,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
@@ -115,7 +116,7 @@ func (d *Defaults) record(ctx context.Context) {
 	}
 	for name, was := range k.kept.InForce {
 		if now := next.InForce[name]; now != was {
-			d.cfg.Logger.Info("a default of topics follows the brokers", "setting", broker.BrokerSettingOf(name), "from", was, "to", now)
+			d.cfg.Logger.Info("a default of topics follows the brokers", "setting", synonyms.BrokerSettingOf(name), "from", was, "to", now)
 		}
 	}
 	if next.TakenOver != k.kept.TakenOver && len(next.Set) > 0 {

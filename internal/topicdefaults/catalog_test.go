@@ -13,6 +13,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/watch"
 )
 
@@ -126,7 +127,7 @@ func (c *cluster) withBroker(cfg Config) Config {
 		c.locked(func() {
 			for _, source := range []map[string]string{c.files[id], c.dynamic[id]} {
 				for name, value := range source {
-					if topics, ok := broker.TopicSettingOf(name); ok {
+					if topics, ok := synonyms.TopicSettingOf(name); ok {
 						out[topics] = value
 					}
 				}

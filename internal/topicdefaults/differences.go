@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 )
 
 // Difference is a setting that differs between the nodes' brokers.
@@ -24,7 +24,7 @@ func Differences(nodes map[int32]map[string]string) []Difference {
 func (s *State) Differences() []Difference {
 	out := []Difference{}
 	for _, name := range slices.Sorted(maps.Keys(s.Merged)) {
-		d := Difference{Setting: name, Broker: broker.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: s.Merged[name]}
+		d := Difference{Setting: name, Broker: synonyms.BrokerSettingOf(name), Nodes: make(map[int32]string), Counts: s.Merged[name]}
 		same := true
 		for id, settings := range s.Nodes {
 			value, ok := settings[name]

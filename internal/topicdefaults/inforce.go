@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"lockstep/fsm"
-	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 )
 
 // guarded are the settings of topics by which a wrong value loses records.
@@ -49,7 +49,7 @@ func (k knowledge) settingsOf(node int32) map[string]string {
 	maps.Copy(out, k.nodes[node])
 	for name, value := range k.kept.Set {
 		r := k.reports[node]
-		if topics, ok := broker.TopicSettingOf(name); ok && (r == nil || r.Dynamic[name] != value) {
+		if topics, ok := synonyms.TopicSettingOf(name); ok && (r == nil || r.Dynamic[name] != value) {
 			out[topics] = strings.TrimSpace(value)
 		}
 	}
@@ -66,7 +66,7 @@ func (k knowledge) said() map[string]string {
 	}
 	out := merge(all)
 	for _, name := range guarded {
-		if value, set := k.kept.Set[broker.BrokerSettingOf(name)]; set {
+		if value, set := k.kept.Set[synonyms.BrokerSettingOf(name)]; set {
 			keepAtLeast(out, name, strings.TrimSpace(value))
 		}
 	}
@@ -93,7 +93,7 @@ func (k knowledge) defaults() (all map[string]string, deferred []string) {
 		said := all[name]
 		keepAtLeast(all, name, value)
 		if all[name] != said && !k.majority(func(id int32) bool { return k.tells(id, name) }) {
-			deferred = append(deferred, broker.BrokerSettingOf(name))
+			deferred = append(deferred, synonyms.BrokerSettingOf(name))
 		}
 	}
 	return all, deferred
@@ -147,7 +147,7 @@ func (k knowledge) takeOver(said map[string]string) map[string]string {
 		for name, value := range k.reports[id].Dynamic {
 			has := func(other int32) bool { v, ok := k.reports[other].Dynamic[name]; return ok && v == value }
 			take := k.majority(has)
-			if topics, ok := broker.TopicSettingOf(name); ok {
+			if topics, ok := synonyms.TopicSettingOf(name); ok {
 				take = k.count(has) == len(k.brokers) || slices.Equal(items(value), items(said[topics]))
 			}
 			if take && replicable(name) {
@@ -170,6 +170,6 @@ func splitList(list string) []string {
 // replicable says whether the catalog keeps a broker's setting. It keeps none that may be a secret, or
 // name a file, a class or a listener of one machine.
 func replicable(name string) bool {
-	return broker.IsSharedSetting(name) || slices.ContainsFunc([]string{"log.", "num.", "max.connection", "background.threads"},
+	return synonyms.IsSharedSetting(name) || slices.ContainsFunc([]string{"log.", "num.", "max.connection", "background.threads"},
 		func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }

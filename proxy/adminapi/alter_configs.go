@@ -101,6 +101,9 @@ func (c *configChange) makeChanges() {
 	if topics := c.open(func(res *alteredResource) bool { return res.kind == kmsg.ConfigResourceTypeTopic }); len(topics) > 0 {
 		c.alterTopics(ctx, topics)
 	}
+	if groups := c.open(func(res *alteredResource) bool { return res.kind == kmsg.ConfigResourceTypeGroupConfig }); len(groups) > 0 {
+		c.alterGroups(ctx, groups)
+	}
 	if all := c.open(func(res *alteredResource) bool { return isBroker(res.kind) && res.name == "" }); len(all) > 0 {
 		c.ask(ctx, all, "", true)
 		for _, res := range all {
@@ -149,19 +152,16 @@ func (c *configChange) refuse(ctx context.Context) {
 			if !isSelf(v, res.name) && (res.name != "" || res.kind != kmsg.ConfigResourceTypeBroker) {
 				res.problem = proxy.Errorf(kerr.InvalidRequest, "Unexpected broker id, expected %d, but received %s", v.Self, res.name)
 			}
-		case res.kind != kmsg.ConfigResourceTypeTopic:
+		case res.kind != kmsg.ConfigResourceTypeTopic && res.kind != kmsg.ConfigResourceTypeGroupConfig:
 			others = append(others, res)
 		}
 	}
-	known := func(res *alteredResource) bool {
-		return res.kind == kmsg.ConfigResourceTypeGroupConfig || res.kind == kmsg.ConfigResourceTypeClientMetrics
-	}
-	if asked := slices.DeleteFunc(slices.Clone(others), func(res *alteredResource) bool { return !known(res) }); len(asked) > 0 && c.r.Authorizes {
+	if asked := slices.DeleteFunc(slices.Clone(others), func(res *alteredResource) bool { return res.kind != kmsg.ConfigResourceTypeClientMetrics }); len(asked) > 0 && c.r.Authorizes {
 		c.ask(ctx, asked, "", true)
 	}
 	for _, res := range others {
 		if res.problem == nil || !rights.IsRefusal(res.problem.Code) {
-			res.problem = proxy.Errorf(kerr.InvalidRequest, "only the settings of topics and brokers can be altered here")
+			res.problem = proxy.Errorf(kerr.InvalidRequest, "only the settings of topics, groups and brokers can be altered here")
 		}
 	}
 }

@@ -23,13 +23,16 @@ import (
 // there and back. One that names another node is refused. Of the broker's own
 // settings, those that clients do not get are replaced (describe_broker.go).
 func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
+	answered, err := describeGroupConfigs(r, req)
+	if err != nil {
+		return nil, err
+	}
 	v := r.Cluster.View()
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	question := *req
 	question.Resources = nil
 	question.IncludeSynonyms = true // they tell what is behind a topic's own setting
 	var topics []string
-	var barred []kmsg.DescribeConfigsResponseResource
 	brokerID, hosts := "", r.May().Hosts(r.Context)
 	for _, res := range req.Resources {
 		denied, err := r.Denied(hosts.Settings(rights.DescribeConfigs, res.ResourceType, res.ResourceName))
@@ -37,7 +40,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 		case err != nil:
 			return nil, err
 		case denied != nil:
-			barred = append(barred, undescribed(res.ResourceType, res.ResourceName, denied))
+			answered = append(answered, undescribed(res.ResourceType, res.ResourceName, denied))
 			continue
 		case isBroker(res.ResourceType) && isSelf(v, res.ResourceName):
 			if brokerID == "" {
@@ -58,7 +61,7 @@ func describeConfigs(r *client.Request, req *kmsg.DescribeConfigsRequest) (kmsg.
 	if err := refuseOthers(r, resp); err != nil {
 		return nil, err
 	}
-	resp.Resources = append(resp.Resources, barred...)
+	resp.Resources = append(resp.Resources, answered...)
 	if len(question.Resources) == 0 {
 		return resp, nil
 	}
@@ -83,6 +86,8 @@ func shownConfigs(r *client.Request, resources []kmsg.DescribeConfigsResponseRes
 		case res.ResourceType == kmsg.ConfigResourceTypeBroker:
 			describeBroker(r.Settings, v, res)
 			showSizeMet(r.Settings, res, "message.max.bytes")
+		case res.ResourceName == proxy.OffsetsTopic && res.ErrorCode == kerr.UnknownTopicOrPartition.Code: // not every broker has its own
+			res.ErrorCode, res.ErrorMessage = 0, nil
 		case res.ResourceType == kmsg.ConfigResourceTypeTopic && res.ErrorCode == 0:
 			describeTopic(r.Settings, v, res)
 		}
@@ -122,7 +127,7 @@ func undescribed(kind kmsg.ConfigResourceType, name string, p *proxy.KafkaError)
 
 // describeTopic replaces what the broker says of its copy by what the catalog says.
 func describeTopic(s *topicsettings.Effective, v *proxy.View, res *kmsg.DescribeConfigsResponseResource) {
-	t := v.Topics[res.ResourceName]
+	t := v.Shown(res.ResourceName)
 	if t == nil {
 		*res = undescribed(res.ResourceType, res.ResourceName, v.MissingTopic(res.ResourceName))
 		return

@@ -20,7 +20,7 @@ var listedResources = []int8{
 
 // ListConfigResources 0 to 1.
 //
-// Consumer groups and client metrics have no settings here, so none are listed. Version 0
+// Client metrics have no settings here, so none are listed. Version 0
 // asks for client metrics alone.
 func listConfigResources(r *client.Request, req *kmsg.ListConfigResourcesRequest) (kmsg.Response, error) {
 	// The settings of brokers need the same right: DESCRIBE_CONFIGS on the cluster.
@@ -39,18 +39,26 @@ func listConfigResources(r *client.Request, req *kmsg.ListConfigResourcesRequest
 	case slices.ContainsFunc(asked, func(kind int8) bool { return !slices.Contains(listedResources, kind) }):
 		resp.ErrorCode = kerr.UnsupportedVersion.Code
 	default:
-		resp.ConfigResources = configResources(r.Cluster.View(), r.Listener, asked)
+		var groups map[string]map[string]string
+		if slices.Contains(asked, int8(kmsg.ConfigResourceTypeGroupConfig)) {
+			if groups, err = groupConfigs(r); err != nil {
+				return nil, err
+			}
+		}
+		resp.ConfigResources = configResources(r.Cluster.View(), r.Listener, asked, slices.Sorted(maps.Keys(groups)))
 	}
 	return resp, nil
 }
 
-func configResources(v *proxy.View, listener string, asked []int8) (all []kmsg.ListConfigResourcesResponseConfigResource) {
+func configResources(v *proxy.View, listener string, asked []int8, groups []string) (all []kmsg.ListConfigResourcesResponseConfigResource) {
 	for _, kind := range listedResources {
 		var names []string
 		switch {
 		case !slices.Contains(asked, kind):
 		case kind == int8(kmsg.ConfigResourceTypeTopic):
 			names = slices.Sorted(maps.Keys(v.Topics))
+		case kind == int8(kmsg.ConfigResourceTypeGroupConfig):
+			names = groups
 		case isBroker(kmsg.ConfigResourceType(kind)):
 			for _, id := range slices.Sorted(maps.Keys(v.LiveNodes(listener))) {
 				names = append(names, strconv.Itoa(int(id)))

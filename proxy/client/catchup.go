@@ -69,7 +69,7 @@ func (r *Request) ViewWith(asked Partitions) *proxy.View { return r.ViewFor(r.Co
 func hasAll(asked Partitions) func(*proxy.View) bool {
 	return func(v *proxy.View) bool {
 		for topic, partition := range asked {
-			if !v.Topics[topic].Has(partition) {
+			if !v.Shown(topic).Has(partition) {
 				return false
 			}
 		}

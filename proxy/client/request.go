@@ -44,7 +44,8 @@ type Conn struct {
 	Go    func(what string, fn func())                  // runs fn, guarded, on a goroutine that the connection's end waits for
 	Stop  func(cause error)                             // ends the reading from any goroutine; requests that were read are still answered
 
-	Rights rights.Client
+	Rights     rights.Client
+	topicNames map[[16]byte]string // see NamesOf
 }
 
 // Request is one request of a client. Its handler runs on the connection's reader

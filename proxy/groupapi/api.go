@@ -1,4 +1,4 @@
-// Package groupapi serves the requests about consumer groups.
+// Package groupapi serves the requests about consumer groups and share groups.
 //
 // The catalog's leader coordinates all consumer groups: it manages their members
 // (internal/coordinator), and the catalog holds what they have committed. Other nodes
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
@@ -43,6 +44,12 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 		kmsg.OffsetDelete:           client.Handle(offsetDelete),
 		kmsg.OffsetFetch:            client.Handle(offsetFetch),
 		kmsg.SyncGroup:              client.Handle(syncGroup),
+
+		kmsg.ShareGroupHeartbeat:       client.Handle(shareGroupHeartbeat),
+		kmsg.ShareGroupDescribe:        client.Handle(shareGroupDescribe),
+		kmsg.DescribeShareGroupOffsets: client.Handle(describeShareOffsets),
+		kmsg.AlterShareGroupOffsets:    client.Handle(alterShareOffsets),
+		kmsg.DeleteShareGroupOffsets:   client.Handle(deleteShareOffsets),
 	}
 }
 
@@ -50,8 +57,9 @@ func (a *API) Handlers() map[kmsg.Key]client.Handler {
 // the error after which clients look for it again.
 func coordinatorHere(r *client.Request) (proxy.Coordinator, int16) {
 	v := r.CoordinatorView()
+	api, _ := kafkawire.Lookup(r.Key)
 	switch id := v.Coordinator; {
-	case id == -1, !v.CatalogReady:
+	case id == -1, !v.CatalogReady, v.FeatureLevel < api.Level:
 		return nil, kerr.CoordinatorNotAvailable.Code
 	case id != v.Self:
 		return nil, kerr.NotCoordinator.Code

@@ -16,7 +16,7 @@ import (
 // members of the consumer groups that use it. DescribeGroups calls these Dead, as Kafka does.
 func consumerGroupDescribe(r *client.Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
 	req.Groups = client.Distinct(req.Groups)
-	c, code := epochCoordinator(r)
+	c, code := coordinatorHere(r)
 	allowed := groupRights(r, code, rights.Describe, req.Groups)
 	operations := groupOperations(r, req.IncludeAuthorizedOperations && code == 0, req.Groups)
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()

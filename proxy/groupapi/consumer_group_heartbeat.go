@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
-	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/rights"
 )
@@ -15,10 +14,7 @@ import (
 // ConsumerGroupHeartbeat 0 and 1, once every node knows the consumer protocol
 // (KIP-848): its members join, leave and get partitions by it.
 func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatRequest) (kmsg.Response, error) {
-	c, code := epochCoordinator(r)
-	if code == 0 {
-		code = r.May().Group(r.Context, rights.Read, req.Group).Code(kerr.CoordinatorNotAvailable)
-	}
+	c, code := coordinatorFor(r, rights.Read, req.Group)
 	if code == 0 {
 		code = topicsHidden(r, req.SubscribedTopicNames)
 	}
@@ -39,14 +35,6 @@ func consumerGroupHeartbeat(r *client.Request, req *kmsg.ConsumerGroupHeartbeatR
 		r.Reply(resp)
 	})
 	return nil, nil
-}
-
-// epochCoordinator is coordinatorHere for the consumer protocol.
-func epochCoordinator(r *client.Request) (proxy.Coordinator, int16) {
-	if !r.Cluster.View().ConsumerProtocol {
-		return nil, kerr.CoordinatorNotAvailable.Code
-	}
-	return coordinatorHere(r)
 }
 
 // topicsHidden returns 0 if the client may see all of the topics, else its error.

@@ -109,14 +109,5 @@ func (j Judge) DescribeBrokers(ctx context.Context) Decision {
 	if !j.Authorizes {
 		return yes
 	}
-	resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, j, 1, &kmsg.DescribeConfigsRequest{
-		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ConfigNames: []string{}}}})
-	switch {
-	case err != nil:
-		return j.unknown(err)
-	case len(resp.Resources) != 1:
-		return j.unknown(errLeftOut)
-	}
-	r := resp.Resources[0]
-	return j.read(r.ErrorCode, r.ErrorMessage, nil).and(j.Hosts(ctx).Cluster(DescribeConfigs))
+	return j.brokerConfigs(ctx, DescribeConfigs)
 }

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -66,11 +68,11 @@ func TestRunningClientsSeeWhatTheyKnow(t *testing.T) {
 		t.Errorf("an adopted partition and a newer one: %+v", shown)
 	}
 	versions := do[*kmsg.ApiVersionsResponse](c, 3, &kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"})
-	if versions.FinalizedFeaturesEpoch != newestFeatures || len(versions.FinalizedFeatures) > 0 {
+	if versions.FinalizedFeaturesEpoch != newestFeatures || !strings.Contains(fmt.Sprint(versions.FinalizedFeatures), "transaction.version 1 1") {
 		t.Errorf("features %v of epoch %d", versions.FinalizedFeatures, versions.FinalizedFeaturesEpoch)
 	}
 	produced := do[*kmsg.ProduceResponse](c, versions.ApiKeys[0].MaxVersion, produceTo("orders", 0, batchOf("a")))
-	if code := produced.Topics[0].Partitions[0].ErrorCode; produced.Version != 12 || code != 0 {
+	if code := produced.Topics[0].Partitions[0].ErrorCode; produced.Version != 13 || code != 0 {
 		t.Errorf("Produce in version %d: code %d", produced.Version, code)
 	}
 	i := slices.IndexFunc(versions.ApiKeys, func(a kmsg.ApiVersionsResponseApiKey) bool { return a.ApiKey == int16(kmsg.EndTxn) })

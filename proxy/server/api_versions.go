@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
+	"lockstep/proxy"
 	"lockstep/proxy/client"
 )
 
@@ -18,28 +19,39 @@ var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9]
 // ApiVersions 0 to 4.
 //
 // kafkawire's table is advertised as far as every member's broker offers it, so that a client
-// may move to any node. No feature is named, so that transaction.version stays hidden.
+// may move to any node. transaction.version is 1, so that no client chooses the second protocol.
 func apiVersions(r *request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	if r.Version >= 3 && !(softwareName.MatchString(req.ClientSoftwareName) && softwareName.MatchString(req.ClientSoftwareVersion)) {
 		return client.AnswerCode(req, kerr.InvalidRequest.Code), nil
 	}
 	r.c.habits.noteSoftware(req)
 	r.Producer.NoteLibrary(req)
-	v, offered := r.Cluster.View(), r.c.srv.offered()
-	// Once franz-go speaks the second protocol, a batch counts for it only in that version of Produce. After
-	// an older one it takes its transaction for empty, aborts it and reports success. So a node that does not
-	// know yet offers the versions too.
-	if v.Adoption.Transactional || !v.CatalogReady {
-		for i := range offered {
-			offered[i].Max = max(offered[i].Max, kafkawire.SecondProtocol(offered[i].Key))
+	v := r.Cluster.View()
+	resp := kafkawire.ApiVersionsResponse(r.Version, r.c.srv.offered())
+	resp.FinalizedFeaturesEpoch = newestFeatures
+	add := func(name string, level int16) {
+		// Clients before version 4 fail at a range that begins at 0. A feature that is off is not listed as finalized.
+		if level > 0 || r.Version >= 4 {
+			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: level, MaxVersion: level})
+		}
+		if level > 0 {
+			resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 		}
 	}
-	resp := kafkawire.ApiVersionsResponse(r.Version, offered)
-	if v.Adoption.Transactional {
-		resp.FinalizedFeaturesEpoch = newestFeatures
+	on := map[bool]int16{true: 1}
+	add("group.version", on[mayHave(v, kafkawire.ConsumerProtocolLevel)])
+	if v.MetadataVersion > 0 {
+		add("metadata.version", v.MetadataVersion)
 	}
+	add("share.version", on[mayHave(v, kafkawire.ShareLevel)])
+	add("streams.version", 0)
+	add("transaction.version", 1)
 	return resp, nil
 }
+
+// mayHave reports whether a feature level is reached. A node that has just started does not know yet. If it left
+// an API out, librdkafka would give up for good.
+func mayHave(v *proxy.View, level int) bool { return !v.CatalogReady || v.FeatureLevel >= level }
 
 // newestFeatures is above the epoch of any broker's features. Java keeps those with the highest epoch
 // that it has seen. So a producer that came with a broker leaves the second transaction protocol.
@@ -55,17 +67,17 @@ func (r *request) unsupportedAPIVersions() error {
 
 // offered is the table as it can be served now.
 func (s *Server) offered() []kafkawire.API {
-	served := kafkawire.Served()
-	// A node that has just started does not know yet whether the consumer protocol is there.
-	// If it were missing, librdkafka would give up for good.
-	if v := s.cluster.View(); v.CatalogReady && !v.ConsumerProtocol {
-		served = slices.DeleteFunc(served, func(a kafkawire.API) bool { return a.ConsumerProtocol })
-	} else {
-		// Members of the consumer protocol need version 9 of these, which a broker may lack. By
-		// then the catalog answers both alone.
-		for i := range served {
-			if key := kmsg.Key(served[i].Key); key == kmsg.OffsetCommit || key == kmsg.OffsetFetch {
-				served[i].NeedsNoBroker = true
+	v := s.cluster.View()
+	served := slices.DeleteFunc(kafkawire.Served(), func(a kafkawire.API) bool { return !mayHave(v, a.Level) })
+	for i := range served {
+		switch kmsg.Key(served[i].Key) {
+		case kmsg.OffsetCommit, kmsg.OffsetFetch:
+			// Members of the consumer protocol need version 9 of these, which a broker may lack. By
+			// then the catalog answers both alone.
+			served[i].NeedsNoBroker = mayHave(v, kafkawire.ConsumerProtocolLevel)
+		case kmsg.Produce:
+			if v.FeatureLevel < kafkawire.TopicIDLevel {
+				served[i].Max = 12
 			}
 		}
 	}

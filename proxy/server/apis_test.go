@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -34,21 +35,30 @@ func TestEveryServedAPIHasAHandler(t *testing.T) {
 // TestAPIVersions in every version, and above.
 func TestAPIVersions(t *testing.T) {
 	f := newFixture(t, nil)
-	f.cluster.update(func(v *proxy.View) { v.ConsumerProtocol = false })
-	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-2 {
+	f.cluster.update(func(v *proxy.View) { v.FeatureLevel = 2 })
+	if served := f.srv.offered(); len(served) != len(kafkawire.Served())-9 {
 		t.Errorf("%d APIs are offered before every node knows the consumer protocol", len(served))
 	}
 	f.cluster.update(func(v *proxy.View) { v.CatalogReady = false })
 	if served := f.srv.offered(); len(served) != len(kafkawire.Served()) {
 		t.Errorf("%d APIs are offered by a node that does not know yet what the others know", len(served))
 	}
-	f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.ConsumerProtocol = true, true })
+	f.cluster.update(func(v *proxy.View) {
+		v.CatalogReady, v.FeatureLevel, v.MetadataVersion = true, kafkawire.ShareLevel, 21
+	})
 	c := f.dial()
 	for version := int16(0); version <= 4; version++ {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
 		resp := do[*kmsg.ApiVersionsResponse](c, version, req)
-		if resp.ErrorCode != 0 || len(resp.ApiKeys) != len(kafkawire.Served()) || len(resp.FinalizedFeatures) != 0 || len(resp.SupportedFeatures) != 0 {
+		features := ""
+		for _, f := range resp.FinalizedFeatures {
+			features += fmt.Sprint(f.Name, "=", f.MaxVersionLevel, " ")
+		}
+		if version >= 3 && (features != "group.version=1 metadata.version=21 share.version=1 transaction.version=1 " || len(resp.SupportedFeatures) != int(version)+1) {
+			t.Errorf("v%d: finalized %s, supported %v", version, features, resp.SupportedFeatures)
+		}
+		if resp.ErrorCode != 0 || len(resp.ApiKeys) != len(kafkawire.Served()) {
 			t.Errorf("v%d: code %d, %d keys, %d features", version, resp.ErrorCode, len(resp.ApiKeys), len(resp.FinalizedFeatures))
 		}
 	}
@@ -103,15 +113,16 @@ func TestAPIVersionsFollowTheBrokers(t *testing.T) {
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch} {
 		for _, tc := range []struct {
-			catalogReady, consumerProtocol bool
-			want                           int16
+			catalogReady bool
+			level        int
+			want         int16
 		}{
-			{true, false, 8},
-			{true, true, 9},
-			{false, true, 9},
-			{false, false, 9}, // the consumer protocol is offered, and the client keeps this answer
+			{true, 2, 8},
+			{true, 3, 9},
+			{false, 3, 9},
+			{false, 2, 9}, // the consumer protocol is offered, and the client keeps this answer
 		} {
-			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.ConsumerProtocol = tc.catalogReady, tc.consumerProtocol })
+			f.cluster.update(func(v *proxy.View) { v.CatalogReady, v.FeatureLevel = tc.catalogReady, tc.level })
 			if most, _ := ask([]kmsg.ApiVersionsResponseApiKey{{ApiKey: int16(key), MaxVersion: 8}}, int16(key)); most != tc.want {
 				t.Errorf("%s, %+v: up to %d", key.Name(), tc, most)
 			}

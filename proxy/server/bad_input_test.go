@@ -53,7 +53,7 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 		{"unknown API key", "unknown API key", headerOnly(999, 0)},
 		{"negative API key", "unknown API key", headerOnly(-1, 0)},
 		{"API that is not served", "API is not served", headerOnly(int16(kmsg.WriteTxnMarkers), 1)},
-		{"Produce version 13", "API version is not supported", headerOnly(0, 13)},
+		{"Produce version 14", "API version is not supported", headerOnly(0, 14)},
 		{"Fetch version 13", "API version is not supported", headerOnly(1, 13)},
 		{"Metadata version -1", "API version is not supported", headerOnly(3, -1)},
 		{"Metadata version 32767", "API version is not supported", headerOnly(3, 32767)},

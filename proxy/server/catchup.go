@@ -55,7 +55,7 @@ func (r *request) viewToList(asked func(*proxy.View) (names []string, all bool))
 		names, all := asked(v)
 		return !(all && len(v.Growing) > 0) && !slices.ContainsFunc(names, func(name string) bool {
 			_, growing := slices.BinarySearch(v.Growing, name)
-			return growing || v.Topics[name] == nil
+			return growing || v.Shown(name) == nil
 		})
 	})
 }

@@ -55,7 +55,7 @@ type Config struct {
 	// ends. nil: the cluster has none.
 	KnowsUsers func(ctx context.Context) bool
 
-	// Quotas returns the producers' quotas. It is called for every Produce.
+	// Quotas returns the clients' quotas. It is called for every Produce.
 	Quotas func() *quota.Table
 
 	// BrokerAuthenticates says that the broker's listener may require authentication. Until the

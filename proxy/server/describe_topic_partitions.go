@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,12 +27,12 @@ var errCatalogUnknown = errors.New("this node has not heard from the catalog's l
 // it, the connection is closed, and the client asks again.
 func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
 	v := r.viewToList(func(*proxy.View) ([]string, bool) { return client.TopicNames(req), len(req.Topics) == 0 })
-	names, valid := describedTopics(v, req)
+	names, valid := r.describedTopics(v, req)
 	if !valid {
 		return invalidCursor(req), nil
 	}
 	all := len(req.Topics) == 0
-	if !all && slices.ContainsFunc(names, func(name string) bool { return v.Topics[name] == nil && v.MayLack(name) }) {
+	if !all && slices.ContainsFunc(names, func(name string) bool { return v.Shown(name) == nil && v.MayLack(name) }) {
 		return nil, r.CloseAfterReply(errCatalogUnknown)
 	}
 	allowed := r.May().Topics(r.Context, names)
@@ -57,9 +56,9 @@ func describeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsReques
 
 // describedTopics returns the topics of the request, each once and in order, from the cursor's
 // on. The cursor must be one of them.
-func describedTopics(v *proxy.View, req *kmsg.DescribeTopicPartitionsRequest) (names []string, valid bool) {
+func (r *request) describedTopics(v *proxy.View, req *kmsg.DescribeTopicPartitionsRequest) (names []string, valid bool) {
 	if len(req.Topics) == 0 {
-		names = slices.Sorted(maps.Keys(v.Topics))
+		names = r.allTopics(v)
 	} else {
 		names = client.TopicNames(req)
 		slices.Sort(names)
@@ -107,7 +106,7 @@ func (p *topicPage) add(name string) {
 	}
 	shown := metadataTopic(p.view, p.nodes, name, nil)
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	rt.Topic, rt.TopicID, rt.ErrorCode = shown.Topic, shown.TopicID, shown.ErrorCode
+	rt.Topic, rt.TopicID, rt.ErrorCode, rt.IsInternal = shown.Topic, shown.TopicID, shown.ErrorCode, shown.IsInternal
 	rt.AuthorizedOperations = p.allowed.Operations(name)
 	from := 0
 	if p.cursor != nil && p.cursor.Topic == name {

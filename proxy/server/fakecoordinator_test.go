@@ -17,6 +17,7 @@ import (
 	"lockstep/fsm"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/requests"
+	"lockstep/internal/watch"
 	"lockstep/proxy"
 )
 
@@ -25,7 +26,8 @@ import (
 type fakeCatalog struct {
 	*coordinator.Coordinator
 	tb      testing.TB
-	elected atomic.Bool // the View shows that when a request waits for it
+	elected atomic.Bool           // the View shows that when a request waits for it
+	shared  watch.Value[[]string] // what share sessions were told
 
 	mu     sync.Mutex // guards what follows
 	state  *fsm.Group
@@ -46,7 +48,7 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 			}
 		}
 	}
-	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.LeaderEpochLevel, 1<<56 // as of the cluster's topics
+	c.state.Catalog.FeatureLevel, c.state.Catalog.TopicSeed = fsm.FeatureLevel, 1<<56 // as of the cluster's topics
 	settings := coordinator.Settings{MinSession: 10 * time.Millisecond, MaxSession: time.Hour, MaxSize: 100,
 		ConsumerHeartbeat: 50 * time.Millisecond, ConsumerMaxSize: 100, ConsumerSession: time.Hour, MaxBytes: 8 << 20, LeaderEpochs: true}
 	var err error
@@ -55,7 +57,7 @@ func coordinateAt(tb testing.TB, cluster *fakeCluster) *fakeCatalog {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(c.Close)
-	cluster.update(func(v *proxy.View) { v.ConsumerProtocol = true })
+	cluster.update(func(v *proxy.View) { v.FeatureLevel = fsm.FeatureLevel })
 	cluster.behave(func() { cluster.catalog = c })
 	return c
 }

@@ -219,7 +219,7 @@ func (f *fetching) addOthers(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 		switch p := &f.parts[i]; {
 		case p.code != 0:
 			a.add(p, p.code, unknownEnds)
-		case p.replica != 0:
+		case p.replica != 0 || p.own != nil:
 			a.add(p, 0, p.ends)
 		}
 	}
@@ -244,7 +244,9 @@ func (a *fetchReply) add(p *fetchPart, code int16, e ends) {
 		fp.LogStartOffset = p.start // see outOfRange
 	}
 	// Empty as Kafka's: some clients do not expect null.
-	fp.RecordBatches = []byte{}
+	if fp.RecordBatches = []byte{}; p.own != nil {
+		fp.RecordBatches, fp.LogStartOffset = p.own, 0
+	}
 	fp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	if a.at == nil {
 		a.at = make(map[string]int)

@@ -31,6 +31,7 @@ const (
 // INVALID_REQUEST, because followers see more than clients.
 func (s *Server) listOffsets(r *client.Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
 	resp := &offsetsAnswer{kmsg.NewPtrListOffsetsResponse(), make(map[string]int, len(req.Topics))}
+	listOwnOffsets(r, req, resp)
 	refused := s.refusedOffsets(r, req)
 	kept := keptLogs(r, req)
 	question := *req

@@ -41,7 +41,7 @@ var needsNoRight = map[kmsg.Key]bool{kmsg.ApiVersions: true, kmsg.SASLHandshake:
 // matrixRows returns the requests of every served API but those of the login itself.
 func matrixRows(t testing.TB) (rows []matrixRow) {
 	t.Helper()
-	rows = slices.Concat(recordRows(), groupRows(), transactionRows(), adminRows())
+	rows = slices.Concat(recordRows(), groupRows(), shareRows(), transactionRows(), adminRows())
 	has := make(map[int16]bool)
 	for _, row := range rows {
 		api, _ := kafkawire.Lookup(row.req.Key())
@@ -113,6 +113,22 @@ func groupRows() []matrixRow {
 		{req: &kmsg.OffsetDeleteRequest{Group: secretGroup, Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: secretTopic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 1}}}}},
 			needs: []right{ofGroup(remove), ofTopic(read)}, onlyAnswer: true},
 		row(&kmsg.DeleteGroupsRequest{Groups: []string{secretGroup + "-gone"}}, ofGroup(remove)),
+	}
+}
+
+func shareRows() []matrixRow {
+	const shared = secretGroup + "-shared"
+	return []matrixRow{
+		row(&kmsg.ShareGroupHeartbeatRequest{GroupID: secretGroup, MemberID: "m", MemberEpoch: 5, SubscribedTopicNames: []string{secretTopic}}, ofGroup(read), ofTopic(see)),
+		row(&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{secretGroup}}, ofGroup(see)),
+		row(shareFetchOf(0, 0), ofGroup(read), ofTopic(read)),
+		row(&kmsg.ShareAcknowledgeRequest{GroupID: new(secretGroup), MemberID: new("other"), ShareSessionEpoch: 1}, ofGroup(read)),
+		row(&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: shared}}}, ofGroup(see), ofTopic(see)),
+		{req: &kmsg.AlterShareGroupOffsetsRequest{GroupID: shared, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: secretTopic, Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}},
+			needs: []right{ofGroup(read), ofTopic(read)}, onlyAnswer: true},
+		row(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: secretGroup, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: secretTopic}}}, ofGroup(remove), ofTopic(read)),
+		row(groupConfigOf("share.delivery.count.limit", nil), ofGroup(alterConfigs)),
+		row(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shared}}}, ofGroup(seeConfigs)),
 	}
 }
 

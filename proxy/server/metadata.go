@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,6 +30,9 @@ func metadata(r *request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	}
 	v := r.viewToList(namesInMetadata(r.Version, req))
 	asked := askedTopics(v, r.Version, req)
+	if asked.all {
+		asked.names = r.allTopics(v)
+	}
 	allowed := r.May().Topics(r.Context, asked.names)
 	silent := allowed.Unknown()
 	if silent != nil && (asked.all || r.c.knowsTopics || !upstream.IsFault(silent)) {
@@ -147,12 +149,12 @@ func metadataTopic(v *proxy.View, nodes map[int32]proxy.Endpoint, name string, c
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.Topic = kmsg.StringPtr(name)
 	mt.AuthorizedOperations = rights.NoOperations
-	t := v.Topics[name]
+	t := v.Shown(name)
 	if t == nil {
 		mt.ErrorCode = missingTopicCode(v, name, created)
 		return mt
 	}
-	mt.TopicID = t.KafkaID
+	mt.TopicID, mt.IsInternal = t.KafkaID, name == proxy.OffsetsTopic
 	mt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(t.Partitions))
 	for i, p := range t.Partitions {
 		mp := kmsg.NewMetadataResponseTopicPartition()
@@ -199,7 +201,7 @@ func asksForAll(version int16, req *kmsg.MetadataRequest) bool {
 
 func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a topicsAsked) {
 	if asksForAll(version, req) {
-		return topicsAsked{names: slices.Sorted(maps.Keys(v.Topics)), all: true}
+		return topicsAsked{all: true}
 	}
 	// If a request has an id, its names do not count (KafkaApis.handleTopicMetadataRequest).
 	a.byID = slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != proxy.NoTopicID })
@@ -229,7 +231,7 @@ func askedTopics(v *proxy.View, version int16, req *kmsg.MetadataRequest) (a top
 		default:
 			mt := kmsg.NewMetadataResponseTopic()
 			mt.TopicID, mt.AuthorizedOperations, mt.ErrorCode = t.TopicID, rights.NoOperations, kerr.UnknownTopicID.Code
-			if !v.CatalogReady || v.Adoption.Unsurveyed || len(v.Adoption.Waiting) > 0 {
+			if v.MayLackID() {
 				mt.ErrorCode = kerr.LeaderNotAvailable.Code
 			}
 			a.unknown = append(a.unknown, mt)
@@ -244,7 +246,7 @@ func (a *topicsAsked) unseen(v *proxy.View, name string, code int16) kmsg.Metada
 	mt := kmsg.NewMetadataResponseTopic()
 	mt.AuthorizedOperations, mt.ErrorCode = rights.NoOperations, code
 	if a.byID {
-		mt.TopicID = v.Topics[name].KafkaID
+		mt.TopicID = v.Shown(name).KafkaID
 	} else {
 		mt.Topic = kmsg.StringPtr(name)
 	}

@@ -108,7 +108,8 @@ func TestMetadataWhichTopics(t *testing.T) {
 		{"one twice", 9, metadataOf(false, "b", "b"), "b:0"},
 		{"unknown", 9, metadataOf(false, "c"), "c:3"},
 		{"illegal", 9, metadataOf(true, "a b", "..", "", strings.Repeat("x", 250)), "a b:17 ..:17 :17 " + strings.Repeat("x", 250) + ":17"},
-		{"internal", 9, metadataOf(true, "__consumer_offsets"), "__consumer_offsets:3"},
+		{"internal", 9, metadataOf(true, "__consumer_offsets", "__transaction_state"), "__consumer_offsets:0 __transaction_state:3"},
+		{"none was created", 9, all, "a:0 b:0"},
 	} {
 		var got []string
 		for _, mt := range do[*kmsg.MetadataResponse](c, tc.version, tc.req).Topics {

@@ -15,7 +15,7 @@ import (
 	"lockstep/proxy/rights"
 )
 
-// Produce 3 to 11 (12 is the second transaction protocol, 13 carries topic ids).
+// Produce 3 to 13.
 //
 // Every batch is checked for all that a broker might refuse or rewrite, written again if
 // the topic's settings require it (produce_batch.go), and given to the Producer in the
@@ -64,9 +64,10 @@ func handleProduce(r *request) error {
 	// If the connection ends while batches are checked, its writer releases the request.
 	r.slot.request.Retain()
 	defer r.slot.request.Release()
+	unknown := r.nameTopics(req)
 	keepLast(req)
 	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
-	p.reserve = p.hold
+	p.reserve, p.resp.Topics = p.hold, append(p.resp.Topics, unknown...)
 	p.open.Store(1)
 	p.resp.ThrottleMillis = r.throttle()
 
@@ -79,7 +80,7 @@ func handleProduce(r *request) error {
 		may := allowed.May(rights.Write, t.Topic)
 		for j, part := range t.Partitions {
 			out := &p.resp.Topics[i].Partitions[j]
-			topic, code := v.Serves(t.Topic, part.Partition)
+			topic, code := servesProduce(v, &req.Topics[i], part.Partition)
 			if refused := p.rejection(topic, part.Partition, may, code); refused != nil {
 				setProduceError(out, refused.Code, refused.Message)
 				p.noteDenial(topic, part.Records, out)
@@ -120,7 +121,7 @@ func topicsOf(req *kmsg.ProduceRequest) []string {
 func produceSize(resp *kmsg.ProduceResponse) int {
 	size := 32
 	for i := range resp.Topics {
-		size += 8 + len(resp.Topics[i].Topic) + 36*len(resp.Topics[i].Partitions)
+		size += 24 + len(resp.Topics[i].Topic) + 36*len(resp.Topics[i].Partitions)
 	}
 	return size
 }
@@ -130,7 +131,7 @@ func produceSize(resp *kmsg.ProduceResponse) int {
 func produceOutline(req *kmsg.ProduceRequest) *kmsg.ProduceResponse {
 	resp := kmsg.NewPtrProduceResponse()
 	for _, t := range req.Topics {
-		rt := kmsg.ProduceResponseTopic{Topic: t.Topic, Partitions: make([]kmsg.ProduceResponseTopicPartition, len(t.Partitions))}
+		rt := kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: make([]kmsg.ProduceResponseTopicPartition, len(t.Partitions))}
 		for i, part := range t.Partitions {
 			rt.Partitions[i] = kmsg.NewProduceResponseTopicPartition()
 			rt.Partitions[i].Partition = part.Partition

@@ -9,6 +9,7 @@ import (
 	"lockstep/proxy/adminapi"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
+	"lockstep/proxy/shareapi"
 	"lockstep/proxy/transactionapi"
 )
 
@@ -26,9 +27,11 @@ type handler func(*request) error
 
 // newHandlers returns the handler of every API that kafkawire.Served lists.
 func (s *Server) newHandlers() map[int16]handler {
+	shares := shareapi.New(s.responses)
 	all := map[kmsg.Key]client.Handler{
 		kmsg.OffsetForLeaderEpoch: client.Handle(s.offsetForLeaderEpoch),
 		kmsg.ListOffsets:          client.Handle(s.listOffsets),
+		kmsg.ShareAcknowledge:     client.Handle(shares.Acknowledge),
 	}
 	maps.Copy(all, adminapi.Handlers())
 	maps.Copy(all, transactionapi.Handlers())
@@ -41,6 +44,9 @@ func (s *Server) newHandlers() map[int16]handler {
 		int16(kmsg.Produce):                 handleProduce,
 		int16(kmsg.SASLAuthenticate):        handle(saslAuthenticate),
 		int16(kmsg.SASLHandshake):           handle(saslHandshake),
+		int16(kmsg.ShareFetch): handle(func(r *request, req *kmsg.ShareFetchRequest) (kmsg.Response, error) {
+			return shares.Fetch(&r.Request, req, r.shareQuota())
+		}),
 	}
 	for key, h := range all {
 		handlers[int16(key)] = func(r *request) error { return r.Serve(h) }

@@ -137,7 +137,7 @@ func TestSettingsOfOthersAreJudged(t *testing.T) {
 		group := kmsg.NewIncrementalAlterConfigsRequestResource()
 		group.ResourceType, group.ResourceName = kmsg.ConfigResourceTypeGroupConfig, "g"
 		alter.Resources = append(alter.Resources, group)
-		if want = kerr.InvalidRequest.Code; !may {
+		if want = 0; !may {
 			want = kerr.GroupAuthorizationFailed.Code
 		}
 		if got := do[*kmsg.IncrementalAlterConfigsResponse](c, 1, alter).Resources; len(got) != 1 || got[0].ErrorCode != want {

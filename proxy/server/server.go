@@ -38,7 +38,7 @@ type Server struct {
 	requests  *memory.Requests  // request bytes of all connections
 	responses *memory.Responses // bytes of the broker's answers on their way to clients
 	auto      *autoCreator
-	produced  *quota.Meter
+	quotas    *quota.Meter
 
 	fetchSessions *fetchsession.Cache
 
@@ -71,7 +71,7 @@ func New(cfg Config, cluster proxy.Cluster, producer proxy.Producer) (*Server, e
 		conns:     make(map[*conn]struct{}),
 		settings:  topicsettings.Effective{Brokers: cfg.Brokers, NumPartitions: cfg.Topics.NumPartitions, MaxMessageBytes: cfg.Topics.MaxMessageBytes, LargestBatch: cfg.Topics.LargestBatch},
 		groups:    groupapi.New(),
-		produced:  quota.NewMeter(),
+		quotas:    quota.NewMeter(),
 	}
 	s.fetchSessions = fetchsession.NewCache(cfg.Limits.FetchSessionBytes)
 	s.handlers = s.newHandlers()

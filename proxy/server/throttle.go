@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/quota"
 	"lockstep/internal/watch"
+	"lockstep/proxy/shareapi"
 )
 
 // anonymousUser is Kafka's user for a client without a login and without a certificate.
@@ -16,22 +17,35 @@ const anonymousUser = "ANONYMOUS"
 // throttle counts a Produce against the client's quota, and returns its throttle time. As in Kafka
 // the request is served and answered, and the connection's next one waits (KIP-219).
 func (r *request) throttle() int32 {
-	c, table := r.c, r.c.srv.cfg.Quotas()
+	table := r.c.srv.cfg.Quotas()
 	if table == nil {
 		return 0
 	}
-	var who quota.Client
+	return r.mute(r.c.srv.quotas.Record(table, r.quotaClient(table), len(r.frame), time.Now()))
+}
+
+// shareQuota is throttle for a ShareFetch, whose bytes are known later. They count against the next one.
+func (r *request) shareQuota() shareapi.Quota {
+	meter, table := r.c.srv.quotas, r.c.srv.cfg.Quotas()
+	who := r.quotaClient(table)
+	who.Consumes = true
+	return shareapi.Quota{ThrottleMillis: r.mute(meter.Record(table, who, 0, time.Now())), Count: func(bytes int) { meter.Record(table, who, bytes, time.Now()) }}
+}
+
+func (r *request) quotaClient(table *quota.Table) (who quota.Client) {
 	if r.ClientID != nil {
 		who.ID = *r.ClientID
 	}
 	if table.HasUsers() {
 		who.User = r.user()
 	}
-	now := time.Now()
-	wait := c.srv.produced.Record(table, who, len(r.frame), now)
+	return who
+}
+
+func (r *request) mute(wait time.Duration) (ms int32) {
 	if wait > 0 {
-		c.mutedUntil = now.Add(wait)
-		c.srv.metrics.throttled.Add(wait.Seconds())
+		r.c.mutedUntil = time.Now().Add(wait)
+		r.c.srv.metrics.throttled.Add(wait.Seconds())
 	}
 	return int32(wait.Milliseconds())
 }

@@ -178,7 +178,7 @@ func produceTo(topic string, partition int32, batch []byte) *kmsg.ProduceRequest
 	req.SetVersion(9)
 	req.Acks, req.TimeoutMillis = -1, 10_000
 	t := kmsg.NewProduceRequestTopic()
-	t.Topic = topic
+	t.Topic, t.TopicID = topic, firstTopicID
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Partition, p.Records = partition, batch
 	t.Partitions = append(t.Partitions, p)

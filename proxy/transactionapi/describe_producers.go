@@ -55,6 +55,9 @@ func eachOnce(topics []kmsg.DescribeProducersRequestTopic) (once []kmsg.Describe
 }
 
 func activeProducers(r *client.Request, v *proxy.View, name string, partition int32) ([]activeProducer, int16) {
+	if name == proxy.OffsetsTopic {
+		return nil, v.ServesOffsets(partition)
+	}
 	topic, code := v.Serves(name, partition)
 	if topic == nil || code != 0 && !slices.Contains(topic.Partitions[partition].Replicas, v.Self) {
 		return nil, code

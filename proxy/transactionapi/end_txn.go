@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"lockstep/kafkawire"
 	"lockstep/proxy/client"
 )
 
@@ -18,7 +17,7 @@ func endTxn(r *client.Request, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 		return client.AnswerCode(req, code), nil
 	}
 	p := producer(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch)
-	if r.Version < kafkawire.SecondProtocol(req.Key()) {
+	if r.Version < 5 {
 		r.Transactions.EndTransaction(p, req.Commit, replyCode(r, req))
 		return nil, nil
 	}

@@ -1,6 +1,10 @@
 package format
 
-import "lockstep/kafkawire"
+import (
+	"maps"
+
+	"lockstep/kafkawire"
+)
 
 // Changes lead from one point's state to the next.
 type Changes struct {
@@ -12,6 +16,9 @@ type Changes struct {
 	ACLs       Edits[kafkawire.ACL, bool]      `json:"acls,omitzero"`
 	Quotas     Edits[kafkawire.Quota, float64] `json:"quotas,omitzero"`
 	Users      Edits[kafkawire.User, Bytes]    `json:"users,omitzero"`
+
+	Queues       Edits[GroupPlace, int64]        `json:"queues,omitzero"`
+	GroupConfigs Edits[Bytes, map[string]string] `json:"group_configs,omitzero"`
 }
 
 // Edits are the changes of one map.
@@ -30,7 +37,8 @@ type Entry[K comparable, V any] struct {
 func (s *State) Since(old *State) Changes {
 	c := Changes{Topics: edits(old.Topics, s.Topics, Topic.equal), Partitions: edits(old.Partitions, s.Partitions, same),
 		Skipped: edits(old.Skipped, s.Skipped, same), Offsets: edits(old.Offsets, s.Offsets, same),
-		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same)}
+		ACLs: edits(old.ACLs, s.ACLs, same), Quotas: edits(old.Quotas, s.Quotas, same), Users: edits(old.Users, s.Users, same),
+		Queues: edits(old.Queues, s.Queues, same), GroupConfigs: edits(old.GroupConfigs, s.GroupConfigs, maps.Equal)}
 	if !s.Cluster.equal(old.Cluster) {
 		c.Cluster = new(s.Cluster)
 	}
@@ -65,7 +73,8 @@ func (e Edits[K, V]) count() int { return len(e.Set) + len(e.Gone) }
 
 // None reports whether the two states are equal.
 func (c *Changes) None() bool {
-	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count() == 0
+	return c.Cluster == nil && c.Topics.count()+c.Partitions.count()+c.Skipped.count()+c.Offsets.count()+c.ACLs.count()+c.Quotas.count()+c.Users.count()+
+		c.Queues.count()+c.GroupConfigs.count() == 0
 }
 
 // Apply makes the state that of the next object.
@@ -84,6 +93,8 @@ func (s *State) Apply(o *Object) {
 	c.ACLs.apply(&s.ACLs)
 	c.Quotas.apply(&s.Quotas)
 	c.Users.apply(&s.Users)
+	c.Queues.apply(&s.Queues)
+	c.GroupConfigs.apply(&s.GroupConfigs)
 }
 
 func (e Edits[K, V]) apply(m *map[K]V) {

@@ -19,13 +19,15 @@ var encoder = newEncoder()
 func everything() *State {
 	at := Place{3, 1}
 	return &State{Cluster: Cluster{1, 2, 3, map[string]string{"retention.ms": "5"}},
-		Topics:     map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}}},
-		Partitions: map[Place]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
-		Skipped:    map[Transaction]Skipped{{at, 1<<62 + 1, 7}: {8, 2}},
-		Offsets:    map[GroupPlace]Offset{{"\xff", at}: {6, "\x00\xfe"}},
-		ACLs:       map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
-		Quotas:     map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
-		Users:      map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"}}
+		Topics:       map[uint64]Topic{3: {"orders", 2, map[string]string{"cleanup.policy": "compact"}, []int32{4, 5}}},
+		Partitions:   map[Place]Partition{at: {1, 9, true, 2, 9, 1<<64 - 1, true, true}},
+		Skipped:      map[Transaction]Skipped{{at, 1<<62 + 1, 7}: {8, 2}},
+		Offsets:      map[GroupPlace]Offset{{"\xff", at}: {6, "\x00\xfe"}},
+		ACLs:         map[kafkawire.ACL]bool{{Resource: 2, Name: "orders", Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}: true},
+		Quotas:       map[kafkawire.Quota]float64{{UserIs: 2, User: "a", Key: "producer_byte_rate"}: 1.5},
+		Users:        map[kafkawire.User]Bytes{{Name: "a", Mechanism: 1}: "\x01\x80"},
+		Queues:       map[GroupPlace]int64{{"s", at}: 4},
+		GroupConfigs: map[Bytes]map[string]string{"s": {"share.delivery.count.limit": "7"}}}
 }
 
 func open(name Name, keys Keys, data []byte) (*Object, error) {
@@ -41,7 +43,9 @@ func TestHeaderOfVersion1(t *testing.T) {
 		`"offsets":{"set":[{"key":{"group":"/w==","topic":3,"partition":1},"value":{"offset":6,"metadata":"AP4="}}]},` +
 		`"acls":{"set":[{"key":{"resource":2,"name":"orders","pattern":3,"principal":"User:a","host":"*","operation":3,"permission":3},"value":true}]},` +
 		`"quotas":{"set":[{"key":{"user_is":2,"user":"a","key":"producer_byte_rate"},"value":1.5}]},` +
-		`"users":{"set":[{"key":{"name":"a","mechanism":1},"value":"AYA="}]}}`
+		`"users":{"set":[{"key":{"name":"a","mechanism":1},"value":"AYA="}]},` +
+		`"queues":{"set":[{"key":{"group":"cw==","topic":3,"partition":1},"value":4}]},` +
+		`"group_configs":{"set":[{"key":"cw==","value":{"share.delivery.count.limit":"7"}}]}}`
 	o, err := open(testName, nil, plainObject([]byte(want), nil))
 	if err != nil {
 		t.Fatal(err)

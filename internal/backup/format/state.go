@@ -19,6 +19,9 @@ type State struct {
 	ACLs    map[kafkawire.ACL]bool
 	Quotas  map[kafkawire.Quota]float64
 	Users   map[kafkawire.User]Bytes // sealed with scram.key_file
+
+	Queues       map[GroupPlace]int64 // start offsets of share groups; -1: not decided yet
+	GroupConfigs map[Bytes]map[string]string
 }
 
 // Cluster is what belongs to no topic.

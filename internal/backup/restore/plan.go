@@ -159,7 +159,7 @@ func choose(ctx context.Context, a *archive.Archive, o Order, own string) (chain
 
 func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
 	groups := make(map[uint64]map[format.Bytes]bool)
-	for at := range s.Offsets {
+	for _, at := range slices.AppendSeq(slices.Collect(maps.Keys(s.Offsets)), maps.Keys(s.Queues)) {
 		if groups[at.Topic] == nil {
 			groups[at.Topic] = make(map[format.Bytes]bool)
 		}

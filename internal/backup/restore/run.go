@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/adopt"
 	"lockstep/internal/backup/archive"
@@ -261,11 +262,17 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	for at, o := range s.Offsets {
 		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: o.Offset, Metadata: []byte(o.Metadata)})
 	}
+	for at, start := range s.Queues {
+		all[at.Topic] = append(all[at.Topic], fsm.AdoptedOffset{Group: []byte(at.Group), Partition: at.Partition, Offset: start, Share: true})
+	}
 	return all
 }
 
 func (r *Restorer) adopt(ctx context.Context, p *Plan, t Topic, s *format.State, offsets []fsm.AdoptedOffset) error {
 	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: offsets, Epochs: s.Topics[t.ID].Epochs}
+	for group, config := range s.GroupConfigs {
+		restored.GroupConfigs = append(restored.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
+	}
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerDistance
 	}

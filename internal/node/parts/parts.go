@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/controller"
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/statesize"
@@ -25,6 +26,7 @@ type Parts struct {
 	*status.Reporter       // tells operators how the cluster is
 
 	Transactions *transactions.Transactions
+	Queues       *queues.Queues
 	StateSize    *statesize.Meter
 }
 
@@ -36,6 +38,7 @@ type Config struct {
 	Adopter    adopt.Config
 
 	Transactions transactions.Config
+	Queues       queues.Config    // without Self and Logger
 	StateLimits  statesize.Limits // lower in tests; zero: statesize.Default
 }
 
@@ -58,7 +61,14 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	cfg.Monitor.Keeping = monitor.Keeping{Offsets: cfg.Requests.OffsetsRetention, TransactionalIDs: int32(cfg.Transactions.MaxIDs)}
 	cfg.Monitor.Findings = append(slices.Clone(cfg.Monitor.Findings), func() (problems, warnings []string) { return p.Transactions.Findings() },
-		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings)
+		func() (problems, warnings []string) { return p.Adopter.Findings() }, n.Findings, p.StateSize.Findings,
+		func() (problems, warnings []string) { return p.Queues.Findings() })
+	ofNode := cfg.Monitor.Reports
+	cfg.Monitor.Reports = func(a *monitor.Announcement) {
+		if p.Queues.Announce(a); ofNode != nil {
+			ofNode(a)
+		}
+	}
 	cfg.Monitor.Surveys = foreign != nil
 	p.Monitor = monitor.New(cfg.Monitor, n, a)
 	var brokers *adopt.BrokerTopics
@@ -69,6 +79,9 @@ func Connect(cfg Config, n *raftnode.Node, a Applier, foreign adopt.ForeignTopic
 	}
 	p.Requests = requests.New(cfg.Requests, n, a, p.Monitor, topics)
 	p.Transactions = transactions.New(cfg.Transactions, n, a, p.Monitor, p.Requests)
+	cfg.Queues.Self, cfg.Queues.Logger = cfg.Requests.Self, cfg.Requests.Logger
+	p.Queues = queues.New(cfg.Queues, n, p.Monitor, p.Requests)
+	cfg.Adopter.QueuePositions = p.Queues.QueuePositions
 	p.Controller = controller.New(cfg.Controller, n, a, p.Monitor, p.Requests)
 	p.Adopter = adopt.New(cfg.Adopter, n, p.Monitor, p.Requests, p.Transactions, brokers)
 	p.Reporter = status.NewReporter(cfg.Monitor.Self, cfg.Monitor.ClusterID, n, p.Monitor, p.Controller.Rebuilds)
@@ -80,6 +93,7 @@ func (p *Parts) Open() {
 	p.Monitor.Open(p.Controller)
 	p.Requests.Open()
 	p.Transactions.Open()
+	p.Queues.Open()
 	p.Controller.Open()
 	p.Adopter.Open()
 	p.StateSize.Open()
@@ -90,6 +104,7 @@ func (p *Parts) Close() {
 	p.StateSize.Close()
 	p.Adopter.Close()
 	p.Controller.Close()
+	p.Queues.Close()
 	p.Transactions.Close()
 	p.Requests.Close()
 	p.Monitor.Close()

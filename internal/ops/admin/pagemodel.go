@@ -43,6 +43,7 @@ type page struct {
 	Troubled     []pageTrouble
 	MoreTroubled int
 	Changes      []pageChange
+	Shares       status.ShareGroups
 }
 
 // chip is a state shown as a colour, a sign and a word.
@@ -109,7 +110,7 @@ type pageChange struct {
 }
 
 func newPage(st status.Cluster, now time.Time) *page {
-	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
+	p := &page{ClusterID: st.ClusterID, NodeID: st.NodeID, Shares: st.ShareGroups, Now: now.UTC().Format("2006-01-02 15:04:05 UTC")}
 	lines := slices.Clone(st.Problems)
 	for _, w := range st.Warnings {
 		lines = append(lines, "warning: "+w)

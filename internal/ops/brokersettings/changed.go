@@ -55,25 +55,19 @@ var changed = []row{
 		change: "A committed offset may have 4096 characters of metadata. Consumers that commit more get OFFSET_METADATA_TOO_LARGE: keep it elsewhere."},
 	{fate: Lost, names: `offsets.retention.check.interval.ms=600000`,
 		change: "Offsets are kept for half an hour beyond their retention. Lower groups.offsets_retention if that is too long."},
-	{fate: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic`,
-		change: "The nodes offer the protocols classic and consumer, and no other. Give Kafka Streams group.protocol=classic, and move share consumers " +
-			"to consumer groups."},
+	{fate: Lost, names: `group.coordinator.rebalance.protocols=classic,consumer|consumer,classic|classic,consumer,share`,
+		change: "The nodes offer the protocols classic, consumer and share, and no other. Give Kafka Streams group.protocol=classic."},
 	{fate: Lost, names: `group.consumer.assignors=uniform,range|org.apache.kafka.coordinator.group.assignor.UniformAssignor,org.apache.kafka.coordinator.group.assignor.RangeAssignor`,
 		change: "The nodes have the assignors uniform, which is the default, and range. Name one in group.remote.assignor, or use group.protocol=classic" +
 			" with the client's own."},
-	{fate: Lost, names: `group.consumer.migration.policy=disabled`,
-		change: "A consumer group changes its protocol only while it has no members. Stop all of them for that."},
+	{fate: Lost, names: `group.consumer.migration.policy=bidirectional`,
+		change: "The nodes always let a consumer group roll to the other protocol. Set group.protocol in the consumers to keep it."},
 	{fate: Lost, names: `group.consumer.regex.refresh.interval.ms`,
 		change: "The nodes match patterns again every 10 s. Remove the setting."},
-	{fate: Lost, names: `group.share.enable=false group.share.assignment.interval.ms group.share.assignors group.share.delivery.count.limit
-		group.share.heartbeat.interval.ms group.share.initialize.retry.interval.ms group.share.max.assignment.interval.ms
-		group.share.max.delivery.count.limit group.share.max.groups group.share.max.heartbeat.interval.ms
-		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
-		group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms group.share.min.delivery.count.limit
-		group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms
-		group.share.min.session.timeout.ms group.share.partition.max.record.locks group.share.persister.class.name
-		group.share.record.lock.duration.ms group.share.session.timeout.ms`,
-		change: "The nodes offer no share groups. Move their consumers to consumer groups; lockstep doctor names those that exist."},
+	{fate: Lost, names: `group.share.enable=true group.share.max.groups`,
+		change: "The nodes always offer share groups, with 100,000 partitions for all of them together. Use ACLs to limit who has one."},
+	{fate: Lost, names: `group.share.assignors=simple|org.apache.kafka.coordinator.group.assignor.SimpleAssignor`,
+		change: "The nodes have one assignor for share groups, which gives each partition at least two members. Remove the setting."},
 	{fate: Lost, names: `group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
 		group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
 		group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms

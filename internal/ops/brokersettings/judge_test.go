@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 )
 
 func judgeText(settings string, sets ...string) Verdict {
@@ -31,7 +31,7 @@ func TestTableIsSound(t *testing.T) {
 			}
 			seen[name] = true
 			// The one that is not copied becomes 1 on all brokers.
-			if broker.IsSharedSetting(name) && r.fate != Copied && name != "min.insync.replicas" {
+			if synonyms.IsSharedSetting(name) && r.fate != Copied && name != "min.insync.replicas" {
 				t.Errorf("the nodes read %s from every broker, and it is not copied", name)
 			}
 		}

@@ -20,10 +20,16 @@ var kept = []row{
 		log.retention.bytes log.retention.check.interval.ms log.retention.hours log.retention.minutes log.retention.ms log.roll.hours
 		log.roll.ms log.segment.delete.delay.ms transaction.max.timeout.ms group.initial.rebalance.delay.ms group.max.session.timeout.ms
 		group.max.size group.min.session.timeout.ms group.consumer.assignment.interval.ms group.consumer.heartbeat.interval.ms
-		group.consumer.max.size group.consumer.session.timeout.ms`},
-	// A broker does not start if the values above are outside these bounds.
+		group.consumer.max.size group.consumer.session.timeout.ms group.share.assignment.interval.ms group.share.delivery.count.limit
+		group.share.heartbeat.interval.ms group.share.max.share.sessions group.share.max.size group.share.partition.max.record.locks
+		group.share.record.lock.duration.ms group.share.session.timeout.ms`},
+	// A broker does not start if the values above are outside these bounds. They bound group configs too.
 	{fate: Copied, names: `group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
-		group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms`},
+		group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms
+		group.share.max.assignment.interval.ms group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
+		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms
+		group.share.min.assignment.interval.ms group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
+		group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms`},
 	// Each broker compacts its own logs.
 	{fate: Copied, names: `log.cleaner.enable`},
 	// A broker and its controller.
@@ -80,8 +86,7 @@ var kept = []row{
 		transaction.remove.expired.transaction.cleanup.interval.ms transaction.state.log.load.buffer.size transaction.state.log.min.isr
 		transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
 		add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms producer.id.expiration.check.interval.ms`},
-	// Only tiered storage and share groups read these, and those are named by their own settings. The file that
-	// Kafka ships sets two of them.
+	// Only tiered storage, which is named by its own setting, and the broker's share coordinator read these.
 	{fate: Idle, names: `remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
 		remote.log.index.file.cache.ttl.ms remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second
 		remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
@@ -97,7 +102,7 @@ var kept = []row{
 		share.coordinator.snapshot.update.records.per.snapshot share.coordinator.state.topic.compression.codec
 		share.coordinator.state.topic.min.isr share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
 		share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
-		share.coordinator.write.timeout.ms`},
+		share.coordinator.write.timeout.ms group.share.initialize.retry.interval.ms group.share.persister.class.name`},
 	// Only a broker with ZooKeeper reads these, and that is refused.
 	{fate: Idle, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
 		zookeeper.metadata.migration.enable zookeeper.metadata.migration.min.batch.size zookeeper.session.timeout.ms zookeeper.set.acl

@@ -159,7 +159,6 @@ func (m *Move) clusterID(ctx context.Context) []Finding {
 
 // unserved are the protocols of groups that no node coordinates, with their remedies.
 var unserved = map[string]string{
-	"share":   "move their consumers to consumer groups",
 	"streams": "set group.protocol=classic in these applications",
 }
 

@@ -41,11 +41,11 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"read in 1m0s":          {func(m *Move) { m.Reading = time.Minute }, Warning},
 		"Lockstep gives": {topic(MovedTopic{Config: map[string]string{"compression.type": "producer", "max.message.bytes": "2147483647",
 			"message.timestamp.type": "CreateTime", "min.insync.replicas": "1", "segment.jitter.ms": "0"}}), Error},
-		"has no topics": {func(m *Move) { m.HasPeers = true }, Warning},
-		"told that":     {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
-		"cluster.id":    {func(m *Move) { m.ClusterID = "new" }, Warning},
-		"share groups":  {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"share": {"q"}}} }, Error},
-		"alice":         {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
+		"has no topics":  {func(m *Move) { m.HasPeers = true }, Warning},
+		"told that":      {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
+		"cluster.id":     {func(m *Move) { m.ClusterID = "new" }, Warning},
+		"streams groups": {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, Error},
+		"alice":          {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
 	} {
 		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
 		c.edit(m)

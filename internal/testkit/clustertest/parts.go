@@ -14,6 +14,7 @@ import (
 	"lockstep/internal/coordinator"
 	"lockstep/internal/monitor"
 	"lockstep/internal/node/parts"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/statesize"
@@ -49,8 +50,11 @@ type Config struct {
 	Transactions transactions.Config // without Self and Logger
 }
 
-// Offsets says when committed offsets expire.
-type Offsets struct{ Retention, IdleAfter time.Duration }
+// Offsets is about the progress of groups.
+type Offsets struct {
+	Retention, IdleAfter time.Duration
+	Queues               queues.Config // without Self and Logger
+}
 
 // Automation is what a cluster changes without an operator.
 type Automation struct {
@@ -80,7 +84,7 @@ func New(cfg Config, n *raftnode.Node, fake *FakeApplier) *Parts {
 	}
 	cfg.Transactions.Self, cfg.Transactions.Logger = cfg.Self, cfg.Logger
 	return parts.Connect(parts.Config{
-		Transactions: cfg.Transactions, StateLimits: cfg.StateLimits,
+		Transactions: cfg.Transactions, Queues: cfg.Offsets.Queues, StateLimits: cfg.StateLimits,
 		Monitor: monitor.Config{Self: cfg.Self, ClusterID: cfg.ClusterID, Version: cfg.Version, Broker: cfg.Broker,
 			BrokerChanged: cfg.BrokerChanged, Lease: cfg.Lease, UnreachableAfter: cfg.UnreachableAfter, Logger: cfg.Logger,
 			Clock: cfg.Clock, UnknownLevels: cfg.UnknownLevels},

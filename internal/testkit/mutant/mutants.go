@@ -47,6 +47,12 @@ const (
 	IgnoreFloor Mutant = "ignore-floor"
 	// TrustOwnClock takes this node's wall clock for the time of all, so the leader's clock deletes.
 	TrustOwnClock Mutant = "trust-own-clock"
+	// AcceptBeforeCommit confirms a share consumer's acknowledgement as soon as it is proposed.
+	AcceptBeforeCommit Mutant = "accept-before-commit"
+	// SettleWithoutTerm lets the locks of a queue, and their acknowledgements, outlive their leader's term.
+	SettleWithoutTerm Mutant = "settle-without-term"
+	// ShortReadIsHole takes the offsets that a read did not reach for offsets without a record.
+	ShortReadIsHole Mutant = "short-read-is-hole"
 )
 
 // Bugs that the simulator must find (internal/raftnode).
@@ -90,5 +96,5 @@ func Simulated() []Mutant {
 func List() []Mutant {
 	return []Mutant{AckBeforeCommit, SkipEndOffsetCheck, IgnoreBaseOffset, DropFsync, CompactTooEarly,
 		ServeWhenDeposed, TimeoutIsFailure, StartOverOnEmptyBroker, BrokersDelete, ForgetDefaults, ContinueCopy, KeepRepeatedPart,
-		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock}
+		MarkerTwice, NoRuleOfConnections, IgnoreFloor, TrustOwnClock, AcceptBeforeCommit, SettleWithoutTerm, ShortReadIsHole}
 }

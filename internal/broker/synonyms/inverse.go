@@ -1,9 +1,9 @@
-package broker
+package synonyms
 
 import "strconv"
 
 // SettingsBehind returns the settings with which a broker would give topics a default. It is the
-// inverse of TopicDefaults. One in a unit that cannot hold the value is nil.
+// inverse of DefaultsOf. One in a unit that cannot hold the value is nil.
 func SettingsBehind(topicSetting, value string) map[string]*string {
 	out := make(map[string]*string)
 	for i, s := range topicDefaults[topicSetting] {

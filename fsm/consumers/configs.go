@@ -1,0 +1,46 @@
+package consumers
+
+import (
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// GroupConfig is what is set for a name. It needs no group, and outlives it.
+type GroupConfig struct {
+	Group []byte            `json:"group"`
+	Set   map[string]string `json:"set,omitempty"`
+}
+
+// AlterConfig changes a group's configs. The proposer has validated them.
+type AlterConfig struct {
+	GroupConfig
+	Deleted []string `json:"deleted,omitempty"`
+}
+
+func (s *State) alterConfig(env Env, a *AlterConfig) Result {
+	name := string(a.Group)
+	switch {
+	case !env.Shares:
+		return rejected(kerr.InvalidRequest.Code, "not every node knows group configs yet")
+	case name == "" || len(name) > MaxGroupID:
+		return rejected(kerr.InvalidRequest.Code, "the name of a group has 1 to %d bytes", MaxGroupID)
+	}
+	next := make(map[string]string)
+	maps.Copy(next, s.Configs[name])
+	for _, key := range a.Deleted {
+		delete(next, key)
+	}
+	maps.Copy(next, a.Set)
+	if s.Configs[name] = next; len(next) == 0 {
+		delete(s.Configs, name)
+	}
+	return Result{}
+}
+
+// AdoptConfig stores the configs that a group had at a broker, or in a backup, unless it has some.
+func (s *State) AdoptConfig(env Env, c GroupConfig) {
+	if s.Configs[string(c.Group)] == nil {
+		s.alterConfig(env, &AlterConfig{GroupConfig: c})
+	}
+}

@@ -1,0 +1,43 @@
+package consumers
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/codec"
+)
+
+// While a consumer group changes its protocol, the members of the classic one are EpochMembers too.
+// UpdateMembers with FromClassic begins that, and ResumeGeneration is the way back.
+
+// Classic is what such a member keeps of a GroupMember.
+type Classic struct {
+	SessionMs int32
+	Protocols []OfferedProtocol
+}
+
+// ResumeGeneration makes a generation of the epoch in which all members are.
+type ResumeGeneration struct {
+	BeginGeneration
+	Assignments [][]byte
+}
+
+// Body encodes the command: that of BeginGeneration, then the assignments.
+func (a *ResumeGeneration) Body() []byte {
+	return appendAssignments(a.BeginGeneration.Body(), a.Assignments)
+}
+
+// ReadResumeGeneration reads what Body wrote.
+func ReadResumeGeneration(r *codec.Reader) *ResumeGeneration {
+	return &ResumeGeneration{*ReadBeginGeneration(r), readAssignments(r)}
+}
+
+func (s *State) resumeGeneration(env Env, a *ResumeGeneration) Result {
+	g, size := s.Groups[a.Group], len(a.Roster.Members)
+	if !env.Shares || g == nil || g.Shared != nil || size == 0 || g.Members.Size() != size || len(a.Assignments) != size || g.Members.Group != a.Number {
+		return rejected(kerr.IllegalGeneration.Code, "the consumer group does not have %d members in epoch %d", size, a.Number)
+	}
+	g.Members, g.LastMemberMs = nil, env.ClockMs
+	g.Generation = &Generation{Number: a.Number, Size: size, Assigned: true,
+		roster: appendRoster(nil, &a.Roster), assignments: appendAssignments(nil, a.Assignments)}
+	return Result{}
+}

@@ -1,0 +1,168 @@
+package consumers
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/partlog"
+	"lockstep/fsm/queue"
+)
+
+// A share group has EpochMembers, and no committed offsets. Its progress is in the partitions' own Raft
+// groups (package queue). The catalog says which queues it has, and where they begin.
+
+// MaxQueues is the most queues that share groups may ask for together.
+const MaxQueues = 100_000
+
+// Undecided is the start of a queue that begins where share.auto.offset.reset says.
+const Undecided = -1
+
+// SharedTopics are the topics of a share group, by id.
+type SharedTopics map[uint64]*SharedTopic
+
+// SharedTopic is a topic that a share group has got.
+type SharedTopic struct {
+	Stamp      queue.Stamp
+	Partitions int32           // that the topic had then
+	Starts     map[int32]Start // that were set since
+}
+
+// Start says where a queue begins, unless it is open with that stamp or a later one.
+type Start struct {
+	Stamp  queue.Stamp
+	Offset int64 // or Undecided
+}
+
+// StartOf returns where a partition's queue begins. All of a later partition is new to the share group.
+func (t *SharedTopic) StartOf(partition int32) Start {
+	if start, set := t.Starts[partition]; set {
+		return start
+	}
+	if partition >= t.Partitions {
+		return Start{t.Stamp, 0}
+	}
+	return Start{t.Stamp, Undecided}
+}
+
+// Shared returns the topics of a share group, nil if there is no such share group.
+func (s *State) Shared(group string) SharedTopics {
+	if g := s.Groups[group]; g != nil {
+		return g.Shared
+	}
+	return nil
+}
+
+// StartOf reports false for a queue that the catalog does not have.
+func (s *State) StartOf(k queue.Key) (Start, bool) {
+	if t := s.Shared(k.Group)[k.TP.Topic]; t != nil {
+		return t.StartOf(k.TP.Partition), true
+	}
+	return Start{}, false
+}
+
+// QueuesFit says whether a share group may have these topics too. Each is named once.
+func (s *State) QueuesFit(c Catalog, group string, topics []uint64) bool {
+	n := 0
+	for _, id := range topics {
+		if s.Shared(group)[id] == nil {
+			n += int(c.Partitions(id))
+		}
+	}
+	if n == 0 {
+		return true
+	}
+	for _, g := range s.Groups {
+		for id := range g.Shared {
+			n += int(c.Partitions(id))
+		}
+	}
+	return n <= MaxQueues
+}
+
+// AlterQueues sets where queues of a share group without members begin, or deletes those of some topics.
+// Without Deleted it creates the share group.
+type AlterQueues struct {
+	Term    uint64       `json:"term"`
+	Group   []byte       `json:"group"`
+	Starts  []QueueStart `json:"starts,omitempty"`
+	Deleted []uint64     `json:"deleted,omitempty"`
+}
+
+// QueueStart is a part of AlterQueues.
+type QueueStart struct {
+	TP     partlog.TP `json:"tp"`
+	Offset int64      `json:"offset"` // negative: Undecided
+}
+
+func otherType() Result {
+	return rejected(kerr.GroupIDNotFound.Code, "the name belongs to another type of group")
+}
+
+// shareGroup returns a share group, which it creates if the name is free.
+func (s *State) shareGroup(env Env, name string) (*Group, Result) {
+	switch {
+	case !env.Shares:
+		return nil, rejected(kerr.InvalidRequest.Code, "not every node knows share groups yet")
+	case name == "" || len(name) > MaxGroupID:
+		return nil, rejected(kerr.InvalidGroupID.Code, "the name of a share group has 1 to %d bytes", MaxGroupID)
+	case !s.Has(name):
+		s.Groups[name] = &Group{Offsets: make(map[partlog.TP]CommittedOffset), Shared: make(SharedTopics),
+			Members: &EpochMembers{Epochs: Epochs{Group: 1, Target: 1}, members: make(map[string][]byte)}}
+	case s.Shared(name) == nil:
+		return nil, otherType()
+	}
+	return s.Groups[name], Result{}
+}
+
+// add gives the share group a partition's topic, and reports whether the partition exists.
+func (ts SharedTopics) add(env Env, tp partlog.TP) bool {
+	if !env.HasPartition(tp) {
+		return false
+	}
+	if ts[tp.Topic] == nil {
+		ts[tp.Topic] = &SharedTopic{env.Stamp, env.Partitions(tp.Topic), make(map[int32]Start)}
+	}
+	return true
+}
+
+// addTargets gives a share group its topics in the command that first gives them to a member.
+func (ts SharedTopics) addTargets(env Env, members []EpochMember) {
+	for i := range members {
+		for _, tp := range members[i].Target {
+			ts.add(env, tp)
+		}
+	}
+}
+
+func (ts SharedTopics) setStart(env Env, at QueueStart) {
+	if ts.add(env, at.TP) {
+		ts[at.TP.Topic].Starts[at.TP.Partition] = Start{env.Stamp, max(at.Offset, Undecided)}
+	}
+}
+
+func (s *State) alterQueues(env Env, a *AlterQueues) Result {
+	if len(a.Deleted) > 0 && !s.Has(string(a.Group)) {
+		return rejected(kerr.GroupIDNotFound.Code, "no such share group")
+	}
+	g, r := s.shareGroup(env, string(a.Group))
+	if g == nil {
+		return r
+	}
+	if g.HasMembers() {
+		return rejected(kerr.NonEmptyGroup.Code, "the share group has members: stop them first")
+	}
+	for _, at := range a.Starts {
+		g.Shared.setStart(env, at)
+	}
+	for _, topic := range a.Deleted {
+		delete(g.Shared, topic)
+	}
+	return Result{}
+}
+
+// AdoptQueue stores where a share group stood at a broker, or in a backup. It skips a name that a
+// consumer group has.
+func (s *State) AdoptQueue(env Env, group string, at QueueStart) {
+	if g, _ := s.shareGroup(env, group); g != nil {
+		g.Shared.setStart(env, at)
+	}
+}

@@ -1,0 +1,135 @@
+package queue
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+
+	"lockstep/fsm/codec"
+	"lockstep/fsm/partlog"
+)
+
+// Numbers are uvarints, and strings have their length before them.
+//
+//	key     topic, partition, string share group
+//	stamp   recovery number, index
+//	runs    count; of each: distance from the end of the one before, length, delivery count
+//	drop    key, stamp, term
+//	open    as drop, then the start
+//	settle  as drop, then runs
+//	state   count of queues, sorted by key; of each: key, stamp, start, deleted offsets, runs
+
+const (
+	minRunSize   = 3
+	minQueueSize = 8
+)
+
+// AppendTo encodes the stamp.
+func (s Stamp) AppendTo(b []byte) []byte {
+	return binary.AppendUvarint(codec.AppendNumbers(b, int64(s.Recovery)), s.Index)
+}
+
+// ReadStamp reads what AppendTo wrote.
+func ReadStamp(r *codec.Reader) Stamp {
+	return Stamp{r.Int15("recovery number"), r.Number("stamp", math.MaxUint64)}
+}
+
+func (k Key) appendTo(b []byte) []byte { return codec.AppendString(k.TP.AppendTo(b), k.Group) }
+
+func readKey(r *codec.Reader) Key { return Key{TP: partlog.ReadTP(r), Group: r.String("share group")} }
+
+// Compare orders keys by partition, then by share group.
+func (k Key) Compare(o Key) int { return cmp.Or(k.TP.Compare(o.TP), cmp.Compare(k.Group, o.Group)) }
+
+func (h *Head) encode() []byte {
+	return binary.AppendUvarint(h.Stamp.AppendTo(h.appendTo(nil)), h.Term)
+}
+
+func readHead(r *codec.Reader) Head {
+	return Head{readKey(r), ReadStamp(r), r.Number("term", math.MaxUint64)}
+}
+
+func appendRuns(b []byte, runs []Run) []byte {
+	b = codec.AppendNumbers(b, int64(len(runs)))
+	at := int64(0)
+	for _, r := range runs {
+		b, at = codec.AppendNumbers(b, r.First-at, r.End-r.First, int64(r.Count)), r.End
+	}
+	return b
+}
+
+func readRuns(r *codec.Reader) (runs []Run) {
+	at := int64(0)
+	step := func(what string) int64 {
+		at += int64(r.Number(what, uint64(math.MaxInt64-at)))
+		return at
+	}
+	for range r.Each("runs", minRunSize) {
+		run := Run{step("distance of a run"), step("length of a run"), r.Int15("delivery count")}
+		if run.First == run.End || run.Count == 0 {
+			r.Fail("an empty run")
+		}
+		runs = append(runs, run)
+	}
+	return runs
+}
+
+// Body implements Command.
+func (a *Open) Body() []byte { return codec.AppendNumbers(a.encode(), a.Start) }
+
+// Body implements Command.
+func (a *Settle) Body() []byte { return appendRuns(a.encode(), a.Runs) }
+
+// Body implements Command.
+func (a *Drop) Body() []byte { return a.encode() }
+
+// ReadOpen reads what Body wrote.
+func ReadOpen(r *codec.Reader) *Open { return &Open{readHead(r), r.Int63("start")} }
+
+// ReadSettle reads what Body wrote.
+func ReadSettle(r *codec.Reader) *Settle { return &Settle{readHead(r), readRuns(r)} }
+
+// ReadDrop reads what Body wrote.
+func ReadDrop(r *codec.Reader) *Drop { return &Drop{readHead(r)} }
+
+// Size estimates the bytes of AppendTo. It errs on the high side.
+func (qs Queues) Size() (n int) {
+	for k, q := range qs.All() {
+		n += 64 + len(k.Group) + 12*len(q.Runs)
+	}
+	return n
+}
+
+// AppendTo encodes all queues.
+func (qs Queues) AppendTo(b []byte) []byte {
+	all := maps.Collect(qs.All())
+	b = codec.AppendNumbers(b, int64(len(all)))
+	for _, k := range slices.SortedFunc(maps.Keys(all), Key.Compare) {
+		q := all[k]
+		b = appendRuns(codec.AppendNumbers(q.Stamp.AppendTo(k.appendTo(b)), q.Start, q.Deleted), q.Runs)
+	}
+	return b
+}
+
+// Read reads what AppendTo wrote. logOf reports false for a partition that is not open.
+func (qs Queues) Read(r *codec.Reader, logOf func(partlog.TP) (Log, bool)) {
+	var last Key
+	for i := range r.Each("queues", minQueueSize) {
+		k := readKey(r)
+		q := &Queue{Stamp: ReadStamp(r), Start: r.Int63("start"), Deleted: r.Int63("deleted offsets"), Runs: readRuns(r)}
+		log, open := logOf(k.TP)
+		tidy := Queue{Start: max(q.Start, log.Start)}
+		tidy.raise(q.Runs)
+		tidy.truncate(log.End)
+		switch {
+		case i > 0 && last.Compare(k) >= 0:
+			r.Fail("the queues of %s are not sorted", k.TP)
+		case !open || tidy.Start != q.Start || !slices.Equal(tidy.Runs, q.Runs):
+			r.Fail("a queue does not fit the log of %s", k.TP)
+		}
+		qs.put(k, q)
+		last = k
+	}
+}

@@ -1,0 +1,118 @@
+package queue
+
+import (
+	"errors"
+	"iter"
+
+	"lockstep/fsm/partlog"
+)
+
+// Key names a queue.
+type Key struct {
+	Group string
+	TP    partlog.TP
+}
+
+// Queues are those of one Raft group, by partition and share group. A partition without any has no entry.
+type Queues map[partlog.TP]map[string]*Queue
+
+// Get returns nil if there is no such queue.
+func (qs Queues) Get(k Key) *Queue { return qs[k.TP][k.Group] }
+
+// All yields the queues in no order.
+func (qs Queues) All() iter.Seq2[Key, *Queue] {
+	return func(yield func(Key, *Queue) bool) {
+		for tp, ofPartition := range qs {
+			for group, q := range ofPartition {
+				if !yield(Key{group, tp}, q) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (qs Queues) put(k Key, q *Queue) {
+	if qs[k.TP] == nil {
+		qs[k.TP] = make(map[string]*Queue)
+	}
+	qs[k.TP][k.Group] = q
+}
+
+// Log is a partition's committed log.
+type Log struct{ Start, End int64 }
+
+// Head begins every command.
+type Head struct {
+	Key
+	Stamp Stamp
+	Term  uint64 // in which the leader decided. In another, other members may have had the records.
+}
+
+// Header implements Command.
+func (h *Head) Header() *Head { return h }
+
+// Command is Open, Settle or Drop.
+type Command interface {
+	Header() *Head
+	Body() []byte
+}
+
+// Open creates a queue, or replaces one with an older stamp. A Start outside the log means its nearer end.
+type Open struct {
+	Head
+	Start int64
+}
+
+// Settle raises counts. The start moves over what is done.
+type Settle struct {
+	Head
+	Runs []Run // in order, without overlap
+}
+
+// Drop deletes a queue.
+type Drop struct{ Head }
+
+var (
+	errOtherTerm  = errors.New("it was decided in another term")
+	errOtherStamp = errors.New("the queue was reset or deleted")
+	errBeyondLog  = errors.New("it names offsets beyond the log end offset")
+)
+
+// Apply applies a command of an entry with that term. After an error nothing has changed.
+func (qs Queues) Apply(term uint64, log Log, c Command) error {
+	h := c.Header()
+	if h.Term != term {
+		return errOtherTerm
+	}
+	q := qs.Get(h.Key)
+	if open, ok := c.(*Open); ok {
+		if q == nil || q.Stamp.Before(h.Stamp) {
+			qs.put(h.Key, &Queue{Stamp: h.Stamp, Start: min(max(open.Start, log.Start), log.End)})
+		}
+		return nil
+	}
+	if q == nil || q.Stamp != h.Stamp {
+		return errOtherStamp
+	}
+	switch c := c.(type) {
+	case *Settle:
+		if n := len(c.Runs); n > 0 && c.Runs[n-1].End > log.End {
+			return errBeyondLog
+		}
+		q.raise(c.Runs)
+	case *Drop:
+		if delete(qs[h.TP], h.Group); len(qs[h.TP]) == 0 {
+			delete(qs, h.TP)
+		}
+	}
+	return nil
+}
+
+// Fit keeps a partition's queues within its log, after that has lost its beginning or its end.
+func (qs Queues) Fit(tp partlog.TP, log Log) {
+	for _, q := range qs[tp] {
+		q.raiseStart(log.Start)
+		q.truncate(log.End)
+	}
+}

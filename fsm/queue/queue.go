@@ -1,0 +1,99 @@
+// Package queue is the replicated progress of share groups. A queue is one share group's progress in one
+// partition, and lies in that partition's Raft group. It is as pure as package fsm.
+package queue
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Stamp is the place in the catalog's log at which a queue was ordered. A later one replaces the queue.
+type Stamp struct {
+	Recovery int16
+	Index    uint64
+}
+
+// Before says whether s is the older stamp.
+func (s Stamp) Before(o Stamp) bool {
+	return cmp.Or(cmp.Compare(s.Recovery, o.Recovery), cmp.Compare(s.Index, o.Index)) < 0
+}
+
+// Done is the Count of offsets that are never delivered again. It is the highest, so it stays.
+const Done = math.MaxInt16
+
+// Run says how often the offsets from First up to End, which is left out, were delivered.
+type Run struct {
+	First, End int64
+	Count      int16
+}
+
+// Queue is modified in place.
+type Queue struct {
+	Stamp Stamp
+	Start int64 // all below is done
+	// Runs lie at or above Start, in order. Neighbours differ in their Count, and none has 0.
+	Runs []Run
+	// Deleted counts the offsets that left the log before they were done.
+	Deleted int64
+}
+
+// DoneBelow counts the offsets between Start and end that are done.
+func (q *Queue) DoneBelow(end int64) (n int64) {
+	for _, r := range q.Runs {
+		if r.Count == Done && r.First < end {
+			n += min(r.End, end) - r.First
+		}
+	}
+	return n
+}
+
+// raise gives each offset the higher of its two counts. runs are in order, and do not overlap.
+func (q *Queue) raise(runs []Run) {
+	merged := make([]Run, 0, len(q.Runs)+len(runs))
+	old, at := q.Runs, q.Start
+	for len(old)+len(runs) > 0 {
+		a, endA := countAt(&old, at)
+		b, endB := countAt(&runs, at)
+		r := Run{at, min(endA, endB), max(a, b)}
+		switch n := len(merged); {
+		case r.Count == 0:
+		case n > 0 && merged[n-1].End == at && merged[n-1].Count == r.Count:
+			merged[n-1].End = r.End
+		default:
+			merged = append(merged, r)
+		}
+		at = r.End
+	}
+	if len(merged) > 0 && merged[0].First == q.Start && merged[0].Count == Done {
+		q.Start, merged = merged[0].End, merged[1:]
+	}
+	q.Runs = merged
+}
+
+// countAt returns an offset's count and where that ends. It drops the runs below the offset.
+func countAt(runs *[]Run, at int64) (count int16, end int64) {
+	for ; len(*runs) > 0; *runs = (*runs)[1:] {
+		if r := (*runs)[0]; at < r.First {
+			return 0, r.First
+		} else if at < r.End {
+			return r.Count, r.End
+		}
+	}
+	return 0, math.MaxInt64
+}
+
+func (q *Queue) raiseStart(offset int64) {
+	if offset > q.Start {
+		q.Deleted += offset - q.Start - q.DoneBelow(offset)
+		q.raise([]Run{{q.Start, offset, Done}})
+	}
+}
+
+func (q *Queue) truncate(end int64) {
+	q.Start = min(q.Start, end)
+	q.Runs = slices.DeleteFunc(q.Runs, func(r Run) bool { return r.First >= end })
+	if n := len(q.Runs); n > 0 {
+		q.Runs[n-1].End = min(q.Runs[n-1].End, end)
+	}
+}

@@ -1,0 +1,66 @@
+package fsm
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/queue"
+	"lockstep/kafkawire"
+)
+
+// ShareLevel is the feature level from which there are share groups and group configs, and a consumer
+// group may have members of both protocols.
+const ShareLevel = kafkawire.ShareLevel
+
+const sharesStateVersion = placesStateVersion + ShareLevel
+
+// Stamp returns the stamp of the last entry that was applied.
+func (g *Group) Stamp() queue.Stamp { return queue.Stamp{Recovery: g.Recovery, Index: g.Index} }
+
+// LogOf returns the ends of a partition's log, and whether it is open.
+func (g *Group) LogOf(tp TP) (queue.Log, bool) {
+	if p := g.Partitions[tp]; p != nil {
+		return p.log(), true
+	}
+	return queue.Log{}, false
+}
+
+func (p *Partition) log() queue.Log { return queue.Log{Start: p.LogStart, End: p.NextOffset} }
+
+// applyQueue refuses every command where only the partitions' logs are followed: entries have no term there.
+func (g *Group) applyQueue(term uint64, c queue.Command) Result {
+	log, open := g.LogOf(c.Header().TP)
+	if !open || term == 0 {
+		return g.notOpen(c.Header().TP)
+	}
+	if err := g.Queues.Apply(term, log, c); err != nil {
+		return rejected(kerr.NotLeaderForPartition.Code, "%v", err)
+	}
+	return Result{}
+}
+
+// hasShares says whether the state ends with a section for share groups.
+func (g *Group) hasShares() bool {
+	return len(g.Queues) > 0 || g.Catalog != nil && g.Catalog.Consumers.HasShares()
+}
+
+func (g *Group) appendShares(b []byte) []byte {
+	if !g.hasShares() {
+		return b
+	}
+	if b = g.Queues.AppendTo(b); g.Catalog != nil {
+		b = g.Catalog.Consumers.AppendShares(b)
+	}
+	return b
+}
+
+func (g *Group) decodeShares(r *stateReader, version byte) {
+	if r.Err != nil || version < sharesStateVersion || len(r.Rest) == 0 {
+		return
+	}
+	if g.Queues.Read(&r.Reader, g.LogOf); g.Catalog != nil {
+		g.Catalog.Consumers.ReadShares(&r.Reader, g.Catalog.consumersEnv(g.ClockMs))
+	}
+	if !g.hasShares() {
+		r.Fail("an empty section for share groups")
+	}
+}

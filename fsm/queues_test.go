@@ -1,0 +1,76 @@
+package fsm
+
+import (
+	"testing"
+
+	"lockstep/fsm/consumers"
+	"lockstep/fsm/queue"
+)
+
+// inTerm applies commands, and returns the state after a snapshot.
+func inTerm(t testing.TB, g *Group, want Verdict, cmds ...Command) *Group {
+	t.Helper()
+	for _, cmd := range cmds {
+		if r, err := g.ApplyInTerm(3, g.Index+1, EncodeEntry(0, []Command{cmd})); err != nil || r[0].Verdict != want {
+			t.Fatalf("kind %d: %+v, %v", cmd.Kind, r, err)
+		}
+	}
+	return reload(t, g)
+}
+
+var (
+	jobs     = TP{Topic: 1}
+	jobsHead = queue.Head{Key: queue.Key{Group: "s", TP: jobs}, Term: 3}
+	openJobs = Control(KindOpenAdopted, Open{Topic: 1, Name: "jobs", Total: 1, Partitions: []int32{0}, Adopted: &Adopted{Partitions: []AdoptedPartition{{End: 50}}}})
+)
+
+func TestQueuesFollowTheirPartition(t *testing.T) {
+	open := Binary(&queue.Open{Head: jobsHead, Start: 10})
+	g := inTerm(t, inTerm(t, NewGroup(1), Rejected, open), Done, openJobs)
+	before := g.stateVersion()
+	if _, err := g.Apply(g.Index+1, EncodeEntry(0, []Command{open})); err != nil || len(g.Queues) > 0 {
+		t.Fatalf("a state machine that follows only the logs has %v: %v", g.Queues, err)
+	}
+	g = inTerm(t, g, Done, open, Control(KindLogStart, LogStart{TP: jobs, Offset: 15}), Binary(&queue.Settle{Head: jobsHead, Runs: []queue.Run{{First: 15, End: 40, Count: queue.Done}}}),
+		Control(KindTruncate, Truncate{TP: jobs, Index: 1, Offset: 30, Sequence: 30}))
+	if q := g.Queues.Get(jobsHead.Key); q.Start != 30 || q.Deleted != 5 || g.stateVersion() != sharesStateVersion {
+		t.Errorf("%+v in version %d", q, g.stateVersion())
+	}
+	if g = inTerm(t, g, Done, Control(KindClose, Close{Topic: 1})); len(g.Queues) > 0 || g.stateVersion() != before {
+		t.Errorf("after the close: %v in version %d", g.Queues, g.stateVersion())
+	}
+}
+
+// sharesState has all that ShareLevel adds, after each of it was refused below.
+func sharesState(t testing.TB) *Group {
+	member := consumers.EpochMember{ID: "m", Epoch: 1, Target: []TP{jobs}}
+	cmds := []Command{
+		Control(KindAlterQueues, consumers.AlterQueues{Term: 3, Group: []byte("s"), Starts: []consumers.QueueStart{{TP: jobs, Offset: 7}}}),
+		Binary(&consumers.UpdateMembers{Term: 3, Group: "joined", Of: consumers.OfShareGroup, Epochs: consumers.Epochs{Group: 2, Target: 2}, Changed: []consumers.EpochMember{member}}),
+		Control(KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("s"), Set: map[string]string{"a": "1", "b": "2"}}),
+	}
+	member.Classic = &consumers.Classic{SessionMs: 9, Protocols: []consumers.OfferedProtocol{{Name: "range", Metadata: []byte{1}}}}
+	cmds = append(cmds, Binary(&consumers.UpdateMembers{Term: 3, Group: "c", Of: consumers.FromClassic, Epochs: consumers.Epochs{Group: 1}, Changed: []consumers.EpochMember{member}}))
+	g := inTerm(t, NewGroup(CatalogGroup), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel - 1, Seed: seedA}),
+		Control(KindCreateTopic, CreateTopic{Name: "jobs", Partitions: 1, Groups: 1}), openJobs, Binary(&consumers.BeginGeneration{Term: 3, Group: "c", Number: 1, Roster: twoMembers()}))
+	g = inTerm(t, inTerm(t, g, Rejected, cmds...), Done, Control(KindRaiseFeatureLevel, RaiseFeatureLevel{Level: ShareLevel}))
+	return inTerm(t, g, Done, append(cmds, Binary(&queue.Open{Head: jobsHead, Start: 7}), Binary(&queue.Settle{Head: jobsHead, Runs: []queue.Run{{First: 9, End: 12, Count: 2}}}))...)
+}
+
+func TestShareGroupsInTheCatalog(t *testing.T) {
+	g := sharesState(t)
+	compareWithFile(t, g, "testdata/state-v13-shares.hex")
+	g = inTerm(t, g, Done, Control(KindCreatePartitions, CreatePartitions{Topic: 1, Total: 2, Groups: 1}), Control(KindExpireOffsets, consumers.ExpireOffsets{}))
+	for k, want := range map[queue.Key]int64{{Group: "s", TP: jobs}: 7, {Group: "joined", TP: jobs}: consumers.Undecided, {Group: "joined", TP: TP{Topic: 1, Partition: 1}}: 0} {
+		if start, known := g.Catalog.Consumers.StartOf(k); !known || start.Offset != want || start.Stamp.Index == 0 {
+			t.Errorf("%v begins at %+v, want %d", k, start, want)
+		}
+	}
+	g = inTerm(t, g, Rejected, Binary(&consumers.BeginGeneration{Term: 3, Group: "s", Number: 9}), Binary(&consumers.UpdateMembers{Term: 3, Group: "s", Epochs: consumers.Epochs{Group: 9, Target: 9}}))
+	if g = inTerm(t, g, Done, Control(KindDeleteTopic, DeleteTopic{Topic: 1})); g.Catalog.Consumers.Shared("s") == nil || len(g.Catalog.Consumers.Shared("s")) > 0 {
+		t.Errorf("without its topic the share group has %v", g.Catalog.Consumers.Shared("s"))
+	}
+	if g = inTerm(t, g, Done, Control(KindDeleteGroup, consumers.DeleteGroup{Group: []byte("s"), Epoch: 3})); len(g.Catalog.Consumers.Configs["s"]) != 2 {
+		t.Error("the configs went with their group")
+	}
+}

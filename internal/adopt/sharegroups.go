@@ -1,0 +1,102 @@
+package adopt
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/internal/broker"
+)
+
+// Between a broker and the cluster, a share group keeps its configs and its start offsets. No request tells or sets
+// what is done above a start offset, so those records come again.
+
+// ShareBroker is the part of the local broker's API that takes them, as broker.Admin does.
+type ShareBroker interface {
+	AlterShareOffsets(ctx context.Context, group string, offsets []broker.TopicOffset) (missing int, err error)
+	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
+	ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error
+}
+
+// handBackShares gives the local broker the group configs and the share groups. The catalog is current.
+func (c *Adopter) handBackShares(ctx context.Context, backup bool, r *LeaveReport) error {
+	var configs map[string]map[string]string
+	occupied := make(map[string]bool)
+	c.node.Catalog().Read(func(g *fsm.Group) {
+		configs = maps.Clone(g.Catalog.Consumers.Configs)
+		for name := range g.Catalog.Consumers.ShareGroups() {
+			occupied[name] = g.Catalog.Consumers.Groups[name].HasMembers() && !backup
+		}
+	})
+	if len(configs)+len(occupied) == 0 {
+		return nil
+	}
+	before, err := c.cfg.Shares.GroupConfigs(ctx)
+	for name := range before {
+		if _, ours := occupied[name]; ours && configs[name] == nil { // they were deleted since the adoption
+			configs[name] = map[string]string{}
+		}
+	}
+	note := func(name string, failed error) {
+		switch {
+		case errors.Is(failed, broker.ErrUnsupported):
+			r.Unsupported = append(r.Unsupported, name)
+		case errors.Is(failed, broker.ErrGroupOccupied):
+			r.Occupied = append(r.Occupied, name)
+		default:
+			err = cmp.Or(err, failed)
+		}
+	}
+	for name, config := range configs {
+		note(name, c.cfg.Shares.ReplaceGroupConfig(ctx, name, config))
+	}
+	for _, name := range slices.Sorted(maps.Keys(occupied)) {
+		if occupied[name] {
+			note(name, broker.ErrGroupOccupied)
+		} else {
+			note(name, c.handBackQueues(ctx, name, r))
+		}
+	}
+	r.Unsupported = slices.Compact(slices.Sorted(slices.Values(r.Unsupported)))
+	return err
+}
+
+func (c *Adopter) handBackQueues(ctx context.Context, name string, r *LeaveReport) error {
+	positions, err := c.cfg.QueuePositions(ctx, name)
+	if err != nil {
+		return fmt.Errorf("read the offsets of share group %q: %w", name, err)
+	}
+	var offsets []broker.TopicOffset
+	var again int64
+	for _, p := range positions {
+		offsets, again = append(offsets, broker.TopicOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Start}), again+p.Done
+	}
+	missing, err := c.cfg.Shares.AlterShareOffsets(ctx, name, offsets)
+	if err == nil {
+		r.Groups, r.Offsets, r.Missing, r.Again = r.Groups+1, r.Offsets+len(offsets)-missing, r.Missing+missing, r.Again+again
+	}
+	return err
+}
+
+// addGroupConfigs gives an adoption the configs of the topic's groups. A cluster's first topic brings all, also those
+// without a group. Later ones must not bring back what was deleted since.
+func (c *Adopter) addGroupConfigs(ctx context.Context, order *fsm.AdoptTopic, all []consumers.GroupConfig) error {
+	first, shares, reads := false, false, make(map[string]bool)
+	for _, o := range order.Offsets {
+		reads[string(o.Group)], shares = true, shares || o.Share
+	}
+	if (shares || len(all) > 0) && !c.view.AwaitFeatureLevel(ctx, fsm.ShareLevel) {
+		if shares {
+			return fmt.Errorf("%w: share groups read it, and not every node runs a build that has them; upgrade the others first", ErrNotAdoptable)
+		}
+		return nil
+	}
+	c.node.Catalog().Read(func(g *fsm.Group) { first = len(g.Catalog.Topics) == 0 })
+	order.GroupConfigs = slices.DeleteFunc(slices.Clone(all), func(config consumers.GroupConfig) bool { return !first && !reads[string(config.Group)] })
+	return nil
+}

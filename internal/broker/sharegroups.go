@@ -1,0 +1,138 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// shareProtocol is the protocol type of share groups.
+const shareProtocol = "share"
+
+// shareOffsets returns a share group's start offsets by topic. One that is not decided yet is -1.
+func (a *Admin) shareOffsets(ctx context.Context, group string) (map[string][]GroupOffset, error) {
+	req := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	resp, err := req.RequestWith(ctx, a.caller)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Groups) != 1 {
+		return nil, fmt.Errorf("%w: DescribeShareGroupOffsets without the share group", ErrMalformed)
+	}
+	g, out := resp.Groups[0], make(map[string][]GroupOffset)
+	for _, t := range g.Topics {
+		for _, p := range t.Partitions {
+			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
+				return nil, err
+			}
+			out[t.Topic] = append(out[t.Topic], GroupOffset{Group: group, Partition: p.Partition, Offset: p.StartOffset, Share: true})
+		}
+	}
+	return out, codeError(g.ErrorCode, g.ErrorMessage)
+}
+
+// AlterShareOffsets is CommitOffsets for a share group. The offsets are sorted by topic. A broker without share
+// groups returns ErrUnsupported.
+func (a *Admin) AlterShareOffsets(ctx context.Context, group string, offsets []TopicOffset) (missing int, err error) {
+	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: group}
+	for i, o := range offsets {
+		if i == 0 || offsets[i-1].Topic != o.Topic {
+			req.Topics = append(req.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: o.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: o.Partition, StartOffset: o.Offset})
+	}
+	err = await(ctx, func() (done bool, err error) { // the broker may still be creating its topic for them
+		missing, err = a.alterShareOffsets(ctx, &req)
+		return err == nil, err
+	})
+	switch {
+	case HasCode(err, kerr.NonEmptyGroup):
+		return 0, ErrGroupOccupied
+	case HasCode(err, kerr.UnsupportedVersion):
+		return 0, ErrUnsupported
+	case err != nil:
+		return 0, fmt.Errorf("set the offsets of share group %q: %w; a single broker needs share.coordinator.state.topic.replication.factor=1 "+
+			"and share.coordinator.state.topic.min.isr=1", group, err)
+	}
+	return missing, nil
+}
+
+func (a *Admin) alterShareOffsets(ctx context.Context, req *kmsg.AlterShareGroupOffsetsRequest) (missing int, err error) {
+	resp, err := req.RequestWith(ctx, a.caller)
+	if err != nil {
+		return 0, err
+	}
+	err = codeError(resp.ErrorCode, resp.ErrorMessage)
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+				missing++
+			} else if err == nil {
+				err = codeError(p.ErrorCode, p.ErrorMessage)
+			}
+		}
+	}
+	return missing, err
+}
+
+// GroupConfigs returns what is set for each group. A broker that cannot list them has none.
+func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string, error) {
+	req := kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
+	resp, err := req.RequestWith(ctx, a.caller)
+	if err == nil {
+		err = codeError(resp.ErrorCode, nil)
+	}
+	if errors.Is(err, ErrUnsupported) || HasCode(err, kerr.UnsupportedVersion) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("list the groups with configs: %w", err)
+	}
+	all := make(map[string]map[string]string)
+	for _, r := range resp.ConfigResources {
+		all[r.Name], err = a.readSettings(ctx, kmsg.ConfigResourceTypeGroupConfig, r.Name, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+			return c.Source == kmsg.ConfigSourceGroupConfig
+		})
+		if err != nil {
+			return nil, fmt.Errorf("read the configs of group %q: %w", r.Name, err)
+		}
+	}
+	return all, nil
+}
+
+// ReplaceGroupConfig gives a group these configs and no others. A broker without any returns ErrUnsupported.
+func (a *Admin) ReplaceGroupConfig(ctx context.Context, group string, config map[string]string) error {
+	res := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for name, value := range config {
+		res.Configs = append(res.Configs, kmsg.AlterConfigsRequestResourceConfig{Name: name, Value: &value})
+	}
+	resp, err := (&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{res}}).RequestWith(ctx, a.caller)
+	if err == nil && len(resp.Resources) != 1 {
+		err = fmt.Errorf("%w: AlterConfigs without the resource", ErrMalformed)
+	} else if err == nil {
+		err = codeError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+	}
+	if HasCode(err, kerr.InvalidRequest) {
+		return ErrUnsupported
+	} else if err != nil {
+		return fmt.Errorf("set the configs of group %q: %w", group, err)
+	}
+	return nil
+}
+
+// MetadataVersion returns the broker's level of the feature metadata.version, 0 if it names none.
+func (a *Admin) MetadataVersion(ctx context.Context) (int16, error) {
+	resp, err := a.askVersions(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, f := range resp.FinalizedFeatures {
+		if f.Name == "metadata.version" {
+			return f.MaxVersionLevel, nil
+		}
+	}
+	return 0, nil
+}

@@ -1,0 +1,199 @@
+package coordinator
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/kafkawire"
+)
+
+// Members of the classic protocol in an epochGroup. JoinGroup reports what a member owns, and is answered at once,
+// with its epoch and without a leader. SyncGroup returns its assignment. Heartbeat says when to do both again.
+
+func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
+	e, offered := g.epochs, j.offered()
+	if _, ok := e.commonProtocol(offered); !ok || j.ProtocolType != consumerProtocol || !c.settings().BothProtocols {
+		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
+		return
+	}
+	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
+	m, code := e.joining(j)
+	id := j.MemberID
+	if id == "" {
+		id = newMemberID(j.idPrefix())
+	}
+	switch {
+	case err != nil:
+		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
+	case code != codeNone:
+		j.refuse(code, j.MemberID)
+	case e.Group >= lastEpoch:
+		j.refuse(kerr.InvalidGroupID.Code, j.MemberID)
+	case m == nil && e.size() >= c.timingOf(g).maxSize:
+		j.refuse(kerr.GroupMaxSizeReached.Code, "")
+	case j.MemberID == "" && j.InstanceID == nil && j.Version >= 4:
+		j.refuse(kerr.MemberIDRequired.Code, id)
+	default:
+		c.advance(g, m, j.asHeartbeat(e, id, s), c.latestTopics().ownedIn(s))
+	}
+}
+
+// joining returns the member that joins or is replaced, nil for a new one.
+func (e *epochGroup) joining(j *joinRequest) (*epochMember, int16) {
+	switch {
+	case j.InstanceID == nil && e.members[j.MemberID] == nil:
+		return nil, codeNone
+	case j.InstanceID != nil && j.MemberID == "":
+		return e.members[e.static[*j.InstanceID]], codeNone
+	}
+	return e.findClassic(j.MemberID, j.InstanceID)
+}
+
+// asHeartbeat says what a JoinGroup says.
+func (j *joinRequest) asHeartbeat(e *epochGroup, id string, s *kmsg.ConsumerMemberMetadata) *EpochHeartbeat {
+	req := &kmsg.ConsumerGroupHeartbeatRequest{Group: j.Group, MemberID: id, InstanceID: j.InstanceID, RackID: s.Rack, RebalanceTimeoutMillis: j.rebalanceMs(),
+		SubscribedTopicNames: append([]string{}, s.Topics...), SubscribedTopicRegex: new(""), ServerAssignor: new("")}
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: req, Client: j.client, classic: &consumers.Classic{SessionMs: j.SessionTimeoutMillis, Protocols: j.offered()}}
+	h.Answer = func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+		if resp.ErrorCode != codeNone {
+			j.refuse(resp.ErrorCode, j.MemberID)
+			return
+		}
+		if m := e.members[id]; m != nil {
+			m.step.set(ms(m.RebalanceMs))
+		}
+		r := kmsg.NewPtrJoinGroupResponse()
+		r.Generation, r.MemberID, r.ProtocolType, r.Protocol = resp.MemberEpoch, id, new(consumerProtocol), &h.classic.Protocols[0].Name
+		j.answer(r)
+	}
+	return h
+}
+
+// commonProtocol returns the first of some protocols that every classic member supports. They need one to have
+// a generation again.
+func (e *epochGroup) commonProtocol(offered []consumers.OfferedProtocol) (string, bool) {
+	for _, p := range offered {
+		if e.supporters[p.Name] == e.classic {
+			return p.Name, true
+		}
+	}
+	return "", false
+}
+
+// countClassic adds a member n times to the classic ones, if it is one.
+func (e *epochGroup) countClassic(m *epochMember, n int) {
+	if m.Classic != nil {
+		e.classic += n
+		countSupport(e.supporters, m.Classic.Protocols, n)
+	}
+}
+
+func (e *epochGroup) findClassic(id string, instance *string) (*epochMember, int16) {
+	if code := fenced(e.static, id, instance); code != codeNone {
+		return nil, code
+	}
+	if m := e.members[id]; m != nil && m.Classic != nil {
+		return m, codeNone
+	}
+	return nil, kerr.UnknownMemberID.Code
+}
+
+// inEpoch is findClassic for a request that names a generation. It extends the member's session.
+func (e *epochGroup) inEpoch(id string, instance *string, generation int32) (*epochMember, int16) {
+	m, code := e.findClassic(id, instance)
+	switch {
+	case code != codeNone:
+		return nil, code
+	case generation != m.Epoch:
+		return nil, kerr.IllegalGeneration.Code
+	}
+	m.session.set(ms(m.Classic.SessionMs))
+	return m, codeNone
+}
+
+// mustJoin gives a member its rebalance timeout to join again.
+func (m *epochMember) mustJoin() int16 {
+	if !m.step.isSet() {
+		m.step.set(ms(m.RebalanceMs))
+	}
+	return kerr.RebalanceInProgress.Code
+}
+
+func (c *Coordinator) heartbeatInEpochs(g *group, req *kmsg.HeartbeatRequest) int16 {
+	e := g.epochs
+	m, code := e.inEpoch(req.MemberID, req.InstanceID, req.Generation)
+	if code != codeNone {
+		return code
+	}
+	held := func(tp fsm.TP) bool { return e.owners[tp] != "" && e.owners[tp] != m.ID }
+	if m.Epoch < e.Group || len(m.Revoking) > 0 || m.Waits && !slices.ContainsFunc(m.Target, held) {
+		return m.mustJoin()
+	}
+	c.resumeClassic(g)
+	return codeNone
+}
+
+// syncInEpochs answers from memory. First it asks a majority, because a replaced coordinator would return an
+// outdated assignment.
+func (c *Coordinator) syncInEpochs(req *kmsg.SyncGroupRequest, answer func(*kmsg.SyncGroupResponse)) {
+	c.log.Confirm(func(err error) {
+		r := kmsg.NewPtrSyncGroupResponse()
+		r.ErrorCode = kerr.NotCoordinator.Code
+		c.withGroup(req.Group, func(g *group) {
+			if err == nil {
+				r.ErrorCode = c.fillAssignment(g, req, r)
+			}
+			answer(r)
+		}, func() { answer(r) })
+	})
+}
+
+func (c *Coordinator) fillAssignment(g *group, req *kmsg.SyncGroupRequest, r *kmsg.SyncGroupResponse) int16 {
+	if g == nil || g.epochs == nil {
+		return kerr.RebalanceInProgress.Code
+	}
+	m, code := g.epochs.inEpoch(req.MemberID, req.InstanceID, req.Generation)
+	if code != codeNone {
+		return code
+	}
+	// A member that joined before the conversion names its generation's protocol.
+	i := slices.IndexFunc(m.Classic.Protocols, func(p consumers.OfferedProtocol) bool { return !differs(req.Protocol, p.Name) })
+	if i < 0 || differs(req.ProtocolType, consumerProtocol) {
+		return kerr.InconsistentGroupProtocol.Code
+	}
+	if m.step.stop(); m.Epoch < g.epochs.Target && len(m.Revoking) == 0 {
+		return m.mustJoin()
+	}
+	r.ProtocolType, r.Protocol, r.MemberAssignment = new(consumerProtocol), &m.Classic.Protocols[i].Name, c.latestTopics().assignmentOf(&m.EpochMember)
+	return codeNone
+}
+
+// leaveEpochGroup removes classic members that leave, and static members that an administrator names.
+func (c *Coordinator) leaveEpochGroup(g *group, req *kmsg.LeaveGroupRequest, answer func(*kmsg.LeaveGroupResponse), ended func()) {
+	e, r := g.epochs, kmsg.NewPtrLeaveGroupResponse()
+	var ids []string
+	leave := func(id string, instance *string) (code int16) {
+		if instance == nil {
+			_, code = e.findClassic(id, nil)
+		} else {
+			id = cmp.Or(id, e.static[*instance])
+			code = fenced(e.static, id, instance)
+		}
+		if code == codeNone {
+			ids = append(ids, id)
+		}
+		return code
+	}
+	if req.Version < 3 {
+		r.ErrorCode = leave(req.MemberID, nil)
+	}
+	for _, m := range req.Members {
+		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: leave(m.MemberID, m.InstanceID)})
+	}
+	c.removeEpochMembers(g, ids, func() { answer(r) }, ended)
+}

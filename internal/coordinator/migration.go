@@ -1,0 +1,154 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+	"lockstep/kafkawire"
+)
+
+// A consumer group changes its protocol while it runs. The first member of the consumer protocol converts it:
+// the generation becomes the epoch, and each member keeps all that it may own. classicmembers.go serves them
+// from then on. When only they are left, and have their targets, the epoch becomes a generation again.
+
+// convert commits the members of the classic protocol as an epochGroup, and then serves the heartbeat.
+func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
+	refuse := func(why string) *refusal {
+		return refused(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to a consumer group, because %s. Stop its members first.", g.name, why)
+	}
+	switch most := c.settings().ConsumerMaxSize; {
+	case !c.settings().BothProtocols:
+		return refuse("not every node is upgraded")
+	case g.protocolType != consumerProtocol:
+		return refuse("its members are not consumers")
+	case len(g.order) > most:
+		return refuse("it has more members than group.consumer.max.size")
+	}
+	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Of: consumers.FromClassic, Epochs: newEpochGroup(g.generation).Epochs}
+	var ok bool
+	if u.Changed, ok = g.asEpochMembers(c.latestTopics(), u.Epochs.Group); !ok {
+		return refuse("a custom assignor is in use")
+	}
+	cmd := fsm.Binary(u)
+	if !c.fits(cmd) {
+		return refuse("its members have more than raft.max_entry_bytes")
+	}
+	c.proposeFor(g, cmd, func(fsm.Result) {
+		g.dropClassic()
+		g.useEpochs(false)
+		c.applyUpdate(g, u)
+		if r := c.beat(g, h); r != nil {
+			h.refuse(r)
+		}
+	}, h.refuseNotCoordinator)
+	return nil
+}
+
+// asEpochMembers reports false if a subscription or an assignment cannot be kept. A member may own its last
+// committed assignment, and what it reported when it joined: a cooperative one gives that up only later.
+func (g *group) asEpochMembers(topics *Topics, epoch int32) (all []consumers.EpochMember, ok bool) {
+	taken := make(map[fsm.TP]bool)
+	take := func(tp fsm.TP) bool {
+		free := !taken[tp]
+		taken[tp] = true
+		return free
+	}
+	for _, m := range g.order {
+		s, errS := kafkawire.ReadSubscription(m.Protocols[0].Metadata)
+		a, errA := kafkawire.ReadAssignment(m.assignment)
+		if errS != nil || errA != nil || len(a.UserData) > 0 {
+			return nil, false
+		}
+		assigned := filter(topics.partitions(a.Topics), take)
+		all = append(all, consumers.EpochMember{ID: m.ID, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost,
+			RebalanceMs: m.RebalanceMs, Topics: slices.Compact(slices.Sorted(slices.Values(s.Topics))),
+			Classic: &consumers.Classic{SessionMs: m.SessionMs, Protocols: m.Protocols},
+			Epoch:   epoch, Previous: epoch, Assigned: assigned, Target: assigned, Revoking: topics.ownedIn(s)})
+	}
+	for i := range all {
+		m := &all[i]
+		m.Revoking = filter(m.Revoking, take)
+		m.SinceEpoch = slices.Repeat([]int32{epoch}, len(m.Assigned)+len(m.Revoking))
+	}
+	return all, true
+}
+
+// dropClassic forgets the generation. Members that wait for it join again.
+func (g *group) dropClassic() {
+	g.joinTimer.stop()
+	g.syncTimer.stop()
+	for id := range g.pendingIDs {
+		g.dropID(id)
+	}
+	for _, m := range g.order {
+		m.answerJoin(kerr.RebalanceInProgress.Code)
+		m.answerSync(kerr.RebalanceInProgress.Code)
+		g.remove(m)
+	}
+	g.closeRanks()
+	g.state = empty
+}
+
+// resumeClassic makes a generation of the epoch, if all members are classic ones and are in it. So none of them
+// is refused a commit. The generation has no leader, and a rebalance follows that chooses one.
+func (c *Coordinator) resumeClassic(g *group) {
+	e := g.epochs
+	if g.proposing || e.classic < e.size() || e.state() != "Stable" {
+		return
+	}
+	a := &consumers.ResumeGeneration{BeginGeneration: consumers.BeginGeneration{Term: c.term, Group: g.name, Number: e.Group}}
+	for _, id := range slices.Sorted(maps.Keys(e.members)) {
+		m := e.members[id]
+		if m.step.isSet() { // its SyncGroup names a protocol that the generation may not have
+			return
+		}
+		a.Roster.Members = append(a.Roster.Members, consumers.GroupMember{ID: id, Instance: m.Instance, ClientID: m.ClientID, ClientHost: m.ClientHost,
+			SessionMs: m.Classic.SessionMs, RebalanceMs: m.RebalanceMs, Protocols: m.Classic.Protocols})
+		a.Assignments = append(a.Assignments, c.latestTopics().assignmentOf(&m.EpochMember))
+	}
+	a.Roster.ProtocolType = consumerProtocol
+	a.Roster.Protocol, _ = e.commonProtocol(a.Roster.Members[0].Protocols)
+	if cmd := fsm.Binary(a); c.fits(cmd) {
+		c.propose(g, cmd, func() {
+			e.end()
+			g.epochs = nil
+			c.loadGeneration(g, a.Number, a.Roster, a.Assignments)
+		})
+	}
+}
+
+// partitions returns those that exist, sorted.
+func (t *Topics) partitions(named []kmsg.ConsumerMemberAssignmentTopic) (all []fsm.TP) {
+	for _, one := range named {
+		topic := t.ByName[one.Topic]
+		for _, p := range one.Partitions {
+			if p >= 0 && p < topic.Partitions {
+				all = append(all, fsm.TP{Topic: topic.Number, Partition: p})
+			}
+		}
+	}
+	return union(all, nil)
+}
+
+// ownedIn returns what a joining member owns, never nil. An eager one owns nothing.
+func (t *Topics) ownedIn(s *kmsg.ConsumerMemberMetadata) []fsm.TP {
+	var named []kmsg.ConsumerMemberAssignmentTopic
+	for _, one := range s.OwnedPartitions {
+		named = append(named, kmsg.ConsumerMemberAssignmentTopic(one))
+	}
+	return append([]fsm.TP{}, t.partitions(named)...)
+}
+
+// assignmentOf encodes a classic member's partitions, in the version of its subscription.
+func (t *Topics) assignmentOf(m *consumers.EpochMember) []byte {
+	a := kmsg.ConsumerMemberAssignment{Version: kafkawire.ConsumerVersion(m.Classic.Protocols[0].Metadata)}
+	for _, one := range t.show(m.Assigned).TopicPartitions {
+		a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: one.Topic, Partitions: one.Partitions})
+	}
+	return a.AppendTo(nil)
+}

@@ -1,0 +1,135 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+)
+
+// A share group (KIP-932) is an epochGroup whose members share partitions. So nobody gives one up, or waits
+// for one. A name belongs to one type of group, until that group is deleted.
+
+// shareProtocol is the protocol type of share groups, and the name of their type.
+const shareProtocol = "share"
+
+// isShare says whether g is a share group; g may be nil.
+func (g *group) isShare() bool { return g != nil && g.epochs != nil && g.epochs.share }
+
+// lookUp returns a group, nil if there is none. A share group may have entered the catalog without a member.
+func (c *Coordinator) lookUp(name string) *group {
+	if c.groups[name] == nil && !c.closed {
+		c.log.Read(func(s *fsm.Group) {
+			if stored := s.Catalog.Consumers.Groups[name]; stored != nil && stored.Shared != nil {
+				g := c.newGroup(name)
+				g.useEpochs(true)
+				g.epochs.Epochs, g.epochs.committed = stored.Members.Epochs, true
+				c.groups[name] = g
+			}
+		})
+	}
+	return c.groups[name]
+}
+
+// lookUpShareGroups makes sure that c.groups has all share groups.
+func (c *Coordinator) lookUpShareGroups() {
+	var names []string
+	c.log.Read(func(s *fsm.Group) { names = slices.Collect(maps.Keys(s.Catalog.Consumers.ShareGroups())) })
+	for _, name := range names {
+		c.lookUp(name)
+	}
+}
+
+// ShareHeartbeat is EpochHeartbeat for a share group.
+func (c *Coordinator) ShareHeartbeat(req *kmsg.ShareGroupHeartbeatRequest, from Client, answer func(*kmsg.ShareGroupHeartbeatResponse)) {
+	as := &kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: req.GroupID, MemberID: req.MemberID, MemberEpoch: req.MemberEpoch, RackID: req.RackID,
+		SubscribedTopicNames: req.SubscribedTopicNames, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+	h := &EpochHeartbeat{ConsumerGroupHeartbeatRequest: as, Client: from, share: true, Answer: func(r *kmsg.ConsumerGroupHeartbeatResponse) {
+		resp := &kmsg.ShareGroupHeartbeatResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, MemberID: r.MemberID,
+			MemberEpoch: r.MemberEpoch, HeartbeatIntervalMillis: r.HeartbeatIntervalMillis}
+		if r.Assignment != nil {
+			resp.Assignment = new(kmsg.ShareGroupHeartbeatResponseAssignment)
+			for _, t := range r.Assignment.Topics {
+				resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions, kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition(t))
+			}
+		}
+		answer(resp)
+	}}
+	if req.MemberEpoch == epochJoins && len(req.SubscribedTopicNames) == 0 {
+		h.refuse(refused(kerr.InvalidRequest, "SubscribedTopicNames must be set in first request."))
+		return
+	}
+	c.EpochHeartbeat(h)
+}
+
+// otherType refuses a heartbeat if the name belongs to the other type of group.
+func (c *Coordinator) otherType(g *group, h *EpochHeartbeat) *refusal {
+	switch {
+	case !h.share && g.isShare():
+		return refused(kerr.GroupIDNotFound, "Group %s is not a consumer group.", h.Group)
+	case h.share && !g.isShare() && (g != nil || c.log.HasGroup(h.Group)):
+		return refused(kerr.GroupIDNotFound, "Group %s is not a share group.", h.Group)
+	}
+	return nil
+}
+
+// tooManyQueues refuses topics, each named once, that the catalog has no room for.
+func (c *Coordinator) tooManyQueues(name string, topics []uint64) (r *refusal) {
+	c.log.Read(func(s *fsm.Group) {
+		if !s.Catalog.Consumers.QueuesFit(s.Catalog, name, topics) {
+			r = refused(kerr.GroupMaxSizeReached, "Share groups would read more than %d partitions together: delete unused share groups.", consumers.MaxQueues)
+		}
+	})
+	return r
+}
+
+// AlterQueues sets or deletes start offsets of a share group without members.
+func (c *Coordinator) AlterQueues(a consumers.AlterQueues, done func(code int16, message string)) {
+	a.Term = c.term
+	name, cmd, topics := string(a.Group), fsm.Control(fsm.KindAlterQueues, a), make(map[uint64]bool)
+	for _, at := range a.Starts {
+		topics[at.TP.Topic] = true
+	}
+	c.withGroup(name, func(g *group) {
+		r := c.tooManyQueues(name, slices.Collect(maps.Keys(topics)))
+		switch {
+		case !validGroup(name):
+			r = refused(kerr.InvalidGroupID, "GroupId can't be empty, or longer than %d bytes.", consumers.MaxGroupID)
+		case g != nil && !g.isShare():
+			r = refused(kerr.GroupIDNotFound, "Group %s is not a share group.", name)
+		case !c.fits(cmd):
+			r = refused(kerr.InvalidRequest, "The request has more than raft.max_entry_bytes: name fewer partitions.")
+		case c.hasNoRoom(g, name):
+			r = refused(kerr.GroupMaxSizeReached, "The cluster has no room for another group: delete unused ones.")
+		}
+		if r != nil {
+			done(r.code, r.message)
+			return
+		}
+		c.log.Propose(cmd, func(r fsm.Result, err error) {
+			if err != nil {
+				r.Code = kerr.NotCoordinator.Code
+			}
+			done(r.Code, r.Message)
+		})
+	}, func() { done(kerr.NotCoordinator.Code, "") })
+}
+
+// DescribeShare returns a share group. It returns false for any other.
+func (c *Coordinator) DescribeShare(name string) (kmsg.ShareGroupDescribeResponseGroup, bool) {
+	as, ok := c.describeEpochs(name, true)
+	d := kmsg.ShareGroupDescribeResponseGroup{GroupID: name, GroupState: as.State, GroupEpoch: as.Epoch, AssignmentEpoch: as.AssignmentEpoch, Assignor: shareAssignor}
+	for _, m := range as.Members {
+		one := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: m.MemberID, RackID: m.RackID, MemberEpoch: m.MemberEpoch,
+			ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.SubscribedTopics}
+		for _, t := range m.Assignment.TopicPartitions {
+			one.Assignment.TopicPartitions = append(one.Assignment.TopicPartitions, kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition(t))
+		}
+		d.Members = append(d.Members, one)
+	}
+	return d, ok
+}

@@ -1,0 +1,142 @@
+package coordinator
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/consumers"
+)
+
+// upgrade gives the world share groups, and consumer groups of both protocols.
+func (w *world) upgrade() {
+	s := testSettings
+	s.BothProtocols, s.MaxSize, s.ConsumerMaxSize = true, 100, 100
+	w.settings.Store(&s)
+	w.catalog.Catalog.FeatureLevel = fsm.ShareLevel
+}
+
+func (w *world) shareBeat(id string, epoch int32, want string) {
+	w.t.Helper()
+	req := &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: id, MemberEpoch: epoch}
+	if epoch == epochJoins {
+		req.SubscribedTopicNames = []string{"orders"}
+	}
+	answers := make(chan *kmsg.ShareGroupHeartbeatResponse, 1)
+	w.coordinator().ShareHeartbeat(req, Client{}, func(r *kmsg.ShareGroupHeartbeatResponse) { answers <- r })
+	r := <-answers
+	got := fmt.Sprint("epoch ", r.MemberEpoch)
+	if r.ErrorCode != 0 {
+		got = kerr.TypedErrorForCode(r.ErrorCode).Message
+	} else if r.Assignment != nil {
+		got += fmt.Sprint(" has ", len(r.Assignment.TopicPartitions[0].Partitions))
+	}
+	if got != want {
+		w.t.Fatalf("%s in epoch %d: %s, want %s", id, epoch, got, want)
+	}
+}
+
+func (w *world) resetQueue() int16 {
+	done := make(chan int16, 1)
+	w.coordinator().AlterQueues(consumers.AlterQueues{Group: []byte("g"), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 1}, Offset: 7}}},
+		func(code int16, _ string) { done <- code })
+	return <-done
+}
+
+func TestShareGroupMembers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		w.apply(fsm.Control(fsm.KindAlterGroupConfig, consumers.GroupConfig{Group: []byte("g"), Set: map[string]string{"share.session.timeout.ms": "60000"}}))
+		w.shareBeat("a", 0, "epoch 2 has 3")
+		w.shareBeat("b", 0, "epoch 3 has 3")
+		w.shareBeat("c", 0, "epoch 4 has 2")
+		w.takeOver()
+		w.shareBeat("a", 2, "epoch 4 has 2")
+		w.shareBeat("a", 2, "epoch 4 has 2") // it has missed the answer
+		w.shareBeat("a", 9, "FENCED_MEMBER_EPOCH")
+		if code := w.resetQueue(); code != kerr.NonEmptyGroup.Code || w.catalog.Catalog.Consumers.Shared("g")[1] == nil {
+			t.Errorf("a reset beside members: code %d", code)
+		}
+		pass(50 * time.Second)
+		w.shareBeat("a", 4, "epoch 4")
+		pass(20 * time.Second)
+		w.shareBeat("b", 3, "UNKNOWN_MEMBER_ID")
+		w.shareBeat("a", 4, "epoch 6 has 3")
+	})
+}
+
+func TestNameBelongsToOneType(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		notFound, tool, classic := kerr.GroupIDNotFound.Code, &consumer{w: w, generation: -1}, w.consumer("")
+		remove := func() int16 {
+			done := make(chan int16, 1)
+			w.coordinator().Delete("g", func(code int16) { done <- code })
+			return <-done
+		}
+		if code := w.resetQueue(); code != 0 || w.coordinator().List()[0].GroupType != "share" {
+			t.Fatalf("code %d, %v", code, w.coordinator().List())
+		}
+		classic.join()
+		got := []int16{classic.joined(), (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true).ErrorCode, tool.commit(1), remove(), tool.commit(1), w.resetQueue()}
+		if want := []int16{kerr.InconsistentGroupProtocol.Code, notFound, notFound, 0, 0, notFound}; !slices.Equal(got, want) {
+			t.Errorf("codes %v, want %v", got, want)
+		}
+		w.shareBeat("a", 0, "GROUP_ID_NOT_FOUND")
+
+		remove()
+		w.holdLog() // a commit takes the name while a member joins
+		go tool.commit(1)
+		synctest.Wait()
+		time.AfterFunc(time.Second, w.release)
+		w.shareBeat("a", 0, "NOT_COORDINATOR")
+		w.shareBeat("a", 0, "GROUP_ID_NOT_FOUND")
+	})
+}
+
+func TestLimitOfQueues(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		w.apply(fsm.Control(fsm.KindCreateTopic, fsm.CreateTopic{Name: "wide", Partitions: fsm.MaxPartitions, Groups: 1}))
+		for i := range consumers.MaxQueues / fsm.MaxPartitions {
+			w.apply(fsm.Control(fsm.KindAlterQueues, consumers.AlterQueues{Term: w.term, Group: fmt.Append(nil, i), Starts: []consumers.QueueStart{{TP: fsm.TP{Topic: 2}}}}))
+		}
+		w.shareBeat("a", 0, "GROUP_MAX_SIZE_REACHED")
+		if code := w.resetQueue(); code != kerr.GroupMaxSizeReached.Code {
+			t.Errorf("a reset: code %d", code)
+		}
+	})
+}
+
+// Members join one after the other. Loads are even, each partition has two members, and little else moves.
+func TestSharedAssignments(t *testing.T) {
+	for _, partitions := range []map[uint64]int32{{1: 1}, {1: 3, 2: 2}, {1: 24}} {
+		var members []*subscriber
+		for n := 1; n <= 15; n++ {
+			members = append(members, &subscriber{topics: []uint64{1, 2}})
+			assignShared(members, partitions)
+			all, readers, moved := int(partitions[1]+partitions[2]), make(map[fsm.TP]int), 0
+			places := max(min(n, 2)*all, n)
+			for _, m := range members {
+				gets := union(m.gets, nil)
+				if len(gets) < places/n || len(m.gets) > (places+n-1)/n {
+					t.Fatalf("%v, %d members: one gets %v", partitions, n, m.gets)
+				}
+				for _, tp := range gets {
+					readers[tp]++
+				}
+				m.has, m.gets, moved = gets, nil, moved+len(without(gets, m.has))
+			}
+			if len(readers) != all || slices.Min(slices.Collect(maps.Values(readers))) < min(n, 2) || moved > 2*len(members[n-1].has)+2 {
+				t.Errorf("%v, %d members: %d moves to %v", partitions, n, moved, readers)
+			}
+		}
+	}
+}

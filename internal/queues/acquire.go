@@ -1,0 +1,154 @@
+package queues
+
+import (
+	"cmp"
+	"time"
+
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+)
+
+// dispatch divides what is available among the requests that wait for it.
+func (q *served) dispatch() {
+	for len(q.waiting) > 0 && q.current() {
+		f, waiting := q.waiting[0], int64(len(q.waiting))
+		if !q.acquire(f, max((q.undone.availableBelow(q.of.visible)+waiting-1)/waiting, 1)) {
+			return
+		}
+		f.finish()
+	}
+}
+
+// acquisition is what one request takes from one queue.
+type acquisition struct {
+	q        *served
+	f        *fetch
+	most     int64 // records that it may still take
+	room     int64 // for records that were never delivered
+	taken    int64
+	last     *stored // the batch of the last record
+	delivery proxy.Delivery
+	passed   settlement // what is no record, or past its limit
+}
+
+// acquire locks the lowest available records for a request, as far as they are read, and reports whether there
+// were any. It has the next ones read.
+func (q *served) acquire(f *fetch, most int64) bool {
+	a := acquisition{q: q, f: f, most: min(most, f.records), room: q.rules.maxLocks - q.undone.inFlight()}
+	for i := range q.undone {
+		if s := &q.undone[i]; s.available() && !a.takeFrom(s) {
+			break
+		}
+	}
+	q.settle(a.passed, nil)
+	if a.taken == 0 {
+		return false
+	}
+	got, until := a.delivery.Acquired, time.Now().Add(q.rules.lock)
+	q.undone.edit(len(got), func(i int) offsets { return got[i].Offsets }, func(i int, part *stretch) {
+		part.state = state{count: got[i].Count, together: a.taken, holder: f.session, until: until}
+	})
+	q.expireAt(until)
+	q.m.metrics.delivered.Add(float64(a.taken))
+	a.delivery.Partition = proxy.TopicPartition(q.TP)
+	f.records -= a.taken
+	f.deliveries, f.from = append(f.deliveries, a.delivery), append(f.from, q)
+	return true
+}
+
+// takeFrom reports whether the request may have more after this stretch.
+//
+// From half the delivery limit on, a record comes only with its like, in half as many each time, and on its
+// last attempt alone. So one that makes its consumer fail does not use up its neighbours' attempts.
+func (a *acquisition) takeFrom(s *stretch) bool {
+	limit := a.q.rules.limit
+	switch {
+	case s.count >= limit: // it was lowered
+		a.passed.release(s, limit)
+		return true
+	case s.count == 0:
+		a.room -= a.take(s, min(a.most, a.room))
+		return a.most > 0
+	case s.count < (limit+1)/2:
+		a.take(s, a.most)
+		return a.most > 0
+	case a.taken > 0 || len(a.f.deliveries) > 0:
+		return false
+	}
+	few := max(cmp.Or(s.together, size(s.offsets))/2, 1)
+	if s.count == limit-1 {
+		few = 1
+	}
+	if a.take(s, min(a.most, few)) > 0 {
+		a.most, a.f.records = 0, 0
+	}
+	return a.most > 0
+}
+
+// take takes up to most records from the beginning of a stretch, and returns how many. It settles what is no
+// record on its way. If it must stop for another reason, it ends the acquisition: records come in order.
+func (a *acquisition) take(s *stretch, most int64) (n int64) {
+	for at := s.First; at < s.End; {
+		b, end, known := a.q.of.at(at, a.q.rules.committed)
+		o := offsets{First: at, End: min(end, s.End)}
+		switch {
+		case !known:
+			a.most = 0
+			return n
+		case b == nil:
+			a.passed.done(o)
+		case n >= most:
+			return n
+		default:
+			if o.End = at + a.fitting(b, min(size(o), most-n)); o.End == at {
+				a.most = 0
+				return n
+			}
+			a.add(b, o, s.count+1)
+			n += size(o)
+		}
+		at = o.End
+	}
+	return n
+}
+
+// fitting returns how many of n records of a batch fit into the answer, and counts their bytes. The first
+// record always fits. A compressed batch may have to go whole.
+func (a *acquisition) fitting(b *stored, n int64) int64 {
+	once, each := len(b.Batch), 0
+	if b.Codec() == 0 {
+		once, each = kafkawire.BatchHeaderLen, (len(b.Batch)-kafkawire.BatchHeaderLen)/int(b.Count())+1
+	}
+	if b == a.last {
+		once = 0
+	}
+	if once+each > max(a.f.bytes, 0) && (a.taken > 0 || len(a.f.deliveries) > 0) {
+		return 0
+	}
+	if each > 0 {
+		n = min(n, int64(max((a.f.bytes-once)/each, 1)))
+	}
+	a.f.bytes -= once + int(n)*each
+	a.delivery.Bytes += once + int(n)*each
+	return n
+}
+
+func (a *acquisition) add(b *stored, o offsets, count int16) {
+	d := &a.delivery
+	if n := len(d.Acquired); n > 0 && d.Acquired[n-1].End == o.First && d.Acquired[n-1].Count == count {
+		d.Acquired[n-1].End = o.End
+	} else {
+		d.Acquired = append(d.Acquired, proxy.Acquired{Offsets: o, Count: count})
+	}
+	// Two reads may have the same batch, and an answer must have it once. The earlier read has all that
+	// compaction has left of it.
+	if a.last == nil || a.last.BaseOffset() != b.BaseOffset() {
+		d.Batches = append(d.Batches, proxy.Selection{Batch: b.Batch})
+	}
+	selected := &d.Batches[len(d.Batches)-1]
+	if b.Count() > selected.Batch.Count() {
+		selected.Batch = b.Batch
+	}
+	selected.Wanted = append(selected.Wanted, o)
+	a.last, a.taken, a.most = b, a.taken+size(o), a.most-size(o)
+}

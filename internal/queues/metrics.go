@@ -1,0 +1,72 @@
+package queues
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/proxy"
+)
+
+var (
+	descSessions = prometheus.NewDesc("lockstep_share_sessions", "Share sessions on this node.", nil, nil)
+	descLag      = prometheus.NewDesc("lockstep_share_lag", "Offsets that a share group is not done with, in the partitions that this node leads.", []string{"share_group"}, nil)
+	descLocks    = prometheus.NewDesc("lockstep_share_locks", "Records that members of a share group hold on this node.", []string{"share_group"}, nil)
+)
+
+type metrics struct {
+	delivered, expired prometheus.Counter
+	acknowledged       [proxy.AckRenew + 1]prometheus.Counter
+	atLimit, deleted   prometheus.Counter
+	settle             prometheus.Histogram
+	all                []prometheus.Collector
+}
+
+func newMetrics() (m metrics) {
+	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
+		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+		m.all = append(m.all, v)
+		return v
+	}
+	m.delivered = counters("lockstep_share_delivered_records_total", "Records that were delivered to members of share groups.").WithLabelValues()
+	m.expired = counters("lockstep_share_expired_locks_total", "Records whose lock expired.").WithLabelValues()
+	acks := counters("lockstep_share_acknowledged_records_total", "Records whose acknowledgement was confirmed.", "type")
+	for i, name := range []string{"gap", "accept", "release", "reject", "renew"} {
+		m.acknowledged[i] = acks.WithLabelValues(name)
+	}
+	dropped := counters("lockstep_share_dropped_records_total", "Records that no member accepted or rejected, and that are not delivered again.", "reason")
+	m.atLimit, m.deleted = dropped.WithLabelValues("delivery_limit"), dropped.WithLabelValues("deleted")
+	m.settle = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "lockstep_share_settle_seconds",
+		Help: "Time from an acknowledgement or a release to its commit.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)})
+	m.all = append(m.all, m.settle)
+	return m
+}
+
+func (m *metrics) noteAcknowledged(acks []proxy.Acknowledgement) {
+	for _, a := range acks {
+		m.acknowledged[a.Type].Add(float64(size(a.Offsets)))
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (m *Queues) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descSessions, descLag, descLocks} {
+		ch <- d
+	}
+	for _, c := range m.metrics.all {
+		c.Describe(ch)
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (m *Queues) Collect(ch chan<- prometheus.Metric) {
+	m.mu.Lock()
+	sessions := m.sessions
+	m.mu.Unlock()
+	ch <- prometheus.MustNewConstMetric(descSessions, prometheus.GaugeValue, float64(sessions))
+	for _, g := range m.report.Get().groups {
+		ch <- prometheus.MustNewConstMetric(descLag, prometheus.GaugeValue, float64(g.Lag), g.Name)
+		ch <- prometheus.MustNewConstMetric(descLocks, prometheus.GaugeValue, float64(g.Locks), g.Name)
+	}
+	for _, c := range m.metrics.all {
+		c.Collect(ch)
+	}
+}

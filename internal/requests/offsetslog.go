@@ -1,0 +1,47 @@
+package requests
+
+import (
+	"context"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/offsetslog"
+	"lockstep/internal/raftnode"
+	"lockstep/proxy"
+)
+
+// HasGroups implements proxy.ConsumerGroups.
+func (c *Requests) HasGroups() (some bool) {
+	c.node.Catalog().Read(func(s *fsm.Group) { some = len(s.Catalog.Consumers.Groups) > 0 })
+	return some
+}
+
+// OffsetsLog implements proxy.ConsumerGroups.
+func (c *Requests) OffsetsLog() proxy.OffsetsLog {
+	if log := c.coordinator.offsets.Load(); log != nil {
+		return log
+	}
+	return nil
+}
+
+// keepOffsetsLog makes sure that there is a log for the leadership, and none without one. It outlives a
+// coordinator that starts again, because its numbers must not repeat in a term.
+func (c *Requests) keepOffsetsLog(g *raftnode.Group, leading *raftnode.Leadership) {
+	if now := c.coordinator.offsets.Load(); leading == nil {
+		c.coordinator.offsets.Store(nil)
+	} else if now == nil || now.Term != leading.Term {
+		c.coordinator.offsets.Store(offsetslog.New(leading.Term, &groupsLog{c, g, leading.Term}))
+	}
+}
+
+// ChangedAt implements offsetslog.Catalog.
+func (l *groupsLog) ChangedAt() time.Time { return l.g.ChangedAt() }
+
+// Leads implements offsetslog.Catalog.
+func (l *groupsLog) Leads(ctx context.Context, confirm bool) bool {
+	if confirm && l.c.ConfirmLeader(ctx, l.g.ID) != nil {
+		return false
+	}
+	leading := l.g.Leading.Get()
+	return leading != nil && leading.Term == l.term
+}

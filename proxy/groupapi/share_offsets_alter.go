@@ -1,0 +1,93 @@
+package groupapi
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
+)
+
+// queueChange is a request that changes queues of a share group without members.
+type queueChange struct {
+	proxy.Coordinator
+	view    *proxy.View
+	allowed rights.Topics
+}
+
+func beginQueueChange(r *client.Request, op rights.Operations, group string, topics []string, asked client.Partitions) (c queueChange, p *proxy.KafkaError) {
+	var code int16
+	if c.Coordinator, code = coordinatorFor(r, op, group); code != 0 {
+		return c, proxy.ReadError(code, nil)
+	}
+	if c.view, c.allowed = r.ViewWith(asked), r.May().Topics(r.Context, topics); c.allowed.Unknown() != nil {
+		code = kerr.CoordinatorNotAvailable.Code
+	}
+	return c, proxy.ReadError(code, nil)
+}
+
+// find returns the topic of a partition whose queue the client may change.
+func (c queueChange) find(topic string, partition int32) (*proxy.Topic, *proxy.KafkaError) {
+	t, denied := c.view.Topics[topic], c.allowed.May(rights.Read, topic).Problem()
+	if denied != nil || !t.Has(partition) {
+		return nil, cmp.Or(denied, proxy.ReadError(missingPartition(c.view, topic), nil))
+	}
+	return t, nil
+}
+
+// AlterShareGroupOffsets 0. It creates a share group that does not exist.
+func alterShareOffsets(r *client.Request, req *kmsg.AlterShareGroupOffsetsRequest) (kmsg.Response, error) {
+	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
+	c, problem := beginQueueChange(r, rights.Read, req.GroupID, client.TopicNames(req), client.PartitionsOf(req))
+	if problem == nil {
+		client.Outline(resp, req)
+		starts := make(map[proxy.TopicPartition]int64)
+		for i, t := range req.Topics {
+			for j, asked := range t.Partitions {
+				out := &resp.Topics[i].Partitions[j]
+				topic, p := c.find(t.Topic, asked.Partition)
+				if out.ErrorCode, out.ErrorMessage = p.Wire(); p == nil {
+					resp.Topics[i].TopicID, starts[topic.At(asked.Partition)] = topic.KafkaID, asked.StartOffset
+				}
+			}
+		}
+		problem = c.AlterQueues(req.GroupID, starts, nil)
+	}
+	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {
+		resp.Topics = nil
+	}
+	return resp, nil
+}
+
+// DeleteShareGroupOffsets 0. Deviation from Kafka: a topic that the share group does not have is no error.
+func deleteShareOffsets(r *client.Request, req *kmsg.DeleteShareGroupOffsetsRequest) (kmsg.Response, error) {
+	resp, names := kmsg.NewPtrDeleteShareGroupOffsetsResponse(), client.Distinct(client.TopicNames(req))
+	c, problem := beginQueueChange(r, rights.Delete, req.GroupID, names, func(yield func(string, int32) bool) {
+		for _, name := range names {
+			if !yield(name, 0) {
+				return
+			}
+		}
+	})
+	if problem == nil {
+		var deleted []uint64
+		for _, name := range names {
+			out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: name}
+			topic, p := c.find(name, 0)
+			if out.ErrorCode, out.ErrorMessage = p.Wire(); p == nil {
+				out.TopicID, deleted = topic.KafkaID, append(deleted, topic.ID)
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
+		if len(deleted) > 0 {
+			problem = c.AlterQueues(req.GroupID, nil, deleted)
+		}
+	}
+	if resp.ErrorCode, resp.ErrorMessage = problem.Wire(); problem != nil {
+		resp.Topics = nil
+	}
+	return resp, nil
+}

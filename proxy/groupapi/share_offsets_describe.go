@@ -1,0 +1,85 @@
+package groupapi
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/rights"
+)
+
+type (
+	askedQueues     = kmsg.DescribeShareGroupOffsetsRequestGroup
+	describedQueues = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+)
+
+// DescribeShareGroupOffsets 0 and 1. The coordinator asks the partitions' leaders.
+func describeShareOffsets(r *client.Request, req *kmsg.DescribeShareGroupOffsetsRequest) (kmsg.Response, error) {
+	asked, _ := client.OnceEach(req.Groups, func(g *askedQueues) string { return g.GroupID })
+	names := make([]string, len(asked))
+	for i := range asked {
+		names[i] = asked[i].GroupID
+	}
+	ctx, cancel := context.WithTimeout(r.Context, catalogTimeout)
+	defer cancel()
+	_, code := coordinatorHere(r)
+	if code == 0 {
+		code = catalogCode(r.Cluster.UpToDate(ctx))
+	}
+	allowed, resp := groupRights(r, code, rights.Describe, names), kmsg.NewPtrDescribeShareGroupOffsetsResponse()
+	for _, g := range asked {
+		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
+		code := allowed(g.GroupID)
+		if code == 0 {
+			out.Topics, code = describeQueues(ctx, r, g)
+		}
+		out.ErrorCode, out.ErrorMessage = proxy.ReadError(code, nil).Wire()
+		resp.Groups = append(resp.Groups, out)
+	}
+	return resp, nil
+}
+
+// describeQueues describes the topics that are asked for. If those are null, they are all that the client may see.
+func describeQueues(ctx context.Context, r *client.Request, asked askedQueues) (topics []describedQueues, code int16) {
+	positions, err := r.Cluster.QueuePositions(ctx, asked.GroupID)
+	all, at := asked.Topics == nil, make(map[partition]proxy.QueuePosition)
+	for _, p := range positions {
+		if at[partition{p.Topic, p.Partition}] = p; !all {
+			continue
+		}
+		if n := len(asked.Topics); n == 0 || asked.Topics[n-1].Topic != p.Topic {
+			asked.Topics = append(asked.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: p.Topic})
+		}
+		last := &asked.Topics[len(asked.Topics)-1]
+		last.Partitions = append(last.Partitions, p.Partition)
+	}
+	var names []string
+	for _, t := range asked.Topics {
+		names = append(names, t.Topic)
+	}
+	v, allowed := r.Cluster.View(), r.May().Topics(ctx, names)
+	if err != nil || allowed.Unknown() != nil {
+		return nil, kerr.CoordinatorNotAvailable.Code
+	}
+	for _, t := range asked.Topics {
+		out, denied := describedQueues{Topic: t.Topic}, allowed.May(rights.Describe, t.Topic).Problem()
+		if denied != nil && all {
+			continue
+		} else if topic := v.Topics[t.Topic]; denied == nil && topic != nil {
+			out.TopicID = topic.KafkaID
+		}
+		for _, n := range client.Distinct(t.Partitions) {
+			one := kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{Partition: n, StartOffset: -1, Lag: -1}
+			if p, known := at[partition{t.Topic, n}]; known && denied == nil {
+				one.StartOffset, one.Lag = p.Start, p.Lag
+			}
+			one.ErrorCode, one.ErrorMessage = denied.Wire()
+			out.Partitions = append(out.Partitions, one)
+		}
+		topics = append(topics, out)
+	}
+	return topics, 0
+}

@@ -1,0 +1,55 @@
+package proxy
+
+import (
+	"context"
+	"time"
+
+	"lockstep/kafkawire"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// OffsetsTopic shows the committed offsets to monitors. It has one read-only partition, which the coordinator
+// serves from its memory. It is not among a View's Topics, and no broker has it.
+const OffsetsTopic = "__consumer_offsets"
+
+// OffsetsLog is that partition, in one term. Its log start offset is 0.
+type OffsetsLog interface {
+	// Read returns about maxBytes of batches from an offset on, and the log end offset. If there are none, it
+	// waits. The code is OFFSET_OUT_OF_RANGE or NOT_LEADER_OR_FOLLOWER, if any.
+	Read(ctx context.Context, from int64, maxBytes int, wait time.Duration) (batches []byte, end int64, code int16)
+	// End returns the log end offset.
+	End() int64
+	// Search returns the first record at or after a time, and -1 twice if there is none. A negative time stands
+	// for that of the newest record.
+	Search(ms int64) (offset, timestampMs int64)
+}
+
+// Shown returns one of Topics or the OffsetsTopic, nil for any other name.
+func (v *View) Shown(name string) *Topic {
+	if name != OffsetsTopic {
+		return v.Topics[name]
+	}
+	p := Partition{Leader: v.Coordinator}
+	for _, n := range v.Nodes {
+		if p.Replicas = append(p.Replicas, n.ID); n.Alive {
+			p.ISR = append(p.ISR, n.ID)
+		}
+	}
+	t := &Topic{Name: name, Config: map[string]string{"cleanup.policy": "compact"}, Partitions: []Partition{p}}
+	if v.FeatureLevel >= kafkawire.TopicIDLevel {
+		t.KafkaID = [16]byte([]byte("consumer_offsets"))
+	}
+	return t
+}
+
+// ServesOffsets is Serves for the OffsetsTopic.
+func (v *View) ServesOffsets(partition int32) int16 {
+	switch {
+	case partition != 0:
+		return kerr.UnknownTopicOrPartition.Code
+	case v.Coordinator != v.Self:
+		return kerr.NotLeaderForPartition.Code
+	}
+	return 0
+}

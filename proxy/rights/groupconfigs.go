@@ -1,0 +1,70 @@
+package rights
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// GroupConfigs asks for DescribeConfigs or AlterConfigs on groups. If the broker knows no group configs, the same
+// right on the cluster counts.
+func (j Judge) GroupConfigs(ctx context.Context, op Operations, names []string) Decisions {
+	if !j.Authorizes || len(names) == 0 {
+		return allYes
+	}
+	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeGroupConfig, distinct(names))
+	if err != nil {
+		return Decisions{rest: j.unknown(err)}
+	}
+	ofCluster := sync.OnceValue(func() Decision { return j.brokerConfigs(ctx, op) })
+	vs, hosts := Decisions{each: make(map[string]Decision, len(names))}, j.Hosts(ctx)
+	for name, code := range codes {
+		if code == kerr.InvalidRequest.Code {
+			vs.each[name] = ofCluster()
+		} else {
+			vs.each[name] = j.read(code, nil, nil).and(hosts.Group(op, name))
+		}
+	}
+	return vs
+}
+
+// brokerConfigs asks about the settings that all brokers have in common.
+func (j Judge) brokerConfigs(ctx context.Context, op Operations) Decision {
+	codes, err := j.askConfigs(ctx, op, kmsg.ConfigResourceTypeBroker, []string{""})
+	code, answered := codes[""]
+	if !answered {
+		return j.unknown(cmp.Or(err, errLeftOut))
+	}
+	return j.read(code, nil, nil).and(j.Hosts(ctx).Cluster(op))
+}
+
+// askConfigs describes none of the resources' configs, or validates a change of none. It returns the codes by name.
+func (j Judge) askConfigs(ctx context.Context, op Operations, kind kmsg.ConfigResourceType, names []string) (map[string]int16, error) {
+	describe, alter := new(kmsg.DescribeConfigsRequest), &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true}
+	for _, name := range names {
+		describe.Resources = append(describe.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{}})
+		alter.Resources = append(alter.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name})
+	}
+	codes := make(map[string]int16, len(names))
+	if op == DescribeConfigs {
+		resp, err := ask[*kmsg.DescribeConfigsResponse](ctx, j, 1, describe)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range resp.Resources {
+			codes[r.ResourceName] = r.ErrorCode
+		}
+		return codes, nil
+	}
+	resp, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, j, 0, alter)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		codes[r.ResourceName] = r.ErrorCode
+	}
+	return codes, nil
+}

@@ -1,0 +1,109 @@
+package server
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/watch"
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/memory"
+	"lockstep/proxy/rights"
+)
+
+// The node answers for proxy.OffsetsTopic itself. The broker has another topic of that name.
+
+// maxOffsetsWait bounds a poll. The connection's reader waits with it, and does not notice if the client goes.
+const maxOffsetsWait = 5 * time.Second
+
+// allTopics returns the names of all topics, sorted. As in Kafka, proxy.OffsetsTopic comes with the first group.
+func (r *request) allTopics(v *proxy.View) []string {
+	names := slices.Collect(maps.Keys(v.Topics))
+	if r.Cluster.HasGroups() {
+		names = append(names, proxy.OffsetsTopic)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// offsetsLog returns the log if the client may use it here, else the error.
+func offsetsLog(r *client.Request, op rights.Operations, partition int32) (proxy.OffsetsLog, int16) {
+	may := r.May().Topics(r.Context, []string{proxy.OffsetsTopic}).May(op, proxy.OffsetsTopic)
+	if code := cmp.Or(may.Code(kerr.NotLeaderForPartition), r.Cluster.View().ServesOffsets(partition)); code != 0 {
+		return nil, code
+	}
+	if log := r.Cluster.OffsetsLog(); log != nil {
+		return log, 0
+	}
+	return nil, kerr.NotLeaderForPartition.Code
+}
+
+// readOffsets gives the topic's partition its records. It waits for some only if no other partition is asked for.
+func (f *fetching) readOffsets() {
+	i := slices.IndexFunc(f.parts, func(p fetchPart) bool { return p.name == proxy.OffsetsTopic && p.partition == 0 })
+	if i < 0 {
+		return
+	}
+	p, wait := &f.parts[i], time.Duration(0)
+	var log proxy.OffsetsLog
+	if log, p.code = offsetsLog(&f.r.Request, rights.Read, 0); log == nil {
+		return
+	}
+	if f.req.MinBytes > 0 {
+		wait = min(time.Duration(f.req.MaxWaitMs)*time.Millisecond, maxOffsetsWait)
+	}
+	if len(f.parts) > 1 {
+		wait, f.emptyPause = 0, min(wait, maxEmptyPause)
+	}
+	batches, end, code := log.Read(f.r.Context, p.offset, min(p.limit, memory.MinFetch), wait)
+	if p.code = code; code == 0 {
+		p.own, p.ends = append([]byte{}, batches...), ends{end, end}
+	}
+}
+
+// pauseIfEmpty keeps a client from spinning whose broker was not asked to wait.
+func (f *fetching) pauseIfEmpty(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+				return resp
+			}
+		}
+	}
+	watch.Pause(f.r.Context, f.emptyPause)
+	return resp
+}
+
+// listOwnOffsets answers for the topic, and takes it out of the request.
+func listOwnOffsets(r *client.Request, req *kmsg.ListOffsetsRequest, resp *offsetsAnswer) {
+	var asked []kmsg.ListOffsetsRequestTopicPartition
+	req.Topics = slices.DeleteFunc(req.Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
+		if t.Topic == proxy.OffsetsTopic {
+			asked = append(asked, t.Partitions...)
+		}
+		return t.Topic == proxy.OffsetsTopic
+	})
+	if len(asked) == 0 {
+		return
+	}
+	log, code := offsetsLog(r, rights.Describe, 0)
+	asked, _ = client.OnceEach(asked, func(p *kmsg.ListOffsetsRequestTopicPartition) int32 { return p.Partition })
+	for _, p := range asked {
+		out := unknownOffset(p.Partition, cmp.Or(code, r.Cluster.View().ServesOffsets(p.Partition)))
+		switch {
+		case out.ErrorCode != 0:
+		case p.Timestamp == latestTimestamp:
+			out.Offset = log.End()
+		case p.Timestamp == earliestTimestamp || p.Timestamp == earliestLocalTimestamp:
+			out.Offset = 0
+		case p.Timestamp >= 0 || p.Timestamp == maxTimestamp:
+			out.Offset, out.Timestamp = log.Search(p.Timestamp)
+		}
+		resp.add(proxy.OffsetsTopic, out)
+	}
+}

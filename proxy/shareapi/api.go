@@ -1,0 +1,142 @@
+// Package shareapi serves the requests by which members of share groups get and acknowledge records. Those to
+// the coordinator are in package groupapi.
+//
+// A share session belongs to a connection and a member. The broker does not see these reads, so the node asks
+// for the right to read at every request. Deviations from Kafka: a session is not found on another connection,
+// and no answer names another leader.
+package shareapi
+
+import (
+	"context"
+	"math"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/memory"
+	"lockstep/proxy/rights"
+)
+
+// Special values of a session's epoch.
+const (
+	epochOpens  = 0
+	epochCloses = -1
+)
+
+const (
+	maxMemberID = 36 // as in Kafka
+	// maxWait bounds max_wait_ms, which a client may set to 24 days.
+	maxWait = time.Minute
+)
+
+// API has the share sessions of one node.
+type API struct {
+	responses *memory.Responses
+
+	mu    sync.Mutex // guards conns, and the sessions of each
+	conns map[*client.Conn]*connection
+}
+
+// New returns the API of a node. Records on their way to clients count against responses.
+func New(responses *memory.Responses) *API {
+	return &API{responses: responses, conns: make(map[*client.Conn]*connection)}
+}
+
+type member struct{ group, id string }
+
+// connection serves one request at a time, as in Kafka. Its reader owns hurry and answered.
+type connection struct {
+	sessions map[member]*session // nil once it has ended
+	claim    memory.Claim
+	hurry    chan struct{}
+	answered chan struct{}
+}
+
+// connectionOf returns when the request before is answered. If that waits for records, it ends now.
+func (a *API) connectionOf(r *client.Request) *connection {
+	a.mu.Lock()
+	conn := r.Conn
+	c := a.conns[conn]
+	if c == nil {
+		c = &connection{sessions: make(map[member]*session)}
+		a.conns[conn] = c
+		context.AfterFunc(conn.Context, func() { a.end(conn) })
+	}
+	a.mu.Unlock()
+	if c.hurry != nil {
+		close(c.hurry)
+		<-c.answered
+		c.hurry = nil
+	}
+	return c
+}
+
+// end releases the locks of a connection that has ended.
+func (a *API) end(conn *client.Conn) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	c := a.conns[conn]
+	for _, s := range c.sessions {
+		s.Close()
+	}
+	c.sessions = nil
+	delete(a.conns, conn)
+}
+
+// later answers on another goroutine. So the reader notices if the client goes, and no record is delivered to it.
+func (c *connection) later(r *client.Request, answer func(hurry <-chan struct{})) {
+	hurry, answered := make(chan struct{}), make(chan struct{})
+	c.hurry, c.answered = hurry, answered
+	r.Go(r.API, func() {
+		defer close(answered)
+		answer(hurry)
+	})
+}
+
+// admit returns who sends a request, or its error. An error of the second kind closes the connection: no code of
+// the whole request makes clients try another node.
+func admit(r *client.Request, group, id *string) (member, *proxy.KafkaError, error) {
+	if group == nil || len(*group) > math.MaxInt16 {
+		return member{}, proxy.Errorf(kerr.InvalidRequest, "Invalid group id in the request."), nil
+	}
+	if denied, err := r.Denied(r.May().Group(r.Context, rights.Read, *group)); denied != nil || err != nil {
+		return member{}, denied, err
+	}
+	if id == nil || *id == "" || len(*id) > maxMemberID {
+		return member{}, proxy.Errorf(kerr.InvalidRequest, "Invalid member id in the request."), nil
+	}
+	return member{strings.Clone(*group), strings.Clone(*id)}, nil, nil
+}
+
+var errSessionLimit = proxy.Errorf(kerr.ShareSessionLimitReached, "this node has group.share.max.share.sessions already")
+
+// sessionOf opens, continues or removes a session, as the epoch says. A member that opens again keeps its locks.
+// The caller closes a session that was removed.
+func (a *API) sessionOf(r *client.Request, c *connection, m member, epoch int32) (*session, *proxy.KafkaError) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := c.sessions[m]
+	switch {
+	case s == nil && (epoch != epochOpens || c.sessions == nil):
+		return nil, proxy.ReadError(kerr.ShareSessionNotFound.Code, nil)
+	case s == nil:
+		locks := r.Cluster.OpenShareSession(m.group)
+		if locks == nil {
+			return nil, errSessionLimit
+		}
+		s = &session{ShareSession: locks}
+		c.sessions[m] = s
+	case epoch == epochOpens:
+		s.forget(func(*part) bool { return true })
+	case epoch == epochCloses:
+		delete(c.sessions, m)
+	case epoch != s.epoch:
+		return nil, proxy.ReadError(kerr.InvalidShareSessionEpoch.Code, nil)
+	}
+	s.epoch = max(epoch+1, 1) // also after the highest
+	return s, nil
+}

@@ -1,0 +1,180 @@
+package shareapi
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/watch"
+	"lockstep/kafkawire"
+	"lockstep/proxy"
+	"lockstep/proxy/client"
+	"lockstep/proxy/memory"
+)
+
+// Quota is a client's consumer_byte_rate. A client that is above it gets no records.
+type Quota struct {
+	ThrottleMillis int32
+	Count          func(bytes int)
+}
+
+// fetching is one ShareFetch.
+type fetching struct {
+	r     *client.Request
+	req   *kmsg.ShareFetchRequest
+	parts parts
+	asked proxy.ShareFetch
+	read  map[proxy.TopicPartition]*part
+}
+
+// Fetch serves ShareFetch 1 and 2. Deviations from Kafka: max_records is exact in both acquire modes, a batch is
+// cut to the acquired records, and the first record ends the wait, whatever min_bytes says.
+func (a *API) Fetch(r *client.Request, req *kmsg.ShareFetchRequest, quota Quota) (kmsg.Response, error) {
+	c, resp := a.connectionOf(r), &kmsg.ShareFetchResponse{ThrottleMillis: quota.ThrottleMillis}
+	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait)
+	m, refused, err := admit(r, req.GroupID, req.MemberID)
+	if err != nil {
+		return nil, err
+	}
+	var s *session
+	if refused = cmp.Or(refused, invalidFetch(req)); refused == nil {
+		s, refused = a.sessionOf(r, c, m, req.ShareSessionEpoch)
+	}
+	if refused == errSessionLimit { // clients ask again at once
+		watch.Pause(r.Context, wait)
+	}
+	if resp.ErrorCode, resp.ErrorMessage = refused.Wire(); refused != nil {
+		return resp, nil
+	}
+	f := &fetching{r: r, req: req, asked: proxy.ShareFetch{MaxRecords: int64(req.MaxRecords), MaxWait: wait}}
+	f.update(s)
+	s.acknowledge(f.parts.all, req.IsRenewAck, req.ShareSessionEpoch)
+	if quota.ThrottleMillis > 0 || req.MaxBytes <= 0 {
+		f.asked.MaxRecords = 0
+	}
+	c.later(r, func(hurry <-chan struct{}) {
+		if f.asked.Hurry = hurry; req.ShareSessionEpoch != epochCloses && !req.IsRenewAck {
+			a.deliver(c, s, f)
+		}
+		resp.AcquisitionLockTimeoutMillis = int32(s.LockDuration().Milliseconds())
+		quota.Count(f.fill(resp))
+		r.Reply(resp)
+	})
+	return nil, nil
+}
+
+func invalidFetch(req *kmsg.ShareFetchRequest) *proxy.KafkaError {
+	if req.IsRenewAck && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMillis != 0 {
+		return proxy.Errorf(kerr.InvalidRequest, "maxBytes, minBytes, maxRecords and maxWaitMs must be set to 0 if isRenewAck is true.")
+	}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			if req.ShareSessionEpoch == epochOpens && len(p.AcknowledgementBatches) > 0 {
+				return proxy.Errorf(kerr.InvalidRequest, "The first request of a share session cannot acknowledge records.")
+			}
+		}
+	}
+	return nil
+}
+
+// update gives the session the partitions that the request names, takes away those that it forgets, and notes
+// which are read.
+func (f *fetching) update(s *session) {
+	for i := range s.parts {
+		f.parts.of(s.parts[i].place)
+	}
+	for _, t := range f.req.Topics {
+		for _, asked := range t.Partitions {
+			p := f.parts.of(place{t.TopicID, asked.Partition})
+			for _, b := range asked.AcknowledgementBatches {
+				p.acks = append(p.acks, ackBatch(b))
+			}
+		}
+	}
+	forgotten := make(map[place]bool)
+	for _, t := range f.req.ForgottenTopicsData {
+		for _, n := range t.Partitions {
+			forgotten[place{t.TopicID, n}] = true
+		}
+	}
+	f.parts.judge(f.r)
+	kept := slices.DeleteFunc(slices.Clone(f.parts.all), func(p *part) bool { return forgotten[p.place] })
+	s.forget(func(p *part) bool { return forgotten[p.place] })
+	s.keep(kept)
+	f.read = make(map[proxy.TopicPartition]*part)
+	for _, p := range kept {
+		if p.delivery.Code = p.code; p.code != 0 {
+			f.asked.MaxWait = min(f.asked.MaxWait, proxy.ErrorPause)
+			continue
+		}
+		f.read[p.at()], f.asked.Partitions = p, append(f.asked.Partitions, p.at())
+	}
+}
+
+// deliver acquires records, and the memory for their answer.
+func (a *API) deliver(c *connection, s *session, f *fetching) {
+	f.asked.MaxBytes = int(a.responses.Claim(&c.claim, f, int64(f.req.MaxBytes)))
+	bytes := 0
+	for _, d := range s.Fetch(f.r.Context, f.asked) {
+		f.read[d.Partition].delivery, bytes = d, bytes+d.Bytes
+	}
+	defer a.responses.Answered(&c.claim, f, bytes)
+	if bytes == 0 {
+		return
+	}
+	if held, err := a.responses.Acquire(f.r.Context, int64(bytes)); err == nil {
+		f.r.Memory = memory.NewHold(nil, memory.Part{Budget: a.responses.Budget, Bytes: held})
+		return
+	}
+	for _, p := range f.read { // the connection has ended, and with it the locks
+		p.delivery = proxy.Delivery{Code: kerr.NotLeaderForPartition.Code}
+	}
+}
+
+// fill waits for the acknowledgements, and returns the bytes of the records. After a session's first answer,
+// partitions without news are left out.
+func (f *fetching) fill(resp *kmsg.ShareFetchResponse) (bytes int) {
+	news := slices.DeleteFunc(f.parts.all, func(p *part) bool {
+		return f.req.ShareSessionEpoch != epochOpens && p.acked == nil && p.delivery.Code == 0 && len(p.delivery.Acquired) == 0
+	})
+	for _, of := range byTopic(news) {
+		t := kmsg.ShareFetchResponseTopic{TopicID: of[0].topicID}
+		for _, p := range of {
+			one := kmsg.ShareFetchResponseTopicPartition{Partition: p.partition, ErrorCode: p.delivery.Code, Records: f.records(p), AcquiredRecords: f.acquired(p)}
+			if one.CurrentLeader.LeaderID, one.CurrentLeader.LeaderEpoch = -1, -1; p.acked != nil { // zeros would name node 0
+				one.AcknowledgeErrorCode = <-p.acked
+			}
+			t.Partitions, bytes = append(t.Partitions, one), bytes+len(one.Records)
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	return bytes
+}
+
+// records returns the batches as every consumer sees them.
+func (f *fetching) records(p *part) []byte {
+	records := make([]byte, 0, p.delivery.Bytes)
+	for _, s := range p.delivery.Batches {
+		records = kafkawire.AppendSelected(records, s.Batch, s.Wanted)
+	}
+	if len(records) > 0 && f.r.Settings.MayHaveFillers(p.topic) && f.r.Settings.LeaderStamps(p.topic) {
+		kafkawire.ShowLostAppendTime(records)
+	}
+	kafkawire.ShowAppendTime(records)
+	kafkawire.SetEpochs(records, max(0, p.topic.LeaderEpoch(p.partition)))
+	return records
+}
+
+// acquired divides the ranges by batch_size.
+func (f *fetching) acquired(p *part) (all []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) {
+	for _, a := range p.delivery.Acquired {
+		step := cmp.Or(max(int64(f.req.BatchSize), 0), a.End-a.First)
+		for first := a.First; first < a.End; first += step {
+			all = append(all, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{FirstOffset: first, LastOffset: min(first+step, a.End) - 1, DeliveryCount: a.Count})
+		}
+	}
+	return all
+}
