@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -51,7 +52,7 @@ func (c *testCluster) dataDir(id int32) string {
 
 func (c *testCluster) config(id int32) Config {
 	cfg := Config{ClusterID: "test", NodeID: id, DataDir: c.dataDir(id), Version: "test",
-		Listen: c.peers[id], Peers: c.peers, Groups: 2, LogStore: StoreWAL,
+		Listen: c.peers[id], Peers: maps.Clone(c.peers), Groups: 2, LogStore: StoreWAL,
 		MaxAppendEntries: 16, EntryBytes: 256 << 10, MaxInFlightEntries: 8, SegmentBytes: 1 << 20,
 		Timing: Timing{HeartbeatTimeout: 500 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond,
 			LeaseTimeout: 500 * time.Millisecond, CommitTimeout: 20 * time.Millisecond,

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -56,7 +57,7 @@ func (c *testCluster) promote(via *Node, n *fsm.CatalogNode) {
 func (c *testCluster) startJoining(id int32) {
 	c.t.Helper()
 	cfg := c.config(id)
-	cfg.Join, cfg.Peers = true, c.peers
+	cfg.Join, cfg.Peers = true, maps.Clone(c.peers)
 	if _, err := c.openAs(id, cfg); err != nil {
 		c.t.Fatal(err)
 	}

@@ -109,7 +109,7 @@ func TestWitnessDoesNotAskOlderBuildsToRegisterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newWitnessCluster(t)
 		older := transport.New(transport.Config{Self: transport.Hello{ClusterID: "test", NodeID: 1, Incarnation: "older", Groups: 2, Version: "older"},
-			Listen: c.peers[1], Peers: c.peers, Network: c.net.Host(1), Logger: hclog.NewNullLogger()}, openGate{})
+			Listen: c.peers[1], Peers: maps.Clone(c.peers), Network: c.net.Host(1), Logger: hclog.NewNullLogger()}, openGate{})
 		asked := make(chan joinRequest, 100)
 		older.Handle(transport.MethodJoin, answerAsMember(asked))
 		if err := older.Open(); err != nil {
