@@ -15,13 +15,14 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/shares"
 )
 
 // TestPowerCut keeps all three nodes, brokers and proxies, on one file system
 // of their own and shuts that down under load without writing back what is
 // dirty: what a power cut of all machines at once leaves. Everything that was
 // acknowledged must be on every broker afterwards, although the brokers
-// themselves lose what they had not synced.
+// themselves lose what they had not synced. No record comes again whose accept was confirmed.
 func TestPowerCut(t *testing.T) {
 	for name, settings := range map[string]func(*harness.Node) []string{
 		"syncfs": flushedLog,
@@ -87,6 +88,7 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 		t.Fatal(err)
 	}
 	w := harness.StartWorkload(t, c.Bootstrap(), topic, partitions, 5*time.Millisecond, "p1", "p2")
+	drain := shares.Beside(t, c, topic)
 	for round := range harness.EnvInt(t, "E2E_POWER_CUTS", 2) {
 		settle, cancelSettle := context.WithTimeout(ctx, harness.SettleWithin)
 		if err := w.H.WaitAcks(settle, partitions, time.Now(), 800); err != nil {
@@ -130,6 +132,7 @@ func powerCut(t *testing.T, opts harness.ClusterOpts) {
 	c.WaitBrokersHold(c.Serving(), topic, w.H.Ends())
 	w.H.Check(c.ReadBrokers(c.Serving(), topic, partitions), partitions).Report(t)
 	c.Verify()
+	drain(ctx)
 	_, acked := w.H.Counts()
 	t.Logf("%d records acknowledged", acked)
 }

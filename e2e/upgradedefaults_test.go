@@ -12,12 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/shares"
 )
 
 // TestRollingUpgradeKeepsEverything upgrades a cluster of harness.ThirdRelease node by node, while small
 // producers' batches are merged and a transaction stays open. Only the cluster-wide retention keeps a
 // topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
-// brokers that have forgotten that setting with their disks.
+// brokers that have forgotten that setting with their disks. A share group reads all of it.
 func TestRollingUpgradeKeepsEverything(t *testing.T) {
 	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.ThirdRelease),
 		Settings: func(*harness.Node) []string { return []string{"topics.retention_check_interval=1s"} }})
@@ -49,9 +50,11 @@ func TestRollingUpgradeKeepsEverything(t *testing.T) {
 		open.produce(pending, partitions, want[len(want)-1])
 	}
 	waitLevel(c.Node(1), t, harness.ThirdReleaseLevel+1)
+	drain := shares.Beside(t, c, ledger, pending, small.w.H.Topic)
 	open.commit()
 	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)
 	small.finish(ctx)
+	drain(ctx)
 	for _, n := range c.Nodes {
 		c.WipeBrokerOf(ctx, n)
 		c.WaitBrokersHold(c.Nodes, ledger, map[int32]int64{0: 1, 1: 1, 2: 1})

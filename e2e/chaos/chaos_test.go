@@ -73,6 +73,7 @@ type chaos struct {
 	cfg     chaosConfig
 	d       *deletion
 	tx      *transactions // nil if the brokers hold none
+	drain   func()        // the share group
 	loss    loss
 	backup  *backupRun // nil without one
 	raises  int        // of raisedTopic's retention, so far
@@ -132,13 +133,25 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 	defer file.Close()
 	// Twenty a second are far below what is sent.
 	checker := check.New(check.Need{Acked: int(20 * cfg.Duration.Seconds()), Info: harness.BoolInt(len(cfg.Steps) > 3), Deletion: cfg.deletionNeed(), Merges: mergesNeed,
-		Transactions: cfg.transactionsNeed()})
+		Transactions: cfg.transactionsNeed(), Queues: cfg.queuesNeed()})
 	if x.log = check.NewLog(file, checker); cfg.Backup {
 		x.backup.began = time.Now()
 	}
 	x.start(cmp.Or(cfg.Load, 1), cfg.Poll)
 	x.startTransactions()
 	x.startDeletion()
+	x.startQueues()
+	x.follow()
+	t.Logf("%.0f batches a second were acknowledged", x.batchRate())
+	x.heal()
+	defer dumpAfter(5*time.Minute + cfg.Duration)()
+	x.finish(checker)
+	return checker.Finish(), x.c.Dir
+}
+
+// follow returns at the end of the schedule.
+func (x *chaos) follow() {
+	t, cfg := x.t, x.cfg
 	x.began = time.Now()
 	for i, s := range cfg.Steps {
 		x.pending = append(x.pending, action{s.At, func() { x.begin(i, s) }})
@@ -160,11 +173,6 @@ func runChaos(t *testing.T, cfg chaosConfig) (r check.Report, dir string) {
 			next.do()
 		}
 	}
-	t.Logf("%.0f batches a second were acknowledged", x.batchRate())
-	x.heal()
-	defer dumpAfter(5*time.Minute + cfg.Duration)()
-	x.finish(checker)
-	return checker.Finish(), x.c.Dir
 }
 
 func (x *chaos) batchRate() float64 {
@@ -303,6 +311,7 @@ func (x *chaos) finish(checker *check.Checker) {
 	if out, err := x.c.Nodes[0].CLI(ctx, "verify", "-o", "json"); err != nil {
 		x.l.fatal("lockstep verify: %v %s", err, harness.LastBytes(out, 500))
 	}
+	x.drain()
 	if lines := x.quarantines(); len(lines) > 0 {
 		x.l.fatal("%d times a partition was quarantined, first: %s", len(lines), lines[0])
 	}

@@ -17,6 +17,7 @@ import (
 
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/shares"
 )
 
 // tombstonesStay is longer than most faults, and short enough for a backup to miss some.
@@ -36,7 +37,7 @@ func keepBytes(n int) check.Settings           { return check.Settings{Delete: t
 
 // eagerKafka makes Kafka delete and compact within a second.
 var eagerKafka = []string{"log.retention.check.interval.ms=500", "log.initial.task.delay.ms=500", "log.cleaner.backoff.ms=1000",
-	"log.cleaner.min.cleanable.ratio=0.001", "log.segment.delete.delay.ms=1000"}
+	"log.cleaner.min.cleanable.ratio=0.001", "log.segment.delete.delay.ms=1000", shares.ShortLocks}
 
 // eagerEmbedded does so for embedded brokers, before they have topics.
 func eagerEmbedded(c *harness.Cluster) {

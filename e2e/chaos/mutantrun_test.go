@@ -16,6 +16,7 @@ import (
 	"lockstep/e2e/check"
 	"lockstep/e2e/harness"
 	"lockstep/e2e/harness/links"
+	"lockstep/e2e/harness/shares"
 )
 
 // mutantRun is one run of a schedule. Its methods are called from the test
@@ -29,6 +30,7 @@ type mutantRun struct {
 	log     *check.Log
 	d       *deletion     // nil unless the schedule is about deletion
 	tx      *transactions // likewise
+	queue   *shares.Group // likewise
 	brokers brokerRelays
 	topic   loadTopic
 	lost    *harness.Node // for good; may be nil
@@ -96,6 +98,11 @@ func (m *mutantRun) finish(checker *check.Checker, quarantineExpected bool) {
 	}
 	if err := within(5*time.Second, func(ctx context.Context) error { return m.l.finishProducing(ctx) }); err != nil {
 		m.l.fatal("producers got no answer: %v", err)
+	}
+	if m.queue != nil {
+		if err := m.queue.Finish(ctx); err != nil {
+			m.l.fatal("the share group: %v", err)
+		}
 	}
 	left := slices.DeleteFunc(m.c.Serving(), func(n *harness.Node) bool { return n == m.lost })
 	whole := func() []*harness.Node {

@@ -172,6 +172,9 @@ var mutantCases = []mutantCase{
 	markerTwice,
 	noRuleOfConnections,
 	ignoreFloor,
+	acceptBeforeCommit,
+	settleWithoutTerm,
+	shortReadIsHole,
 }
 
 // TestMutants: for each mistake that a test build can be made to make there is

@@ -81,6 +81,7 @@ type part struct {
 	maxAcked int64         // -1 if none
 	held     map[int]*held // by node, read at the end
 	aging    *aging
+	queue    *queue
 }
 
 // held is one broker's copy of a partition.
@@ -112,6 +113,7 @@ type Need struct {
 	Deletion     Deletion
 	Merges       Merges
 	Transactions Transactions
+	Queues       Queues
 }
 
 // Checker checks the rows of a history one by one. One goroutine at a time may use it.
@@ -202,6 +204,8 @@ func (c *Checker) Add(e Event) {
 		c.deletionRow(k, e)
 	case Write, Written, Copy, Commit, Committed, Aborted, Late:
 		c.producerRow(k, e)
+	case Delivered, Unanswered, Queued, Drained, Thinned:
+		c.queueRow(k, e)
 	case Given, Covered, Position:
 		c.readerRow(k, e)
 	default:
@@ -374,5 +378,6 @@ func (c *Checker) Finish() Report {
 	c.finishFaults()
 	c.doubtFewer(c.r.Counts.Deletion.figures(), c.need.Deletion.figures())
 	c.doubtFewer(c.r.Counts.Merges.figures(), c.need.Merges.figures())
+	c.doubtFewer(c.r.Counts.Queues.figures(), c.need.Queues.figures())
 	return c.r
 }

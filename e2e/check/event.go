@@ -90,6 +90,7 @@ type Event struct {
 	Current   bool          `json:"current,omitempty"` // the answer must know of all deletions before the Look
 	Settings  *Settings     `json:"settings,omitempty"`
 	Reading   *Reading      `json:"reading,omitempty"`
+	Delivery  *Delivery     `json:"delivery,omitempty"`
 }
 
 // Log writes rows to a file and passes them to a checker in the same order. Any goroutine
@@ -117,6 +118,9 @@ func (l *Log) Add(e Event) {
 	l.err = errors.Join(l.err, l.enc.Encode(e))
 	l.checker.Add(e)
 }
+
+// Now returns the time of a row that is written now.
+func (l *Log) Now() time.Duration { return time.Since(l.began) }
 
 // Consult calls f with the checker, between two rows.
 func (l *Log) Consult(f func(*Checker)) {

@@ -36,6 +36,7 @@ type Counts struct {
 	Deletion                   Deletion
 	Merges                     Merges
 	Transactions               Transactions
+	Queues                     Queues
 }
 
 // Deletion counts what left the logs, and what was done to see it.
@@ -119,6 +120,9 @@ func (r *Report) String() string {
 	}
 	if c.Transactions != (Transactions{}) {
 		fmt.Fprintf(&b, "%s\n", c.Transactions)
+	}
+	if c.Queues != (Queues{}) {
+		fmt.Fprintf(&b, "share group: %s\n", c.Queues)
 	}
 	for _, k := range slices.Sorted(maps.Keys(c.Faults)) {
 		fmt.Fprintf(&b, "fault %s: %d\n", k, c.Faults[k])
