@@ -18,7 +18,7 @@ import (
 
 const (
 	accept, release, reject, renew = proxy.AckAccept, proxy.AckRelease, proxy.AckReject, proxy.AckRenew
-	notLeader, notHeld             = 6, 121
+	invalid, notLeader, notHeld    = 42, 6, 121
 )
 
 func TestAcknowledgements(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAcknowledgements(t *testing.T) {
 		a.gets(10, "0-9#1")
 		b.gets(10, "10-19#1")
 		a.acks(notHeld, ack(accept, 0, 5), ack(accept, 9, 10))
-		b.acks(notHeld, ack(accept, 10, math.MaxInt64-1))
+		b.acks(invalid, ack(accept, 10, math.MaxInt64-1))
 		w.stands(0, 30)
 		a.acks(0, ack(accept, 0, 3), ack(release, 4, 5), ack(reject, 6, 7))
 		a.acks(notHeld, ack(accept, 0, 0))

@@ -67,6 +67,10 @@ func (q *served) settle(s settlement, answer func(code int16)) {
 // acknowledge applies all of acks or none.
 func (q *served) acknowledge(by *session, acks []proxy.Acknowledgement, answer func(code int16)) {
 	for _, a := range acks {
+		if delivered := q.undone[len(q.undone)-1].First; a.End > delivered && delivered > q.start { // as Kafka tells them apart
+			answer(kerr.InvalidRequest.Code)
+			return
+		}
 		if !q.undone.heldBy(by, a.Offsets) || a.Type == proxy.AckRenew && !q.rules.renewable {
 			answer(kerr.InvalidRecordState.Code)
 			return
