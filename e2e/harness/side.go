@@ -35,7 +35,7 @@ func (s *Side) Prepare(ctx context.Context) error {
 	req.SetVersion(6)
 	req.TimeoutMillis = 20_000
 	req.Topics = []kmsg.CreateTopicsRequestTopic{
-		NewTopic("read", 2), NewTopic("write", 4), NewTopic("once", 12), NewTopic("cut", 6),
+		NewTopic("read", 2), NewTopic("write", 4), NewTopic("once", 14), NewTopic("cut", 6),
 		NewTopic("small", 1, "max.message.bytes", "300"), NewTopic("compacted", 1, "cleanup.policy", "compact"),
 		NewTopic("grow", 1), NewTopic("recorded", 2), NewTopic("altered", 1, "retention.ms", "86400000"),
 	}

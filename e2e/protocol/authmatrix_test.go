@@ -288,7 +288,13 @@ func (m *authMatrix) prepare() {
 		m.counts[name+"-grow"] = 1
 	}
 	err = errors.Join(err, m.recommit(harness.OwnName, harness.OtherName, harness.OwnName+"-doomed", harness.OtherName+"-doomed"))
-	err = errors.Join(err, m.onBoth(m.openTransactions))
+	err = errors.Join(err, m.onBoth(m.openTransactions), m.onBoth(func(i int) error {
+		all, err := adminCall[*kmsg.MetadataResponse](m, i, 12, kmsg.NewPtrMetadataRequest())
+		if err == nil {
+			noteTopicIDs(m.sides[i], all)
+		}
+		return err
+	}))
 	err = errors.Join(err, m.onBoth(func(i int) error { return m.listed(i, len(acls)) }))
 	if err != nil {
 		m.t.Fatal(err)

@@ -43,7 +43,7 @@ func leaf(format string, args ...any) *tree { return &tree{text: fmt.Sprintf(for
 
 func describeString(n harness.Normal, field, s string) *tree {
 	switch {
-	case field == "ErrorMessage":
+	case strings.HasSuffix(field, "ErrorMessage"):
 		return leaf("words")
 	case field == "Dir":
 		return leaf("a directory")
@@ -73,7 +73,7 @@ func describe(n harness.Normal, field string, v reflect.Value) *tree {
 		return leaf("%s", map[bool]string{true: "nothing", false: "bytes"}[v.IsZero()])
 	case field == "TopicID", field == "SessionID":
 		return leaf("%s", map[bool]string{true: "none", false: "an id"}[v.IsZero()])
-	case field == "ErrorCode":
+	case field == "ErrorCode", field == "AcknowledgeErrorCode":
 		return leaf("%s", harness.CodeName(int16(v.Int())))
 	case field == "Port" && fmt.Sprint(v.Interface()) == strconv.Itoa(n.Port): // of either sign
 		return leaf("the node's")
@@ -99,7 +99,7 @@ func describeStruct(n harness.Normal, v reflect.Value) *tree {
 
 func describeSlice(n harness.Normal, field string, v reflect.Value) *tree {
 	switch elem := v.Type().Elem().Kind(); {
-	case elem == reflect.Uint8 && field == "RecordBatches":
+	case elem == reflect.Uint8 && (field == "RecordBatches" || field == "Records" && v.Len() > 60 && v.Bytes()[16] == 2): // those of ShareFetch have a magic byte
 		return describeBatches(n, v.Bytes())
 	case v.IsNil():
 		return leaf("null")
@@ -125,7 +125,7 @@ func (t *tree) add(key string, child *tree) {
 
 // elementKey is what an element of an array is called.
 func elementKey(v reflect.Value) string {
-	for _, name := range []string{"Topic", "Name", "Group", "Key", "ResourceName", "Partition", "NodeID", "ApiKey", "MemberID", "RelativeOffset", "TransactionalID"} {
+	for _, name := range []string{"Topic", "Name", "Group", "GroupID", "Key", "ResourceName", "Partition", "NodeID", "ApiKey", "MemberID", "RelativeOffset", "TransactionalID"} {
 		f := v.FieldByName(name)
 		if !f.IsValid() {
 			continue

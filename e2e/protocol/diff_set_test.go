@@ -33,6 +33,7 @@ func (x *exchange) bytes(s *harness.Side, correlation int32) ([]byte, kmsg.Reque
 	own.Elem().Set(built)
 	req := own.Interface().(kmsg.Request)
 	req.SetVersion(x.version)
+	nameByIDs(s, req)
 	raw := kmsg.NewRequestFormatter(kmsg.FormatterClientID("e2e")).AppendRequest(nil, req, correlation)
 	if x.damage != nil {
 		raw = x.damage(raw)

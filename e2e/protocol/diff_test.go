@@ -91,6 +91,13 @@ func startSides(t *testing.T, dir string) [2]*harness.Side {
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
+	for _, s := range sides {
+		all, err := harness.RawCall[*kmsg.MetadataResponse](t.Context(), s.Addr, &kmsg.MetadataRequest{Version: 12})
+		if err != nil {
+			t.Fatal(err)
+		}
+		noteTopicIDs(s, all)
+	}
 	return sides
 }
 

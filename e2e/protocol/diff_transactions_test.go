@@ -59,7 +59,9 @@ func (r *recorder) asProducer(name string, last func(p *transactor) kmsg.Request
 		p.members = s.Members
 		req := last(p)
 		req.SetVersion(version)
+		nameByIDs(s, req)
 		resp := p.ask(req)
+		nameAgain(req, resp)
 		return diffOutcome{"answered", resp}, p.err
 	}
 }
