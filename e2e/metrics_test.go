@@ -58,6 +58,7 @@ func TestMetrics(t *testing.T) {
 	s.aboveQuota()
 	s.outdatedClient()
 	s.fetchSessions()
+	s.droppedRecords()
 	s.repeatedInAMerge()
 	s.transactions()
 	s.wrongClock()

@@ -113,6 +113,12 @@ groups:
         annotations:
           summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: "Nothing is deleted by that clock, and the node leads only what no other can. Set the clock, and keep it synchronized with chrony or ntpd."
+      - alert: LockstepShareRecordsDropped
+        expr: increase(lockstep_share_dropped_records_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped records that no share consumer had accepted or rejected ({{ $labels.reason }})"
+          description: "The node's log names the share group. At the delivery limit, find out why consumers fail. If the records were deleted, add consumers or raise the retention."
       - alert: LockstepDiskFillsSoon
         expr: lockstep_disk_seconds_left > 0 < 86400
         for: 10m

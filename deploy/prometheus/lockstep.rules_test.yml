@@ -97,3 +97,11 @@ tests:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="LockstepLogLimitNear"}', value: 1}]}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{alertname="LockstepLogLimitNear"}', value: 1}]}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{alertname="LockstepOneCopy"}', value: 1}]}
+  - interval: 15s
+    name: a record reaches its delivery limit after five minutes
+    input_series:
+      - {series: 'lockstep_share_dropped_records_total{instance="a",reason="delivery_limit"}', values: '0x20 1x80'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 4m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="LockstepShareRecordsDropped"}', value: 1}]}
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 20m, exp_samples: [{labels: '{}', value: 0}]}
