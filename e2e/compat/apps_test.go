@@ -34,6 +34,7 @@ var compatApps = []*compatFeature{
 	{name: "MirrorMaker 2: from a plain broker, and back", install: needs(appJars), run: mirrorMaker},
 	{name: "Flink: exactly-once sinks through a node's kill -9 and a restart from a checkpoint", kills: true, install: needs(flinkJars), run: flinkSinks},
 	{name: "Spring for Apache Kafka: KafkaTransactionManager, with rollbacks", install: needs(springJars), run: springTransactions},
+	{name: "Spring for Apache Kafka: share listeners", install: needs(springJars), run: springShares},
 	{name: "quixstreams: word count", install: needs(appVenv), run: quixStreams},
 	{name: "kafkatop: lag of a consumer group", install: needs(appVenv), run: lagMonitor},
 	{name: "OpenTelemetry Collector, kafkametrics: brokers, partitions, lag", install: needs(exporterProgram), run: metricsExporter},

@@ -40,7 +40,7 @@ func TestCompat(t *testing.T) {
 	table := newCompatTable(clients, compatFeatures)
 	tools := newCompatTable([]*compatClient{{name: "Apache Kafka", version: harness.Kafka(t).Version}}, compatTools)
 	through := []*compatClient{{name: "through", version: "Lockstep"}}
-	apps, missing := newCompatTable(through, compatApps), newCompatTable(through, compatMissing)
+	apps := newCompatTable(through, compatApps)
 	var runs []*compatRun
 	for _, cl := range clients {
 		r := &compatRun{c: c, cl: cl, s: &session{cl: cl}, shared: shared}
@@ -70,14 +70,12 @@ func TestCompat(t *testing.T) {
 			}
 		})
 	}
-	for _, tables := range [][]*compatTable{{tools, missing}, {apps}} {
+	for _, ct := range []*compatTable{tools, apps} {
 		wg.Go(func() {
-			for _, ct := range tables {
-				r := &compatRun{c: c, cl: ct.clients[0], shared: shared}
-				for _, f := range ct.features {
-					if wanted(r.cl, f) && !f.kills {
-						r.one(t, ct, f)
-					}
+			r := &compatRun{c: c, cl: ct.clients[0], shared: shared}
+			for _, f := range ct.features {
+				if wanted(r.cl, f) && !f.kills {
+					r.one(t, ct, f)
 				}
 			}
 		})
@@ -92,13 +90,13 @@ func TestCompat(t *testing.T) {
 		}
 	}
 	said := table.count() + ", in " + time.Since(begin).Round(time.Second).String()
-	for _, ct := range []*compatTable{table, tools, apps, missing} {
+	for _, ct := range []*compatTable{table, tools, apps} {
 		ct.judge(t)
 		said += "\n" + ct.markdown()
 	}
 	t.Log(said)
 	if path := os.Getenv("COMPAT_TABLE"); path != "" && !quick && os.Getenv("COMPAT_ONLY")+os.Getenv("E2E_SLICE") == "" {
-		if err := os.WriteFile(path, []byte(compatDocument(table, tools, apps, missing)), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(compatDocument(table, tools, apps)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}

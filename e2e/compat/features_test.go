@@ -37,6 +37,7 @@ var compatFeatures = []*compatFeature{
 	{name: "too large a record is refused", run: tooLarge},
 	{name: "group: join, rebalance, leave, resume", quick: true, run: groupFeature},
 	{name: "the same with the consumer protocol (KIP-848)", quick: true, run: consumerProtocolFeature},
+	{name: "share group (KIP-932): seven records at a time", quick: true, run: shareFeature},
 	{name: "transactions: commit, abort, read_committed", quick: true, run: transactionsFeature},
 	{name: "transactions: a consumer group's offsets", run: transactionOffsetsFeature},
 	{name: "admin: create topic", quick: true, run: createTopicFeature},
@@ -49,6 +50,7 @@ var compatFeatures = []*compatFeature{
 	{name: "admin: list, describe and delete groups", run: groupsFeature},
 	{name: "idempotent produce and consume through a leader's kill -9", kills: true, run: leaderKill},
 	{name: "committed offsets survive their coordinator's kill -9", kills: true, group: true, run: coordinatorKill},
+	{name: "a group rolls to the consumer protocol and back, through its coordinator's kill -9", kills: true, group: true, run: rollingChange},
 }
 
 // produceOf has the client produce, looks at all three brokers, and has the

@@ -22,11 +22,7 @@ func springTransactions(ctx context.Context, r *compatRun) error {
 		}
 	}
 	for _, until := range []int{half, 2 * half} {
-		var pairs [][2]string
-		for i := until - half; i < until; i++ {
-			pairs = append(pairs, [2]string{strconv.Itoa(i), "v" + strconv.Itoa(i)})
-		}
-		if err := feed(ctx, r.c.Bootstrap(), app+"-in", pairs...); err != nil {
+		if err := feed(ctx, r.c.Bootstrap(), app+"-in", numbered(until-half, until)...); err != nil {
 			return err
 		}
 		a, err := startWith(springJars, filepath.Join(r.c.Dir, app), "Spring", "compat/apps/spring/SpringApp.java", strings.Join(r.c.Bootstrap(), ","), app)
@@ -45,4 +41,11 @@ func springTransactions(ctx context.Context, r *compatRun) error {
 		err = fmt.Errorf("%d records were rolled back, want every tenth of %d", l.aborted, 2*half)
 	}
 	return errors.Join(err, cameOutOnce(2*half, "%[1]d=v%[1]d")(l.records))
+}
+
+func numbered(from, until int) (pairs [][2]string) {
+	for i := from; i < until; i++ {
+		pairs = append(pairs, [2]string{strconv.Itoa(i), "v" + strconv.Itoa(i)})
+	}
+	return pairs
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/shares"
 )
 
 // cStranger is librdkafka's own suite. The crate rdkafka-sys ships the
@@ -36,7 +37,7 @@ var librdkafkaSuite = &strangerSuite{
 	// Its cases count on a broker that makes topics when they are asked for, that has an
 	// authorizer, and that waits for a new group's members as Kafka does by default.
 	broker: []string{"auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS", "group.initial.rebalance.delay.ms=3000",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", shares.ShortLocks},
 	node: []string{"topics.num_partitions=4"},
 }
 

@@ -22,6 +22,8 @@ func runFranz(ctx context.Context, feature string, o options) error {
 		return franzProduce(ctx, o)
 	case "consume":
 		return franzConsume(ctx, o)
+	case "share":
+		return franzShare(ctx, o)
 	case "group":
 		return franzGroup(ctx, o)
 	case "transact":
@@ -109,6 +111,26 @@ func franzConsume(ctx context.Context, o options) error {
 	return nil
 }
 
+func franzShare(ctx context.Context, o options) error {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.brokers()...), kgo.ConsumeTopics(o["topic"]), kgo.ShareGroup(o["group"]), kgo.ShareMaxRecords(7))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	for left := o.number("count"); left > 0; {
+		fs := cl.PollFetches(ctx)
+		if err := fs.Err(); err != nil {
+			return err
+		}
+		fs.EachRecord(func(r *kgo.Record) {
+			franzShow(r)
+			r.Ack(kgo.AckAccept)
+			left--
+		})
+	}
+	return cl.FlushAcks(ctx)
+}
+
 func franzShow(r *kgo.Record) {
 	var hs [][2]string
 	for _, h := range r.Headers {
@@ -131,7 +153,7 @@ func franzGroup(ctx context.Context, o options) error {
 					delete(mine, p)
 				}
 			}
-			emit(event{Event: "assigned", Partitions: append([]int32{}, slices.Sorted(maps.Keys(mine))...)})
+			emit(event{Event: "assigned", At: time.Now().UnixMicro(), Partitions: append([]int32{}, slices.Sorted(maps.Keys(mine))...)})
 		}
 	}
 	var opts []kgo.Opt

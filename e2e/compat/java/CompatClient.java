@@ -3,6 +3,8 @@ import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.security.MessageDigest;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
@@ -26,6 +28,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -64,6 +67,7 @@ public class CompatClient {
             switch (args[0]) {
                 case "produce": produce(o); break;
                 case "consume": consume(o); break;
+                case "share": share(o); break;
                 case "group": group(o); break;
                 case "transact": transact(o); break;
                 default: admin(args[0], o);
@@ -179,6 +183,27 @@ public class CompatClient {
         }
     }
 
+    static void share(Map<String, String> o) {
+        Properties p = common(o);
+        p.put("group.id", o.get("group"));
+        p.put("max.poll.records", 7);
+        try (KafkaShareConsumer<byte[], byte[]> consumer = new KafkaShareConsumer<>(p)) {
+            consumer.subscribe(List.of(o.get("topic")));
+            for (int left = number(o, "count"); left > 0; ) {
+                ConsumerRecords<byte[], byte[]> records = consumer.poll(Duration.ofMillis(500));
+                records.forEach(CompatClient::print);
+                left -= records.count();
+                consumer.commitSync().values().forEach(outcome -> outcome.ifPresent(e -> { throw e; }));
+            }
+        }
+    }
+
+    static void printOwned(String event, Collection<TopicPartition> all, Collection<TopicPartition> gone) {
+        TreeSet<Integer> mine = new TreeSet<>();
+        all.stream().filter(tp -> !gone.contains(tp)).forEach(tp -> mine.add(tp.partition()));
+        print("{\"event\":\"" + event + "\",\"partitions\":" + mine + ",\"at\":" + ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now()) + "}");
+    }
+
     static void group(Map<String, String> o) throws Exception {
         Properties p = common(o);
         p.put("group.id", o.get("group"));
@@ -209,12 +234,12 @@ public class CompatClient {
         }));
         try {
             consumer.subscribe(List.of(o.get("topic")), new ConsumerRebalanceListener() {
-                public void onPartitionsRevoked(Collection<TopicPartition> gone) { }
+                public void onPartitionsRevoked(Collection<TopicPartition> gone) {
+                    printOwned("revoked", consumer.assignment(), gone);
+                }
 
                 public void onPartitionsAssigned(Collection<TopicPartition> added) {
-                    TreeSet<Integer> mine = new TreeSet<>();
-                    consumer.assignment().forEach(tp -> mine.add(tp.partition()));
-                    print("{\"event\":\"assigned\",\"partitions\":" + mine + "}");
+                    printOwned("assigned", consumer.assignment(), List.of());
                 }
             });
             long every = number(o, "commit") * 1_000_000L, last = System.nanoTime();

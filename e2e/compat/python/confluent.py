@@ -100,6 +100,18 @@ def consume(o):
         c.close()
 
 
+def share(o: dict[str, str]) -> None:
+    with confluent_kafka.ShareConsumer({"bootstrap.servers": o["bootstrap"], "group.id": o["group"], "max.poll.records": 7}) as c:
+        c.subscribe([o["topic"]])
+        left = int(o["count"])
+        while left > 0:
+            for m in c.poll(0.5):
+                show(m)
+                left -= 1
+            for failure in filter(None, c.commit_sync().values()):
+                raise failure
+
+
 def group(o):
     conf = {"bootstrap.servers": o["bootstrap"], "group.id": o["group"], "enable.auto.commit": False,
             "auto.offset.reset": "earliest"}
@@ -115,7 +127,7 @@ def group(o):
         def changed(now):
             mine.clear()
             mine.update(now)
-            wire.emit(event="assigned", partitions=sorted(mine))
+            wire.emit(event="assigned", partitions=sorted(mine), at=time.time_ns() // 1000)
 
         def gone(_, ps):
             changed(mine - {p.partition for p in ps})
@@ -206,7 +218,7 @@ def delete_topic(a, o):
 
 
 FEATURES = {
-    "produce": produce, "consume": consume, "group": group, "transact": transact, "transact-on": transact_on,
+    "produce": produce, "consume": consume, "share": share, "group": group, "transact": transact, "transact-on": transact_on,
     "create-topic": with_admin(create_topic), "describe-topic": with_admin(describe_topic),
     "create-partitions": with_admin(create_partitions), "describe-config": with_admin(describe_config),
     "alter-config": with_admin(alter_config), "delete-records": with_admin(delete_records),
