@@ -33,13 +33,16 @@ func TestBench(t *testing.T) {
 	}
 	// Idle comes before any load, and what leaves a cold JVM or many partitions after all of it.
 	b.oneByOne(of(report.Idle), b.idle)
-	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions)
+	loads := of(report.Throughput, report.PerfTest, report.Consume, report.Latency, report.SlowFollower, report.Transactions, report.Accept, report.QueueDrain)
 	b.warmUp(append(loads, of(report.CatchUp)...))
 	b.alternate(slices.DeleteFunc(slices.Clone(loads), func(r report.Row) bool { return r.TLS }))
 	b.withTLS(slices.DeleteFunc(loads, func(r report.Row) bool { return !r.TLS }))
+	b.oneByOne(of(report.QueueHang), b.briefly(b.hang))
+	b.oneByOne(of(report.QueueDeath), b.briefly(b.death))
 	b.oneByOne(of(report.CatchUp), b.catchUp)
 	b.oneByOne(of(report.Traffic), b.traffic)
 	b.oneByOne(of(report.Kill), b.kill)
+	b.oneByOne(of(report.QueueKill), b.briefly(b.queueKill))
 
 	b.run.Whole = b.whole && !t.Failed()
 	b.save()
@@ -125,6 +128,11 @@ func (b *bench) warmUp(rows []report.Row) {
 			continue // the same brokers
 		}
 		s, loads, begin := b.wake(key), warmingLoads(rows, key), time.Now()
+		for _, row := range rows {
+			if row.Kind == report.QueueDrain && strings.Contains(row.Sides, key) {
+				b.drain(s, row)
+			}
+		}
 		for {
 			cores := b.warmOnce(s, loads, cmp.Or(fixed/time.Duration(len(loads)), turn))
 			b.logf("%s warms up: its compilers take %.2f cores", s.What, cores)
@@ -191,7 +199,7 @@ func (b *bench) alternate(rows []report.Row) {
 	}
 	measure := map[report.Kind]func(*side, report.Row) report.Sample{report.Throughput: b.throughput,
 		report.PerfTest: b.perfTest, report.Consume: b.consume, report.Latency: b.latency, report.SlowFollower: b.latency,
-		report.Transactions: b.transactions}
+		report.Transactions: b.transactions, report.Accept: b.accept, report.QueueDrain: b.drain}
 	for round := range b.run.Rounds {
 		for _, key := range inTurn(b.sidesOf(rows...), round) {
 			s := b.wake(key)

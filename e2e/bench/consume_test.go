@@ -15,25 +15,30 @@ import (
 // backlogPerSecond is how many bytes of values a consumer's topic has, for each second of the span.
 const backlogPerSecond = 32 << 20
 
-// consume reads a topic from its start, again and again for half a span. The row's producers
-// have filled it, with the same number of records on every side.
-func (b *bench) consume(s *side, row report.Row) report.Sample {
-	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
-	defer cancel()
-	each := b.run.Span * backlogPerSecond / row.Load.Record / row.Load.Producers
-	records := int64(row.Load.Producers * (each + row.Load.Partitions)) // producers begin with one for each partition
-	l := s.backlogs[row.ID]
+// backlog returns a topic that a load has filled, with the same number of records on every side.
+func (b *bench) backlog(ctx context.Context, s *side, load report.Load) (*topicLog, int64) {
+	each := b.run.Span * backlogPerSecond / load.Record / load.Producers
+	records := int64(load.Producers * (each + load.Partitions)) // producers begin with one for each partition
+	l := s.backlogs[load]
 	if l == nil {
-		l = b.newTopic(ctx, s, row.Load.Partitions)
+		l = b.newTopic(ctx, s, load.Partitions)
 		defer l.close()
-		p := b.producers(ctx, l, row.Load)
+		p := b.producers(ctx, l, load)
 		p.flood(ctx, samplePatience, each)
 		b.settle(ctx, p)
 		p.close()
-		s.backlogs[row.ID] = l
+		s.backlogs[load] = l
 		b.readAll(ctx, l, records, &wire{}) // the JVM compiles what Fetch needs
 	}
 	b.spread(s)
+	return l, records
+}
+
+// consume reads a backlog from its start, again and again for half a span.
+func (b *bench) consume(s *side, row report.Row) report.Sample {
+	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
+	defer cancel()
+	l, records := b.backlog(ctx, s, row.Load)
 	b.quiet(ctx)
 	var w wire
 	var read int64

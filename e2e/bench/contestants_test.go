@@ -25,8 +25,8 @@ type side struct {
 	*harness.Contestant
 	frozen   bool
 	verified map[report.Load]bool
-	backlogs map[string]*topicLog // what a row of consumers reads, by row
-	perfRate float64              // records a second of the last producer-perf-test
+	backlogs map[report.Load]*topicLog // what consumers read
+	perfRate float64                   // records a second of the last producer-perf-test
 }
 
 // promptDeletion makes a broker remove a topic's files at once. By default it does so a
@@ -46,7 +46,7 @@ func (b *bench) wake(key string) *side {
 	}
 	s := b.sides[key]
 	if s == nil {
-		s = &side{Contestant: b.start(key), verified: map[report.Load]bool{}, backlogs: map[string]*topicLog{}}
+		s = &side{Contestant: b.start(key), verified: map[report.Load]bool{}, backlogs: map[report.Load]*topicLog{}}
 		s.Name, s.What = key, report.Names[key]
 		b.sides[key] = s
 	}
@@ -79,7 +79,8 @@ func (b *bench) start(key string) *harness.Contestant {
 		k = *twin.Contestant
 	} else {
 		k = *harness.Native(t, key, "", nil, func(int) []string {
-			return append([]string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the next two
+			return append([]string{"broker.heartbeat.interval.ms=2000", // Kafka's default, like the replicas below
+				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2", "share.coordinator.state.topic.num.partitions=6",
 				"transaction.state.log.replication.factor=3", "transaction.state.log.min.isr=2", "transaction.state.log.num.partitions=6"}, promptDeletion...)
 		})
 	}

@@ -41,20 +41,26 @@ func (b *bench) kill(s *side, row report.Row) {
 			paused := time.Since(begin)
 			stop()
 			b.flush(ctx, p)
-			for _, v := range victims {
-				<-v.Done
-			}
-			if s.Cluster != nil {
-				s.Cluster.RestartNode(id)
-				s.Cluster.WaitHealthy()
-			} else {
-				b.must(s.Natives[id-1].Spawn())
-				harness.WaitFor(b.t, "the broker to be in sync again", harness.BrokerReady, l.inSync)
-			}
+			b.revive(l, id)
 			b.settle(ctx, p)
 			b.note(s, row, report.Sample{report.Wait: paused.Seconds()})
 		})
 	}
+}
+
+// revive starts a killed machine again.
+func (b *bench) revive(l *topicLog, id int) {
+	s := l.side
+	for _, v := range s.machine(id) {
+		<-v.Done
+	}
+	if s.Cluster != nil {
+		s.Cluster.RestartNode(id)
+		s.Cluster.WaitHealthy()
+		return
+	}
+	b.must(s.Natives[id-1].Spawn())
+	harness.WaitFor(b.t, "the broker to be in sync again", harness.BrokerReady, l.inSync)
 }
 
 // catchUp kills a node, and starts it again much later. All the while the first row's producers

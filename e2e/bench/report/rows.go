@@ -39,6 +39,11 @@ const (
 	CatchUp
 	Kill
 	Idle
+	Accept
+	QueueDrain
+	QueueHang
+	QueueDeath
+	QueueKill
 )
 
 // Load is what a row's producers send.
@@ -62,6 +67,7 @@ type Row struct {
 	Sides string // who takes part
 	TLS   bool   // between the nodes
 	Extra bool   // not in a whole run, unless MORE or ROWS asks for it
+	Poll  int32  // records that a share consumer asks for
 	Lines []Line
 }
 
@@ -98,7 +104,7 @@ const AwaySpans = 20
 
 // Rows are all rows, for samples of so many seconds.
 func Rows(span int) []Row {
-	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), otherRows(span))
+	return slices.Concat(throughputRows(), transactionRows(), consumeRows(), latencyRows(), queueRows(), otherRows(span))
 }
 
 func throughputRows() []Row {
@@ -167,6 +173,27 @@ func consumeRows() []Row {
 			{Title: "Consuming what the first row wrote", Short: "consuming the first row", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1}}},
 		{ID: "consume-large", Kind: Consume, Load: LargeLoad, Sides: "bco", Extra: true, Lines: []Line{
 			{Title: "Consuming large batches", Figure: MiB, Unit: "MiB/s", Against: Native}}},
+	}
+}
+
+func queueRows() []Row {
+	light := Load{Partitions: 6, Producers: 1, Record: 100, Window: 100000, Rate: 200}
+	single, backlog := light, FirstLoad
+	single.Partitions, backlog.Partitions = 1, 1
+	return []Row{
+		{ID: "queue-accept", Kind: Accept, Load: single, Sides: "bc", Lines: []Line{
+			{Title: "A share consumer of 200 records a second: p50 of a confirmed accept", Short: "a confirmed accept, p50", Figure: P50, Unit: "ms", Against: Native, AtMost: 1.2},
+			{Title: "The same: from subscribing to the first record", Figure: Wait, Unit: "s", Against: Native, AtMost: 1, InUnit: true}}},
+		{ID: "queue-drain", Kind: QueueDrain, Load: FirstLoad, Poll: 500, Sides: "bc", Lines: []Line{
+			{Title: "8 share consumers accept what the first row wrote", Short: "8 share consumers", Figure: MiB, Unit: "MiB/s", Against: Native, AtLeast: 1.5}}},
+		{ID: "queue-ten", Kind: QueueDrain, Load: FirstLoad, Poll: 10, Sides: "bc", Lines: []Line{
+			{Title: "The same, 10 records at a time: traffic for each record of 100 B", Figure: Bytes, Unit: "B", Against: Native, AtMost: 200, InUnit: true}}},
+		{ID: "queue-hang", Kind: QueueHang, Load: backlog, Poll: 100, Sides: "bc", Lines: []Line{
+			{Title: "One of a partition's 4 share consumers hangs: the others' rate", Figure: Kept, Unit: "%", AtLeast: 90}}},
+		{ID: "queue-death", Kind: QueueDeath, Load: light, Sides: "bc", Lines: []Line{
+			{Title: "One of 3 share consumers dies, until its records come again", Figure: Wait, Unit: "s", AtMost: 1}}},
+		{ID: "queue-kill", Kind: QueueKill, Load: light, Sides: "bc", Lines: []Line{
+			{Title: "`kill -9` of a leader, until accepts are confirmed again", Figure: Wait, Unit: "s", Against: Native, AtMost: 2, InUnit: true}}},
 	}
 }
 

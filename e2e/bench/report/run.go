@@ -23,6 +23,7 @@ const (
 	Transaction    = "transaction_p50_ms"
 	Wait           = "wait_seconds"
 	Bytes          = "bytes_per_record"
+	Kept           = "kept_percent" // of a rate
 	IdleCPU        = "idle_percent"
 	Resident       = "resident_mib"
 	Peak           = "peak_mib" // of the largest node
