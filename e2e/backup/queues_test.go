@@ -73,7 +73,7 @@ func TestQueueFromAdoptionToLeaving(t *testing.T) {
 	n.Must(t, "restore", "--topic", jobs, "--yes")
 	work(t, "after the restore", n.KafkaAddr(), 4, 6)
 	s.WaitHealthy()
-	if out := n.Must(t, "leave", "-o", "json"); !strings.Contains(out, `"delivered_again": 3`) {
+	if out := n.Must(t, "leave", "-o", "json"); !strings.Contains(out, `"delivered_again":3`) {
 		t.Errorf("leave does not count the three records that come again: %s", out)
 	}
 	for _, n := range s.Nodes {

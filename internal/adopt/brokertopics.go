@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/internal/peercall"
@@ -64,6 +65,8 @@ type scanQuery struct {
 	// Transactions says that it knows logs with transactions.
 	Transactions bool `json:"transactions,omitempty"`
 	AbortOpen    bool `json:"abort_open,omitempty"` // before the topic is read
+	// Shares says that it does not take a share group's offsets for a consumer group's.
+	Shares bool `json:"shares,omitempty"`
 	// Senders says that clients are served, so the partitions must know their producers when they open.
 	Senders bool `json:"senders,omitempty"`
 }
@@ -83,6 +86,8 @@ func (c *BrokerTopics) handleScan(ctx context.Context, q scanQuery) (*foreigntop
 		content.Problem = "has no topic id: run the command against an upgraded node"
 	case !q.Transactions && (content.Transactions || content.Open != ""):
 		content.Problem = "has records of transactions: upgrade all nodes first"
+	case !q.Shares && slices.ContainsFunc(content.Offsets, func(o fsm.AdoptedOffset) bool { return o.Share }):
+		content.Problem = "is read by share groups: upgrade all nodes first"
 	case q.Senders && c.tookOver: // only one broker's producers can go on: those of several have the same ids
 		content.KeepSenders()
 	}

@@ -43,7 +43,7 @@ func (a *Admin) committed(ctx context.Context, topics []kmsg.OffsetFetchRequestT
 		var offsets map[string][]GroupOffset
 		err := await(ctx, func() (done bool, err error) { // the broker may still be loading the group
 			if g.ProtocolType == shareProtocol {
-				offsets, err = a.shareOffsets(ctx, g.Group)
+				offsets, err = a.shareOffsets(ctx, g.Group, topics)
 			} else {
 				offsets, err = a.groupOffsets(ctx, g.Group, topics)
 			}

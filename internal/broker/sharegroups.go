@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,8 +13,8 @@ import (
 // shareProtocol is the protocol type of share groups.
 const shareProtocol = "share"
 
-// shareOffsets returns a share group's start offsets by topic. One that is not decided yet is -1.
-func (a *Admin) shareOffsets(ctx context.Context, group string) (map[string][]GroupOffset, error) {
+// shareOffsets returns a share group's start offsets in some topics, or with nil in all. An undecided one is -1.
+func (a *Admin) shareOffsets(ctx context.Context, group string, topics []kmsg.OffsetFetchRequestTopic) (map[string][]GroupOffset, error) {
 	req := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
 	resp, err := req.RequestWith(ctx, a.caller)
 	if err != nil {
@@ -24,6 +25,9 @@ func (a *Admin) shareOffsets(ctx context.Context, group string) (map[string][]Gr
 	}
 	g, out := resp.Groups[0], make(map[string][]GroupOffset)
 	for _, t := range g.Topics {
+		if topics != nil && !slices.ContainsFunc(topics, func(asked kmsg.OffsetFetchRequestTopic) bool { return asked.Topic == t.Topic }) {
+			continue
+		}
 		for _, p := range t.Partitions {
 			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil {
 				return nil, err
@@ -92,12 +96,19 @@ func (a *Admin) GroupConfigs(ctx context.Context) (map[string]map[string]string,
 		return nil, fmt.Errorf("list the groups with configs: %w", err)
 	}
 	all := make(map[string]map[string]string)
+	var names []string
 	for _, r := range resp.ConfigResources {
-		all[r.Name], err = a.readSettings(ctx, kmsg.ConfigResourceTypeGroupConfig, r.Name, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-			return c.Source == kmsg.ConfigSourceGroupConfig
-		})
+		names = append(names, r.Name)
+	}
+	for part := range slices.Chunk(names, topicsPerRequest) {
+		resources, err := a.describeConfigs(ctx, kmsg.ConfigResourceTypeGroupConfig, part, nil)
+		for i := 0; err == nil && i < len(resources); i++ {
+			all[resources[i].ResourceName], err = settingsOf(resources[i], func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+				return c.Source == kmsg.ConfigSourceGroupConfig
+			})
+		}
 		if err != nil {
-			return nil, fmt.Errorf("read the configs of group %q: %w", r.Name, err)
+			return nil, fmt.Errorf("read the configs of groups: %w", err)
 		}
 	}
 	return all, nil

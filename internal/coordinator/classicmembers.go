@@ -9,7 +9,6 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/consumers"
-	"lockstep/kafkawire"
 )
 
 // Members of the classic protocol in an epochGroup. JoinGroup reports what a member owns, and is answered at once,
@@ -21,7 +20,7 @@ func (c *Coordinator) joinEpochs(g *group, j *joinRequest) {
 		j.refuse(kerr.InconsistentGroupProtocol.Code, j.MemberID)
 		return
 	}
-	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
+	s, err := subscriptionOf(offered)
 	m, code := e.joining(j)
 	id := j.MemberID
 	if id == "" {

@@ -26,8 +26,8 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 		return refuse("not every node is upgraded")
 	case g.protocolType != consumerProtocol:
 		return refuse("its members are not consumers")
-	case len(g.order) > most:
-		return refuse("it has more members than group.consumer.max.size")
+	case len(g.order) > most || len(g.order) == most && (h.InstanceID == nil || g.static[*h.InstanceID] == ""):
+		return refuse("it would have more members than group.consumer.max.size")
 	}
 	u := &consumers.UpdateMembers{Term: c.term, Group: g.name, Of: consumers.FromClassic, Epochs: newEpochGroup(g.generation).Epochs}
 	var ok bool
@@ -52,14 +52,15 @@ func (c *Coordinator) convert(g *group, h *EpochHeartbeat) *refusal {
 // asEpochMembers reports false if a subscription or an assignment cannot be kept. A member may own its last
 // committed assignment, and what it reported when it joined: a cooperative one gives that up only later.
 func (g *group) asEpochMembers(topics *Topics, epoch int32) (all []consumers.EpochMember, ok bool) {
-	taken := make(map[fsm.TP]bool)
+	taken, claimedIn := make(map[fsm.TP]bool), make(map[fsm.TP]int32)
+	var generations []int32
 	take := func(tp fsm.TP) bool {
 		free := !taken[tp]
 		taken[tp] = true
 		return free
 	}
 	for _, m := range g.order {
-		s, errS := kafkawire.ReadSubscription(m.Protocols[0].Metadata)
+		s, errS := subscriptionOf(m.Protocols)
 		a, errA := kafkawire.ReadAssignment(m.assignment)
 		if errS != nil || errA != nil || len(a.UserData) > 0 {
 			return nil, false
@@ -69,13 +70,29 @@ func (g *group) asEpochMembers(topics *Topics, epoch int32) (all []consumers.Epo
 			RebalanceMs: m.RebalanceMs, Topics: slices.Compact(slices.Sorted(slices.Values(s.Topics))),
 			Classic: &consumers.Classic{SessionMs: m.SessionMs, Protocols: m.Protocols},
 			Epoch:   epoch, Previous: epoch, Assigned: assigned, Target: assigned, Revoking: topics.ownedIn(s)})
+		generations = append(generations, max(s.Generation, 0))
+		for _, tp := range all[len(all)-1].Revoking {
+			claimedIn[tp] = max(claimedIn[tp], s.Generation)
+		}
 	}
 	for i := range all {
 		m := &all[i]
-		m.Revoking = filter(m.Revoking, take)
+		m.Revoking = filter(m.Revoking, func(tp fsm.TP) bool { return generations[i] == claimedIn[tp] && take(tp) }) // an older claim is stale
 		m.SinceEpoch = slices.Repeat([]int32{epoch}, len(m.Assigned)+len(m.Revoking))
 	}
 	return all, true
+}
+
+// subscriptionOf reads a member's first protocol, and adds what the others say that it owns: an eager one
+// names nothing, although the member may be running a cooperative one.
+func subscriptionOf(offered []consumers.OfferedProtocol) (*kmsg.ConsumerMemberMetadata, error) {
+	s, err := kafkawire.ReadSubscription(offered[0].Metadata)
+	for _, p := range offered[1:] {
+		if other, err := kafkawire.ReadSubscription(p.Metadata); err == nil {
+			s.OwnedPartitions, s.Generation = append(s.OwnedPartitions, other.OwnedPartitions...), max(s.Generation, other.Generation)
+		}
+	}
+	return s, err
 }
 
 // dropClassic forgets the generation. Members that wait for it join again.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/fsm"
+	"lockstep/fsm/consumers"
 	"lockstep/kafkawire"
 )
 
@@ -180,4 +181,19 @@ func TestClassicMemberThatNeverJoinsAgain(t *testing.T) {
 			t.Errorf("the new member has %v", next.has)
 		}
 	})
+}
+
+func TestWhoOwnsAPartitionAtTheConversion(t *testing.T) {
+	claims := func(generation int32, partitions ...int32) consumers.OfferedProtocol {
+		return consumers.OfferedProtocol{Metadata: (&kmsg.ConsumerMemberMetadata{Version: 2, Generation: generation,
+			OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "orders", Partitions: partitions}}}).AppendTo(nil)}
+	}
+	stale, owner := new(member), new(member)
+	stale.Protocols, owner.Protocols = []consumers.OfferedProtocol{claims(3, 0, 1)}, []consumers.OfferedProtocol{claims(-1), claims(4, 1, 2)}
+	g := new(group)
+	g.order = []*member{stale, owner}
+	all, ok := g.asEpochMembers(&Topics{ByName: map[string]Topic{"orders": {Partitions: 3}}}, 5)
+	if !ok || !slices.Equal(all[0].Revoking, []fsm.TP{{}}) || !slices.Equal(all[1].Revoking, []fsm.TP{{Partition: 1}, {Partition: 2}}) {
+		t.Errorf("%+v", all)
+	}
 }

@@ -76,6 +76,7 @@ type Queues struct {
 	requests Requests
 	metrics  metrics
 	report   watch.Value[report]
+	arrivals sync.Map // *arrival by logEnd
 
 	ctx    context.Context
 	cancel context.CancelFunc

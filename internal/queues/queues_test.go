@@ -224,3 +224,20 @@ func TestLaggingCatalogDropsNoQueue(t *testing.T) {
 		w.Holds(w.Members[2], 1, "the queue", func(g *fsm.Group) bool { return g.Queues.Get(key) != nil })
 	})
 }
+
+func TestMembersOfAnIdleQueueLeaveNothingBehind(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for range 3 {
+			m := w.member()
+			m.gets(1, "")
+			m.Close()
+		}
+		w.edit(func() {
+			if len(w.waiters) != 1 {
+				t.Errorf("the applier has %d waiters", len(w.waiters))
+			}
+		})
+		w.produce(1)
+		w.member().gets(1, "0-0#1")
+	})
+}

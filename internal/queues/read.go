@@ -36,12 +36,31 @@ func (p *partition) committedLog(committed bool) (log committedLog) {
 	return log
 }
 
+// arrival is a wait for the broker. The applier takes none back, so all reads of an idle partition share one.
+type arrival struct {
+	done chan struct{}
+	err  error
+}
+
+type logEnd struct {
+	tp  fsm.TP
+	end int64
+}
+
 func (p *partition) awaitVisible(ctx context.Context, end int64) error {
-	visible := make(chan error, 1)
-	p.m.cfg.Applier.WhenVisible(p.tp, end, func(err error) { visible <- err })
+	arrivals, k := &p.m.arrivals, logEnd{p.tp, end}
+	found, waits := arrivals.LoadOrStore(k, &arrival{done: make(chan struct{})})
+	a := found.(*arrival)
+	if !waits {
+		p.m.cfg.Applier.WhenVisible(p.tp, end, func(err error) {
+			arrivals.Delete(k)
+			a.err = err
+			close(a.done)
+		})
+	}
 	select {
-	case err := <-visible:
-		return err
+	case <-a.done:
+		return a.err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

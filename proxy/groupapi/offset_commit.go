@@ -70,6 +70,7 @@ func toCommit(v *proxy.View, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCom
 			code := &resp.Topics[i].Partitions[j].ErrorCode
 			switch {
 			case *code != 0:
+			case t.Topic == proxy.OffsetsTopic && p.Partition == 0: // not stored; an error would stop a consumer whose pattern matches it
 			case !topic.Has(p.Partition):
 				*code = missingPartition(v, t.Topic)
 			default:

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/watch"
+	"lockstep/kafkawire"
 	"lockstep/proxy"
 	"lockstep/proxy/client"
 	"lockstep/proxy/memory"
@@ -24,7 +25,7 @@ const maxOffsetsWait = 5 * time.Second
 // allTopics returns the names of all topics, sorted. As in Kafka, proxy.OffsetsTopic comes with the first group.
 func (r *request) allTopics(v *proxy.View) []string {
 	names := slices.Collect(maps.Keys(v.Topics))
-	if r.Cluster.HasGroups() {
+	if v.FeatureLevel >= kafkawire.ShareLevel && r.Cluster.HasGroups() { // an older node could not describe it
 		names = append(names, proxy.OffsetsTopic)
 	}
 	slices.Sort(names)

@@ -161,7 +161,15 @@ func TestOffsetsTopic(t *testing.T) {
 	if p := do[*kmsg.ProduceResponse](c, 9, produceTo(proxy.OffsetsTopic, 0, batchOf("a"))).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
 		t.Errorf("a write: %+v", p)
 	}
-	f.cluster.update(func(v *proxy.View) { v.Coordinator = 2 })
+	own := commitTo("g")
+	own.Topics[0].Topic = proxy.OffsetsTopic
+	if p := do[*kmsg.OffsetCommitResponse](c, 8, own).Topics[0].Partitions[0]; p.ErrorCode != 0 {
+		t.Errorf("its reader's commit: %+v", p)
+	}
+	f.cluster.update(func(v *proxy.View) { v.Coordinator, v.FeatureLevel = 2, kafkawire.ShareLevel-1 })
+	if shown := do[*kmsg.MetadataResponse](c, 12, &kmsg.MetadataRequest{}).Topics; len(shown) != 1 {
+		t.Errorf("beside an older node: %+v", shown)
+	}
 	if p := do[*kmsg.FetchResponse](c, 12, both).Topics[1].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
 		t.Errorf("another node coordinates: %+v", p)
 	}
