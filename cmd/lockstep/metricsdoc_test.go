@@ -15,6 +15,7 @@ import (
 	"lockstep/internal/backup"
 	"lockstep/internal/certwatch"
 	"lockstep/internal/ops/admin"
+	"lockstep/internal/queues"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/requests"
 	"lockstep/internal/statesize"
@@ -42,7 +43,7 @@ func registered(t *testing.T) map[string]bool {
 	}
 	descs := make(chan *prometheus.Desc, 200)
 	for _, c := range append(requests.New(requests.Config{Logger: log}, n, nil, nil, nil).Metrics(), admin.NewCollector(nil, admin.Config{}), srv, n.Metrics(), certwatch.New(log),
-		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader)) {
+		new(transactions.Transactions), new(statesize.Meter), new(backup.Uploader), queues.New(queues.Config{Logger: log}, n, nil, nil)) {
 		c.Describe(descs)
 	}
 	close(descs)
