@@ -129,6 +129,10 @@ endif
 	$(GO_TEST) $(SEQUENTIAL)
 	$(GO_TEST) -run '^TestIdleLaneStack$$' ./internal/apply
 
+.PHONY: test-busy
+test-busy: ## make test five times in a row, while a busy loop takes each core: make test-busy ROUNDS=1
+	.ci/busy $(or $(ROUNDS),5) $(MAKE) test TEST_FLAGS=-count=1
+
 matrix: ## every API, login, listener and error code of the broker, in every combination
 	$(GO) test -count=1 -v -timeout 1h -run '^TestMatrix$(ONLY)' ./proxy/server -matrix
 
