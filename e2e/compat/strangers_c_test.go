@@ -28,7 +28,7 @@ var librdkafkaTests = &cStranger{}
 var librdkafkaSuite = &strangerSuite{
 	name: "librdkafka", setUp: librdkafkaTests.setUp, command: librdkafkaTests.command,
 	passed: regexp.MustCompile(`Test \S+ PASSED =`), skipped: regexp.MustCompile(`\bSKIPPED\b`),
-	jobs: 3, limit: 15 * time.Minute,
+	jobs: 3, limit: 30 * time.Minute, // 0174 allows itself 25
 	prepare: func(h strangerHost) error {
 		conf := "metadata.broker.list=" + h.bootstrap() + "\ntest.topic.random=true\n"
 		return errors.Join(os.WriteFile(h.file("test.conf"), []byte(conf), 0o644),
