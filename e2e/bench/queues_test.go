@@ -55,7 +55,8 @@ func (w *workers) mustBeConfirmed() kgo.Opt {
 	})
 }
 
-// drain has eight members accept a backlog, for a span or until half of it is gone. They begin together.
+// drain has eight members accept a backlog, for a span or until half of it is gone. They work slowly
+// until all have records.
 func (b *bench) drain(s *side, row report.Row) report.Sample {
 	ctx, cancel := context.WithTimeout(b.t.Context(), samplePatience)
 	defer cancel()
@@ -69,7 +70,7 @@ func (b *bench) drain(s *side, row report.Row) report.Sample {
 	var taken atomic.Int64
 	for range 8 {
 		w.add(func(_ *kgo.Client, got kgo.Fetches) {
-			if <-waiting.Done(); taken.Add(int64(got.NumRecords())) > records/2 {
+			if !harness.Pause(waiting, 500*time.Millisecond) && taken.Add(int64(got.NumRecords())) > records/2 {
 				end()
 			}
 		}, kgo.ShareMaxRecords(row.Poll), kgo.WithHooks(&counted), w.mustBeConfirmed())
