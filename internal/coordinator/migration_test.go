@@ -197,3 +197,21 @@ func TestWhoOwnsAPartitionAtTheConversion(t *testing.T) {
 		t.Errorf("%+v", all)
 	}
 }
+
+func TestFullGroupIsNotConverted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.upgrade()
+		s := *w.settings.Load()
+		s.ConsumerMaxSize = 1
+		w.settings.Store(&s)
+		old := w.classicClient(false)
+		for len(old.owns) == 0 {
+			old.next()
+			pass(time.Second)
+		}
+		r := (&epochClient{w: w, id: "a", topics: []string{"orders"}}).beat(true)
+		if r.ErrorCode != kerr.GroupIDNotFound.Code || !strings.Contains(*r.ErrorMessage, "group.consumer.max.size") || old.heartbeat() != 0 {
+			t.Errorf("%+v", r)
+		}
+	})
+}
