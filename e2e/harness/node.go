@@ -111,12 +111,12 @@ func (p *Program) build() (err error) {
 		command = "lockstep"
 	}
 	p.path = filepath.Join(p.dir, command)
-	args := []string{"build", "-o", p.path, "-tags", p.tags}
+	args, cgo := []string{"build", "-trimpath", "-o", p.path, "-tags", p.tags}, "0" // as make build does
 	if os.Getenv("E2E_RACE") == "1" {
-		args = append(args, "-race")
+		args, cgo = append(args, "-race"), "1"
 	}
 	cmd := exec.Command("go", append(args, "./cmd/"+command)...)
-	cmd.Dir = ".."
+	cmd.Dir, cmd.Env = "..", append(os.Environ(), "CGO_ENABLED="+cgo)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", command, err, out)
 	}

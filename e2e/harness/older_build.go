@@ -36,7 +36,7 @@ func OlderBinary(t *testing.T, commit string) *Program {
 		}
 	})
 	bin := filepath.Join(dir, "lockstep")
-	build := exec.Command("sh", "-c", `git archive "$1" | tar -x -C "$2" && cd "$2" && go build -o "$3" ./cmd/lockstep`, "sh", commit, dir, bin)
+	build := exec.Command("sh", "-c", `git archive "$1" | tar -x -C "$2" && cd "$2" && CGO_ENABLED=0 go build -trimpath -o "$3" ./cmd/lockstep`, "sh", commit, dir, bin)
 	build.Dir = ".."
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the older lockstep: %v\n%s", err, out)
