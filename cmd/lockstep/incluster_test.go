@@ -127,6 +127,10 @@ func (c *inCluster) startBroker(id int32, dir string) {
 	}
 }
 
+// raftTimeout is longer than the defaults. Several clusters share this process in real time, under the race
+// detector. On a busy machine their goroutines wait longer than the default lease, and no leader would last.
+const raftTimeout = 1200 * time.Millisecond
+
 func (c *inCluster) start(id int32) {
 	c.t.Helper()
 	n := c.nodes[id]
@@ -135,6 +139,8 @@ func (c *inCluster) start(id int32) {
 	if os.Getenv("LOCKSTEP_TEST_LOG") != "" {
 		log = hclog.New(&hclog.LoggerOptions{Name: fmt.Sprint("n", id), Level: hclog.Debug, Output: recent.tee(os.Stderr)})
 	}
+	r := &n.cfg.Raft
+	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout = raftTimeout, raftTimeout, raftTimeout
 	a, err := node.NewProcess(n.cfg, version, log, recent.lines)
 	if err != nil {
 		c.t.Fatal(err)
