@@ -22,7 +22,7 @@ const (
 	// looks again after a pause, up to maxPauses times. It earns a pause by waiting pausePrice for others,
 	// so a machine with time to spare takes none.
 	pause      = time.Millisecond
-	pausePrice = 2 * pause
+	pausePrice = pause / 2
 	maxPauses  = 3
 )
 

@@ -9,23 +9,23 @@ import (
 )
 
 func TestWaitForTheCPU(t *testing.T) {
-	const most, ms = 30 * time.Millisecond, time.Millisecond
+	const most, turn = 30 * time.Millisecond, pausePrice / 2
 	for name, c := range map[string]struct {
-		busy []int           // for each wait: how many turns of a millisecond others take
+		busy []int           // for each wait: how many turns others take
 		want []time.Duration // of each wait
 	}{
 		"nobody wants it":        {[]int{0, 0}, []time.Duration{0, 0}},
-		"too little for a pause": {[]int{1, 0}, []time.Duration{ms, 0}},
-		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{ms, 2 * ms, 0}},
-		"a pause for two turns":  {[]int{4, 0}, []time.Duration{6 * ms, 0}},
-		"few pauses in one wait": {[]int{8, 0, 0}, []time.Duration{11 * ms, ms, 0}},
-		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * ms, 3 * ms, 0}},
+		"too little for a pause": {[]int{1, 0}, []time.Duration{turn, 0}},
+		"short waits add up":     {[]int{1, 1, 0}, []time.Duration{turn, turn + pause, 0}},
+		"a pause for two turns":  {[]int{4, 0}, []time.Duration{4*turn + 2*pause, 0}},
+		"few pauses in one wait": {[]int{8, 0, 0}, []time.Duration{8*turn + 3*pause, pause, 0}},
+		"a burst is soon repaid": {[]int{1000, 0, 0, 0}, []time.Duration{most, 3 * pause, 3 * pause, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			busy := 0
 			cpu := CPU{yield: func() {
 				if busy--; busy >= 0 {
-					watch.Pause(t.Context(), ms)
+					watch.Pause(t.Context(), turn)
 				}
 			}}
 			for i, want := range c.want {

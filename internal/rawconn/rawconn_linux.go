@@ -66,7 +66,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 	c.reading.Lock()
 	defer c.reading.Unlock()
-	c.in.buf, c.in.errno = b[:min(len(b), maxCall)], 0
+	c.in.buf, c.in.errno = b, 0
 	err := c.socket.Read(c.in.try)
 	switch c.in.buf = nil; {
 	case err != nil || c.in.errno != 0:
@@ -74,20 +74,24 @@ func (c *conn) Read(b []byte) (int, error) {
 	case c.in.n == 0:
 		return 0, io.EOF
 	}
-	noteRead(b[:c.in.n])
 	return c.in.n, nil
 }
 
 func (c *conn) receive(fd uintptr) (done bool) {
+	c.in.n, c.in.errno = Receive(fd, c.in.buf)
+	return c.in.errno != unix.EAGAIN
+}
+
+// Receive reads what a socket holds, without waiting. EAGAIN says that it is empty.
+func Receive(fd uintptr, b []byte) (int, syscall.Errno) {
 	for {
-		n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&c.in.buf[0])), uintptr(len(c.in.buf)), 0, 0, 0)
-		switch errno {
-		case unix.EINTR:
-		case unix.EAGAIN:
-			return false
-		default:
-			c.in.n, c.in.errno = int(n), errno
-			return true
+		n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(min(len(b), maxCall)), 0, 0, 0)
+		if errno == 0 && n > 0 {
+			noteRead(b[:n])
+			return int(n), 0
+		}
+		if errno != unix.EINTR {
+			return 0, errno
 		}
 	}
 }

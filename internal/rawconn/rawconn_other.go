@@ -2,7 +2,13 @@
 
 package rawconn
 
-import "net"
+import (
+	"net"
+	"syscall"
+)
 
 // Wrap returns c.
 func Wrap(c net.Conn) net.Conn { return c }
+
+// Receive reads nothing.
+func Receive(uintptr, []byte) (int, syscall.Errno) { return 0, syscall.ENOSYS }
