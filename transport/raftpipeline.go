@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,6 +16,7 @@ func (g *GroupTransport) UsePipelines(cfg pipeline.Config) { g.pipelines = pipel
 // SendAhead is pipeline.Leader.SendAhead. It needs UsePipelines.
 func (g *GroupTransport) SendAhead(entries []*raft.Log, commit uint64) {
 	g.pipelines.SendAhead(entries, commit)
+	runtime.Gosched() // on one thread the sender goes first: the follower's way is the longer one
 }
 
 // AppendEntriesPipeline implements raft.Transport.

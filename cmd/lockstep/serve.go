@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/configs"
+	"lockstep/internal/maxprocs"
 	"lockstep/internal/node"
 )
 
@@ -110,6 +111,7 @@ func serve(cfg configs.Config) error {
 	if err := n.Open(); err != nil {
 		return errors.Join(err, n.Close())
 	}
+	defer maxprocs.Start()()
 	notify := func(state, status string) {
 		if err := notifyManager(state, status); err != nil {
 			log.Warn("cannot notify the service manager", "error", err, "next", "check NotifyAccess and the unit's Type")
