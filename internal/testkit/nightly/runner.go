@@ -140,7 +140,7 @@ var skipped = regexp.MustCompile(`(?m)^\s+\w+\.go:\d+: cannot run: (.*)`)
 
 // attempt runs a step's command, with its output in a file.
 func (r *runner) attempt(ctx context.Context, s step, left time.Duration) (_ outcome, reason string) {
-	line := strings.ReplaceAll(s.command, "$SEED", r.seed)
+	line := "SEED=" + r.seed + "; " + s.command
 	fmt.Fprintf(r.out, "=== %s: %s\n", s.name, line)
 	bounded, cancel := context.WithTimeout(ctx, min(left, r.limit))
 	defer cancel()

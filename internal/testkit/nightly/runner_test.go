@@ -280,14 +280,14 @@ func TestReleaseCheckTakesAsManyCallsAsItNeeds(t *testing.T) {
 
 func TestArguments(t *testing.T) {
 	g := newRig(t, "other")
-	g.add("seeded", `echo $SEED >>"$D/seeds"`)
+	g.add("seeded", `echo $SEED,$((SEED + 1000)) >>"$D/seeds"`)
 	run := func(args ...string) error {
 		return command(t.Context(), append(args, "-record", g.dir, "-budget", "1h"), g.root, g.steps, &g.said)
 	}
 	if err := errors.Join(run("-steps", "^se", "-seed", "361"), run("-steps", "^se")); err != nil {
 		t.Fatal(err)
 	}
-	if seeds := g.words("seeds"); len(seeds) != 2 || seeds[0] != "361" || len(g.words("begun")) != 2 {
+	if seeds := g.words("seeds"); len(seeds) != 2 || seeds[0] != "361,1361" || len(g.words("begun")) != 2 {
 		t.Errorf("steps %v ran with seeds %v", g.words("begun"), seeds)
 	}
 	for _, bad := range [][]string{{"-steps", "("}, {"-steps", "nothing"}, {"-seed", "1; true"}, {"-budget", "60"}} {
