@@ -182,6 +182,10 @@ func (b *bench) queueKill(s *side, row report.Row) (sample report.Sample) {
 		b.must(err)
 		b.must(signalAll(s.machine(id), syscall.SIGKILL))
 		killed.Store(new(time.Now()))
+		if s.Cluster == nil {
+			// A native cluster does not always confirm again. That is its figure, and no fault of the run.
+			defer time.AfterFunc(time.Minute, done).Stop()
+		}
 		w.await("confirmed accepts", again)
 		sample = report.Sample{report.Wait: time.Since(*killed.Load()).Seconds()}
 		b.revive(w.log, id)

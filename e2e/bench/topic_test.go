@@ -162,13 +162,19 @@ func (l *topicLog) inSync(ctx context.Context) error {
 		return nil
 	}
 	for _, addr := range l.side.Seeds {
-		md, err := harness.Metadata(ctx, addr, l.name)
+		// Of all topics: the coordinators' own must be ready for the next kill too.
+		md, err := harness.RawCall[*kmsg.MetadataResponse](ctx, addr, &kmsg.MetadataRequest{Version: 9})
 		if err != nil {
 			return err
 		}
-		for _, p := range md.Topics[0].Partitions {
-			if len(p.ISR) != int(l.side.Copies) {
-				return fmt.Errorf("%s: partition %d of %s is in sync on %v only", l.side.What, p.Partition, l.name, p.ISR)
+		if !slices.ContainsFunc(md.Topics, func(t kmsg.MetadataResponseTopic) bool { return *t.Topic == l.name }) {
+			return fmt.Errorf("%s does not know %s", addr, l.name)
+		}
+		for _, t := range md.Topics {
+			for _, p := range t.Partitions {
+				if len(p.ISR) != int(l.side.Copies) {
+					return fmt.Errorf("%s: partition %d of %s is in sync on %v only", l.side.What, p.Partition, *t.Topic, p.ISR)
+				}
 			}
 		}
 	}
