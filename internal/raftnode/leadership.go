@@ -138,7 +138,7 @@ func (g *Group) HoldsLease() bool {
 		return false
 	}
 	now := time.Now()
-	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) {
+	if known := g.lease.Load(); known != nil && known.term == l.Term && now.Before(known.until) || mutant.On(mutant.ServeWhenDeposed) {
 		return true
 	}
 	// Every Fetch asks, so a recent majority is good for a while.
