@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -43,4 +44,20 @@ func buildLockstep(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return bin
+}
+
+// Once a method is looked up by a name that is not constant, as text/template does, the linker keeps
+// all exported methods. That is a fifth of the program, and as much of an idle node's memory.
+func TestUnusedMethodsAreNotLinked(t *testing.T) {
+	t.Parallel()
+	code, err := os.ReadFile(buildLockstep(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Contains(code, []byte("s3.(*Client).PutObject")) {
+		t.Fatal("the program does not name a method that it calls, so this test sees nothing")
+	}
+	if bytes.Contains(code, []byte("s3.(*Client).PutBucketWebsite")) {
+		t.Error("the program has methods that it never calls; go build -ldflags=-dumpdep marks the cause with <ReflectMethod>")
+	}
 }

@@ -64,7 +64,6 @@ type pageNode struct {
 	BrokerNote           string
 	Kafka                []string
 	Raft, Admin          string
-	AdminURL             string
 	Linked               bool // no other node has the same address
 	Version, Incarnation string
 	Leads                int
@@ -79,7 +78,6 @@ type pageGroup struct {
 }
 
 type pageMember struct {
-	Node                         int32
 	Role                         string // empty if unknown
 	Chip                         chip
 	Commit, Applied, Broker, Lag string
@@ -235,7 +233,7 @@ func backupTile(b *status.Backup) tile {
 }
 
 func newPageNode(n *status.Node, leads int, asked bool) pageNode {
-	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, AdminURL: RegisteredURL(n.Admin), Leads: leads,
+	out := pageNode{ID: n.ID, Rack: n.Rack, Problem: n.Problem, Raft: n.Raft, Admin: n.Admin, Leads: leads,
 		Version: cmp.Or(n.Version, "unknown"), Incarnation: cmp.Or(n.Incarnation[:min(8, len(n.Incarnation))], "unknown"), Disk: "unknown"}
 	switch n.State {
 	case status.NodeUp:
@@ -292,12 +290,12 @@ func newPageGroup(g *status.Group, nodes []status.Node) pageGroup {
 		out.Leader = calm("node " + strconv.Itoa(int(g.Leader)))
 	}
 	for i := range nodes {
-		m := pageMember{Node: nodes[i].ID}
+		var m pageMember
 		for _, s := range g.Members {
 			if s.Node != nodes[i].ID {
 				continue
 			}
-			m = pageMember{Node: s.Node, Role: s.Role, Chip: warn(s.Role), Commit: count(s.Commit), Applied: count(s.Applied), Broker: count(s.Broker), Lag: count(s.Lag)}
+			m = pageMember{Role: s.Role, Chip: warn(s.Role), Commit: count(s.Commit), Applied: count(s.Applied), Broker: count(s.Broker), Lag: count(s.Lag)}
 			if s.Witness {
 				m.Broker = "–"
 			}

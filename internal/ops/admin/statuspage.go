@@ -5,17 +5,16 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
-	"html/template"
 	"net/http"
 	"time"
 )
 
 // The status page is one document with its own style and script. It needs neither the
 // internet nor JavaScript. The script requests the page again and replaces what has
-// changed. So html/template escapes all text, and only the server decides what is shown.
-
-//go:embed statuspage.html
-var pageHTML string
+// changed. So the server escapes all text, and only it decides what is shown.
+//
+// The page is not made by html/template, which looks methods up by name. The linker would
+// then keep every exported method of every library: 8 MiB in each node's memory.
 
 //go:embed statuspage.css
 var pageCSS string
@@ -23,18 +22,11 @@ var pageCSS string
 //go:embed statuspage.js
 var pageJS string
 
-var (
-	pageTemplate = template.Must(template.New("status").Parse(pageHTML))
-
-	// pagePolicy allows the page's own script and style, which it names by their
-	// hashes (CSP level 2), and requests to this node. The page loads nothing else
-	// and cannot be framed.
-	pagePolicy = "default-src 'none'; script-src '" + cspHash(pageJS) + "'; style-src '" + cspHash(pageCSS) +
-		"'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-
-	// pageBuild identifies the page's code. The script reloads a page of another build.
-	pageBuild = cspHash(pageHTML + pageCSS + pageJS)
-)
+// pagePolicy allows the page's own script and style, which it names by their
+// hashes (CSP level 2), and requests to this node. The page loads nothing else
+// and cannot be framed.
+var pagePolicy = "default-src 'none'; script-src '" + cspHash(pageJS) + "'; style-src '" + cspHash(pageCSS) +
+	"'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 func cspHash(s string) string {
 	sum := sha256.Sum256([]byte(s))
@@ -64,11 +56,6 @@ func (s *Server) writePage(w http.ResponseWriter, p *page) {
 // render returns the whole document, so that an error never leaves half a page.
 func (p *page) render() ([]byte, error) {
 	var b bytes.Buffer
-	err := pageTemplate.Execute(&b, struct {
-		*page
-		Style  template.CSS
-		Script template.JS
-		Build  string
-	}{p, template.CSS(pageCSS), template.JS(pageJS), pageBuild})
+	err := p.document().Render(&b)
 	return b.Bytes(), err
 }

@@ -173,6 +173,7 @@ func TestStatusPageEscapes(t *testing.T) {
 	r := &st.Nodes[0].Rebuilds[0]
 	r.Topic, r.Reason, r.Stage = evil, evil, evil
 	st.LeaderChanges[0].Why = evil
+	st.ShareGroups = status.ShareGroups{Total: 1, Groups: []status.ShareGroup{{ShareGroupReport: monitor.ShareGroupReport{Name: evil}}}}
 	body := rendered(t, st)
 	if n := strings.Count(body, "<script"); n != 1 || strings.Contains(body, "<img") {
 		t.Errorf("%d scripts in the page, or an image", n)
