@@ -49,7 +49,7 @@ func TestRollingUpgradeKeepsEverything(t *testing.T) {
 		want = append(want, fmt.Sprint("after node ", n.ID))
 		open.produce(pending, partitions, want[len(want)-1])
 	}
-	waitLevel(c.Node(1), t, harness.ThirdReleaseLevel+1)
+	waitLevel(c.Node(1), t, newestLevel)
 	drain := shares.Beside(t, c, ledger, pending, small.w.H.Topic)
 	open.commit()
 	readsCommitted(t, c.Bootstrap(), pending, partitions, want...)

@@ -11,12 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
+	"lockstep/fsm"
 )
 
 // Feature levels.
 const (
 	coordinatorLevel = 2 // from which the catalog's leader coordinates
-	newestLevel      = 8
+	newestLevel      = fsm.FeatureLevel
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is
