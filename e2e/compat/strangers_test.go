@@ -22,8 +22,8 @@ import (
 
 // TestStrangers runs the test suites that client libraries have for themselves,
 // written by people who never heard of Lockstep, against three nodes before
-// three real brokers. What fails is run again against a native cluster of three
-// Kafka brokers. A case that fails must be in strangers/known.txt, with its
+// three real brokers. An unexplained failure is run again against a native
+// cluster of three. A case that fails must be in strangers/known.txt, with its
 // reason and with what Kafka makes of it; one that is listed and passes is told.
 //
 // Environment: STRANGERS_QUICK=1 (the cases of the quick form), STRANGERS_ONLY
@@ -164,13 +164,13 @@ func failedOf(cases []string, results map[string]caseResult) (failed []string) {
 	return failed
 }
 
-// unexplained are the cases that Kafka is asked about: in the quick form those
-// only that are not listed.
+// unexplained are the cases that Kafka is asked about: those that are not listed and, except in
+// the quick form, those listed as failing there too. For the others its answer would change nothing.
 func (r *strangersRun) unexplained(s *strangerSuite, failed []string) []string {
-	if !r.quick {
-		return failed
-	}
-	return slices.DeleteFunc(slices.Clone(failed), func(name string) bool { return r.known.find(s.name+"/"+name) != nil })
+	return slices.DeleteFunc(slices.Clone(failed), func(name string) bool {
+		k := r.known.find(s.name + "/" + name)
+		return k != nil && (r.quick || k.where != "kafka")
+	})
 }
 
 // judge compares the results with the list.
@@ -187,8 +187,6 @@ func (r *strangersRun) judge(t *testing.T, s *strangerSuite, results, plain map[
 			t.Errorf("%s fails, also against plain Kafka: list it in known.txt", id)
 		case k == nil:
 			t.Errorf("%s fails here, and not against plain Kafka", id)
-		case asked && k.where == "here" && onKafka == caseFailed:
-			t.Logf("%s fails against plain Kafka too, line %d of known.txt says that it does not", id, k.line)
 		case asked && k.where == "kafka" && onKafka != caseFailed:
 			t.Errorf("%s fails here and not against plain Kafka, line %d of known.txt says that it does", id, k.line)
 		}
