@@ -28,7 +28,7 @@ var librdkafkaTests = &cStranger{}
 var librdkafkaSuite = &strangerSuite{
 	name: "librdkafka", setUp: librdkafkaTests.setUp, command: librdkafkaTests.command,
 	passed: regexp.MustCompile(`Test \S+ PASSED =`), skipped: regexp.MustCompile(`\bSKIPPED\b`),
-	jobs: 3, limit: 30 * time.Minute, // 0174 allows itself 25
+	jobs: 3, limit: 15 * time.Minute,
 	prepare: func(h strangerHost) error {
 		conf := "metadata.broker.list=" + h.bootstrap() + "\ntest.topic.random=true\n"
 		return errors.Join(os.WriteFile(h.file("test.conf"), []byte(conf), 0o644),
@@ -39,6 +39,22 @@ var librdkafkaSuite = &strangerSuite{
 	broker: []string{"auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS", "group.initial.rebalance.delay.ms=3000",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", shares.ShortLocks},
 	node: []string{"topics.num_partitions=4"},
+}
+
+// queuesUnderLoad takes a quarter of an hour and both cores. Its parts fail if their producers are slow.
+const queuesUnderLoad = "0174_share_consumer_concurrency"
+
+// librdkafkaLoadSuite runs the parts of queuesUnderLoad, with nothing beside them.
+func librdkafkaLoadSuite() *strangerSuite {
+	s := *librdkafkaSuite
+	s.name, s.jobs, s.passed = "librdkafka-load", 1, regexp.MustCompile(`\[ do_test_\w+:\d+: PASS`)
+	s.setUp = func(ctx context.Context, t *testing.T) ([]string, error) {
+		if _, err := librdkafkaTests.setUp(ctx, t); err != nil {
+			return nil, err
+		}
+		return librdkafkaTests.inParts([]string{queuesUnderLoad}, queuesUnderLoad)
+	}
+	return &s
 }
 
 // setUp builds the library and its test program, and returns the cases that
@@ -59,7 +75,7 @@ func (c *cStranger) setUp(ctx context.Context, _ *testing.T) ([]string, error) {
 	}
 	var cases []string
 	for _, m := range regexp.MustCompile(`(?m)^ {4}_TEST\((\d{4}_\w+),\s*(\w+)`).FindAllStringSubmatch(string(table), -1) {
-		if m[2] == "0" || m[2] == "TEST_F_SOCKEM" {
+		if m[1] != queuesUnderLoad && (m[2] == "0" || m[2] == "TEST_F_SOCKEM") {
 			cases = append(cases, m[1])
 		}
 	}
@@ -68,14 +84,13 @@ func (c *cStranger) setUp(ctx context.Context, _ *testing.T) ([]string, error) {
 	}
 	slices.Sort(cases)
 	// The program runs all cases of a number.
-	return c.inParts(slices.CompactFunc(cases, func(a, b string) bool { return a[:4] == b[:4] }))
+	return c.inParts(slices.CompactFunc(cases, func(a, b string) bool { return a[:4] == b[:4] }), "0103_transactions")
 }
 
-// inParts makes a case of each part of the transactions' test. The program ends at the first
+// inParts makes a case of each part of one test. The program ends at the first
 // failure, and a known one would hide the parts after it.
-func (c *cStranger) inParts(cases []string) ([]string, error) {
-	const whole = "0103_transactions"
-	text, err := os.ReadFile(filepath.Join(c.tests, "0103-transactions.c"))
+func (c *cStranger) inParts(cases []string, whole string) ([]string, error) {
+	text, err := os.ReadFile(filepath.Join(c.tests, strings.Replace(whole, "_", "-", 1)+".c"))
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func TestStrangers(t *testing.T) {
 	if requestsAlone {
 		return // the suites would be fetched and built to find no such case
 	}
-	for _, s := range []*strangerSuite{kgoSuite, kafkaPythonSuite, saramaSuite, librdkafkaSuite} {
+	for _, s := range []*strangerSuite{kgoSuite, kafkaPythonSuite, saramaSuite, librdkafkaSuite, librdkafkaLoadSuite()} {
 		t.Run(s.name, func(t *testing.T) { run.suite(t, s) })
 	}
 }

@@ -90,6 +90,7 @@ func table(root fs.FS) ([]step, error) {
 		strangers("kafka-python", 3, "python3 "+kafka),
 		strangers("sarama", 4, kafka),
 		strangers("librdkafka", 10, "cargo cc c++ "+kafka),
+		strangers("librdkafka-load", 3, "cargo cc c++ "+kafka),
 	), nil
 }
 
