@@ -37,7 +37,8 @@ var librdkafkaSuite = &strangerSuite{
 	// Its cases count on a broker that makes topics when they are asked for, that has an
 	// authorizer, and that waits for a new group's members as Kafka does by default.
 	broker: []string{"auto.create.topics.enable=true", "num.partitions=4", "super.users=User:ANONYMOUS", "group.initial.rebalance.delay.ms=3000",
-		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", shares.ShortLocks},
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", shares.ShortLocks,
+		"log.retention.ms=-1"}, // 0052 writes timestamps of 1970, which a check of retention would delete before it reads them
 	node: []string{"topics.num_partitions=4"},
 }
 
