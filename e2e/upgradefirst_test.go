@@ -11,13 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/e2e/harness"
-	"lockstep/fsm"
 )
 
 // Feature levels.
 const (
 	coordinatorLevel = 2 // from which the catalog's leader coordinates
-	newestLevel      = fsm.FeatureLevel
+	newestLevel      = harness.ThirdReleaseLevel + 1
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is
