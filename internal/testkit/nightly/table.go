@@ -86,12 +86,18 @@ func table(root fs.FS) ([]step, error) {
 			{"largest/others", 12 * minute, "", "make largest ONLY='^[^A-O]'"},
 			{"strangers/requests", 8 * minute, clients, "make strangers ONLY=requests"},
 		},
+		suiteSteps(),
+	), nil
+}
+
+func suiteSteps() []step {
+	return slices.Concat(
 		strangers("kgo", 4, kafka),
 		strangers("kafka-python", 3, "python3 "+kafka),
 		strangers("sarama", 4, kafka),
 		strangers("librdkafka", 10, "cargo cc c++ "+kafka),
 		strangers("librdkafka-load", 3, "cargo cc c++ "+kafka),
-	), nil
+	)
 }
 
 // simulatorFinds wants a finding. A run that fails without one, as by not compiling, does not count.
