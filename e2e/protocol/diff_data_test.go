@@ -4,6 +4,7 @@ package protocol
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,9 +50,14 @@ func produceScript(r *recorder) {
 	mixed := produceRequest("write", 0, good)
 	mixed.Topics = append(mixed.Topics, produceRequest("unknown", 0, good).Topics[0])
 	r.add("a good and an unknown topic", mixed)
-	twice := produceRequest("write", 1, good)
-	twice.Topics[0].Partitions = append(twice.Topics[0].Partitions, twice.Topics[0].Partitions[0])
-	r.add("a partition twice", twice)
+	repeated := func(name, topic string, times int) {
+		req := produceRequest(topic, 1, good)
+		req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, times)
+		r.add(name, req)
+	}
+	repeated("a partition twice", "write", 2)
+	repeated("unknown topic, a partition twice", "unknown", 2)
+	repeated("unknown topic, no partition", "unknown", 0)
 	none := kmsg.NewPtrProduceRequest()
 	none.Acks, none.TimeoutMillis = -1, 10_000
 	r.add("no topic", none)

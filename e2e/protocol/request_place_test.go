@@ -4,6 +4,7 @@ package protocol
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"reflect"
 	"strings"
@@ -23,6 +24,10 @@ func (r *recorder) play(name string, req kmsg.Request) *exchange {
 	own := r.of(fmt.Sprintf("played%d", len(r.list)))
 	place := requestPlace{topic: own, group: r.of("played")}
 	switch q := req.(type) {
+	case *kmsg.ProduceRequest:
+		for i := range q.Topics { // version 13 has only the id that the topic had elsewhere
+			q.Topics[i].Topic = cmp.Or(q.Topics[i].Topic, harness.RecordedTopic)
+		}
 	case *kmsg.DeleteTopicsRequest, *kmsg.CreatePartitionsRequest:
 		if bytes.Contains(req.AppendTo(nil), []byte(harness.MadeTopic)) {
 			r.created(harness.NewTopic(place.topic, 1))

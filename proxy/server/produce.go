@@ -64,8 +64,8 @@ func handleProduce(r *request) error {
 	// If the connection ends while batches are checked, its writer releases the request.
 	r.slot.request.Retain()
 	defer r.slot.request.Release()
-	unknown := r.nameTopics(req)
 	keepLast(req)
+	unknown := r.nameTopics(req)
 	p := &producing{r: r, acks: req.Acks, deadline: time.Now().Add(wait), resp: produceOutline(req)}
 	p.reserve, p.resp.Topics = p.hold, append(p.resp.Topics, unknown...)
 	p.open.Store(1)

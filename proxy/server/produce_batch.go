@@ -86,17 +86,22 @@ func keepLast(req *kmsg.ProduceRequest) {
 	if len(req.Topics) == 1 && plainlyDistinct(req.Topics[0].Partitions) {
 		return
 	}
-	last := make(map[partitionKey]*kmsg.ProduceRequestTopicPartition)
+	type key struct { // a request has names or ids
+		topic     string
+		id        [16]byte
+		partition int32
+	}
+	last := make(map[key]*kmsg.ProduceRequestTopicPartition)
 	for _, t := range req.Topics {
 		for i := range t.Partitions {
-			last[partitionKey{t.Topic, t.Partitions[i].Partition}] = &t.Partitions[i]
+			last[key{t.Topic, t.TopicID, t.Partitions[i].Partition}] = &t.Partitions[i]
 		}
 	}
 	var topics []kmsg.ProduceRequestTopic
 	for _, t := range req.Topics {
 		var kept []kmsg.ProduceRequestTopicPartition
 		for i := range t.Partitions {
-			if p := &t.Partitions[i]; last[partitionKey{t.Topic, p.Partition}] == p {
+			if p := &t.Partitions[i]; last[key{t.Topic, t.TopicID, p.Partition}] == p {
 				kept = append(kept, *p)
 			}
 		}
