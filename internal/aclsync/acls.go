@@ -48,6 +48,8 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 			return k.hosts
 		case !a.cfg.BrokerUp():
 			return nil
+		case !a.cfg.Authorizes(): // which was not known when the request came
+			return new(hostrules.Rules)
 		}
 		select {
 		case <-changed:
@@ -61,6 +63,7 @@ func (a *Enforcer) HostRules(ctx context.Context) *hostrules.Rules {
 // enforceACLs gives the broker the catalog's ACLs, and publishes all that it has then.
 func (a *Enforcer) enforceACLs(ctx context.Context, want *fsm.Access, s *comparison) error {
 	if len(want.ACLs) == 0 && !a.cfg.Authorizes() {
+		a.acls.Set(a.acls.Get()) // wakes HostRules
 		return nil
 	}
 	read := time.Now()

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/hostrules"
 	"lockstep/internal/watch"
 )
 
@@ -55,4 +57,31 @@ func TestRightsEndWithoutACurrentCatalog(t *testing.T) {
 	if left := b.topics(); len(left) > 0 {
 		t.Errorf("the broker's yes counts while it has the deleted ACLs of %v", left)
 	}
+}
+
+// A broker that has just come up may have an authorizer, so requests wait for its ACLs. If it turns
+// out to have none, those are never read.
+func TestWaitForACLsEndsWithoutAnAuthorizer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newAccessBroker()
+		var hasNone atomic.Bool
+		a := New(Config{Catalog: &accessCatalog{t: t, g: fsm.NewGroup(fsm.CatalogGroup)}, Broker: b, BrokerChanged: b.Changed, BrokerUp: b.isUp,
+			Authorizes: func() bool { return !hasNone.Load() }, Peers: func() []int32 { return nil },
+			Current: func(context.Context) error { return nil }, Logger: hclog.NewNullLogger()})
+		t.Cleanup(func() { _ = a.Close() })
+		begun, got := time.Now(), make(chan *hostrules.Rules)
+		go func() { got <- a.HostRules(t.Context()) }()
+		synctest.Wait()
+		hasNone.Store(true)
+		a.Open()
+		if rules := <-got; rules == nil || !rules.None() || time.Since(begun) >= aclsWait {
+			t.Errorf("the request gets %v after %s", rules, time.Since(begun))
+		}
+		synctest.Wait()
+		hasNone.Store(false)
+		if a.HostRules(t.Context()) != nil {
+			t.Error("ACLs that were never read count when the broker may have an authorizer again")
+		}
+	})
 }
