@@ -44,9 +44,9 @@ type toxicProxy struct {
 // 29090.
 const toxicPorts = 5
 
-func init() { // nothing else in this process uses them
+func init() { // no node or broker gets them
 	for i := range toxicPorts {
-		harness.TakenPorts.M[29091+i] = true
+		harness.ReservePort(29091 + i)
 	}
 }
 

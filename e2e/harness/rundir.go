@@ -70,12 +70,17 @@ func Tail(path string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// TakenPorts remembers what FreePort gave away, so that two processes of one
-// run never get the same.
-var TakenPorts = struct {
-	sync.Mutex
-	M map[int]bool
-}{M: map[int]bool{}}
+var reserved sync.Map // keeps the sockets of ReservePort open
+
+// ReservePort keeps FreePort, also that of other processes, from giving a port away until this
+// process ends. It holds the UDP port of that number, and reports false if that is held already.
+func ReservePort(port int) bool {
+	c, err := net.ListenPacket("udp", Loopback(port))
+	if err == nil {
+		reserved.Store(c, nil)
+	}
+	return err == nil
+}
 
 // FreePort returns a TCP port of 127.0.0.1 that is free and stays so while its
 // owner is down: it lies below the range from which Linux takes the ports of
@@ -93,11 +98,7 @@ func FreePort(t *testing.T) int {
 func TakePort() (int, error) {
 	for range 1000 {
 		port := 12000 + rand.IntN(20000)
-		TakenPorts.Lock()
-		taken := TakenPorts.M[port]
-		TakenPorts.M[port] = true
-		TakenPorts.Unlock()
-		if taken {
+		if !ReservePort(port) {
 			continue
 		}
 		ln, err := net.Listen("tcp", Loopback(port))
