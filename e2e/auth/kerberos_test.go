@@ -103,7 +103,7 @@ func startKDC(ctx context.Context, t *testing.T, dir string, principals ...strin
 		t.Fatal(err)
 	}
 	k, addr := testKDC{dir}, harness.Loopback(harness.FreePort(t))
-	// TCP alone, because harness.FreePort says nothing about UDP. No name is looked up.
+	// TCP alone, because harness.FreePort holds the UDP port. No name is looked up.
 	harness.WriteSecret(t, k.file("krb5.conf"), fmt.Appendf(nil, `[libdefaults]
 default_realm = %[1]s
 dns_lookup_kdc = false
