@@ -64,6 +64,8 @@ func TestBenchCeiling(t *testing.T) {
 	t.Log(w.String())
 }
 
+const instantTopic = "instant"
+
 // instantCluster is three proxies whose brokers answer every Produce at once and
 // keep nothing.
 type instantCluster struct {
@@ -79,7 +81,7 @@ func newInstantCluster(t *testing.T) *instantCluster {
 		Settings: func(*harness.Node) []string {
 			return []string{"recovery.scrub_interval=0s", "raft.log_limit_bytes=32GiB"}
 		}})
-	i := &instantCluster{c: c, topic: "instant"}
+	i := &instantCluster{c: c, topic: instantTopic}
 	c.CreateTopic(c.Node(1), i.topic, 2*ceilingGroups)
 	c.WaitLed(i.topic, 2*ceilingGroups)
 	var err error
@@ -173,7 +175,7 @@ func produceFrame(topic string, partition int32, records []byte) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
 }
 
-// serveInstantly stands in front of a broker, answers every Produce itself, and
+// serveInstantly stands in front of a broker, answers each Produce to instantTopic, and
 // passes the rest on. It returns its address.
 func serveInstantly(t *testing.T, b *harness.Broker) string {
 	t.Helper()
@@ -227,7 +229,8 @@ func (e *instantEnds) serve(ctx context.Context, conn net.Conn, broker string) e
 		var answer []byte
 		if key := binary.BigEndian.Uint16(body); key == uint16(kmsg.Produce) {
 			answer, err = e.produce(body)
-		} else {
+		}
+		if answer == nil && err == nil {
 			if _, err = up.Write(withSize(body)); err != nil {
 				return err
 			}
@@ -242,7 +245,8 @@ func (e *instantEnds) serve(ctx context.Context, conn net.Conn, broker string) e
 	}
 }
 
-// produce answers with the offsets that an empty log gives.
+// produce answers with the offsets that an empty log gives. It returns nil for other topics: a node
+// examines its broker by reading back what it wrote to those.
 func (e *instantEnds) produce(body []byte) ([]byte, error) {
 	version, corr := int16(binary.BigEndian.Uint16(body[2:])), body[4:8]
 	rest := body[8:]
@@ -254,6 +258,9 @@ func (e *instantEnds) produce(body []byte) ([]byte, error) {
 	}
 	if err := req.ReadFrom(rest); err != nil {
 		return nil, err
+	}
+	if len(req.Topics) == 0 || req.Topics[0].Topic != instantTopic {
+		return nil, nil
 	}
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
 	e.mu.Lock()
