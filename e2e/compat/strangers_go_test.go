@@ -45,6 +45,7 @@ var kgoSuite = &strangerSuite{
 	name: "kgo", setUp: kgoTests.setUp, command: kgoTests.command, passed: goPassed, skipped: goSkipped,
 	quick: regexp.MustCompile(`^Test(GroupETL|Issue\d+|PauseIssue.*|ConsumeRegex|AddRemovePartitions|Client_Produce.*)$`),
 	jobs:  2, limit: 5 * time.Minute,
+	node: []string{"raft.max_entry_bytes=16MiB"}, // a case asks for a topic with batches of 10 MiB
 }
 
 var saramaTests = &goStranger{
