@@ -118,7 +118,7 @@ func (w *accessWorld) has(what string, revision uint64, topics ...string) {
 // node restarts or loads a snapshot.
 func TestACLsReachTheBroker(t *testing.T) {
 	w := newAccessWorld(t)
-	w.broker.acls[readACL("operators")[0]] = true
+	w.broker.edit(func() { w.broker.acls[readACL("operators")[0]] = true })
 	w.has("nothing", 0, "operators")
 	create := func(topics ...string) uint64 {
 		return w.catalog.commit(fsm.KindCreateACLs, fsm.CreateACLs{ACLs: readACL(topics...)})
@@ -137,7 +137,7 @@ func TestACLsReachTheBroker(t *testing.T) {
 	w.broker.edit(func() { w.broker.failures = 2 })
 	w.broker.setUp(true)
 	w.has("after it was away", rev, "b", "c", "operators")
-	if w.broker.failures != 0 {
+	if w.broker.state().failures != 0 {
 		t.Error("what went wrong was not tried")
 	}
 
@@ -158,10 +158,10 @@ func TestACLsReachTheBroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := len(w.broker.log)
+	told := len(w.broker.state().log)
 	w.start()
 	w.has("a node from a snapshot", rev, "c")
-	if got := w.broker.log[told:]; !slices.Equal(got, []string{"delete[b]"}) {
+	if got := w.broker.state().log[told:]; !slices.Equal(got, []string{"delete[b]"}) {
 		t.Errorf("only what differs is sent: %v", got)
 	}
 }
@@ -193,8 +193,8 @@ func TestRefusedACLs(t *testing.T) {
 	w.catalog.commit(fsm.KindDeleteACLs, fsm.DeleteACLs{ACLs: readACL("good")})
 	rev := w.catalog.commit(fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: []kafkawire.QuotaChange{{Quota: kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "u", Key: "consumer_byte_rate"}, Value: 5}}})
 	w.has("no authorizer", rev)
-	if len(w.broker.quotas) != 1+len(w.access.ownQuotas()) {
-		t.Errorf("quotas %v", w.broker.quotas)
+	if got := w.broker.state().quotas; len(got) != 1+len(w.access.ownQuotas()) {
+		t.Errorf("quotas %v", got)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestQuotasReachTheBroker(t *testing.T) {
 	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"} {
 		unlimited = append(unlimited, kafkawire.Quota{UserIs: kafkawire.NameGiven, User: "node", ClientIs: kafkawire.NameGiven, Client: broker.ClientID, Key: key})
 	}
-	w.broker.quotas[operators] = 7
+	w.broker.edit(func() { w.broker.quotas[operators] = 7 })
 	alter := func(changes ...kafkawire.QuotaChange) uint64 {
 		return w.catalog.commit(fsm.KindAlterQuotas, fsm.AlterQuotas{Changes: changes})
 	}
@@ -219,22 +219,22 @@ func TestQuotasReachTheBroker(t *testing.T) {
 		for _, q := range unlimited {
 			want[q] = broker.NoLimit
 		}
-		if !maps.Equal(w.broker.quotas, want) {
-			t.Errorf("the broker has %v, want %v", w.broker.quotas, want)
+		if got := w.broker.state().quotas; !maps.Equal(got, want) {
+			t.Errorf("the broker has %v, want %v", got, want)
 		}
 	}
 	check(alter(kafkawire.QuotaChange{Quota: everybody, Value: 1024}, kafkawire.QuotaChange{Quota: client, Value: 2.5}),
 		map[kafkawire.Quota]float64{everybody: 1024, client: 2.5})
-	if w.broker.asked != 0 {
-		t.Errorf("the broker was asked %d times for ACLs, of which the catalog has none", w.broker.asked)
+	if asked := w.broker.state().asked; asked != 0 {
+		t.Errorf("the broker was asked %d times for ACLs, of which the catalog has none", asked)
 	}
-	if len(w.broker.log) != 2 || w.broker.log[0] != fmt.Sprint("quotas ", len(unlimited)) {
-		t.Errorf("the exception comes first: %v", w.broker.log)
+	if got := w.broker.state().log; len(got) != 2 || got[0] != fmt.Sprint("quotas ", len(unlimited)) {
+		t.Errorf("the exception comes first: %v", got)
 	}
 	own := unlimited[0]
 	check(alter(kafkawire.QuotaChange{Quota: everybody, Delete: true}, kafkawire.QuotaChange{Quota: client, Value: 3}, kafkawire.QuotaChange{Quota: own, Value: 1}),
 		map[kafkawire.Quota]float64{client: 3})
-	if got := w.broker.log[2:]; !slices.Equal(got, []string{"quotas 2"}) {
+	if got := w.broker.state().log[2:]; !slices.Equal(got, []string{"quotas 2"}) {
 		t.Errorf("only what differs is sent: %v", got)
 	}
 }
@@ -255,7 +255,7 @@ func TestOldCatalogIsNotEnforced(t *testing.T) {
 	if w.catalog.g, err = fsm.DecodeGroup(old); err != nil {
 		t.Fatal(err)
 	}
-	told := len(w.broker.log)
+	told := len(w.broker.state().log)
 	w.current = make(chan struct{})
 	w.start()
 	for range 2 { // it asks, and once more
@@ -270,7 +270,7 @@ func TestOldCatalogIsNotEnforced(t *testing.T) {
 	}
 	close(w.current)
 	w.has("after the log", rev)
-	if got := w.broker.log[told:]; len(got) != 0 {
+	if got := w.broker.state().log[told:]; len(got) != 0 {
 		t.Errorf("an old catalog was enforced: %v", got)
 	}
 }

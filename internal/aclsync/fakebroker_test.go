@@ -41,6 +41,19 @@ func (b *accessBroker) edit(f func()) {
 	f()
 }
 
+// brokerState is a copy, which a test may read while the Enforcer runs.
+type brokerState struct {
+	failures, asked int
+	quotas          map[kafkawire.Quota]float64
+	log             []string
+}
+
+func (b *accessBroker) state() brokerState {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return brokerState{failures: b.failures, asked: b.asked, quotas: maps.Clone(b.quotas), log: slices.Clone(b.log)}
+}
+
 func (b *accessBroker) setUp(up bool) {
 	b.edit(func() {
 		b.up = up
