@@ -175,27 +175,6 @@ func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) 
 	return ends, err
 }
 
-func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {
-	name, _ := format.ParseName(p.Point) // the plan has a checksum
-	if r.cfg.Archive == nil {
-		return nil, nil, errNoStore
-	}
-	l, err := r.cfg.Archive.List(ctx, name.Generation.String())
-	if err != nil {
-		return nil, nil, err
-	}
-	g, last, err := l.Find(p.Point)
-	if err != nil {
-		return nil, nil, err
-	}
-	chain, err := g.Chain(last)
-	if err != nil {
-		return nil, nil, err
-	}
-	state, err := r.cfg.Archive.State(ctx, chain)
-	return chain, state, err
-}
-
 // restoreAccess comes before any topic, so that none is open to all for a moment.
 func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
 	var quotas []kafkawire.QuotaChange

@@ -1,0 +1,102 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
+	"lockstep/proxy/topicsettings"
+)
+
+// MaxSkipOffsets takes each broker about half an hour for each partition.
+const MaxSkipOffsets = 10_000_000_000
+
+// Order is what an operator asks for.
+type Order struct {
+	Topic   string    `json:"topic,omitempty"` // empty: all, with the access rules
+	As      string    `json:"as,omitempty"`
+	At      time.Time `json:"at,omitzero"`
+	Cluster string    `json:"cluster,omitempty"`
+	// Config overrides the topics' configs.
+	Config map[string]string `json:"config,omitempty"`
+	// SkipOffsets are added to each partition, without records.
+	SkipOffsets  int64 `json:"skip_offsets,omitempty"`
+	WithoutUsers bool  `json:"without_users,omitempty"`
+	Incomplete   bool  `json:"incomplete,omitempty"` // the newest point, without the topics that it lacks
+}
+
+// Check returns what is wrong with an order, whatever the store holds.
+func (o Order) Check() error {
+	for _, name := range []string{o.Topic, o.As} {
+		if why := kafkawire.TopicNameProblem(name); name != "" && why != "" {
+			return fmt.Errorf("%.300q is no topic's name: %s", name, why)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Config)) {
+		if _, why := topicsettings.Read(name, o.Config[name]); why != "" {
+			return fmt.Errorf("--topic-config %.100q: %s", name, why)
+		}
+	}
+	switch {
+	case kafkawire.IsScratchTopic(o.As) || o.As == "__consumer_offsets" || o.As == "__transaction_state":
+		return fmt.Errorf("--as %s: brokers use that name themselves", o.As)
+	case o.SkipOffsets < 0 || o.SkipOffsets > MaxSkipOffsets:
+		return fmt.Errorf("--skip-offsets must be between 0 and %d", MaxSkipOffsets)
+	case o.Topic == "" && o.As != "":
+		return errors.New("--as needs --topic")
+	case o.Topic != "" && (o.WithoutUsers || o.Incomplete):
+		return errors.New("--without-users and --incomplete need --all")
+	}
+	return nil
+}
+
+func choose(ctx context.Context, a *archive.Archive, o Order, own string) (chain []archive.Point, topic uint64, err error) {
+	l, err := a.List(ctx, "")
+	if err != nil {
+		return nil, 0, err
+	}
+	if o.Topic == "" { // what this cluster has written itself is not meant before any other
+		own = ""
+	}
+	generations, err := l.Of(o.Cluster, own)
+	if err != nil {
+		return nil, 0, err
+	}
+	if o.Topic != "" {
+		chain, topic, err = a.ForTopic(ctx, generations, o.Topic, o.At)
+		if all := l.Clusters(); err != nil && len(all) > 1 {
+			err = fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
+		}
+		return chain, topic, err
+	}
+	chain, err = archive.ForAll(generations, o.At, !o.Incomplete)
+	return chain, 0, err
+}
+
+func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {
+	name, _ := format.ParseName(p.Point) // the plan has a checksum
+	if r.cfg.Archive == nil {
+		return nil, nil, errNoStore
+	}
+	l, err := r.cfg.Archive.List(ctx, name.Generation.String())
+	if err != nil {
+		return nil, nil, err
+	}
+	g, last, err := l.Find(p.Point)
+	if err != nil {
+		return nil, nil, err
+	}
+	chain, err := g.Chain(last)
+	if err != nil {
+		return nil, nil, err
+	}
+	state, err := r.cfg.Archive.State(ctx, chain)
+	return chain, state, err
+}
