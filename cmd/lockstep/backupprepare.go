@@ -1,0 +1,45 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/adopt"
+)
+
+// backupCommand without a subcommand is backup prepare, as it was released.
+func backupCommand() *cobra.Command {
+	cmd := prepareCommand()
+	cmd.Use, cmd.Short = "backup", "Take, list and verify points of the continuous backup"
+	cmd.Long = `Take, list and verify points of the continuous backup, which backup.to turns on.
+lockstep restore brings topics back from it.
+
+Without a subcommand it does what lockstep backup prepare does.`
+	cmd.Example = `  lockstep backup now
+  lockstep backup list --topic orders`
+	cmd.AddCommand(backupNowCommand(), backupListCommand(), backupVerifyCommand(), prepareCommand())
+	return cmd
+}
+
+func prepareCommand() *cobra.Command {
+	var f adminFlags
+	cmd := &cobra.Command{
+		Use:   "prepare",
+		Short: "Prepare the brokers for a backup of their directories, while the cluster keeps serving",
+		Long: `Prepare the brokers for a backup of their directories, while the cluster keeps serving.
+
+The brokers have the records. This command adds what only lockstep stores: the committed
+offsets of all consumer groups, and the retention of the topics. Clients may keep running.
+Within ten minutes, stop one node and its broker, copy the broker's directories, and start
+both again. One broker has every record, unless lockstep rebalance has placed Raft groups
+on a subset of the nodes.
+
+The command copies no file itself, and no node leaves the cluster. lockstep backup now
+takes a point of the continuous backup instead, for which nothing is stopped.`,
+		Example: `  lockstep backup prepare`,
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return handBack(cmd, &f, adopt.LeaveOrder{Backup: true}) },
+	}
+	f.add(cmd)
+	needsToken(cmd)
+	return cmd
+}
