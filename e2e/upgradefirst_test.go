@@ -16,7 +16,7 @@ import (
 // Feature levels.
 const (
 	coordinatorLevel = 2 // from which the catalog's leader coordinates
-	newestLevel      = harness.ThirdReleaseLevel + 1
+	newestLevel      = 10
 )
 
 // TestUpgradeOfTheFirstRelease takes both ways from harness.FirstRelease to this build, and the one that is

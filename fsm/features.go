@@ -26,10 +26,14 @@ import (
 //	7  transactions
 //	8  a witness, and nodes that are excused; the brokers' own topics, a takeover, committed leader epochs
 //	9  what cannot be undone rests on replicated state; drained nodes; share groups
-const FeatureLevel = 9
+//	10 the catalog keeps the offsets whose loss was accepted
+const FeatureLevel = 10
 
 // MajorityLevel is the feature level from which nothing is destroyed on one node's word.
 const MajorityLevel = 9
+
+// LostRangesLevel is the feature level from which the catalog keeps the offsets whose loss was accepted.
+const LostRangesLevel = 10
 
 // RaiseFeatureLevel raises the catalog's feature level. The level is never lowered.
 type RaiseFeatureLevel struct {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/monitor"
 	"lockstep/internal/status"
 	"lockstep/internal/testkit/clustertest"
@@ -69,7 +70,7 @@ func TestClocksOfOlderBuilds(t *testing.T) {
 			if c.Self == 2 {
 				c.Clock = func() time.Time { return time.Now().Add(year).Round(0) }
 			} else {
-				c.UnknownLevels = 1
+				c.UnknownLevels = fsm.FeatureLevel - fsm.MajorityLevel + 1
 			}
 		})
 		r.Start(1, 2, 3)

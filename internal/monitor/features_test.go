@@ -18,13 +18,13 @@ func TestCommonFeatureLevel(t *testing.T) {
 			return &monitor.Announcement{Node: id, Version: "0.1", FeatureLevel: level}
 		}
 		all := func(more ...*monitor.Announcement) map[int32]*monitor.Announcement {
-			announced := map[int32]*monitor.Announcement{1: word(1, 9), 2: word(2, 9), 3: word(3, 9)}
+			announced := map[int32]*monitor.Announcement{1: word(1, fsm.FeatureLevel), 2: word(2, fsm.FeatureLevel), 3: word(3, fsm.FeatureLevel)}
 			for _, a := range more {
 				announced[a.Node] = a
 			}
 			return announced
 		}
-		stopping := word(2, 9)
+		stopping := word(2, fsm.FeatureLevel)
 		stopping.Stopping = true
 		for name, tc := range map[string]struct {
 			state     fsm.NodeState // of node 4
