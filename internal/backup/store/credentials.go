@@ -14,14 +14,20 @@ import (
 	"lockstep/configs"
 )
 
-// credentialsLast is how long it takes until a new file counts.
-const credentialsLast = time.Minute
+const (
+	// credentialsLast is how long it takes until a new file counts.
+	credentialsLast = time.Minute
+	// renewEarly is how long before their end a role's credentials are replaced.
+	renewEarly  = 5 * time.Minute
+	roleTimeout = 30 * time.Second
+)
 
 // credentials come from the file, or else from the environment. The machine's role is asked for only if
 // the operator says so: elsewhere that would be a request to an address that nobody has named.
 type credentials struct {
 	cfg    configs.S3
 	region string
+	client aws.HTTPClient // of the request for a role's credentials; nil is the library's
 }
 
 type credentialsError struct{ error }
@@ -29,12 +35,17 @@ type credentialsError struct{ error }
 func (c *credentials) Retrieve(ctx context.Context) (found aws.Credentials, err error) {
 	switch {
 	case c.cfg.Role:
+		// All requests wait for this one, and none of them can end it.
+		ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+		defer cancel()
 		var chain aws.Config
-		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region)); err == nil {
+		if chain, err = config.LoadDefaultConfig(ctx, config.WithRegion(c.region), config.WithHTTPClient(c.client)); err == nil {
 			found, err = chain.Credentials.Retrieve(ctx)
 		}
 		if err != nil {
 			err = fmt.Errorf("backup.s3.role: this machine's role gives no credentials: %w", err)
+		} else if found.CanExpire { // a request that is signed at the last moment would arrive too late
+			found.Expires = found.Expires.Add(-min(renewEarly, time.Until(found.Expires)/2))
 		}
 	case c.cfg.CredentialsFile != "":
 		found, err = readCredentials(c.cfg.CredentialsFile)

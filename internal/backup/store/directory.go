@@ -24,11 +24,14 @@ const (
 type directory struct {
 	root  string
 	calls chan struct{} // a token for each call in progress
+	sync  func(dir string) error
 }
 
 // NewDirectory returns the store in a directory. That must exist: if it were created, a share that is
 // not mounted would leave the backup on the machine's own disk.
-func NewDirectory(root string) Store { return &directory{root, make(chan struct{}, callsAtOnce)} }
+func NewDirectory(root string) Store {
+	return &directory{root, make(chan struct{}, callsAtOnce), syncDirectory}
+}
 
 // call gives up on a file system that hangs, as a lost share does. No system call can be interrupted there.
 func call[T any](ctx context.Context, d *directory, do func() (T, error)) (none T, _ error) {
@@ -66,7 +69,6 @@ func (d *directory) file(name string) string { return filepath.Join(d.root, file
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 	_, err := call(ctx, d, func() (bool, error) {
 		file := d.file(name)
-		_, missing := os.Stat(filepath.Dir(file))
 		if err := os.MkdirAll(filepath.Dir(file), 0o750); err != nil {
 			return false, err
 		}
@@ -74,8 +76,9 @@ func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 			_ = os.Remove(file + unfinished) // it may not exist
 			return false, err
 		}
+		// A folder that exists may not be durable yet: the call that made it may still run, or have failed.
 		for folder := path.Dir(name); ; folder = path.Dir(folder) {
-			if err := syncDirectory(d.file(folder)); err != nil || missing == nil || folder == "." {
+			if err := d.sync(d.file(folder)); err != nil || folder == "." {
 				return true, err
 			}
 		}
@@ -170,7 +173,9 @@ func (d *directory) Delete(ctx context.Context, name string) error {
 		if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
-		removeIfSpent(filepath.Dir(d.file(name)))
+		if folder := path.Dir(name); folder != "." { // nobody would make the root again
+			removeIfSpent(d.file(folder))
+		}
 		return true, nil
 	})
 	return err

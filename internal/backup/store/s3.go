@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"path"
 	"strings"
 	"time"
@@ -21,33 +22,46 @@ import (
 	"lockstep/configs"
 )
 
-// requestTimeout is long enough for an object of the usual size at 1 Mbit/s.
-const requestTimeout = 3 * time.Minute
+const (
+	// requestTimeout is long enough for an object of the usual size at 1 Mbit/s.
+	requestTimeout = 3 * time.Minute
+	// idleConnections spares requests that overlap a handshake each. A reader has 32 for headers, and 32 for frames.
+	idleConnections = 96
+)
 
 type bucket struct {
 	client       *s3.Client
 	name, prefix string
+	seen         seen
 }
 
 func newS3(name, prefix string, cfg configs.S3) *bucket {
 	region := cmp.Or(cfg.Region, "us-east-1")
 	o := s3.Options{Region: region, Credentials: aws.NewCredentialsCache(&credentials{cfg: cfg, region: region}),
-		HTTPClient: awshttp.NewBuildableClient().WithTimeout(requestTimeout),
+		HTTPClient: awshttp.NewBuildableClient().WithTimeout(requestTimeout).WithTransportOptions(func(t *http.Transport) {
+			t.MaxIdleConns, t.MaxIdleConnsPerHost = idleConnections, idleConnections
+		}),
 		// Other stores than Amazon's refuse the checksums that the library would add.
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenRequired}
 	if cfg.Endpoint != "" {
 		o.BaseEndpoint, o.UsePathStyle = &cfg.Endpoint, !cfg.VirtualHost
 	}
-	return &bucket{s3.New(o), name, strings.Trim(prefix, "/")}
+	return &bucket{client: s3.New(o), name: name, prefix: strings.Trim(prefix, "/")}
 }
 
 func (b *bucket) key(name string) *string { return new(path.Join(b.prefix, name)) }
 
+// below is the prefix of the keys in a folder.
+func (b *bucket) below(folder string) string { return strings.TrimPrefix(*b.key(folder)+"/", "/") }
+
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	sum := md5.Sum(data) // a bucket with a lock demands it
-	_, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: bytes.NewReader(data),
+	out, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(name), Body: bytes.NewReader(data),
 		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:]))})
+	if err == nil {
+		b.seen.object(out.VersionId, out.Expiration)
+	}
 	return b.explain(err)
 }
 
@@ -63,13 +77,14 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]
 		return nil, b.explain(err)
 	}
 	defer out.Body.Close()
+	b.seen.object(out.VersionId, out.Expiration)
 	data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
 	_, err = data.ReadFrom(io.LimitReader(out.Body, length))
 	return data.Bytes(), b.explain(err)
 }
 
 func (b *bucket) List(ctx context.Context, folder string, visit func(string, int64)) error {
-	below := strings.TrimPrefix(*b.key(folder)+"/", "/")
+	below := b.below(folder)
 	pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: &below})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
@@ -86,8 +101,10 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(string, int
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	_, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
-	if code(err) == "NoSuchKey" {
+	out, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
+	if err == nil {
+		b.seen.deletion(out.DeleteMarker, out.VersionId)
+	} else if code(err) == "NoSuchKey" {
 		return nil
 	}
 	return b.explain(err)
@@ -105,9 +122,10 @@ var remedies = map[string]string{
 	"NoSuchBucket":                 "create the bucket, or correct backup.to",
 	"InvalidAccessKeyId":           "correct the key in backup.s3.credentials_file",
 	"SignatureDoesNotMatch":        "correct the secret in backup.s3.credentials_file, and check backup.s3.region",
-	"AccessDenied":                 "check backup.s3.credentials_file; its key must be allowed to put, get, list and delete objects there",
+	"AccessDenied":                 "check backup.s3.credentials_file, or the role; it must be allowed to put, get, list and delete objects there",
 	"AuthorizationHeaderMalformed": "correct backup.s3.region",
 	"PermanentRedirect":            "correct backup.s3.region",
+	"InvalidObjectState":           "the object is in an archive class; have the store restore it, and exclude the backup from the lifecycle rule that moved it, " + manual,
 	"RequestTimeTooSkewed":         "set this machine's clock",
 }
 

@@ -3,12 +3,16 @@ package store
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/configs"
 	"lockstep/internal/testkit/storetest"
@@ -30,6 +34,44 @@ func TestDirectory(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(root + "/c/*"); left != nil {
 		t.Errorf("%q is left", left)
+	}
+}
+
+// Another Put may have made the folder, and not have synced its parents yet.
+func TestPutIntoAFolderThatAnotherPutMade(t *testing.T) {
+	root := t.TempDir()
+	d := NewDirectory(root).(*directory)
+	var synced []string
+	var second error
+	d.sync = func(string) error {
+		d.sync = func(dir string) error {
+			synced = append(synced, strings.TrimPrefix(dir, root))
+			return nil
+		}
+		second = d.Put(t.Context(), "c/g/2", nil)
+		return errors.New("the first never gets further")
+	}
+	if err := d.Put(t.Context(), "c/g/1", nil); err == nil || second != nil || !slices.Equal(synced, []string{"/c/g", "/c", ""}) {
+		t.Errorf("%v, %v; the second returned after syncs of %q", err, second, synced)
+	}
+}
+
+func TestManyPutsIntoANewFolder(t *testing.T) {
+	s := NewDirectory(t.TempDir())
+	var puts errgroup.Group
+	for i := range 2 * callsAtOnce {
+		puts.Go(func() error { return s.Put(t.Context(), fmt.Sprint("c/g/", i), []byte{1}) })
+	}
+	err, stored := puts.Wait(), int64(0)
+	if err = errors.Join(err, s.List(t.Context(), "", func(_ string, size int64) { stored += size })); err != nil || stored != 2*callsAtOnce {
+		t.Errorf("%d are stored: %v", stored, err)
+	}
+}
+
+func TestDirectoryOutlastsItsLastObject(t *testing.T) {
+	s, ctx := NewDirectory(t.TempDir()), t.Context()
+	if err := errors.Join(s.Put(ctx, "a", nil), s.Delete(ctx, "a"), s.Put(ctx, "b", nil)); err != nil {
+		t.Error(err)
 	}
 }
 

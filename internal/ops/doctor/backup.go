@@ -9,6 +9,7 @@ import (
 
 	"lockstep/configs"
 	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/store"
 )
 
 // backupCheck reads the store, and its newest point. Whether the node may write there, its status says.
@@ -23,6 +24,9 @@ func backupCheck(cfg configs.Config) Check {
 			return []Finding{{Severity: Error, What: err.Error(), Why: "the node does not start", Next: "correct backup.key_file"}}
 		}
 		found := storeFindings(ctx, a, b.To)
+		for _, c := range store.Concerns(ctx, a.Store) { // after the reading, whose responses it uses
+			found = append(found, Finding{Severity: Warning, What: "the backup " + c.What, Why: c.Why, Next: c.Next})
+		}
 		if filepath.IsAbs(b.To) && sameDisk(b.To, cfg.DataDir) {
 			found = append(found, Finding{Severity: Warning, What: b.To + " is on the disk of data_dir", Why: "it fills that disk, and is lost with it",
 				Next: "name a bucket, or a directory of another machine"})

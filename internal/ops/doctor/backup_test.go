@@ -3,6 +3,8 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -34,5 +36,23 @@ func TestDiskGuardCheck(t *testing.T) {
 		if got := fmt.Sprint(check.Run(t.Context())); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q", got, want)
 		}
+	}
+}
+
+func TestBackupCheckSeesVersions(t *testing.T) {
+	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("versioning") {
+			fmt.Fprint(w, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+		} else {
+			fmt.Fprint(w, "<ListBucketResult/>")
+		}
+	}))
+	defer bucket.Close()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	cfg := configs.Default()
+	cfg.Backup = configs.Backup{To: "s3://acme", KeyFile: configs.NoKey, S3: configs.S3{Endpoint: bucket.URL}}
+	if got := fmt.Sprint(backupCheck(cfg).Run(t.Context())); !strings.Contains(got, "warning the backup is in a bucket that keeps versions") {
+		t.Error(got)
 	}
 }
