@@ -44,13 +44,17 @@ const (
 	backupBytes = 64 * MiB
 )
 
-// ReserveOf returns how much of a disk of that size must stay free.
+// ReserveOf returns how much of a disk of that size must stay free. No setting makes an empty disk low.
 func (d Disk) ReserveOf(total int64) int64 {
 	if d.Reserve == usualReserve {
 		return min(int64(usualReserve), total/10)
 	}
-	return int64(d.Reserve)
+	return min(int64(d.Reserve), total/2)
 }
+
+// DataDirReserveOf is ReserveOf for a disk that has data_dir and no topics. The reserve is chosen for the
+// brokers' disks, and the Raft logs may need most of this one.
+func (d Disk) DataDirReserveOf(total int64) int64 { return min(int64(d.Reserve), total/10) }
 
 // sharedBudget is what clients and replication may use of limits.memory_budget.
 func (c Config) sharedBudget() Size {

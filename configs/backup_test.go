@@ -43,3 +43,10 @@ func TestReserve(t *testing.T) {
 		t.Errorf("%d", got)
 	}
 }
+
+func TestReserveIsBoundedForEachDisk(t *testing.T) {
+	d := Disk{Reserve: 50 * GiB}
+	if got := [3]Size{Size(d.ReserveOf(1 << 40)), Size(d.ReserveOf(int64(40 * GiB))), Size(d.DataDirReserveOf(int64(10 * GiB)))}; got != [3]Size{50 * GiB, 20 * GiB, GiB} {
+		t.Errorf("%v", got)
+	}
+}

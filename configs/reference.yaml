@@ -455,7 +455,9 @@ backup:
 disk:
   # How much of the broker's disks and of data_dir's must stay free. While half of
   # the brokers have less, producers get the retriable KAFKA_STORAGE_ERROR. The
-  # default stands for a tenth of a disk below 20GiB. 0 turns that off.
+  # default stands for a tenth of a disk below 20GiB. Another value takes at most
+  # half of a broker's disk, and a tenth of one that has only data_dir. Restores
+  # and copies onto a broker wait at the reserve. 0 turns all that off.
   reserve: 2GiB
 
 # How the end of a log is determined for consumers. leader: the partition's leader

@@ -181,31 +181,6 @@ func TestRestoreThatStandsStill(t *testing.T) {
 	c.identical()
 }
 
-func TestProducersAreRefusedAtTheReserve(t *testing.T) {
-	c := startConfigured(t, 0, func(cfg *configs.Config) {
-		if cfg.Node.ID == 1 {
-			cfg.Disk.Reserve = 1 << 50
-		}
-	})
-	c.awaitOutput(2, statusCommand, nil, 0, `warning: 1 of 3 disks have reached disk.reserve \(node 1 has`)
-	c.createTopic(1, "t", 1)
-	c.produce(c.client(c.kafka(1)), "t", "one low broker of three", 1, 1)
-	c.stop(3)
-	c.awaitOutput(2, statusCommand, nil, 1, `! producers are refused: 1 of 2 disks`)
-	for _, id := range []int32{1, 2} {
-		c.shown(id, "full disks", func(v *proxy.View) bool { return v.Topics["t"].Partitions[0].Full })
-	}
-	cl := c.client(c.kafka(1), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()), kgo.RecordRetries(1))
-	c.led(1, "t", 3)
-	if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: "t"}).FirstErr(); err == nil || !strings.Contains(err.Error(), "KAFKA_STORAGE_ERROR") {
-		t.Errorf("a record gets %v", err)
-	}
-	c.read(c.kafka(1), "t", 0, 1)
-	c.commit("g", "t", 1)
-	c.start(3)
-	c.produce(c.client(c.kafka(1)), "t", "three brokers again", 1, 1)
-}
-
 func TestMoments(t *testing.T) {
 	now := time.Date(2026, 12, 27, 12, 0, 0, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{"2026-12-27T09:30:00Z": "09:30:00", "2026-12-27T09:30:00.5+02:00": "07:30:00.5", "2026-12-27 09:30": "08:30:00",

@@ -142,6 +142,9 @@ func (p *pipe) deleteRecords(ctx context.Context) error {
 	l := p.l
 	l.mu.Lock()
 	to, due := l.start.due(l.progress.acked)
+	if acked := l.progress.acked; acked < to && l.copying.err != "" && l.queue.Load.Batches == 0 {
+		to, due = acked, acked > l.start.have // the copy may wait for the space that these records take
+	}
 	l.mu.Unlock()
 	if !due {
 		return nil

@@ -34,6 +34,9 @@ const (
 	largestTopics = 3
 )
 
+// ErrBrokerDown is the error of Config.BrokerDisks while the broker is not up.
+var ErrBrokerDown = errors.New("the broker is down")
+
 // Disk is a file system.
 type Disk struct{ Free, Total int64 }
 
@@ -49,12 +52,27 @@ type Report struct {
 	InDataDir bool `json:"in_data_dir,omitempty"`
 	// BrokerUnknown says that only data_dir is watched.
 	BrokerUnknown bool `json:"broker_unknown,omitempty"`
-	// Largest are only there while the node is low, or will be within WarnAhead.
+	// Spare is what the broker's disks have above their reserves together, less what it still lacks. It is nil
+	// if they are not known.
+	Spare *int64 `json:"spare_bytes,omitempty"`
+	// CopiesWait says that a restore, a refill or a rebuild waits at the reserve.
+	CopiesWait bool `json:"copies_wait,omitempty"`
+	// Largest are only there while copies wait, the node is low, or it will be within WarnAhead.
 	Largest []TopicSize `json:"largest_topics,omitempty"`
 }
 
 // Soon reports whether the reserve will be reached within WarnAhead.
 func (r *Report) Soon() bool { return r.FullIn > 0 && r.FullIn < WarnAhead.Seconds() }
+
+func (r *Report) namesLargest() bool { return (r.Low || r.Soon() || r.CopiesWait) && !r.InDataDir }
+
+// BrokerSpare returns Spare, also of an older build, which tells only of its fullest disk.
+func (r *Report) BrokerSpare() (bytes int64, known bool) {
+	if r.Spare != nil {
+		return *r.Spare, true
+	}
+	return max(0, r.Room-r.Reserve), !r.InDataDir && !r.BrokerUnknown
+}
 
 // TopicSize is what a topic takes on the broker.
 type TopicSize struct {
@@ -64,8 +82,9 @@ type TopicSize struct {
 
 // Config are the settings of a Guard.
 type Config struct {
-	// Reserve returns how much of a disk of that size must stay free.
-	Reserve func(total int64) int64
+	// Reserve returns how much of a disk of that size must stay free. DataDirReserve is for one without topics.
+	Reserve, DataDirReserve func(total int64) int64
+
 	DataDir string
 	LogDirs []string // of the broker, for one that does not tell
 	// BrokerDisks returns none if the broker does not tell.
@@ -82,11 +101,13 @@ type Config struct {
 type Guard struct {
 	cfg    Config
 	report atomic.Pointer[Report]
+	budget budget
 	stop   func()
 
 	// These belong to the goroutine.
 	ofBroker   []Disk
 	answeredAt time.Time
+	brokerDown bool
 	sizedAt    time.Time
 	fellAt     time.Time
 	trend      trend
@@ -97,7 +118,9 @@ func New(cfg Config) *Guard {
 	if cfg.stat == nil {
 		cfg.stat = Stat
 	}
-	return &Guard{cfg: cfg, stop: func() {}}
+	g := &Guard{cfg: cfg, stop: func() {}}
+	g.budget.spare.Set(unmeasured)
+	return g
 }
 
 // Open starts to measure.
@@ -122,7 +145,7 @@ func (g *Guard) Report() *Report { return g.report.Load() }
 
 // measure returns when to measure again.
 func (g *Guard) measure(ctx context.Context) time.Duration {
-	r, was := new(Report), cmp.Or(g.Report(), new(Report))
+	r, was := &Report{CopiesWait: g.budget.wait(0) > 0}, cmp.Or(g.Report(), new(Report))
 	free, known := g.fullest(ctx, r)
 	if !known {
 		g.report.Store(nil)
@@ -132,7 +155,7 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 	if rate := g.trend.shrinks(time.Now(), free-r.Reserve); rate > 0 && !r.Low {
 		r.FullIn = max(1, float64(r.Room-r.Reserve)/rate)
 	}
-	if (r.Low || r.Soon()) && !r.InDataDir {
+	if r.namesLargest() {
 		r.Largest = was.Largest
 	}
 	g.report.Store(r)
@@ -146,30 +169,43 @@ func (g *Guard) measure(ctx context.Context) time.Duration {
 	if was.Room-r.Room > fallingBytes {
 		g.fellAt = time.Now()
 	}
-	if !r.Low && r.Reserve > 0 && r.Room-r.Reserve < nearBytes && time.Since(g.fellAt) < staleAfter {
+	if g.budget.spare.Get() == unmeasured || !r.Low && r.Reserve > 0 && r.Room-r.Reserve < nearBytes && time.Since(g.fellAt) < staleAfter {
 		return nearEvery
 	}
 	return measureEvery
 }
 
-// fullest reports on the disk that is nearest to its reserve, and returns its free space.
+// fullest reports on the disk that is nearest to its reserve, and returns its free space. It gives copies their budget.
 func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool) {
-	note := func(d Disk, lacked int64, inDataDir bool) {
-		if room, reserve := max(0, d.Free-lacked), g.cfg.Reserve(d.Total); !known || room-reserve < r.Room-r.Reserve {
+	note := func(d Disk, lacked, reserve int64, inDataDir bool) {
+		if room := max(0, d.Free-lacked); !known || room-reserve < r.Room-r.Reserve {
 			r.Room, r.Reserve, r.InDataDir, free, known = room, reserve, inDataDir, d.Free, true
 		}
 	}
+	began := time.Now()
 	disks, lacked := g.brokerDisks(ctx), g.cfg.Lacked()
-	for _, d := range disks {
-		note(d, lacked, false)
-	}
 	own, err := g.cfg.stat(g.cfg.DataDir)
-	switch r.BrokerUnknown = len(disks) == 0; {
-	case err != nil:
-	case r.BrokerUnknown: // the broker may share it
-		note(own, lacked, false)
-	default: // the Raft logs have those bytes already
-		note(own, 0, !slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
+	if r.BrokerUnknown = len(disks) == 0; r.BrokerUnknown && err == nil { // the broker may share it
+		disks = []Disk{own}
+	}
+	least, together := int64(unlimited), int64(0)
+	for i, d := range disks {
+		reserve := g.cfg.Reserve(d.Total)
+		if note(d, lacked, reserve, false); reserve > 0 {
+			least = min(least, d.Free-reserve) // what the broker lacks may wait behind a copy, so it does not count
+		}
+		if !slices.Contains(disks[:i], d) { // directories may share a disk
+			together += max(0, d.Free-reserve)
+		}
+	}
+	if !r.BrokerUnknown {
+		r.Spare = new(max(0, together-lacked))
+	} else if g.brokerDown {
+		least = unmeasured
+	}
+	g.budget.measured(began, least)
+	if err == nil { // the Raft logs have those bytes already
+		note(own, 0, g.cfg.DataDirReserve(own.Total), !slices.ContainsFunc(disks, func(d Disk) bool { return d.Total == own.Total }))
 	}
 	return free, known
 }
@@ -177,7 +213,8 @@ func (g *Guard) fullest(ctx context.Context, r *Report) (free int64, known bool)
 func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if told, err := g.cfg.BrokerDisks(ctx); err == nil {
+	told, err := g.cfg.BrokerDisks(ctx)
+	if g.brokerDown = errors.Is(err, ErrBrokerDown); err == nil {
 		g.ofBroker, g.answeredAt = told, time.Now()
 	}
 	if len(g.ofBroker) > 0 && time.Since(g.answeredAt) < staleAfter {
@@ -193,7 +230,7 @@ func (g *Guard) brokerDisks(ctx context.Context) (disks []Disk) {
 
 // addLargest comes after the report, because the broker needs long to size many partitions.
 func (g *Guard) addLargest(ctx context.Context, r Report) {
-	if !r.Low && !r.Soon() || r.InDataDir || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
+	if !r.namesLargest() || r.Largest != nil && time.Since(g.sizedAt) < staleAfter {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

@@ -27,7 +27,8 @@ type machine struct {
 
 func newMachine() *machine {
 	m := &machine{broker: []Disk{{50 * gib, 100 * gib}}, dirs: map[string]Disk{"data": {90 * gib, 100 * gib}}}
-	m.Guard = New(Config{Reserve: func(int64) int64 { return 2 * gib }, DataDir: "data", LogDirs: []string{"logs"}, Logger: hclog.NewNullLogger(),
+	reserve := func(int64) int64 { return 2 * gib }
+	m.Guard = New(Config{Reserve: reserve, DataDirReserve: reserve, DataDir: "data", LogDirs: []string{"logs"}, Logger: hclog.NewNullLogger(),
 		BrokerDisks: func(context.Context) ([]Disk, error) { return slices.Clone(m.broker), m.failure },
 		TopicSizes: func(context.Context) (map[string]int64, error) {
 			return map[string]int64{"a": 1, "b": 4, "c": 3, "d": 2, "e": 0}, nil

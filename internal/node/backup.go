@@ -45,7 +45,7 @@ func (n *Node) newSafekeeping() (s *safekeeping, err error) {
 		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
-	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
+	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
 		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n.access}, Logger: n.log.Named("restore")})
@@ -66,6 +66,11 @@ func (s *safekeeping) Close() {
 	}
 	s.Restorer.Close()
 	s.disk.Close()
+}
+
+// awaitRoom implements repair.CopyConfig.Room. The applier is made before the guard.
+func (n *Node) awaitRoom(ctx context.Context, bytes int64, show func(why string)) error {
+	return n.safe.disk.Take(ctx, bytes, show)
 }
 
 // announce adds the reports of these parts.
@@ -162,7 +167,7 @@ func (b *localBroker) NewAppender() *broker.Appender {
 // disks asks only a broker that is up, and that offers the request: some close the connection at others.
 func (b *localBroker) disks(ctx context.Context) (all []diskspace.Disk, err error) {
 	if !b.health.State().Up {
-		return nil, errUnhealthy
+		return nil, diskspace.ErrBrokerDown
 	}
 	if !broker.TellsDisks(b.apis.Get()) {
 		return nil, nil

@@ -100,7 +100,7 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.connectParts(nodeCfg.Groups)
 	n.retention = n.newRetention()
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
-		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
+		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
 		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,

@@ -39,6 +39,9 @@ type CopyConfig struct {
 	Broker         CopyBroker
 	Method         uint8 // Serve is registered under it on every node
 	BytesPerSecond int64 // for all copies to this node; 0: no limit
+	// Room returns when the broker's disk may get that many bytes. It tells show why it waits, and "" afterwards.
+	// nil: there is always room. Any goroutine may call it.
+	Room func(ctx context.Context, bytes int64, show func(why string)) error
 	// HolesKnown reports whether every node understands the answer that a log may have holes.
 	// nil: no. Any goroutine may call it.
 	HolesKnown func() bool
@@ -112,7 +115,8 @@ func (c *Copier) fillFrom(ctx context.Context, p CopyTarget, from int64, last ka
 	if flat || last != nil && partlog.LastOffset(last)+1 != from {
 		last = nil // a batch made here
 	}
-	r := &copyRun{c: c, p: p, want: want, push: push, last: last, failed: make(map[int32]bool)}
+	r := &copyRun{c: c, p: p, want: want, last: last, failed: make(map[int32]bool)}
+	r.push = r.whenRoom(ctx, push)
 	if from == 0 {
 		c.forgetLogStart(p.TP())
 	}

@@ -29,6 +29,23 @@ type copyRun struct {
 	shown PartitionCopy // guarded by c.mu
 }
 
+// whenRoom makes push wait at the disk's reserve. A copy holds nothing that a deletion needs.
+func (r *copyRun) whenRoom(ctx context.Context, push func(int64, kafkawire.Batch) error) func(int64, kafkawire.Batch) error {
+	if r.c.cfg.Room == nil {
+		return push
+	}
+	show := func(why string) {
+		r.showPeer(r.shown.Peer, why)
+		r.p.ShowCopyError(why)
+	}
+	return func(base int64, b kafkawire.Batch) error {
+		if err := r.c.cfg.Room(ctx, int64(len(b)), show); err != nil {
+			return err
+		}
+		return push(base, b)
+	}
+}
+
 // logPoint is a position in a copy.
 type logPoint struct {
 	partlog.Position

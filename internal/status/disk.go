@@ -11,6 +11,8 @@ import (
 	"lockstep/internal/progress"
 )
 
+const freeSpace = "; delete a topic, lower a retention or add space"
+
 // addDisks says which disks are low on space, or will be within a day.
 func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	var low []string
@@ -18,6 +20,9 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	disks, soon := 0, 0
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
+		if d != nil && d.CopiesWait {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
+		}
 		switch {
 		case d == nil:
 			continue
@@ -30,7 +35,7 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 			first = d
 		}
 	}
-	next := "; delete a topic, lower a retention or add space"
+	next := freeSpace
 	if first != nil && first.InDataDir {
 		next = "; add space"
 	}

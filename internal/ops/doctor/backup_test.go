@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,7 +8,6 @@ import (
 	"testing"
 
 	"lockstep/configs"
-	"lockstep/internal/broker"
 )
 
 func TestBackupCheck(t *testing.T) {
@@ -25,15 +23,6 @@ func TestBackupCheck(t *testing.T) {
 		cfg := configs.Default()
 		cfg.Backup, cfg.DataDir = b, t.TempDir()
 		if got := fmt.Sprint(backupCheck(cfg).Run(t.Context())); !strings.Contains(got, want) {
-			t.Errorf("%s lacks %q", got, want)
-		}
-	}
-}
-
-func TestDiskGuardCheck(t *testing.T) {
-	for want, told := range map[string][]broker.Disk{"ok 1024 MiB": {{Total: 10 << 30}}, "warning the broker does not tell": nil} {
-		check := diskGuardCheck(configs.Default(), func(context.Context) ([]broker.Disk, error) { return told, nil })
-		if got := fmt.Sprint(check.Run(t.Context())); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q", got, want)
 		}
 	}

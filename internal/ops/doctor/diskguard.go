@@ -3,12 +3,15 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"lockstep/configs"
 	"lockstep/internal/broker"
+	"lockstep/internal/diskspace"
 )
 
-// diskGuardCheck says whether the node can see its broker's disks fill.
+// diskGuardCheck says whether the node can see its broker's disks fill, and what stays free of each.
 func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Disk, error)) Check {
 	return Check{"disk.reserve", func(ctx context.Context) []Finding {
 		const why = "three equal disks fill at the same moment, and the brokers die"
@@ -16,14 +19,47 @@ func diskGuardCheck(cfg configs.Config, disks func(context.Context) ([]broker.Di
 			return []Finding{{Severity: Warning, What: "it is 0, so producers are never refused", Why: why, Next: "remove disk.reserve"}}
 		}
 		told, err := disks(ctx)
+		if len(told) == 0 {
+			for _, dir := range cfg.Broker.LogDirs {
+				if d, failed := diskspace.Stat(dir); failed == nil {
+					told = append(told, broker.Disk(d))
+				}
+			}
+		}
 		switch {
 		case len(told) > 0:
-			return ok("%d MiB of the broker's disk stay free", cfg.Disk.ReserveOf(told[0].Total)>>20)
+			return reserveFindings(cfg, told)
 		case len(cfg.Broker.LogDirs) > 0:
-			return ok("the node measures broker.log_dirs")
+			return unknown("run doctor as the node's user", "the broker does not tell its free space, and broker.log_dirs cannot be measured")
 		case err != nil:
 			return unknown("if the broker does not know DescribeLogDirs, set broker.log_dirs", "%v", err)
 		}
 		return []Finding{{Severity: Warning, What: fmt.Sprintf("the broker does not tell its free space, so only %s is watched", cfg.DataDir), Why: why, Next: "set broker.log_dirs"}}
 	}}
+}
+
+func reserveFindings(cfg configs.Config, disks []broker.Disk) (found []Finding) {
+	var kept []string
+	judge := func(name string, free, reserve int64) {
+		kept = append(kept, fmt.Sprintf("%d MiB of %s", reserve>>20, name))
+		if free < reserve {
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("%s has %d MiB free, and its reserve is %d MiB", name, free>>20, reserve>>20),
+				Why: "producers are refused while half of the nodes are below their reserve", Next: "free or add space, or lower disk.reserve"})
+		}
+	}
+	for _, d := range disks {
+		reserve := cfg.Disk.ReserveOf(d.Total)
+		if judge("the broker's disk", d.Free, reserve); cfg.Disk != configs.Default().Disk && reserve < int64(cfg.Disk.Reserve) {
+			found = append(found, Finding{Severity: Warning, What: fmt.Sprintf("it is %v, above half of the broker's disk of %d MiB", cfg.Disk.Reserve, d.Total>>20),
+				Why: "half of that disk stays free", Next: "lower disk.reserve"})
+		}
+	}
+	// Before the first start there may be no data_dir.
+	if own, err := diskspace.Stat(cfg.DataDir); err == nil && !slices.ContainsFunc(disks, func(d broker.Disk) bool { return d.Total == own.Total }) {
+		judge("the disk of data_dir", own.Free, cfg.Disk.DataDirReserveOf(own.Total))
+	}
+	if found == nil {
+		return ok("%s stay free", strings.Join(slices.Compact(kept), " and "))
+	}
+	return slices.Compact(found)
 }
