@@ -90,26 +90,26 @@ type CoordinatorSlot struct {
 // Catalog is the cluster-wide part of group 0. Topics and nodes are never modified in
 // place, so readers may keep pointers to them. Consumer groups are modified in place.
 type Catalog struct {
-	Version         uint64 // index of the last change, for readers' caches
-	Nodes           map[int32]*CatalogNode
-	Topics          map[uint64]*CatalogTopic
-	byName          map[string]uint64
-	counters        counters
-	Coordinators    []CoordinatorSlot       // empty until first assigned
-	proposalNumbers [CoordinatorSlots]int64 // the newest of each slot's coordinator
-	Consumers       *consumers.State        // never nil; modified in place
-	Rebuilds        map[uint64]int32        // the node that rebuilds its copy of a topic, by topic; replaced, never modified
-	Access          *Access                 // never nil; modified in place
-	Transactions    *txnids.Transactions    // never nil; modified in place
-	Placements      map[uint32]*Placement   // the nodes of each group; nil: every node has every group; replaced, never modified
-	reserved        map[uint64]string       // topic names by reserved id; see ReserveTopic
-	deletedNames    []string                // of deleted topics, the newest last
+	Version      uint64 // index of the last change, for readers' caches
+	Nodes        map[int32]*CatalogNode
+	Topics       map[uint64]*CatalogTopic
+	byName       map[string]uint64
+	counters     counters
+	Coordinators []CoordinatorSlot     // empty until first assigned
+	Consumers    *consumers.State      // never nil; modified in place
+	Rebuilds     map[uint64]int32      // the node that rebuilds its copy of a topic, by topic; replaced, never modified
+	Access       *Access               // never nil; modified in place
+	Transactions *txnids.Transactions  // never nil; modified in place
+	Placements   map[uint32]*Placement // the nodes of each group; nil: every node has every group; replaced, never modified
+	reserved     map[uint64]string     // topic names by reserved id; see ReserveTopic
+	deletedNames []string              // of deleted topics, the newest last
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
 	HashKey      string    // a secret; keys the hashes of records that nodes show
 	Adoption     Adoption
 	Defaults     Defaults
+	Backup       BackupNotes
 
 	entry entry // that is being applied
 }
@@ -124,6 +124,7 @@ type counters struct {
 	nextTopic        uint64
 	nextProducer     int64
 	coordinatorEpoch int64
+	proposalNumbers  [CoordinatorSlots]int64 // the newest of each slot's coordinator
 }
 
 func newCatalog() *Catalog {
@@ -183,19 +184,6 @@ type RegisterNode struct {
 // AllocateProducers reserves a block of producer ids.
 type AllocateProducers struct {
 	Count int64 `json:"count"`
-}
-
-// AssignCoordinators sets the nodes of coordinator slots. A slot changes only if it still
-// has the epoch that the proposer saw.
-type AssignCoordinators struct {
-	Slots []SlotAssignment `json:"slots"`
-}
-
-// SlotAssignment moves one slot to a node.
-type SlotAssignment struct {
-	Slot  int   `json:"slot"`
-	Node  int32 `json:"node"`
-	Epoch int64 `json:"epoch"` // that the proposer saw; 0 for a slot never assigned
 }
 
 // TopicByName returns the topic with that name, nil if there is none.
@@ -258,6 +246,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r = c.replaceDefaults(a.Defaults)
 	case *ReserveTopic:
 		r, changed = c.reserveTopic(a), false
+	case *BackupNotes:
+		r, changed = c.noteBackup(*a), false
 	case *AdoptTopic:
 		r = c.adoptTopic(a, clockMs)
 	default:
@@ -372,27 +362,6 @@ func (c *Catalog) createPartitions(a *CreatePartitions) Result {
 		t.State = TopicOpening
 	})
 	return Result{}
-}
-
-func (c *Catalog) assignCoordinators(a *AssignCoordinators) bool {
-	slots := slices.Clone(c.Coordinators)
-	if len(slots) == 0 {
-		slots = make([]CoordinatorSlot, CoordinatorSlots)
-	}
-	changed := false
-	for _, s := range a.Slots {
-		if s.Slot < 0 || s.Slot >= len(slots) || slots[s.Slot].Epoch != s.Epoch {
-			continue
-		}
-		c.counters.coordinatorEpoch++
-		slots[s.Slot] = CoordinatorSlot{Node: s.Node, Epoch: c.counters.coordinatorEpoch}
-		c.proposalNumbers[s.Slot] = 0 // each coordinator starts at a number of its own
-		changed = true
-	}
-	if changed {
-		c.Coordinators = slots
-	}
-	return changed
 }
 
 // NewestTopic returns the highest id that a topic ever had, 0 if there was none.

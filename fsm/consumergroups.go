@@ -44,10 +44,10 @@ func (c *Catalog) IsCoordinator(slot int, epoch, proposalNumber int64) bool {
 	if c.FeatureLevel >= CoordinatorLevel {
 		return c.IsCurrentTerm(uint64(epoch))
 	}
-	if slot < 0 || slot >= len(c.Coordinators) || epoch == 0 || c.Coordinators[slot].Epoch != epoch || proposalNumber < c.proposalNumbers[slot] {
+	if slot < 0 || slot >= len(c.Coordinators) || epoch == 0 || c.Coordinators[slot].Epoch != epoch || proposalNumber < c.counters.proposalNumbers[slot] {
 		return false
 	}
-	c.proposalNumbers[slot] = proposalNumber
+	c.counters.proposalNumbers[slot] = proposalNumber
 	return true
 }
 

@@ -67,6 +67,7 @@ const (
 	KindEndLoss            Kind = 91
 	KindReplaceDefaults    Kind = 84
 	KindDrainNode          Kind = 93
+	KindNoteBackup         Kind = 110
 
 	// Consumer groups.
 	KindCommitOffsets    Kind = 40
@@ -170,6 +171,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindEndLoss:            decodeJSON[EndLoss],
 	KindDrainNode:          decodeJSON[DrainNode],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
+	KindNoteBackup:         decodeJSON[BackupNotes],
 
 	KindCommitOffsets:    decodeBinary(consumers.ReadCommitOffsets),
 	KindDeleteGroup:      decodeJSON[consumers.DeleteGroup],

@@ -280,8 +280,8 @@ func TestDelayedProposalsChangeNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if restored.Catalog.proposalNumbers[5] != 1003 {
-		t.Errorf("after a snapshot the last turn is %d", restored.Catalog.proposalNumbers[5])
+	if restored.Catalog.counters.proposalNumbers[5] != 1003 {
+		t.Errorf("after a snapshot the last turn is %d", restored.Catalog.counters.proposalNumbers[5])
 	}
 	before := m.committed("g")
 	for _, r := range []Result{

@@ -244,6 +244,7 @@ type catalogState struct {
 	HashKey          string            `json:"hash_key,omitempty"`
 	Adoption         Adoption          `json:"survey,omitzero"`
 	Defaults         Defaults          `json:"defaults,omitzero"`
+	Backup           BackupNotes       `json:"backup,omitzero"`
 }
 
 func (c *Catalog) state() *catalogState {
@@ -261,8 +262,9 @@ func (c *Catalog) state() *catalogState {
 		HashKey:          c.HashKey,
 		Adoption:         c.Adoption,
 		Defaults:         c.Defaults,
+		Backup:           c.Backup,
 	}
-	for slot, number := range c.proposalNumbers {
+	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
 			s.ProposalNumbers[slot] = number
 		}
@@ -291,7 +293,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 			r.Fail("proposal number %d of coordinator slot %d", number, slot)
 			continue
 		}
-		c.proposalNumbers[slot] = number
+		c.counters.proposalNumbers[slot] = number
 	}
 	for i := range s.Nodes {
 		c.Nodes[s.Nodes[i].ID] = &s.Nodes[i]
@@ -313,6 +315,9 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c.FeatureLevel, c.TopicSeed, c.Adoption, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Adoption, s.Defaults
 	if c.HashKey = s.HashKey; c.HashKey != "" && c.FeatureLevel < MajorityLevel {
 		r.Fail("a key for hashes at feature level %d", c.FeatureLevel)
+	}
+	if c.Backup = s.Backup; c.Backup != (BackupNotes{}) && c.FeatureLevel < BackupLevel {
+		r.Fail("notes of the backup at feature level %d", c.FeatureLevel)
 	}
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)

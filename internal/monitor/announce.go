@@ -55,7 +55,7 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		c.cfg.Reports(a)
 	}
 	c.addClock(a)
-	a.Host, a.Keeping = c.own.host, c.cfg.Keeping
+	a.Host, a.Place, a.Keeping = c.own.host, c.node.Place(), c.cfg.Keeping
 	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]
 	}

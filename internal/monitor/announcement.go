@@ -125,6 +125,7 @@ type Announcement struct {
 	Host        string           `json:"host,omitempty"`
 	Number      uint64           `json:"number"`
 	Incarnation string           `json:"incarnation"`
+	Place       string           `json:"place,omitempty"` // see raftnode.Node.Place
 	Version     string           `json:"version"`
 	Stopping    bool             `json:"stopping,omitempty"`
 	Problem     string           `json:"problem,omitempty"`

@@ -34,6 +34,7 @@ type Node struct {
 	life      *lifecycle
 
 	identity  atomic.Pointer[identity] // replaced, never changed; nil before Init
+	place     atomic.Pointer[string]   // see Place
 	founding  founding
 	peers     peerList
 	strangers strangers

@@ -108,11 +108,19 @@ func (n *Node) dataDirMoved() bool {
 	return last != "" && now != "" && last != now
 }
 
+// Place identifies data_dir, so that a copy of its files has another. It is "" if that is not known.
+func (n *Node) Place() string {
+	if place := n.place.Load(); place != nil {
+		return *place
+	}
+	return ""
+}
+
 // savePlace saves which directory data_dir is. Call it after checkSetBack.
 func (n *Node) savePlace() error {
 	next := n.identity.Load().clone()
 	place := placeOf(n.cfg.DataDir)
-	if next.Place == place || place == "" {
+	if n.place.Store(&place); next.Place == place || place == "" {
 		return nil
 	}
 	next.Place = place
