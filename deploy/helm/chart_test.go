@@ -139,6 +139,35 @@ func TestBackup(t *testing.T) {
 	}
 }
 
+func TestRole(t *testing.T) {
+	t.Parallel()
+	const values = withSecret + "replicas: 2\nwitness: {enabled: true}\nconfig: {backup: {s3: {role: true}}}\n" +
+		`backup: {to: "s3://acme/kafka", existingSecret: keys}` + "\nserviceAccount: "
+	const annotated = `{create: true, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/a"}}`
+	for account, want := range map[string]string{
+		"{}": "null []", "null": "null []", "{name: mine}": "mine []", "{create: true, name: mine}": "mine [mine null]",
+		annotated: `kafka [kafka {"eks.amazonaws.com/role-arn":"arn:aws:iam::1:role/a"}]`,
+	} {
+		r, made := render(t, chart, values+account), []object{}
+		for name, o := range r {
+			if strings.HasPrefix(name, "ServiceAccount/") {
+				made = append(made, o.at("metadata", "name"), o.at("metadata", "annotations"))
+			} else if used := o.at("spec", "template", "spec", "serviceAccountName"); used.value != nil && name != "StatefulSet/kafka" {
+				t.Errorf("%s: %s has the account", account, name)
+			}
+		}
+		pod, s3 := r["StatefulSet/kafka"].at("spec", "template", "spec"), r.pods(t)[1].Backup.S3
+		equal(t, account, []any{pod.at("serviceAccountName"), made}, "["+want+"]")
+		equal(t, "role, file, mounted file, token", []any{s3.Role, s3.CredentialsFile, strings.Contains(pod.at("volumes").String(), "credentials"),
+			pod.at("automountServiceAccountToken")}, "[true  false false]")
+	}
+	for account, want := range map[string]string{"{annotations: {a: b}}": "needs serviceAccount.create", "{name: 'My: Own'}": "serviceAccount/name"} {
+		if _, err := helm(t, values+account, "template", "kafka", chart, withImage); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", account, err)
+		}
+	}
+}
+
 // New pods must never start a cluster, and a change of the members restarts no pod.
 func TestMembersChange(t *testing.T) {
 	t.Parallel()

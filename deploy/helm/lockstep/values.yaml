@@ -100,6 +100,16 @@ backup:
   # ~/.aws/credentials. The chart makes none: keep a copy that outlives this cluster.
   existingSecret: ""
 
+# The service account of the nodes' pods, for a cloud role: config: {backup: {s3: {role: true}}}.
+# They get no token for Kubernetes' API. Default: the namespace's account.
+serviceAccount:
+  # The chart makes it. Otherwise name is that of one that exists.
+  create: false
+  # Default with create: the name of the release.
+  name: ""
+  # With create: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/kafka-backup"}.
+  annotations: {}
+
 upgrade:
   # Change nothing unless the cluster is healthy: a rollout stops a pod even if another is down.
   # Helm may carry false over to later upgrades, so set it back.

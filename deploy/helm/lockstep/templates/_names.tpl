@@ -48,3 +48,8 @@ lockstep/member: "true"
 {{- end }}
 {{- dict "dns" (uniq $dns) "ips" (uniq $ips) | toJson }}
 {{- end }}
+
+{{/* Empty for the namespace's own. With --reuse-values, an earlier release has no such section. */}}
+{{- define "lockstep.serviceAccount" -}}
+{{- with .Values.serviceAccount }}{{ .name | default (.create | default false | ternary $.Release.Name "") }}{{ end }}
+{{- end }}

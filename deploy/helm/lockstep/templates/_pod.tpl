@@ -42,6 +42,10 @@ metadata:
     {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   {{- include "lockstep.podBasics" $ | nindent 2 }}
+  {{- /* A witness and the Jobs have no use for the backup's role. */}}
+  {{- if and (include "lockstep.serviceAccount" $) (eq (index . 1) "node") }}
+  serviceAccountName: {{ include "lockstep.serviceAccount" $ | quote }}
+  {{- end }}
   {{- /* The node takes up to 30 s to hand over. The broker is stopped after it. */}}
   terminationGracePeriodSeconds: 90
   nodeSelector: {{ toJson $placement.nodeSelector }}
