@@ -5,8 +5,12 @@ package store
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"lockstep/configs"
 	"lockstep/e2e/harness/stores"
@@ -25,6 +29,10 @@ func TestS3(t *testing.T) {
 		return New(cfg.Backup)
 	}
 	storetest.Run(t, open(), ErrNotFound, 1100) // more than one page
+	inspectRealBucket(t, func() *bucket { return open("backup.to=s3://locked/kafka").(*bucket) })
+	if got := Inspect(t.Context(), open()); got != nil {
+		t.Errorf("a plain bucket: %q", got)
+	}
 	credentials := func(text string) string {
 		file := filepath.Join(t.TempDir(), "credentials")
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -43,4 +51,47 @@ func TestS3(t *testing.T) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}
+}
+
+// inspectRealBucket takes the steps of docs/operating/backup-store.md.
+func inspectRealBucket(t *testing.T, open func() *bucket) {
+	b, ctx := open(), t.Context()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	warns := func(when string, want ...string) {
+		t.Helper()
+		if got := Inspect(ctx, open()); !slices.EqualFunc(got, want, strings.Contains) {
+			t.Errorf("%s: %q, want %q", when, got, want)
+		}
+	}
+	must(b.client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b.name, ObjectLockEnabledForBucket: new(true)}))
+	warns("a new bucket", "Object Lock")
+	if must(nil, b.Put(ctx, "c/g/1", []byte{1})); !b.seen.versions() {
+		t.Error("the response to a put shows no version")
+	}
+	if must(nil, b.Delete(ctx, "c/g/1")); !b.seen.versions() {
+		t.Error("the response to a deletion shows no marker")
+	}
+	warns("after the deletion", "hidden by delete markers", "Object Lock")
+	versions, err := b.client.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &b.name})
+	must(nil, err)
+	for _, m := range versions.DeleteMarkers {
+		must(b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: m.Key, VersionId: m.VersionId}))
+	}
+	must(b.Get(ctx, "c/g/1", 0, 1))
+	rule := types.LifecycleRule{ID: new("r"), Status: types.ExpirationStatusEnabled, Filter: &types.LifecycleRuleFilter{Prefix: new("kafka/")},
+		NoncurrentVersionExpiration: &types.NoncurrentVersionExpiration{NoncurrentDays: new(int32(14))}}
+	apply := func() {
+		must(b.client.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b.name,
+			LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{rule}}}))
+	}
+	apply()
+	warns("with the safe rule")
+	rule.Expiration = &types.LifecycleExpiration{Days: new(int32(30))}
+	apply()
+	warns("with an unsafe rule", "expires current objects")
 }
