@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"lockstep/internal/adopt"
@@ -13,7 +15,13 @@ func backupCommand() *cobra.Command {
 	cmd.Long = `Take, list and verify points of the continuous backup, which backup.to turns on.
 lockstep restore brings topics back from it.
 
-Without a subcommand it does what lockstep backup prepare does.`
+Without a subcommand it does what lockstep backup prepare does, and stores nothing.`
+	prepare := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		// Scripts read the standard output.
+		defer fmt.Fprintln(cmd.ErrOrStderr(), "nothing was stored: this command only prepares the brokers for a copy of their files, as lockstep backup prepare does; lockstep backup now takes a point of the continuous backup")
+		return prepare(cmd, args)
+	}
 	cmd.Example = `  lockstep backup now
   lockstep backup list --topic orders`
 	cmd.AddCommand(backupNowCommand(), backupListCommand(), backupVerifyCommand(), prepareCommand())

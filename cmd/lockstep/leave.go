@@ -26,7 +26,8 @@ func leaveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave",
 		Short: "Give every broker the committed offsets and its topics' settings, before you stop using lockstep",
-		Long: `Prepare every broker to go on without lockstep. For a backup use "lockstep backup".
+		Long: `Prepare every broker to go on without lockstep. This is no backup: "lockstep backup now" takes
+a point, and "lockstep backup prepare" prepares the brokers for a copy of their files.
 
 Each broker has every record at the same offset. First stop the clients: consumer groups
 with members are skipped and listed. The command then writes the committed offsets to every

@@ -184,6 +184,8 @@ func printStatus(w io.Writer, st *status.Cluster) error {
 	printShareGroups(w, st.ShareGroups)
 	if st.Backup != nil {
 		fmt.Fprintln(w, "  backup:", st.Backup)
+	} else {
+		fmt.Fprintln(w, "  backup: none, no node that is up has backup.to")
 	}
 	fmt.Fprintln(w)
 	t := newTable(w, "NODE\tKAFKA\tRAFT\tBROKER\tSTATE\tINCARNATION\tPROBLEM")

@@ -74,6 +74,7 @@ func TestStatusTable(t *testing.T) {
 		t.Fatalf("exit %d: %v", code, err)
 	}
 	want := `cluster demo  healthy  catalog led by node 1  3/3 nodes, tolerates 1 failure  topics 4  (asked node 2)
+  backup: none, no node that is up has backup.to
 
 NODE  KAFKA              RAFT    BROKER      STATE  INCARNATION  PROBLEM
 1     a:9092             a:7400  up (kafka)  alive  01234567     -

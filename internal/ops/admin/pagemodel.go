@@ -212,13 +212,14 @@ func (p *page) judge(st *status.Cluster) {
 		{tone(len(p.Troubled) == 0, "warn"), "Copies in trouble", count(len(p.Troubled) + p.MoreTroubled), "copies"},
 		{tone(copying == 0, "warn"), "Still to be copied", count(copying), "copies"},
 		{"", "Largest lag", count(lag), "entries"},
-	}
-	if st.Backup != nil {
-		p.Tiles = append(p.Tiles, backupTile(st.Backup))
+		backupTile(st.Backup),
 	}
 }
 
 func backupTile(b *status.Backup) tile {
+	if b == nil {
+		return tile{Name: "Backup", Value: "none", Note: "no node that is up has backup.to"}
+	}
 	t := tile{Name: "Last complete point", Value: "none", Note: "of the backup"}
 	if b.Age >= 0 {
 		t.Value, t.Note = shortSpan(time.Duration(b.Age*float64(time.Second))), "ago"

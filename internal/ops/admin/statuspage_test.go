@@ -89,6 +89,15 @@ func TestStatusPageShowsEachState(t *testing.T) {
 	}
 }
 
+func TestStatusPageSaysThatThereIsNoBackup(t *testing.T) {
+	st := troubledStatus()
+	with := visible(rendered(t, st))
+	st.Backup = nil
+	if without := visible(rendered(t, st)); !strings.Contains(without, "Backup none") || strings.Contains(with, "Backup none") {
+		t.Errorf("without a backup:\n%s\nwith one:\n%s", without, with)
+	}
+}
+
 func TestStatusPageVerdicts(t *testing.T) {
 	well := func() status.Cluster {
 		st := status.Cluster{ClusterID: "c", NodeID: 1, Healthy: true, Groups: []status.Group{{Leader: 1}}}

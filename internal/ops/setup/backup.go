@@ -24,6 +24,7 @@ func (p *Plan) backupNotes() (notes []string) {
 	}
 	switch {
 	case b.To == "":
+		notes = append(notes, "There is no backup, and replication repeats a mistake on every broker. Set backup.to to turn it on: see docs/operating/backup.md.")
 	case !strings.HasPrefix(b.To, configs.S3Scheme):
 		notes = append(notes, "Mount the same share at "+shellWord(b.To)+" on each machine, and let the node write there: add it to ReadWritePaths with systemctl edit lockstep, or to its container's volumes.")
 	case b.S3.CredentialsFile == "" && !b.S3.Role:

@@ -9,6 +9,16 @@ import (
 	"lockstep/configs"
 )
 
+func TestInitSaysThatThereIsNoBackup(t *testing.T) {
+	for want, sets := range [][]string{{"backup.to=/mnt/backup"}, nil} {
+		s := newSite(t, plainBroker)
+		s.Sets = sets
+		if s.create(); strings.Count(s.steps, "There is no backup") != want {
+			t.Errorf("with %q:\n%s", sets, s.steps)
+		}
+	}
+}
+
 func TestAllNodesGetOneKeyOfTheBackup(t *testing.T) {
 	s := newComposeSite(t, shopCompose)
 	s.Names, s.Witness, s.Sets = s.Names[:2], "small.example", []string{"backup.to=s3://acme/kafka"}
