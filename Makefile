@@ -203,8 +203,8 @@ bench-limits: ## what hashicorp/raft alone reaches, and what moving the bytes co
 bench-verify: ## lockstep verify beside a consumer that reads each broker: make bench-verify MIB=256 ROUNDS=1
 	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchVerify$$' ./e2e/bench
 
-bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle'
-	BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
+bench-backup: ## what the backup costs, beside its goals: make bench-backup ONLY='age|throughput|hung|memory|restore|idle|far' OLD=COMMIT
+	BENCH_OLD='$(OLD)' BENCH_MIB='$(MIB)' BENCH_ROUNDS='$(ROUNDS)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestBenchBackup$$/($(ONLY))' ./e2e/bench
 	$(if $(ONLY),,$(GO) test -run '^$$' -bench TopicOutOfAWeek -benchtime 1x ./internal/backup)
 
 compat: ## every client and feature; a full run writes docs/reference/compat.md: make compat QUICK=1 ONLY=kcat

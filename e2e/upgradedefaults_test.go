@@ -20,7 +20,16 @@ import (
 // topic's old records: the brokers' files would delete them. They must outlive the upgrade, and then
 // brokers that have forgotten that setting with their disks. A share group reads all of it.
 func TestRollingUpgradeKeepsEverything(t *testing.T) {
-	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.ThirdRelease),
+	upgradeKeepsEverything(t, harness.ThirdRelease, harness.ThirdReleaseLevel)
+}
+
+// TestRollingUpgradeOfTheFourthRelease is the same from harness.FourthRelease.
+func TestRollingUpgradeOfTheFourthRelease(t *testing.T) {
+	upgradeKeepsEverything(t, harness.FourthRelease, harness.FourthReleaseLevel)
+}
+
+func upgradeKeepsEverything(t *testing.T, release string, level int) {
+	c := harness.NewClusterWith(t, harness.ClusterOpts{Program: harness.OlderBinary(t, release),
 		Settings: func(*harness.Node) []string { return []string{"topics.retention_check_interval=1s"} }})
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
@@ -40,7 +49,7 @@ func TestRollingUpgradeKeepsEverything(t *testing.T) {
 	open.write(pending, partitions, "before")
 	want := []string{"before"}
 	for _, n := range c.Nodes {
-		waitLevel(n, t, harness.ThirdReleaseLevel)
+		waitLevel(n, t, level)
 		restartWith(n, t, harness.LockstepBinary(t))
 		c.WaitHealthy()
 		if err := small.w.H.WaitAcks(ctx, smallPartitions, time.Now(), 100); err != nil {

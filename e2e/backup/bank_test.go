@@ -31,9 +31,9 @@ func teller(i int) string { return "teller-" + strconv.Itoa(i) }
 // restored into another cluster. There the sum holds, the committed offsets fit the ledger, and the
 // application finishes with every order once.
 //
-// Environment: E2E_POINTS (50).
+// Environment: E2E_POINTS (50); E2E_STORE (directory).
 func TestBank(t *testing.T) {
-	store, want := stores.Directory(t), harness.EnvInt(t, "E2E_POINTS", 50)
+	store, want := stores.Chosen(t), harness.EnvInt(t, "E2E_POINTS", 50)
 	s := newSite(t, harness.ClusterOpts{Settings: store.With("backup.interval=200ms")})
 	s.create("ledger", accounts)
 	for i := range tellers {
@@ -63,9 +63,7 @@ func TestBank(t *testing.T) {
 	}
 	stop()
 	wg.Wait()
-	for _, n := range s.Nodes {
-		s.KillNode(n.ID)
-	}
+	s.lose()
 	points := slices.DeleteFunc(store.Complete(), began.After)
 	if len(points) < want {
 		t.Fatalf("%d points", len(points))

@@ -21,15 +21,25 @@ import (
 )
 
 // TestBenchBackup is make bench-backup: what the continuous backup costs, each figure beside its goal.
-// Environment: BENCH_MIB (2048) to restore, BENCH_ROUNDS (12) of throughput.
+// Environment: BENCH_MIB (2048) to restore, BENCH_ROUNDS (12) of throughput, BENCH_OLD: a commit,
+// on whose build each row runs too.
 func TestBenchBackup(t *testing.T) {
 	var table strings.Builder
+	var old *harness.Program
+	if commit := os.Getenv("BENCH_OLD"); commit != "" {
+		old = harness.OlderBinary(t, commit)
+	}
 	for _, row := range []struct {
 		name string
 		run  func(*backupBench)
 	}{{"age", (*backupBench).age}, {"throughput", (*backupBench).throughput}, {"hung", (*backupBench).hung},
-		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"idle", (*backupBench).idle}} {
+		{"memory", (*backupBench).memory}, {"restore", (*backupBench).restore}, {"idle", (*backupBench).idle}, {"far", (*backupBench).far}} {
 		t.Run(row.name, func(t *testing.T) { row.run(&backupBench{bench: &bench{t: t}, table: &table}) })
+		if old != nil {
+			t.Run(row.name+"-old", func(t *testing.T) {
+				row.run(&backupBench{bench: &bench{t: t}, table: &table, old: old})
+			})
+		}
 	}
 	t.Logf("\n| Figure | Measured | Goal |\n|---|---|---|\n%s", &table)
 }
@@ -39,17 +49,22 @@ type backupBench struct {
 	table *strings.Builder
 	c     *harness.Cluster
 	side  *side
+	old   *harness.Program // nil: this build
 }
 
 func (b *backupBench) start(o harness.ClusterOpts) {
 	o.Prepare = func(_ *testing.T, n *harness.Node) { // a sample waits until the last one's files are gone
 		n.Broker.Settings = append(n.Broker.Settings, promptDeletion...)
 	}
+	o.Program = b.old
 	b.c = harness.NewClusterWith(b.t, o)
 	b.side = &side{Contestant: &harness.Contestant{What: "Lockstep", Seeds: b.c.Bootstrap(), Cluster: b.c, Copies: 3}}
 }
 
 func (b *backupBench) row(figure, goal, measured string, args ...any) {
+	if b.old != nil {
+		figure += " (the older build)"
+	}
 	line := fmt.Sprintf("| %s | %s | %s |\n", figure, fmt.Sprintf(measured, args...), goal)
 	b.table.WriteString(line)
 	b.t.Log(line)

@@ -29,7 +29,7 @@ type backupRun struct {
 
 // withBackup adds a backup to the nodes' settings.
 func (x *chaos) withBackup(settings func(*harness.Node) []string) func(*harness.Node) []string {
-	x.backup = &backupRun{store: stores.Directory(x.t)}
+	x.backup = &backupRun{store: stores.Chosen(x.t)}
 	return func(n *harness.Node) []string {
 		if n.Witness {
 			return settings(n)

@@ -1,22 +1,25 @@
 //go:build e2e
 
-// Package stores gives tests a place for a backup: a directory, or a real S3 server.
+// Package stores gives tests a place for a backup: a directory, a real S3 server, or a bucket that is far away.
 package stores
 
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"lockstep/e2e/harness"
 )
@@ -29,7 +32,7 @@ type Store struct {
 	Settings []string         // of a node, for --set
 	Server   *harness.Process // nil for a directory
 	t        *testing.T
-	to       string
+	list     func() map[string]int64 // the objects' sizes, by name
 }
 
 func newStore(t *testing.T, dir, to string) *Store {
@@ -37,11 +40,41 @@ func newStore(t *testing.T, dir, to string) *Store {
 	if err := os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return &Store{t: t, to: to, Settings: []string{"backup.to=" + to, "backup.key_file=" + key}}
+	return &Store{t: t, Settings: []string{"backup.to=" + to, "backup.key_file=" + key}}
 }
 
 // Directory returns an empty directory.
-func Directory(t *testing.T) *Store { return newStore(t, t.TempDir(), t.TempDir()) }
+func Directory(t *testing.T) *Store {
+	to := t.TempDir()
+	s := newStore(t, t.TempDir(), to)
+	s.list = func() map[string]int64 { return filesIn(to) }
+	return s
+}
+
+func filesIn(dir string) map[string]int64 {
+	sizes := map[string]int64{}
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error { // files come and go meanwhile
+		if err == nil && !entry.IsDir() {
+			if info, err := entry.Info(); err == nil {
+				sizes[name] = info.Size()
+			}
+		}
+		return nil
+	})
+	return sizes
+}
+
+// Chosen returns a directory, or a real S3 server with E2E_STORE=s3.
+func Chosen(t *testing.T) *Store {
+	t.Helper()
+	kind := harness.EnvOr("E2E_STORE", "directory")
+	open := map[string]func(*testing.T) *Store{"directory": Directory, "s3": S3}[kind]
+	if open == nil {
+		t.Fatalf("E2E_STORE=%q: want directory or s3", kind)
+	}
+	t.Log("the backup's store:", kind)
+	return open(t)
+}
 
 // With returns the settings of every node.
 func (s *Store) With(more ...string) func(*harness.Node) []string {
@@ -56,28 +89,27 @@ func (s *Store) Run(ctx context.Context, args ...string) (string, error) {
 	return harness.RunTool(ctx, harness.LockstepBinary(s.t), append([]string{"backup"}, args...)...)
 }
 
-// Point is an object of a directory.
+// Point is an object.
 type Point struct {
-	Time     time.Time
-	Complete bool
-	Size     int64
+	Cluster, Generation string // the names of its folders
+	Time                time.Time
+	Complete            bool
+	Size                int64
 }
 
-// Points reads the names in a directory, as docs/reference/backup-format.md describes them. The oldest is first.
+// Points reads the names of the objects, as docs/reference/backup-format.md describes them. The oldest is first.
 func (s *Store) Points() (all []Point) {
 	s.t.Helper()
-	files, _ := filepath.Glob(filepath.Join(s.to, "*", "*", "*")) // the pattern is sound
-	for _, file := range files {
-		kind := filepath.Ext(file)
-		if kind != ".complete" && kind != ".partial" {
+	for name, size := range s.list() {
+		kind, parts := path.Ext(name), strings.Split(name, "/")
+		if len(parts) != 3 || kind != ".complete" && kind != ".partial" {
 			continue
 		}
-		at, err := time.Parse("20060102T150405.000Z", strings.Split(filepath.Base(file), "-")[1])
-		info, err2 := os.Stat(file)
-		if err := errors.Join(err, err2); err != nil {
+		at, err := time.Parse("20060102T150405.000Z", strings.Split(parts[2], "-")[1])
+		if err != nil {
 			s.t.Fatal(err)
 		}
-		all = append(all, Point{at, kind == ".complete", info.Size()})
+		all = append(all, Point{parts[0], parts[1], at, kind == ".complete", size})
 	}
 	slices.SortStableFunc(all, func(a, b Point) int { return a.Time.Compare(b.Time) })
 	return all
@@ -128,7 +160,9 @@ func S3(t *testing.T) *Store {
 			t.Logf("the S3 server: %v\n%s", err, harness.LastBytes(said.Text(), 2000))
 		}
 	})
-	s.Settings = append(s.Settings, "backup.s3.endpoint=http://127.0.0.1:"+strconv.Itoa(ports["s3"]), "backup.s3.credentials_file="+credentials)
+	endpoint := "http://" + harness.Loopback(ports["s3"])
+	s.Settings = append(s.Settings, "backup.s3.endpoint="+endpoint, "backup.s3.credentials_file="+credentials)
+	s.list = func() map[string]int64 { return objectsAt(t, endpoint) }
 	harness.WaitFor(t, "the S3 server", 90*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
@@ -144,6 +178,25 @@ func S3(t *testing.T) *Store {
 		return conn.Close()
 	})
 	return s
+}
+
+func objectsAt(t *testing.T, endpoint string) map[string]int64 {
+	t.Helper()
+	client := s3.New(s3.Options{Region: "us-east-1", BaseEndpoint: &endpoint, UsePathStyle: true,
+		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
+			return aws.Credentials{AccessKeyID: "node", SecretAccessKey: "the-secret"}, nil
+		})})
+	sizes := map[string]int64{}
+	for pages := s3.NewListObjectsV2Paginator(client, &s3.ListObjectsV2Input{Bucket: new("backups")}); pages.HasMorePages(); {
+		page, err := pages.NextPage(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, o := range page.Contents {
+			sizes[strings.TrimPrefix(*o.Key, "kafka/")] = aws.ToInt64(o.Size)
+		}
+	}
+	return sizes
 }
 
 func seaweed(t *testing.T) string {

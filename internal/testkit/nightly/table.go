@@ -106,6 +106,8 @@ const simulatorFinds = `said=$(make simulate SEED=1 TIME=10m MUTANT=% 2>&1); ech
 func backupSteps() []step {
 	return append([]step{
 		{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
+		{"chaos/backup-s3", 8 * minute, "micromamba " + kafka, "E2E_STORE=s3 make chaos SEED=$((SEED + 3500)) DURATION=2m BROKER=kafka BACKUP=1"},
+		{"bank/s3", 9 * minute, "micromamba " + kafka, "E2E_STORE=s3 " + e2e("backup", "TestBank")},
 		{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
 		{"bench/backup", 15 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
 	}, each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds})...)
@@ -129,7 +131,7 @@ var longer = map[string]time.Duration{
 	"TestMetrics": 8, "TestPowerCut": 5, "TestWitnessPowerCut": 5, "TestLateEndTxn": 8, "TestStreamsThroughKills": 10, "TestScale": 8,
 	"TestAuthorizationMatrix": 8, "TestEachFileOfDataDir": 5, "TestMembers": 5, "TestBenchVerify": 5,
 	"TestBank": 8, "TestKindsOfTopics": 4, "TestSmallDisks": 5, "TestStreamsAfterAllMachinesAreLost": 5, "TestClientsThroughARestore": 6,
-	"TestKillAtEveryStepOfARestore": 5,
+	"TestKillAtEveryStepOfARestore": 5, "TestUpgradeContinuesTheBackup": 4, "TestLostSiteAfterADrill": 4, "TestRollingUpgradeOfTheFourthRelease": 4,
 }
 
 func (t *tree) e2eSteps() (steps []step) {

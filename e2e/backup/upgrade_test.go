@@ -1,0 +1,66 @@
+//go:build e2e
+
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"lockstep/e2e/harness"
+	"lockstep/e2e/harness/stores"
+)
+
+// TestUpgradeContinuesTheBackup upgrades a cluster of harness.FourthRelease node by node, under load. The
+// builds take over from each other in both directions, and all write one generation. Then the site is lost.
+func TestUpgradeContinuesTheBackup(t *testing.T) {
+	const topic, partitions = "orders", 3
+	store := stores.Chosen(t)
+	s := newSite(t, harness.ClusterOpts{Program: harness.OlderBinary(t, harness.FourthRelease), Settings: store.With("backup.interval=1s")})
+	s.create(topic, partitions)
+	stop := s.load(topic, partitions)
+	goesOn := func(when string) {
+		t.Helper()
+		since := time.Now()
+		harness.WaitFor(t, "complete points "+when, 2*time.Minute, func(context.Context) error {
+			if later := slices.DeleteFunc(store.Complete(), since.After); len(later) < 2 {
+				return fmt.Errorf("there are %d", len(later))
+			}
+			return nil
+		})
+	}
+	goesOn("before the upgrade")
+	first := store.Points()[0]
+	for _, n := range s.Nodes { // the first is the uploader
+		n.StopProxy(t)
+		goesOn(fmt.Sprint("without node ", n.ID))
+		n.Bin = harness.LockstepBinary(t)
+		n.StartProxy(t)
+		s.WaitHealthy()
+		goesOn(fmt.Sprint("after the upgrade of node ", n.ID))
+	}
+	harness.WaitFor(t, "the new feature level", time.Minute, func(ctx context.Context) error {
+		st, err := s.Node(1).Status(ctx)
+		if err == nil && st.FeatureLevel <= harness.FourthReleaseLevel {
+			err = fmt.Errorf("it is %d", st.FeatureLevel)
+		}
+		return err
+	})
+	goesOn("at the new feature level")
+	acks := stop()
+	s.Node(1).Must(t, "backup", "now")
+	s.lose()
+	for _, p := range store.Points() {
+		if p.Cluster != first.Cluster || p.Generation != first.Generation {
+			t.Fatalf("the backup began with %+v, and has %+v", first, p)
+		}
+	}
+	if out, err := store.Run(t.Context(), "verify"); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+	rebuilt := newSite(t, harness.ClusterOpts{Begin: 1, Settings: store.With("backup.interval=0s")})
+	t.Log(rebuilt.Node(1).Must(t, "restore", "--all", "--yes"))
+	rebuilt.holds(topic, partitions, acks, time.Now())
+}
