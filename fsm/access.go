@@ -14,6 +14,8 @@ type (
 	Access     = access.Access
 	Rule       = access.Rule
 	SealedUser = access.SealedUser
+	// RestoreAccess needs RestoreLevel.
+	RestoreAccess = access.Restore
 )
 
 // CreateACLs adds ACLs. Existing ones stay as they are.
@@ -53,6 +55,12 @@ func (c *Catalog) applyAccess(index uint64, args any) (r Result, ok bool) {
 			r = rejected(kerr.UnsupportedVersion.Code, "SCRAM users need feature level %d", IdentityLevel)
 		} else {
 			err = a.AlterUsers(cmd.Changes)
+		}
+	case *RestoreAccess:
+		if c.FeatureLevel < RestoreLevel {
+			r = belowRestoreLevel()
+		} else {
+			err = a.Restore(*cmd)
 		}
 	default:
 		return Result{}, false

@@ -151,7 +151,12 @@ func (c *Catalog) Reserved(name string) bool {
 // unreserve ends the reservations for a name. A name's newest topic must have the highest
 // id, so an id that was reserved earlier may not be used after it.
 func (c *Catalog) unreserve(name string) {
-	maps.DeleteFunc(c.reserved, func(_ uint64, n string) bool { return n == name })
+	for id, n := range c.reserved {
+		if n == name {
+			delete(c.reserved, id)
+			delete(c.reservedGroups, id)
+		}
+	}
 }
 
 func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
@@ -182,20 +187,6 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	c.avoidProducer(a.LastProducer)
 	c.adoptGroups(a, c.consumersEnv(clockMs))
 	return Result{Topic: t.ID}
-}
-
-func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
-	for _, o := range a.Offsets {
-		tp := TP{Topic: a.Topic, Partition: o.Partition}
-		if !o.Share {
-			c.Consumers.AdoptOffset(env, string(o.Group), consumers.OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)})
-		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start beyond its end would pass over new records
-			c.Consumers.AdoptQueue(env, string(o.Group), consumers.QueueStart{TP: tp, Offset: min(o.Offset, log.End)})
-		}
-	}
-	for _, config := range a.GroupConfigs {
-		c.Consumers.AdoptConfig(env, config)
-	}
 }
 
 // partition returns the description of one partition, nil if there is none.

@@ -62,6 +62,7 @@ const (
 	KindAlterTopicConfig   Kind = 48
 	KindTopicConfigured    Kind = 49
 	KindNoteBrokerTopics   Kind = 37
+	KindAdoptGroups        Kind = 38
 	KindRaiseFeatureLevel  Kind = 50
 	KindAcceptLoss         Kind = 90
 	KindEndLoss            Kind = 91
@@ -84,10 +85,11 @@ const (
 	KindAlterGroupConfig Kind = 54
 
 	// ACLs, quotas and SCRAM users.
-	KindCreateACLs  Kind = 60
-	KindDeleteACLs  Kind = 61
-	KindAlterQuotas Kind = 62
-	KindAlterUsers  Kind = 63
+	KindCreateACLs    Kind = 60
+	KindDeleteACLs    Kind = 61
+	KindAlterQuotas   Kind = 62
+	KindAlterUsers    Kind = 63
+	KindRestoreAccess Kind = 59
 
 	// Transactions: the requests of clients, then the coordinator's own steps.
 	KindInitProducer           Kind = 64
@@ -160,6 +162,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindPlaceGroup:         decodeJSON[PlaceGroup],
 	KindKeepNode:           decodeJSON[KeepNode],
 	KindAdoptTopic:         decodeJSON[AdoptTopic],
+	KindAdoptGroups:        decodeJSON[AdoptGroups],
 	KindReserveTopic:       decodeJSON[ReserveTopic],
 	KindExcuseNode:         decodeJSON[ExcuseNode],
 	KindEndExcuse:          decodeJSON[EndExcuse],
@@ -186,10 +189,11 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindAlterQueues:      decodeJSON[consumers.AlterQueues],
 	KindAlterGroupConfig: decodeJSON[consumers.AlterConfig],
 
-	KindCreateACLs:  decodeJSON[CreateACLs],
-	KindDeleteACLs:  decodeJSON[DeleteACLs],
-	KindAlterQuotas: decodeJSON[AlterQuotas],
-	KindAlterUsers:  decodeJSON[AlterUsers],
+	KindCreateACLs:    decodeJSON[CreateACLs],
+	KindDeleteACLs:    decodeJSON[DeleteACLs],
+	KindAlterQuotas:   decodeJSON[AlterQuotas],
+	KindAlterUsers:    decodeJSON[AlterUsers],
+	KindRestoreAccess: decodeJSON[RestoreAccess],
 
 	KindInitProducer:           decodeBinary(txnids.ReadInitProducer),
 	KindAddToTransaction:       decodeBinary(txnids.ReadAddToTransaction),

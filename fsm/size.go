@@ -9,6 +9,9 @@ func (g *Group) Size() (all, consumerGroups int) {
 		for _, t := range c.Topics {
 			all += 256 + len(t.Name) + 4*len(t.Groups)
 		}
+		for _, part := range c.reservedParts() {
+			all += part.size()
+		}
 		consumerGroups = c.Consumers.Size()
 	}
 	for _, p := range g.Partitions {

@@ -237,7 +237,8 @@ type catalogState struct {
 	ProposalNumbers  map[int]int64     `json:"turns,omitempty"` // by slot, without zeros
 	Rebuilds         []TakeRebuild     `json:"rebuilds"`
 	Reserved         map[uint64]string `json:"reserved,omitempty"`
-	Placements       []Placement       `json:"places,omitempty"` // from version 4 on
+	ReservedGroups   []*AdoptGroups    `json:"reserved_groups,omitempty"` // from RestoreLevel on
+	Placements       []Placement       `json:"places,omitempty"`          // from version 4 on
 	DeletedNames     []string          `json:"former,omitempty"`
 	FeatureLevel     int               `json:"feature_level,omitempty"`
 	TopicSeed        TopicSeed         `json:"topic_seed,omitempty"`
@@ -256,6 +257,7 @@ func (c *Catalog) state() *catalogState {
 		CoordinatorEpoch: c.counters.coordinatorEpoch,
 		ProposalNumbers:  make(map[int]int64),
 		Reserved:         c.reserved,
+		ReservedGroups:   c.reservedParts(),
 		DeletedNames:     c.deletedNames,
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
@@ -322,12 +324,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	if c.FeatureLevel < 0 || c.FeatureLevel > FeatureLevel || (c.FeatureLevel > 0) != (c.TopicSeed != 0) || c.TopicSeed > maxTopicSeed {
 		r.Fail("feature level %d and the seed of topic ids do not fit", c.FeatureLevel)
 	}
-	for id, name := range s.Reserved {
-		if id >= c.counters.nextTopic || c.Topics[id] != nil {
-			r.Fail("topic id %d is reserved", id)
-		}
-		c.reserved[id] = name
-	}
+	c.decodeReservations(r, s)
 	// An entry in the wrong place, or a second one with its key, would be encoded in
 	// another order or only once.
 	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.byName) != len(c.Topics) {
@@ -337,4 +334,18 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		r.Fail("%d coordinator slots", n)
 	}
 	return c
+}
+
+func (c *Catalog) decodeReservations(r *stateReader, s *catalogState) {
+	for id, name := range s.Reserved {
+		if id >= c.counters.nextTopic || c.Topics[id] != nil {
+			r.Fail("topic id %d is reserved", id)
+		}
+		c.reserved[id] = name
+	}
+	for _, part := range s.ReservedGroups {
+		if part == nil || c.keepGroups(part).Verdict != Done {
+			r.Fail("offsets of a topic id that is not reserved")
+		}
+	}
 }

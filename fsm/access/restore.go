@@ -1,0 +1,52 @@
+package access
+
+import (
+	"slices"
+
+	"lockstep/kafkawire"
+)
+
+// Restore has rules of a backup. They only fill gaps: what the catalog has stays, and so does what was deleted
+// after the operator saw the plan. So it may be applied any number of times.
+type Restore struct {
+	Since  uint64                  `json:"since"` // Access.Revision at the plan
+	ACLs   []kafkawire.ACL         `json:"acls,omitempty"`
+	Quotas []kafkawire.QuotaChange `json:"quotas,omitempty"`
+	// Users has all credentials of each of its users.
+	Users []SealedUser `json:"users,omitempty"`
+}
+
+// Len counts the rules.
+func (r Restore) Len() int { return len(r.ACLs) + len(r.Quotas) + len(r.Users) }
+
+func stays[K comparable](rules map[K]Rule, k K, since uint64) bool {
+	r, known := rules[k]
+	return known && (!r.Deleted || r.Revision > since)
+}
+
+// Missing returns the rules that a Restore would enter. A user that has a credential gets no other: that of the
+// second mechanism would bring an old password back.
+func (a *Access) Missing(r Restore) Restore {
+	r.ACLs = slices.DeleteFunc(slices.Clone(r.ACLs), func(acl kafkawire.ACL) bool { return stays(a.ACLs, acl, r.Since) })
+	r.Quotas = slices.DeleteFunc(slices.Clone(r.Quotas), func(c kafkawire.QuotaChange) bool { return c.Delete || stays(a.Quotas, c.Quota, r.Since) })
+	r.Users = slices.DeleteFunc(slices.Clone(r.Users), func(u SealedUser) bool {
+		return len(u.Sealed) == 0 || stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA256}, r.Since) ||
+			stays(a.Users, kafkawire.User{Name: u.User.Name, Mechanism: kafkawire.ScramSHA512}, r.Since)
+	})
+	return r
+}
+
+// Restore enters what is Missing.
+func (a *Access) Restore(r Restore) error {
+	r = a.Missing(r)
+	if err := a.checkSize(r.Len()); err != nil {
+		return err
+	}
+	if err := a.AlterQuotas(r.Quotas); err != nil { // first, because only these can still be refused
+		return err
+	}
+	if err := a.CreateACLs(r.ACLs); err != nil {
+		return err
+	}
+	return a.AlterUsers(r.Users)
+}

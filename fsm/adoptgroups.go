@@ -1,0 +1,138 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/fsm/consumers"
+)
+
+// The offsets of a topic may be too many for one entry. They come in parts then, and stay with the topic's
+// reservation, where no client sees them. AdoptTopic enters them with the topic. Whatever else ends the
+// reservation drops them.
+
+// RestoreLevel is the feature level of AdoptGroups and RestoreAccess.
+const RestoreLevel = 10
+
+// AdoptGroups is a part of what AdoptTopic enters for groups. It is never modified.
+type AdoptGroups struct {
+	Topic   uint64                  `json:"topic"` // reserved
+	Offsets []GroupOffsets          `json:"offsets,omitempty"`
+	Configs []consumers.GroupConfig `json:"configs,omitempty"`
+}
+
+// GroupOffsets are AdoptedOffsets of one group.
+type GroupOffsets struct {
+	Group   []byte            `json:"group"`
+	Share   bool              `json:"share,omitempty"`
+	Offsets []PartitionOffset `json:"offsets"`
+}
+
+// PartitionOffset has short keys, because a snapshot may hold millions.
+type PartitionOffset struct {
+	Partition int32  `json:"p"`
+	Offset    int64  `json:"o"`
+	Metadata  []byte `json:"m,omitempty"`
+}
+
+func belowRestoreLevel() Result {
+	return rejected(kerr.InvalidRequest.Code, "this needs feature level %d", RestoreLevel)
+}
+
+func (c *Catalog) keepGroups(a *AdoptGroups) Result {
+	if c.FeatureLevel < RestoreLevel {
+		return belowRestoreLevel()
+	}
+	if _, ok := c.reserved[a.Topic]; !ok {
+		return rejected(CodeNotReserved, "topic id %d is not reserved", a.Topic)
+	}
+	c.reservedGroups[a.Topic] = append(c.reservedGroups[a.Topic], a)
+	return Result{}
+}
+
+// adoptGroups enters the offsets and configs of an adoption's groups, first those that came ahead of it.
+func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
+	adopt := func(group string, share bool, o PartitionOffset) {
+		tp := TP{Topic: a.Topic, Partition: o.Partition}
+		if !share {
+			c.Consumers.AdoptOffset(env, group, consumers.OffsetToCommit{TP: tp, Offset: o.Offset, Metadata: string(o.Metadata)})
+		} else if log := a.Adopted.partition(o.Partition); log != nil { // a start beyond its end would pass over new records
+			c.Consumers.AdoptQueue(env, group, consumers.QueueStart{TP: tp, Offset: min(o.Offset, log.End)})
+		}
+	}
+	var configs []consumers.GroupConfig
+	for _, part := range c.reservedGroups[a.Topic] {
+		for _, g := range part.Offsets {
+			name := string(g.Group)
+			for _, o := range g.Offsets {
+				adopt(name, g.Share, o)
+			}
+		}
+		configs = append(configs, part.Configs...)
+	}
+	delete(c.reservedGroups, a.Topic)
+	for _, o := range a.Offsets {
+		adopt(string(o.Group), o.Share, PartitionOffset{o.Partition, o.Offset, o.Metadata})
+	}
+	for _, config := range append(configs, a.GroupConfigs...) {
+		c.Consumers.AdoptConfig(env, config)
+	}
+}
+
+// reservedParts returns all parts, by topic and then in their order.
+func (c *Catalog) reservedParts() (all []*AdoptGroups) {
+	for _, id := range slices.Sorted(maps.Keys(c.reservedGroups)) {
+		all = append(all, c.reservedGroups[id]...)
+	}
+	return all
+}
+
+// size estimates the bytes of the encoding, and errs on the high side.
+func (a *AdoptGroups) size() int {
+	n := 64
+	for _, g := range a.Offsets {
+		n += 64 + 2*len(g.Group)
+		for _, o := range g.Offsets {
+			n += 48 + 2*len(o.Metadata)
+		}
+	}
+	for _, c := range a.Configs {
+		n += 2*len(c.Group) + 192*len(c.Set)
+	}
+	return n
+}
+
+// InParts moves the offsets and group configs into parts of about that many bytes, unless they fit one.
+func (a *AdoptTopic) InParts(bytes int) (parts []*AdoptGroups) {
+	var part *AdoptGroups
+	room, whole := 0, 0
+	take := func(more *AdoptGroups) {
+		if room <= 0 {
+			part, room = &AdoptGroups{Topic: a.Topic}, bytes
+			parts = append(parts, part)
+		}
+		part.Offsets, part.Configs = append(part.Offsets, more.Offsets...), append(part.Configs, more.Configs...)
+		room -= more.size()
+	}
+	slices.SortStableFunc(a.Offsets, func(x, y AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
+	for i, o := range a.Offsets {
+		one := PartitionOffset{o.Partition, o.Offset, o.Metadata}
+		whole += 2 * len(o.Group) // AdoptTopic names the group each time
+		if room <= 0 || o.Share != a.Offsets[i-1].Share || !slices.Equal(o.Group, a.Offsets[i-1].Group) {
+			take(&AdoptGroups{Offsets: []GroupOffsets{{o.Group, o.Share, []PartitionOffset{one}}}})
+			continue
+		}
+		last := &part.Offsets[len(part.Offsets)-1]
+		last.Offsets, room = append(last.Offsets, one), room-48-2*len(o.Metadata)
+	}
+	for _, c := range a.GroupConfigs {
+		take(&AdoptGroups{Configs: []consumers.GroupConfig{c}})
+	}
+	if len(parts) <= 1 && whole <= bytes {
+		return nil
+	}
+	a.Offsets, a.GroupConfigs = nil, nil
+	return parts
+}
