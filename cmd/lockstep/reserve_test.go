@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/rand"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/configs"
+	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo/embedded"
 	"lockstep/proxy"
 )
@@ -59,4 +62,55 @@ func TestProducersAreRefusedAtTheReserve(t *testing.T) {
 	c.commit("g", "t", 1)
 	c.start(3)
 	c.produce(c.client(c.kafka(1)), "t", "three brokers again", 1, 1)
+}
+
+func TestRestoreKeepsTheReserve(t *testing.T) {
+	c := startBackedUp(t, func(*configs.Config) {})
+	own, other := c.withDisk(2), c.withDisk(3)
+	want := c.twoPoints("orders")
+	order, flags := restore.Order{Topic: "orders", As: "back"}, []string{"--topic", "orders", "--as", "back"}
+
+	// The room goes between the plan and the answer. Node 1 makes the plans that must not replace it.
+	p := c.plan(order)
+	other.Store(testReserve + 100)
+	const lacks = `each broker needs \d+ B, and that of node 3 has \d+ B above disk.reserve`
+	c.awaitOutput(1, restoreCommand, append(flags, "--dry-run"), 1, `back +1 +6 `, lacks, `does not fit`)
+	c.prints(1, restoreCommand, append(flags, "--yes"), 1, lacks)
+	c.awaitOutput(2, statusCommand, []string{"-o", "json"}, 0, `"room_bytes": *104857700`)
+	if err := c.admin.StartRestore(c.ctx, c.nodes[2].cfg.Admin.Listen, p.ID); err == nil || !strings.Contains(err.Error(), "does not fit") {
+		t.Fatalf("the start: %v", err)
+	}
+	other.Store(testDisk)
+	c.awaitOutput(2, restoreCommand, append(flags, "--skip-offsets", "10000000000", "--dry-run"), 0, `795 MiB for each broker`)
+
+	// It goes while the restore runs.
+	p = c.plan(order)
+	mend := c.beginHalf(p)
+	own.Store(testReserve)
+	other.Store(testReserve)
+	c.awaitOutput(2, statusCommand, []string{"-o", "json"}, 0, `(?s)"room_bytes": *104857600.*"room_bytes": *104857600`)
+	mend()
+	c.awaitOutput(1, statusCommand, nil, 0, `being restored by node 2.*it waits, because the broker's disk has reached disk.reserve`)
+	own.Store(testDisk)
+	c.awaitOutput(1, statusCommand, nil, 0, `being restored by node 2.*it waits, because `+lacks)
+	other.Store(testDisk)
+	c.finish(p)
+	c.has("back", want)
+}
+
+func TestRefillWaitsAtTheReserve(t *testing.T) {
+	c := startInCluster(t)
+	free := c.withDisk(3)
+	free.Store(testReserve)
+	c.awaitOutput(1, statusCommand, []string{"-o", "json"}, 0, `"room_bytes": *104857600`)
+	direct := c.client(c.nodes[1].cfg.Broker.BootstrapServer)
+	c.createOnBroker(direct, "old", 1)
+	want := c.produce(direct, "old", "record", 1, 3)[0]
+	c.awaitOutput(1, adoptCommand, []string{"old"}, 0)
+	c.awaitOutput(1, statusCommand, nil, 1, `copies onto the broker of node 3 wait, because its disk has reached disk.reserve`)
+	free.Store(testDisk)
+	c.awaitOutput(1, statusCommand, []string{"--wait", "1m"}, 0)
+	if got := c.read(c.nodes[3].cfg.Broker.BootstrapServer, "old", 0, 3); !slices.Equal(got, want) {
+		t.Errorf("the broker has %q", got)
+	}
 }

@@ -47,10 +47,11 @@ func restoreCommand() *cobra.Command {
 
 A topic gets what a consumer with read_committed could read at the point, at the same offsets,
 with its configs and the committed offsets of its consumer groups. --all adds ACLs, quotas and
-SCRAM users. Nothing is overwritten, and clients see a topic only when it is whole.
+SCRAM users that the cluster lacks. Nothing is overwritten. Clients see each topic as soon as it
+is whole, the small ones first.
 
-The command prints its plan and asks. The node that it asks does the work, and goes on after a
-restart, also if the command has ended.`,
+The command prints its plan and asks. A plan that does not fit on every broker is refused. The
+node that it asks does the work, and goes on after a restart, also if the command has ended.`,
 		Example: `  lockstep restore --topic orders
   lockstep restore --topic orders --at 2026-12-27T09:30:00Z --as orders-0930
   lockstep restore --all`,
@@ -68,7 +69,7 @@ restart, also if the command has ended.`,
 	set, o := cmd.Flags(), &f.order
 	set.StringVar(&o.Topic, "topic", "", "the topic to restore, also a deleted one")
 	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster must have no topics")
-	set.BoolVar(&f.cancel, "cancel", false, "remove what the node's unfinished restore has written")
+	set.BoolVar(&f.cancel, "cancel", false, "remove what an unfinished restore has written onto the node's broker")
 	set.StringVar(&f.at, "at", "", "take the last point up to this time, such as 2026-12-27T09:30:00Z, or 90m for so long ago; default: the last of all")
 	set.StringVar(&o.As, "as", "", "another name for the restored topic; it gets no ACLs")
 	set.StringVar(&o.Cluster, "cluster", "", "whose backup to read, if the store has several")
@@ -134,8 +135,14 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if bar.Done(); err != nil {
 		return err
 	}
-	if err := printResult(out, f.output, plan, printPlan); err != nil || f.dryRun {
+	if err := printResult(out, f.output, plan, printPlan); err != nil {
 		return err
+	}
+	if plan.TooLarge {
+		return restore.ErrTooLarge
+	}
+	if f.dryRun {
+		return nil
 	}
 	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), said) {
 		return errors.New("nothing was restored: answer yes, or pass --yes")
@@ -168,14 +175,14 @@ func confirmed(ctx context.Context, in io.Reader, said io.Writer) bool {
 func printPlan(w io.Writer, p *restore.Plan) error {
 	cluster, _, _ := strings.Cut(p.Point, "/")
 	fmt.Fprintf(w, "the point of %s, of cluster %s, through node %d\n\n", archive.Stamp(p.Time), cluster, p.Node)
-	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tCONFIGS")
+	t := newTable(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tEXPIRED\tGROUPS\tFILLERS\tCONFIGS")
 	for _, topic := range p.Topics[:min(len(p.Topics), plannedTopics)] {
 		var configs []string
 		for _, name := range slices.Sorted(maps.Keys(topic.Config)) {
 			configs = append(configs, name+"="+strings.Trim(fmt.Sprintf("%.60q", topic.Config[name]), `"`))
 		}
-		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.Expired),
-			topic.Groups, dash(strings.Join(configs, " ")))
+		fmt.Fprintf(t, "%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\n", topic.Name, topic.Partitions, topic.Offsets, progress.Bytes(topic.Bytes), progress.Bytes(topic.Expired),
+			topic.Groups, topic.Fillers, dash(strings.Join(configs, " ")))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -183,18 +190,37 @@ func printPlan(w io.Writer, p *restore.Plan) error {
 	if more := len(p.Topics) - plannedTopics; more > 0 {
 		fmt.Fprintf(w, "and %d more, which -o json lists\n", more)
 	}
-	room := "their free space is not known"
-	if p.Room >= 0 {
-		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
-	}
-	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(p.Bytes), room)
+	printCost(w, p)
 	if p.Order.Topic == "" {
-		fmt.Fprintf(w, "%d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
+		fmt.Fprintf(w, "the point has %d ACLs, %d quotas, %d SCRAM users\n", p.ACLs, p.Quotas, p.Users)
+	}
+	rules := cmp.Or(p.Rules, new(restore.Rules))
+	for _, line := range rules.Return {
+		fmt.Fprintln(w, "returns:", line)
+	}
+	for _, line := range rules.Stay {
+		fmt.Fprintln(w, "stays:", line)
 	}
 	for _, warning := range p.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}
 	return nil
+}
+
+func printCost(w io.Writer, p *restore.Plan) {
+	room := "their free space is not known"
+	if p.Room >= 0 {
+		room = "the fullest has " + progress.Bytes(p.Room) + " above its reserve"
+	}
+	fmt.Fprintf(w, "\n%s for each broker; %s\n", progress.Bytes(max(p.Space, p.Bytes)), room)
+	if p.Seconds == 0 { // an older node does not tell
+		return
+	}
+	fmt.Fprintf(w, "about %s until all is served", restore.About(p.Seconds))
+	if p.CopySeconds > 0 {
+		fmt.Fprintf(w, ", and %s more until every broker has it", restore.About(p.CopySeconds))
+	}
+	fmt.Fprintln(w)
 }
 
 // awaitRestore outlasts a restart of the node.

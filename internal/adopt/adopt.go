@@ -40,7 +40,8 @@ const (
 	CopyDeleted  = "deleted"  // it may be a topic that was deleted; only an order with its name adopts it
 	CopyAside    = "aside"    // the catalog has a topic of that name; the broker's own is kept aside
 
-	CopyRestoring = "restoring" // a node writes it from the backup
+	CopyRestoring  = "restoring"  // a node writes it from the backup
+	CopyUnfinished = "unfinished" // a restore began it, and no node goes on with that
 )
 
 // ForeignCopy is one broker's copy of a foreign topic.
@@ -82,7 +83,7 @@ func (c *Adopter) report(byNode map[int32][]foreigntopics.ForeignTopic, silent m
 	for i := range out.Topics {
 		if f := &out.Topics[i]; c.node.TopicNamed(f.Name) != nil {
 			f.State = CopyAside
-		} else if f.State != CopyRestoring && mayBeDeleted(c.node, f.Name) {
+		} else if f.State != CopyRestoring && f.State != CopyUnfinished && mayBeDeleted(c.node, f.Name) {
 			f.State = CopyDeleted
 		}
 	}
@@ -116,8 +117,11 @@ func copyOf(node int32, t foreigntopics.ForeignTopic) ForeignCopy {
 
 // relation compares copies by their log starts and log ends.
 func relation(copies []ForeignCopy) string {
-	if slices.ContainsFunc(copies, func(c ForeignCopy) bool { return c.topic.Restoring }) {
+	if slices.ContainsFunc(copies, func(c ForeignCopy) bool { return c.topic.Restoring && !c.topic.Unfinished }) {
 		return CopyRestoring
+	}
+	if slices.ContainsFunc(copies, func(c ForeignCopy) bool { return c.topic.Unfinished }) {
+		return CopyUnfinished
 	}
 	if slices.ContainsFunc(copies, func(c ForeignCopy) bool { return c.topic.Deleted }) {
 		return CopyDeleted

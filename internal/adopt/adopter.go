@@ -80,11 +80,12 @@ type Adopter struct {
 	transactions Transactions
 	brokers      *BrokerTopics // nil: nothing can be adopted
 
-	takenOver  chan struct{}         // closed when clients may be accepted
-	progress   watch.Value[string]   // of the takeover
-	rulesLeft  watch.Value[string]   // why it did not adopt ACLs or quotas
-	unsurveyed watch.Value[string]   // the nodes that the first survey waits for
-	deleted    watch.Value[[]string] // the topics in the state CopyDeleted, at the last survey
+	takenOver  chan struct{}               // closed when clients may be accepted
+	progress   watch.Value[string]         // of the takeover
+	rulesLeft  watch.Value[string]         // why it did not adopt ACLs or quotas
+	unsurveyed watch.Value[string]         // the nodes that the first survey waits for
+	deleted    watch.Value[[]string]       // the topics in the state CopyDeleted, at the last survey
+	unfinished watch.Value[[]ForeignTopic] // likewise, in the state CopyUnfinished
 
 	rejoinUntil watch.Value[time.Time] // see InitialRebalanceDelay
 

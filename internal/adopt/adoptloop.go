@@ -68,7 +68,7 @@ func (c *Adopter) reportForeign(ctx context.Context, warned *bool) (done bool) {
 	var names, former []string
 	for i := range topics {
 		t := &topics[i]
-		if c.node.TopicNamed(t.Name) != nil || c.brokers.restores(t.Name) {
+		if c.node.TopicNamed(t.Name) != nil || c.brokers.restores(t.Name) || t.Unfinished {
 			continue
 		}
 		names = append(names, t.Name)

@@ -53,10 +53,8 @@ func (c *Adopter) Adopt(ctx context.Context, o AdoptOrder) (*AdoptResult, error)
 	ask, cancel := context.WithTimeout(ctx, foreignTimeout)
 	byNode, silent := c.brokers.byNode(ask, o.Topic)
 	cancel()
-	for _, topics := range byNode {
-		if len(topics) > 0 && topics[0].Restoring {
-			return nil, fmt.Errorf("adopt topic %s: %w", o.Topic, errRestoring)
-		}
+	if why := restoreOf(byNode); why != "" {
+		return nil, fmt.Errorf("%w: %s", ErrNotAdoptable, why)
 	}
 	p := &adoptPlan{order: o, copies: worthAdopting(byNode), silent: silent, served: c.served()}
 	if err := p.choose(); err != nil {
@@ -98,7 +96,7 @@ func (c *Adopter) enter(ctx context.Context, p *adoptPlan, config map[string]str
 	if err := c.addGroupConfigs(ctx, &order, p.scan.GroupConfigs); err != nil {
 		return nil, err
 	}
-	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindAdoptTopic, order); err != nil {
+	if err := c.submitAdoption(ctx, order); err != nil {
 		return nil, err
 	}
 	c.log.Info("adopted a topic that brokers held", "topic", r.Topic, "topic-id", r.TopicID, "from", p.source,

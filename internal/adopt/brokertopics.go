@@ -164,11 +164,11 @@ func (c *BrokerTopics) localObstacle(ctx context.Context, t newTopic) (*foreignt
 // CheckName refuses a name under which a broker holds a topic, or may hold one.
 func (c *BrokerTopics) CheckName(ctx context.Context, name string) *proxy.KafkaError {
 	byNode, silent := c.byNode(ctx, name)
+	if why := restoreOf(byNode); why != "" {
+		return proxy.Errorf(kerr.TopicAlreadyExists, "%s", why)
+	}
 	var nodes []string
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
-		if len(byNode[id]) > 0 && byNode[id][0].Restoring {
-			return proxy.Errorf(kerr.TopicAlreadyExists, "node %d is restoring topic %q from the backup", id, name)
-		}
 		if len(byNode[id]) > 0 && c.inTheWay(&byNode[id][0]) {
 			nodes = append(nodes, fmt.Sprint(id))
 		}

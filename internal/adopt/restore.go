@@ -16,8 +16,30 @@ import (
 
 // A restore writes topics onto one broker, and has them adopted. Until then its node lists their names as
 // foreign, so they wait for adoption as any others do: clients are told "not yet", and create none of them.
+// If the node loses data_dir, the marks on its broker still say that they are unfinished (package foreigntopics).
 
-var errRestoring = errors.New("it is being restored, and only the restore adopts it; lockstep restore --cancel removes it")
+// restoreOf says which restore has the one topic that the nodes were asked for, "" if none has.
+func restoreOf(byNode map[int32][]foreigntopics.ForeignTopic) (why string) {
+	for id, topics := range byNode {
+		switch {
+		case len(topics) == 0 || !topics[0].Restoring:
+		case topics[0].Unfinished:
+			why = unfinishedOn(id, topics[0].Name)
+		default:
+			return fmt.Sprintf("node %d is restoring topic %q from the backup, and only the restore adopts it; lockstep restore --cancel removes it", id, topics[0].Name)
+		}
+	}
+	return why
+}
+
+func unfinishedOn(node int32, name string) string {
+	return fmt.Sprintf("the broker of node %d holds a part of topic %q, from a restore that was not finished: restore it again, or run lockstep restore --cancel at that node", node, name)
+}
+
+func unfinishedWarning(all []ForeignTopic) string {
+	first := all[0].Copies[slices.IndexFunc(all[0].Copies, func(c ForeignCopy) bool { return c.topic.Unfinished })]
+	return fmt.Sprintf("clients wait for %d topics that `lockstep adopt` lists as unfinished; %s", len(all), unfinishedOn(first.Node, all[0].Name))
+}
 
 // Restored is a topic that a restore has written onto the local broker.
 type Restored struct {
@@ -25,7 +47,7 @@ type Restored struct {
 	Ends         []int64 // by partition
 	Config       map[string]string
 	Offsets      []fsm.AdoptedOffset
-	GroupConfigs []consumers.GroupConfig // of all groups
+	GroupConfigs []consumers.GroupConfig // that return with it
 	Epochs       []int32                 // as in fsm.KnownAs
 	LastProducer int64
 }
@@ -89,6 +111,7 @@ func (c *Adopter) MayRestore(ctx context.Context, names []string, onlyOnes bool)
 	for _, id := range slices.Sorted(maps.Keys(byNode)) {
 		for _, t := range byNode[id] {
 			switch {
+			case t.Unfinished: // the new restore replaces it
 			case t.Restoring && (onlyOnes || slices.Contains(names, t.Name)):
 				return fmt.Errorf("node %d restores topic %s already: wait for it, or run lockstep restore --cancel there", id, t.Name)
 			case slices.Contains(names, t.Name):
@@ -172,12 +195,7 @@ func (c *Adopter) voidAdoption(ctx context.Context, name string) error {
 
 // AdoptRestored enters a restored topic in the catalog, with its configs and offsets at once.
 func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
-	submit := func(kind fsm.Kind, body any) (fsm.Result, error) {
-		ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
-		defer cancel()
-		return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
-	}
-	reserved, err := submit(fsm.KindReserveTopic, fsm.ReserveTopic{Name: t.Name})
+	reserved, err := c.submit(ctx, fsm.KindReserveTopic, fsm.ReserveTopic{Name: t.Name})
 	if err != nil {
 		return err
 	}
@@ -190,19 +208,30 @@ func (c *Adopter) AdoptRestored(ctx context.Context, t Restored) error {
 	case !slices.EqualFunc(scan.Partitions, t.Ends, func(p fsm.AdoptedPartition, end int64) bool { return p.End == end }):
 		return errors.New("the broker has lost some of what it was given") // the next attempt writes that again
 	}
-	order := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, LastProducer: t.LastProducer,
-		Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+	order := fsm.AdoptTopic{Topic: reserved.Topic, Name: t.Name, Groups: c.cfg.Groups, Config: t.Config, Offsets: t.Offsets, GroupConfigs: t.GroupConfigs,
+		LastProducer: t.LastProducer, Adopted: &fsm.Adopted{Holders: []string{cmp.Or(scan.CopyID, noCopy)}, Partitions: scan.Partitions, Transactions: scan.Transactions}}
+	order.Adopted.Discard = c.unfinishedCopies(ctx, t.Name)
 	if t.Epochs != nil {
 		order.KnownAs = &fsm.KnownAs{Epochs: t.Epochs}
 	}
-	if err := c.addGroupConfigs(ctx, &order, t.GroupConfigs); err != nil {
-		return err
-	}
-	if _, err := submit(fsm.KindAdoptTopic, order); err != nil {
+	if err := c.submitAdoption(ctx, order); err != nil {
 		return err
 	}
 	c.log.Info("restored a topic", "topic", t.Name, "topic-id", reserved.Topic)
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	return c.requests.AwaitPartitions(ctx, reserved.Topic, t.Name, len(t.Ends))
+}
+
+// unfinishedCopies returns the ids of what earlier restores of a name have left on other brokers.
+func (c *Adopter) unfinishedCopies(ctx context.Context, name string) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	byNode, _ := c.brokers.byNode(ctx, name) // a silent broker keeps its part aside
+	for _, topics := range byNode {
+		if len(topics) > 0 && topics[0].Unfinished && topics[0].CopyID != "" {
+			ids = append(ids, topics[0].CopyID)
+		}
+	}
+	return ids
 }

@@ -73,6 +73,7 @@ func (s *surveyor) note(ctx context.Context, r *ForeignReport) error {
 		}
 	}
 	s.c.deleted.Set(deleted)
+	s.c.unfinished.Set(slices.DeleteFunc(slices.Clone(r.Topics), func(t ForeignTopic) bool { return t.State != CopyUnfinished }))
 	waiting = boundedNames(waiting)
 	if known.Done && slices.Equal(waiting, known.Waiting) {
 		return nil
@@ -148,11 +149,14 @@ func (c *Adopter) Findings() (problems, warnings []string) {
 	if c.brokers == nil || c.node.Catalog().Leading.Get() == nil {
 		return nil, nil
 	}
+	unfinished := c.unfinished.Get()
 	switch known, awaited := surveyOf(c.node); {
 	case awaited && c.cfg.TakeOver != nil:
 		return []string{"clients wait until it has taken over from its broker: " + c.progress.Get()}, nil
 	case awaited:
 		return []string{strings.TrimSuffix("no topic is created before every broker has been asked for its own: "+c.unsurveyed.Get(), ": ")}, nil
+	case len(unfinished) > 0 && len(known.Waiting) > 0:
+		return nil, append(c.deletedWarnings(), unfinishedWarning(unfinished))
 	case len(known.Waiting) == 0, c.anyRestores():
 		return nil, c.deletedWarnings()
 	case c.cfg.TakeOver != nil:

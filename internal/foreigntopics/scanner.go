@@ -64,6 +64,9 @@ type ForeignTopic struct {
 	Deleted bool `json:"deleted,omitempty"`
 	// Restoring says that its node writes it from the backup. Only the name is set then.
 	Restoring bool `json:"restoring,omitempty"`
+	// Unfinished says that a restore began it, and that its node no longer knows that restore. All fields are set
+	// then, also Restoring: it keeps an older build from adopting the topic.
+	Unfinished bool `json:"unfinished,omitempty"`
 }
 
 // ForeignPartition is the log start and log end of one of its partitions.
@@ -81,11 +84,14 @@ func (t *ForeignTopic) Empty() bool {
 // without Kafka's internal ones.
 func (s *Scanner) Foreign(ctx context.Context) ([]ForeignTopic, error) {
 	all, err := listTopics(ctx, s.b, s.self, s.owner.IsBound)
+	if err != nil {
+		return nil, err
+	}
 	all = slices.DeleteFunc(all, s.leftOver)
 	for i := range all {
 		all[i].Deleted = NamesNode(all[i].CopyID) && s.owner.HadTopic(all[i].Name)
 	}
-	return all, err
+	return all, s.noteUnfinished(ctx, all)
 }
 
 // leftOver reports whether this node may have created the topic, and not bound it.
@@ -148,7 +154,8 @@ func (s *Scanner) Named(ctx context.Context, name string) (*ForeignTopic, error)
 	if t == nil || s.leftOver(*t) {
 		return nil, err
 	}
-	return t, nil
+	one := []ForeignTopic{*t}
+	return &one[0], s.noteUnfinished(ctx, one)
 }
 
 // Unbound is Named, also for an empty topic that this node may have created itself.

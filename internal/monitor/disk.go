@@ -36,10 +36,11 @@ func DisksFull(announced map[int32]*Announcement) bool {
 }
 
 // Disks returns the reports of the nodes that know their free space. Any goroutine.
-func (c *Monitor) Disks() (all []*diskspace.Report) {
-	for _, a := range c.Announcements() {
+func (c *Monitor) Disks() map[int32]*diskspace.Report {
+	all := make(map[int32]*diskspace.Report)
+	for id, a := range c.Announcements() {
 		if a.Disk != nil {
-			all = append(all, a.Disk)
+			all[id] = a.Disk
 		}
 	}
 	return all

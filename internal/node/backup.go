@@ -48,7 +48,7 @@ func (n *Node) newSafekeeping() (s *safekeeping, err error) {
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,
 		BrokerDisks: n.broker.disks, TopicSizes: n.broker.space.TopicSizes, Lacked: m.LackedBytes, Logger: n.log.Named("disk")})
 	s.Restorer, err = restore.New(restore.Config{Self: self, DataDir: cfg.DataDir, Archive: s.archive, Setting: s.setting, Adopter: n.parts.Adopter,
-		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n.access}, Logger: n.log.Named("restore")})
+		Broker: n.broker, Access: restoredAccess{n.parts.Requests, n}, Room: s.room, Take: s.disk.Take, Logger: n.log.Named("restore")})
 	return s, err
 }
 
@@ -82,13 +82,18 @@ func (s *safekeeping) announce(a *monitor.Announcement) {
 
 func (s *safekeeping) setting() restore.Setting {
 	now, _ := s.live.Now()
-	here := restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, Room: -1, LogLimit: int64(s.n.cfg.Raft.Log.LogLimitBytes)}
-	for _, d := range s.n.parts.Monitor.Disks() {
-		if room := max(0, d.Room-d.Reserve); here.Room < 0 || room < here.Room {
-			here.Room = room
+	return restore.Setting{Folder: s.live.Folder(), Defaults: s.n.topicDefaults(), Now: now, LogLimit: int64(s.n.cfg.Raft.Log.LogLimitBytes),
+		OtherBrokers: len(s.n.brokerNodes()) > 1, CopyRate: int64(s.n.cfg.Recovery.CopyBytesPerSecond)}
+}
+
+func (s *safekeeping) room(others bool) restore.Room {
+	least := restore.Room{Bytes: -1}
+	for id, d := range s.n.parts.Monitor.Disks() {
+		if spare, known := d.BrokerSpare(); known && (!others || id != s.n.cfg.Node.ID) && (least.Bytes < 0 || spare < least.Bytes) {
+			least = restore.Room{Node: id, Bytes: spare}
 		}
 	}
-	return here
+	return least
 }
 
 // topicDefaults returns the configs of a topic that sets none, nil while they are unknown.
@@ -148,10 +153,26 @@ func (s *safekeeping) Plan(ctx context.Context, o restore.Order) (*restore.Plan,
 // restoredAccess implements restore.Access.
 type restoredAccess struct {
 	*requests.Requests
-	enforcer *aclsync.Enforcer
+	n *Node
 }
 
-func (a restoredAccess) Opens(u fsm.SealedUser) error { return a.enforcer.Opens(u) }
+func (a restoredAccess) Opens(u fsm.SealedUser) error { return a.n.access.Opens(u) }
+
+func (a restoredAccess) OnBrokers(ctx context.Context) (aclsync.OnBrokers, error) {
+	return a.n.access.OnBrokers(ctx)
+}
+
+func (a restoredAccess) AwaitFeatureLevel(ctx context.Context, level int) bool {
+	return a.n.parts.Monitor.AwaitFeatureLevel(ctx, level)
+}
+
+func (a restoredAccess) ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error {
+	err := a.CatalogCurrent(ctx)
+	if err == nil {
+		a.n.raft.Catalog().Read(func(g *fsm.Group) { read(g.Catalog) })
+	}
+	return err
+}
 
 // NewAppender implements restore.Broker.
 func (b *localBroker) NewAppender() *broker.Appender {

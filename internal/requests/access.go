@@ -88,12 +88,7 @@ func (c *Requests) alterUsers(ctx context.Context, changes []kafkawire.UserChang
 	if err != nil {
 		return nil, proxy.Errorf(kerr.NotController, "%v", err)
 	}
-	return refusals, c.SetSealedUsers(ctx, sealed)
-}
-
-// SetSealedUsers sets and deletes users whose credentials are encrypted already.
-func (c *Requests) SetSealedUsers(ctx context.Context, sealed []fsm.SealedUser) error {
-	return changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
+	return refusals, changeAccess(ctx, c, sealed, func(part []fsm.SealedUser) (fsm.Kind, any) {
 		return fsm.KindAlterUsers, fsm.AlterUsers{Changes: part}
 	})
 }
@@ -109,6 +104,24 @@ func changeAccess[T any](ctx context.Context, c *Requests, changes []T, command 
 		}
 		revision = r.Revision
 	}
+	return c.awaitAccess(ctx, revision)
+}
+
+// RestoreAccess proposes the parts, and waits until this node's broker has those and all earlier rules.
+func (c *Requests) RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error {
+	var revision uint64
+	c.node.Catalog().Read(func(g *fsm.Group) { revision = g.Catalog.Access.Revision })
+	for _, part := range parts {
+		r, err := c.Submit(ctx, fsm.CatalogGroup, fsm.KindRestoreAccess, part)
+		if err != nil {
+			return err
+		}
+		revision = r.Revision
+	}
+	return c.awaitAccess(ctx, revision)
+}
+
+func (c *Requests) awaitAccess(ctx context.Context, revision uint64) error {
 	if c.cfg.AccessApplied == nil {
 		return nil
 	}

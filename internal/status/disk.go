@@ -20,8 +20,8 @@ func (s *Cluster) addDisks(announced map[int32]*monitor.Announcement) {
 	disks, soon := 0, 0
 	for _, id := range slices.Sorted(maps.Keys(announced)) {
 		d := announced[id].Disk
-		if d != nil && d.CopiesWait {
-			s.Warnings = append(s.Warnings, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
+		if r := announced[id].Recovery; d != nil && d.CopiesWait && r != nil && r.Copy != nil { // a restore says so itself
+			s.Problems = append(s.Problems, fmt.Sprintf("copies onto the broker of node %d wait, because its disk has reached disk.reserve%s%s", id, largest(d), freeSpace))
 		}
 		switch {
 		case d == nil:

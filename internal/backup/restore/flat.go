@@ -7,12 +7,11 @@ import (
 	"lockstep/fsm/partlog"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/foreigntopics"
 	"lockstep/kafkawire"
 )
 
-// noTopic is the topic id of a restore's copier. The catalog counts from 1, so no broker ever takes an
-// applier for it.
-const noTopic = 0
+const noTopic = foreigntopics.RestoreWriter
 
 // Log is a partition that is being restored. It gets what a consumer with read_committed would, as plain
 // records, and fillers for all else.

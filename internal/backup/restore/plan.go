@@ -26,13 +26,33 @@ type Plan struct {
 	Point  string    `json:"point"` // the name of its object
 	Time   time.Time `json:"time"`
 	Topics []Topic   `json:"topics"`
-	Bytes  int64     `json:"bytes"`
-	// Room is the least free space of a broker, -1 if it is not known.
-	Room     int64    `json:"room"`
-	ACLs     int      `json:"acls"`
-	Quotas   int      `json:"quotas"`
-	Users    int      `json:"users"`
+	Bytes  int64     `json:"bytes"` // of the records
+	// Kept are the point's topics that an earlier restore has brought.
+	Kept []string `json:"kept_topics,omitempty"`
+	// Served are the topics that are done. One that a client deletes afterwards does not come again. Only the
+	// goroutine of the restore uses them.
+	Served []string `json:"served,omitempty"`
+
+	Cost
+
+	// The point has that many rules.
+	ACLs   int    `json:"acls"`
+	Quotas int    `json:"quotas"`
+	Users  int    `json:"users"`
+	Rules  *Rules `json:"rules,omitempty"`
+
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Cost is an estimate, with fillers.
+type Cost struct {
+	Space int64 `json:"space"` // on each broker
+	// Room is the least that a broker has above its reserve, -1 if it is not known.
+	Room     int64 `json:"room"`
+	TooLarge bool  `json:"too_large,omitempty"` // so the plan is refused
+	// Seconds pass until the last topic is served, and CopySeconds more until every broker has it.
+	Seconds     float64 `json:"seconds"`
+	CopySeconds float64 `json:"copy_seconds"`
 }
 
 // Topic is one topic of a plan.
@@ -42,13 +62,27 @@ type Topic struct {
 	Partitions int32             `json:"partitions"`
 	Offsets    int64             `json:"offsets"`
 	Bytes      int64             `json:"bytes"`
+	Fillers    int64             `json:"fillers"`       // about how many offsets get no record
 	Expired    int64             `json:"expired_bytes"` // about what retention deletes at once
 	Groups     int               `json:"groups"`
 	Config     map[string]string `json:"config,omitempty"`
 }
 
-func (p *Plan) names() (names []string) {
-	for _, t := range p.Topics {
+func (p *Plan) names() []string { return namesOf(p.Topics) }
+
+// pending returns the topics that are not Served.
+func (p *Plan) pending() []Topic {
+	return slices.DeleteFunc(slices.Clone(p.Topics), func(t Topic) bool {
+		_, served := slices.BinarySearch(p.Served, t.Name)
+		return served
+	})
+}
+
+// total is what its progress counts up to. A plan of an older build has no Space.
+func (p *Plan) total() int64 { return max(p.Space, p.Bytes) }
+
+func namesOf(topics []Topic) (names []string) {
+	for _, t := range topics {
 		names = append(names, t.Name)
 	}
 	return names
@@ -59,8 +93,15 @@ type Setting struct {
 	Folder   string            // the cluster's own, in the store
 	Defaults map[string]string // of topics' configs
 	Now      time.Time
-	Room     int64
 	LogLimit int64 // raft.log_limit_bytes
+
+	Room   int64 // as in Cost
+	RoomOf int32 // the node of that broker
+
+	OtherBrokers bool
+	CopyRate     int64 // recovery.copy_bytes_per_second
+
+	restored map[string]bool // see living
 }
 
 // MakePlan reads the store, and changes nothing.
@@ -74,23 +115,46 @@ func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*
 		return nil, nil, err
 	}
 	last := chain[len(chain)-1]
-	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Order: o, Point: last.String(), Time: last.Time(), Room: here.Room}
+	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Order: o, Point: last.String(), Time: last.Time(), Cost: Cost{Room: here.Room}}
 	ids := []uint64{id}
 	if o.Topic == "" {
 		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)
 		if !o.WithoutUsers {
 			p.Users = len(state.Users)
 		}
+		ids = p.keep(state, ids, here.restored)
 	}
 	p.addTopics(state, ids, here.Defaults)
 	if err := p.measure(ctx, a, chain, state, here); err != nil {
 		return nil, nil, err
 	}
+	p.count(state, here)
 	p.warn(here)
 	return p, state, nil
 }
 
-func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
+// keep lets --all go on after its node was lost, and returns the other topics.
+func (p *Plan) keep(s *format.State, ids []uint64, restored map[string]bool) (others []uint64) {
+	for _, id := range ids {
+		if name := s.Topics[id].Name; restored[name] {
+			p.Kept = append(p.Kept, name)
+		} else {
+			others = append(others, id)
+		}
+	}
+	if len(p.Kept) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%d topics were restored before and stay as they are, such as %s: if that was from another point, pass its time with --at", len(p.Kept), p.Kept[0]))
+	}
+	return others
+}
+
+// intoEmpty reports whether the plan needs a cluster without topics.
+func (p *Plan) intoEmpty() bool {
+	return p.Order.Topic == "" && (len(p.Kept) == 0 || len(p.Topics) == 0)
+}
+
+// readers returns the groups of each topic.
+func readers(s *format.State) map[uint64]map[format.Bytes]bool {
 	groups := make(map[uint64]map[format.Bytes]bool)
 	for _, at := range slices.AppendSeq(slices.Collect(maps.Keys(s.Offsets)), maps.Keys(s.Queues)) {
 		if groups[at.Topic] == nil {
@@ -98,6 +162,11 @@ func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]stri
 		}
 		groups[at.Topic][at.Group] = true
 	}
+	return groups
+}
+
+func (p *Plan) addTopics(s *format.State, ids []uint64, defaults map[string]string) {
+	groups := readers(s)
 	// A default that is another one here becomes the topic's own.
 	differ, _ := topicsettings.Adoptable(s.Cluster.Defaults)
 	maps.DeleteFunc(differ, func(name, value string) bool { return defaults[name] == value })
@@ -169,9 +238,6 @@ func (p *Plan) warn(here Setting) {
 	}
 	if expired > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("retention will delete about %s at once: --topic-config retention.ms=-1 and --topic-config retention.bytes=-1 keep it", progress.Bytes(expired)))
-	}
-	if p.Room >= 0 && p.Bytes > p.Room {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("each broker needs %s, and one has %s above its reserve: free space first, or producers will be refused", progress.Bytes(p.Bytes), progress.Bytes(p.Room)))
 	}
 	if p.Bytes > here.LogLimit {
 		p.Warnings = append(p.Warnings, "while the other brokers copy this much, their Raft logs grow, and at raft.log_limit_bytes they slow all producers")

@@ -4,19 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
 	"lockstep/fsm"
+	"lockstep/internal/aclsync"
 	"lockstep/internal/adopt"
 	"lockstep/internal/backup/archive"
-	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
 	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
-	"lockstep/kafkawire"
 )
 
 // Config are the settings of a Restorer, and the parts of the node that it uses.
@@ -26,6 +27,10 @@ type Config struct {
 	// Archive is nil without backup.to. An unfinished restore can then only be cancelled.
 	Archive *archive.Archive
 	Setting func() Setting
+	// Room is that of all brokers, or of all but this node's.
+	Room func(others bool) Room
+	// Take is diskspace.Guard.Take.
+	Take    func(ctx context.Context, bytes int64, show func(why string)) error
 	Adopter Adopter
 	Broker  Broker
 	Access  Access
@@ -35,6 +40,7 @@ type Config struct {
 // Adopter keeps names free, and enters the topics in the catalog (adopt.Adopter).
 type Adopter interface {
 	MayRestore(ctx context.Context, names []string, onlyOnes bool) error
+	MayEnter(ctx context.Context, offsets []fsm.AdoptedOffset) error
 	Restoring(names []string)
 	AwaitRestored(ctx context.Context) error
 	AdoptRestored(ctx context.Context, t adopt.Restored) error
@@ -45,22 +51,24 @@ type Adopter interface {
 
 // Broker is the node's own.
 type Broker interface {
-	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	foreigntopics.LogReader
 	CreateTopic(ctx context.Context, name string, partitions int32, config map[string]string) (broker.TopicInfo, error)
 	ExtendTopic(ctx context.Context, name string, total int32) error
 	DeleteTopic(ctx context.Context, name string) error
 	DeleteRecords(ctx context.Context, topic string, partition int32, offset int64) (int64, error)
 	LogEnds(ctx context.Context, topic string, partitions int32) (starts, ends map[int32]int64, err error)
-	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
 	// NewAppender returns one with a connection of its own, so that no lane waits for a restore.
 	NewAppender() *broker.Appender
 }
 
 // Access enters access rules in the catalog.
 type Access interface {
-	CreateACLs(ctx context.Context, acls []kafkawire.ACL) error
-	AlterQuotas(ctx context.Context, changes []kafkawire.QuotaChange) error
-	SetSealedUsers(ctx context.Context, users []fsm.SealedUser) error
+	// ReadCatalog calls read with a current catalog, which it must neither keep nor change.
+	ReadCatalog(ctx context.Context, read func(*fsm.Catalog)) error
+	AwaitFeatureLevel(ctx context.Context, level int) bool
+	OnBrokers(ctx context.Context) (aclsync.OnBrokers, error)
+	// RestoreAccess returns when the local broker has the rules.
+	RestoreAccess(ctx context.Context, parts []fsm.RestoreAccess) error
 	// Opens returns an error unless scram.key_file decrypts the user.
 	Opens(user fsm.SealedUser) error
 }
@@ -104,8 +112,8 @@ func New(cfg Config) (*Restorer, error) {
 
 func (r *Restorer) begin(p *Plan) {
 	r.plan.Store(p)
-	r.cfg.Adopter.Restoring(p.names())
-	r.progress.Set(Progress{Plan: p.ID, Total: p.Bytes})
+	r.cfg.Adopter.Restoring(namesOf(p.pending()))
+	r.progress.Set(Progress{Plan: p.ID, Total: p.total()})
 }
 
 // Open goes on with an unfinished restore.
@@ -150,31 +158,32 @@ func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
 	if err := o.Check(); err != nil {
 		return nil, err
 	}
+	l, err := r.living(ctx)
+	if err != nil {
+		return nil, err
+	}
+	room := r.cfg.Room(false)
+	here.Room, here.RoomOf, here.restored = room.Bytes, room.Node, l.restored
 	p, state, err := MakePlan(ctx, r.cfg.Archive, o, here)
 	if err != nil {
 		return nil, err
 	}
-	for _, u := range users(p, state) {
-		if err := r.cfg.Access.Opens(u); err != nil {
-			return nil, fmt.Errorf("the user %s: %w; give every node the old cluster's scram.key_file, or pass --without-users", u.User, err)
-		}
-	}
-	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), o.Topic == ""); err != nil {
+	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.intoEmpty()); err != nil {
 		return nil, err
+	}
+	if err := r.planRules(ctx, p, state, l); err != nil {
+		return nil, err
+	}
+	offsets := committedOffsets(state)
+	for _, t := range p.Topics {
+		if err := r.cfg.Adopter.MayEnter(ctx, offsets[t.ID]); err != nil {
+			return nil, fmt.Errorf("topic %s: %w", t.Name, err)
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.Node, r.offered = r.cfg.Self, p
 	return p, nil
-}
-
-func users(p *Plan, s *format.State) (all []fsm.SealedUser) {
-	for user, sealed := range s.Users {
-		if p.Users > 0 {
-			all = append(all, fsm.SealedUser{User: user, Sealed: []byte(sealed)})
-		}
-	}
-	return all
 }
 
 // Start begins the last plan that was made. From then on the restore outlasts the node's restarts.
@@ -188,41 +197,56 @@ func (r *Restorer) Start(ctx context.Context, id string) error {
 	case p == nil || p.ID != id:
 		return errors.New("the node has made another plan since, or was restarted: run the command again")
 	}
-	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.Order.Topic == ""); err != nil {
+	if why := r.cfg.Room(false).lacks(p.Space); why != "" {
+		return fmt.Errorf("%s; %w", why, ErrTooLarge)
+	}
+	names := p.names()
+	if err := r.cfg.Adopter.MayRestore(ctx, names, p.intoEmpty()); err != nil {
 		return err
+	}
+	if _, err := r.removeLost(ctx, func(name string) bool { return slices.Contains(names, name) }); err != nil {
+		return fmt.Errorf("%w; if that broker deletes no topics, pass another name with --as", err)
 	}
 	if err := writePlan(r.cfg.DataDir, p); err != nil {
 		return err
 	}
 	r.log.Info("restoring from the backup", "point", p.Point, "topics", len(p.Topics), "bytes", p.Bytes)
-	r.stop() // of the last one
-	r.offered = nil
+	r.stop()                    // of the last one
+	r.offered, p = nil, new(*p) // the caller of Plan may still read it
 	r.bytes.Store(0)
 	r.begin(p)
 	r.start()
 	return nil
 }
 
-// Cancel removes what is unfinished. Topics that clients can see stay.
+// Cancel removes what is unfinished. Without a plan, that is what was begun before data_dir was lost.
+// Topics that clients can see stay.
 func (r *Restorer) Cancel(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stop()
 	p := r.plan.Load()
 	if p == nil {
-		return errors.New("this node has no unfinished restore: lockstep status names the one that has")
+		lost, err := r.removeLost(ctx, func(string) bool { return true })
+		if err == nil && len(lost) == 0 {
+			return errors.New("this node has no unfinished restore: lockstep status names the one that has")
+		}
+		return err
 	}
-	for _, t := range p.Topics {
-		if err := r.remove(ctx, t); err != nil {
-			r.progress.Set(Progress{Plan: p.ID, Total: p.Bytes, Problem: "it is being cancelled: " + err.Error(), Lasts: true})
+	for _, t := range p.pending() {
+		if err := r.remove(ctx, t.Name); err != nil {
+			r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: "it is being cancelled: " + err.Error(), Lasts: true})
 			return fmt.Errorf("remove topic %s from the broker: %w; run the command again", t.Name, err)
 		}
 	}
 	r.log.Info("cancelled the restore", "point", p.Point)
-	return r.end(Progress{Plan: p.ID, Problem: "it was cancelled", Lasts: true})
+	return r.end(ctx, p, Progress{Plan: p.ID, Problem: "it was cancelled", Lasts: true})
 }
 
-func (r *Restorer) end(last Progress) error {
+func (r *Restorer) end(ctx context.Context, p *Plan, last Progress) error {
+	if err := r.mark(ctx, p.names(), false); err != nil {
+		return err
+	}
 	if err := writePlan(r.cfg.DataDir, nil); err != nil {
 		return err
 	}

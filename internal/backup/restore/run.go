@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,11 +19,11 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/broker"
 	"lockstep/internal/watch"
-	"lockstep/kafkawire"
 )
 
 const (
 	minPause, maxPause = 200 * time.Millisecond, 30 * time.Second
+	roomEvery          = 200 * time.Millisecond
 	// topicsAtOnce is how many topics are created, or adopted, at the same time.
 	topicsAtOnce = 8
 	// producerDistance keeps the ids that the cluster gives out away from those that running clients got
@@ -44,13 +43,13 @@ var untouched = map[string]string{"cleanup.policy": "delete", "retention.ms": "-
 // run tries until the restore is done. Every attempt goes on from what the catalog and the broker have.
 func (r *Restorer) run(ctx context.Context, p *Plan) {
 	for pause, said := minPause, ""; ; pause = min(2*pause, maxPause) {
-		err := r.attempt(ctx, p)
+		err := r.try(ctx, p)
 		if err == nil || errors.Is(err, errTaken) {
-			last := Progress{Plan: p.ID, Total: p.Bytes, Done: err == nil}
+			last := Progress{Plan: p.ID, Total: p.total(), Done: err == nil}
 			if err != nil {
 				last.Problem, last.Lasts = err.Error(), true
 			}
-			if err = r.end(last); err == nil {
+			if err = r.end(ctx, p, last); err == nil {
 				r.log.Info("the restore has ended", "point", p.Point, "topics", len(p.Topics), "problem", last.Problem)
 				return
 			}
@@ -62,7 +61,7 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 			said = err.Error()
 			r.log.Warn("the restore stands still, and is tried again", "error", err)
 		}
-		r.progress.Set(Progress{Plan: p.ID, Total: p.Bytes, Problem: err.Error(), Lasts: archive.Lasts(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
+		r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Problem: err.Error(), Lasts: archive.Lasts(err) || errors.Is(err, errWrittenTo) || errors.Is(err, errNoStore)})
 		if !watch.Pause(ctx, pause) {
 			return
 		}
@@ -70,10 +69,10 @@ func (r *Restorer) run(ctx context.Context, p *Plan) {
 }
 
 func (r *Restorer) step(p *Plan, what string) {
-	r.progress.Set(Progress{Plan: p.ID, Total: p.Bytes, Step: what})
+	r.progress.Set(Progress{Plan: p.ID, Total: p.total(), Step: what})
 }
 
-func (r *Restorer) attempt(ctx context.Context, p *Plan) error {
+func (r *Restorer) try(ctx context.Context, p *Plan) error {
 	if err := r.cfg.Adopter.AwaitRestored(ctx); err != nil {
 		return err
 	}
@@ -81,21 +80,88 @@ func (r *Restorer) attempt(ctx context.Context, p *Plan) error {
 	if err != nil || len(todo) == 0 && len(p.Topics) > 0 {
 		return cmp.Or(err, taken)
 	}
+	if err := r.mark(ctx, namesOf(todo), true); err != nil {
+		return err
+	}
 	chain, state, err := r.load(ctx, p)
 	if err != nil {
 		return err
 	}
-	if p.Order.Topic == "" && !slices.ContainsFunc(p.names(), r.cfg.Adopter.Adopted) {
-		if err := r.restoreAccess(ctx, p, state); err != nil {
+	a := &attempt{Restorer: r, plan: p, chain: chain, state: state, offsets: committedOffsets(state)}
+	if len(p.Served) == 0 {
+		if a.configs = groupConfigs(p, state); p.Order.Topic == "" {
+			err = r.restoreAccess(ctx, p, state)
+		}
+		if err != nil {
 			return fmt.Errorf("restore the ACLs, quotas and users: %w", err)
 		}
 	}
-	if err := r.write(ctx, p, todo, chain, state); err != nil {
+	r.bytes.Store(max(0, p.total()-spaceOf(todo)))
+	for i, t := range todo { // a plan of an older build has not counted them
+		todo[i].Fillers = fillers(state, t, p.Order.SkipOffsets)
+	}
+	for _, topics := range quickestFirst(todo) { // a topic that fails holds up no later pass
+		err = cmp.Or(err, a.pass(ctx, topics))
+	}
+	return cmp.Or(err, taken)
+}
+
+// attempt is what the passes of one attempt share.
+type attempt struct {
+	*Restorer
+	plan    *Plan
+	chain   []archive.Point
+	state   *format.State
+	offsets map[uint64][]fsm.AdoptedOffset // by topic
+	configs []consumers.GroupConfig        // come with the first topics
+}
+
+// pass writes some topics, and has them adopted.
+func (a *attempt) pass(ctx context.Context, topics []Topic) error {
+	if err := a.write(ctx, topics); err != nil {
 		return err
 	}
-	r.step(p, "adopting")
-	offsets := committedOffsets(state)
-	return cmp.Or(each(todo, func(t Topic) error { return r.adopt(ctx, p, t, state, offsets[t.ID]) }), taken)
+	if err := a.awaitRoom(ctx, spaceOf(topics)); err != nil {
+		return err
+	}
+	a.step(a.plan, "adopting")
+	if err := each(topics, func(t Topic) error { return a.adopt(ctx, t) }); err != nil {
+		return err
+	}
+	a.configs = nil
+	return a.noteServed(ctx, a.plan, namesOf(topics))
+}
+
+// noteServed ends the restore's hold on names that the catalog has.
+func (r *Restorer) noteServed(ctx context.Context, p *Plan, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	if err := r.mark(ctx, names, false); err != nil {
+		return err
+	}
+	p.Served = slices.Sorted(slices.Values(append(p.Served, names...)))
+	r.cfg.Adopter.Restoring(namesOf(p.pending()))
+	return writePlan(r.cfg.DataDir, p)
+}
+
+// awaitRoom keeps topics back that another broker could not copy: its Raft logs would grow, and slow all producers.
+func (a *attempt) awaitRoom(ctx context.Context, bytes int64) error {
+	for {
+		why := a.cfg.Room(true).lacks(bytes)
+		if why == "" {
+			return nil
+		}
+		a.show("it waits, because " + why + ": delete a topic, lower a retention or add space")
+		if !watch.Pause(ctx, roomEvery) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// show says why the restore waits, or with "" that it writes.
+func (a *attempt) show(why string) {
+	a.progress.Set(Progress{Plan: a.plan.ID, Total: a.plan.total(), Step: "writing", Problem: why})
 }
 
 func each(topics []Topic, do func(Topic) error) error {
@@ -120,7 +186,8 @@ func each(topics []Topic, do func(Topic) error) error {
 // unfinished returns the topics that the catalog lacks. If another node has restored one meanwhile, the part
 // of it on this broker is in the way of its replica, and is removed.
 func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken, err error) {
-	for _, t := range p.Topics {
+	var served []string
+	for _, t := range p.pending() {
 		if !r.cfg.Adopter.NameTaken(t.Name) {
 			todo = append(todo, t)
 			continue
@@ -128,95 +195,56 @@ func (r *Restorer) unfinished(ctx context.Context, p *Plan) (todo []Topic, taken
 		left, err := r.cfg.Adopter.Unadopted(ctx, t.Name)
 		if left || !r.cfg.Adopter.Adopted(t.Name) {
 			taken = fmt.Errorf("topic %s: %w", t.Name, errTaken)
+		} else {
+			served = append(served, t.Name)
 		}
 		if left {
-			err = r.remove(ctx, t)
+			err = r.remove(ctx, t.Name)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 	}
-	return todo, taken, nil
+	return todo, taken, r.noteServed(ctx, p, served)
 }
 
-// remove deletes a topic on the broker, if no cluster has it and only a restore has written to it.
-func (r *Restorer) remove(ctx context.Context, t Topic) error {
-	if left, err := r.cfg.Adopter.Unadopted(ctx, t.Name); !left {
+// write reads the generation once, and writes topics.
+func (a *attempt) write(ctx context.Context, topics []Topic) error {
+	if err := each(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
 		return err
 	}
-	info, err := r.cfg.Broker.Topic(ctx, t.Name)
-	if err != nil {
-		return err
-	}
-	if _, err := r.ownEnds(ctx, t.Name, info.Partitions); errors.Is(err, errWrittenTo) {
-		r.log.Warn("a topic of the restore stays on the broker", "topic", t.Name, "reason", err)
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return r.cfg.Broker.DeleteTopic(ctx, t.Name)
-}
-
-// ownEnds returns the log ends of a topic on the broker.
-func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
-	starts, ends, err := r.cfg.Broker.LogEnds(ctx, topic, partitions)
-	for n, end := range ends {
-		if end == starts[n] {
-			continue
-		}
-		last, err := broker.LastBatchIfAny(ctx, r.cfg.Broker, topic, n, end)
-		if err != nil {
-			return nil, err
-		}
-		if last != nil && partlog.Foreign(noTopic, last) != "" {
-			return nil, errWrittenTo
-		}
-	}
-	return ends, err
-}
-
-// restoreAccess comes before any topic, so that none is open to all for a moment.
-func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
-	var quotas []kafkawire.QuotaChange
-	for q, value := range s.Quotas {
-		quotas = append(quotas, kafkawire.QuotaChange{Quota: q, Value: value})
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*maxPause)
-	defer cancel()
-	return errors.Join(r.cfg.Access.CreateACLs(ctx, slices.Collect(maps.Keys(s.ACLs))), r.cfg.Access.AlterQuotas(ctx, quotas), r.cfg.Access.SetSealedUsers(ctx, users(p, s)))
-}
-
-// write reads the generation once, and writes all topics.
-func (r *Restorer) write(ctx context.Context, p *Plan, topics []Topic, chain []archive.Point, s *format.State) error {
-	if err := each(topics, func(t Topic) error { return r.create(ctx, t) }); err != nil {
-		return err
-	}
-	appender := r.cfg.Broker.NewAppender()
+	appender := a.cfg.Broker.NewAppender()
 	defer func() { _ = appender.Close() }() // drain has told of every append
 	session, err := appender.Session(ctx)
 	if err != nil {
 		return fmt.Errorf("connect to the broker: %w", err)
 	}
-	out, logs, done := newPipe(session), make(map[format.Place]*Log), p.Bytes
+	s, out, logs := a.state, newPipe(session), make(map[format.Place]*Log)
 	for _, t := range topics {
-		ends, err := r.ownEnds(ctx, t.Name, t.Partitions)
+		ends, err := a.ownEnds(ctx, t.Name, t.Partitions)
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		done -= t.Bytes
 		stamps := cmp.Or(s.Topics[t.ID].Config["message.timestamp.type"], s.Cluster.Defaults["message.timestamp.type"]) == "LogAppendTime"
 		for n := range t.Partitions {
-			logs[format.Place{Topic: t.ID, Partition: n}] = &Log{At: ends[n], Stamps: stamps, Append: func(it partlog.Item) error {
-				if r.cfg.Adopter.NameTaken(t.Name) { // by a client that came a moment before the order
+			at := format.Place{Topic: t.ID, Partition: n}
+			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)
+			logs[at] = &Log{At: ends[n], Stamps: stamps, Append: func(it partlog.Item) error {
+				if err := a.cfg.Take(ctx, int64(it.Length), a.show); err != nil {
+					return err
+				}
+				if a.cfg.Adopter.NameTaken(t.Name) { // by a client that came a moment before the order
 					return fmt.Errorf("topic %s was created meanwhile", t.Name)
+				}
+				if it.Kind == partlog.Filler {
+					a.bytes.Add(int64(it.Count) / fillersPerByte)
 				}
 				return out.append(ctx, t.Name, n, it)
 			}}
 		}
 	}
-	r.bytes.Store(done)
-	r.step(p, "writing")
-	if err := Replay(ctx, r.cfg.Archive, chain, s, logs, p.Order.SkipOffsets, func(n int64) { r.bytes.Add(n) }); err != nil {
+	a.show("")
+	if err := Replay(ctx, a.cfg.Archive, a.chain, s, logs, a.plan.Order.SkipOffsets, func(n int64) { a.bytes.Add(n) }); err != nil {
 		return err
 	}
 	return out.drain(ctx)
@@ -247,11 +275,9 @@ func committedOffsets(s *format.State) map[uint64][]fsm.AdoptedOffset {
 	return all
 }
 
-func (r *Restorer) adopt(ctx context.Context, p *Plan, t Topic, s *format.State, offsets []fsm.AdoptedOffset) error {
-	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: offsets, Epochs: s.Topics[t.ID].Epochs}
-	for group, config := range s.GroupConfigs {
-		restored.GroupConfigs = append(restored.GroupConfigs, consumers.GroupConfig{Group: []byte(group), Set: config})
-	}
+func (a *attempt) adopt(ctx context.Context, t Topic) error {
+	r, p, s := a.Restorer, a.plan, a.state
+	restored := adopt.Restored{Name: t.Name, Config: t.Config, Offsets: a.offsets[t.ID], GroupConfigs: a.configs, Epochs: s.Topics[t.ID].Epochs}
 	if name, _ := format.ParseName(p.Point); name.Generation.Cluster != r.cfg.Setting().Folder {
 		restored.LastProducer = s.Cluster.NextProducer + producerDistance
 	}

@@ -140,9 +140,9 @@ func topicsOf(found []adopt.ForeignTopic, silent map[int32]string) *Topics {
 	}
 	for _, f := range found {
 		h := Holding{Topic: f.Name, Records: make(map[string]int64), Conflict: f.State == adopt.CopyConflict, Aside: f.State == adopt.CopyAside,
-			Deleted: f.State == adopt.CopyDeleted}
+			Deleted: f.State == adopt.CopyDeleted, Unfinished: f.State == adopt.CopyUnfinished}
 		for _, c := range f.Copies {
-			if c.End > 0 || f.State == adopt.CopyEmpty {
+			if c.End > 0 || f.State == adopt.CopyEmpty || h.Unfinished {
 				h.Records[nodeName(c.Node)] = c.Offsets
 			}
 		}

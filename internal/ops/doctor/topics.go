@@ -19,11 +19,12 @@ type Topics struct {
 
 // Holding is one topic from before Lockstep.
 type Holding struct {
-	Topic    string
-	Records  map[string]int64 // number of offsets, by the broker that holds them
-	Conflict bool             // the brokers have different logs
-	Deleted  bool             // it may be a topic that was deleted
-	Aside    bool             // the cluster has another topic of that name
+	Topic      string
+	Records    map[string]int64 // number of offsets, by the broker that holds them
+	Conflict   bool             // the brokers have different logs
+	Deleted    bool             // it may be a topic that was deleted
+	Unfinished bool             // a restore began it, and was lost
+	Aside      bool             // the cluster has another topic of that name
 }
 
 // topicChecks check the topics that the brokers hold.
@@ -56,7 +57,7 @@ func (t *Topics) holdings() (out []Finding) {
 	names, records := make(map[string][]string), make(map[string]int64)
 	for _, h := range t.Foreign {
 		for who, n := range h.Records {
-			if !h.Aside && !h.Deleted {
+			if !h.Aside && !h.Deleted && !h.Unfinished {
 				names[who] = append(names[who], h.Topic)
 				records[who] += n
 			}
@@ -94,6 +95,9 @@ func (t *Topics) conflicts() (out []Finding) {
 		case h.Aside:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s has a topic %s that differs from the cluster's", strings.Join(who, " and "), h.Topic),
 				Why: "that node has no replica of the cluster's topic", Next: fmt.Sprintf("copy what you need from it, then delete it with `lockstep rebuild %s --force --admin THAT-NODE`", h.Topic)})
+		case h.Unfinished:
+			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("the broker of %s holds a part of topic %s, from a restore that was not finished", strings.Join(who, " and "), h.Topic),
+				Why: "it is never adopted, and its clients wait", Next: "restore it again, or run `lockstep restore --cancel` at that node"})
 		case h.Conflict:
 			out = append(out, Finding{Severity: Warning, What: fmt.Sprintf("topic %s is in conflict: the brokers of %s hold different logs under that name", h.Topic, strings.Join(who, " and ")),
 				Why: "records are not merged: one copy becomes the cluster's", Next: fmt.Sprintf("when all nodes run, choose one with `lockstep adopt %s --from NODE`; the others are kept aside, unchanged", h.Topic)})

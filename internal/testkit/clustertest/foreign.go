@@ -19,6 +19,8 @@ type ForeignBroker struct {
 	Why    string            // why its topics cannot be adopted
 	Asked  []uint64          // topic ids in calls of Survey
 
+	Offsets []fsm.AdoptedOffset // of every topic, beside that of group g
+
 	Transactions bool   // its topics have had some
 	Open         string // the open one; AbortOpen ends it
 	TakenID      uint64 // an earlier cluster wrote them under this topic id
@@ -102,8 +104,8 @@ func (b *ForeignBroker) Scan(_ context.Context, name string, topic uint64) (*for
 	b.Asked = append(b.Asked, topic)
 	t := b.topics[name]
 	return &foreigntopics.Content{CopyID: t.CopyID, Problem: b.Why, Config: map[string]string{"retention.ms": "9", "remote.storage.enable": "true"},
-		Partitions:   []fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}},
-		Offsets:      []fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}},
+		Partitions:   append([]fsm.AdoptedPartition{{End: t.Partitions[0].End, Hash: b.hash[name]}}, make([]fsm.AdoptedPartition, len(t.Partitions)-1)...),
+		Offsets:      append([]fsm.AdoptedOffset{{Group: []byte("g"), Offset: 2}}, b.Offsets...),
 		Transactions: b.Transactions, Open: b.Open, IDTaken: topic == b.TakenID}, nil
 }
 

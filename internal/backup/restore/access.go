@@ -1,0 +1,260 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/fsm"
+	"lockstep/fsm/access"
+	"lockstep/fsm/consumers"
+	"lockstep/internal/aclsync"
+	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
+)
+
+// rulesBytes is about the size of an entry with rules.
+const rulesBytes = 32 << 10
+
+var errOlderNodes = errors.New("ACLs, quotas and users are restored once every node is upgraded, because an older build would overwrite those that exist; lockstep status names their versions")
+
+// Rules is what a plan does to ACLs, quotas, users and group configs. Names in it are quoted.
+type Rules struct {
+	// Revision is that of the cluster's rules at the plan. What was changed since stays as it is.
+	Revision uint64   `json:"revision"`
+	Return   []string `json:"return,omitempty"` // the cluster lacks them; no others are entered
+	Stay     []string `json:"stay,omitempty"`   // the cluster has them, and the point has something else
+}
+
+// living is what the cluster has now.
+type living struct {
+	access       *fsm.Access
+	onBrokers    aclsync.OnBrokers
+	groupConfigs map[string]map[string]string
+	restored     map[string]bool // the topics that a restore may have brought
+	noTopics     bool
+}
+
+func (r *Restorer) living(ctx context.Context) (l living, err error) {
+	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
+		l = living{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), restored: make(map[string]bool), noTopics: len(c.Topics) == 0}
+		for _, t := range c.Topics {
+			if t.Adopted != nil && t.State != fsm.TopicDeleting && (t.KnownAs == nil || t.KnownAs.ID == [16]byte{}) {
+				l.restored[t.Name] = true
+			}
+		}
+	})
+	return l, err
+}
+
+// missing returns the point's rules that the cluster lacks, in the order in which they are entered.
+func (r *Restorer) missing(ctx context.Context, l *living, o Order, s *format.State, since uint64) (all fsm.RestoreAccess, err error) {
+	if o.Topic != "" {
+		return all, nil
+	}
+	if len(s.Quotas) > 0 || len(s.Users) > 0 && !o.WithoutUsers {
+		if l.onBrokers, err = r.cfg.Access.OnBrokers(ctx); err != nil {
+			return all, err
+		}
+	}
+	all.Since, all.ACLs = since, slices.Collect(maps.Keys(s.ACLs))
+	allows := func(acl kafkawire.ACL) int { return cmp.Compare(acl.Permission, int8(kmsg.ACLPermissionTypeDeny)) }
+	slices.SortFunc(all.ACLs, func(a, b kafkawire.ACL) int { return allows(a) - allows(b) })
+	for q, value := range s.Quotas {
+		if !l.onBrokers.HasQuota(q) {
+			all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: q, Value: value})
+		}
+	}
+	for user, sealed := range s.Users {
+		if !o.WithoutUsers && !l.onBrokers.HasUser(user.Name) {
+			all.Users = append(all.Users, fsm.SealedUser{User: user, Sealed: []byte(sealed)})
+		}
+	}
+	slices.SortFunc(all.Users, func(a, b fsm.SealedUser) int { return cmp.Compare(a.User.Name, b.User.Name) })
+	return l.access.Missing(all), nil
+}
+
+func aclLine(acl kafkawire.ACL) string { return "ACL " + acl.String() }
+func quotaLine(c kafkawire.QuotaChange) string {
+	return fmt.Sprintf("quota %s = %s", c.Quota, number(c.Value))
+}
+func userLine(u fsm.SealedUser) string { return "user " + u.User.String() }
+func configsLine(group format.Bytes) string {
+	return fmt.Sprintf("configs of group %.100q", string(group))
+}
+func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
+
+// planRules says which rules return and which stay, or why the cluster cannot take them.
+func (r *Restorer) planRules(ctx context.Context, p *Plan, s *format.State, l living) error {
+	missing, err := r.missing(ctx, &l, p.Order, s, l.access.Revision)
+	switch {
+	case err != nil:
+		return err
+	case missing.Len() > 0 && l.access.Live()+missing.Len() > access.MaxRules:
+		return fmt.Errorf("%w; it has %d, and %d would return: delete some first, or pass --topic", access.ErrTooMany, l.access.Live(), missing.Len())
+	case missing.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel):
+		return errOlderNodes
+	}
+	rules := &Rules{Revision: l.access.Revision}
+	for _, acl := range missing.ACLs {
+		rules.Return = append(rules.Return, aclLine(acl))
+	}
+	for _, c := range missing.Quotas {
+		rules.Return = append(rules.Return, quotaLine(c))
+	}
+	for _, u := range missing.Users {
+		if err := r.cfg.Access.Opens(u); err != nil {
+			return fmt.Errorf("the user %s: %w; give every node the old cluster's scram.key_file, or pass --without-users", u.User, err)
+		}
+		if rules.Return = append(rules.Return, userLine(u)); l.access.Users[u.User].Deleted {
+			p.Warnings = append(p.Warnings, userLine(u)+" was deleted in this cluster, and returns with its old password: --without-users prevents that")
+		}
+	}
+	if p.Order.Topic == "" {
+		rules.Stay = l.differences(s, p.Order, missing)
+	}
+	for _, group := range groupsOf(p, s, l.noTopics) {
+		if has := l.groupConfigs[string(group)]; has == nil {
+			rules.Return = append(rules.Return, configsLine(group))
+		} else if !maps.Equal(has, s.GroupConfigs[group]) {
+			rules.Stay = append(rules.Stay, fmt.Sprintf("%s: %.100q, and at the point %.100q", configsLine(group), has, s.GroupConfigs[group]))
+		}
+	}
+	slices.Sort(rules.Return)
+	slices.Sort(rules.Stay)
+	p.Rules = rules
+	return nil
+}
+
+// differences names the rules that the cluster keeps, and that the point has otherwise or not at all.
+func (l *living) differences(s *format.State, o Order, missing fsm.RestoreAccess) (lines []string) {
+	const onBroker, isNew = ": it was set on a broker directly", ": the point lacks it"
+	for acl, has := range l.access.ACLs {
+		if !has.Deleted && !s.ACLs[acl] {
+			lines = append(lines, aclLine(acl)+isNew)
+		}
+	}
+	for q, has := range l.access.Quotas {
+		line := quotaLine(kafkawire.QuotaChange{Quota: q, Value: has.Value})
+		if was, known := s.Quotas[q]; !has.Deleted && !known {
+			lines = append(lines, line+isNew)
+		} else if !has.Deleted && was != has.Value {
+			lines = append(lines, line+": at the point "+number(was))
+		}
+	}
+	for q := range s.Quotas {
+		if l.onBrokers.HasQuota(q) {
+			lines = append(lines, "quota "+q.String()+onBroker)
+		}
+	}
+	if o.WithoutUsers {
+		return lines
+	}
+	returns := make(map[kafkawire.User]bool)
+	for _, u := range missing.Users {
+		returns[u.User] = true
+	}
+	for u, has := range l.access.Users {
+		if _, known := s.Users[u]; !has.Deleted && !known {
+			lines = append(lines, "user "+u.String()+isNew)
+		}
+	}
+	for u, was := range s.Users {
+		switch has := l.access.Users[u]; {
+		case returns[u], has.Sealed == string(was):
+		case has.Sealed != "":
+			lines = append(lines, "user "+u.String()+": its password was set again since the point")
+		case l.onBrokers.HasUser(u.Name):
+			lines = append(lines, "user "+u.String()+onBroker)
+		default:
+			lines = append(lines, fmt.Sprintf("user %.100q: it does not get the point's credential for SCRAM-SHA-%d", u.Name, 256*int(u.Mechanism)))
+		}
+	}
+	return lines
+}
+
+// groupsOf returns the groups whose configs come with a plan's topics: those that read one, or all.
+func groupsOf(p *Plan, s *format.State, all bool) []format.Bytes {
+	if len(p.Topics) == 0 {
+		return nil
+	}
+	groups := slices.Sorted(maps.Keys(s.GroupConfigs))
+	if all || p.Order.Topic == "" {
+		return groups
+	}
+	reads := readers(s)[p.Topics[0].ID]
+	return slices.DeleteFunc(groups, func(group format.Bytes) bool { return !reads[group] })
+}
+
+// omits reports whether the operator was not told that a rule returns. A plan of an older build names none.
+func (r *Rules) omits(line string) bool {
+	if r == nil {
+		return false
+	}
+	_, named := slices.BinarySearch(r.Return, line)
+	return !named
+}
+
+// groupConfigs returns those that return. The catalog keeps any that a group has got meanwhile.
+func groupConfigs(p *Plan, s *format.State) (configs []consumers.GroupConfig) {
+	for _, group := range groupsOf(p, s, p.Rules != nil) {
+		if !p.Rules.omits(configsLine(group)) {
+			configs = append(configs, consumers.GroupConfig{Group: []byte(group), Set: s.GroupConfigs[group]})
+		}
+	}
+	return configs
+}
+
+// restoreAccess comes before any topic, so that none is open to all for a moment.
+func (r *Restorer) restoreAccess(ctx context.Context, p *Plan, s *format.State) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*maxPause)
+	defer cancel()
+	l, err := r.living(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := r.missing(ctx, &l, p.Order, s, cmp.Or(p.Rules, new(Rules)).Revision)
+	if err != nil {
+		return err
+	}
+	all.ACLs = slices.DeleteFunc(all.ACLs, func(acl kafkawire.ACL) bool { return p.Rules.omits(aclLine(acl)) })
+	all.Quotas = slices.DeleteFunc(all.Quotas, func(c kafkawire.QuotaChange) bool { return p.Rules.omits(quotaLine(c)) })
+	all.Users = slices.DeleteFunc(all.Users, func(u fsm.SealedUser) bool { return p.Rules.omits(userLine(u)) })
+	if all.Len() > 0 && !r.cfg.Access.AwaitFeatureLevel(ctx, fsm.RestoreLevel) {
+		return errOlderNodes
+	}
+	return r.cfg.Access.RestoreAccess(ctx, inParts(all))
+}
+
+// inParts divides rules into entries. The credentials of a user stay together.
+func inParts(all fsm.RestoreAccess) (parts []fsm.RestoreAccess) {
+	room := 0
+	next := func(rule any, together bool) *fsm.RestoreAccess {
+		if room <= 0 && !together {
+			parts, room = append(parts, fsm.RestoreAccess{Since: all.Since}), rulesBytes
+		}
+		text, _ := json.Marshal(rule) // it came from JSON
+		room -= len(text)
+		return &parts[len(parts)-1]
+	}
+	for _, acl := range all.ACLs {
+		part := next(acl, false)
+		part.ACLs = append(part.ACLs, acl)
+	}
+	for _, c := range all.Quotas {
+		part := next(c, false)
+		part.Quotas = append(part.Quotas, c)
+	}
+	for i, u := range all.Users {
+		part := next(u, i > 0 && all.Users[i-1].User.Name == u.User.Name)
+		part.Users = append(part.Users, u)
+	}
+	return parts
+}

@@ -1,0 +1,117 @@
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	"lockstep/internal/backup/format"
+	"lockstep/internal/broker"
+	"lockstep/internal/progress"
+)
+
+// What a small Kafka broker needs.
+const (
+	fillersPerByte   = 12
+	fillersPerSecond = 5e6
+	bytesPerSecond   = 50e6
+
+	// longAfter is from when a plan warns of the time that fillers take.
+	longAfter = 10 * time.Second
+)
+
+// ErrTooLarge refuses a plan that is TooLarge.
+var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a retention or add space, or restore less with --topic")
+
+// Room is the least that a broker has above disk.reserve.
+type Room struct {
+	Node  int32
+	Bytes int64 // -1 if no broker tells
+}
+
+// lacks says why a broker cannot take that many bytes, "" if each can.
+func (r Room) lacks(bytes int64) string {
+	if r.Bytes < 0 || bytes <= r.Bytes {
+		return ""
+	}
+	return fmt.Sprintf("each broker needs %s, and that of node %d has %s above disk.reserve", progress.Bytes(bytes), r.Node, progress.Bytes(r.Bytes))
+}
+
+// fillers estimates the offsets of a topic that no record has. The store does not count its records. So every
+// offset of a compacted topic counts, and of another those that have not even a byte.
+func fillers(s *format.State, t Topic, skip int64) (n int64) {
+	for p := range t.Partitions {
+		n += s.Partitions[format.Place{Topic: t.ID, Partition: p}].Start + skip
+	}
+	config := make(map[string]string)
+	maps.Copy(config, s.Cluster.Defaults)
+	if maps.Copy(config, s.Topics[t.ID].Config); broker.NamesCompact(config) {
+		return n + t.Offsets
+	}
+	return n + max(0, t.Offsets-t.Bytes)
+}
+
+// space is about what the topic takes on a broker, until the fillers are deleted.
+func (t Topic) space() int64 { return t.Bytes + t.Fillers/fillersPerByte }
+
+func (t Topic) seconds() float64 {
+	return float64(t.Bytes)/bytesPerSecond + float64(t.Fillers)/fillersPerSecond
+}
+
+func spaceOf(topics []Topic) (bytes int64) {
+	for _, t := range topics {
+		bytes += t.space()
+	}
+	return bytes
+}
+
+// count adds up space and time.
+func (p *Plan) count(s *format.State, here Setting) {
+	var offsets int64
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		t.Fillers = fillers(s, *t, p.Order.SkipOffsets)
+		p.Seconds, offsets = p.Seconds+t.seconds(), offsets+t.Fillers
+	}
+	if p.Space = spaceOf(p.Topics); here.OtherBrokers {
+		p.CopySeconds = p.Seconds
+	}
+	if here.OtherBrokers && here.CopyRate > 0 { // that limit counts a filler's offset as a byte
+		p.CopySeconds = max(p.Seconds, float64(p.Bytes+offsets)/float64(here.CopyRate))
+	}
+	if seconds := float64(offsets) / fillersPerSecond; seconds > longAfter.Seconds() {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("a broker cannot begin at an offset, so up to %d offsets without a record are filled: that takes each broker about %s and %s",
+			offsets, About(seconds), progress.Bytes(offsets/fillersPerByte)))
+	}
+	if why := (Room{here.RoomOf, here.Room}).lacks(p.Space); why != "" {
+		p.TooLarge, p.Warnings = true, append(p.Warnings, why)
+	}
+}
+
+// About writes an estimate of seconds in the unit that suits it.
+func About(seconds float64) string {
+	switch {
+	case seconds < 120:
+		return fmt.Sprintf("%.0f s", max(1, seconds))
+	case seconds < 2*3600:
+		return fmt.Sprintf("%.0f min", seconds/60)
+	}
+	return fmt.Sprintf("%.1f h", seconds/3600)
+}
+
+// quickestFirst divides topics into passes. Each pass reads the header of every object, so there are few: the
+// first has the topics that take less than a second, and each next one those that take up to eight times as long.
+func quickestFirst(topics []Topic) (passes [][]Topic) {
+	class := func(t Topic) int { return (bits.Len64(uint64(t.seconds())) + 2) / 3 }
+	for i, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(a.seconds(), b.seconds()) }) {
+		if i == 0 || class(t) != class(passes[len(passes)-1][0]) {
+			passes = append(passes, nil)
+		}
+		passes[len(passes)-1] = append(passes[len(passes)-1], t)
+	}
+	return passes
+}

@@ -1,0 +1,142 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/foreigntopics"
+	"lockstep/kafkawire"
+)
+
+const (
+	// marksAtOnce keeps a batch below every broker's default limit.
+	marksAtOnce = 1000
+	// removeTimeout bounds the deletion of a topic. Some brokers say yes, and keep it.
+	removeTimeout = 30 * time.Second
+)
+
+// marksConfig keeps the marks for ever, and through a power cut.
+var marksConfig = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1", "flush.messages": "1"}
+
+// mark notes on the broker that topics are unfinished, or no longer are (foreigntopics.MarksTopic).
+func (r *Restorer) mark(ctx context.Context, names []string, unfinished bool) error {
+	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
+	if err != nil {
+		return err
+	}
+	var records []kafkawire.Record
+	for _, name := range names {
+		if marked[name] != unfinished {
+			records = append(records, foreigntopics.MarkRecord(name, unfinished))
+		}
+	}
+	if len(records) == 0 {
+		return nil
+	}
+	end, err := r.appendMarks(ctx, records)
+	if err != nil {
+		return fmt.Errorf("note the unfinished topics in topic %s on the broker: %w", foreigntopics.MarksTopic, err)
+	}
+	if !unfinished && len(records) == len(marked) {
+		_, _ = r.cfg.Broker.DeleteRecords(ctx, foreigntopics.MarksTopic, 0, end) // it only saves reading them
+	}
+	return nil
+}
+
+func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) (end int64, err error) {
+	if _, err = r.cfg.Broker.Topic(ctx, foreigntopics.MarksTopic); err != nil {
+		if _, err = r.cfg.Broker.CreateTopic(ctx, foreigntopics.MarksTopic, 1, marksConfig); err != nil {
+			return 0, err
+		}
+	}
+	appender := r.cfg.Broker.NewAppender()
+	defer func() { _ = appender.Close() }() // each append is awaited
+	session, err := appender.Session(ctx)
+	if err != nil {
+		return 0, err
+	}
+	noProducer := int64(-1)
+	if !session.Fences() { // it masks the id
+		noProducer = ^noProducer
+	}
+	for some := range slices.Chunk(records, marksAtOnce) {
+		raw, err := kafkawire.AppendBatch(nil, 0, some, noProducer, -1, -1)
+		if err != nil {
+			return 0, err
+		}
+		a, done := broker.Append{Topic: foreigntopics.MarksTopic}, make(chan broker.Result, 1)
+		a.Body = raw[copy(a.Head[:], raw):]
+		session.Append(a, func(r broker.Result) { done <- r })
+		select {
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		case got := <-done:
+			if err := cmp.Or(got.Err, kerr.ErrorForCode(got.Code)); err != nil {
+				return 0, err
+			}
+			end = got.BaseOffset + int64(len(some))
+		}
+	}
+	return end, nil
+}
+
+// removeLost removes what a restore has left that the node no longer knows, of the names that are wanted. It may
+// be of another point, so nothing continues it.
+func (r *Restorer) removeLost(ctx context.Context, wanted func(name string) bool) (names []string, err error) {
+	marked, err := foreigntopics.Marks(ctx, r.cfg.Broker)
+	if err != nil {
+		return nil, err
+	}
+	names = slices.DeleteFunc(slices.Sorted(maps.Keys(marked)), func(name string) bool { return !wanted(name) })
+	for _, name := range names {
+		if err := r.remove(ctx, name); err != nil {
+			return nil, fmt.Errorf("remove the part of topic %s that an unfinished restore has left on the broker: %w", name, err)
+		}
+	}
+	return names, r.mark(ctx, names, false)
+}
+
+// remove deletes a topic on the broker, if no cluster has it and only a restore has written to it.
+func (r *Restorer) remove(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	if left, err := r.cfg.Adopter.Unadopted(ctx, name); !left {
+		return err
+	}
+	info, err := r.cfg.Broker.Topic(ctx, name)
+	if err != nil {
+		return err
+	}
+	if _, err := r.ownEnds(ctx, name, info.Partitions); errors.Is(err, errWrittenTo) {
+		r.log.Warn("a topic of the restore stays on the broker", "topic", name, "reason", err)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return r.cfg.Broker.DeleteTopic(ctx, name)
+}
+
+// ownEnds returns the log ends of a topic on the broker.
+func (r *Restorer) ownEnds(ctx context.Context, topic string, partitions int32) (map[int32]int64, error) {
+	starts, ends, err := r.cfg.Broker.LogEnds(ctx, topic, partitions)
+	if err != nil {
+		return nil, err
+	}
+	logs := make([]foreigntopics.ForeignPartition, partitions)
+	for n := range partitions {
+		logs[n] = foreigntopics.ForeignPartition{Start: starts[n], End: ends[n]}
+	}
+	own, err := foreigntopics.OnlyRestored(ctx, r.cfg.Broker, topic, logs)
+	if err == nil && !own {
+		err = errWrittenTo
+	}
+	return ends, err
+}

@@ -1,0 +1,57 @@
+package restore
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
+)
+
+func TestQuickTopicsGoFirst(t *testing.T) {
+	var got [][]string
+	for _, pass := range quickestFirst([]Topic{{Name: "bytes", Bytes: 1 << 40}, {Name: "offsets", Bytes: 185, Fillers: 3e8}, {Name: "small", Bytes: 1 << 20},
+		{Name: "medium", Bytes: 1 << 30}, {Name: "empty"}}) {
+		got = append(got, namesOf(pass))
+	}
+	if want := "[[empty small] [medium offsets] [bytes]]"; fmt.Sprint(got) != want {
+		t.Errorf("%v, want %s", got, want)
+	}
+}
+
+func TestFillersAreCounted(t *testing.T) {
+	s := &format.State{Topics: map[uint64]format.Topic{1: {}, 2: {Config: map[string]string{"cleanup.policy": "compact"}}},
+		Partitions: map[format.Place]format.Partition{{Topic: 1}: {Start: 500}, {Topic: 1, Partition: 1}: {Start: 700}}}
+	for want, topic := range map[int64]Topic{
+		1200 + 2*5:     {ID: 1, Partitions: 2, Offsets: 10, Bytes: 1000},
+		500 + 5 + 9000: {ID: 1, Partitions: 1, Offsets: 10_000, Bytes: 1000},
+		5 + 900:        {ID: 2, Partitions: 1, Offsets: 900, Bytes: 1000},
+	} {
+		if got := fillers(s, topic, 5); got != want {
+			t.Errorf("%+v has %d, want %d", topic, got, want)
+		}
+	}
+}
+
+func TestRulesGoInSmallParts(t *testing.T) {
+	all, long := fsm.RestoreAccess{Since: 7}, strings.Repeat("\x01", 4000)
+	for n := range 50 {
+		all.ACLs = append(all.ACLs, kafkawire.ACL{Name: fmt.Sprint(long, n)})
+		all.Quotas = append(all.Quotas, kafkawire.QuotaChange{Quota: kafkawire.Quota{User: fmt.Sprint(long, n)}})
+		for mechanism := range int8(2) {
+			all.Users = append(all.Users, fsm.SealedUser{User: kafkawire.User{Name: fmt.Sprint(long, long, n), Mechanism: mechanism + 1}})
+		}
+	}
+	rules := 0
+	for _, part := range inParts(all) {
+		size := fsm.Control(fsm.KindRestoreAccess, part).Size()
+		if rules += part.Len(); size > 4*rulesBytes || len(part.Users)%2 != 0 || part.Since != 7 {
+			t.Errorf("a part of %d bytes with %d credentials, since %d", size, len(part.Users), part.Since)
+		}
+	}
+	if rules != all.Len() {
+		t.Errorf("%d of %d rules", rules, all.Len())
+	}
+}

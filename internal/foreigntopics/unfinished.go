@@ -1,0 +1,103 @@
+package foreigntopics
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// A restore marks each topic on the broker before it creates it, and until the catalog has it. So half a topic
+// is known as that also when its node has lost data_dir. Some brokers keep no topic configs and delete no
+// topics, so the marks are records.
+
+// MarksTopic has them in partition 0. The key is a topic's name, and a record without a value ends its mark.
+const MarksTopic = kafkawire.ScratchTopic + "-restore"
+
+// RestoreWriter is the topic id of a restore's copier. The catalog counts from 1, so no broker ever takes an
+// applier for it.
+const RestoreWriter = 0
+
+// MarkRecord begins or ends the mark of a topic.
+func MarkRecord(name string, unfinished bool) kafkawire.Record {
+	payload := append(binary.AppendVarint(nil, int64(len(name))), name...)
+	if unfinished {
+		payload = append(binary.AppendVarint(payload, int64(len("unfinished"))), "unfinished"...)
+	} else {
+		payload = binary.AppendVarint(payload, -1)
+	}
+	return kafkawire.Record{TimestampMs: time.Now().UnixMilli(), Payload: append(payload, 0)} // no headers
+}
+
+// LogReader reads a broker's topics.
+type LogReader interface {
+	Topic(ctx context.Context, name string) (broker.TopicInfo, error)
+	LogEnd(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	LastBatch(ctx context.Context, topic string, partition int32, end int64) ([]byte, error)
+	Batches(ctx context.Context, topic string, partition int32, from, to int64, fn func(batch []byte) error) error
+}
+
+// Marks returns the names that are marked.
+func Marks(ctx context.Context, b LogReader) (map[string]bool, error) {
+	marked := make(map[string]bool)
+	_, err := b.Topic(ctx, MarksTopic)
+	if errors.Is(err, broker.ErrNoTopic) {
+		return marked, nil
+	}
+	var start, end int64
+	if err == nil {
+		start, end, err = b.LogEnd(ctx, MarksTopic, 0)
+	}
+	if err == nil && start < end {
+		err = b.Batches(ctx, MarksTopic, 0, start, end, func(raw []byte) error {
+			batch, _, err := kafkawire.ParseBatch(raw)
+			if err != nil {
+				return err
+			}
+			return kafkawire.VisitRecords(batch, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+				if marked[string(r.Key)] = true; r.Value == nil {
+					delete(marked, string(r.Key))
+				}
+				return true
+			})
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look for unfinished restores in topic %s: %w", MarksTopic, err)
+	}
+	return marked, nil
+}
+
+// OnlyRestored reports whether the last batch of each partition, if it has any, is a restore's.
+func OnlyRestored(ctx context.Context, b LogReader, topic string, partitions []ForeignPartition) (bool, error) {
+	for n, p := range partitions {
+		if p.End == p.Start {
+			continue
+		}
+		last, err := broker.LastBatchIfAny(ctx, b, topic, int32(n), p.End)
+		if err != nil || last != nil && partlog.Foreign(RestoreWriter, last) != "" {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// noteUnfinished sets Unfinished. The mark of a topic that has been served since, or was made again, is stale.
+func (s *Scanner) noteUnfinished(ctx context.Context, topics []ForeignTopic) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	marked, err := Marks(ctx, s.b)
+	for i := 0; i < len(topics) && err == nil; i++ {
+		if t := &topics[i]; marked[t.Name] {
+			t.Unfinished, err = OnlyRestored(ctx, s.b, t.Name, t.Partitions)
+			t.Restoring = t.Unfinished
+		}
+	}
+	return err
+}
