@@ -45,10 +45,10 @@ func (c *Catalog) keepGroups(a *AdoptGroups) Result {
 	if c.FeatureLevel < RestoreLevel {
 		return belowRestoreLevel()
 	}
-	if _, ok := c.reserved[a.Topic]; !ok {
+	if _, ok := c.reserved.names[a.Topic]; !ok {
 		return rejected(CodeNotReserved, "topic id %d is not reserved", a.Topic)
 	}
-	c.reservedGroups[a.Topic] = append(c.reservedGroups[a.Topic], a)
+	c.reserved.groups[a.Topic] = append(c.reserved.groups[a.Topic], a)
 	return Result{}
 }
 
@@ -63,7 +63,7 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 		}
 	}
 	var configs []consumers.GroupConfig
-	for _, part := range c.reservedGroups[a.Topic] {
+	for _, part := range c.reserved.groups[a.Topic] {
 		for _, g := range part.Offsets {
 			name := string(g.Group)
 			for _, o := range g.Offsets {
@@ -72,7 +72,7 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 		}
 		configs = append(configs, part.Configs...)
 	}
-	delete(c.reservedGroups, a.Topic)
+	delete(c.reserved.groups, a.Topic)
 	for _, o := range a.Offsets {
 		adopt(string(o.Group), o.Share, PartitionOffset{o.Partition, o.Offset, o.Metadata})
 	}
@@ -83,8 +83,8 @@ func (c *Catalog) adoptGroups(a *AdoptTopic, env consumers.Env) {
 
 // reservedParts returns all parts, by topic and then in their order.
 func (c *Catalog) reservedParts() (all []*AdoptGroups) {
-	for _, id := range slices.Sorted(maps.Keys(c.reservedGroups)) {
-		all = append(all, c.reservedGroups[id]...)
+	for _, id := range slices.Sorted(maps.Keys(c.reserved.groups)) {
+		all = append(all, c.reserved.groups[id]...)
 	}
 	return all
 }

@@ -90,20 +90,19 @@ type CoordinatorSlot struct {
 // Catalog is the cluster-wide part of group 0. Topics and nodes are never modified in
 // place, so readers may keep pointers to them. Consumer groups are modified in place.
 type Catalog struct {
-	Version        uint64 // index of the last change, for readers' caches
-	Nodes          map[int32]*CatalogNode
-	Topics         map[uint64]*CatalogTopic
-	byName         map[string]uint64
-	counters       counters
-	Coordinators   []CoordinatorSlot         // empty until first assigned
-	Consumers      *consumers.State          // never nil; modified in place
-	Rebuilds       map[uint64]int32          // the node that rebuilds its copy of a topic, by topic; replaced, never modified
-	Access         *Access                   // never nil; modified in place
-	Transactions   *txnids.Transactions      // never nil; modified in place
-	Placements     map[uint32]*Placement     // the nodes of each group; nil: every node has every group; replaced, never modified
-	reserved       map[uint64]string         // topic names by reserved id; see ReserveTopic
-	reservedGroups map[uint64][]*AdoptGroups // by reserved id
-	deletedNames   []string                  // of deleted topics, the newest last
+	Version      uint64 // index of the last change, for readers' caches
+	Nodes        map[int32]*CatalogNode
+	Topics       map[uint64]*CatalogTopic
+	byName       map[string]uint64
+	counters     counters
+	Coordinators []CoordinatorSlot     // empty until first assigned
+	Consumers    *consumers.State      // never nil; modified in place
+	Rebuilds     map[uint64]int32      // the node that rebuilds its copy of a topic, by topic; replaced, never modified
+	Access       *Access               // never nil; modified in place
+	Transactions *txnids.Transactions  // never nil; modified in place
+	Placements   map[uint32]*Placement // the nodes of each group; nil: every node has every group; replaced, never modified
+	reserved     reservations
+	deletedNames []string // of deleted topics, the newest last
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
@@ -138,9 +137,7 @@ func newCatalog() *Catalog {
 		Rebuilds:     make(map[uint64]int32),
 		Access:       access.New(),
 		Transactions: txnids.New(),
-		reserved:     make(map[uint64]string),
-
-		reservedGroups: make(map[uint64][]*AdoptGroups),
+		reserved:     reservations{make(map[uint64]string), make(map[uint64][]*AdoptGroups)},
 	}
 }
 

@@ -256,7 +256,7 @@ func (c *Catalog) state() *catalogState {
 		Coordinators:     c.Coordinators,
 		CoordinatorEpoch: c.counters.coordinatorEpoch,
 		ProposalNumbers:  make(map[int]int64),
-		Reserved:         c.reserved,
+		Reserved:         c.reserved.names,
 		ReservedGroups:   c.reservedParts(),
 		DeletedNames:     c.deletedNames,
 		FeatureLevel:     c.FeatureLevel,
@@ -341,7 +341,7 @@ func (c *Catalog) decodeReservations(r *stateReader, s *catalogState) {
 		if id >= c.counters.nextTopic || c.Topics[id] != nil {
 			r.Fail("topic id %d is reserved", id)
 		}
-		c.reserved[id] = name
+		c.reserved.names[id] = name
 	}
 	for _, part := range s.ReservedGroups {
 		if part == nil || c.keepGroups(part).Verdict != Done {

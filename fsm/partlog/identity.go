@@ -97,3 +97,13 @@ func needsStamp(topic uint64, end int64, b kafkawire.Batch) bool {
 	same := b.ProducerID() == ProducerID(topic) && Stamp{b.ProducerEpoch(), b.BaseSequence(), true} == Adopted(b.BaseOffset())
 	return !same && b.ChecksumOK()
 }
+
+// WithoutProducer returns a batch that a broker takes at any offset. masked says that its producer id
+// will be masked on the way.
+func WithoutProducer(records []kafkawire.Record, masked bool) ([]byte, error) {
+	producer := int64(-1)
+	if masked {
+		producer = ^producer
+	}
+	return kafkawire.AppendBatch(nil, 0, records, producer, -1, -1)
+}

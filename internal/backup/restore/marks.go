@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
 	"lockstep/internal/foreigntopics"
 	"lockstep/kafkawire"
@@ -63,12 +64,8 @@ func (r *Restorer) appendMarks(ctx context.Context, records []kafkawire.Record) 
 	if err != nil {
 		return 0, err
 	}
-	noProducer := int64(-1)
-	if !session.Fences() { // it masks the id
-		noProducer = ^noProducer
-	}
 	for some := range slices.Chunk(records, marksAtOnce) {
-		raw, err := kafkawire.AppendBatch(nil, 0, some, noProducer, -1, -1)
+		raw, err := partlog.WithoutProducer(some, !session.Fences())
 		if err != nil {
 			return 0, err
 		}
