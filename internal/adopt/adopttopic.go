@@ -198,7 +198,7 @@ func (c *Adopter) compareCopies(ctx context.Context, p *adoptPlan, topic uint64,
 	}
 	contents, errs := askEach(nodes, func(id int32) (*foreigntopics.Content, error) {
 		return c.brokers.scan(ctx, id, scanQuery{Name: p.order.Topic, Topic: topic, CopyIDs: true, Transactions: true, Shares: true,
-			AbortOpen: slices.Contains(abort, id), Senders: p.served})
+			AbortOpen: slices.Contains(abort, id), Senders: p.served, ByGroup: true, NoOffsets: id != p.source})
 	})
 	p.scan = contents[p.source]
 	switch err := errs[p.source]; {

@@ -53,7 +53,7 @@ func NewBrokerTopics(self int32, foreign ForeignTopics, n *raftnode.Node, v View
 	c := &BrokerTopics{self: self, foreign: foreign, node: n, view: v}
 	n.Handle(transport.MethodForeignTopics, peercall.Handler("a request about the broker's topics", c.localForeignTopics))
 	n.Handle(transport.MethodCheckTopic, peercall.Handler("a request about the broker's topics", c.localObstacle))
-	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.handleScan))
+	n.Handle(transport.MethodScanTopic, peercall.Handler("a request about the broker's topics", c.answerScan))
 	return c
 }
 
@@ -69,6 +69,9 @@ type scanQuery struct {
 	Shares bool `json:"shares,omitempty"`
 	// Senders says that clients are served, so the partitions must know their producers when they open.
 	Senders bool `json:"senders,omitempty"`
+	// ByGroup says that it reads a scanAnswer, and NoOffsets that it takes those of another broker.
+	ByGroup   bool `json:"by_group,omitempty"`
+	NoOffsets bool `json:"no_offsets,omitempty"`
 }
 
 // handleScan keeps a build that gives all such copies one id (sharedCopyID) from adopting them, and
@@ -146,8 +149,8 @@ func (c *BrokerTopics) scan(ctx context.Context, id int32, q scanQuery) (*foreig
 	if id == c.self {
 		return c.handleScan(ctx, q)
 	}
-	content, err := peercall.Ask[foreigntopics.Content](ctx, c.node, id, transport.MethodScanTopic, q)
-	return &content, err
+	answer, err := peercall.Ask[scanAnswer](ctx, c.node, id, transport.MethodScanTopic, q)
+	return answer.content(), err
 }
 
 // newTopic is the request of transport.MethodCheckTopic.

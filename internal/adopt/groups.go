@@ -4,15 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/foreigntopics"
+	"lockstep/transport"
 )
 
 const (
 	// partBytes is about the size of an entry with offsets.
 	partBytes = 512 << 10
-	// oneEntryBytes is what an entry can have of them, beside the topic's partitions.
-	oneEntryBytes = 31 << 20
+	// oneEntryBytes is what a message to the catalog's leader can have of them, beside the topic's partitions.
+	oneEntryBytes = transport.MaxMessage - 2<<20
 )
 
 // MayEnter returns why the cluster cannot take that many committed offsets with a topic. Any goroutine.
@@ -47,4 +50,45 @@ func (c *Adopter) submit(ctx context.Context, kind fsm.Kind, body any) (fsm.Resu
 	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
 	defer cancel()
 	return c.requests.Submit(ctx, fsm.CatalogGroup, kind, body)
+}
+
+// scanAnswer is a Content on its way to another node. ByGroup takes the place of its offsets if the query asks
+// for that: it needs a quarter of the bytes.
+type scanAnswer struct {
+	foreigntopics.Content
+	ByGroup []fsm.GroupOffsets `json:"offsets_by_group,omitempty"`
+}
+
+func (c *BrokerTopics) answerScan(ctx context.Context, q scanQuery) (*scanAnswer, error) {
+	content, err := c.handleScan(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	a := &scanAnswer{Content: *content}
+	if q.ByGroup && !q.NoOffsets {
+		slices.SortStableFunc(a.Offsets, func(x, y fsm.AdoptedOffset) int { return slices.Compare(x.Group, y.Group) })
+		for i, o := range a.Offsets {
+			if i == 0 || o.Share != a.Offsets[i-1].Share || !slices.Equal(o.Group, a.Offsets[i-1].Group) {
+				a.ByGroup = append(a.ByGroup, fsm.GroupOffsets{Group: o.Group, Share: o.Share})
+			}
+			g := &a.ByGroup[len(a.ByGroup)-1]
+			g.Offsets = append(g.Offsets, fsm.PartitionOffset{Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
+		}
+	}
+	if q.ByGroup || q.NoOffsets {
+		a.Offsets = nil
+	}
+	if text, _ := json.Marshal(a); len(text) > transport.MaxMessage { // it is only data
+		return nil, fmt.Errorf("its offsets are too many to be sent to another node: run lockstep adopt at node %d", c.self)
+	}
+	return a, nil
+}
+
+func (a *scanAnswer) content() *foreigntopics.Content {
+	for _, g := range a.ByGroup {
+		for _, o := range g.Offsets {
+			a.Offsets = append(a.Offsets, fsm.AdoptedOffset{Group: g.Group, Share: g.Share, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
+		}
+	}
+	return &a.Content
 }

@@ -46,7 +46,9 @@ func TestMoreOffsetsThanOneEntryTakes(t *testing.T) {
 		older = 0
 		r.Start(3)
 		r.LevelIs(one, fsm.FeatureLevel)
-		if _, err := one.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "adopted"}); err != nil {
+		two := r.Members[2] // it must ask node 1 for the offsets
+		r.LevelIs(two, fsm.FeatureLevel)
+		if _, err := two.Cluster.Adopt(r.Ctx(), adopt.AdoptOrder{Topic: "adopted"}); err != nil {
 			t.Fatal(err)
 		}
 		restored := adopt.Restored{Name: "restored", Ends: append([]int64{5}, make([]int64, partitions-1)...), Offsets: held[1].Offsets}

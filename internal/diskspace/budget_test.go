@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"lockstep/configs"
 	"lockstep/internal/watch"
@@ -31,7 +30,7 @@ func (m *machine) copy(t *testing.T) *copying {
 func (m *machine) pass(t *testing.T, c *copying, free int64) {
 	for range 20 {
 		taken := c.taken.Load()
-		time.Sleep(onDiskAfter / 2)
+		watch.Pause(t.Context(), onDiskAfter/2)
 		m.measure(t.Context())
 		synctest.Wait()
 		m.broker[0].Free = free - taken

@@ -40,11 +40,16 @@ type living struct {
 	groupConfigs map[string]map[string]string
 	restored     map[string]bool // the topics that a restore may have brought
 	noTopics     bool
+	shares       map[string]bool // by group: whether it is a share group
 }
 
 func (r *Restorer) living(ctx context.Context) (l living, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
 		l = living{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), restored: make(map[string]bool), noTopics: len(c.Topics) == 0}
+		l.shares = make(map[string]bool, len(c.Consumers.Groups))
+		for name, g := range c.Consumers.Groups {
+			l.shares[name] = g.Shared != nil
+		}
 		for _, t := range c.Topics {
 			if t.Adopted != nil && t.State != fsm.TopicDeleting && (t.KnownAs == nil || t.KnownAs.ID == [16]byte{}) {
 				l.restored[t.Name] = true
@@ -178,6 +183,20 @@ func (l *living) differences(s *format.State, o Order, missing fsm.RestoreAccess
 		}
 	}
 	return lines
+}
+
+// otherTypes warns of the groups whose offsets cannot return, because their name is another type's now.
+func (l *living) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings []string) {
+	lost := make(map[string]bool)
+	for _, o := range offsets {
+		if share, exists := l.shares[string(o.Group)]; exists && share != o.Share {
+			lost[string(o.Group)] = true
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(lost)) {
+		warnings = append(warnings, fmt.Sprintf("group %.100q gets no offsets of topic %s, because a group of the other type has its name: delete that first", group, topic))
+	}
+	return warnings
 }
 
 // groupsOf returns the groups whose configs come with a plan's topics: those that read one, or all.

@@ -55,3 +55,11 @@ func TestRulesGoInSmallParts(t *testing.T) {
 		t.Errorf("%d of %d rules", rules, all.Len())
 	}
 }
+
+func TestOffsetsOfAnotherTypeOfGroupAreNamed(t *testing.T) {
+	l := living{shares: map[string]bool{"queue": true, "plain": false}}
+	got := l.otherTypes("t", []fsm.AdoptedOffset{{Group: []byte("queue")}, {Group: []byte("queue"), Partition: 1}, {Group: []byte("plain")}, {Group: []byte("new"), Share: true}})
+	if len(got) != 1 || !strings.HasPrefix(got[0], `group "queue" gets no offsets`) {
+		t.Errorf("%q", got)
+	}
+}

@@ -179,6 +179,7 @@ func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
 		if err := r.cfg.Adopter.MayEnter(ctx, offsets[t.ID]); err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 		}
+		p.Warnings = append(p.Warnings, l.otherTypes(t.Name, offsets[t.ID])...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
