@@ -1,0 +1,73 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/fsm/access"
+	"lockstep/internal/aclsync"
+	"lockstep/internal/backup/format"
+	"lockstep/kafkawire"
+)
+
+// rulesOf is a cluster's catalog, without Raft.
+type rulesOf struct {
+	*fsm.Catalog
+	onBrokers aclsync.OnBrokers
+}
+
+func (c rulesOf) ReadCatalog(_ context.Context, read func(*fsm.Catalog)) error {
+	read(c.Catalog)
+	return nil
+}
+
+func (c rulesOf) AwaitFeatureLevel(_ context.Context, level int) bool  { return c.FeatureLevel >= level }
+func (c rulesOf) OnBrokers(context.Context) (aclsync.OnBrokers, error) { return c.onBrokers, nil }
+func (c rulesOf) Opens(fsm.SealedUser) error                           { return nil }
+
+func (c rulesOf) RestoreAccess(_ context.Context, parts []fsm.RestoreAccess) (err error) {
+	for _, part := range parts {
+		err = errors.Join(err, c.Access.Restore(part))
+	}
+	return err
+}
+
+func readOf(topic string) kafkawire.ACL {
+	return kafkawire.ACL{Resource: 2, Name: topic, Pattern: 3, Principal: "User:a", Host: "*", Operation: 3, Permission: 3}
+}
+
+func TestPlanNamesTheRulesThatReturn(t *testing.T) {
+	admin := kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA512}
+	c := rulesOf{fsm.NewGroup(fsm.CatalogGroup).Catalog, aclsync.OnBrokers{kafkawire.User{Name: "admin", Mechanism: kafkawire.ScramSHA256}.String(): true}}
+	r, p := &Restorer{cfg: Config{Access: c}}, new(Plan)
+	s := &format.State{ACLs: map[kafkawire.ACL]bool{readOf("kept"): true, readOf("lost\n"): true}, Users: map[kafkawire.User]format.Bytes{admin: "old"}}
+	plan := func(acls ...kafkawire.ACL) error {
+		err := c.Access.CreateACLs(acls)
+		l, unread := r.living(t.Context())
+		return errors.Join(err, unread, r.planRules(t.Context(), p, s, l))
+	}
+	if err := plan(readOf("kept"), readOf("new")); !errors.Is(err, errOlderNodes) {
+		t.Errorf("beside an older build: %v", err)
+	}
+	c.FeatureLevel = fsm.RestoreLevel
+	err := plan()
+	stay := []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "new": the point lacks it`, `user "admin" (SCRAM-SHA-512): it was set on a broker directly`}
+	if err != nil || !slices.Equal(p.Rules.Return, []string{`ACL ALLOW "User:a" from "*" to READ LITERAL TOPIC "lost\n"`}) || !slices.Equal(p.Rules.Stay, stay) {
+		t.Fatalf("%+v, %v", p.Rules, err)
+	}
+
+	clear(c.onBrokers) // the plan has not said that the user returns
+	if err := r.restoreAccess(t.Context(), p, s); err != nil || len(c.Access.ACLs) != 3 || len(c.Access.Users) != 0 {
+		t.Errorf("%+v, %v", c.Access, err)
+	}
+	for n := range access.MaxRules {
+		s.ACLs[readOf(fmt.Sprint(n))] = true
+	}
+	if err := plan(); !errors.Is(err, access.ErrTooMany) {
+		t.Errorf("with more rules than the catalog takes: %v", err)
+	}
+}
