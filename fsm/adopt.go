@@ -188,7 +188,7 @@ func (c *Catalog) adoptTopic(a *AdoptTopic, clockMs int64) Result {
 	t := &CatalogTopic{ID: a.Topic, Name: a.Name, State: TopicOpening, Config: a.Config, Revision: 1, Configured: 1, Adopted: a.Adopted, KnownAs: a.KnownAs}
 	t.Groups = c.spread(nil, t.ID, int32(len(a.Adopted.Partitions)), a.Groups)
 	c.Topics[t.ID] = t
-	c.byName[t.Name] = t.ID
+	c.names.ids[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)
 	c.avoidProducer(a.LastProducer)
 	c.adoptGroups(a, c.consumersEnv(clockMs))

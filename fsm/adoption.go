@@ -41,7 +41,7 @@ func (t *CatalogTopic) KafkaID(seed TopicSeed) [16]byte {
 // BrokersUnasked reports whether the cluster is new, and brokers may hold topics that it has not heard of.
 // An older cluster is not new once it has had a topic.
 func (c *Catalog) BrokersUnasked() bool {
-	if c.Adoption.Done || len(c.deletedNames) > 0 {
+	if c.Adoption.Done || len(c.names.deleted) > 0 {
 		return false
 	}
 	for _, t := range c.Topics {

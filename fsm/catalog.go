@@ -93,7 +93,7 @@ type Catalog struct {
 	Version      uint64 // index of the last change, for readers' caches
 	Nodes        map[int32]*CatalogNode
 	Topics       map[uint64]*CatalogTopic
-	byName       map[string]uint64
+	names        topicNames
 	counters     counters
 	Coordinators []CoordinatorSlot     // empty until first assigned
 	Consumers    *consumers.State      // never nil; modified in place
@@ -102,7 +102,6 @@ type Catalog struct {
 	Transactions *txnids.Transactions  // never nil; modified in place
 	Placements   map[uint32]*Placement // the nodes of each group; nil: every node has every group; replaced, never modified
 	reserved     reservations
-	deletedNames []string // of deleted topics, the newest last
 
 	FeatureLevel int       // known to every member
 	TopicSeed    TopicSeed // 0 at feature level 0
@@ -110,8 +109,14 @@ type Catalog struct {
 	Adoption     Adoption
 	Defaults     Defaults
 	Backup       BackupNotes
+	Lost         LostRanges // from LostRangesLevel on; replaced, never modified
 
 	entry entry // that is being applied
+}
+
+type topicNames struct {
+	ids     map[string]uint64
+	deleted []string // the newest last
 }
 
 type entry struct {
@@ -131,7 +136,7 @@ func newCatalog() *Catalog {
 	return &Catalog{
 		Nodes:        make(map[int32]*CatalogNode),
 		Topics:       make(map[uint64]*CatalogTopic),
-		byName:       make(map[string]uint64),
+		names:        topicNames{ids: make(map[string]uint64)},
 		counters:     counters{nextTopic: 1, nextProducer: ClientProducerBase},
 		Consumers:    consumers.New(),
 		Rebuilds:     make(map[uint64]int32),
@@ -188,7 +193,7 @@ type AllocateProducers struct {
 
 // TopicByName returns the topic with that name, nil if there is none.
 func (c *Catalog) TopicByName(name string) *CatalogTopic {
-	id, ok := c.byName[name]
+	id, ok := c.names.ids[name]
 	if !ok {
 		return nil
 	}
@@ -196,7 +201,7 @@ func (c *Catalog) TopicByName(name string) *CatalogTopic {
 }
 
 // DeletedName says whether a deleted topic is remembered to have had a name.
-func (c *Catalog) DeletedName(name string) bool { return slices.Contains(c.deletedNames, name) }
+func (c *Catalog) DeletedName(name string) bool { return slices.Contains(c.names.deleted, name) }
 
 // WasDeleted says whether a topic existed, was deleted, and was closed by every group.
 func (c *Catalog) WasDeleted(topic uint64) bool {
@@ -238,6 +243,8 @@ func (c *Catalog) apply(index uint64, clockMs int64, args any) Result {
 		r = c.acceptLoss(Loss(*a))
 	case *EndLoss:
 		changed = c.endLoss(Loss(*a))
+	case *LoseOffsets:
+		r, changed = c.loseOffsets(Loss(*a))
 	case *AlterTopicConfig:
 		r, changed = c.alterTopicConfig(a)
 	case *TopicConfigured:
@@ -288,13 +295,13 @@ func (c *Catalog) createTopic(a *CreateTopic) Result {
 	}
 	t := &CatalogTopic{
 		ID: c.counters.nextTopic, Name: a.Name, State: TopicOpening,
-		Config: a.Config, Replicas: a.Replicas, Recreated: slices.Contains(c.deletedNames, a.Name),
+		Config: a.Config, Replicas: a.Replicas, Recreated: slices.Contains(c.names.deleted, a.Name),
 	}
 	t.Groups = c.spread(nil, t.ID, a.Partitions, a.Groups)
 	c.counters.nextTopic++
 	c.unreserve(a.Name)
 	c.Topics[t.ID] = t
-	c.byName[t.Name] = t.ID
+	c.names.ids[t.Name] = t.ID
 	c.setWaiting(c.Adoption.Waiting)
 	return Result{Topic: t.ID}
 }
@@ -339,9 +346,10 @@ func (c *Catalog) topicClosed(a *TopicClosed) (Result, bool) {
 		return Result{}, false
 	}
 	delete(c.Topics, t.ID)
-	delete(c.byName, t.Name)
+	delete(c.names.ids, t.Name)
 	c.noteDeletedName(t.Name)
 	c.dropRebuild(t.ID)
+	c.forgetLost(t.ID)
 	return Result{}, true
 }
 

@@ -11,8 +11,8 @@ import (
 // dumpCatalog returns the whole catalog as text, in a fixed order.
 func dumpCatalog(c *Catalog) string {
 	s := fmt.Sprintf("catalog version %d topic %d producer %d gen %d\n", c.Version, c.counters.nextTopic, c.counters.nextProducer, c.counters.coordinatorEpoch)
-	s += fmt.Sprintf("features %d seed %x former %q\n", c.FeatureLevel, c.TopicSeed, c.deletedNames)
-	for _, v := range []any{c.Nodes, c.Topics, c.byName, c.Coordinators, c.Rebuilds, consumersOf(c), accessOf(c)} {
+	s += fmt.Sprintf("features %d seed %x former %q\n", c.FeatureLevel, c.TopicSeed, c.names.deleted)
+	for _, v := range []any{c.Nodes, c.Topics, c.names.ids, c.Coordinators, c.Rebuilds, consumersOf(c), accessOf(c)} {
 		raw, err := json.Marshal(v) // sorts the keys of maps
 		if err != nil {
 			panic(err)

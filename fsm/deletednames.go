@@ -17,14 +17,14 @@ func (c *Catalog) noteDeletedName(name string) {
 	if c.FeatureLevel < 1 {
 		return
 	}
-	c.deletedNames = slices.DeleteFunc(c.deletedNames, func(n string) bool { return n == name })
-	if c.deletedNames = append(c.deletedNames, name); len(c.deletedNames) > MaxDeletedNames {
-		c.deletedNames = slices.Delete(c.deletedNames, 0, len(c.deletedNames)-MaxDeletedNames)
+	c.names.deleted = slices.DeleteFunc(c.names.deleted, func(n string) bool { return n == name })
+	if c.names.deleted = append(c.names.deleted, name); len(c.names.deleted) > MaxDeletedNames {
+		c.names.deleted = slices.Delete(c.names.deleted, 0, len(c.names.deleted)-MaxDeletedNames)
 	}
 }
 
 // DeletedNames returns how many names of deleted topics the catalog has.
-func (c *Catalog) DeletedNames() int { return len(c.deletedNames) }
+func (c *Catalog) DeletedNames() int { return len(c.names.deleted) }
 
 // MayBeDeleted says whether a broker's topic of that name may be one that was deleted. Once names
 // may have been forgotten, that holds for every name but those that already waited for adoption.
@@ -32,7 +32,7 @@ func (c *Catalog) MayBeDeleted(name string) bool {
 	if t := c.TopicByName(name); t != nil && t.State == TopicDeleting || c.DeletedName(name) {
 		return true
 	}
-	return len(c.deletedNames) >= MaxDeletedNames && !slices.Contains(c.Adoption.Waiting, name)
+	return len(c.names.deleted) >= MaxDeletedNames && !slices.Contains(c.Adoption.Waiting, name)
 }
 
 // CollidingTopic returns a topic whose name Kafka treats as equal to a new topic's name, or
@@ -43,7 +43,7 @@ func (c *Catalog) CollidingTopic(name string) string {
 		return found
 	}
 	folded := kafkawire.FoldTopicName(name)
-	for other := range c.byName {
+	for other := range c.names.ids {
 		if len(other) == len(name) && other != name && kafkawire.FoldTopicName(other) == folded && (found == "" || other < found) {
 			found = other
 		}

@@ -21,8 +21,8 @@ func recreated(m *machine, name string) *CatalogTopic {
 // remembers the newest names.
 func TestRecreatedTopic(t *testing.T) {
 	m := newMachine(t, CatalogGroup)
-	if top := recreated(m, "early"); top.Recreated || len(m.Catalog.deletedNames) != 0 {
-		t.Errorf("at level 0: %+v, %q", top, m.Catalog.deletedNames)
+	if top := recreated(m, "early"); top.Recreated || len(m.Catalog.names.deleted) != 0 {
+		t.Errorf("at level 0: %+v, %q", top, m.Catalog.names.deleted)
 	}
 	expect(t, applyOne(t, m.Group, KindRaiseFeatureLevel, RaiseFeatureLevel{Level: 1, Seed: seedA}), "")
 	if top := recreated(m, "late"); !top.Recreated {
@@ -34,8 +34,8 @@ func TestRecreatedTopic(t *testing.T) {
 	for i := range MaxDeletedNames {
 		m.Catalog.noteDeletedName(fmt.Sprint(i))
 	}
-	if n := len(m.Catalog.deletedNames); n != MaxDeletedNames || m.Catalog.deletedNames[0] != "0" {
-		t.Errorf("%d names, the first is %q", n, m.Catalog.deletedNames[0])
+	if n := len(m.Catalog.names.deleted); n != MaxDeletedNames || m.Catalog.names.deleted[0] != "0" {
+		t.Errorf("%d names, the first is %q", n, m.Catalog.names.deleted[0])
 	}
 }
 

@@ -69,6 +69,7 @@ const (
 	KindReplaceDefaults    Kind = 84
 	KindDrainNode          Kind = 93
 	KindNoteBackup         Kind = 110
+	KindLoseOffsets        Kind = 89
 
 	// Consumer groups.
 	KindCommitOffsets    Kind = 40
@@ -172,6 +173,7 @@ var decoders = map[Kind]func(body []byte) (any, error){
 	KindRaiseFeatureLevel:  decodeRaise,
 	KindAcceptLoss:         decodeJSON[AcceptLoss],
 	KindEndLoss:            decodeJSON[EndLoss],
+	KindLoseOffsets:        decodeJSON[LoseOffsets],
 	KindDrainNode:          decodeJSON[DrainNode],
 	KindReplaceDefaults:    decodeJSON[ReplaceDefaults],
 	KindNoteBackup:         decodeJSON[BackupNotes],

@@ -19,7 +19,8 @@ type Loss struct {
 // AcceptLoss notes a Loss, in place of an earlier one of its partition. It needs MajorityLevel.
 type AcceptLoss Loss
 
-// EndLoss forgets a Loss, because a broker serves the partition again. It leaves any other one.
+// EndLoss forgets a Loss, because a broker serves the partition again. It leaves any other one, and the
+// LostRanges.
 type EndLoss Loss
 
 // ForgetLostBatches lets producers write again what they have in a Loss that reaches to the log end.

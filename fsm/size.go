@@ -5,7 +5,7 @@ package fsm
 func (g *Group) Size() (all, consumerGroups int) {
 	all = 256 + g.Queues.Size()
 	if c := g.Catalog; c != nil {
-		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)) + c.Transactions.Size() + len(c.Backup.Text)
+		all += 100*(len(c.Access.ACLs)+len(c.Access.Quotas)+len(c.Lost)) + c.Transactions.Size() + len(c.Backup.Text)
 		for _, t := range c.Topics {
 			all += 256 + len(t.Name) + 4*len(t.Groups)
 		}

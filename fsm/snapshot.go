@@ -246,6 +246,7 @@ type catalogState struct {
 	Adoption         Adoption          `json:"survey,omitzero"`
 	Defaults         Defaults          `json:"defaults,omitzero"`
 	Backup           BackupNotes       `json:"backup,omitzero"`
+	Lost             LostRanges        `json:"lost,omitempty"`
 }
 
 func (c *Catalog) state() *catalogState {
@@ -258,13 +259,14 @@ func (c *Catalog) state() *catalogState {
 		ProposalNumbers:  make(map[int]int64),
 		Reserved:         c.reserved.names,
 		ReservedGroups:   c.reservedParts(),
-		DeletedNames:     c.deletedNames,
+		DeletedNames:     c.names.deleted,
 		FeatureLevel:     c.FeatureLevel,
 		TopicSeed:        c.TopicSeed,
 		HashKey:          c.HashKey,
 		Adoption:         c.Adoption,
 		Defaults:         c.Defaults,
 		Backup:           c.Backup,
+		Lost:             c.Lost,
 	}
 	for slot, number := range c.counters.proposalNumbers {
 		if number != 0 {
@@ -305,14 +307,15 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 		if t.ID >= c.counters.nextTopic {
 			r.Fail("topic %d, but the next one is %d", t.ID, c.counters.nextTopic)
 		}
-		c.Topics[t.ID], c.byName[t.Name] = t, t.ID
+		c.Topics[t.ID], c.names.ids[t.Name] = t, t.ID
 	}
 	for _, l := range s.Rebuilds {
 		c.Rebuilds[l.Topic] = l.Node
 	}
 	c.decodePlacements(r, s.Placements)
-	if c.deletedNames = s.DeletedNames; len(c.deletedNames) > MaxDeletedNames {
-		r.Fail("%d names of deleted topics", len(c.deletedNames))
+	c.decodeLost(r, s.Lost, s.FeatureLevel)
+	if c.names.deleted = s.DeletedNames; len(c.names.deleted) > MaxDeletedNames {
+		r.Fail("%d names of deleted topics", len(c.names.deleted))
 	}
 	c.FeatureLevel, c.TopicSeed, c.Adoption, c.Defaults = s.FeatureLevel, s.TopicSeed, s.Adoption, s.Defaults
 	if c.HashKey = s.HashKey; c.HashKey != "" && c.FeatureLevel < MajorityLevel {
@@ -327,7 +330,7 @@ func (s *catalogState) catalog(r *stateReader) *Catalog {
 	c.decodeReservations(r, s)
 	// An entry in the wrong place, or a second one with its key, would be encoded in
 	// another order or only once.
-	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.byName) != len(c.Topics) {
+	if !bytes.Equal(mustJSON(c.state()), mustJSON(s)) || len(c.names.ids) != len(c.Topics) {
 		r.Fail("the catalog is not sorted")
 	}
 	if n := len(c.Coordinators); n != 0 && n != CoordinatorSlots {

@@ -32,7 +32,8 @@ A replica that was copying is served at once. A quarantined one is served when a
 has copied its sound part, so replace the lost node next. That broker also gets what the Raft
 logs still have for it, so less may be lost.
 
-This cannot be undone. If the node with the complete replica can return, start it instead.`,
+This cannot be undone. If the node with the complete replica can return, start it instead. If
+it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.`,
 		Example: `  lockstep accept-loss --admin kafka-2.example:7501
   lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,9 +44,14 @@ func (c *inCluster) succeed(id, other int32) {
 }
 
 // offsetsOf reads partition 0 through a node, up to a record with that value.
-func (c *inCluster) offsetsOf(id int32, topic, last string) (got []string) {
+func (c *inCluster) offsetsOf(id int32, topic, last string) []string {
 	c.t.Helper()
-	cl := c.client(c.kafka(id), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	return c.offsetsAt(c.kafka(id), topic, last)
+}
+
+func (c *inCluster) offsetsAt(addr, topic, last string) (got []string) {
+	c.t.Helper()
+	cl := c.client(addr, kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	for len(got) == 0 || !strings.HasSuffix(got[len(got)-1], last) {
 		cl.PollFetches(c.ctx).EachRecord(func(r *kgo.Record) { got = append(got, fmt.Sprintf("%d %.12s", r.Offset, r.Value)) })
@@ -119,53 +124,99 @@ func oneBadPartition(t *testing.T, trim bool, retriedAt string) {
 	c.identical()
 }
 
-// B is excused, the logs drop what it lacks, and A is lost. A log with transactions goes through a new broker.
-func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
-	c := startConfigured(t, 3, smallLogs)
+func (c *inCluster) transact(id int32, value string) {
+	c.t.Helper()
+	cl := c.client(c.kafka(id), kgo.TransactionalID("ledger"))
+	if err := cl.BeginTransaction(); err != nil {
+		c.t.Fatal(err)
+	}
+	c.produce(cl, "ledger", value, 1, 1)
+	if err := cl.EndTransaction(c.ctx, kgo.TryCommit); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// excuseAndTrim leaves node 2 stopped, and what its broker lacks of two topics on broker 1 alone. It returns
+// the log end of the topic "plain".
+func excuseAndTrim(t *testing.T) (c *inCluster, written int64) {
+	c = startConfigured(t, 3, smallLogs)
 	c.awaitOutput(1, statusCommand, nil, 0, `  healthy  `, `transactions: on`)
 	c.createTopic(1, "plain", 1)
 	c.createTopic(1, "ledger", 1)
 	c.produce(c.client(c.kafka(1)), "plain", "early", 1, 2)
-	transact := func(id int32, value string) {
-		t.Helper()
-		cl := c.client(c.kafka(id), kgo.TransactionalID("ledger"))
-		if err := cl.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		c.produce(cl, "ledger", value, 1, 1)
-		if err := cl.EndTransaction(c.ctx, kgo.TryCommit); err != nil {
-			t.Fatal(err)
-		}
-	}
-	transact(1, "early")
+	c.transact(1, "early")
 	c.identical()
 	c.stop(2)
 	c.led(1, "plain", 2, 3)
 	c.awaitOutput(1, membersCommand, []string{"excuse", "2"}, 0)
-	transact(1, "lost")
-	written := 2 + c.fillUntilTrimmed(1, "plain")
+	c.transact(1, "lost")
+	return c, 2 + c.fillUntilTrimmed(1, "plain")
+}
+
+// acceptLosses gives up what node 2 lists, and returns that.
+func (c *inCluster) acceptLosses() []string {
+	c.t.Helper()
+	out, _, _ := runCommand(acceptLossCommand(), "--admin", c.nodes[2].cfg.Admin.Listen)
+	_, named, _ := strings.Cut(out, " -- ")
+	c.awaitOutput(2, acceptLossCommand, strings.Fields(named), 0, `accepted: ledger/0`, `accepted: plain/0`)
+	return strings.Fields(named)
+}
+
+// B is excused, the logs drop what it lacks, and A is lost. A log with transactions goes through a new broker.
+func TestLossOfWhatAnExcusedBrokerLacks(t *testing.T) {
+	c, written := excuseAndTrim(t)
 	c.lose(1)
 	c.start(2)
 
 	c.awaitOutput(2, acceptLossCommand, nil, 0, `ledger/0 +2-3 +maybe +when another`, `plain/0 +2-\d+ +maybe +at once`)
 	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 1, `accept-loss`)
-	out, _, _ := runCommand(acceptLossCommand(), "--admin", c.nodes[2].cfg.Admin.Listen)
-	_, named, _ := strings.Cut(out, " -- ")
-	c.awaitOutput(2, acceptLossCommand, strings.Fields(named), 0, `accepted: ledger/0`, `accepted: plain/0`)
+	named := c.acceptLosses()
 	c.produce(c.client(c.kafka(2)), "plain", "late", 1, 1)
 	plain := c.offsetsOf(2, "plain", "late-0-0")
-	lost, err := parseLoss(strings.Fields(named)[1])
+	lost, err := parseLoss(named[1])
 	if err != nil || plain[1] != "1 early-0-1" || plain[len(plain)-1] != fmt.Sprint(written, " late-0-0") || int64(len(plain)) != written+1-(lost.to-lost.from) {
 		t.Errorf("%d records were written, %v is lost (%v), and a consumer gets %q", written, lost, err, plain)
 	}
 
 	c.awaitOutput(2, membersCommand, []string{"replace", "1"}, 0)
 	c.succeed(1, 2)
-	transact(2, "late")
+	c.transact(2, "late")
 	if got, want := c.offsetsOf(2, "ledger", "late-0-0"), []string{"0 early-0-0", "4 late-0-0"}; !slices.Equal(got, want) {
 		t.Errorf("a consumer gets %q, want %q", got, want)
 	}
 	c.identical()
+}
+
+// A returns with what was given up. Where B has filled the hole, A is not served, and keeps the records until
+// an operator orders the rebuild. Where nothing was filled yet, nothing is lost.
+func TestNodeReturnsWithRecordsThatWereGivenUp(t *testing.T) {
+	c, _ := excuseAndTrim(t)
+	c.stop(1)
+	c.start(2)
+	c.awaitOutput(2, acceptLossCommand, nil, 0, `ledger/0 +2-3 `, `plain/0 +2-\d+ `)
+	c.acceptLosses()
+	c.produce(c.client(c.kafka(2)), "plain", "late", 1, 1)
+	served := c.offsetsOf(2, "plain", "late-0-0")
+
+	c.start(1)
+	c.awaitOutput(2, statusCommand, nil, 1, `NOT HEALTHY`, `node 1 quarantines plain/0: given-up: offset 2: `)
+	c.awaitOutput(1, statusCommand, nil, 1, `waiting for lockstep rebuild.* only copy`)
+	c.prints(2, verifyCommand, []string{"--topic", "plain", "--wait", "1s"}, 1, `offset 2: its loss was accepted, but node 1 has a record`)
+	if kept := c.offsetsAt(c.nodes[1].cfg.Broker.BootstrapServer, "plain", "\x00"); !strings.HasPrefix(kept[2], "2 ") {
+		t.Errorf("the broker that returned has %q", kept)
+	}
+
+	c.prints(1, rebuildCommand, []string{"plain"}, 0)
+	c.awaitOutput(2, statusCommand, nil, 0, `  healthy  `)
+	c.identical()
+	c.stop(2)
+	c.led(1, "plain", 2, 3)
+	if got := c.offsetsOf(1, "plain", "late-0-0"); !slices.Equal(got, served) {
+		t.Errorf("node 1 serves %q, and node 2 served %q", got, served)
+	}
+	if got, want := c.offsetsOf(1, "ledger", "lost-0-0"), []string{"0 early-0-0", "2 lost-0-0"}; !slices.Equal(got, want) {
+		t.Errorf("a consumer gets %q, want %q", got, want)
+	}
 }
 
 func FuzzParseLoss(f *testing.F) {

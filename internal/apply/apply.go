@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -95,6 +94,7 @@ type Applier struct {
 
 	flusher *flusher
 	counts  counts
+	lost    lostRanges
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -102,7 +102,6 @@ type Applier struct {
 
 	feeders     map[uint32]*feeder // fixed after Open
 	changes     watch.Index        // grows with state changes of lanes
-	changeCount atomic.Uint64
 	excessAfter time.Duration
 	idleAfter   time.Duration
 
@@ -154,6 +153,7 @@ func (a *Applier) Open(logs map[uint32]Log) error {
 	}
 	if c, copies := a.copier.(*repair.Copier); copies && a.scrubber != nil {
 		a.wg.Go(func() { a.scrubber.RunKeys(a.ctx, c) })
+		a.wg.Go(func() { a.scrubber.RunHoles(a.ctx, c) })
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (a *Applier) Close() error {
 }
 
 // bump announces a change.
-func (a *Applier) bump() { a.changes.Set(a.changeCount.Add(1)) }
+func (a *Applier) bump() { a.changes.Set(a.counts.changes.Add(1)) }
 
 // Changes grows whenever a partition becomes ready, or has stopped being ready. An answer of
 // Ready holds until Changes grows.

@@ -29,8 +29,9 @@ type attachment struct {
 	moment         repair.Moment   // of the read
 	success        bool            // an append succeeded
 	start          int64           // of the broker's log
-	stableCompared bool            // see compareStable
-	endCheckAt     time.Time       // when to read the log end, because the newest answer had no offset; zero: never
+	lost           lostCheck
+	stableCompared bool      // see compareStable
+	endCheckAt     time.Time // when to read the log end, because the newest answer had no offset; zero: never
 }
 
 // attach connects to the broker and reads the end of its log. The broker has the topic. A lane

@@ -29,6 +29,7 @@ type counts struct {
 	flushes     atomic.Uint64
 	flushErrors atomic.Uint64
 	unflushed   atomic.Bool
+	changes     atomic.Uint64 // of lanes; see bump
 }
 
 // Metrics are counters since the start.

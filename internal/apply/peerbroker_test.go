@@ -26,7 +26,11 @@ func (p *peerBroker) StartsAboveZero(fsm.TP) bool { return false }
 
 // Its peer has everything, so nothing is salvaged.
 func (p *peerBroker) Examine(context.Context, repair.ScrubTarget, repair.Cause) {}
-func (p *peerBroker) Salvage(fsm.TP) *repair.Salvage                            { return nil }
+func (p *peerBroker) FirstRecord(context.Context, repair.Partition, int64, int64) (int64, bool, error) {
+	return 0, false, nil
+}
+
+func (p *peerBroker) Salvage(fsm.TP) *repair.Salvage { return nil }
 
 func (p *peerBroker) RestoreLogStart(_ context.Context, _ repair.Partition, _, start, _ int64) (int64, error) {
 	return start, nil

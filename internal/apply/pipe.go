@@ -121,6 +121,9 @@ func (p *pipe) step(ctx context.Context, at *attachment) (awaited <-chan struct{
 
 // work is the step of a lane whose broker's log agrees with the committed log.
 func (p *pipe) work(ctx context.Context, at *attachment) (awaited <-chan struct{}, err error) {
+	if err := at.checkLost(ctx); err != nil {
+		return nil, err
+	}
 	barred, awaited := p.l.whyBarred()
 	if barred == "" {
 		if err := at.compareStable(ctx); err != nil {

@@ -92,6 +92,9 @@ func (a *Applier) Rebuild(ctx context.Context, topic uint64, force bool) error {
 			return err
 		}
 	}
+	if err := a.checkpointsPassLost(topic); err != nil {
+		return err
+	}
 	if err := a.awaitQuarantined(ctx, topic); err != nil {
 		return err
 	}

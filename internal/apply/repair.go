@@ -19,6 +19,7 @@ type copier interface {
 	Progress() repair.CopyProgress
 	Peek(ctx context.Context, node int32, tp fsm.TP, from int64, maxBytes int32) (start int64, batches []byte, err error)
 	Examine(ctx context.Context, p repair.ScrubTarget, cause repair.Cause)
+	FirstRecord(ctx context.Context, p repair.Partition, from, to int64) (offset int64, found bool, err error)
 	Salvage(tp fsm.TP) *repair.Salvage
 	ProveKeys(ctx context.Context, p repair.CopyTarget) error
 	CompareKeys(ctx context.Context, p repair.KeySource, node int32) (*repair.KeyDifference, error)

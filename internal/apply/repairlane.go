@@ -34,15 +34,18 @@ func (r repairLane) Quarantine(reason string)      { r.l.startQuarantine(reason)
 // settings returns the topic's settings, nil if the log closed the topic.
 func (r repairLane) settings() *fsm.Open { return r.l.a.topics.Opened(r.l.tp.Topic) }
 
-func (r repairLane) AllowHoles() error {
-	if r.l.compacted.Load() {
+func (r repairLane) AllowHoles(anywhere bool) error {
+	if r.l.compacted.Load() && (!anywhere || r.Holes().Anywhere) {
 		return nil
 	}
-	open := r.settings()
-	if open == nil {
+	switch open := r.settings(); {
+	case open == nil:
 		return ErrClosed
+	case anywhere:
+		return r.l.a.topics.NoteCompacted(open)
+	default:
+		return r.l.a.topics.NoteLost(open)
 	}
-	return r.l.a.topics.NoteCompacted(open)
 }
 
 func (r repairLane) LeaderStamps() bool {

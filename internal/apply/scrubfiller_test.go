@@ -7,6 +7,30 @@ import (
 	"lockstep/kafkawire"
 )
 
+// fillerAt replaces the batch of three records at an offset.
+func fillerAt(offset byte) func(kafkawire.Batch) kafkawire.Batch {
+	return func(b kafkawire.Batch) kafkawire.Batch {
+		if b.BaseOffset() != int64(offset) {
+			return b
+		}
+		f := kafkawire.Batch(kafkawire.AppendFiller(nil, 3, partlog.ProducerID(1), 0, int32(offset)))
+		f[7] = offset
+		return f
+	}
+}
+
+// No deletion explains a filler between two records.
+func TestScrubFindsAFillerBetweenRecords(t *testing.T) {
+	w, weak := newScrubbed(t, 1, nil)
+	w.open(1, 1, "a", 0)
+	for range 3 {
+		w.commit(1, w.appendCmd(tpA, 3, 10))
+	}
+	w.settled()
+	weak.set(func() { weak.batch = fillerAt(3) })
+	w.wantQuarantine(tpA, "divergent: offset 3: there is no record")
+}
+
 // Fillers replace records that the source of a copy had deleted. They prove nothing, but the
 // scrub checks what follows them.
 func TestScrubPassesFillers(t *testing.T) {
@@ -16,14 +40,7 @@ func TestScrubPassesFillers(t *testing.T) {
 		w.commit(1, w.appendCmd(tpA, 3, 10))
 	}
 	w.settled()
-	fill := func(b kafkawire.Batch) kafkawire.Batch {
-		if b.BaseOffset() != 3 {
-			return b
-		}
-		f := kafkawire.Batch(kafkawire.AppendFiller(nil, 3, partlog.ProducerID(1), 0, 3))
-		f[7] = 3
-		return f
-	}
+	fill := fillerAt(0)
 	weak.set(func() { weak.batch = fill })
 	w.scrubbed()
 	w.scrubbed()

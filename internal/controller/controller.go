@@ -71,6 +71,7 @@ type Applier interface {
 	Dispensable(ctx context.Context, topic uint64) []int32
 	Rebuild(ctx context.Context, topic uint64, force bool) error
 	ReleaseEmpty(ctx context.Context, topic uint64) error
+	GivenUp(ctx context.Context, ranges fsm.LostRanges) (bool, error)
 
 	Refusals() []apply.Refusal
 	QuarantineRefused(b apply.Batch, reason string) bool

@@ -2,11 +2,13 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply"
 	"lockstep/internal/fitness"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
@@ -59,6 +61,40 @@ func (c *Controller) ForgetLostBatches(ctx context.Context, l fsm.Loss) error {
 	defer cancel()
 	_, err := c.requests.Submit(ctx, g.ID, fsm.KindForgetLostBatches, fsm.ForgetLostBatches(l))
 	return err
+}
+
+// LoseOffsets has the catalog keep a part of an accepted loss, and returns when this node's catalog has it.
+// Any goroutine.
+func (c *Controller) LoseOffsets(ctx context.Context, l fsm.Loss) error {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	if _, err := c.requests.Submit(ctx, fsm.CatalogGroup, fsm.KindLoseOffsets, fsm.LoseOffsets(l)); err != nil {
+		return err
+	}
+	return c.requests.CatalogCurrent(ctx)
+}
+
+// errGivenUp stops a rebuild that no operator has ordered.
+var errGivenUp = errors.New("its broker may have the only copy of records whose loss was accepted, and a rebuild deletes them")
+
+// spareGivenUp returns an error if a rebuild must wait for an operator, who gave up records in the belief
+// that they were gone. Of the replica that was left then, the operator has been told what it loses.
+func (c *rebuilder) spareGivenUp(ctx context.Context, d apply.Damage) error {
+	if _, ordered := c.rebuilds.order(d.Topic); ordered || d.Begun {
+		return nil
+	}
+	if err := c.requests.CatalogCurrent(ctx); err != nil {
+		return err
+	}
+	ranges := slices.DeleteFunc(c.node.LostRanges().OfTopic(d.Topic), func(l fsm.Loss) bool { return l.Node == c.cfg.Self })
+	has, err := c.applier.GivenUp(ctx, ranges)
+	if !has && err == nil {
+		return nil
+	}
+	if c.rebuilds.set(d.Topic, d.Name, monitor.StageOrder, errGivenUp.Error()) {
+		c.log.Warn("a topic with quarantined partitions is waiting for `lockstep rebuild`", "topic", d.Name, "quarantined", len(d.Partitions), "reason", errGivenUp)
+	}
+	return errors.Join(errGivenUp, err)
 }
 
 // checkLost also counts the nodes that only others hear, and those whose broker is down.

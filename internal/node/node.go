@@ -102,9 +102,10 @@ func New(cfg configs.Config, version string, log hclog.Logger, recentLog func() 
 	n.applier.CopyFrom(repair.CopyConfig{Peers: n.parts.Monitor, Broker: n.broker, Method: transport.MethodCopyBatches,
 		BytesPerSecond: int64(cfg.Recovery.CopyBytesPerSecond), Room: n.awaitRoom, HolesKnown: func() bool { return n.raft.FeatureLevel() >= 1 },
 		Alone: func() bool { return len(n.brokerNodes()) == 1 }, Self: cfg.Node.ID, Forget: n.parts.Controller.ForgetLostBatches,
-		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }})
+		Loss: func(tp fsm.TP) (fsm.Loss, bool) { return n.raft.AcceptedLoss(tp) }, Lose: n.loseOffsets,
+		KeepsLost: func() bool { return n.raft.FeatureLevel() >= fsm.LostRangesLevel }})
 	n.applier.ScrubWith(repair.ScrubConfig{Broker: n.broker, Interval: cfg.Recovery.ScrubInterval,
-		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond)})
+		BytesPerSecond: int64(cfg.Recovery.ScrubBytesPerSecond), AwaitLost: n.awaitLost})
 	n.raft.Handle(transport.MethodCopyBatches, func(ctx context.Context, _ transport.Hello, payload []byte) ([]byte, error) {
 		return n.applier.HandleCopy(ctx, payload)
 	})
@@ -156,7 +157,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Compacted, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Compacted, n.applier.CompareKeys, n.broker.keepsDeletedRecords
+	cfg.Holes, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.Queues, n.parts.StateSize)
@@ -246,6 +247,7 @@ func (n *Node) Open() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopPassing = cancel
 	n.passing.Go(func() { passTopicDefaults(ctx, n.topics, n.applier) })
+	n.passing.Go(func() { n.passLost(ctx) })
 	following, stop := context.WithCancel(ctx)
 	n.stopLinger = stop
 	for _, g := range n.raft.Groups() {

@@ -66,6 +66,12 @@ func (n *Node) AcceptedLoss(tp fsm.TP) (l fsm.Loss, ok bool) {
 	return l, ok
 }
 
+// LostRanges returns the offsets that were filled after accepted losses. The caller must not change them.
+func (n *Node) LostRanges() (lost fsm.LostRanges) {
+	n.Catalog().Read(func(g *fsm.Group) { lost = g.Catalog.Lost })
+	return lost
+}
+
 // Without returns a copy of ids without one node, which need not be among them.
 func Without(ids []int32, node int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return id == node })

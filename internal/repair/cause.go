@@ -19,11 +19,12 @@ const (
 	CauseRefused    Cause = "refused"       // only this broker refuses a batch
 	CauseTooLong    Cause = "too-long"      // the broker's log is longer than the committed log
 	CauseOutdated   Cause = "outdated"      // the broker missed a tombstone or a marker, which the others have removed
+	CauseGivenUp    Cause = "given-up"      // the broker has records whose loss was accepted, and which the others lack
 )
 
 // Causes lists every cause.
 func Causes() []Cause {
-	return []Cause{CauseBaseOffset, CauseForeign, CauseCorrupt, CauseDivergent, CauseRefused, CauseTooLong, CauseOutdated}
+	return []Cause{CauseBaseOffset, CauseForeign, CauseCorrupt, CauseDivergent, CauseRefused, CauseTooLong, CauseOutdated, CauseGivenUp}
 }
 
 // Reasonf returns a reason that begins with its cause.

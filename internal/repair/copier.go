@@ -51,7 +51,10 @@ type CopyConfig struct {
 	Loss func(fsm.TP) (fsm.Loss, bool)
 	// Forget commits fsm.ForgetLostBatches. It is set with Loss.
 	Forget func(context.Context, fsm.Loss) error
-	Self   int32
+	// KeepsLost reports whether the catalog keeps lost ranges, and Lose adds one. They are set with Loss.
+	KeepsLost func() bool
+	Lose      func(context.Context, fsm.Loss) error
+	Self      int32
 }
 
 const (
@@ -255,8 +258,8 @@ func (r *copyRun) ask(ctx context.Context, node int32, from int64, most int32) (
 	if err := r.c.limiter.take(ctx, int64(size)); err != nil {
 		return copyAnswer{}, err
 	}
-	if answer.status == copyHoles {
-		return answer, r.p.AllowHoles()
+	if answer.status.hasHoles() {
+		return answer, r.p.AllowHoles(answer.status == copyHoles)
 	}
 	return answer, nil
 }

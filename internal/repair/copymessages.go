@@ -43,7 +43,11 @@ const (
 	copyBelowStart            // the offset is below the peer's log start
 	copyUnknown               // the peer does not have the partition
 	copyHoles                 // copyOK, of a compacted log; see answerStatus
+	copyLost                  // copyOK, of a log whose only holes are lost ranges; from fsm.LostRangesLevel on
 )
+
+// hasHoles reports whether the status is that of a served log that may have holes.
+func (s copyStatus) hasHoles() bool { return s == copyHoles || s == copyLost }
 
 // copyRequest asks for batches from an offset on.
 type copyRequest struct {
@@ -130,7 +134,7 @@ func decodeFates(b []byte) (f broker.Fates, rest []byte, ok bool) {
 
 // decodeCopyAnswer returns an answer that aliases b.
 func decodeCopyAnswer(b []byte) (copyAnswer, error) {
-	if len(b) < copyAnswerLen || b[0] != copyVersion && b[0] != transactionsVersion || copyStatus(b[1]) > copyHoles {
+	if len(b) < copyAnswerLen || b[0] != copyVersion && b[0] != transactionsVersion || copyStatus(b[1]) > copyLost {
 		return copyAnswer{}, fmt.Errorf("%w: a response of %d bytes", errCopyMessage, len(b))
 	}
 	a := copyAnswer{
@@ -143,7 +147,7 @@ func decodeCopyAnswer(b []byte) (copyAnswer, error) {
 	if a.transactions = b[0] == transactionsVersion; a.transactions {
 		a.fates, a.batches, ok = decodeFates(a.batches)
 	}
-	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && a.status != copyHoles && len(a.batches) > 0 {
+	if !ok || a.start < 0 || a.end < a.start || a.status != copyOK && !a.status.hasHoles() && len(a.batches) > 0 {
 		return copyAnswer{}, fmt.Errorf("%w: a response for offsets %d to %d with %d bytes", errCopyMessage, a.start, a.end, len(a.batches))
 	}
 	return a, nil

@@ -72,6 +72,9 @@ func (c *Copier) answerStatus(p CopySource) copyStatus {
 	if !p.Compacted() {
 		return copyOK
 	}
+	if !p.Holes().Anywhere {
+		return copyLost
+	}
 	if c.cfg.HolesKnown != nil && c.cfg.HolesKnown() {
 		return copyHoles
 	}

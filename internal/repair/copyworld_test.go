@@ -53,6 +53,8 @@ func newCopyWorld(t *testing.T, compacted bool) *copyWorld {
 type memPartition struct {
 	w         *copyWorld
 	compacted atomic.Bool
+	onlyLost  bool
+	lost      fsm.LostRanges
 	stamps    bool // it has LogAppendTime
 	holes     int
 	adopted   int64 // the end of a part that was adopted with transactions
@@ -67,7 +69,15 @@ func (p *memPartition) Compacted() bool { return p.compacted.Load() }
 func (p *memPartition) AsCommitted(raw []byte) []byte {
 	return partlog.AsCommitted(copyTP.Topic, p.adopted, raw)
 }
-func (p *memPartition) AllowHoles() error    { p.compacted.Store(true); return nil }
+func (p *memPartition) AllowHoles(anywhere bool) error {
+	p.onlyLost = !anywhere && (p.onlyLost || !p.Compacted())
+	p.compacted.Store(true)
+	return nil
+}
+
+func (p *memPartition) Holes() Holes {
+	return Holes{Some: p.Compacted(), Anywhere: p.Compacted() && !p.onlyLost, Lost: p.lost}
+}
 func (p *memPartition) LeaderStamps() bool   { return p.stamps }
 func (p *memPartition) ShowCopyError(string) {}
 func (p *memPartition) View() (View, int64, bool) {

@@ -13,6 +13,9 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	if to.Offset > s.at.Offset && !s.at.Flat && s.r.hasTransactions() {
 		return errGap
 	}
+	if err := s.checkGap(to.Offset); err != nil {
+		return err
+	}
 	runs, err := s.at.Gap(to)
 	if err != nil {
 		return badPeerLogf("%v", err)
@@ -28,9 +31,21 @@ func (s *peerCopy) gap(ctx context.Context, to partlog.Position) error {
 	return nil
 }
 
+// checkGap blames the peer for a gap below an offset that neither its log start nor a loss explains.
+func (s *peerCopy) checkGap(to int64) error {
+	if to <= s.at.Offset || s.at.Offset == 0 || s.at.Flat || !s.r.p.Compacted() {
+		return nil
+	}
+	holes := s.r.p.Holes()
+	if at := holes.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart)); at < to && !holes.Anywhere {
+		return badPeerLogf("there is no record at offset %d, and no loss of it was accepted", at)
+	}
+	return nil
+}
+
 // noteHole notes that the copy goes on with offsets that no record has.
 func (s *peerCopy) noteHole() error {
-	if s.at.Offset == 0 || !s.r.p.Compacted() || mutant.On(mutant.ContinueCopy) {
+	if s.at.Offset == 0 || !s.r.p.Holes().Anywhere || mutant.On(mutant.ContinueCopy) {
 		return nil
 	}
 	if err := s.r.p.NoteHole(); err != nil {

@@ -65,6 +65,8 @@ func (s *peerCopy) takeItem(ctx context.Context, it partlog.Item, fate broker.Fa
 	switch adopted := it.Base < unhashed; {
 	case !compacted && it.Base > s.nextAsk && !s.hole:
 		return badPeerLogf("the batch at offset %d should be at offset %d", it.Base, s.nextAsk)
+	case compacted && s.lost.Cover(it.Base, it.End()): // the peer may have returned with them
+		return nil
 	case s.at.Flat && (compacted || adopted):
 		return s.flatten(ctx, it, fate)
 	case adopted, compacted && it.ByCopier():

@@ -11,6 +11,8 @@ type Partition interface {
 	Topic() string // name on the broker
 	// Compacted reports whether the log may have holes where records were removed.
 	Compacted() bool
+	// Holes says which holes those may be.
+	Holes() Holes
 	// Unhashed returns the end of the part that was adopted with transactions, 0 if there is none.
 	// Brokers differ in its batches, and may have fillers there.
 	Unhashed() int64
@@ -24,8 +26,9 @@ type CopyTarget interface {
 	KeySource
 	// NoteHole notes that the copy passes a hole of a compacted log, so that ProveKeys must follow.
 	NoteHole() error
-	// AllowHoles notes that the partition is copied from a log that may have holes.
-	AllowHoles() error
+	// AllowHoles notes that the partition is copied from a log that may have holes: anywhere, or only
+	// where offsets were lost.
+	AllowHoles(anywhere bool) error
 	// LeaderStamps reports whether the topic has LogAppendTime.
 	LeaderStamps() bool
 	// ShowCopyError notes why copying waits, empty if it does not.

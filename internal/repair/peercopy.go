@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lockstep/fsm"
 	"lockstep/fsm/partlog"
 	"lockstep/kafkawire"
 )
@@ -16,6 +17,8 @@ type peerCopy struct {
 	at      logPoint // after the last held batch
 	nextAsk int64    // offset of the next request, at or above at.Offset
 	hole    bool     // the peer's log begins at nextAsk and has nothing below it
+	start   int64    // of the peer's log
+	lost    fsm.LostRanges
 
 	buffered []bufferedBatch
 	bytes    int64
@@ -36,6 +39,7 @@ func (s *peerCopy) run(ctx context.Context) error {
 			return err
 		}
 		s.beginFlat(&answer)
+		s.start, s.lost = max(s.start, answer.start), s.r.p.Holes().Lost
 		if answer.status == copyBelowStart {
 			if s.r.anotherStartsBelow(ctx, s.node, min(answer.start, end)) {
 				return errStartsLater
@@ -45,13 +49,9 @@ func (s *peerCopy) run(ctx context.Context) error {
 			continue
 		}
 		if len(answer.batches) == 0 {
-			if answer.end < end {
-				return fmt.Errorf("its log ends at offset %d", answer.end)
+			if err := s.passRest(ctx, &answer); err != nil {
+				return err
 			}
-			if !s.r.p.Compacted() && !s.hole {
-				return badPeerLogf("there is nothing at offset %d", s.nextAsk)
-			}
-			s.nextAsk = end
 			continue
 		}
 		filled, err := s.fillFirst(ctx, answer.batches)
@@ -63,6 +63,23 @@ func (s *peerCopy) run(ctx context.Context) error {
 		}
 	}
 	return s.finish(ctx)
+}
+
+// passRest takes the answer that the peer has no more batches.
+func (s *peerCopy) passRest(ctx context.Context, answer *copyAnswer) error {
+	if answer.end < s.r.want.NextOffset {
+		return fmt.Errorf("its log ends at offset %d", answer.end)
+	}
+	if !s.r.p.Compacted() && !s.hole {
+		return badPeerLogf("there is nothing at offset %d", s.nextAsk)
+	}
+	if l, accepted := s.r.c.loss(s.r.p.TP()); accepted && l.Node == s.node {
+		if err := s.r.lose(ctx, l, s.nextAsk); err != nil {
+			return err
+		}
+	}
+	s.nextAsk = s.r.want.NextOffset
+	return nil
 }
 
 // takeAll takes the batches of one answer.

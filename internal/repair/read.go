@@ -28,5 +28,5 @@ func (c *Copier) Read(ctx context.Context, node int32, tp fsm.TP, from int64, fi
 	} else if a, err = c.answer(ctx, req, find(tp)); err == nil {
 		err = a.refusal(req)
 	}
-	return Stretch{a.start, a.end, a.batches, a.status == copyHoles, a.fates}, err
+	return Stretch{a.start, a.end, a.batches, a.status.hasHoles(), a.fates}, err
 }

@@ -17,7 +17,8 @@ type finding struct {
 	offset        int64
 	text          string
 	confirmations int  // how often it must be found in a row to count
-	lateStart     bool // the log lacks its beginning, which a deletion would explain
+	lateStart     bool // a deletion of the log's beginning would explain it
+	gap           bool // a newer catalog might explain it
 }
 
 func (f *finding) reason() string { return f.cause.Reasonf("offset %d: %s", f.offset, f.text) }
@@ -36,9 +37,11 @@ func newFinding(cause Cause, offset int64, format string, args ...any) *finding 
 // reading is one read of a partition's log, from its start on. Everything below its position was
 // checked.
 type reading struct {
-	began time.Time
-	first bool  // nothing was read yet
-	size  int64 // in bytes
+	began   time.Time
+	first   bool   // nothing was read yet
+	size    int64  // in bytes
+	records bool   // a batch other than a filler was read
+	gap     *int64 // the first hole of a compacted log that is no lost range; nil: none
 	partlog.Position
 
 	chained  bool  // the hash began with a committed one
@@ -76,8 +79,8 @@ func (r *reading) missing(format string, args ...any) *finding {
 
 // checkBatch checks the broker's batch at the position, and moves behind it. Batches at or above
 // offset to are not checked yet.
-func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, compacted bool) *finding {
-	base, next := b.BaseOffset(), partlog.LastOffset(b)+1
+func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, to int64, holes Holes) *finding {
+	base, next, compacted := b.BaseOffset(), partlog.LastOffset(b)+1, holes.Anywhere
 	switch {
 	case b.LastOffsetDelta() < 0 || next <= r.Offset:
 		return newFinding(CauseCorrupt, r.Offset, "the broker has a batch there that says it holds offsets %d to %d", base, next-1)
@@ -92,23 +95,44 @@ func (r *reading) checkBatch(tp fsm.TP, b kafkawire.Batch, want *fsm.Partition, 
 	case next > to:
 		return newFinding(CauseDivergent, base, "the batch there ends at offset %d, no committed one does", next)
 	}
-	if !compacted {
-		if f := r.checkOrder(partlog.Of(b), want); f != nil {
+	it := partlog.Of(b)
+	gap, unexplained := r.gapUpTo(it, holes)
+	switch {
+	case compacted:
+		if r.chained = false; unexplained && r.gap == nil {
+			r.gap = &gap
+		}
+	case unexplained:
+		f := newFinding(CauseDivergent, gap, "there is no record, and no loss of it was accepted")
+		f.gap, f.lateStart = true, true
+		return f
+	default:
+		if f := r.checkOrder(it, want, holes.Some); f != nil {
 			return f
 		}
-	} else {
-		r.chained = false
 	}
-	r.Offset, r.first = next, false
+	r.Offset, r.first, r.records = next, false, r.records || it.Kind != partlog.Filler
 	return nil
 }
 
+// gapUpTo returns the first offset from the position to the end of an item that has no record, if no loss
+// explains that. A copy also has fillers in a flat or an adopted part, and those below its first record
+// are no proof of a fault.
+func (r *reading) gapUpTo(it partlog.Item, holes Holes) (offset int64, unexplained bool) {
+	end := it.Base
+	if it.Kind == partlog.Filler && !it.ByCopier() && (r.records || holes.Anywhere) {
+		end = it.End()
+	}
+	offset = holes.Lost.Skip(max(r.Offset, r.unhashed))
+	return offset, offset < end
+}
+
 // checkOrder checks the sequence and the hash, which only logs without compaction have.
-func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition) *finding {
-	if !it.Kind.Committed() || it.Base < r.unhashed {
-		// A copy filled offsets that its source had deleted, or has batches of its own.
+func (r *reading) checkOrder(it partlog.Item, want *fsm.Partition, mayBeFlat bool) *finding {
+	if !it.Kind.Committed() || it.Base < r.unhashed || mayBeFlat && it.ByCopier() {
+		// A copy filled offsets that its source lacked, or has batches of its own. They may pass hash points.
 		r.chained, r.Next = false, partlog.Stamp{}
-		return r.compareHash(want, it.Base, it.End())
+		return r.compareHash(want, it.End()-1, it.End())
 	}
 	if err := r.Admits(it.Stamp()); err != nil && !r.first {
 		return newFinding(CauseDivergent, it.Base, "the batch there %v", err)

@@ -15,8 +15,8 @@ import (
 )
 
 // If no node has a complete replica of a partition, each finds out what its own is still good for. An
-// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a hole, as compaction
-// leaves them:
+// operator may then accept the loss of the rest (fsm.Loss). The lost offsets become a hole, and the
+// catalog keeps them (fsm.LostRanges):
 //
 //	a replica that waits for a copy   fills the hole itself, and goes on with the Raft log
 //	a quarantined one                 gives its sound part to another broker, and is rebuilt from that
@@ -147,7 +147,7 @@ func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *f
 			return r.Offset, nil
 		case err != nil:
 			return 0, err
-		case len(raw) == 0 && p.Compacted():
+		case len(raw) == 0 && p.Holes().Anywhere:
 			return to, nil
 		case len(raw) == 0:
 			return r.Offset, nil
@@ -155,12 +155,13 @@ func (c *Copier) readSound(ctx context.Context, p Partition, r *reading, want *f
 		if err := c.limiter.take(ctx, int64(len(raw))); err != nil {
 			return 0, err
 		}
+		holes := p.Holes()
 		for raw = p.AsCommitted(raw); len(raw) > 0; {
 			b, rest, malformed := kafkawire.ParseBatch(raw)
 			if malformed != nil {
 				return r.Offset, nil
 			}
-			if f := r.checkBatch(p.TP(), b, want, to, p.Compacted()); f != nil {
+			if f := r.checkBatch(p.TP(), b, want, to, holes); f != nil {
 				return min(f.offset, r.Offset), nil
 			}
 			raw = rest
@@ -194,13 +195,14 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 		left = Salvage{Kept: kept, Resumes: -1}
 	}
 	c.noteSalvage(ctx, tp, left, false)
-	if l, accepted := c.loss(tp); !accepted || l.Node != c.cfg.Self || l.From > left.Kept || l.To < r.want.NextOffset {
+	l, accepted := c.loss(tp)
+	if !accepted || l.Node != c.cfg.Self || l.From > left.Kept || l.To < r.want.NextOffset {
 		return nil
 	}
 	if left.Resumes < 0 {
 		return r.outdated()
 	}
-	if err := r.p.AllowHoles(); err != nil {
+	if err := r.lose(ctx, l, left.Kept); err != nil {
 		return err
 	}
 	c.log.Warn("filling the offsets whose loss was accepted", "topic", r.p.Topic(), "partition", tp.Partition, "from", left.Kept, "below", left.Resumes)
@@ -213,6 +215,22 @@ func (r *copyRun) passLoss(ctx context.Context) error {
 	return err
 }
 
+// lose is called before the rest of the copy, from an offset on, is filled because of an accepted loss. The
+// catalog gets those offsets first. If it keeps none yet, nothing tells this hole from others.
+func (r *copyRun) lose(ctx context.Context, accepted fsm.Loss, from int64) error {
+	l := accepted
+	if l.From, l.To = max(from, l.From), min(r.want.NextOffset, l.To); l.From >= l.To {
+		return nil
+	}
+	kept := r.c.cfg.KeepsLost()
+	if kept {
+		if err := r.c.cfg.Lose(ctx, l); err != nil {
+			return fmt.Errorf("note the lost offsets in the catalog: %w", err)
+		}
+	}
+	return r.p.AllowHoles(!kept)
+}
+
 // answerSalvaged answers for a quarantined replica: its sound part, and a hole up to the end of the loss.
 func (c *Copier) answerSalvaged(ctx context.Context, req copyRequest, p CopySource) (copyAnswer, error) {
 	s := c.salvageOf(req.tp)
@@ -222,6 +240,9 @@ func (c *Copier) answerSalvaged(ctx context.Context, req copyRequest, p CopySour
 	}
 	a, err := readLocal(ctx, c.cfg.Broker, p, req.from, l.From, min(req.max, copyBytes))
 	a.status, a.end = copyHoles, max(l.To, a.start)
+	if c.cfg.KeepsLost() && !p.Holes().Anywhere {
+		a.status = copyLost
+	}
 	if errors.Is(err, broker.ErrNoBatch) && a.start > req.from {
 		a.status, err = copyBelowStart, nil
 	}

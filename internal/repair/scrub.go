@@ -103,6 +103,8 @@ type ScrubConfig struct {
 	Broker         ScrubBroker
 	Interval       time.Duration // time to read every log once; 0: only on demand
 	BytesPerSecond int64         // 0: no limit
+	// AwaitLost returns when the partitions know the lost ranges that the catalog had at the call. nil: they do.
+	AwaitLost func(context.Context) error
 }
 
 const (
@@ -158,6 +160,7 @@ type proof struct {
 	to   int64
 	at   time.Time // when the read reached the log end
 	size int64     // in bytes
+	gap  *int64    // see reading
 }
 
 // holds reports whether a proof is new enough that another node may delete its copy.
@@ -170,6 +173,9 @@ func (p *proof) holds(cfg *ScrubConfig) bool {
 
 // NewScrubber returns a Scrubber of the host's partitions.
 func NewScrubber(host ScrubHost, cfg ScrubConfig, log hclog.Logger) *Scrubber {
+	if cfg.AwaitLost == nil {
+		cfg.AwaitLost = func(context.Context) error { return nil }
+	}
 	return &Scrubber{host: host, cfg: cfg, log: log, limiter: newRateLimiter(cfg.BytesPerSecond),
 		logs: make(map[ScrubTarget]*scrubbedLog)}
 }

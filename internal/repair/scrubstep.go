@@ -67,6 +67,11 @@ func (s *Scrubber) step(ctx context.Context, sl *scrubbedLog, budget int64) (mor
 		return false, errNotServed
 	}
 	p.NoteLogStart(start)
+	if f != nil && f.gap { // the read that confirms it then knows every lost range
+		if err := s.cfg.AwaitLost(ctx); err != nil {
+			return false, err
+		}
+	}
 	switch {
 	case f != nil && f.lateStart && sl.mayBeDeleted(f.offset):
 		return false, errMayBeDeleted
@@ -110,7 +115,7 @@ func (s *Scrubber) noteProgress(sl *scrubbedLog, to int64) {
 	if !sl.complete {
 		sl.proof.at = time.Now()
 	}
-	sl.proof.to, sl.proof.size, sl.complete = sl.read.proved(), sl.read.size, true
+	sl.proof.to, sl.proof.size, sl.proof.gap, sl.complete = sl.read.proved(), sl.read.size, sl.read.gap, true
 }
 
 // countFinding notes a finding. If it was found often enough in a row, the partition is
@@ -165,7 +170,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 			f := r.missing("there is no batch: the broker's log starts at %d, though it says %d", logStart, start)
 			f.confirmations = unreadable
 			return f, nil
-		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Compacted():
+		case errors.Is(err, broker.ErrNoBatch), err == nil && len(raw) == 0 && !p.Holes().Anywhere:
 			return r.missing("there is no batch, though the broker's log starts at %d and ends above", logStart), nil
 		case errors.Is(err, broker.ErrMalformed), errors.As(err, &code) && code.Code == kerr.CorruptMessage.Code:
 			return newFinding(CauseCorrupt, r.Offset, "the batch there cannot be read: %v", err), nil
@@ -186,7 +191,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 		if len(raw) == 0 {
 			r.Offset = to // compaction removed everything
 		}
-		for len(raw) > 0 {
+		for holes := p.Holes(); len(raw) > 0; {
 			b, rest, err := kafkawire.ParseBatch(raw)
 			if err != nil {
 				return newFinding(CauseCorrupt, r.Offset, "the bytes there are no batch: %v", err), nil
@@ -195,7 +200,7 @@ func (s *Scrubber) readOn(ctx context.Context, sl *scrubbedLog, want *fsm.Partit
 				raw = rest // a whole batch below the log start
 				continue
 			}
-			if f := r.checkBatch(p.TP(), b, want, to, p.Compacted()); f != nil {
+			if f := r.checkBatch(p.TP(), b, want, to, holes); f != nil {
 				return f, nil
 			}
 			if !r.chained || r.anchor == r.Offset {

@@ -2,10 +2,12 @@ package topics
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/apply/store"
 	"lockstep/internal/broker"
 )
 
@@ -13,6 +15,16 @@ import (
 // then has holes for ever, even if the policy changes later, and its hash is unknown. Each node
 // has its own mark that says so. It is stored before the broker is told to compact, and when a
 // log that may have holes is copied from a peer.
+//
+// An accepted loss leaves holes, too. Its mark says that the catalog's lost ranges are the only ones, until
+// the topic is compacted.
+
+// holeMarks are the stored marks, and their kinds.
+type holeMarks struct {
+	storing  sync.Mutex                 // held while a mark is stored
+	stored   *store.Table[fsm.TP, bool] // under partition 0; false: it is one of onlyLost
+	onlyLost map[uint64]bool            // marked topics that were never compacted; guarded by the Keeper's mu
+}
 
 // CompactedMark returns the mark of a topic. Once the topic's settings name compact, it stays
 // set.
@@ -30,20 +42,52 @@ func (k *Keeper) compactedMarkLocked(o *fsm.Open) *atomic.Bool {
 	}
 	if broker.NamesCompact(o.Config) {
 		m.Store(true)
+		delete(k.holes.onlyLost, o.Topic)
 	}
 	return m
 }
 
 // NoteCompacted notes that the broker's copy of a topic may have holes from now on.
 func (k *Keeper) NoteCompacted(o *fsm.Open) error {
-	k.CompactedMark(o).Store(true)
-	if k.marks.Has(fsm.TP{Topic: o.Topic}) {
+	k.holes.storing.Lock()
+	defer k.holes.storing.Unlock()
+	k.mu.Lock()
+	k.compactedMarkLocked(o).Store(true)
+	delete(k.holes.onlyLost, o.Topic)
+	k.mu.Unlock()
+	if stored, _ := k.holes.stored.Get(fsm.TP{Topic: o.Topic}); stored {
 		return nil
 	}
-	if err := k.marks.Put(fsm.TP{Topic: o.Topic}, true); err != nil {
+	if err := k.holes.stored.Put(fsm.TP{Topic: o.Topic}, true); err != nil {
 		return fmt.Errorf("store that topic %s is compacted: %w", o.Name, err)
 	}
 	return nil
+}
+
+// NoteLost notes that the broker's copy of a topic may have holes where offsets were lost.
+func (k *Keeper) NoteLost(o *fsm.Open) error {
+	k.holes.storing.Lock()
+	defer k.holes.storing.Unlock()
+	mark := k.CompactedMark(o)
+	if mark.Load() {
+		return nil
+	}
+	if err := k.holes.stored.Put(fsm.TP{Topic: o.Topic}, false); err != nil {
+		return fmt.Errorf("store that topic %s has lost offsets: %w", o.Name, err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !mark.Swap(true) { // its settings may have named compact meanwhile
+		k.holes.onlyLost[o.Topic] = true
+	}
+	return nil
+}
+
+// OnlyLost reports whether a topic counts as compacted only because offsets were lost.
+func (k *Keeper) OnlyLost(topic uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.holes.onlyLost[topic]
 }
 
 // compactedBefore reports whether the broker may have compacted its copy because of its own

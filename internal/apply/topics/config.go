@@ -87,7 +87,7 @@ func (k *Keeper) configure(ctx context.Context, want *fsm.Open) error {
 // unknown, the broker's settings stay.
 func (k *Keeper) applyConfig(ctx context.Context, want *fsm.Open) (changed bool, defaults uint64, known bool, err error) {
 	config, defaults, known := k.configOf(want)
-	if broker.NamesCompact(config) || k.CompactedMark(want).Load() || k.compactedBefore(want) {
+	if broker.NamesCompact(config) || k.CompactedMark(want).Load() && !k.OnlyLost(want.Topic) || k.compactedBefore(want) {
 		if err := k.NoteCompacted(want); err != nil {
 			return false, 0, known, err
 		}

@@ -39,7 +39,7 @@ func (k *Keeper) Remove(c *fsm.Close, done func()) bool {
 func (k *Keeper) forget(id uint64) {
 	delete(k.configs.seen, id)
 	delete(k.catalogTopics, id)
-	if !k.marks.Has(fsm.TP{Topic: id}) {
+	if !k.holes.stored.Has(fsm.TP{Topic: id}) {
 		delete(k.compacted, id)
 	}
 }

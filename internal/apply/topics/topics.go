@@ -65,7 +65,7 @@ type Keeper struct {
 	configSlots   chan struct{} // limits how many topics' settings are changed at the same time
 
 	bound *store.Table[uint64, Binding]
-	marks *store.Table[fsm.TP, bool] // of compacted topics, under partition 0
+	holes holeMarks
 
 	mu        sync.Mutex           // guards what follows
 	want      map[uint64]*fsm.Open // topics that the log opened, with their newest settings
@@ -86,18 +86,21 @@ func Open(ctx context.Context, cfg Config) (k *Keeper, err error) {
 	k = &Keeper{ctx: ctx, broker: cfg.Broker, log: cfg.Logger, self: cfg.Self, awaitDefaults: cfg.AwaitDefaults,
 		configSlots: make(chan struct{}, configuringAtOnce), permits: make(map[uint64]*topicPermits),
 		want: make(map[uint64]*fsm.Open), names: make(map[string]*nameOwner), compacted: make(map[uint64]*atomic.Bool),
-		live: make(map[uint64]Binding), freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
+		live: make(map[uint64]Binding), holes: holeMarks{onlyLost: make(map[uint64]bool)}, freeing: make(map[uint64]*freeing), uuids: make(map[[16]byte]int),
 		configs: configProgress{seen: make(map[uint64]seenConfig), sending: make(map[uint64]bool), lent: make(map[uint64]*freeing)}, catalogTopics: make(map[uint64]int32)}
 	if k.bound, err = store.OpenTable[uint64](cfg.File, "bindings", store.JSON[Binding]()); err != nil {
 		return nil, err
 	}
-	if k.marks, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
+	if k.holes.stored, err = store.OpenTable[fsm.TP](cfg.File, "compacted", store.JSON[bool]()); err != nil {
 		return nil, err
 	}
 	for id, b := range k.bound.All() {
 		k.index(id, b)
 	}
-	for tp := range k.marks.All() {
+	for tp, compacted := range k.holes.stored.All() {
+		if !compacted {
+			k.holes.onlyLost[tp.Topic] = true
+		}
 		k.compacted[tp.Topic] = new(atomic.Bool)
 		k.compacted[tp.Topic].Store(true)
 	}

@@ -44,6 +44,7 @@ func (*noApplier) Damaged() []apply.Damage                                  { re
 func (*noApplier) Verified(context.Context, uint64) []repair.PartitionProof { return nil }
 func (*noApplier) Rebuild(context.Context, uint64, bool) error              { return errNoBroker }
 func (*noApplier) Dispensable(context.Context, uint64) []int32              { return nil }
+func (*noApplier) GivenUp(context.Context, fsm.LostRanges) (bool, error)    { return false, nil }
 func (*noApplier) ReleaseEmpty(context.Context, uint64) error               { return nil }
 
 func (*noApplier) Refusals() []apply.Refusal                  { return nil }

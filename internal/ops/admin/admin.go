@@ -49,9 +49,8 @@ type Config struct {
 	// Log returns the newest lines of the process's log.
 	Log func() []byte
 
-	// Compacted reports whether the local broker may have removed records of a topic that
-	// other brokers still have.
-	Compacted func(topic uint64) bool
+	// Holes says where the local broker's log of a partition may have offsets without a record.
+	Holes func(tp fsm.TP) repair.Holes
 
 	// Transactions reports whether a partition's log has had transactions, and where the flat part of
 	// the local broker's copy ends.

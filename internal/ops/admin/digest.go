@@ -30,6 +30,12 @@ type PartitionInfo struct {
 	// Compacted is true if brokers may have removed records of the topic, each at its own
 	// time.
 	Compacted bool `json:"compacted,omitempty"`
+	// OnlyLost is true if it counts as compacted only because of accepted losses. Its only holes are Lost.
+	OnlyLost bool `json:"only_lost,omitempty"`
+	// NoLongerCompacted is true if it may have holes anywhere, but the broker does not compact it now.
+	NoLongerCompacted bool `json:"no_longer_compacted,omitempty"`
+	// Lost are the offsets that were given up.
+	Lost fsm.LostRanges `json:"lost,omitempty"`
 	// ComparesKeys is true if the partition is compacted and the node has /keys.
 	ComparesKeys bool `json:"compares_keys,omitempty"`
 	// KeepsDeleted is true if the node's broker cannot delete the records below Start.
@@ -83,9 +89,8 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	for _, g := range s.node.Groups() {
 		g.Read(func(st *fsm.Group) {
 			for tp, p := range st.Partitions {
-				compacted := s.cfg.Compacted(tp.Topic)
 				out = append(out, PartitionInfo{Topic: p.Name, TopicID: tp.Topic, Partition: tp.Partition, Group: st.ID,
-					Start: p.LogStart, End: p.NextOffset, Compacted: compacted, ComparesKeys: compacted, KeepsDeleted: keeps,
+					Start: p.LogStart, End: p.NextOffset, KeepsDeleted: keeps,
 					Unstable: p.NextOffset - p.StableOffset(), Unhashed: st.Topics[tp.Topic].Adopted.Unhashed(tp.Partition)})
 				hashes = append(hashes, p.Hash)
 			}
@@ -94,6 +99,9 @@ func (s *Server) partitions(w http.ResponseWriter, _ *http.Request) {
 	id := key.id()
 	for i := range out { // not while the state machines wait
 		p := &out[i]
+		holes := s.cfg.Holes(fsm.TP{Topic: p.TopicID, Partition: p.Partition})
+		p.Compacted, p.ComparesKeys = holes.Some, holes.Some
+		p.OnlyLost, p.NoLongerCompacted, p.Lost = holes.Some && !holes.Anywhere, holes.Anywhere && !holes.Growing, holes.Lost
 		if p.HashKey = UnknownKey; unknown == nil {
 			p.HashKey, p.Hash = id, key.of(fsm.TP{Topic: p.TopicID, Partition: p.Partition}).chain(hashes[i])
 		}

@@ -79,7 +79,7 @@ func (r *run) compare(ctx context.Context, p *Partition) error {
 			unreadable = true
 		}
 	}
-	if p.run.compacted && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
+	if len(p.run.holes.anywhere) > 0 && !unreadable && p.Result != Differs && len(p.run.lateWhy) == 0 {
 		r.compareKeys(ctx, p)
 	}
 	for _, n := range slices.Sorted(maps.Keys(p.run.lateWhy)) {

@@ -36,11 +36,14 @@ func (p *Partition) survivors(logs []*log) error {
 		all = append(all, r)
 	}
 	var chain partlog.Position
-	for p.run.differences == 0 {
+	for next := p.Start; p.run.differences == 0; {
 		at := lowestRecord(all, p.End)
 		if at == nil {
+			p.noGap(next, p.End)
 			break
 		}
+		p.noGap(next, at.offset)
+		next = at.offset + 1
 		chain = chain.Advance(partlog.Item{Header: partlog.Header{Base: at.offset, CRC: uint32(at.hash ^ at.hash>>32)}})
 		p.sameRecord(all, at)
 		p.run.reached(at.offset + 1)
@@ -51,6 +54,7 @@ func (p *Partition) survivors(logs []*log) error {
 		}
 	}
 	p.Digest = fmt.Sprintf("%016x", chain.Hash)
+	p.noteExcused()
 	for _, r := range all {
 		p.Batches = max(p.Batches, r.batches)
 	}
@@ -69,7 +73,11 @@ func (p *Partition) sameRecord(all []*reading, at *survivor) {
 			return
 		}
 	}
-	if len(here) < len(all) && !p.run.compacted && here[0].cur.Fate != broker.Aborted {
+	if p.run.holes.lost.Cover(at.offset, at.offset+1) && at.offset >= p.run.start {
+		p.differ(at.offset, "its loss was accepted, but %s", describeRecords(all, at.offset))
+		return
+	}
+	if len(here) < len(all) && here[0].cur.Fate != broker.Aborted && !p.run.holes.excuse(all) {
 		p.differ(at.offset, "%s", describeRecords(all, at.offset))
 		return
 	}

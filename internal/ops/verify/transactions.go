@@ -18,7 +18,7 @@ func (c *comparison) noteTransactions(i *admin.PartitionInfo) {
 }
 
 // byRecords reports whether the brokers may have the same records in different batches.
-func (c *comparison) byRecords() bool { return c.compacted || c.flat }
+func (c *comparison) byRecords() bool { return c.holes.some || c.flat }
 
 // compareFates compares what logs say of their current batch, where they have decided it.
 func (p *Partition) compareFates(offset int64, logs []*log) {

@@ -86,7 +86,7 @@ type Partition struct {
 // comparison is the state of a partition during the comparison.
 type comparison struct {
 	group        uint32
-	compacted    bool
+	holes        holes
 	flat         bool                      // it has a part that was adopted with transactions
 	stable       int64                     // highest stable offset of any state machine when the comparison began
 	heads        map[int32]admin.LogDigest // of the brokers' logs
@@ -167,7 +167,7 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 		return nil, err
 	}
 	r.dropDeleted(fsms)
-	if r.compactedSince(fsms) || r.key != firstKey {
+	if r.holesSince(fsms) || r.key != firstKey {
 		return Run(ctx, client, cfg)
 	}
 	r.checkCommitted(fsms)
@@ -179,20 +179,6 @@ func Run(ctx context.Context, client *admin.Client, cfg Config) (*Report, error)
 	r.report.Partitions = append(r.report.Partitions, r.sorted()...)
 	r.conclude(missing)
 	return &r.report, nil
-}
-
-// compactedSince reports whether a topic became compacted during the comparison, so that
-// removed records look like differences. It will always count as compacted, so the next
-// comparison treats it correctly.
-func (r *run) compactedSince(fsms map[int32]state) bool {
-	for k, p := range r.parts {
-		for _, st := range fsms {
-			if st[k].Compacted && !p.run.compacted && p.Result != Identical {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func (r *run) problem(format string, args ...any) {
@@ -243,7 +229,7 @@ func (r *run) begin(fsms map[int32]state) {
 			}
 			p.run.start, p.run.committed = max(p.run.start, i.Start), max(p.run.committed, i.End)
 			p.run.comparesKeys[n.id] = i.ComparesKeys
-			p.run.compacted = p.run.compacted || i.Compacted
+			p.run.holes.note(n.id, &i)
 			p.run.noteTransactions(&i)
 		}
 	}

@@ -245,8 +245,9 @@ func TestCompactedMeanwhile(t *testing.T) {
 	if r := check(t, nodes, nil); r.Identical {
 		t.Fatal("a hole is no difference")
 	}
-	nodes[1].asked = 0
-	nodes[1].onAsk = func(n *fakeNode) { n.info.Compacted = n.asked > 1 }
+	for _, n := range nodes {
+		n.asked, n.onAsk = 0, func(n *fakeNode) { n.info.Compacted = n.asked > 1 }
+	}
 	if r := check(t, nodes, nil); !r.Identical {
 		t.Errorf("%q", r.Problems)
 	}

@@ -44,6 +44,7 @@ type FakeApplier struct {
 type FakeReplica struct {
 	Dispensable []int32
 	Asked       int  // calls of Verified
+	GivenUp     bool // it has records in every lost range
 	Gone        bool // ReleaseEmpty repairs the damage
 	Silent      bool // Verified does not return, as with a broker that is down
 }
@@ -160,6 +161,12 @@ func (a *FakeApplier) Dispensable(context.Context, uint64) []int32 {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	return slices.Clone(a.Replica.Dispensable)
+}
+
+func (a *FakeApplier) GivenUp(_ context.Context, ranges fsm.LostRanges) (bool, error) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	return a.Replica.GivenUp && len(ranges) > 0, nil
 }
 
 func (a *FakeApplier) ReleaseEmpty(_ context.Context, topic uint64) error {

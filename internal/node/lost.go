@@ -1,0 +1,34 @@
+package node
+
+import (
+	"context"
+
+	"lockstep/fsm"
+)
+
+// passLost gives the applier the catalog's lost ranges, until ctx ends.
+func (n *Node) passLost(ctx context.Context) {
+	for {
+		_, changed := n.raft.Catalog().CatalogChanged().Changed()
+		n.applier.ReadLost(n.raft.LostRanges)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// awaitLost returns when the applier has every lost range that was committed before the call.
+func (n *Node) awaitLost(ctx context.Context) error {
+	err := n.parts.Requests.CatalogCurrent(ctx)
+	n.applier.ReadLost(n.raft.LostRanges)
+	return err
+}
+
+// loseOffsets commits a lost range, and returns when the applier has it.
+func (n *Node) loseOffsets(ctx context.Context, l fsm.Loss) error {
+	err := n.parts.Controller.LoseOffsets(ctx, l)
+	n.applier.ReadLost(n.raft.LostRanges)
+	return err
+}

@@ -1,0 +1,79 @@
+package verify
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+	"lockstep/internal/ops/admin"
+)
+
+// holes is what the nodes say of a partition's offsets without records.
+type holes struct {
+	some     bool    // a broker's log may have holes
+	anywhere []int32 // the nodes that know of compaction, or of a loss whose offsets were not kept
+	over     bool    // one of them says that the topic is not compacted now
+	lost     fsm.LostRanges
+	excused  int64 // records that not every broker has
+}
+
+// note adds what a node says, and reports whether that was news.
+func (h *holes) note(node int32, i *admin.PartitionInfo) (news bool) {
+	news = i.Compacted && !h.some
+	h.some, h.over = h.some || i.Compacted, h.over || i.NoLongerCompacted
+	if i.Compacted && !i.OnlyLost && !slices.Contains(h.anywhere, node) {
+		h.anywhere, news = append(h.anywhere, node), true
+	}
+	for _, l := range i.Lost {
+		if !slices.Contains(h.lost, l) {
+			h.lost, news = append(h.lost, l), true
+		}
+	}
+	return news
+}
+
+// excuse reports whether compaction may be why only some logs have a record. Every node learns that a topic
+// is compacted, so one that does not know it proves the opposite.
+func (h *holes) excuse(all []*reading) bool {
+	if slices.ContainsFunc(all, func(r *reading) bool { return !slices.Contains(h.anywhere, r.node) }) {
+		return false
+	}
+	h.excused++
+	return true
+}
+
+// noteExcused says what was not held against a topic that is not compacted now.
+func (p *Partition) noteExcused() {
+	if h := &p.run.holes; h.over && h.excused > 0 {
+		p.run.problem("%d records are not on every broker: the topic was compacted once, or lost them below feature level %d", h.excused, fsm.LostRangesLevel)
+	}
+}
+
+// noGap checks offsets, from from to below to, at which no log has a record. Markers and aborted records
+// leave such gaps, too, and only a node's own scrub tells those from others.
+func (p *Partition) noGap(from, to int64) {
+	h := &p.run.holes
+	if from >= to || len(h.anywhere) > 0 || p.run.flat {
+		return
+	}
+	for _, head := range p.run.heads {
+		if head.Transactions {
+			return
+		}
+	}
+	if at := h.lost.Skip(max(from, p.run.start)); at < to {
+		p.differ(at, "no broker has a record there, and no loss of it was accepted")
+	}
+}
+
+// holesSince reports whether a node has learnt of holes during the comparison, which then looked like
+// differences. It never forgets them, so the next comparison is right.
+func (r *run) holesSince(fsms map[int32]state) bool {
+	for k, p := range r.parts {
+		for node, st := range fsms {
+			if i := st[k]; p.run.holes.note(node, &i) && p.Result != Identical {
+				return true
+			}
+		}
+	}
+	return false
+}
