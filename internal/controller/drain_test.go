@@ -18,7 +18,7 @@ import (
 func drainedNode2(t *testing.T) *clustertest.Rig {
 	r := clustertest.Running(t, func(c *clustertest.Config) { c.RebalanceDelay = time.Second })
 	r.Create(r.Members[1], "t", 3)
-	r.LevelIs(r.Members[3], fsm.MajorityLevel)
+	r.LevelIs(r.Members[3], fsm.FeatureLevel)
 	if warnings, err := r.Members[3].Cluster.Drain(r.Ctx(), 2, true); err != nil || warnings != nil {
 		t.Fatal(warnings, err)
 	}

@@ -45,7 +45,7 @@ func inWorld(t *testing.T, test func(w *world)) {
 		w.Rig = clustertest.Linked(t, func(c *clustertest.Config) {
 			c.Offsets.Queues = queues.Config{Broker: w, Applier: w, ReadAheadBytes: 64 << 10}
 		})
-		w.LevelIs(w.Members[1], fsm.ShareLevel)
+		w.LevelIs(w.Members[1], fsm.FeatureLevel)
 		w.topic = w.Create(w.Members[2], "jobs", 2)
 		w.reset(0)
 		test(w)
