@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/e2e/harness"
 )
 
 // Far returns a bucket that is a round trip away, and whose connections each carry so many bytes a second. It
@@ -52,8 +54,8 @@ func (b *farBucket) transfer(bytes int64) time.Duration {
 }
 
 func (b *farBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if time.Sleep(b.roundTrip); r.Header.Get("Expect") != "" { // the body waits for a round trip of its own
-		time.Sleep(b.roundTrip)
+	if harness.Pause(r.Context(), b.roundTrip); r.Header.Get("Expect") != "" { // the body waits for a round trip of its own
+		harness.Pause(r.Context(), b.roundTrip)
 	}
 	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/far"), "/")
 	var err error
@@ -70,7 +72,7 @@ func (b *farBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		var f *os.File
 		if f, err = b.root.Open(name); err == nil {
 			defer f.Close()
-			http.ServeContent(&slowly{w, b, time.Now()}, r, "", time.Time{}, f)
+			http.ServeContent(&slowly{w, r, b, time.Now()}, r, "", time.Time{}, f)
 		}
 	}
 	if errors.Is(err, os.ErrNotExist) {
@@ -93,7 +95,7 @@ func (b *farBucket) put(name string, r *http.Request) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	time.Sleep(time.Until(arrives))
+	harness.Pause(r.Context(), time.Until(arrives))
 	return b.root.Rename(name+arriving, name)
 }
 
@@ -118,12 +120,13 @@ func (b *farBucket) list(w io.Writer, prefix string) error {
 // slowly is a response at the speed of one connection.
 type slowly struct {
 	http.ResponseWriter
-	b   *farBucket
-	due time.Time
+	request *http.Request
+	b       *farBucket
+	due     time.Time
 }
 
 func (s *slowly) Write(p []byte) (int, error) {
 	s.due = s.due.Add(s.b.transfer(int64(len(p))))
-	time.Sleep(time.Until(s.due))
+	harness.Pause(s.request.Context(), time.Until(s.due))
 	return s.ResponseWriter.Write(p)
 }

@@ -119,7 +119,7 @@ type silence chan struct{}
 
 func (s silence) Do(*http.Request) (*http.Response, error) {
 	<-s
-	return nil, context.Canceled
+	return nil, &aws.RequestCanceledError{Err: context.Canceled}
 }
 
 func TestRequestForARoleEnds(t *testing.T) {
@@ -130,7 +130,6 @@ func TestRequestForARoleEnds(t *testing.T) {
 	onlyVariables(t, "http://127.0.0.1", map[string]string{"AWS_ROLE_ARN": testRole, "AWS_WEB_IDENTITY_TOKEN_FILE": token})
 	synctest.Test(t, func(t *testing.T) {
 		sts := make(silence)
-		defer time.Sleep(time.Hour) // for its retries
 		defer close(sts)
 		role := &credentials{configs.S3{Role: true}, "eu-west-1", sts}
 		if _, err := role.Retrieve(t.Context()); err == nil || !strings.Contains(err.Error(), "deadline exceeded") {
