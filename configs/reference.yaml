@@ -417,9 +417,10 @@ transactions:
 
 backup:
   # Where the continuous backup goes: a directory that exists, or s3://BUCKET/PREFIX.
-  # Of the nodes that have it, the healthy one with the lowest id uploads. So set a
-  # bucket or a shared directory on all nodes, and a local directory on one. The
-  # backup then takes 64MiB of limits.memory_budget. Empty: there is no backup.
+  # Of the nodes that have it, the healthy one with the lowest id uploads, and the
+  # next if that cannot reach it. So set a bucket or a shared directory on all nodes,
+  # and a local directory on one. The backup then takes 64MiB of limits.memory_budget.
+  # Empty: there is no backup.
   to: ""
 
   # A file with the key that encrypts the backup: the same on every node. Required;
@@ -435,7 +436,8 @@ backup:
   # this time. The store holds two or three full copies, and up to twice this time of writes.
   keep: 168h
 
-  # How fast a full copy is read from the brokers. 0: no limit.
+  # How fast a full copy is read from the brokers, and how fast the store is read
+  # back once a day. 0: no limit for the copy, and 32MiB for reading back.
   bytes_per_second: 32MiB
 
   s3:

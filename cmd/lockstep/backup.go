@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,7 +39,8 @@ func backupNowCommand() *cobra.Command {
 		Use:   "now",
 		Short: "Take a point, and wait until it is stored",
 		Long: `Take a point, and wait until it is stored. It has all that was acknowledged before the
-command began. If nothing has changed since the last point, that one is named.`,
+command began, and the store has listed every object that it needs. If nothing has changed since
+the last point, that one is named. lockstep backup verify also reads the objects.`,
 		Example: `  lockstep backup now`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,7 +56,7 @@ command began. If nothing has changed since the last point, that one is named.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&full, "full", false, "upload everything again, as a new generation; use it after backup verify has found damage")
+	cmd.Flags().BoolVar(&full, "full", false, "upload everything again, as a new generation; use it after backup verify has found damage, or the directory was emptied")
 	needsToken(cmd)
 	return cmd
 }
@@ -136,12 +136,14 @@ func backupListCommand() *cobra.Command {
 
 func backupVerifyCommand() *cobra.Command {
 	var direct storeFlags
-	var output string
+	var output, cluster string
+	var maxAge time.Duration
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Read the whole store, and check every object; needs no cluster",
-		Long: `Read the whole store, and check every object. The exit code is 1 if one is missing or damaged,
-or if there is no complete point.
+		Long: `Read the whole store, and check every object. The exit code is 1 if the newest complete point
+needs one that is missing or damaged, if it is older than --max-age, or if there is none. Damage
+that only older points have is named. A cluster that is idle stores a point every hour.
 
 It needs no cluster, and only the settings under backup. Run it on another machine now and
 then: that shows that the key and the credentials outlive the cluster.`,
@@ -151,29 +153,25 @@ then: that shows that the key and the credentials outlive the cluster.`,
 			if err := checkOutput(output); err != nil {
 				return err
 			}
+			if maxAge < 0 {
+				return errors.New("--max-age must not be negative: 0 allows any age")
+			}
 			return direct.read(func(ctx context.Context, a *archive.Archive) error {
 				bar := progress.Start(cmd.ErrOrStderr(), "verify")
-				r, err := a.Verify(ctx, bar.Set)
+				r, err := a.Verify(ctx, cluster, bar.Set)
 				if bar.Done(); err != nil {
 					return err
 				}
-				return errors.Join(printResult(cmd.OutOrStdout(), output, r, printBackup), verdictOn(r))
+				verdict := r.Verdict(time.Now(), maxAge)
+				return errors.Join(printResult(cmd.OutOrStdout(), output, r, printBackup), verdict)
 			})
 		},
 	}
 	outputFlag(cmd, &output)
 	direct.add(cmd, "a configuration file that names the store")
+	cmd.Flags().DurationVar(&maxAge, "max-age", 25*time.Hour, "the greatest age of the newest complete point; 0: any")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "read only this cluster's backup, if the store has several")
 	return cmd
-}
-
-func verdictOn(r *archive.Report) error {
-	switch {
-	case slices.ContainsFunc(r.Generations, func(g archive.Summary) bool { return len(g.Problems) > 0 }):
-		return errors.New("some objects cannot be read, nor can the points after them: unless the key is wrong, run lockstep backup now --full")
-	case !slices.ContainsFunc(r.Generations, func(g archive.Summary) bool { return !g.Last.IsZero() }):
-		return errors.New("the store has no complete point: check backup.to, and see lockstep status")
-	}
-	return nil
 }
 
 func stamp(t time.Time) string {
@@ -184,9 +182,9 @@ func stamp(t time.Time) string {
 }
 
 func printBackup(w io.Writer, r *archive.Report) error {
-	t := newTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE")
+	t := newTable(w, "CLUSTER\tGENERATION\tFIRST COMPLETE POINT\tLAST\tPOINTS\tSIZE\tBRANCH")
 	for _, g := range r.Generations {
-		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\n", g.Cluster, g.Generation, stamp(g.First), stamp(g.Last), g.Points, progress.Bytes(g.Bytes))
+		fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%d\t%s\t%s\n", g.Cluster, g.Generation, stamp(g.First), stamp(g.Last), g.Points, progress.Bytes(g.Bytes), dash(g.Branch))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -195,6 +193,9 @@ func printBackup(w io.Writer, r *archive.Report) error {
 		for _, p := range g.Problems {
 			fmt.Fprintf(w, "! %s\n", p)
 		}
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
 	}
 	for _, name := range r.Foreign {
 		fmt.Fprintf(w, "warning: %.300q is no object of a backup, and is ignored\n", name)

@@ -73,6 +73,8 @@ node that it asks does the work, and goes on after a restart, also if the comman
 	set.StringVar(&f.at, "at", "", "take the last point up to this time, such as 2026-12-27T09:30:00Z, or 90m for so long ago; default: the last of all")
 	set.StringVar(&o.As, "as", "", "another name for the restored topic; it gets no ACLs")
 	set.StringVar(&o.Cluster, "cluster", "", "whose backup to read, if the store has several")
+	set.StringVar(&o.Branch, "branch", "", "which history to take, if a backup has several; lockstep backup list shows them")
+	set.BoolVar(&o.AcceptGaps, "accept-gaps", false, "restore what is left if objects are lost or damaged; the plan reads all of them, and names the gaps")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
 	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
 	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")

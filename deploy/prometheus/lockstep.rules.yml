@@ -139,6 +139,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has seen no complete point of the backup for {{ $value | humanizeDuration }}"
           description: "What was written since cannot be restored. lockstep status names the reason."
+      # It is read back once a day, and that may take another. A first full copy has nothing to read yet.
+      - alert: LockstepBackupUnproven
+        expr: lockstep_backup_proven_age_seconds > 48 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not seen the backup read back for {{ $value | humanizeDuration }}"
+          description: "It is not known whether the newest point can be restored. See lockstep status, and run lockstep backup verify."
+      - alert: LockstepBackupDamaged
+        expr: lockstep_backup_damaged_generations > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} knows of a generation of the backup with a lost or damaged object"
+          description: "A new full copy replaces it, but earlier points have gaps. lockstep status names the object: find out who changed it."
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

@@ -24,6 +24,8 @@ tests:
       - {series: 'lockstep_copy_received_bytes_total{instance="a"}', values: '5x80'}
       - {series: 'lockstep_scrub_findings_total{instance="a"}', values: '1x80'}
       - {series: 'lockstep_broker_flush_errors_total{instance="a"}', values: '2x80'}
+      - {series: 'lockstep_backup_proven_age_seconds{instance="a"}', values: '90000+15x80'}
+      - {series: 'lockstep_backup_damaged_generations{instance="a"}', values: '0x80'}
       - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2678400x80'}
       - {series: 'lockstep_transaction_oldest_open_seconds{instance="a",group="0"}', values: '0x80'}
     promql_expr_test:
@@ -51,6 +53,8 @@ tests:
       - {series: 'lockstep_disk_seconds_left{instance="a"}', values: '18000x80'}
       - {series: 'lockstep_disk_low{instance="b"}', values: '1x80'}
       - {series: 'lockstep_backup_age_seconds{instance="a"}', values: '0+15x80'}
+      - {series: 'lockstep_backup_proven_age_seconds{instance="a"}', values: '172800+15x80'}
+      - {series: 'lockstep_backup_damaged_generations{instance="a"}', values: '1x80'}
       - {series: 'lockstep_certificate_expiry_timestamp_seconds{instance="a",certificate="ssl"}', values: '2505600x80'}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -73,6 +77,8 @@ tests:
           - {labels: '{alertname="LockstepDiskFillsSoon"}', value: 1}
           - {labels: '{alertname="LockstepDiskLow"}', value: 1}
           - {labels: '{alertname="LockstepBackupLate"}', value: 1}
+          - {labels: '{alertname="LockstepBackupUnproven"}', value: 1}
+          - {labels: '{alertname="LockstepBackupDamaged"}', value: 1}
           - {labels: '{alertname="LockstepCertificateExpires"}', value: 1}
   - interval: 15s
     name: one transaction stays open, and others follow each other every ten minutes

@@ -22,17 +22,23 @@ type Cluster interface {
 	// Sources returns the nodes that may serve a partition, the best first.
 	Sources(tp fsm.TP) []int32
 	Read(ctx context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error)
+	// Note enters the next notes in the catalog. After an error they may be there.
+	Note(ctx context.Context, notes fsm.BackupNotes) error
 	// Now returns the cluster's time, and whether a majority vouches for it.
 	Now() (time.Time, bool)
 }
 
 // Catalog is a copy of the catalog.
 type Catalog struct {
-	Folder string       // see format.ClusterFolder
+	Origin string       // see format.ClusterFolder
 	State  format.State // without Partitions, Skipped and Queues
 	// Turns are the newest transactions by their broker producers, and NextWriter the first of those to come.
 	Turns      map[int64]Turn
 	NextWriter partlog.Writer
+
+	Notes      fsm.BackupNotes
+	KeepsNotes bool             // its feature level allows them
+	Places     map[int32]string // of all members; "" for one that has announced none
 }
 
 // Turn is a transaction, with its outcome if it has one.
@@ -61,6 +67,45 @@ type capture struct {
 	at      time.Time
 	logs    map[fsm.TP]Log
 	missing error // why some logs are not there
+}
+
+// capture takes one whose log starts were all read before its catalog. A consumer may commit, and then delete what
+// it has read: a later log start would take records that the point's offsets still need.
+func (u *Uploader) capture(ctx context.Context) (*capture, error) {
+	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	defer cancel()
+	c, err := takeCapture(ctx, u.cluster)
+	if err == nil && u.noteStarts(c) {
+		c, err = takeCapture(ctx, u.cluster)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for tp, log := range c.logs {
+		if log.Start > u.starts[tp] {
+			log.Start = u.starts[tp]
+			c.logs[tp] = log
+		}
+	}
+	moved, err := u.book.follow(c.Catalog)
+	if moved && u.session != nil {
+		u.session.stale = true
+	}
+	return c, err
+}
+
+// noteStarts reports whether a log start has moved since the last capture.
+func (u *Uploader) noteStarts(c *capture) (moved bool) {
+	if u.starts == nil {
+		u.starts = make(map[fsm.TP]int64)
+	}
+	maps.DeleteFunc(u.starts, func(tp fsm.TP, _ int64) bool { return c.State.Topics[tp.Topic].Partitions == 0 })
+	for tp, log := range c.logs {
+		if log.Start != u.starts[tp] && c.State.Topics[tp.Topic].Partitions > 0 {
+			u.starts[tp], moved = log.Start, true
+		}
+	}
+	return moved
 }
 
 // takeCapture copies the catalog first, and then asks for the log ends. So every record that an offset or a
@@ -109,20 +154,4 @@ func (c *Catalog) endedBefore(w partlog.Writer) bool {
 		return w.Turn < newest.Turn
 	}
 	return !w.NoOlderThan(c.NextWriter)
-}
-
-// contradicts says why a generation cannot go on from a state, "" if it can. Topic ids may then mean other topics.
-func (c *Catalog) contradicts(s *format.State) string {
-	switch {
-	case c.State.Cluster.Recovery != s.Cluster.Recovery:
-		return "the cluster was recovered"
-	case c.State.Cluster.Version < s.Cluster.Version:
-		return "the catalog is older than the last point"
-	}
-	for id, t := range c.State.Topics {
-		if was, known := s.Topics[id]; known && (was.Name != t.Name || was.Partitions > t.Partitions) {
-			return "the catalog has other topics than the last point"
-		}
-	}
-	return ""
 }

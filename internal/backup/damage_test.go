@@ -59,7 +59,7 @@ func (w *world) checkDamage(a *archive.Archive, name, how string) {
 	t, ctx := w.t, w.t.Context()
 	bad, _ := format.ParseName(name)
 	number := fmt.Sprintf("/%010d-", bad.Number)
-	if r := must(a.Verify(ctx, func(int64, int64, string) {})).Generations[0]; len(r.Problems) != 1 || !strings.Contains(r.Problems[0], number) || r.Last.After(bad.Time()) {
+	if r := must(a.Verify(ctx, "", func(int64, int64, string) {})).Generations[0]; len(r.Problems) != 1 || !strings.Contains(r.Problems[0], number) || r.Last.After(bad.Time()) {
 		t.Fatalf("%s %s: verify says %+v", name, how, r)
 	}
 	g := must(a.List(ctx, "")).Generations[0]
@@ -75,8 +75,14 @@ func (w *world) checkDamage(a *archive.Archive, name, how string) {
 			t.Fatalf("%s %s: point %d: %v", name, how, p.Number, err)
 		}
 	}
-	if p, _, err := restore.MakePlan(ctx, a, restore.Order{Topic: "plain"}, restore.Setting{}); err == nil && !strings.HasPrefix(how, "last byte") {
-		t.Fatalf("%s %s: an earlier point is taken without a word: %s", name, how, p.Point)
+	last := g.Points[len(g.Points)-1]
+	if c, err := a.Choose(ctx, archive.Wanted{Topic: "plain"}); err == nil && c.Chain[len(c.Chain)-1].ID != last.ID {
+		t.Fatalf("%s %s: an earlier point is taken without a word: %s", name, how, c.Chain[len(c.Chain)-1])
+	}
+	if c, err := a.Choose(ctx, archive.Wanted{AcceptGaps: true}); err == nil {
+		w.checkGaps(a, c)
+	} else if bad.ID != last.ID {
+		t.Fatalf("%s %s: nothing is restored with gaps: %v", name, how, err)
 	}
 }
 

@@ -3,12 +3,16 @@ package backup
 import (
 	"context"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
+	"lockstep/internal/monitor"
 	"lockstep/internal/watch"
 )
 
@@ -30,9 +34,7 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 			w.nowMs += year
 			u = newUploader(a, unvouched{w})
 			w.settle(u)
-			if err := u.tidy(t.Context(), testFolder); err != nil {
-				t.Fatal(err)
-			}
+			w.tend(u)
 			w.nowMs -= year
 			u = newUploader(a, w)
 			continue
@@ -45,14 +47,14 @@ func TestNoPointWithinKeepIsDeleted(t *testing.T) {
 			}
 			return nil
 		}
-		_ = u.tidy(t.Context(), testFolder) // it goes on the next time
+		w.tend(u) // it goes on the next time
 		m.fail = func() error { return nil }
 		generations := must(a.List(t.Context(), testFolder)).Generations
 		for ago := int64(0); ago <= testKeep.Milliseconds() && w.nowMs-ago > began+testKeep.Milliseconds()/7+1; ago += testKeep.Milliseconds() / 4 {
 			at := time.UnixMilli(w.nowMs - ago)
-			chain, err := archive.ForAll(generations, at, true)
-			if err != nil || w.check(a, chain) != nil || at.Sub(chain[len(chain)-1].Time()) > testKeep/3 {
-				t.Fatalf("step %d, %d ms ago: %v, %v", step, ago, err, chain)
+			c, err := a.Choose(t.Context(), archive.Wanted{At: at, Own: testFolder})
+			if err != nil || w.check(a, c.Chain) != nil || at.Sub(c.Chain[len(c.Chain)-1].Time()) > testKeep/3 {
+				t.Fatalf("step %d, %d ms ago: %v, %v", step, ago, err, c)
 			}
 		}
 		if len(generations) > 5 || step == 59 && len(generations) > 3 {
@@ -73,9 +75,7 @@ func TestOneNodesShortKeepDeletesNothing(t *testing.T) {
 		w.nowMs += testKeep.Milliseconds() / 2
 		w.write(plain, nil)
 		w.settle(u)
-		if err := u.tidy(t.Context(), testFolder); err != nil {
-			t.Fatal(err)
-		}
+		w.tend(u)
 	}
 	if all := must(a.List(t.Context(), testFolder)).Generations; len(all) < 5 || all[0].Number != 1 {
 		t.Errorf("%d generations from number %d on", len(all), all[0].Number)
@@ -89,49 +89,28 @@ func (w unvouched) Now() (time.Time, bool) {
 	return now, false
 }
 
-func TestNewGenerationBegins(t *testing.T) {
-	for name, change := range map[string]func(*world, *memory, *Uploader, outcome) *Uploader{
-		"after a recovery":      func(w *world, _ *memory, u *Uploader, _ outcome) *Uploader { w.recovery++; return u },
-		"with an older catalog": func(w *world, _ *memory, u *Uploader, _ outcome) *Uploader { w.version--; return u },
-		"when the store has lost an object": func(w *world, m *memory, u *Uploader, o outcome) *Uploader {
-			delete(m.objects, o.point.String())
-			if err := u.tidy(w.t.Context(), testFolder); err != nil {
-				w.t.Error(err)
-			}
-			return u
-		},
-		"when the last point is damaged": func(w *world, m *memory, u *Uploader, o outcome) *Uploader {
-			m.objects[o.point.String()][40] ^= 1
-			return newUploader(u.archive, w)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
+func TestUploaderThatWasCutOffContinuesFromTheStore(t *testing.T) {
+	for _, older := range []bool{false, true} { // without notes, only its own failed round tells it
+		for _, full := range []bool{false, true} {
 			w := newWorld(t, 1)
-			m, a := newMemory()
-			w.steps(50)
-			u := newUploader(a, w)
-			first := w.settle(u)
-			next := w.settle(change(w, m, u, first))
-			chain := must(archive.ForAll(must(a.List(t.Context(), "")).Generations, time.Time{}, true))
-			if *next.point.Generation == *first.point.Generation || chain[len(chain)-1].ID != next.point.ID || w.check(a, chain) != nil {
-				t.Errorf("%s follows %s", next.point, first.point)
+			w.older = older
+			_, a := newMemory()
+			link := &flaky{world: w}
+			away, other := newUploader(a, link), newUploader(a, w)
+			w.settle(away)
+			w.settle(away)
+			if link.cut = true; older {
+				away.round(t.Context())
 			}
-		})
-	}
-}
-
-func TestUploaderThatWasCutOffContinuesTheNewestGeneration(t *testing.T) {
-	w := newWorld(t, 1)
-	_, a := newMemory()
-	away, other := newUploader(a, w), newUploader(a, w)
-	w.settle(away)
-	other.fullDue.Store(true)
-	w.settle(other)
-	away.noteOthers(1, map[int32]Report{2: other.Report()})
-	w.write(plain, nil)
-	last := w.settle(away).point
-	if chain := must(archive.ForAll(must(a.List(t.Context(), "")).Generations, time.Time{}, true)); chain[len(chain)-1].ID != last.ID {
-		t.Errorf("a restore takes %s, and the last point is %s", chain[len(chain)-1], last)
+			w.write(plain, nil)
+			other.fullDue.Store(full)
+			between := w.settle(other).point
+			link.cut = false
+			w.write(plain, nil)
+			if last := w.settle(away).point; last.Parent != between.ID {
+				t.Errorf("%s does not follow %s", last, between)
+			}
+		}
 	}
 }
 
@@ -206,8 +185,85 @@ func TestUploaderWaitsForItsTurnAndForTheStore(t *testing.T) {
 		asked := time.Now()
 		taken, err := u.Now(t.Context(), false)
 		watch.Pause(t.Context(), time.Minute)
-		if r := u.Report(); err != nil || taken.Point == "" || r.CompleteMs < asked.UnixMilli() || r.OldestMs != taken.Time.UnixMilli() || r.Problem != "" {
+		if r := u.Report(); err != nil || taken.Point == "" || r.CompleteMs < asked.UnixMilli() || r.OldestMs != taken.Time.UnixMilli() || r.ProvenMs == 0 || r.Problem != "" {
 			t.Errorf("%+v, %v, %+v", taken, err, r)
 		}
 	})
+}
+
+// Each node's store may be away. Node 2 is of a build that takes no turns.
+func TestAnotherNodeUploadsIfOneCannotReachTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, nodes := newWorld(t, 1), map[int32]*Uploader{}
+		m, _ := newMemory()
+		var away [4]atomic.Bool
+		reports := func() map[int32]Report {
+			return map[int32]Report{1: nodes[1].Report(), 2: {IntervalMs: 1}, 3: nodes[3].Report()}
+		}
+		for _, id := range []int32{1, 3} {
+			nodes[id] = newUploader(&archive.Archive{Store: unreachable{m, &away[id]}, Keys: testKeys}, locked{quiet{w}, &m.mu})
+			nodes[id].cfg.Self, nodes[id].cfg.Reports = id, reports
+		}
+		away[1].Store(true)
+		for _, u := range nodes {
+			u.Open()
+			defer u.Close()
+		}
+		expect := func(uploader int32, unreached bool) {
+			t.Helper()
+			watch.Pause(t.Context(), 2*time.Minute)
+			r, other := nodes[uploader].Report(), nodes[4-uploader].Report()
+			if monitor.Uploader(reports()) != uploader || time.Since(time.UnixMilli(r.CompleteMs)) > time.Minute || (other.Unreached != "") != unreached {
+				t.Fatalf("node %d should upload: %+v", uploader, reports())
+			}
+		}
+		expect(3, true)
+		away[1].Store(false)
+		expect(3, false)
+		away[3].Store(true)
+		expect(1, true)
+	})
+}
+
+type unreachable struct {
+	*memory
+	away *atomic.Bool
+}
+
+func (s unreachable) List(ctx context.Context, folder string, visit func(string, int64)) error {
+	if s.away.Load() {
+		return errAway
+	}
+	return s.memory.List(ctx, folder, visit)
+}
+
+func (s unreachable) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	if s.away.Load() {
+		return nil, errAway
+	}
+	return s.memory.Get(ctx, name, offset, length)
+}
+
+// locked is a world without records that several uploaders may ask.
+type locked struct {
+	quiet
+	mu *sync.Mutex
+}
+
+func (l locked) Catalog(ctx context.Context) (*Catalog, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.quiet.Catalog(ctx)
+}
+
+func (l locked) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.quiet.Logs(ctx)
+}
+
+func (l locked) Note(ctx context.Context, notes fsm.BackupNotes) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.quiet.Note(ctx, notes)
 }

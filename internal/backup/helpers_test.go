@@ -20,6 +20,7 @@ import (
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/backup/store"
+	"lockstep/internal/watch"
 	"lockstep/kafkawire"
 )
 
@@ -71,7 +72,7 @@ func (m *memory) List(_ context.Context, folder string, visit func(string, int64
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, data := range m.objects {
-		if strings.HasPrefix(name, folder) {
+		if folder == "" || strings.HasPrefix(name, folder+"/") {
 			visit(name, int64(len(data)))
 		}
 	}
@@ -88,8 +89,10 @@ var errAway = errors.New("the store is away")
 const testKeep = time.Hour
 
 func newUploader(a *archive.Archive, c Cluster) *Uploader {
-	return New(Config{Self: 1, Interval: 10 * time.Second, Keep: testKeep, Logger: hclog.NewNullLogger(), objectBytes: 2 << 10,
+	u := New(Config{Self: 1, Interval: 10 * time.Second, Keep: testKeep, Logger: hclog.NewNullLogger(), objectBytes: 2 << 10, Store: "memory",
 		Reports: func() map[int32]Report { return map[int32]Report{1: {IntervalMs: 1}} }}, a, c)
+	u.update(func(r *Report) { r.Uploading = true })
+	return u
 }
 
 // settle lets the world stand still. A compacted partition may need a second capture.
@@ -99,13 +102,38 @@ func (w *world) settle(u *Uploader) outcome {
 	defer func() { w.busy = busy }()
 	w.busy = 0
 	o := u.round(w.t.Context())
-	if o.unfinished {
+	if o.unfinished || o.overtaken {
 		o = u.round(w.t.Context())
 	}
 	if !o.complete || o.copying {
 		w.t.Fatalf("no complete point in a cluster that stands still: %+v", o)
 	}
 	return o
+}
+
+// tend looks at the store, and lets the keeper do all that is due.
+func (w *world) tend(u *Uploader) outcome {
+	u.lookDue.Store(true)
+	o := u.round(w.t.Context())
+	for c := u.keeper.given.Get(); c != nil && u.keeper.step(w.t.Context(), c); {
+	}
+	return o
+}
+
+// pass lets time go by, in a simulation.
+func (w *world) pass(d time.Duration) {
+	w.nowMs += d.Milliseconds()
+	watch.Pause(w.t.Context(), d)
+}
+
+// lastPoint returns the chain that restore --all takes.
+func (w *world) lastPoint(a *archive.Archive) []archive.Point {
+	w.t.Helper()
+	c, err := a.Choose(w.t.Context(), archive.Wanted{})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return c.Chain
 }
 
 // restored returns the records of the topics that are whole at the end of a chain.
@@ -157,7 +185,7 @@ func (w *world) check(a *archive.Archive, chain []archive.Point) error {
 		return err
 	}
 	if o := s.Offsets[bankOffset]; o != (format.Offset{Offset: w.truths[p.TimeMs].commits, Metadata: "\xfe"}) || s.Complete() != p.Complete {
-		t.Fatalf("%s has the offset %+v, and complete is %v", p, o, s.Complete())
+		t.Fatalf("a wrong point: %s has the offset %+v, and complete is %v", p, o, s.Complete())
 	}
 	for at, records := range got {
 		part := s.Partitions[at]
@@ -166,7 +194,7 @@ func (w *world) check(a *archive.Archive, chain []archive.Point) error {
 		if s.Topics[at.Topic].Config != nil {
 			right = maps.Equal(lastValues(records), lastValues(want)) && !slices.ContainsFunc(records, func(r record) bool { return !slices.Contains(want, r) })
 		}
-		if !right || part.Start > w.logs[fsm.TP(at)].start || part.End != w.truths[p.TimeMs].ends[fsm.TP(at)] {
+		if !right || part.Start > w.truths[p.TimeMs].starts[fsm.TP(at)] || part.End != w.truths[p.TimeMs].ends[fsm.TP(at)] {
 			t.Fatalf("a wrong point: %s, partition %v, %+v has\n%v, want\n%v", p, at, part, records, want)
 		}
 	}

@@ -21,9 +21,10 @@ import (
 	"lockstep/transport"
 )
 
-// Requests confirms that what a node reads is current.
+// Requests confirms that what a node reads is current, and changes it.
 type Requests interface {
 	CatalogCurrent(ctx context.Context) error
+	Submit(ctx context.Context, group uint32, kind fsm.Kind, body any) (fsm.Result, error)
 }
 
 // Live is the Cluster of a running node.
@@ -47,11 +48,19 @@ func (l *Live) Serve() {
 
 // Folder returns the cluster's folder in the store, "" while it has no seed.
 func (l *Live) Folder() (folder string) {
-	l.Node.Catalog().Read(func(g *fsm.Group) { folder = l.folder(g.Catalog) })
-	return folder
+	var stored fsm.BackupNotes
+	l.Node.Catalog().Read(func(g *fsm.Group) { folder, stored = l.origin(g.Catalog), g.Catalog.Backup })
+	n, _ := readNotes(stored) // the uploader reports that
+	return folder + n.Fork.Suffix
 }
 
-func (l *Live) folder(c *fsm.Catalog) string {
+// Note implements Cluster.
+func (l *Live) Note(ctx context.Context, notes fsm.BackupNotes) error {
+	_, err := l.Requests.Submit(ctx, fsm.CatalogGroup, fsm.KindNoteBackup, notes)
+	return err
+}
+
+func (l *Live) origin(c *fsm.Catalog) string {
 	if c.TopicSeed == 0 {
 		return ""
 	}
@@ -63,11 +72,16 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	if err := l.Requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	c := &Catalog{Turns: make(map[int64]Turn)}
+	c, announced := &Catalog{Turns: make(map[int64]Turn), Places: make(map[int32]string)}, l.Monitor.Announcements()
 	var offsets []format.Entry[format.GroupPlace, format.Offset] // a map would hold the catalog's lock longer
 	l.Node.Catalog().Read(func(g *fsm.Group) {
-		c.Folder, c.NextWriter = l.folder(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
-		c.State = copyCatalog(g)
+		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
+		c.State, c.Notes, c.KeepsNotes = copyCatalog(g), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
+		for id := range g.Catalog.Nodes {
+			if c.Places[id] = ""; announced[id] != nil {
+				c.Places[id] = announced[id].Place
+			}
+		}
 		for t := range g.Catalog.Transactions.All() {
 			if t.Current.Number != 0 {
 				c.Turns[t.Current.Producer] = Turn{t.Current.Turn, t.Outcome}
@@ -84,7 +98,7 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	for _, e := range offsets {
 		c.State.Offsets[e.Key] = e.Value
 	}
-	if c.State.Cluster.Defaults = l.Defaults(); c.Folder == "" || c.State.Cluster.Defaults == nil {
+	if c.State.Cluster.Defaults = l.Defaults(); c.Origin == "" || c.State.Cluster.Defaults == nil {
 		return nil, errors.New("the cluster has not begun yet, or the broker has not reported its default topic configs")
 	}
 	return c, nil

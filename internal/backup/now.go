@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/watch"
 )
 
@@ -20,15 +21,16 @@ type Taken struct {
 	Time  time.Time `json:"time,omitzero"`
 }
 
-// Now returns when a complete point is stored that has all that was acknowledged before the call. With
-// full, it is the first of a new generation. Any goroutine.
+// Now returns when a complete point is stored that has all that was acknowledged before the call, and the
+// store has listed every object that it needs. With full, it is the first of a new generation. Any goroutine.
 func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 	if full {
 		u.fullDue.Store(true)
 	}
+	u.lookDue.Store(true)
 	seen, read := u.begun.Load(), time.Now()
 	watch.Signal(u.wake)
-	for {
+	for lost := false; ; {
 		o, changed := u.outcome.Changed()
 		if o.round > seen {
 			if seen = o.round; o.unread == nil {
@@ -40,7 +42,12 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 			case o.complete && o.point.Number == 0:
 				return Taken{Node: u.cfg.Self}, nil
 			case o.complete && !(full && o.copying):
-				return Taken{u.cfg.Self, o.point.String(), o.point.Time()}, nil
+				if taken, err := u.confirm(ctx, o); !archive.Lasts(err) || lost {
+					return taken, err
+				}
+				lost = true // the next rounds say why, or make a new copy
+				u.lookDue.Store(true)
+				watch.Signal(u.wake)
 			case time.Since(read) > unreadFor:
 				return Taken{}, fmt.Errorf("the point is not complete, and lockstep status may say why: %w", o.unread)
 			}
@@ -56,4 +63,20 @@ func (u *Uploader) Now(ctx context.Context, full bool) (Taken, error) {
 			return Taken{}, context.Cause(ctx)
 		}
 	}
+}
+
+// confirm looks for a point's chain in the store.
+func (u *Uploader) confirm(ctx context.Context, o outcome) (Taken, error) {
+	l, err := u.archive.List(ctx, o.point.Generation.String())
+	if err != nil {
+		return Taken{}, err
+	}
+	g, p, err := l.Find(o.point.String())
+	if err == nil {
+		_, err = g.Intact(p)
+	}
+	if err != nil {
+		return Taken{}, fmt.Errorf("the store loses what is written to it, so check its lifecycle rules and who else deletes there: %w", err)
+	}
+	return Taken{u.cfg.Self, o.point.String(), o.point.Time()}, nil
 }

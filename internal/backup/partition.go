@@ -21,8 +21,10 @@ import (
 const readTimeout = 5 * time.Second
 
 var (
-	errBehind   = errors.New("its broker does not have the newest records yet")
-	errNoSource = errors.New("no node that serves it responds")
+	errBehind = errors.New("its broker does not have the newest records yet")
+	// The point has committed offsets from before the deletion, so a consumer would miss those records.
+	errOvertaken = errors.New("records were deleted before they could be stored")
+	errNoSource  = errors.New("no node that serves it responds")
 )
 
 // wrongLog is a partition whose batches did not lead to the committed hash.
@@ -61,7 +63,7 @@ func (p *point) restart(at format.Place, old format.Partition) format.Partition 
 	return format.Partition{Start: old.Start, End: old.End, Run: old.Run + 1, Stored: old.Start, Hashed: old.Start == 0}
 }
 
-// moveStart follows retention, which waits for no backup.
+// moveStart follows the log start of a capture. Retention waits for no backup.
 func (p *point) moveStart(part *format.Partition, start int64) {
 	if part.Start = min(max(part.Start, start), part.End); part.Stored >= part.Start {
 		return
@@ -126,13 +128,19 @@ func (p *point) readAny(ctx context.Context, at format.Place, part format.Partit
 			continue
 		}
 		s, failed := p.read(ctx, node, at, part.Stored)
-		if failed == nil && len(s.Batches) == 0 && s.Start <= part.Stored && s.End < part.End {
+		switch {
+		case failed != nil:
+		case len(s.Batches) == 0 && s.Start > part.Stored:
+			err = errOvertaken
+			continue
+		case len(s.Batches) == 0 && s.End < part.End:
 			failed = errBehind
-		}
-		if failed == nil {
+		default:
 			return node, s, nil
 		}
-		err = fmt.Errorf("node %d: %w", node, failed)
+		if !errors.Is(err, errOvertaken) {
+			err = fmt.Errorf("node %d: %w", node, failed)
+		}
 	}
 	return 0, s, err
 }
@@ -152,15 +160,13 @@ func (p *point) takeStretch(ctx context.Context, at format.Place, node int32, s 
 	if s.Holes && !p.pin(at, &part, node) {
 		return nil
 	}
-	if len(s.Batches) == 0 && s.Start > part.Stored {
-		p.moveStart(&part, s.Start)
-	} else if err := p.takeBatches(at, &part, s); err != nil {
+	if err := p.takeBatches(at, &part, s); err != nil {
 		p.g.wrong[at] = wrongLog{node: node, times: p.g.wrong[at].times}
 		return fmt.Errorf("node %d: %w", node, err)
 	}
 	switch proved := part.Hashed && part.Hash == log.Hash; {
 	case part.Stored < part.End:
-	case proved, part.Start == part.End, !part.Hashed && !s.Holes:
+	case proved, !part.Hashed && !s.Holes:
 		p.markWhole(at, &part)
 	case s.Holes:
 		return p.settleCleaned(ctx, at, &part)

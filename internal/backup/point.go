@@ -18,23 +18,13 @@ import (
 )
 
 const (
-	objectBytes = format.ObjectBytes
+	// quietEvery is how often a point is stored although nothing has changed. So the store alone tells a
+	// cluster that is idle from a backup that has stopped.
+	quietEvery = time.Hour
 	// A broker gets a batch a moment after its commit, so a partition is tried several times.
 	passes    = 4
 	passEvery = 100 * time.Millisecond
 )
-
-// generation is one that this node writes.
-type generation struct {
-	last     format.Name // its Number is 0 before the first object
-	complete int64       // the number of its first complete point, 0 if there is none
-	progress progress    // at last
-
-	backlog map[format.Place]int64 // the log ends when this node began its full copy
-	wrong   map[format.Place]wrongLog
-	// troubled are the topics of which the last point could not read a partition at once.
-	troubled map[uint64]bool
-}
 
 // progress is how far the logs are read. It counts once its object is stored.
 type progress struct {
@@ -61,6 +51,7 @@ type point struct {
 	g *generation
 	c *capture
 	progress
+	flight flight
 
 	until  time.Time      // it stops reading then, so that other topics get their next point
 	silent map[int32]bool // nodes that have let a read time out
@@ -70,12 +61,15 @@ type point struct {
 // result is how a point went.
 type result struct {
 	unfinished bool  // the next one should follow at once
+	overtaken  bool  // a log start has passed records that the point needs
 	unread     error // why a partition could not be read
 	unstored   int64 // offsets that retention deleted before they were read
 }
 
 // take returns an error if the store fails.
 func (p *point) take(ctx context.Context) error {
+	defer p.flight.abandon()
+	var overtaken error
 	todo := p.begin()
 	p.g.troubled = make(map[uint64]bool)
 	for pass := 1; len(todo) > 0 && pass <= passes && !p.unfinished; pass++ {
@@ -88,17 +82,30 @@ func (p *point) take(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if unread != nil {
-				p.g.troubled[at.Topic] = p.g.troubled[at.Topic] || !errors.Is(unread, errNoSource)
-				again, p.unread = append(again, at), fmt.Errorf("%s/%d: %w", p.state.Topics[at.Topic].Name, at.Partition, unread)
+			if unread == nil {
+				continue
 			}
+			if unread = fmt.Errorf("%s/%d: %w", p.state.Topics[at.Topic].Name, at.Partition, unread); errors.Is(unread, errOvertaken) {
+				overtaken = unread
+				continue
+			}
+			p.g.troubled[at.Topic] = p.g.troubled[at.Topic] || !errors.Is(unread, errNoSource)
+			again, p.unread = append(again, at), unread
 		}
 		if todo = again; len(again) == 0 && !p.unfinished {
 			p.unread = nil
 		}
 	}
+	p.unread, p.overtaken = cmp.Or(p.unread, overtaken), overtaken != nil
 	p.unfinished = p.unfinished || p.awaitsRange() && p.unread == nil && p.c.missing == nil
-	return p.store(ctx)
+	if err := p.store(ctx); err != nil {
+		return err
+	}
+	if err := p.flight.await(0); err != nil {
+		return err
+	}
+	p.g.recent = nil
+	return nil
 }
 
 // begin gives the state the capture's catalog and log ends. It returns the partitions that must be read,
@@ -136,28 +143,37 @@ func (p *point) begin() (todo []format.Place) {
 	return todo
 }
 
-// store writes what was read as the next object, unless nothing has changed.
+// store sends what was read as the next object, unless nothing has changed.
 func (p *point) store(ctx context.Context) error {
 	p.settleTransactions()
-	name, w := p.g.last.Next(p.c.at, p.state.Complete()), p.u.writer
-	changes := p.state.Since(p.g.progress.state)
-	if changes.None() {
-		p.g.progress.rereads = cloneMap(p.rereads)
-		return w.Reset()
+	g, w := p.g, p.u.writer
+	name := g.last.Next(p.c.at, p.state.Complete())
+	h := &format.Header{Changes: p.state.Since(g.progress.state), Stamp: p.u.book.ownStamp()}
+	if h.None() {
+		if h.Quiet = g.quiet + 1; !name.Complete || p.c.at.Sub(g.last.Time()).Abs() < quietEvery {
+			g.progress.rereads = cloneMap(p.rereads)
+			return w.Reset()
+		}
 	}
 	if name.Full() {
-		changes = p.state.Since(new(format.State))
+		h.Changes = p.state.Since(new(format.State))
 	}
-	object, err := w.Finish(name, changes)
-	if err == nil {
-		err = p.u.put(ctx, name, object)
-	}
+	object, err := w.Finish(name, h, g.copy)
 	if err != nil {
 		return err
 	}
-	p.g.last, p.g.progress = name, p.clone()
-	if name.Complete && p.g.complete == 0 {
-		p.g.complete, p.g.backlog = name.Number, nil
+	next := position{last: name, progress: p.clone(), quiet: h.Quiet}
+	if next.copy, err = h.Copy(name); err != nil {
+		return err
+	}
+	if err := p.flight.send(ctx, name, object); err != nil {
+		return err
+	}
+	if g.recent, g.position = with(g.recent, g.position, format.InFlight), next; name.Number == 1 {
+		g.first = name
+	}
+	if name.Complete && g.complete == 0 {
+		g.complete, g.backlog = name.Number, nil
 	}
 	return w.Reset()
 }

@@ -2,9 +2,8 @@ package backup
 
 import (
 	"context"
-	"flag"
-	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,54 +15,104 @@ import (
 	"lockstep/kafkawire"
 )
 
-var seeds = flag.Uint64("seeds", 4, "how many worlds TestEveryPointIsRight runs")
-
-// Transactions, retention and the cleaners go on at every step. Uploaders die, two run at once, brokers
-// are down, and the store fails before and after it has taken an object.
-func TestEveryPointIsRight(t *testing.T) {
-	for seed := range *seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			w := newWorld(t, seed)
-			m, a := newMemory()
-			w.simulate(func(t *testing.T) {
-				m.fail = func() error {
-					if w.rng.IntN(25) == 0 {
-						return errAway
-					}
-					return nil
-				}
-				uploaders := []*Uploader{newUploader(a, w), newUploader(a, w)}
-				for range 25 {
-					w.busy, w.down = []int{0, 1, 12}[w.rng.IntN(3)], map[int32]bool{w.rng.Int32N(8): true}
-					w.steps(w.rng.IntN(30))
-					i := w.rng.IntN(5) / 4
-					switch w.rng.IntN(12) {
-					case 0:
-						uploaders[i] = newUploader(a, w)
-					case 1:
-						uploaders[i].fullDue.Store(true)
-					}
-					uploaders[i].round(t.Context())
-				}
-				m.fail, w.down = func() error { return nil }, nil
-				w.settle(uploaders[0])
-			})
-			if n := w.checkAll(a); n < 3 {
-				t.Errorf("only %d points are complete", n)
-			}
-		})
-	}
-}
-
 func TestNothingIsWrittenOrReadWhileNothingChanges(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()
 	w.steps(100)
 	first := w.settle(newUploader(a, w))
 	objects, reads := len(m.objects), w.reads
-	w.nowMs += 3 * testKeep.Milliseconds()
+	w.nowMs += quietEvery.Milliseconds() / 2
 	if next := w.settle(newUploader(a, w)); next.point.String() != first.point.String() || len(m.objects) != objects || w.reads != reads {
 		t.Errorf("the next uploader names %s after %s, with %d more objects and %d reads", next.point, first.point, len(m.objects)-objects, w.reads-reads)
+	}
+}
+
+// The store alone must tell an idle cluster from a backup that has stopped. That is no reason for a full copy.
+func TestIdleClusterStoresAPointEveryHour(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	w.steps(100)
+	first := w.settle(newUploader(a, w)).point
+	for hour := range int64(5) {
+		w.nowMs += quietEvery.Milliseconds()
+		if p := w.settle(newUploader(a, w)).point; *p.Generation != *first.Generation || p.Number != first.Number+hour+1 {
+			t.Fatalf("%s follows %s", p, first)
+		}
+	}
+	w.checkAll(a)
+	r, now := must(a.Verify(t.Context(), "", func(int64, int64, string) {})), time.UnixMilli(w.nowMs)
+	if fresh, old := r.Verdict(now, time.Hour), r.Verdict(now.Add(2*time.Hour), time.Hour); fresh != nil || old == nil || r.Verdict(now.Add(2*time.Hour), 0) != nil {
+		t.Errorf("verify says %v at once, and %v after two hours", fresh, old)
+	}
+}
+
+// A consumer commits, and deletes what it has read. The point has its offset from before.
+func TestDeletionDuringAPoint(t *testing.T) {
+	for name, cluster := range map[string]func(*world, func()) Cluster{
+		"before the records are read":       func(w *world, purge func()) Cluster { w.meanwhile = purge; return w },
+		"before the log ends are asked for": func(w *world, purge func()) Cluster { return purging{w, purge} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			_, a := newMemory()
+			w.write(plain, nil)
+			w.settle(newUploader(a, w))
+			w.write(plain, nil)
+			u := newUploader(a, cluster(w, func() { w.logs[plain].start = w.logs[plain].end.Offset }))
+			first := u.round(t.Context())
+			if w.meanwhile != nil && (first.complete || !strings.Contains(u.Report().Problem, "plain/0: records were deleted")) {
+				t.Errorf("%+v", u.Report())
+			}
+			w.write(plain, nil)
+			u.round(t.Context())
+			w.settle(u)
+			w.checkAll(a)
+		})
+	}
+}
+
+// purging is a world in which records are deleted between the two halves of a capture.
+type purging struct {
+	*world
+	purge func()
+}
+
+func (p purging) Logs(ctx context.Context) (map[fsm.TP]Log, error) {
+	p.purge()
+	return p.world.Logs(ctx)
+}
+
+// slow is a store that takes a while for each object, and counts those that it has at once.
+type slow struct {
+	*memory
+	now, most *atomic.Int32
+	early     *atomic.Bool // a complete point came before its parent was stored
+}
+
+func (s slow) Put(ctx context.Context, name string, data []byte) error {
+	n := s.now.Add(1)
+	defer s.now.Add(-1)
+	s.most.Store(max(s.most.Load(), n))
+	if n > 1 && strings.HasSuffix(name, ".complete") {
+		s.early.Store(true)
+	}
+	watch.Pause(ctx, 50*time.Millisecond)
+	return s.memory.Put(ctx, name, data)
+}
+
+func TestSeveralObjectsAreInFlight(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	s := slow{m, new(atomic.Int32), new(atomic.Int32), new(atomic.Bool)}
+	a.Store = s
+	w.simulate(func(*testing.T) {
+		for range 400 {
+			w.write(plain, nil)
+		}
+		w.settle(newUploader(a, w))
+	})
+	if w.checkAll(a); s.most.Load() != format.InFlight || s.early.Load() {
+		t.Errorf("%d objects at once; a complete point beside others: %v", s.most.Load(), s.early.Load())
 	}
 }
 
@@ -121,7 +170,7 @@ func TestWrongBrokerIsNotBelieved(t *testing.T) {
 	w.checkAll(a)
 }
 
-// The log has the same end again, and other records: all nodes were restored from copies of their disks.
+// The log has the same end again, and other records.
 func TestLogThatWentBackIsReadAgain(t *testing.T) {
 	w := newWorld(t, 1)
 	_, a := newMemory()
@@ -129,10 +178,11 @@ func TestLogThatWentBackIsReadAgain(t *testing.T) {
 	before := *w.logs[brief]
 	w.write(brief, nil)
 	w.settle(u)
+	w.settle(u) // it does not look at the store again now, which would make it leave the folder
 	*w.logs[brief] = before
 	w.write(brief, nil)
 	w.settle(u)
-	if err := w.check(a, must(archive.ForAll(must(a.List(t.Context(), "")).Generations, time.Time{}, true))); err != nil {
+	if err := w.check(a, w.lastPoint(a)); err != nil {
 		t.Error(err)
 	}
 }
@@ -160,14 +210,13 @@ func TestUnreadablePartitionHoldsUpNoOther(t *testing.T) {
 		for range 2 { // the first has spent its time on that one
 			u.round(t.Context())
 		}
-		generations := must(a.List(t.Context(), "")).Generations
-		if _, err := archive.ForAll(generations, time.Time{}, true); err == nil || !strings.Contains(u.Report().Problem, "plain/0") {
+		if _, err := a.Choose(t.Context(), archive.Wanted{}); err == nil || !strings.Contains(u.Report().Problem, "plain/0") {
 			t.Errorf("%v, %+v", err, u.Report())
 		}
-		if _, _, err := a.ForTopic(t.Context(), generations, "plain", time.Time{}); err == nil {
+		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: "plain"}); err == nil {
 			t.Error("half a topic can be restored")
 		}
-		if _, _, err := a.ForTopic(t.Context(), generations, "table", time.Time{}); err != nil {
+		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: "table"}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -182,7 +231,7 @@ func TestStateIsReadFromTheLastFullPoint(t *testing.T) {
 		w.write(plain, nil)
 		w.settle(u)
 	}
-	chain := must(archive.ForAll(must(a.List(t.Context(), "")).Generations, time.Time{}, true))
+	chain := w.lastPoint(a)
 	if err := w.check(a, chain); err != nil {
 		t.Fatal(err)
 	}

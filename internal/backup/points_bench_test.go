@@ -7,6 +7,7 @@ import (
 
 	"lockstep/fsm"
 	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/watch"
@@ -33,13 +34,14 @@ func BenchmarkTopicOutOfAWeek(b *testing.B) {
 	}
 	a.Store = distant{m}
 	for b.Loop() {
-		chain, topic, err := a.ForTopic(ctx, must(a.List(ctx, "")).Generations, "plain", time.Time{})
-		if err != nil || len(chain) != points {
-			b.Fatal(len(chain), err)
+		c := must(a.Choose(ctx, archive.Wanted{Topic: "plain"}))
+		chain, topic := c.Chain, c.Topic
+		if len(chain) != points {
+			b.Fatal(len(chain))
 		}
 		batches := 0
 		logs := map[format.Place]*restore.Log{{Topic: topic}: {Append: func(partlog.Item) error { batches++; return nil }}}
-		if err := restore.Replay(ctx, a, chain, must(a.State(ctx, chain)), logs, 0, func(int64) {}); err != nil || batches != points {
+		if err := restore.Replay(ctx, a, chain, c.State, logs, 0, func(int64) {}); err != nil || batches != points {
 			b.Fatal(batches, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -62,4 +63,43 @@ func describeReleased(t *testing.T, s *format.State, records map[format.Place][]
 		}
 	}
 	return text
+}
+
+func releasedRecords(t *testing.T, a *archive.Archive, w archive.Wanted) int {
+	t.Helper()
+	c, err := a.Choose(t.Context(), w)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, records, err := restored(t.Context(), a, c.Chain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(records[format.Place{Topic: 1}])
+}
+
+func TestBranchesOfTheReleaseAreReadWhole(t *testing.T) {
+	a := must(archive.New(configs.Backup{To: released + "branches", KeyFile: configs.NoKey}))
+	if n := releasedRecords(t, a, archive.Wanted{Topic: "orders"}); n != 200 {
+		t.Errorf("%d of 200 records come back", n)
+	}
+	if r := must(a.Describe(t.Context(), "orders", "", "")); len(r.Topic.Events) != 2 || r.Warnings != nil {
+		t.Errorf("%+v, %q", r.Topic, r.Warnings)
+	}
+}
+
+func TestDrillOfTheReleaseNeedsAChoice(t *testing.T) {
+	a := must(archive.New(configs.Backup{To: released + "drill", KeyFile: configs.NoKey}))
+	for _, topic := range []string{"", "orders"} {
+		_, err := a.Choose(t.Context(), archive.Wanted{Topic: topic})
+		diverged, ok := errors.AsType[*archive.DivergedError](err)
+		if !ok {
+			t.Fatalf("%q: %v", topic, err)
+		}
+		for branch, want := range map[string]int{archive.Branch(diverged.Last): 100, archive.Branch(diverged.Other): 10} {
+			if n := releasedRecords(t, a, archive.Wanted{Topic: topic, Branch: branch}); n != want {
+				t.Errorf("%q on branch %s has %d records, want %d", topic, branch, n, want)
+			}
+		}
+	}
 }

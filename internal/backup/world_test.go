@@ -22,23 +22,57 @@ import (
 // world is a cluster with two brokers, whose clients, retention and cleaners go on between any two calls
 // of the uploader. Its logs are made by partlog, as the state machine's are. One goroutine uses it.
 type world struct {
-	t        testing.TB
-	rng      *rand.Rand
-	busy     int // the most steps between two calls
-	nowMs    int64
-	recovery int16
-	version  uint64
-	topics   map[uint64]format.Topic
-	logs     map[fsm.TP]*worldLog
-	ids      []*worldID
-	number   uint64 // of the last transaction
-	commits  int64
+	t     testing.TB
+	rng   *rand.Rand
+	busy  int // the most steps between two calls
+	nowMs int64
+	site
+	version uint64
+	topics  map[uint64]format.Topic
+	logs    map[fsm.TP]*worldLog
+	ids     []*worldID
+	number  uint64 // of the last transaction
+	commits int64
 	// truths are by the time of a capture.
 	truths map[int64]*truth
 	down   map[int32]bool
 	reads  int
-	// lie changes a stretch, if it is not nil.
-	lie func(node int32, s *repair.Stretch)
+	// lie changes a stretch, and meanwhile runs before each read, if they are not nil.
+	lie       func(node int32, s *repair.Stretch)
+	meanwhile func()
+}
+
+// site is what a copy of the cluster has for itself.
+type site struct {
+	recovery int16
+	notes    fsm.BackupNotes
+	places   map[int32]string
+	older    bool // its feature level has no notes
+}
+
+// replica is a copy of the world's cluster. It has the same records, and another committed offset.
+type replica struct {
+	*world
+	site
+}
+
+func (r *replica) Catalog(ctx context.Context) (*Catalog, error) {
+	c, err := r.world.Catalog(ctx)
+	r.describe(c)
+	c.State.Offsets = map[format.GroupPlace]format.Offset{bankOffset: {Metadata: "of a copy"}}
+	return c, err
+}
+
+func (s *site) describe(c *Catalog) {
+	c.State.Cluster.Recovery, c.Notes, c.KeepsNotes, c.Places = s.recovery, s.notes, !s.older, s.places
+}
+
+func (s *site) Note(_ context.Context, notes fsm.BackupNotes) error {
+	if s.older || notes.Number != s.notes.Number+1 {
+		return errors.New("it is refused")
+	}
+	s.notes = notes
+	return nil
 }
 
 // worldSeed makes the broker producers wrap around.
@@ -46,6 +80,7 @@ const worldSeed = 1<<62 - 5
 
 type truth struct {
 	commits int64
+	starts  map[fsm.TP]int64 // when the catalog was copied
 	ends    map[fsm.TP]int64
 }
 
@@ -82,7 +117,7 @@ type record struct {
 
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), nowMs: 1_800_000_000_000, topics: map[uint64]format.Topic{}, logs: map[fsm.TP]*worldLog{},
-		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}}
+		ids: []*worldID{{}, {}, {}}, truths: map[int64]*truth{}, down: map[int32]bool{}, site: site{places: map[int32]string{1: "a", 2: "b"}}}
 	w.create("plain", 2, nil)
 	w.create("brief", 1, map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0"})
 	w.create("table", 1, map[string]string{"cleanup.policy": "compact"})
@@ -116,10 +151,14 @@ func (w *world) steps(n int) {
 		case w.compacted(tp.Topic):
 			w.clean(tp, 1+w.rng.Int32N(2))
 		case roll < 93:
-			l := w.logs[tp]
-			l.start += w.rng.Int64N(max(0, w.stable(tp)-l.start) + 1)
+			w.purge(tp)
 		}
 	}
+}
+
+func (w *world) purge(tp fsm.TP) {
+	l := w.logs[tp]
+	l.start += w.rng.Int64N(max(0, w.stable(tp)-l.start) + 1)
 }
 
 func (w *world) stir() { w.steps(w.rng.IntN(w.busy + 1)) }
@@ -217,22 +256,26 @@ func (w *world) Now() (time.Time, bool) {
 
 func (w *world) truth() *truth {
 	if w.truths[w.nowMs] == nil {
-		w.truths[w.nowMs] = &truth{ends: map[fsm.TP]int64{}}
+		w.truths[w.nowMs] = &truth{starts: map[fsm.TP]int64{}, ends: map[fsm.TP]int64{}}
 	}
 	return w.truths[w.nowMs]
 }
 
 func (w *world) Catalog(context.Context) (*Catalog, error) {
 	w.stir()
-	c := &Catalog{Folder: format.ClusterFolder("test", 1), Turns: map[int64]Turn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
-		State: format.State{Cluster: format.Cluster{Recovery: w.recovery, Version: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
+	c := &Catalog{Origin: testFolder, Turns: map[int64]Turn{}, NextWriter: partlog.NewWriter(worldSeed + w.number + 1),
+		State: format.State{Cluster: format.Cluster{Version: w.version, Defaults: map[string]string{"delete.retention.ms": "86400000"}},
 			Topics: maps.Clone(w.topics), Offsets: map[format.GroupPlace]format.Offset{bankOffset: {Offset: w.commits, Metadata: "\xfe"}}}}
 	for _, id := range w.ids {
 		if id.current != nil {
 			c.Turns[id.writer.Producer] = Turn{id.writer.Turn, id.current.outcome}
 		}
 	}
+	w.describe(c)
 	w.truth().commits = w.commits
+	for tp, l := range w.logs {
+		w.truth().starts[tp] = l.start
+	}
 	return c, nil
 }
 
@@ -249,6 +292,9 @@ func (w *world) Logs(context.Context) (map[fsm.TP]Log, error) {
 func (w *world) Sources(fsm.TP) []int32 { return []int32{1, 2} }
 
 func (w *world) Read(_ context.Context, node int32, tp fsm.TP, from int64) (repair.Stretch, error) {
+	if w.meanwhile != nil {
+		w.meanwhile()
+	}
 	if w.stir(); w.down[node] {
 		return repair.Stretch{}, errors.New("it is down")
 	}

@@ -20,6 +20,22 @@ type BackupReport struct {
 	Unstored  int64  `json:"unstored_offsets,omitempty"`
 	Problem   string `json:"problem,omitempty"`   // of the last point
 	Undeleted string `json:"undeleted,omitempty"` // why old generations stay
+
+	// Key names the key that encrypts. A build that announces none takes no turns.
+	Key string `json:"key,omitempty"`
+	// Turn grows when the node gives up on the store. Unreached says why it could not upload now.
+	Turn      int64  `json:"turn,omitempty"`
+	Unreached string `json:"unreached,omitempty"`
+	// Point is the last complete one. Unsound says that the store has since lost some of it.
+	Point   string `json:"point,omitempty"`
+	Unsound bool   `json:"unsound,omitempty"`
+	// ProvenMs is when the newest point was last read back. Unproven says why that stands still.
+	ProvenMs int64    `json:"proven_ms,omitempty"`
+	Unproven string   `json:"unproven,omitempty"`
+	Damage   []string `json:"damage,omitempty"`   // of each damaged generation
+	Others   []string `json:"others,omitempty"`   // generations of another cluster in this one's folder
+	OfStore  []string `json:"of_store,omitempty"` // see store.Inspect
+	Forked   string   `json:"forked,omitempty"`   // for a while after it has taken another folder
 }
 
 // RestoreReport is a node's unfinished restore.
@@ -43,12 +59,13 @@ func (c *Monitor) BackupReports() map[int32]BackupReport {
 	return reports
 }
 
-// Uploader returns the node that takes the points, 0 if there is none.
-func Uploader(reports map[int32]BackupReport) int32 {
+// Uploader returns the node that takes the points, 0 if there is none: of those that gave up longest ago, the
+// one with the lowest id. An older build looks only at the ids, so it never stands in for another node.
+func Uploader(reports map[int32]BackupReport) (uploader int32) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		if reports[id].IntervalMs > 0 {
-			return id
+		if r := reports[id]; r.IntervalMs > 0 && (uploader == 0 || r.Key != "" && r.Turn < reports[uploader].Turn) {
+			uploader = id
 		}
 	}
-	return 0
+	return uploader
 }

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/aclsync"
 	"lockstep/internal/backup"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/restore"
+	"lockstep/internal/backup/store"
 	"lockstep/internal/broker"
 	"lockstep/internal/diskspace"
 	"lockstep/internal/monitor"
@@ -43,6 +46,7 @@ func (n *Node) newSafekeeping() (s *safekeeping, err error) {
 			return nil, err
 		}
 		s.uploader = backup.New(backup.Config{Self: self, Interval: cfg.Backup.Interval, Keep: cfg.Backup.Keep,
+			Store: store.ID(cfg.Backup), Directory: !strings.HasPrefix(cfg.Backup.To, configs.S3Scheme),
 			BytesPerSecond: int64(cfg.Backup.BytesPerSecond), Reports: m.BackupReports, Logger: n.log.Named("backup")}, s.archive, s.live)
 	}
 	s.disk = diskspace.New(diskspace.Config{Reserve: cfg.Disk.ReserveOf, DataDirReserve: cfg.Disk.DataDirReserveOf, DataDir: cfg.DataDir, LogDirs: cfg.Broker.LogDirs,

@@ -10,13 +10,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"lockstep/configs"
 	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/store"
 	"lockstep/internal/keyfile"
 )
+
+// ErrEmpty is returned for a store without points.
+var ErrEmpty = errors.New("the store holds no backup: check backup.to; lockstep status says whether one is being written")
 
 // Archive is a store with its keys.
 type Archive struct {
@@ -44,19 +46,19 @@ func Lasts(err error) bool { return format.Lasts(err) || errors.Is(err, store.Er
 type Point struct {
 	format.Name
 	Size int64
-}
+	// Missing says that the store does not have it, and only its child's copy tells of it.
+	Missing bool
 
-// Generation is a generation with its objects, by number and then by time. Two uploaders at once leave two
-// branches, each of them valid.
-type Generation struct {
-	*format.Generation
-	Points []Point
+	child   *Point   // any of them
+	givenUp []uint64 // topics whose batches may be unreadable; see Gap
 }
 
 // Listing is what a store has.
 type Listing struct {
 	Generations []*Generation // by cluster, the oldest first
 	Foreign     []string      // some of the objects that are no points
+	// Unfinished are objects that overtook their parent, which has not arrived. Nothing needs them.
+	Unfinished []Point
 }
 
 const maxForeign = 20
@@ -70,19 +72,19 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 			err = a.listAgain(ctx, g)
 		}
 	}
+	for i := 0; err == nil && i < len(l.Generations); i++ {
+		g := l.Generations[i]
+		if g.hasGap() {
+			l.Unfinished = append(l.Unfinished, g.dropUnfinished()...)
+			err = a.addMissing(ctx, g)
+		}
+		g.link()
+	}
 	if err != nil {
 		return nil, err
 	}
 	l.Generations = slices.DeleteFunc(l.Generations, func(g *Generation) bool { return len(g.Points) == 0 })
 	return l, nil
-}
-
-func (g *Generation) hasGap() bool {
-	there := map[uint64]bool{0: true}
-	return slices.ContainsFunc(g.Points, func(p Point) bool {
-		there[p.ID] = true
-		return !there[p.Parent]
-	})
 }
 
 // listAgain gives a generation the objects that it has now, up to its last number so far.
@@ -114,7 +116,7 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 			found[*name.Generation] = g
 		}
 		name.Generation = g.Generation // one for all its points
-		g.Points = append(g.Points, Point{name, size})
+		g.Points = append(g.Points, Point{Name: name, Size: size})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list the backup: %w", err)
@@ -123,7 +125,7 @@ func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Number, b.Number), cmp.Compare(a.BeganMs, b.BeganMs), cmp.Compare(a.ID, b.ID))
 	})
 	for _, g := range l.Generations {
-		slices.SortFunc(g.Points, func(a, b Point) int { return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.TimeMs, b.TimeMs)) })
+		g.sort()
 	}
 	return l, nil
 }
@@ -144,32 +146,15 @@ func (l *Listing) Of(named, own string) ([]*Generation, error) {
 		if named == "" {
 			return folder != own && slices.Contains(all, own)
 		}
-		return folder != named && folder[:strings.LastIndexByte(folder, '-')] != named
+		return folder != named && format.ClusterID(folder) != named
 	})
 	switch {
 	case len(all) == 0:
-		return nil, errors.New("the store holds no backup: check backup.to; lockstep status says whether one is being written")
+		return nil, ErrEmpty
 	case len(meant) != 1:
 		return nil, fmt.Errorf("the store has the backups of %s: choose one with --cluster; lockstep backup list shows their times", strings.Join(all, ", "))
 	}
 	return slices.DeleteFunc(slices.Clone(l.Generations), func(g *Generation) bool { return g.Cluster != meant[0] }), nil
-}
-
-// Newest returns the last of the points that were taken no later than at; of all, if that is zero. Along
-// a branch the numbers decide, so that a clock which was wrong for a while hides no later point.
-func (g *Generation) Newest(at time.Time, complete bool) (newest Point, found bool) {
-	passed := make(map[uint64]bool) // points before one that counts
-	for _, p := range slices.Backward(g.Points) {
-		counts := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli())
-		if counts && !passed[p.ID] && (!found || p.TimeMs > newest.TimeMs) {
-			newest, found = p, true
-		}
-		if counts || passed[p.ID] {
-			passed[p.Parent] = true
-		}
-		delete(passed, p.ID)
-	}
-	return newest, found
 }
 
 // Find returns the point of that name.
@@ -183,29 +168,21 @@ func (l *Listing) Find(name string) (*Generation, Point, error) {
 	return nil, Point{}, &ObjectError{name, store.ErrNotFound}
 }
 
-// Chain returns the objects that a point needs, from the first to itself.
-func (g *Generation) Chain(last Point) ([]Point, error) {
-	chain := []Point{last}
-	for _, p := range slices.Backward(g.Points) {
-		if at := chain[len(chain)-1]; p.Number == at.Number-1 && p.ID == at.Parent {
-			chain = append(chain, p)
+// addMissing adds the objects that the store has lost, and that their children repeat.
+func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
+	added := make(map[uint64]bool)
+	for o, err := range a.Objects(ctx, g.orphans()) {
+		if err != nil && !Lasts(err) {
+			return err
+		} else if err != nil {
+			continue
+		}
+		if parent := o.Parent(store.ErrNotFound); parent != nil && !added[parent.Name.ID] {
+			added[parent.Name.ID], g.Points = true, append(g.Points, Point{Name: parent.Name, Missing: true})
 		}
 	}
-	if at := chain[len(chain)-1]; at.Number != 1 {
-		return nil, &ObjectError{fmt.Sprintf("%s/%010d-*-%012x-*", g.Generation, at.Number-1, at.Parent), store.ErrNotFound}
-	}
-	slices.Reverse(chain)
-	return chain, nil
-}
-
-// FirstComplete returns the oldest complete point that has all its objects.
-func (g *Generation) FirstComplete() (Point, bool) {
-	i := slices.IndexFunc(g.Points, func(p Point) bool { return p.Complete })
-	if i < 0 {
-		return Point{}, false
-	}
-	_, err := g.Chain(g.Points[i])
-	return g.Points[i], err == nil
+	g.sort()
+	return nil
 }
 
 // ObjectError says which object cannot be read.

@@ -2,60 +2,191 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"lockstep/internal/backup/format"
 )
 
-// ForTopic returns the chain of the last point from which a topic can be restored, and the topic's id there.
-func (a *Archive) ForTopic(ctx context.Context, generations []*Generation, name string, at time.Time) ([]Point, uint64, error) {
-	h, err := a.History(ctx, generations, name, at)
+// Wanted says which point an operator means.
+type Wanted struct {
+	Topic   string    // empty: all
+	At      time.Time // zero: the last
+	Cluster string    // see Listing.Of
+	Own     string    // likewise
+	Branch  string
+	// Incomplete takes the last point of all, whatever topics it lacks.
+	Incomplete bool
+	AcceptGaps bool
+}
+
+// Choice is a point to restore.
+type Choice struct {
+	Chain []Point // for Objects and Frames; the point is the last
+	State *format.State
+	Topic uint64 // the id of the wanted one
+	Gaps  []Gap  // for Generation.ChainWith
+	// Notes name the gaps, and the newer points that are passed over.
+	Notes []string
+}
+
+// otherWays ends the errors about damage.
+const otherWays = "--accept-gaps restores what is left and names what is not; lockstep backup verify says which points are sound, and --at or --branch takes one"
+
+// Choose finds the point. It refuses rather than give less than the store has without a word.
+func (a *Archive) Choose(ctx context.Context, w Wanted) (*Choice, error) {
+	l, err := a.List(ctx, "")
 	if err != nil {
-		return nil, 0, err
+		return nil, err
+	}
+	generations, err := l.Of(w.Cluster, w.Own)
+	if err != nil {
+		return nil, a.explainEmpty(ctx, err)
+	}
+	c, err := a.chooseOf(ctx, generations, w)
+	if all := l.Clusters(); err != nil && len(all) > 1 {
+		return nil, fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
+	} else if err != nil {
+		return nil, err
+	}
+	c.noteNewer(l, w)
+	return c, nil
+}
+
+func (a *Archive) chooseOf(ctx context.Context, generations []*Generation, w Wanted) (c *Choice, err error) {
+	if w.Branch != "" {
+		if generations, err = onBranch(generations, w.Branch); err != nil {
+			return nil, err
+		}
+	}
+	c = new(Choice)
+	if note, err := a.oneHistory(ctx, generations, w.At); err != nil {
+		return nil, err
+	} else if note != "" {
+		c.Notes = append(c.Notes, note)
+	}
+	if w.Topic != "" {
+		return c, a.forTopic(ctx, c, generations, w)
+	}
+	return c, a.forAll(ctx, c, generations, w)
+}
+
+// forTopic takes the last point from which a topic can be restored.
+func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+	h, err := a.History(ctx, generations, w.Topic, w.At, w.AcceptGaps)
+	if err != nil {
+		return err
 	}
 	lives := slices.DeleteFunc(slices.Clone(h.Lives), func(l *Life) bool { return l.Points == 0 })
 	switch {
 	case len(lives) == 0 && h.damage != nil:
-		return nil, 0, fmt.Errorf("%w; lockstep backup verify says which points are left", h.damage)
+		return fmt.Errorf("%w; %s", h.damage, otherWays)
 	case len(lives) == 0 && len(h.Lives) > 0:
-		return nil, 0, fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points", until(at), name)
+		return fmt.Errorf("no point%s has all partitions of topic %q: lockstep backup list --topic shows its points", until(w.At), w.Topic)
 	case len(lives) == 0:
-		return nil, 0, fmt.Errorf("no point%s has a topic %q; %s", until(at), name, extent(generations))
-	case len(h.Lives) > 1 && at.IsZero(): // a client may have created an empty one after the deletion
+		return fmt.Errorf("no point%s has a topic %q; %s", until(w.At), w.Topic, extent(generations))
+	case len(h.Lives) > 1 && w.At.IsZero(): // a client may have created an empty one after the deletion
 		var all []string
 		for _, l := range lives {
 			all = append(all, fmt.Sprintf("--at %s for the one since %s", Stamp(l.Last), Stamp(l.First)))
 		}
-		return nil, 0, fmt.Errorf("%d topics have had the name %q: pass %s", len(h.Lives), name, strings.Join(all, ", or "))
+		return fmt.Errorf("%d topics have had the name %q: pass %s", len(h.Lives), w.Topic, strings.Join(all, ", or "))
 	}
 	l := lives[len(lives)-1]
 	if h.damagedAt.After(l.Last) {
-		return nil, 0, fmt.Errorf("%w; later points cannot be restored, so pass --at %s for the last one before it", h.damage, Stamp(l.Last))
+		return fmt.Errorf("%w; pass --at %s for the last point before it, or --accept-gaps for what is left of later ones", h.damage, Stamp(l.Last))
 	}
-	chain, err := l.generation.Chain(l.last)
-	return chain, l.Topic, err
+	if newest := h.Lives[len(h.Lives)-1]; newest.existsTo.After(l.Last) {
+		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack some of topic %s", Stamp(newest.existsTo), w.Topic))
+	}
+	c.Topic = l.Topic
+	return a.settle(ctx, c, l.last, w, h.lost)
 }
 
-// ForAll returns the chain of the last point, which is complete if that is demanded.
-func ForAll(generations []*Generation, at time.Time, complete bool) ([]Point, error) {
-	var last Point
-	var of *Generation
-	for _, g := range generations {
-		// While a full copy is made, the generation before it has more. Afterwards that one has ended.
-		_, done := g.Newest(at, true)
-		if p, found := g.Newest(at, complete); found && (of == nil || done && at.IsZero() || p.TimeMs > last.TimeMs || p.TimeMs == last.TimeMs && p.Complete) {
-			last, of = p, g
+// forAll takes the last point, which is complete if that is demanded.
+func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
+	t, found := latest(generations, w.At, !w.Incomplete)
+	if !found {
+		return fmt.Errorf("there is no complete point%s; %s", until(w.At), extent(generations))
+	}
+	if newer, _ := latest(generations, w.At, false); newer.TimeMs > t.TimeMs {
+		lacks := "some topics"
+		if s, err := a.stateAt(ctx, newer); err == nil {
+			lacks = "some of " + some(lacking(s), ", ")
+		}
+		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", Stamp(newer.Time()), lacks))
+	}
+	return a.settle(ctx, c, t, w, true)
+}
+
+func lacking(s *format.State) (names []string) {
+	for _, id := range slices.Sorted(maps.Keys(s.Topics)) {
+		if !s.Whole(id) {
+			names = append(names, s.Topics[id].Name)
 		}
 	}
-	if of == nil {
-		return nil, fmt.Errorf("there is no complete point%s; %s", until(at), extent(generations))
+	return names
+}
+
+// settle gives the choice its point. Unless doubted, all its headers are known to be sound.
+func (a *Archive) settle(ctx context.Context, c *Choice, t tip, w Wanted, doubted bool) (err error) {
+	s := &survey{a: a, topic: c.Topic, batches: w.AcceptGaps}
+	if doubted || w.AcceptGaps {
+		if err := s.run(ctx, t); Lasts(err) {
+			return fmt.Errorf("%w; lockstep backup verify says which points are sound, and --at or --branch takes one", err)
+		} else if err != nil {
+			return err
+		}
 	}
-	chain, err := of.Chain(last)
-	if err != nil {
-		return nil, fmt.Errorf("%w; lockstep backup verify says which points are left, and --at takes one", err)
+	if c.Chain, err = t.of.ChainWith(t.Point, s.unknowns()); err != nil {
+		return err
 	}
-	return chain, nil
+	if c.State, err = a.State(ctx, c.Chain); err != nil {
+		return err
+	}
+	var named []string
+	c.Gaps = s.at(c.State)
+	for _, g := range c.Gaps {
+		if g.Costs() {
+			named = append(named, g.String())
+		}
+	}
+	switch {
+	case len(named) > 0 && len(c.State.Topics) == 0:
+		return fmt.Errorf("%s, and nothing that is left names a topic", some(named, "; "))
+	case len(named) > 0 && !w.AcceptGaps:
+		return &GapError{some(named, "; ")}
+	}
+	c.Notes = append(c.Notes, named...)
+	c.Chain, err = t.of.ChainWith(t.Point, c.Gaps)
+	return err
+}
+
+// GapError is returned for a point with gaps that the operator has not accepted.
+type GapError struct{ gaps string }
+
+func (e *GapError) Error() string { return e.gaps + "; " + otherWays }
+
+// Is makes it one that Lasts.
+func (e *GapError) Is(target error) bool { return errors.Is(target, format.ErrDamaged) }
+
+// noteNewer names the points that the operator's own words have ruled out.
+func (c *Choice) noteNewer(l *Listing, w Wanted) {
+	chosen := c.Chain[len(c.Chain)-1]
+	for _, folder := range l.Clusters() {
+		generations, _ := l.Of(folder, "") // it is there
+		switch t, _ := latest(generations, time.Time{}, false); {
+		case t.TimeMs <= chosen.TimeMs || format.ClusterID(folder) != format.ClusterID(chosen.Generation.Cluster):
+		case folder != chosen.Generation.Cluster:
+			c.Notes = append(c.Notes, fmt.Sprintf("the backup of %s has newer points, up to %s: --cluster takes it", folder, Stamp(t.Time())))
+		case w.Branch != "" || !w.At.IsZero() && t.Time().After(w.At):
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, as you asked", Stamp(t.Time())))
+		}
+	}
 }
 
 func until(at time.Time) string {

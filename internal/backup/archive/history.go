@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,8 +27,8 @@ type Life struct {
 	Last   time.Time `json:"last,omitzero"`
 	Points int       `json:"points"`
 
-	generation *Generation // of the last one
-	last       Point
+	last     tip       // of those points
+	existsTo time.Time // the last point that has the topic, whole or not
 }
 
 // History is what a backup knows of a topic's name.
@@ -39,91 +40,90 @@ type History struct {
 
 	damage    error
 	damagedAt time.Time // the newest point that it hides
-	seen      time.Time // generations overlap: events up to here are known
+	lost      bool      // some header was its child's copy
 }
 
-// History reads every point of a cluster that was taken no later than at; all, if that is zero.
-func (a *Archive) History(ctx context.Context, generations []*Generation, name string, at time.Time) (*History, error) {
-	h := new(History)
-	w := &walk{h: h, name: name}
+// sighting is what one point says of a name.
+type sighting struct {
+	tip
+	order int64         // its time, unless a later point of its branch has an earlier one
+	id    uint64        // 0: no topic has the name
+	topic *format.Topic // shared by the points that do not change it
+	whole bool
+}
+
+// History reads every point of a cluster that was taken no later than at; all, if that is zero. With
+// acrossGaps it also reads those behind an object of which nothing is known.
+func (a *Archive) History(ctx context.Context, generations []*Generation, name string, at time.Time, acrossGaps bool) (*History, error) {
+	w := &walk{a: a, h: new(History), name: name, acrossGaps: acrossGaps, seen: make(map[uint64]bool)}
 	for _, g := range generations {
-		newest, found := g.Newest(at, false)
-		if !found {
-			continue
-		}
-		chain, err := g.Chain(newest)
-		if err != nil { // the points before the gap are still good
-			chain = g.intact()
-		}
-		state := new(format.State)
-		for o, failed := range a.Objects(ctx, chain) {
-			if failed != nil {
-				err = failed
-				break
+		for _, p := range g.Tips(at, false) {
+			err := w.branch(ctx, tip{g, p})
+			if err != nil && !Lasts(err) {
+				return nil, err
 			}
-			state.Apply(o)
-			w.step(g, chain[o.Name.Number-1], state, o.Name.Full() || len(o.Topics.Set)+len(o.Topics.Gone) > 0)
+			if err != nil && p.Time().After(w.h.damagedAt) {
+				w.h.Damage, w.h.damage, w.h.damagedAt = err.Error(), err, p.Time()
+			}
 		}
-		if err != nil && !Lasts(err) {
-			return nil, err
-		}
-		if err != nil && newest.Time().After(h.damagedAt) {
-			h.Damage, h.damage, h.damagedAt = err.Error(), err, newest.Time()
-		}
-		h.seen = w.at
 	}
-	return h, nil
+	slices.SortStableFunc(w.sightings, func(a, b sighting) int { return cmp.Compare(a.order, b.order) })
+	last := sighting{topic: new(format.Topic)}
+	for _, s := range w.sightings {
+		w.h.note(last, s)
+		last = s
+	}
+	return w.h, nil
 }
 
-// intact returns the longest chain.
-func (g *Generation) intact() (chain []Point) {
-	var last Point
-	linked := map[uint64]bool{0: true}
-	for _, p := range g.Points {
-		if linked[p.Parent] {
-			linked[p.ID], last = true, p
-		}
-	}
-	if last.Number > 0 {
-		chain, _ = g.Chain(last) // without one there is nothing to read
-	}
-	return chain
-}
-
-// walk follows a name from point to point.
+// walk follows a name through all branches.
 type walk struct {
-	h     *History
-	name  string
-	at    time.Time
-	id    uint64 // 0: no topic has the name
-	topic format.Topic
+	a          *Archive
+	h          *History
+	name       string
+	acrossGaps bool
+	seen       map[uint64]bool // points, by id
+	sightings  []sighting
 }
 
-func (w *walk) step(g *Generation, p Point, s *format.State, topicsChanged bool) {
-	w.at = p.Time()
-	if topicsChanged {
-		var id uint64
-		for other, t := range s.Topics {
-			if t.Name == w.name {
-				id = other
-			}
+// branch adds the points up to a tip that no other branch has.
+func (w *walk) branch(ctx context.Context, t tip) error {
+	chain, err := t.of.chain(t.Point, func(string) bool { return w.acrossGaps })
+	fresh := slices.IndexFunc(chain, func(p Point) bool { return !w.seen[p.ID] })
+	if err != nil || fresh < 0 { // the last point before a gap is a tip too
+		return err
+	}
+	chain = chain[lastFull(chain[:fresh+1]):]
+	from, n, state, s := len(w.sightings), -1, new(format.State), sighting{topic: new(format.Topic)}
+	defer func() { // a clock that was ahead for a while hides no later point
+		for i := len(w.sightings) - 2; i >= from; i-- {
+			w.sightings[i].order = min(w.sightings[i].order, w.sightings[i+1].order)
 		}
-		if w.at.After(w.h.seen) {
-			w.note(id, s.Topics[id])
+	}()
+	for o, err := range w.a.Objects(ctx, chain) {
+		if n++; w.acrossGaps && Lasts(err) && n < len(chain)-1 {
+			continue
+		} else if err != nil {
+			return err
 		}
-		w.id, w.topic = id, s.Topics[id]
+		if state.Apply(o); o.Name.Full() || len(o.Topics.Set)+len(o.Topics.Gone) > 0 {
+			s.id, s.topic = named(state, w.name)
+		}
+		if w.h.lost = w.h.lost || o.Lost != nil; !w.seen[o.Name.ID] {
+			s.tip, s.order, s.whole = tip{t.of, chain[n]}, o.Name.TimeMs, state.Whole(s.id)
+			w.seen[o.Name.ID], w.sightings = true, append(w.sightings, s)
+		}
 	}
-	if w.id == 0 || !s.Whole(w.id) {
-		return
+	return nil
+}
+
+func named(s *format.State, name string) (uint64, *format.Topic) {
+	for id, t := range s.Topics {
+		if t.Name == name {
+			return id, &t
+		}
 	}
-	l := w.h.life(w.id)
-	if l.Points == 0 {
-		l.First = w.at
-	}
-	if l.generation == g || !w.at.Before(l.Last) {
-		l.Last, l.generation, l.last = w.at, g, p
-		l.Points++
-	}
+	return 0, new(format.Topic)
 }
 
 func (h *History) life(id uint64) *Life {
@@ -134,22 +134,31 @@ func (h *History) life(id uint64) *Life {
 	return h.Lives[i]
 }
 
-func (w *walk) note(id uint64, t format.Topic) {
-	add := func(id uint64, what string) {
-		w.h.Events = append(w.h.Events, Event{w.at, w.h.life(id).Last, id, what})
-	}
-	if w.id != 0 && id != w.id {
-		add(w.id, "deleted")
+// note adds a point, and what has changed since the one before.
+func (h *History) note(was, s sighting) {
+	add := func(id uint64, what string) { h.Events = append(h.Events, Event{s.Time(), h.life(id).Last, id, what}) }
+	if was.id != 0 && s.id != was.id {
+		add(was.id, "deleted")
 	}
 	switch {
-	case id == 0:
-	case id != w.id:
-		add(id, fmt.Sprintf("first seen, with %d partitions", t.Partitions))
-	case !maps.Equal(t.Config, w.topic.Config):
-		add(id, "configured: "+configChanges(w.topic.Config, t.Config))
-	case t.Partitions != w.topic.Partitions:
-		add(id, fmt.Sprintf("has %d partitions", t.Partitions))
+	case s.id == 0:
+		return
+	case s.id != was.id:
+		add(s.id, fmt.Sprintf("first seen, with %d partitions", s.topic.Partitions))
+	case !maps.Equal(s.topic.Config, was.topic.Config):
+		add(s.id, "configured: "+configChanges(was.topic.Config, s.topic.Config))
+	case s.topic.Partitions != was.topic.Partitions:
+		add(s.id, fmt.Sprintf("has %d partitions", s.topic.Partitions))
 	}
+	l := h.life(s.id)
+	if l.existsTo = s.Time(); !s.whole {
+		return
+	}
+	if l.Points == 0 {
+		l.First = s.Time()
+	}
+	l.Last, l.last = s.Time(), s.tip
+	l.Points++
 }
 
 func configChanges(old, now map[string]string) string {

@@ -1,13 +1,16 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/semaphore"
 
 	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/store"
 )
 
 // A store far away takes long for each request, so requests overlap.
@@ -16,7 +19,8 @@ const (
 	bytesAhead     = 16 << 20
 )
 
-// Objects yields the headers of points, in their order. It goes on after an error.
+// Objects yields the headers of points, in their order. It goes on after an error. Of an object that cannot be
+// read it yields its child's copy, if there is one.
 func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format.Object, error] {
 	return ahead(ctx, func(yield func(request[*format.Object]) bool) {
 		for _, p := range points {
@@ -28,10 +32,31 @@ func (a *Archive) Objects(ctx context.Context, points []Point) iter.Seq2[*format
 }
 
 func (a *Archive) open(ctx context.Context, p Point) (*format.Object, error) {
+	return a.openFrom(ctx, p, a.reader(ctx, p))
+}
+
+// reader returns a part of an object, which is shorter if the object ends before.
+type reader = func(offset, length int64) ([]byte, error)
+
+func (a *Archive) reader(ctx context.Context, p Point) reader {
 	name := p.String()
-	o, err := format.Open(p.Name, p.Size, a.Keys, func(offset, length int64) ([]byte, error) { return a.Store.Get(ctx, name, offset, length) })
-	if err != nil {
-		return nil, &ObjectError{name, err}
+	return func(offset, length int64) ([]byte, error) { return a.Store.Get(ctx, name, offset, length) }
+}
+
+func (a *Archive) openFrom(ctx context.Context, p Point, read reader) (o *format.Object, err error) {
+	if err = store.ErrNotFound; !p.Missing {
+		o, err = format.Open(p.Name, p.Size, a.Keys, read)
+	}
+	if Lasts(err) && p.child != nil {
+		child, failed := format.Open(p.child.Name, p.child.Size, a.Keys, a.reader(ctx, *p.child))
+		if failed != nil && !Lasts(failed) {
+			return nil, &ObjectError{p.child.String(), failed}
+		} else if failed == nil {
+			o = child.Parent(&ObjectError{p.String(), err})
+		}
+	}
+	if o == nil {
+		return nil, &ObjectError{p.String(), err}
 	}
 	return o, nil
 }
@@ -39,13 +64,22 @@ func (a *Archive) open(ctx context.Context, p Point) (*format.Object, error) {
 // State returns the state at the last point of a chain.
 func (a *Archive) State(ctx context.Context, chain []Point) (*format.State, error) {
 	s := new(format.State)
-	for o, err := range a.Objects(ctx, chain[(len(chain)-1)/format.FullEvery*format.FullEvery:]) {
+	for o, err := range a.Objects(ctx, chain[lastFull(chain):]) {
 		if err != nil {
 			return nil, err
 		}
 		s.Apply(o)
 	}
 	return s, nil
+}
+
+// lastFull returns where the last point with the whole state is, 0 if a gap has taken them all.
+func lastFull(chain []Point) int {
+	i := len(chain) - 1
+	for i > 0 && !chain[i].Full() {
+		i--
+	}
+	return max(i, 0)
 }
 
 // Frame is a frame that was read.
@@ -61,16 +95,17 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		requests := func(yield func(request[Frame]) bool) {
+			n := -1
 			for o, err := range a.Objects(ctx, points) {
-				if err != nil {
+				if n++; err != nil {
 					if !yield(request[Frame]{0, func(context.Context) (Frame, error) { return Frame{}, err }}) {
 						return
 					}
 					continue
 				}
-				wants := wanted(o)
+				wants, p := wanted(o), points[n]
 				for i, f := range o.Frames {
-					if wants(f.Topic) && !yield(request[Frame]{f.Size + f.Bytes, func(ctx context.Context) (Frame, error) { return a.frame(ctx, o, i) }}) {
+					if wants(f.Topic) && !yield(request[Frame]{f.Size + f.Bytes, func(ctx context.Context) (Frame, error) { return a.frame(ctx, p, o, i) }}) {
 						return
 					}
 				}
@@ -85,16 +120,74 @@ func (a *Archive) Frames(ctx context.Context, points []Point, wanted func(*forma
 	}
 }
 
-func (a *Archive) frame(ctx context.Context, o *format.Object, i int) (Frame, error) {
-	f, name := Frame{Frame: o.Frames[i]}, o.Name.String()
-	sealed, err := a.Store.Get(ctx, name, o.Start(i), f.Size)
+func (a *Archive) frame(ctx context.Context, p Point, o *format.Object, i int) (Frame, error) {
+	f, err := readFrame(o, i, a.reader(ctx, p))
+	if Lasts(err) && slices.Contains(p.givenUp, f.Topic) {
+		return f, nil
+	}
+	return f, err
+}
+
+func readFrame(o *format.Object, i int, read reader) (Frame, error) {
+	f := Frame{Frame: o.Frames[i]}
+	if o.Lost != nil {
+		return f, o.Lost
+	}
+	sealed, err := read(o.Start(i), f.Size)
 	if err == nil {
 		f.Sections, err = o.Sections(i, sealed)
 	}
 	if err != nil {
-		return f, &ObjectError{name, err}
+		return f, &ObjectError{o.Name.String(), err}
 	}
 	return f, nil
+}
+
+// Checked is an object of which every byte was read.
+type Checked struct {
+	Point  Point
+	Object *format.Object // nil if not even its header is known
+	Damage error          // the first
+	Topics []uint64       // whose batches cannot be read
+}
+
+// Check reads points in their order, each with one request, and checks every batch. It yields an error only
+// if the store does not respond.
+func (a *Archive) Check(ctx context.Context, points []Point) iter.Seq2[Checked, error] {
+	return ahead(ctx, func(yield func(request[Checked]) bool) {
+		for _, p := range points {
+			// The second share is for its frames, once they are unpacked.
+			if !yield(request[Checked]{2 * p.Size, func(ctx context.Context) (Checked, error) { return a.check(ctx, p) }}) {
+				return
+			}
+		}
+	})
+}
+
+func (a *Archive) check(ctx context.Context, p Point) (c Checked, err error) {
+	read := a.reader(ctx, p)
+	if 0 < p.Size && p.Size <= bytesAhead {
+		data, err := read(0, p.Size)
+		read = func(offset, length int64) ([]byte, error) {
+			return data[min(offset, int64(len(data))):min(offset+length, int64(len(data)))], err
+		}
+	}
+	c.Point = p
+	if c.Object, err = a.openFrom(ctx, p, read); Lasts(err) {
+		c.Damage = err
+		return c, nil
+	} else if err != nil {
+		return c, err
+	}
+	c.Damage = c.Object.Lost
+	for i := range c.Object.Frames {
+		if f, err := readFrame(c.Object, i, read); Lasts(err) {
+			c.Damage, c.Topics = cmp.Or(c.Damage, err), append(c.Topics, f.Topic)
+		} else if err != nil {
+			return c, err
+		}
+	}
+	return c, nil
 }
 
 // request is one of the store, with the memory that its result takes.

@@ -3,9 +3,12 @@ package archive
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
-	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/store"
 )
 
 // Summary describes a generation.
@@ -16,26 +19,30 @@ type Summary struct {
 	Bytes      int64     `json:"bytes"`
 	First      time.Time `json:"first,omitzero"` // of the complete points that have all their objects
 	Last       time.Time `json:"last,omitzero"`
+	Branch     string    `json:"branch,omitempty"`   // of the last
 	Problems   []string  `json:"problems,omitempty"` // the first few
+
+	newest time.Time // of the complete points, sound or not
 }
 
 // Report describes a store.
 type Report struct {
 	Generations []Summary `json:"generations"`
 	Foreign     []string  `json:"foreign,omitempty"`
+	Warnings    []string  `json:"warnings,omitempty"`
 	// Topic is set if one was asked for.
 	Topic *History `json:"topic,omitempty"`
 }
 
 const maxProblems = 10
 
-// Describe reports on a store by its listing alone. With a topic it reads the points of one cluster: see Listing.Of.
+// Describe reports on a store by its listing, and the last point of each branch. With a topic it reads the
+// points of one cluster: see Listing.Of.
 func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Report, error) {
-	l, err := a.List(ctx, "")
+	l, r, err := a.report(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{Generations: []Summary{}, Foreign: l.Foreign}
 	for _, g := range l.Generations {
 		r.Generations = append(r.Generations, g.summary(nil))
 	}
@@ -43,45 +50,92 @@ func (a *Archive) Describe(ctx context.Context, topic, cluster, own string) (*Re
 		return r, nil
 	}
 	generations, err := l.Of(cluster, own)
-	if err == nil {
-		r.Topic, err = a.History(ctx, generations, topic, time.Time{})
+	if err != nil {
+		return nil, a.explainEmpty(ctx, err)
 	}
+	r.Topic, err = a.History(ctx, generations, topic, time.Time{}, false)
 	return r, err
 }
 
-// summary follows every branch. bad has the errors of objects that cannot be read, by their names.
-func (g *Generation) summary(bad map[string]error) Summary {
-	s := Summary{Cluster: g.Cluster, Generation: g.Number, Points: len(g.Points)}
+// report begins one, with the warnings.
+func (a *Archive) report(ctx context.Context) (*Listing, *Report, error) {
+	l, err := a.List(ctx, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	r := &Report{Generations: []Summary{}, Foreign: l.Foreign, Warnings: a.inspect(ctx)}
+	for _, folder := range l.Clusters() {
+		generations, _ := l.Of(folder, "") // it is there
+		_, err := a.oneHistory(ctx, generations, time.Time{})
+		if diverged, ok := errors.AsType[*DivergedError](err); ok {
+			r.Warnings = append(r.Warnings, diverged.Error())
+		} else if err != nil {
+			return nil, nil, err
+		}
+	}
+	return l, r, nil
+}
+
+func (a *Archive) inspect(ctx context.Context) (warnings []string) {
+	for _, w := range store.Inspect(ctx, a.Store) {
+		warnings = append(warnings, "the backup "+w)
+	}
+	return warnings
+}
+
+// explainEmpty adds what a bucket says of itself: delete markers may hide the backup.
+func (a *Archive) explainEmpty(ctx context.Context, err error) error {
+	if !errors.Is(err, ErrEmpty) {
+		return err
+	}
+	if warnings := a.inspect(ctx); len(warnings) > 0 {
+		return fmt.Errorf("%w; %s", err, strings.Join(warnings, "; "))
+	}
+	return err
+}
+
+// summary follows every branch. bad has the errors of objects that cannot be read, by their ids.
+func (g *Generation) summary(bad map[uint64]error) Summary {
+	s := Summary{Cluster: g.Cluster, Generation: g.Number}
 	problem := func(err error) {
 		if len(s.Problems) < maxProblems {
 			s.Problems = append(s.Problems, err.Error())
 		}
 	}
-	sound := map[uint64]bool{0: true} // it and all before it; false: it is there
+	sound := map[uint64]bool{0: true} // it and all before it; false: it is known
 	for _, p := range g.Points {
-		s.Bytes += p.Size
-		parent, there := sound[p.Parent]
-		if !there && len(s.Problems) < maxProblems {
-			if _, err := g.Chain(p); err != nil {
-				problem(err)
-			}
+		parent, known := sound[p.Parent]
+		if !known {
+			problem(&ObjectError{parentOf(p), store.ErrNotFound})
 		}
-		if sound[p.ID] = parent; len(bad) > 0 && bad[p.String()] != nil {
-			problem(bad[p.String()])
-			sound[p.ID] = false
+		if sound[p.ID] = parent && !p.Missing && bad[p.ID] == nil; p.Missing {
+			problem(&ObjectError{p.String(), store.ErrNotFound})
+			continue
+		} else if bad[p.ID] != nil {
+			problem(bad[p.ID])
 		}
-		if sound[p.ID] && p.Complete {
-			if s.Last = p.Time(); s.First.IsZero() {
-				s.First = s.Last
-			}
+		s.Points, s.Bytes = s.Points+1, s.Bytes+p.Size
+		if sound[p.ID] && p.Complete && s.First.IsZero() {
+			s.First = p.Time()
 		}
+	}
+	if p, found := g.Newest(time.Time{}, true); found {
+		s.newest = p.Time()
+	}
+	left := &Generation{Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !sound[p.ID] })}
+	if p, found := left.Newest(time.Time{}, true); found {
+		s.Last, s.Branch = p.Time(), Branch(p.Name)
 	}
 	return s
 }
 
-// Verify reads every byte of a store, and checks every batch. It fails only if the store cannot be read.
-func (a *Archive) Verify(ctx context.Context, progress func(done, total int64, what string)) (*Report, error) {
-	l, err := a.List(ctx, "")
+// Verify reads every byte of a store, or of one cluster's folder, and checks every batch. It fails only if the
+// store cannot be read.
+func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done, total int64, what string)) (*Report, error) {
+	l, r, err := a.report(ctx)
+	if err == nil && cluster != "" {
+		l.Generations, err = l.Of(cluster, "")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -89,20 +143,19 @@ func (a *Archive) Verify(ctx context.Context, progress func(done, total int64, w
 	for _, g := range l.Generations {
 		total += g.summary(nil).Bytes
 	}
-	r := &Report{Generations: []Summary{}, Foreign: l.Foreign}
 	for _, g := range l.Generations {
-		bad := make(map[string]error)
-		for f, err := range a.Frames(ctx, g.Points, func(*format.Object) func(uint64) bool { return func(uint64) bool { return true } }) {
-			if of, ok := errors.AsType[*ObjectError](err); ok && Lasts(err) {
-				bad[of.Name] = err
-			} else if err != nil {
+		bad := make(map[uint64]error)
+		for c, err := range a.Check(ctx, g.Points) {
+			if err != nil {
 				return nil, err
+			} else if c.Damage != nil {
+				bad[c.Point.ID] = c.Damage
 			}
-			done += f.Size
+			done += c.Point.Size
 			progress(done, total, g.String())
 		}
 		if len(bad) > 0 { // the uploader may be deleting it, from its end
-			if err := a.listAgain(ctx, g); err != nil {
+			if g, err = a.stillThere(ctx, g); err != nil {
 				return nil, err
 			}
 		}
@@ -111,4 +164,55 @@ func (a *Archive) Verify(ctx context.Context, progress func(done, total int64, w
 		}
 	}
 	return r, nil
+}
+
+// stillThere returns a generation without the objects that have gone from its end.
+func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, error) {
+	l, err := a.List(ctx, g.String())
+	left := &Generation{Generation: g.Generation}
+	if err == nil && len(l.Generations) > 0 {
+		last := g.Points[len(g.Points)-1].Number
+		left.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
+	}
+	return left, err
+}
+
+// Verdict returns an error unless the newest complete point of the store is sound, and no older than maxAge;
+// 0 allows any age. Damage that newer points have outlived, and other clusters' backups, give warnings.
+func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
+	var clusters []Summary // each one's generation with the newest complete point
+	for _, g := range r.Generations {
+		switch n := len(clusters) - 1; {
+		case n < 0 || clusters[n].Cluster != g.Cluster:
+			clusters = append(clusters, g)
+		case !g.newest.Before(clusters[n].newest):
+			clusters[n] = g
+		}
+	}
+	if len(clusters) == 0 {
+		return ErrEmpty
+	}
+	newest := slices.MaxFunc(clusters, func(a, b Summary) int { return a.newest.Compare(b.newest) })
+	for _, g := range clusters {
+		if err := g.verdict(now, maxAge); err != nil && g.Cluster != newest.Cluster {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("the exit code is that of %s, and --cluster chooses another; in %s, %v", newest.Cluster, g.Cluster, err))
+		}
+	}
+	err := newest.verdict(now, maxAge)
+	if err == nil && slices.ContainsFunc(r.Generations, func(g Summary) bool { return g.Cluster == newest.Cluster && len(g.Problems) > 0 }) {
+		r.Warnings = append(r.Warnings, "the newest complete point is sound, but the points behind the objects that are named above have gaps; they go when backup.keep has passed")
+	}
+	return err
+}
+
+func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
+	switch age := now.Sub(s.newest); {
+	case s.newest.IsZero():
+		return errors.New("the store has no complete point: check backup.to, and see lockstep status")
+	case !s.Last.Equal(s.newest):
+		return errors.New("the newest complete point needs objects that cannot be read: unless the key is wrong, run lockstep backup now --full")
+	case maxAge > 0 && age > maxAge:
+		return fmt.Errorf("the newest complete point is of %s, and so older than --max-age %s: see lockstep status, or pass --max-age 0 if the cluster is gone", Stamp(s.newest), maxAge)
+	}
+	return nil
 }

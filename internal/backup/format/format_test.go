@@ -82,7 +82,7 @@ func TestLargeObject(t *testing.T) {
 	batch, _ := kafkawire.AppendBatch(nil, 0, []kafkawire.Record{{Payload: make([]byte, frameBytes)}}, 1, 0, 0)
 	w.Add(Place{3, 0}, 1, batch, 5)
 	w.Add(Place{3, 1}, 2, batch, 6)
-	data, _ := w.Finish(testName, s.Since(new(State)))
+	data, _ := w.Finish(testName, &Header{Changes: s.Since(new(State))}, nil)
 	o, err := open(testName, keys, data)
 	if err != nil || len(o.Frames) != 2 || len(o.Partitions.Set) != 20_001 || o.Start(0) < firstRead {
 		t.Fatalf("%v", err)
@@ -97,6 +97,33 @@ func TestLargeObject(t *testing.T) {
 	data[5] = 2
 	if _, err := open(testName, keys, data); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "version 2") {
 		t.Errorf("a later version: %v", err)
+	}
+}
+
+func TestChildRepeatsItsParent(t *testing.T) {
+	const want = `{"stamp":{"writer":1,"number":2},"quiet":3}`
+	parent, _ := (&Header{Stamp: Stamp{1, 2}, Quiet: 3}).Copy(testName)
+	if string(parent.Header) != want {
+		t.Errorf("%s", parent.Header)
+	}
+	for child, fits := range map[Name]bool{testName.Next(time.Now(), true): true, testName.Next(time.Now(), true).Next(time.Now(), true): false} {
+		w, _ := NewWriter(nil)
+		data, _ := w.Finish(child, new(Header), parent)
+		o, err := open(child, nil, data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := o.Parent(ErrDamaged); (p != nil) != fits || fits && (p.Name != testName || p.Quiet != 3 || !errors.Is(p.Lost, ErrDamaged)) {
+			t.Errorf("the parent of %s is %+v", child, p)
+		}
+	}
+}
+
+func TestFolderOfAFork(t *testing.T) {
+	name := testName
+	name.Generation = &Generation{Cluster: testName.Generation.Cluster + ForkSuffix("recovered")}
+	if got, ok := ParseName(name.String()); !ok || Origin(got.Generation.Cluster) != testName.Generation.Cluster || ClusterID(got.Generation.Cluster) != "a.b-c_d" {
+		t.Errorf("%s is read as %v, %v", name, got, ok)
 	}
 }
 
@@ -116,6 +143,7 @@ func FuzzOpen(f *testing.F) {
 	header := []byte(`{"topics":{"set":[{"key":1,"value":{"name":"a","partitions":1}}]},"partitions":{"set":[{"key":{"topic":1},"value":{"end":1}}]}}`)
 	f.Add(header, append([]byte{0, 1, byte(len(batch))}, batch...))
 	f.Add(plainObject(header, nil), []byte{0x80})
+	f.Add([]byte(`{"parent":{"name":"`+testName.String()+`","header":`+string(header)+`}}`), []byte{})
 	f.Fuzz(func(t *testing.T, header, frame []byte) {
 		for _, data := range [][]byte{header, plainObject(header, nil)} {
 			o, err := open(testName, nil, data)
@@ -124,6 +152,9 @@ func FuzzOpen(f *testing.F) {
 			} else if err == nil {
 				s := new(State)
 				s.Apply(o)
+				if p := o.Parent(ErrDamaged); p != nil {
+					s.Apply(p)
+				}
 				s.Complete()
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -27,6 +28,20 @@ type Generation struct {
 // ClusterFolder names a cluster's folder. A cluster that is built again has the same id, and another seed.
 func ClusterFolder(clusterID string, seed uint64) string {
 	return fmt.Sprintf("%s-%016x", clusterID, seed)
+}
+
+// ForkSuffix ends the folder of a cluster that has parted from another. why is "recovered" or "copy".
+func ForkSuffix(why string) string { return fmt.Sprintf(".%s-%016x", why, NewID()) }
+
+var forkPattern = regexp.MustCompile(`\.(recovered|copy)-[0-9a-f]{16}$`)
+
+// Origin returns a folder without its ForkSuffix.
+func Origin(folder string) string { return forkPattern.ReplaceAllString(folder, "") }
+
+// ClusterID returns the cluster.id in a folder's name.
+func ClusterID(folder string) string {
+	origin := Origin(folder)
+	return origin[:max(0, strings.LastIndexByte(origin, '-'))]
 }
 
 func (g Generation) String() string {

@@ -14,6 +14,10 @@ import (
 type Object struct {
 	Name Name
 	Header
+	// Lost says why the object cannot be read, if the header is its child's copy.
+	Lost error
+
+	parent *Copy
 	starts []int64 // of the frames
 	sealer *sealer
 }
@@ -58,31 +62,55 @@ func Open(name Name, size int64, keys Keys, read func(offset, length int64) ([]b
 	}
 	o.sealer.name = name.String()
 	text, err := o.unpack(0, head[preludeLen:min(end, int64(len(head)))], 0)
-	if err != nil || json.Unmarshal(text, &o.Header) != nil || !o.place(end, size) {
+	stored := storedHeader{Header: &o.Header}
+	if err != nil || json.Unmarshal(text, &stored) != nil || !o.sound() {
+		return nil, ErrDamaged
+	}
+	for _, f := range o.Frames {
+		o.starts, end = append(o.starts, end), end+f.Size
+	}
+	if o.parent = stored.Parent; end != size {
 		return nil, ErrDamaged
 	}
 	return o, nil
 }
 
-// place finds the frames, and reports whether the header is one that a Writer makes.
-func (o *Object) place(at, size int64) bool {
-	for _, f := range o.Frames {
+// Parent returns the object before this one, as far as this one repeats it, and with why as its Lost. It
+// returns nil if there is no copy.
+func (o *Object) Parent(why error) *Object {
+	if o.parent == nil {
+		return nil
+	}
+	name, ok := ParseName(o.parent.Name)
+	if !ok || *name.Generation != *o.Name.Generation || name.Number != o.Name.Number-1 || name.ID != o.Name.Parent {
+		return nil
+	}
+	name.Generation = o.Name.Generation
+	p := &Object{Name: name, Lost: why}
+	if json.Unmarshal(o.parent.Header, &p.Header) != nil || !p.sound() {
+		return nil
+	}
+	return p
+}
+
+// sound reports whether the header is one that a Writer makes.
+func (h *Header) sound() bool {
+	for _, f := range h.Frames {
 		if f.Size <= 0 || f.Size > maxFrameBytes || f.Bytes <= 0 || f.Bytes > maxFrameBytes {
 			return false
 		}
-		o.starts, at = append(o.starts, at), at+f.Size
 	}
-	for _, e := range o.Topics.Set {
+	for _, e := range h.Topics.Set {
 		if e.Value.Partitions < 1 || e.Value.Partitions > maxPartitions || kafkawire.TopicNameProblem(e.Value.Name) != "" {
 			return false
 		}
 	}
-	for _, e := range o.Partitions.Set {
+	for _, e := range h.Partitions.Set {
 		if p := e.Value; p.Start < 0 || p.End < p.Start || p.End > 1<<62 {
 			return false
 		}
 	}
-	return at == size
+	return true
 }
 
 func (o *Object) unpack(part int, sealed []byte, bytes int64) ([]byte, error) {

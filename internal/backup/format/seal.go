@@ -27,6 +27,14 @@ func Lasts(err error) bool {
 // Keys are the lines of backup.key_file. The first seals, and any opens. Without one, objects are plain.
 type Keys []string
 
+// ID names the key that seals, and tells nothing about it.
+func (k Keys) ID() string {
+	if len(k) == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%x", idOf(k[0]))
+}
+
 type keyID [8]byte // all zeros: no key
 
 func idOf(secret string) keyID { return keyID(derive(secret, "lockstep backup key id")) }

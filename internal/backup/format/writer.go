@@ -23,8 +23,10 @@ const (
 	preludeLen = 34
 
 	// ObjectBytes is the size at which an object should be finished. Readers take any.
-	ObjectBytes = 8 << 20
-	frameBytes  = 1 << 20
+	ObjectBytes = 4 << 20
+	// InFlight is the most objects that are on their way to the store at once. A complete point goes alone.
+	InFlight   = 5
+	frameBytes = 1 << 20
 	// The limits of a reader. A frame may end with a batch of the largest size.
 	maxFrameBytes  = 64 << 20
 	maxHeaderBytes = 1 << 30
@@ -34,6 +36,37 @@ const (
 type Header struct {
 	Changes
 	Frames []Frame `json:"frames,omitempty"`
+	Stamp  Stamp   `json:"stamp,omitzero"`
+	// Quiet counts the points in a row, up to this one, that only say that nothing has changed.
+	Quiet int64 `json:"quiet,omitempty"`
+}
+
+// Stamp lets a cluster tell its own objects from those of its copies. It is zero if the uploader could not
+// enter it in the catalog.
+type Stamp struct {
+	Writer uint64 `json:"writer"` // random, for each uploader
+	Number uint64 `json:"number"` // of its last note in the catalog
+}
+
+// Copy is an object's name and header, as its child repeats them. So a lost object costs only its batches.
+type Copy struct {
+	Name   string          `json:"name"`
+	Header json.RawMessage `json:"header"`
+}
+
+// Copy returns what the child of an object repeats.
+func (h *Header) Copy(name Name) (*Copy, error) {
+	text, err := json.Marshal(h)
+	if err != nil {
+		return nil, fmt.Errorf("encode a point: %w", err)
+	}
+	return &Copy{name.String(), text}, nil
+}
+
+// storedHeader is all of part 0.
+type storedHeader struct {
+	*Header
+	Parent *Copy `json:"parent,omitempty"`
 }
 
 // Frame describes a frame.
@@ -50,7 +83,7 @@ func newEncoder() *zstd.Encoder {
 	return e
 }
 
-// Writer makes one object after the other, in the same memory.
+// Writer makes one object after the other.
 type Writer struct {
 	keys    Keys
 	encoder *zstd.Encoder
@@ -60,6 +93,7 @@ type Writer struct {
 	open    Frame  // the frame that is being filled
 	plain   []byte // its sections
 	packed  []byte
+	spare   [][]byte // the memory of objects that are stored
 }
 
 // NewWriter returns a Writer with an empty object.
@@ -68,7 +102,7 @@ func NewWriter(keys Keys) (*Writer, error) {
 	return w, w.Reset()
 }
 
-// Reset begins the next object. The last one's bytes are overwritten.
+// Reset begins the next object.
 func (w *Writer) Reset() (err error) {
 	var id keyID
 	var salt [16]byte
@@ -104,22 +138,39 @@ func (w *Writer) closeFrame() {
 	}
 	before := len(w.body)
 	w.packed = w.encoder.EncodeAll(w.plain, w.packed[:0])
-	if need := before + len(w.packed) + 64; need > cap(w.body) && need > frameBytes {
-		// In one step: append would leave four times as much behind as garbage.
-		w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-before)
+	if need := before + len(w.packed) + 64; need > cap(w.body) && (need > frameBytes || len(w.spare) > 0) {
+		w.grow(need)
 	}
 	w.body = w.sealer.seal(w.body, len(w.frames)+1, w.packed)
 	w.open.Size, w.open.Bytes = int64(len(w.body)-before), int64(len(w.plain))
 	w.frames, w.plain = append(w.frames, w.open), w.plain[:0]
 }
 
+// grow takes one step: append would leave four times as much behind as garbage.
+func (w *Writer) grow(need int) {
+	if n := len(w.spare) - 1; n >= 0 && cap(w.spare[n]) >= need {
+		w.body, w.spare = append(w.spare[n][:0], w.body...), slices.Delete(w.spare, n, n+1)
+		return
+	}
+	w.body = slices.Grow(w.body, max(need, ObjectBytes+2*frameBytes)-len(w.body))
+}
+
+// Reuse takes back the memory of an object that the store no longer reads.
+func (w *Writer) Reuse(object []byte) {
+	if cap(object) >= ObjectBytes && len(w.spare) <= InFlight {
+		w.spare = append(w.spare, object)
+	}
+}
+
 // Len returns about how large the object is by now.
 func (w *Writer) Len() int { return len(w.body) + len(w.plain) }
 
-// Finish returns the object. Its bytes are valid until Reset, which must come next.
-func (w *Writer) Finish(name Name, c Changes) ([]byte, error) {
+// Finish returns the object, whose memory is the caller's, and gives the header its frames. Reset must come
+// next. parent is nil for the first of a generation.
+func (w *Writer) Finish(name Name, h *Header, parent *Copy) ([]byte, error) {
 	w.closeFrame()
-	text, err := json.Marshal(Header{c, w.frames})
+	h.Frames = w.frames
+	text, err := json.Marshal(storedHeader{h, parent})
 	if err != nil {
 		return nil, fmt.Errorf("encode a point: %w", err)
 	}
@@ -130,6 +181,7 @@ func (w *Writer) Finish(name Name, c Changes) ([]byte, error) {
 	header := w.sealer.seal(nil, 0, w.encoder.EncodeAll(text, nil))
 	head := binary.BigEndian.AppendUint16([]byte(magic), Version)
 	head = binary.BigEndian.AppendUint32(slices.Concat(head, w.sealer.id[:], w.sealer.salt[:]), uint32(len(header)))
-	w.body = slices.Insert(w.body, 0, append(head, header...)...)
-	return w.body, nil
+	object := slices.Insert(w.body, 0, append(head, header...)...)
+	w.body = nil
+	return object, nil
 }

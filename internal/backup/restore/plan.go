@@ -32,6 +32,8 @@ type Plan struct {
 	// Served are the topics that are done. One that a client deletes afterwards does not come again. Only the
 	// goroutine of the restore uses them.
 	Served []string `json:"served,omitempty"`
+	// Gaps are accepted, or cost nothing.
+	Gaps []archive.Gap `json:"gaps,omitempty"`
 
 	Cost
 
@@ -106,16 +108,14 @@ type Setting struct {
 
 // MakePlan reads the store, and changes nothing.
 func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*Plan, *format.State, error) {
-	chain, id, err := choose(ctx, a, o, here.Folder)
+	chosen, err := choose(ctx, a, o, here.Folder)
 	if err != nil {
 		return nil, nil, err
 	}
-	state, err := a.State(ctx, chain)
-	if err != nil {
-		return nil, nil, err
-	}
+	chain, state, id := chosen.Chain, chosen.State, chosen.Topic
 	last := chain[len(chain)-1]
 	p := &Plan{ID: strconv.FormatUint(format.NewID(), 16), Order: o, Point: last.String(), Time: last.Time(), Cost: Cost{Room: here.Room}}
+	p.Gaps, p.Warnings = chosen.Gaps, chosen.Notes
 	ids := []uint64{id}
 	if o.Topic == "" {
 		ids, p.ACLs, p.Quotas = slices.Sorted(maps.Keys(state.Topics)), len(state.ACLs), len(state.Quotas)

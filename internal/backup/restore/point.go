@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"lockstep/internal/backup/archive"
@@ -24,6 +23,9 @@ type Order struct {
 	As      string    `json:"as,omitempty"`
 	At      time.Time `json:"at,omitzero"`
 	Cluster string    `json:"cluster,omitempty"`
+	Branch  string    `json:"branch,omitempty"`
+	// AcceptGaps restores what is left of a point whose objects cannot all be read.
+	AcceptGaps bool `json:"accept_gaps,omitempty"`
 	// Config overrides the topics' configs.
 	Config map[string]string `json:"config,omitempty"`
 	// SkipOffsets are added to each partition, without records.
@@ -57,27 +59,11 @@ func (o Order) Check() error {
 	return nil
 }
 
-func choose(ctx context.Context, a *archive.Archive, o Order, own string) (chain []archive.Point, topic uint64, err error) {
-	l, err := a.List(ctx, "")
-	if err != nil {
-		return nil, 0, err
-	}
+func choose(ctx context.Context, a *archive.Archive, o Order, own string) (*archive.Choice, error) {
 	if o.Topic == "" { // what this cluster has written itself is not meant before any other
 		own = ""
 	}
-	generations, err := l.Of(o.Cluster, own)
-	if err != nil {
-		return nil, 0, err
-	}
-	if o.Topic != "" {
-		chain, topic, err = a.ForTopic(ctx, generations, o.Topic, o.At)
-		if all := l.Clusters(); err != nil && len(all) > 1 {
-			err = fmt.Errorf("in the backup of %s, %w; --cluster chooses among %s", generations[0].Cluster, err, strings.Join(all, ", "))
-		}
-		return chain, topic, err
-	}
-	chain, err = archive.ForAll(generations, o.At, !o.Incomplete)
-	return chain, 0, err
+	return a.Choose(ctx, archive.Wanted{Topic: o.Topic, At: o.At, Cluster: o.Cluster, Own: own, Branch: o.Branch, Incomplete: o.Incomplete, AcceptGaps: o.AcceptGaps})
 }
 
 func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.State, error) {
@@ -93,7 +79,7 @@ func (r *Restorer) load(ctx context.Context, p *Plan) ([]archive.Point, *format.
 	if err != nil {
 		return nil, nil, err
 	}
-	chain, err := g.Chain(last)
+	chain, err := g.ChainWith(last, p.Gaps)
 	if err != nil {
 		return nil, nil, err
 	}

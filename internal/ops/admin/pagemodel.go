@@ -227,6 +227,8 @@ func backupTile(b *status.Backup) tile {
 	switch {
 	case b.ReadOnly:
 		t.Value, t.Note = "–", "the backup is only read"
+	case b.Damaged:
+		t.Value, t.Note, t.Tone = "damaged", "the store has lost some of it", "warn"
 	case b.Age < 0 || b.Problem != "":
 		t.Tone = "warn"
 	}

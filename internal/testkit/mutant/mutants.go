@@ -82,10 +82,16 @@ const (
 	MarkersDecide Mutant = "markers-decide"
 	// CountLaterTransaction counts one that began after the catalog was copied.
 	CountLaterTransaction Mutant = "count-later-transaction"
+	// SkipReadBack takes every object that the store lists for sound.
+	SkipReadBack Mutant = "skip-read-back"
+	// ResumeFromMemory lets an uploader that failed or was cut off go on from its own last object.
+	ResumeFromMemory Mutant = "resume-from-memory"
 )
 
 // OfBackup returns those mutants.
-func OfBackup() []Mutant { return []Mutant{EndsBeforeCatalog, MarkersDecide, CountLaterTransaction} }
+func OfBackup() []Mutant {
+	return []Mutant{EndsBeforeCatalog, MarkersDecide, CountLaterTransaction, SkipReadBack, ResumeFromMemory}
+}
 
 // Simulated returns the mutants that the simulator must find.
 func Simulated() []Mutant {

@@ -108,13 +108,14 @@ func backupSteps() []step {
 		{"chaos/backup", 7 * minute, kafka, "make chaos SEED=$((SEED + 3000)) DURATION=2m BROKER=kafka BACKUP=1"},
 		{"chaos/backup-s3", 8 * minute, "micromamba " + kafka, "E2E_STORE=s3 make chaos SEED=$((SEED + 3500)) DURATION=2m BROKER=kafka BACKUP=1"},
 		{"bank/s3", 9 * minute, "micromamba " + kafka, "E2E_STORE=s3 " + e2e("backup", "TestBank")},
+		{"backup-model", 8 * minute, "", "go test -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 500"},
 		{"s3", 2 * minute, "micromamba", "go test -tags e2e -count=1 -v -run '^TestS3$' ./internal/backup/store"},
 		{"bench/backup", 15 * minute, "micromamba " + kafka, "make bench-backup ROUNDS=1 MIB=256"},
 	}, each(mutant.OfBackup(), step{"backup-finds/%", minute, "", backupFinds})...)
 }
 
-// backupFinds wants a point that restores something wrong.
-const backupFinds = `said=$(LOCKSTEP_TEST_MUTANT=% go test -tags mutants -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 20 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point'`
+// backupFinds wants a point that restores something wrong, or none where one was promised.
+const backupFinds = `said=$(LOCKSTEP_TEST_MUTANT=% go test -tags mutants -count=1 -run '^TestEveryPointIsRight$' ./internal/backup -seeds 40 2>&1); echo "$said"; echo "$said" | grep -q 'a wrong point\|a broken promise'`
 
 var both = []string{"embedded", "kafka"}
 

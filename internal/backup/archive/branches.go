@@ -1,0 +1,188 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"lockstep/internal/backup/format"
+)
+
+// Branches and generations of one cluster tell one history, and the latest point has the most of it. But
+// a copy of the cluster may have written into the same folder, before it could know that it is one.
+
+const (
+	// sameMoment is how long a capture may take. Of two within it, each may have some longer logs.
+	sameMoment = 10 * time.Second
+	// sideBySide is longer than two nodes of one cluster both take complete points.
+	sideBySide = 10 * time.Minute
+)
+
+// tip is a point with its generation.
+type tip struct {
+	of *Generation
+	Point
+}
+
+// Branch names the branch of a point for --branch.
+func Branch(p format.Name) string { return fmt.Sprintf("%012x", p.ID) }
+
+// onBranch returns the generation that has a point, without its other branches.
+func onBranch(generations []*Generation, branch string) ([]*Generation, error) {
+	id, err := strconv.ParseUint(branch, 16, 64)
+	for _, g := range generations {
+		i := slices.IndexFunc(g.Points, func(p Point) bool { return p.ID == id })
+		if err != nil || i < 0 {
+			continue
+		}
+		chain, _ := g.chain(g.Points[i], func(string) bool { return true }) // no gap is refused
+		line, other, only := make(map[int64]uint64), make(map[uint64]bool), &Generation{Generation: g.Generation}
+		for _, p := range chain {
+			line[p.Number] = p.ID
+		}
+		for _, p := range g.Points {
+			if own, known := line[p.Number]; other[p.Parent] || known && own != p.ID {
+				other[p.ID] = true
+			} else {
+				only.Points = append(only.Points, p)
+			}
+		}
+		return []*Generation{only}, nil
+	}
+	return nil, fmt.Errorf("the backup of %s has no branch %.100q: lockstep backup list shows them", generations[0].Cluster, branch)
+}
+
+func tipsOf(generations []*Generation, at time.Time, complete bool) (tips []tip) {
+	for _, g := range generations {
+		for _, p := range slices.Backward(g.Tips(at, complete)) {
+			tips = append(tips, tip{g, p})
+		}
+	}
+	return tips
+}
+
+// latest returns the last point. While a full copy is made, the generation before it has more of the same moment.
+func latest(generations []*Generation, at time.Time, complete bool) (last tip, found bool) {
+	for _, t := range tipsOf(generations, at, complete) {
+		if !found || t.TimeMs > last.TimeMs || t.TimeMs == last.TimeMs && t.Complete {
+			last, found = t, true
+		}
+	}
+	return last, found
+}
+
+// DivergedError is returned if a folder has two histories, so that no point is the last.
+type DivergedError struct {
+	Why         string
+	Last, Other format.Name
+}
+
+func (e *DivergedError) Error() string {
+	return fmt.Sprintf("the backup of %s has two histories, because %s: pass --branch %s for the one that ends at %s (generation %d), "+
+		"--branch %s for the one that ends at %s (generation %d), or --at for a time before they parted", e.Last.Generation.Cluster, e.Why,
+		Branch(e.Last), Stamp(e.Last.Time()), e.Last.Generation.Number, Branch(e.Other), Stamp(e.Other.Time()), e.Other.Generation.Number)
+}
+
+// oneHistory returns a DivergedError unless the latest point continues every other branch. A recovery that
+// may have been a drill gives a note.
+func (a *Archive) oneHistory(ctx context.Context, generations []*Generation, at time.Time) (note string, err error) {
+	type known struct {
+		tip
+		state *format.State
+	}
+	tips := tipsOf(generations, at, false)
+	if len(tips) < 2 {
+		return "", nil
+	}
+	slices.SortStableFunc(tips, func(a, b tip) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	var last known
+	for _, t := range slices.Backward(tips) {
+		state, err := a.stateAt(ctx, t)
+		switch {
+		case Lasts(err): // the restore names it, if it needs it
+			continue
+		case err != nil:
+			return "", err
+		case last.state == nil:
+			last = known{t, state}
+			continue
+		}
+		if why := diverges(last.tip, t, last.state, state); why != "" {
+			return "", &DivergedError{why, last.Name, t.Name}
+		}
+		if state.Cluster.Recovery < last.state.Cluster.Recovery && note == "" {
+			note = fmt.Sprintf("this point follows a lockstep recover: if that was a drill on a copy, pass --branch %s for the point of %s", Branch(t.Name), Stamp(t.Time()))
+		}
+	}
+	return note, nil
+}
+
+func (a *Archive) stateAt(ctx context.Context, t tip) (*format.State, error) {
+	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // no gap is refused
+	if chain = chain[lastFull(chain):]; !chain[0].Full() || t.Number-chain[0].Number != int64(len(chain)-1) {
+		_, err := t.of.Chain(t.Point)
+		return nil, err
+	}
+	return a.State(ctx, chain)
+}
+
+// diverges says why a later point does not continue an earlier one, "" if it does.
+func diverges(later, earlier tip, now, was *format.State) string {
+	const recovered = "a copy of the cluster was recovered while the cluster went on"
+	switch goesOn, _ := earlier.of.Newest(time.Time{}, false); {
+	case now.Cluster.Recovery < was.Cluster.Recovery, now.Cluster.Recovery > was.Cluster.Recovery && goesOn.TimeMs > later.of.BeganMs:
+		return recovered
+	case now.Cluster.Recovery > was.Cluster.Recovery:
+		return ""
+	case interleaved(later, earlier):
+		return "two clusters have written it at the same time"
+	}
+	apart := later.Time().Sub(earlier.Time()) > sameMoment
+	for id, t := range was.Topics {
+		if other, known := now.Topics[id]; known && other.Name != t.Name {
+			return "they have other topics"
+		}
+	}
+	for at, old := range was.Partitions {
+		switch part := now.Partitions[at]; {
+		case part.Hashed && old.Hashed && part.Stored == old.Stored && part.Hash != old.Hash:
+			return "they have other records in topic " + was.Topics[at.Topic].Name
+		case apart && part.Whole && part.End < old.Stored:
+			return "the earlier one has more records in topic " + was.Topics[at.Topic].Name
+		}
+	}
+	if apart && now.Cluster.Version < was.Cluster.Version {
+		return "the earlier one has newer topics"
+	}
+	return ""
+}
+
+// interleaved reports whether two branches both have complete points of their own through a long time.
+func interleaved(a, b tip) bool {
+	var chains [2][]Point
+	for i, t := range []tip{a, b} {
+		chains[i], _ = t.of.chain(t.Point, func(string) bool { return true }) // no gap is refused
+	}
+	for len(chains[0]) > 0 && len(chains[1]) > 0 && chains[0][0].ID == chains[1][0].ID {
+		chains[0], chains[1] = chains[0][1:], chains[1][1:]
+	}
+	type mark struct {
+		ms   int64
+		side int
+	}
+	var marks []mark
+	for side, chain := range chains {
+		for _, p := range chain {
+			if p.Complete {
+				marks = append(marks, mark{p.TimeMs, side})
+			}
+		}
+	}
+	slices.SortStableFunc(marks, func(x, y mark) int { return cmp.Compare(x.ms, y.ms) })
+	// The first and the last turn are those of a node that was away and came back.
+	turns := slices.CompactFunc(marks, func(x, y mark) bool { return x.side == y.side })
+	return len(turns) > 4 && turns[len(turns)-2].ms-turns[2].ms > sideBySide.Milliseconds()
+}

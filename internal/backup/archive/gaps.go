@@ -1,0 +1,191 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/internal/backup/format"
+)
+
+// Gap is what a restore lacks because one object cannot be read.
+type Gap struct {
+	Object string `json:"object"`
+	// Topic is empty if nothing is known of the object. Every topic may then lack what changed from Since to Until.
+	Topic   string    `json:"topic,omitempty"`
+	TopicID uint64    `json:"topic_id,omitempty"`
+	Ranges  []Range   `json:"ranges,omitempty"` // none: the point does not need those batches
+	Since   time.Time `json:"since,omitzero"`
+	Until   time.Time `json:"until,omitzero"`
+}
+
+// Range is offsets of a partition.
+type Range struct {
+	Partition int32 `json:"partition"`
+	First     int64 `json:"first"`
+	Last      int64 `json:"last"`
+}
+
+// namedRanges is how many ranges of a gap, and how many gaps of a restore, a message names.
+const namedRanges = 5
+
+// Costs reports whether the restore may lack anything.
+func (g Gap) Costs() bool { return g.Topic == "" || len(g.Ranges) > 0 }
+
+func (g Gap) String() string {
+	if g.Topic == "" {
+		since := "before " + Stamp(g.Until)
+		if !g.Since.IsZero() {
+			since = fmt.Sprintf("between %s and %s", Stamp(g.Since), Stamp(g.Until))
+		}
+		return fmt.Sprintf("any topic may lack records, offsets, configs and ACLs that were stored %s, because object %s cannot be read", since, g.Object)
+	}
+	var ranges []string
+	for _, r := range g.Ranges {
+		ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", r.First, r.Last, r.Partition))
+	}
+	return fmt.Sprintf("topic %s may lack the offsets %s, because object %s cannot be read", g.Topic, some(ranges, ", "), g.Object)
+}
+
+// some joins the first few.
+func some(all []string, separator string) string {
+	text := strings.Join(all[:min(len(all), namedRanges)], separator)
+	if more := len(all) - namedRanges; more > 0 {
+		text += fmt.Sprintf("%sand %d more", separator, more)
+	}
+	return text
+}
+
+// ChainWith returns a point's chain without the gaps that an operator has accepted.
+func (g *Generation) ChainWith(last Point, gaps []Gap) ([]Point, error) {
+	unknown, givenUp := make(map[string]bool), make(map[string][]uint64)
+	for _, gap := range gaps {
+		if gap.Topic == "" {
+			unknown[gap.Object] = true
+		} else {
+			givenUp[gap.Object] = append(givenUp[gap.Object], gap.TopicID)
+		}
+	}
+	chain, err := g.chain(last, func(name string) bool { return unknown[name] })
+	if err != nil || len(gaps) == 0 {
+		return chain, err
+	}
+	for i := range chain {
+		chain[i].givenUp = givenUp[chain[i].String()]
+	}
+	return slices.DeleteFunc(chain, func(p Point) bool { return unknown[p.String()] }), nil
+}
+
+// survey finds the gaps of a point, in one topic or in all for 0. It reads every header, and with batches
+// every byte.
+type survey struct {
+	a       *Archive
+	topic   uint64
+	batches bool
+
+	gaps   []Gap
+	stored map[format.Place]format.Partition // so far
+	runs   [][]uint64                        // of each gap's ranges
+}
+
+func (s *survey) run(ctx context.Context, t tip) error {
+	chain, _ := t.of.chain(t.Point, func(string) bool { return true }) // they are named below
+	s.stored = make(map[format.Place]format.Partition)
+	var before Point
+	for c, err := range s.read(ctx, chain) {
+		if err != nil {
+			return err
+		}
+		p := c.Point
+		if p.Parent != before.ID {
+			s.unknown(parentOf(p), before, p)
+		}
+		switch {
+		case c.Object != nil:
+			s.note(c)
+		case p.ID == t.ID:
+			return c.Damage
+		default:
+			s.unknown(p.String(), before, p)
+		}
+		before = p
+	}
+	return nil
+}
+
+func (s *survey) read(ctx context.Context, chain []Point) iter.Seq2[Checked, error] {
+	if s.batches {
+		return s.a.Check(ctx, chain)
+	}
+	return func(yield func(Checked, error) bool) {
+		n := 0
+		for o, err := range s.a.Objects(ctx, chain) {
+			c := Checked{Point: chain[min(n, len(chain)-1)], Object: o}
+			if n++; Lasts(err) {
+				c.Damage, err = err, nil
+			}
+			for i := 0; o != nil && o.Lost != nil && i < len(o.Frames); i++ {
+				c.Topics = append(c.Topics, o.Frames[i].Topic)
+			}
+			if !yield(c, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s *survey) unknown(object string, before, after Point) {
+	g := Gap{Object: object, Until: after.Time()}
+	if before.Number > 0 {
+		g.Since = before.Time()
+	}
+	s.gaps, s.runs = append(s.gaps, g), append(s.runs, nil)
+}
+
+// note names what the damaged topics of an object have gained with it.
+func (s *survey) note(c Checked) {
+	gaps := make(map[uint64]int)
+	for _, topic := range c.Topics {
+		if _, has := gaps[topic]; !has && (s.topic == 0 || s.topic == topic) {
+			gaps[topic] = len(s.gaps)
+			s.gaps, s.runs = append(s.gaps, Gap{Object: c.Point.String(), TopicID: topic}), append(s.runs, nil)
+		}
+	}
+	for _, e := range c.Object.Partitions.Set {
+		from := int64(0)
+		if was := s.stored[e.Key]; was.Run == e.Value.Run {
+			from = was.Stored
+		}
+		if i, damaged := gaps[e.Key.Topic]; damaged && from < e.Value.Stored {
+			s.gaps[i].Ranges, s.runs[i] = append(s.gaps[i].Ranges, Range{e.Key.Partition, from, e.Value.Stored - 1}), append(s.runs[i], e.Value.Run)
+		}
+		s.stored[e.Key] = e.Value
+	}
+}
+
+// at returns the gaps as they are at the point: without other topics, other runs, and what was deleted.
+func (s *survey) at(state *format.State) (gaps []Gap) {
+	for i, g := range s.gaps {
+		if g.TopicID != 0 && !state.Whole(g.TopicID) {
+			continue
+		}
+		all := g.Ranges
+		g.Topic, g.Ranges = state.Topics[g.TopicID].Name, nil
+		for n, r := range all {
+			if part := state.Partitions[format.Place{Topic: g.TopicID, Partition: r.Partition}]; part.Run == s.runs[i][n] && r.Last >= part.Start {
+				g.Ranges = append(g.Ranges, Range{r.Partition, max(r.First, part.Start), r.Last})
+			}
+		}
+		slices.SortFunc(g.Ranges, func(a, b Range) int { return int(a.Partition - b.Partition) })
+		gaps = append(gaps, g)
+	}
+	return gaps
+}
+
+// unknowns returns the gaps that the state depends on.
+func (s *survey) unknowns() []Gap {
+	return slices.DeleteFunc(slices.Clone(s.gaps), func(g Gap) bool { return g.TopicID != 0 })
+}

@@ -1,0 +1,68 @@
+package backup
+
+import (
+	"context"
+
+	"lockstep/internal/backup/format"
+	"lockstep/internal/watch"
+)
+
+// flight has the objects that are on their way to the store. One request at a time would leave a store far
+// away idle for most of the time.
+type flight struct {
+	u       *Uploader
+	pending []*upload // the oldest first
+}
+
+type upload struct {
+	object []byte
+	done   chan struct{}
+	err    error // set before done is closed
+	cancel context.CancelFunc
+}
+
+// send begins to store an object. A complete point waits for all before it, so its name never says more than
+// the store has.
+func (f *flight) send(ctx context.Context, name format.Name, object []byte) error {
+	beside := format.InFlight - 1
+	if name.Complete {
+		beside = 0
+	}
+	if err := f.await(beside); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	up := &upload{object: object, done: make(chan struct{}), cancel: cancel}
+	go func() {
+		defer close(up.done)
+		up.err = f.u.archive.Store.Put(ctx, name.String(), object)
+	}()
+	f.pending = append(f.pending, up)
+	return nil
+}
+
+// await returns when at most so many objects are not stored yet. It also takes those that are done anyway.
+func (f *flight) await(left int) error {
+	for len(f.pending) > left || len(f.pending) > 0 && watch.Closed(f.pending[0].done) {
+		up := f.pending[0]
+		<-up.done
+		up.cancel()
+		if f.pending[0], f.pending = nil, f.pending[1:]; up.err != nil {
+			return up.err // the store may still read its bytes
+		}
+		f.u.uploaded.Add(int64(len(up.object)))
+		f.u.writer.Reuse(up.object)
+	}
+	return nil
+}
+
+// abandon returns when no request is left.
+func (f *flight) abandon() {
+	for _, up := range f.pending {
+		up.cancel()
+	}
+	for _, up := range f.pending {
+		<-up.done
+	}
+	f.pending = nil
+}

@@ -1,0 +1,93 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/format"
+)
+
+// A folder has one history. A cluster that is recovered or copied has the origin's settings, and would go on
+// in its folder with other records. So it forks: it takes a new folder, and never touches the old one again.
+// It cannot know whether it is the drill or the real thing, and a fork loses nothing in either case.
+
+// placesWithin is how long a node waits for a member that may still have its old data_dir.
+const placesWithin = 10 * time.Second
+
+var errPlaces = errors.New("this node's data_dir is another directory than before, and it waits to hear whether that is so on all nodes")
+
+// parting says why the folder is not this cluster's.
+type parting struct{ kind, why string }
+
+func (p *parting) Error() string { return p.why }
+
+func copied(why string) *parting { return &parting{"copy", why} }
+
+// checkOrigin returns a parting if the catalog itself shows that the folder is another cluster's.
+func (u *Uploader) checkOrigin(c *Catalog) error {
+	n, folder := u.book.read()
+	if c.KeepsNotes && c.State.Cluster.Recovery != n.Recovery {
+		return &parting{"recovered", "the cluster was recovered"}
+	}
+	same, other, unheard := 0, 0, 0
+	for id, place := range c.Places {
+		switch noted := n.Places[id]; {
+		case noted == "":
+		case place == "":
+			unheard++
+		case place == noted:
+			same++
+		default:
+			other++
+		}
+	}
+	if same > 0 || other == 0 {
+		u.doubted = time.Time{}
+		u.book.edit(folder, func(n *notes) { n.Places = knownPlaces(n.Places, c.Places) })
+		return nil
+	}
+	if u.doubted.IsZero() {
+		u.doubted = time.Now()
+	}
+	if unheard > 0 && time.Since(u.doubted) < placesWithin {
+		return errPlaces
+	}
+	return copied("the nodes run on copies of their data_dirs")
+}
+
+// fork takes a new folder. The catalog has it before anything is written there.
+func (u *Uploader) fork(ctx context.Context, c *capture, p *parting) error {
+	_, from := u.book.read()
+	if !c.KeepsNotes {
+		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup takes one of its own when all nodes are upgraded", from, p.why)
+	}
+	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	defer cancel()
+	n := &notes{Fork: fork{format.ForkSuffix(p.kind), from, p.why, c.at.UnixMilli()}, Recovery: c.State.Cluster.Recovery, Places: knownPlaces(nil, c.Places)}
+	if err := u.book.commit(ctx, u.cluster, n); err != nil {
+		return err
+	}
+	u.log.Warn("the backup takes a folder of its own", "folder", c.Origin+n.Fork.Suffix, "from", from, "reason", p.why)
+	return nil
+}
+
+// behind says why a point cannot be one of this cluster's past, "" if it can. The capture must be younger.
+func (c *capture) behind(s *format.State) string {
+	if c.State.Cluster.Version < s.Cluster.Version {
+		return "its last point has a newer catalog than the cluster"
+	}
+	for id, t := range c.State.Topics {
+		if was, known := s.Topics[id]; known && (was.Name != t.Name || was.Partitions > t.Partitions) {
+			return "its last point has other topics than the cluster"
+		}
+	}
+	for at, part := range s.Partitions {
+		if log, described := c.logs[fsm.TP(at)]; described && (part.Stored > log.End || part.Whole && part.End == log.End && part.Hash != log.Hash) {
+			return "its last point has records that the cluster lacks"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+// in returns the names of a folder's objects.
+func (m *memory) in(folder string) []string {
+	return slices.DeleteFunc(m.names(), func(name string) bool { return !strings.HasPrefix(name, folder+"/") })
+}
+
+func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
+	for name, part := range map[string]func(w *world, r *replica, origin *Uploader){
+		"recovered":           func(_ *world, r *replica, _ *Uploader) { r.site.recovery++ },
+		"with copied files":   func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: "y"} },
+		"with one node heard": func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: ""} },
+		"of the disks, while the origin has gone on": func(w *world, _ *replica, origin *Uploader) {
+			for range 2 {
+				w.commits++
+				w.settle(origin)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			m, a := newMemory()
+			var last format.Name
+			w.simulate(func(t *testing.T) {
+				origin := threePoints(w, a)
+				origin.fullDue.Store(true)
+				w.settle(origin)
+				r := &replica{w, w.site}
+				part(w, r, origin)
+				before, u := m.in(testFolder), newUploader(a, r)
+				for range 4 {
+					w.write(plain, nil)
+					w.tend(u)
+					w.pass(testKeep)
+				}
+				folder := w.settle(u).point.Generation.Cluster
+				if !slices.Equal(m.in(testFolder), before) || folder == testFolder {
+					t.Fatalf("the copy writes %s, and has left of %d objects\n%v", folder, len(before), m.in(testFolder))
+				}
+				if again := w.settle(newUploader(a, r)).point.Generation.Cluster; again != folder {
+					t.Errorf("its next uploader writes %s, and not %s", again, folder)
+				}
+				if last = w.settle(origin).point; last.Generation.Cluster != testFolder {
+					t.Errorf("the origin writes %s", last)
+				}
+			})
+			for _, cluster := range []string{"", "test"} {
+				if _, err := a.Choose(t.Context(), archive.Wanted{Cluster: cluster}); err == nil || !strings.Contains(err.Error(), "choose one with --cluster") {
+					t.Errorf("--cluster %q: %v", cluster, err)
+				}
+			}
+			if c := must(a.Choose(t.Context(), archive.Wanted{Cluster: testFolder})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
+				t.Errorf("%+v", c)
+			}
+		})
+	}
+}
+
+func TestNodesThatMoveOneByOneKeepTheirFolder(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	threePoints(w, a)
+	for _, places := range []map[int32]string{{1: "x", 2: "b"}, {1: "x", 2: ""}, {1: "x", 2: "y"}, {2: "y", 3: "z"}, {3: "z"}} {
+		w.places = places
+		if p := w.settle(newUploader(a, w)).point; p.Generation.Cluster != testFolder || p.Generation.Number != 1 {
+			t.Fatalf("with %v: %s", places, p)
+		}
+	}
+}
+
+// Nothing tells a copy of the disks from its origin, until one of them has written.
+func TestClusterThatFindsAnothersObjectsLeavesTheFolder(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	u := threePoints(w, a)
+	w.settle(newUploader(a, &replica{w, w.site}))
+	before := m.in(testFolder)
+	w.write(plain, nil)
+	p := w.tend(u).point
+	if r := u.Report(); !strings.HasPrefix(p.Generation.Cluster, testFolder+".copy-") || !slices.Equal(m.in(testFolder), before) || !strings.Contains(r.Forked, "another cluster has written") {
+		t.Errorf("%s, %+v", p, r)
+	}
+}
+
+// Its notes are as old as its logs, and the store's objects have no stamps.
+func TestClusterThatWentBackLeavesTheFolder(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	w.older = true
+	before := *w.logs[plain]
+	threePoints(w, a)
+	*w.logs[plain] = before
+	u := newUploader(a, w)
+	if o := u.round(t.Context()); o.complete || !strings.Contains(u.Report().Problem, "when all nodes are upgraded") {
+		t.Errorf("%+v", u.Report())
+	}
+	w.older = false
+	if p := w.settle(u).point; p.Generation.Cluster == testFolder {
+		t.Error(p)
+	}
+}
+
+// Two clusters whose uploaders look at nothing but their memory, as the first build's did.
+func TestHistoriesThatDivergeNeedAChoice(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	w.older = true
+	origin := threePoints(w, a)
+	own, _ := newMemory()
+	own.objects = maps.Clone(m.objects)
+	other := newUploader(&archive.Archive{Store: own, Keys: testKeys}, &replica{w, w.site})
+	origin.cfg.Keep, other.cfg.Keep = 100*time.Hour, 100*time.Hour
+	shared := time.UnixMilli(w.nowMs)
+	var last format.Name
+	for range 5 {
+		w.nowMs += sideBySideMs
+		w.write(plain, nil)
+		last = w.settle(origin).point
+		w.settle(other)
+	}
+	maps.Copy(m.objects, own.objects)
+	for _, topic := range []string{"", "plain"} {
+		_, err := a.Choose(t.Context(), archive.Wanted{Topic: topic})
+		if _, ok := errors.AsType[*archive.DivergedError](err); !ok || !strings.Contains(err.Error(), "--branch "+archive.Branch(last)) {
+			t.Fatalf("%q: %v", topic, err)
+		}
+		if c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, Branch: archive.Branch(last)})); c.Chain[len(c.Chain)-1].ID != last.ID || w.check(a, c.Chain) != nil {
+			t.Errorf("%q: %+v", topic, c)
+		}
+		must(a.Choose(t.Context(), archive.Wanted{Topic: topic, At: shared}))
+	}
+	if r := must(a.Describe(t.Context(), "", "", "")); len(r.Warnings) != 1 {
+		t.Errorf("the list warns of %q", r.Warnings)
+	}
+	if _, err := a.Choose(t.Context(), archive.Wanted{Branch: "x"}); err == nil || !strings.Contains(err.Error(), "no branch") {
+		t.Error(err)
+	}
+}
+
+const sideBySideMs = 10 * 60 * 1000
+
+// An earlier build's drill has left a generation with a higher number in the cluster's folder.
+func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	w.older = true
+	u := threePoints(w, a)
+	drill := format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
+	m.objects[drill.String()] = must(must(format.NewWriter(testKeys)).Finish(drill, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
+	w.older = false
+	for i := range 6 {
+		w.write(plain, nil)
+		if p := w.tend(u).point; p.Generation.Cluster != testFolder || p.Generation.Number == 2 || i == 0 && p.Generation.Number != 1 {
+			t.Fatal(p)
+		}
+		w.nowMs += testKeep.Milliseconds()
+	}
+	if first := m.names()[0]; first != drill.String() || len(u.Report().Others) != 1 {
+		t.Errorf("the oldest object is %s; %+v", first, u.Report())
+	}
+}

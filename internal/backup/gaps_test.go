@@ -1,0 +1,156 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/restore"
+)
+
+// checkGaps wants nothing wrong, and of the plain topic every record that no gap names. It returns how many are missing.
+func (w *world) checkGaps(a *archive.Archive, c *archive.Choice) (missing int) {
+	w.t.Helper()
+	p := c.Chain[len(c.Chain)-1]
+	s, got, err := restored(w.t.Context(), a, c.Chain)
+	if err != nil {
+		w.t.Fatalf("with the gaps %v: %v", c.Gaps, err)
+	}
+	for at, records := range got {
+		want := w.want(fsm.TP(at), s.Partitions[at].Start, p.TimeMs)
+		if slices.ContainsFunc(records, func(r record) bool { return !slices.Contains(want, r) }) {
+			w.t.Fatalf("a wrong point: %s, partition %v has\n%v, want\n%v", p, at, records, want)
+		}
+		for _, r := range want {
+			if s.Topics[at.Topic].Config != nil || slices.Contains(records, r) {
+				continue
+			}
+			if missing++; !slices.ContainsFunc(c.Gaps, func(g archive.Gap) bool {
+				return g.Topic == "" || g.TopicID == at.Topic && slices.ContainsFunc(g.Ranges, func(n archive.Range) bool {
+					return n.Partition == at.Partition && n.First <= r.Offset && r.Offset <= n.Last
+				})
+			}) {
+				w.t.Fatalf("a wrong point: %s lacks %v of partition %v, and names only %v", p, r, at, c.Gaps)
+			}
+		}
+	}
+	return missing
+}
+
+// pointsOfOneTopicEach returns their names: the full copy, then one with topic "other" between two with "plain".
+func pointsOfOneTopicEach(w *world, a *archive.Archive) (names []string) {
+	other := fsm.TP{Topic: w.create("other", 1, nil)}
+	u := newUploader(a, w)
+	for _, tp := range []fsm.TP{other, plain, other, plain, plain} {
+		w.write(tp, nil)
+		names = append(names, w.settle(u).point.String())
+	}
+	return names
+}
+
+func TestLostObjectCostsOnlyItsTopics(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	names := pointsOfOneTopicEach(w, a)
+	delete(m.objects, names[2])
+	p, _, err := restore.MakePlan(t.Context(), a, restore.Order{Topic: "plain"}, restore.Setting{})
+	if err != nil || p.Point != names[4] || len(p.Gaps) != 0 {
+		t.Fatalf("%+v, %v", p, err)
+	}
+	lost := w.logs[fsm.TP{Topic: 4}].items[1]
+	gap := fmt.Sprintf("topic other may lack the offsets %d to %d of partition 0, because object %s", lost.Base, lost.End()-1, names[2])
+	for _, o := range []restore.Order{{Topic: "other"}, {}} {
+		if _, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); !errors.Is(err, format.ErrDamaged) || !strings.Contains(err.Error(), gap) || !strings.Contains(err.Error(), "--accept-gaps") {
+			t.Errorf("%+v: %v", o, err)
+		}
+		o.AcceptGaps = true
+		if p, _, err := restore.MakePlan(t.Context(), a, o, restore.Setting{}); err != nil || p.Point != names[4] || !strings.Contains(p.Warnings[0], gap) {
+			t.Errorf("%+v: %+v, %v", o, p, err)
+		}
+	}
+	if missing := w.checkGaps(a, must(a.Choose(t.Context(), archive.Wanted{AcceptGaps: true}))); missing != len(lost.records) {
+		t.Errorf("%d records are missing, and the object had %d", missing, len(lost.records))
+	}
+}
+
+// Of two objects in a row, nothing tells what the first had.
+func TestGapOfWhichNothingIsKnown(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	names := pointsOfOneTopicEach(w, a)
+	delete(m.objects, names[1])
+	clear(m.objects[names[2]])
+	for _, topic := range []string{"", "plain"} {
+		if _, err := a.Choose(t.Context(), archive.Wanted{Topic: topic}); !archive.Lasts(err) || !strings.Contains(err.Error(), "--accept-gaps") {
+			t.Errorf("%q: %v", topic, err)
+		}
+		c := must(a.Choose(t.Context(), archive.Wanted{Topic: topic, AcceptGaps: true}))
+		if c.Chain[len(c.Chain)-1].String() != names[4] || !strings.Contains(c.Notes[0], "any topic may lack records") {
+			t.Errorf("%q: %+v", topic, c)
+		}
+	}
+	if w.checkGaps(a, must(a.Choose(t.Context(), archive.Wanted{AcceptGaps: true}))) == 0 {
+		t.Error("no record is missing")
+	}
+}
+
+// An uploader was killed with objects in flight, and a later one had arrived.
+func TestObjectThatOvertookItsParentIsNoDamage(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	first := w.settle(newUploader(a, w)).point
+	for range 100 {
+		w.write(plain, nil)
+	}
+	notes := w.notes
+	w.settle(newUploader(a, w))
+	for _, p := range must(a.List(t.Context(), "")).Generations[0].Points {
+		if p.Number > first.Number && p.Number != first.Number+2 {
+			delete(m.objects, p.String())
+		}
+	}
+	w.notes = notes
+	for name, data := range m.objects { // its stamp is of a later note
+		if n, _ := format.ParseName(name); n.Number > first.Number {
+			clear(data)
+		}
+	}
+	u := newUploader(a, w)
+	if p := w.settle(u).point; *p.Generation != *first.Generation || u.Report().Damage != nil {
+		t.Errorf("%s, %+v", p, u.Report())
+	}
+	if r := must(a.Verify(t.Context(), "", func(int64, int64, string) {})); r.Generations[0].Problems != nil {
+		t.Error(r.Generations[0].Problems)
+	}
+	w.nowMs += 2 * testKeep.Milliseconds()
+	if w.tend(u); len(must(a.List(t.Context(), "")).Unfinished) != 0 {
+		t.Error("it stays for ever")
+	}
+}
+
+func TestPlanNamesNewerPoints(t *testing.T) {
+	w := newWorld(t, 1)
+	_, a := newMemory()
+	u := newUploader(a, w)
+	first := w.settle(u).point
+	w.write(plain, nil)
+	w.down[1], w.down[2], u.cfg.passEvery = true, true, 1
+	u.round(t.Context())
+	for want, wanted := range map[string]archive.Wanted{
+		"because they lack some of plain: --incomplete": {},
+		"because they lack some of topic plain":         {Topic: "plain"},
+		"passed over, as you asked":                     {Topic: "table", At: first.Time()},
+	} {
+		if c := must(a.Choose(t.Context(), wanted)); len(c.Notes) != 1 || !strings.Contains(c.Notes[0], want) {
+			t.Errorf("%+v: %q", wanted, c.Notes)
+		}
+	}
+	if c := must(a.Choose(t.Context(), archive.Wanted{Topic: "table"})); c.Notes != nil {
+		t.Errorf("for the newest point: %q", c.Notes)
+	}
+}

@@ -1,0 +1,241 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/store"
+	"lockstep/internal/testkit/mutant"
+	"lockstep/internal/watch"
+)
+
+const (
+	// readBackEvery is a day, less the time from one look at the store to the next.
+	readBackEvery = 23 * time.Hour
+	// readBackRate holds if backup.bytes_per_second sets no limit. An object counts for at least leastBytes,
+	// which bounds the requests too.
+	readBackRate = 32 << 20
+	leastBytes   = 128 << 10
+	// stepBytes are read back at once.
+	stepBytes = 16 << 20
+	// deletesAtOnce is how many objects are deleted at the same time.
+	deletesAtOnce = 8
+)
+
+// keeper reads the backup back, and deletes what has expired. It works apart from the points, because both
+// take long, and also while no point can be stored: a full store needs it most.
+type keeper struct {
+	u     *Uploader
+	given watch.Value[*chore] // nil while this node is not the uploader
+	// freeing says that something has expired, and goes when its successor is read.
+	freeing atomic.Bool
+
+	// These belong to one goroutine.
+	successor, daily *reading
+	inspected        time.Time
+}
+
+// chore is the cluster's own part of a listing.
+type chore struct {
+	folder      string
+	at          time.Time
+	generations []*archive.Generation
+	unfinished  []archive.Point
+}
+
+// reading is a pass over a generation's objects. The next complete point will need its partial ones too. What
+// the listing lacks was noted before the keeper got it.
+type reading struct {
+	of   *archive.Generation
+	at   time.Time // of its listing
+	left []archive.Point
+}
+
+func (k *keeper) give(c *chore) { k.given.Set(c) }
+
+func (k *keeper) run(ctx context.Context) {
+	for {
+		c, changed := k.given.Changed()
+		if c == nil {
+			k.successor, k.daily = nil, nil
+		} else if k.step(ctx, c) && ctx.Err() == nil {
+			continue
+		}
+		k.freeing.Store(false)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// step does the next piece of work, and reports whether more can be done.
+func (k *keeper) step(ctx context.Context, c *chore) bool {
+	more, undeleted := k.expire(ctx, c)
+	var unread error
+	if k.freeing.Store(more); !more {
+		k.inspect(ctx)
+		more, unread = k.prove(ctx, c)
+	}
+	if ctx.Err() == nil {
+		k.u.update(func(r *Report) { r.Undeleted, r.Unproven = text(undeleted), text(unread) })
+		k.u.announceNotes(c.at)
+	}
+	return more
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// inspect asks a bucket whether it frees what is deleted, and keeps what is not.
+func (k *keeper) inspect(ctx context.Context) {
+	if time.Since(k.inspected) < min(time.Hour, k.u.cfg.Keep/4) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	warnings := store.Inspect(ctx, k.u.archive.Store)
+	k.inspected = time.Now()
+	k.u.update(func(r *Report) { r.OfStore = warnings })
+}
+
+// prove reads the newest complete point back, once a day.
+func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
+	n, folder := k.u.book.read()
+	var newest *archive.Generation
+	for _, g := range c.generations {
+		if _, complete := g.Newest(time.Time{}, true); complete {
+			newest = g
+		}
+	}
+	if folder != c.folder || newest == nil || n.damaged(newest.ID) ||
+		n.Proof.Generation == newest.ID && c.at.Sub(time.UnixMilli(n.Proof.AtMs)).Abs() < readBackEvery {
+		k.daily = nil
+		return false, nil
+	}
+	if k.daily == nil || k.daily.of.ID != newest.ID || len(k.daily.left) == 0 {
+		k.daily = &reading{newest, c.at, newest.Points}
+	}
+	err = k.read(ctx, k.daily)
+	return err == nil, err
+}
+
+// read goes one step further, at the rate. It returns an error if the store does not respond.
+func (k *keeper) read(ctx context.Context, r *reading) error {
+	n, bytes := 0, int64(0)
+	for ; n < len(r.left) && bytes < stepBytes; n++ {
+		bytes += max(r.left[n].Size, leastBytes)
+	}
+	asking, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	due := time.Now().Add(time.Duration(float64(bytes) / float64(cmp.Or(k.u.cfg.BytesPerSecond, readBackRate)) * float64(time.Second)))
+	for c, err := range k.u.archive.Check(asking, r.left[:n]) {
+		if err != nil {
+			return err
+		}
+		if k.u.readBack.Add(c.Point.Size); c.Damage != nil && !mutant.On(mutant.SkipReadBack) {
+			k.u.noteDamage(r.of.Generation, r.at, c.Damage)
+			k.u.lookDue.Store(true)
+			watch.Signal(k.u.wake)
+			r.left = nil
+			return nil
+		}
+	}
+	if r.left = r.left[n:]; len(r.left) > 0 {
+		watch.Pause(ctx, time.Until(due))
+		return nil
+	}
+	k.u.book.edit(r.of.Cluster, func(n *notes) {
+		if !n.damaged(r.of.ID) && (r == k.daily || n.Proof.Generation == r.of.ID) {
+			n.Proof = proof{r.of.ID, r.at.UnixMilli()}
+		}
+	})
+	return nil
+}
+
+// expire deletes the generations that no point within backup.keep needs, right after their successor was read back.
+func (k *keeper) expire(ctx context.Context, c *chore) (more bool, err error) {
+	now, vouched := k.u.cluster.Now()
+	if _, folder := k.u.book.read(); !vouched || folder != c.folder {
+		return false, nil
+	}
+	spent, successor := k.spent(c, now)
+	if len(spent) == 0 {
+		k.successor = nil
+		return false, k.deleteUnfinished(ctx, c, now)
+	}
+	// A store that refuses deletions must not have it read again every hour.
+	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.at) > readBackEvery {
+		k.successor = &reading{successor, c.at, successor.Points}
+		return true, nil
+	}
+	if len(k.successor.left) > 0 {
+		k.freeing.Store(true)
+		err = k.read(ctx, k.successor)
+		return err == nil, err
+	}
+	g := spent[0]
+	if err := k.delete(ctx, g.Points); err != nil {
+		return false, err
+	}
+	k.u.log.Info("deleted a generation of the backup", "generation", g.String(), "objects", len(g.Points))
+	c.generations = c.generations[1:]
+	k.u.lookDue.Store(true)
+	return true, nil
+}
+
+// spent returns the oldest generations, as far as a newer one covers all of backup.keep, and that one.
+func (k *keeper) spent(c *chore, now time.Time) ([]*archive.Generation, *archive.Generation) {
+	n, _ := k.u.book.read()
+	keep := k.u.longestKeep()
+	limit := now.Add(-keep).UnixMilli()
+	for i, g := range slices.Backward(c.generations) {
+		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.damaged(g.ID) || g.Gap() != nil {
+			continue
+		}
+		young := slices.IndexFunc(c.generations[:i], func(g *archive.Generation) bool {
+			return slices.ContainsFunc(g.Points, func(p archive.Point) bool { return p.TimeMs >= limit && p.TimeMs <= now.Add(keep).UnixMilli() })
+		})
+		if young >= 0 {
+			i = young
+		}
+		return c.generations[:i], g
+	}
+	return nil, nil
+}
+
+// deleteUnfinished waits for backup.keep too: until then, an object may be the rest of a damaged branch.
+func (k *keeper) deleteUnfinished(ctx context.Context, c *chore, now time.Time) error {
+	limit, all := now.Add(-k.u.longestKeep()).UnixMilli(), c.unfinished
+	c.unfinished = nil
+	return k.delete(ctx, without(all, func(p archive.Point) bool { return p.TimeMs >= limit }))
+}
+
+// delete begins with the newest objects, so that what a crash leaves can still be restored.
+func (k *keeper) delete(ctx context.Context, points []archive.Point) error {
+	for len(points) > 0 {
+		n := max(0, len(points)-deletesAtOnce)
+		step, cancel := context.WithTimeout(ctx, storeTimeout)
+		var deletes errgroup.Group
+		for _, p := range points[n:] {
+			deletes.Go(func() error { return k.u.archive.Store.Delete(step, p.String()) })
+		}
+		err := deletes.Wait()
+		if cancel(); err != nil {
+			return err
+		}
+		points = points[:n]
+	}
+	return nil
+}

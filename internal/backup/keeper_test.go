@@ -1,0 +1,247 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+)
+
+func (m *memory) names() []string { return slices.Sorted(maps.Keys(m.objects)) }
+
+// flip changes a record of an object, and not its header.
+func (m *memory) flip(name string) { m.objects[name][len(m.objects[name])-1] ^= 1 }
+
+// threePoints returns an uploader whose generation is read back.
+func threePoints(w *world, a *archive.Archive) *Uploader {
+	u := newUploader(a, w)
+	for range 3 {
+		w.write(plain, nil)
+		w.settle(u)
+	}
+	w.tend(u)
+	return u
+}
+
+func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
+	nextRound := func(w *world, u *Uploader) *Uploader { return u }
+	for name, c := range map[string]struct {
+		harm func(m *memory)
+		then func(*world, *Uploader) *Uploader
+	}{
+		"the store is emptied":    {func(m *memory) { clear(m.objects) }, nextRound},
+		"it loses its beginning":  {func(m *memory) { delete(m.objects, m.names()[0]) }, nextRound},
+		"it loses its last point": {func(m *memory) { delete(m.objects, m.names()[2]) }, nextRound},
+		"the same, and the node restarts": {func(m *memory) { delete(m.objects, m.names()[2]) },
+			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
+		"it loses a point in between, within the hour": {func(m *memory) { delete(m.objects, m.names()[1]) },
+			func(w *world, u *Uploader) *Uploader { w.pass(time.Hour + time.Second); return u }},
+		"a record changes, within the day": {func(m *memory) { m.flip(m.names()[1]) },
+			func(w *world, u *Uploader) *Uploader {
+				w.pass(24 * time.Hour)
+				if w.tend(u); !u.Report().Unsound || u.Report().ProvenMs != 0 {
+					w.t.Errorf("once it is read back: %+v", u.Report())
+				}
+				return u
+			}},
+		"the last header is damaged": {func(m *memory) { m.objects[m.names()[2]][40] ^= 1 },
+			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			m, a := newMemory()
+			w.simulate(func(t *testing.T) {
+				u := threePoints(w, a)
+				u.cfg.Keep = 100 * time.Hour
+				w.settle(u)
+				if c.harm(m); u.Report().ProvenMs == 0 {
+					t.Errorf("before: %+v", u.Report())
+				}
+				u = c.then(w, u)
+				next, r := w.settle(u).point, u.Report()
+				if next.Generation.Number != 2 || len(r.Damage) != 1 || !strings.HasPrefix(r.Damage[0], "generation 1: object") || r.Unsound {
+					t.Errorf("%s, %+v", next, r)
+				}
+				if u = newUploader(a, w); w.settle(u).point.Generation.Number != 2 || len(u.Report().Damage) != 1 {
+					t.Errorf("the next uploader: %+v", u.Report())
+				}
+			})
+			if err := w.check(a, w.lastPoint(a)); err != nil {
+				t.Error(err)
+			}
+			if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs), time.Hour); err != nil {
+				t.Errorf("verify fails after the new copy: %v", err)
+			}
+		})
+	}
+}
+
+func TestEmptiedDirectoryIsAnError(t *testing.T) {
+	for name, empty := range map[string]func(*world, *memory){
+		"between two points": func(_ *world, m *memory) { clear(m.objects) },
+		"during a point":     func(w *world, m *memory) { w.meanwhile = func() { clear(m.objects); w.meanwhile = nil } },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			m, a := newMemory()
+			u := threePoints(w, a)
+			w.settle(u)
+			empty(w, m)
+			w.write(plain, nil)
+			for i := range 3 {
+				if u.cfg.Directory = true; u.round(t.Context()).complete {
+					t.Fatalf("round %d is complete", i)
+				}
+				if i == 1 {
+					u = newUploader(a, w)
+				}
+			}
+			if r := u.Report(); !strings.Contains(r.Problem, "mount it again") || !r.Unsound || len(m.objects) > 1 {
+				t.Errorf("%+v, and %d objects", r, len(m.objects))
+			}
+			u.fullDue.Store(true)
+			if w.settle(u); w.check(a, w.lastPoint(a)) != nil || u.Report().Unsound {
+				t.Errorf("after backup now --full: %+v", u.Report())
+			}
+		})
+	}
+}
+
+// forgetful is a store that acknowledges one object, and loses it.
+type forgetful struct {
+	*memory
+	number int64
+}
+
+func (f forgetful) Put(ctx context.Context, name string, data []byte) error {
+	if n, _ := format.ParseName(name); n.Number == f.number && n.Generation.Number == 1 {
+		return nil
+	}
+	return f.memory.Put(ctx, name, data)
+}
+
+func TestNowChecksItsChainInTheStore(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	a.Store = forgetful{m, 2}
+	w.simulate(func(t *testing.T) {
+		for range 100 {
+			w.write(plain, nil)
+		}
+		u := newUploader(a, quiet{w})
+		u.Open()
+		defer u.Close()
+		taken, err := u.Now(t.Context(), false)
+		if name, _ := format.ParseName(taken.Point); err != nil || name.Generation.Number != 2 {
+			t.Errorf("%+v, %v", taken, err)
+		}
+	})
+}
+
+func TestNothingIsDeletedBeforeItsSuccessorIsReadBack(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	generations := func() (numbers []int) {
+		for _, g := range must(a.List(t.Context(), "")).Generations {
+			numbers = append(numbers, g.Number)
+		}
+		return numbers
+	}
+	u := threePoints(w, a)
+	u.fullDue.Store(true)
+	second := w.settle(u).point
+	w.tend(u) // so it is proven, and that is not enough
+	m.flip(second.String())
+	for _, want := range [][]int{{1, 2}, {1, 2, 3}, {3}} {
+		w.nowMs += 2 * testKeep.Milliseconds()
+		if w.tend(u); !slices.Equal(generations(), want) {
+			t.Fatalf("the generations are %v, want %v", generations(), want)
+		}
+	}
+}
+
+// full is a store that takes nothing while it has more objects than that.
+type full struct {
+	*memory
+	most *int
+}
+
+func (f full) Put(ctx context.Context, name string, data []byte) error {
+	if len(f.objects) >= *f.most {
+		return errors.New("the quota is exceeded")
+	}
+	return f.memory.Put(ctx, name, data)
+}
+
+func TestFullStoreFreesWhatHasExpired(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	most := 100
+	a.Store = full{m, &most}
+	u := threePoints(w, a)
+	u.fullDue.Store(true)
+	w.settle(u)
+	most = len(m.objects)
+	w.write(plain, nil)
+	w.nowMs += 2 * testKeep.Milliseconds()
+	if o := w.tend(u); o.failed == nil {
+		t.Fatalf("%+v", o)
+	}
+	w.settle(u)
+	w.checkAll(a)
+}
+
+// counting is a store that counts what is read.
+type counting struct {
+	*memory
+	requests, bytes *int64
+}
+
+func (c counting) Get(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	data, err := c.memory.Get(ctx, name, offset, length)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	*c.requests, *c.bytes = *c.requests+1, *c.bytes+int64(len(data))
+	return data, err
+}
+
+// The manual states this cost.
+func TestReadBackTakesOneRequestForEachObjectAndKeepsItsRate(t *testing.T) {
+	const points = 300
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	var requests, bytes, size int64
+	a.Store = counting{m, &requests, &bytes}
+	w.simulate(func(t *testing.T) {
+		u := newUploader(a, w)
+		u.cfg.Keep, u.cfg.BytesPerSecond = 100*time.Hour, 1<<20
+		for range points {
+			w.write(plain, nil)
+			w.settle(u)
+		}
+		for _, data := range m.objects {
+			size += int64(len(data))
+		}
+		for _, want := range []struct {
+			after time.Duration
+			reads int64
+		}{{0, 1}, {12 * time.Hour, 0}, {12 * time.Hour, 1}} {
+			w.nowMs += want.after.Milliseconds()
+			u.lookDue.Store(true)
+			u.prepare(t.Context(), false, new(outcome))
+			requests, bytes = 0, 0
+			began := time.Now()
+			for u.keeper.step(t.Context(), u.keeper.given.Get()) {
+			}
+			if took := time.Since(began); requests != want.reads*points || bytes != want.reads*size || took < time.Duration(want.reads)*30*time.Second {
+				t.Errorf("after %s: %d requests for %d of %d bytes in %s", want.after, requests, bytes, size, took)
+			}
+		}
+	})
+}

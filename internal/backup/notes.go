@@ -1,0 +1,206 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/format"
+)
+
+// The most that notes keep of each. The oldest go first.
+const (
+	maxWriters = 16
+	maxEnds    = 16
+	maxDamage  = 8
+)
+
+// notes are what a cluster knows of its backup. The catalog keeps them, so they outlast every uploader, and
+// a copy of the cluster has only those from before it was made. Slices and maps are replaced, never modified.
+type notes struct {
+	Fork     fork  `json:"fork,omitzero"`
+	Recovery int16 `json:"recovery,omitempty"`
+	// Places are the members' data_dirs. If none is still the same, this cluster runs on copies.
+	Places map[int32]string `json:"places,omitempty"`
+	// Writers have the last stamp of each uploader. Forgotten is the number of the last one that was dropped.
+	Writers   []format.Stamp `json:"writers,omitempty"`
+	Forgotten uint64         `json:"forgotten,omitempty"`
+	// Ends are the last complete points of the branches. Without them nothing would tell of one that is gone.
+	Ends   []end    `json:"ends,omitempty"`
+	Proof  proof    `json:"proof,omitzero"`
+	Damage []damage `json:"damage,omitempty"`
+}
+
+// fork says why a cluster has left the folder of its origin.
+type fork struct {
+	Suffix string `json:"suffix"`
+	From   string `json:"from"` // the last folder
+	Why    string `json:"why"`
+	AtMs   int64  `json:"at_ms"`
+}
+
+type end struct {
+	Store string `json:"store"` // see Config.Store
+	Point string `json:"point"`
+}
+
+// proof is the last time at which a generation's newest complete point was read back.
+type proof struct {
+	Generation uint64 `json:"generation"`
+	AtMs       int64  `json:"at_ms"`
+}
+
+type damage struct {
+	Generation uint64 `json:"generation"`
+	Number     int    `json:"number"`
+	AtMs       int64  `json:"at_ms"`
+	Why        string `json:"why"`
+}
+
+func (n *notes) damaged(generation uint64) bool {
+	return slices.ContainsFunc(n.Damage, func(d damage) bool { return d.Generation == generation })
+}
+
+// addDamage reports whether it is news.
+func (n *notes) addDamage(d damage) bool {
+	if n.damaged(d.Generation) {
+		return false
+	}
+	if n.Damage = with(n.Damage, d, maxDamage); n.Proof.Generation == d.Generation {
+		n.Proof = proof{}
+	}
+	return true
+}
+
+// foreign reports whether another cluster has written an object: its stamp was never in this catalog.
+func (n *notes) foreign(s format.Stamp) bool {
+	if i := slices.IndexFunc(n.Writers, func(w format.Stamp) bool { return w.Writer == s.Writer }); i >= 0 {
+		return s.Number > n.Writers[i].Number
+	}
+	return s.Number > n.Forgotten
+}
+
+// with returns a new list that has one more, and at most so many.
+func with[T any](list []T, one T, most int) []T {
+	return append(slices.Clone(list[max(0, len(list)+1-most):]), one)
+}
+
+// without returns a new list, nil if it is empty.
+func without[T any](list []T, gone func(T) bool) []T {
+	return append([]T(nil), slices.DeleteFunc(slices.Clone(list), gone)...)
+}
+
+// notebook has the notes with what this node has added since. Any goroutine.
+type notebook struct {
+	mu        sync.Mutex
+	origin    string // the cluster's folder, before any fork
+	number    uint64 // of the committed notes
+	committed notes
+	current   notes
+	stamp     format.Stamp // its Number is 0 until the catalog knows the writer
+}
+
+func readNotes(stored fsm.BackupNotes) (n notes, err error) {
+	if stored.Text != "" {
+		if err = json.Unmarshal([]byte(stored.Text), &n); err != nil {
+			err = fmt.Errorf("read the catalog's notes of the backup: %w", err)
+		}
+	}
+	return n, err
+}
+
+// follow takes the catalog's notes, and reports whether they are other than this node has left them.
+func (b *notebook) follow(c *Catalog) (moved bool, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if c.Origin == b.origin && c.Notes.Number <= b.number {
+		return false, nil
+	}
+	n, err := readNotes(c.Notes)
+	if err != nil {
+		return false, err
+	}
+	found := without(b.current.Damage, func(d damage) bool { return b.committed.damaged(d.Generation) || n.Fork != b.current.Fork })
+	b.origin, b.number, b.committed, b.current = c.Origin, c.Notes.Number, n, n
+	for _, d := range found {
+		b.current.addDamage(d)
+	}
+	return true, nil
+}
+
+// read returns the notes, and the folder that they are about.
+func (b *notebook) read() (notes, string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.current, b.origin + b.current.Fork.Suffix
+}
+
+// edit changes the notes, unless the cluster has left that folder.
+func (b *notebook) edit(folder string, change func(*notes)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if folder == b.origin+b.current.Fork.Suffix {
+		change(&b.current)
+	}
+}
+
+// ownStamp returns that of the next object.
+func (b *notebook) ownStamp() format.Stamp {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stamp.Number == 0 {
+		return format.Stamp{}
+	}
+	return b.stamp
+}
+
+// commit enters what has changed in the catalog, with this node as the last writer. With fresh, those notes
+// replace all others. One goroutine calls it, and follow.
+func (b *notebook) commit(ctx context.Context, cluster Cluster, fresh *notes) error {
+	b.mu.Lock()
+	n, stamp := *cmp.Or(fresh, &b.current), format.Stamp{Writer: b.stamp.Writer, Number: b.number + 1}
+	same := b.stamp.Number == b.number && b.number > 0 && reflect.DeepEqual(n, b.committed)
+	b.mu.Unlock()
+	if same {
+		return nil
+	}
+	if n.Writers = without(n.Writers, func(w format.Stamp) bool { return w.Writer == stamp.Writer }); len(n.Writers) >= maxWriters {
+		n.Forgotten = n.Writers[len(n.Writers)-maxWriters].Number
+	}
+	n.Writers = with(n.Writers, stamp, maxWriters)
+	text, err := json.Marshal(n)
+	if err == nil {
+		err = cluster.Note(ctx, fsm.BackupNotes{Number: stamp.Number, Text: string(text)})
+	}
+	if err != nil {
+		return fmt.Errorf("enter the backup's notes in the catalog: %w", err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if fresh != nil {
+		b.current = n
+	}
+	b.number, b.stamp, b.committed = stamp.Number, stamp, n
+	b.current.Writers, b.current.Forgotten = n.Writers, n.Forgotten
+	return nil
+}
+
+// knownPlaces returns the places of the members: the announced ones, and else those of the notes.
+func knownPlaces(noted, announced map[int32]string) map[int32]string {
+	places := make(map[int32]string)
+	for id, place := range announced {
+		if place = cmp.Or(place, noted[id]); place != "" {
+			places[id] = place
+		}
+	}
+	if maps.Equal(places, noted) {
+		return noted
+	}
+	return places
+}

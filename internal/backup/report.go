@@ -1,0 +1,129 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"lockstep/internal/backup/format"
+	"lockstep/internal/monitor"
+)
+
+// Report is what a node announces.
+type Report = monitor.BackupReport
+
+const (
+	// giveUpAfter is how long the store may fail before another node has its turn.
+	giveUpAfter = 20 * time.Second
+	// probeEvery is how often a node that does not upload asks the store for the last complete point.
+	probeEvery = time.Minute
+)
+
+// Report returns what this node announces. Any goroutine.
+func (u *Uploader) Report() Report { return u.report.Get() }
+
+func (u *Uploader) update(change func(*Report)) {
+	u.reporting.Lock()
+	defer u.reporting.Unlock()
+	r := u.report.Get()
+	change(&r)
+	u.report.Set(r)
+}
+
+// announce reports how a round went.
+func (u *Uploader) announce(o *outcome) {
+	problem, others := text(cmp.Or(o.failed, o.unread)), []string(nil)
+	if u.session != nil {
+		others = u.session.others
+	}
+	_, emptied := errors.AsType[*emptiedError](o.failed)
+	u.update(func(r *Report) {
+		if problem != "" && r.Problem == "" {
+			u.log.Warn("the backup has no new complete point", "error", problem)
+		}
+		r.Problem, r.Copying, r.Unstored, r.Others = problem, o.copying, r.Unstored+o.unstored, others
+		if o.complete {
+			r.CompleteMs, r.Point, r.Unsound = o.at.UnixMilli(), "", false
+		}
+		if o.point.Number > 0 {
+			r.Point, r.Generation = o.point.String(), max(r.Generation, o.point.Generation.Number)
+			r.OldestMs = cmp.Or(r.OldestMs, o.point.TimeMs)
+		}
+		if emptied {
+			r.Unsound, r.OldestMs = true, 0
+		}
+	})
+	u.announceNotes(o.at)
+}
+
+// announceNotes reports what the notes say. Any goroutine.
+func (u *Uploader) announceNotes(at time.Time) {
+	u.update(func(r *Report) {
+		if !r.Uploading {
+			return
+		}
+		n, folder := u.book.read()
+		r.ProvenMs, r.Damage, r.Forked = n.Proof.AtMs, nil, ""
+		for _, d := range n.Damage {
+			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
+			r.Unsound = r.Unsound || inGeneration(r.Point, d.Generation)
+		}
+		if r.Unsound {
+			r.ProvenMs = 0
+		}
+		if f := n.Fork; f.Suffix != "" && at.Sub(time.UnixMilli(f.AtMs)) < u.cfg.Keep {
+			r.Forked = fmt.Sprintf("has taken the folder %s, because %s; this cluster no longer writes or deletes in %s, and lockstep restore --cluster reads it", folder, f.Why, f.From)
+		}
+	})
+}
+
+func inGeneration(point string, generation uint64) bool {
+	name, ok := format.ParseName(point)
+	return ok && name.Generation.ID == generation
+}
+
+// noteOthers keeps what the uploader has said, so that the age of the last point is known without it.
+func (u *Uploader) noteOthers(uploader int32, reports map[int32]Report) {
+	u.update(func(r *Report) {
+		if r.Uploading = uploader == u.cfg.Self; r.Uploading {
+			r.Unreached = ""
+		} else {
+			r.Problem, r.Undeleted, r.Unproven, r.Copying, r.OfStore, r.Others, r.Forked = "", "", "", false, nil, nil, ""
+		}
+		if other := reports[uploader]; !r.Uploading && other.CompleteMs != 0 {
+			r.CompleteMs, r.OldestMs, r.Point, r.ProvenMs, r.Unsound, r.Damage = other.CompleteMs, other.OldestMs, other.Point, other.ProvenMs, other.Unsound, other.Damage
+		}
+		for _, other := range reports {
+			if r.Generation = max(r.Generation, other.Generation); r.CompleteMs == 0 {
+				r.CompleteMs, r.Point, r.Unsound = other.CompleteMs, other.Point, other.Unsound
+			}
+		}
+	})
+}
+
+// giveUp lets another node try the store. If that fails too, each has its turn.
+func (u *Uploader) giveUp(why error) {
+	turn, reports := u.Report().Turn, u.cfg.Reports()
+	for _, r := range reports {
+		turn = max(turn, r.Turn)
+	}
+	own := reports[u.cfg.Self]
+	own.Turn = turn + 1
+	others := cloneMap(reports)
+	if others[u.cfg.Self] = own; monitor.Uploader(others) == u.cfg.Self {
+		return
+	}
+	u.log.Warn("this node cannot use the store, and leaves the backup to another", "error", why)
+	u.update(func(r *Report) { r.Turn, r.Unreached = own.Turn, why.Error() })
+}
+
+// probe finds out whether this node could go on with the backup, before it has to.
+func (u *Uploader) probe(ctx context.Context) {
+	if r := u.Report(); r.Point != "" && !r.Unsound {
+		if err := u.has(ctx, r.Point); ctx.Err() == nil {
+			u.update(func(r *Report) { r.Unreached = text(err) })
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/internal/backup/format"
+	"lockstep/internal/testkit/mutant"
+)
+
+// outcome is how a round went.
+type outcome struct {
+	round    int64
+	at       time.Time
+	point    format.Name // complete; its Number is 0 if the round has none
+	complete bool        // also without a point, if there are no topics
+	copying  bool        // a full copy is not finished
+	failed   error       // of the store
+	result
+}
+
+// round takes one capture, and brings the generations to it.
+func (u *Uploader) round(ctx context.Context) outcome {
+	o := outcome{round: u.begun.Add(1)}
+	full := u.fullDue.Swap(false)
+	c := u.prepare(ctx, full, &o)
+	if c != nil {
+		o.at = c.at
+		u.commitNotes(ctx, c)
+		o.failed = u.takePoints(ctx, c, full, &o)
+		u.commitNotes(ctx, c)
+	} else if full {
+		u.fullDue.Store(true)
+	}
+	if c == nil || o.failed != nil {
+		if o.complete, o.point = false, (format.Name{}); u.session != nil {
+			u.session.stale = true
+		}
+	}
+	if ctx.Err() == nil {
+		u.announce(&o)
+	}
+	u.outcome.Set(o)
+	return o
+}
+
+// commitNotes may fail, as while the Raft log is full. That is no reason to store nothing, and the next round tries again.
+func (u *Uploader) commitNotes(ctx context.Context, c *capture) {
+	if !c.KeepsNotes {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	defer cancel()
+	if err := u.book.commit(ctx, u.cluster, nil); err != nil {
+		u.log.Debug("the catalog lacks the backup's newest notes", "error", err)
+	}
+}
+
+// prepare returns a capture when the session fits the store. Otherwise the outcome says why not.
+func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *capture {
+	c, err := u.capture(ctx)
+	if o.unread = err; err != nil {
+		return nil
+	}
+	err = u.checkOrigin(c.Catalog)
+	if err == nil {
+		c, err = u.refresh(ctx, c, full, o)
+	}
+	if p, ok := errors.AsType[*parting](err); ok {
+		if o.unread = u.fork(ctx, c, p); o.unread != nil {
+			return nil
+		}
+		c, err = u.refresh(ctx, c, full, o)
+	}
+	if errors.Is(err, errPlaces) {
+		o.unread = err
+	} else {
+		o.failed = err
+	}
+	if o.unread != nil || o.failed != nil {
+		return nil
+	}
+	return c
+}
+
+// refresh looks at the store again, unless this node knows that nothing has happened there. The capture is then a
+// new one.
+func (u *Uploader) refresh(ctx context.Context, c *capture, full bool, o *outcome) (*capture, error) {
+	_, folder := u.book.read()
+	s, asked := u.session, u.lookDue.Swap(false)
+	if s != nil && s.folder == folder {
+		if mutant.On(mutant.ResumeFromMemory) {
+			s.stale = false
+		}
+		if s.stale = s.stale || asked || time.Since(s.looked) > min(time.Hour, u.cfg.Keep/4); !s.stale {
+			if err := u.stillThere(ctx, s, true); err != nil || !s.stale {
+				return c, err
+			}
+		}
+	}
+	listing, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	l := &look{u: u, old: s, session: session{folder: folder, looked: time.Now()}}
+	var err error
+	if l.listing, err = u.archive.List(listing, folder); err != nil {
+		return c, err
+	}
+	if l.c, o.unread = u.capture(ctx); o.unread != nil {
+		return c, nil
+	}
+	if _, now := u.book.read(); now != folder {
+		o.unread = errors.New("another node has given the backup a new folder")
+		return c, nil
+	}
+	if err := l.resume(ctx, full); err != nil {
+		return l.c, err
+	}
+	u.session = new(l.session) // alone, so that the listing is not kept
+	u.update(func(r *Report) { r.OldestMs = l.oldest() })
+	u.keeper.give(&chore{folder: folder, at: l.c.at, generations: l.own, unfinished: l.listing.Unfinished})
+	return l.c, nil
+}
+
+func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *outcome) (err error) {
+	s := u.session
+	if len(s.writing) == 0 && len(c.State.Topics) == 0 { // a new cluster, which may be there to restore another
+		o.complete = true
+		return nil
+	}
+	if u.writer == nil {
+		if u.writer, err = format.NewWriter(u.archive.Keys); err != nil {
+			return err
+		}
+	}
+	u.choose(s, c, full)
+	length, before := max(time.Second, min(u.cfg.Interval, longestRound)), u.uploaded.Load()
+	until := time.Now().Add(length)
+	for i, g := range slices.Clone(s.writing) {
+		if least := time.Now().Add(length / 4); until.Before(least) { // a full copy goes on under any load
+			until = least
+		}
+		p := &point{u: u, g: g, c: c, until: until, silent: make(map[int32]bool), flight: flight{u: u}}
+		if err := p.take(ctx); err != nil {
+			u.writer = nil // it has half an object
+			u.fullDue.CompareAndSwap(false, full && s.writing[len(s.writing)-1].last.Number <= format.InFlight)
+			return fmt.Errorf("store a point: %w", err)
+		}
+		o.unfinished, o.copying = o.unfinished || p.unfinished, g.complete == 0
+		if o.overtaken = o.overtaken || p.overtaken; i == 0 {
+			o.unstored, o.unread = p.unstored, cmp.Or(p.unread, c.missing)
+		}
+		if u.noteEnd(g) {
+			o.point, o.complete, o.unread, s.writing = g.last, true, nil, s.writing[i:]
+		}
+	}
+	if u.uploaded.Load() != before { // a share may have gone meanwhile
+		if err = u.stillThere(ctx, s, false); s.stale {
+			o.point, o.complete, o.unfinished = format.Name{}, false, true
+		}
+	}
+	return err
+}
+
+// noteEnd reports whether a generation's last point is complete, and has all that it needs as far as anybody knows.
+func (u *Uploader) noteEnd(g *generation) (sound bool) {
+	if !g.last.Complete {
+		return false
+	}
+	if g.end.Number == 0 { // it can be read back now
+		u.lookDue.Store(true)
+	}
+	u.book.edit(g.last.Generation.Cluster, func(n *notes) {
+		if sound = !n.damaged(g.last.Generation.ID); g.end.ID == g.last.ID {
+			return
+		}
+		if g.end.Number > 0 {
+			n.Ends = without(n.Ends, func(e end) bool { return e == end{u.cfg.Store, g.end.String()} })
+		}
+		n.Ends = with(n.Ends, end{u.cfg.Store, g.last.String()}, maxEnds)
+	})
+	g.end = g.last
+	return sound
+}

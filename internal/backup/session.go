@@ -1,0 +1,231 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/backup/store"
+)
+
+// session is what a node has seen of the store. It lasts until anything fails, another node has written, or
+// it is time to look again.
+type session struct {
+	folder string
+	looked time.Time
+	stale  bool
+	newest int // the highest number of a generation
+	// writing has the newest generation last. While that has no complete point, the one before goes on.
+	writing []*generation
+	others  []string // generations that a recovered copy wrote before it would fork
+}
+
+// emptiedError is returned for a directory that has lost the whole backup. That is how a share looks when it
+// is not mounted, so a new copy would fill the machine's own disk, and be lost with it.
+type emptiedError struct{ folder string }
+
+func (e *emptiedError) Error() string {
+	return fmt.Sprintf("the directory backup.to no longer has the points of %s: mount it again, or run lockstep backup now --full if it was emptied", e.folder)
+}
+
+// look is one listing of the folder, and what follows from it.
+type look struct {
+	u       *Uploader
+	old     *session
+	listing *archive.Listing
+	c       *capture // taken after the listing, so the cluster has all that its own objects have
+	own     []*archive.Generation
+	session
+}
+
+// resume finds in the store where the backup stands. It returns a parting if the folder is another cluster's.
+func (l *look) resume(ctx context.Context, full bool) error {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	for _, g := range l.listing.Generations {
+		l.newest = max(l.newest, g.Number)
+		if err := l.sort(ctx, g); err != nil {
+			return err
+		}
+	}
+	if !l.c.KeepsNotes && l.c.State.Cluster.Recovery > 0 && len(l.own) == 0 {
+		return &parting{"recovered", "the cluster was recovered"}
+	}
+	if l.u.cfg.Directory && !full && l.emptied() {
+		return &emptiedError{l.folder}
+	}
+	l.findGaps()
+	if err := l.continueNewest(ctx); err != nil {
+		return err
+	}
+	l.noteEnds()
+	return nil
+}
+
+// sort tells the cluster's own generations from others. One that cannot be read counts as its own.
+func (l *look) sort(ctx context.Context, g *archive.Generation) error {
+	n, _ := l.u.book.read()
+	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
+		switch {
+		case archive.Lasts(err):
+		case err != nil:
+			return err
+		case n.foreign(o.Stamp):
+			return copied("another cluster has written " + o.Name.String())
+		case o.Cluster != nil && o.Cluster.Recovery != l.c.State.Cluster.Recovery:
+			l.others = append(l.others, g.String())
+			return nil
+		}
+	}
+	l.own = append(l.own, g)
+	return nil
+}
+
+// ends returns the points that the notes expect in this store.
+func (l *look) ends() (names []format.Name) {
+	n, _ := l.u.book.read()
+	for _, e := range n.Ends {
+		if name, ok := format.ParseName(e.Point); ok && e.Store == l.u.cfg.Store {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// emptied reports whether all is gone, but for what one round wrote before it noticed.
+func (l *look) emptied() bool {
+	for _, g := range l.own {
+		last := g.Points[len(g.Points)-1]
+		if slices.ContainsFunc(g.Points, func(p archive.Point) bool { return !p.Missing && (p.Number == 1 || p.TimeMs != last.TimeMs) }) {
+			return false
+		}
+	}
+	return len(l.ends()) > 0
+}
+
+// findGaps notes what the listing lacks, unless it has expired.
+func (l *look) findGaps() {
+	limit, newest := l.c.at.Add(-l.u.longestKeep()).UnixMilli(), int64(0)
+	for _, g := range l.own {
+		if p, found := g.Newest(time.Time{}, true); found {
+			newest = max(newest, p.TimeMs)
+		}
+	}
+	expired := func(timeMs int64) bool { return timeMs < limit && timeMs < newest }
+	for _, name := range l.ends() {
+		if _, p, err := l.listing.Find(name.String()); (err != nil || p.Missing) && !expired(name.TimeMs) {
+			l.u.noteDamage(name.Generation, l.c.at, &archive.ObjectError{Name: name.String(), Err: store.ErrNotFound})
+		}
+	}
+	for _, g := range l.own {
+		if last, _ := g.Newest(time.Time{}, false); !expired(last.TimeMs) {
+			l.u.noteDamage(g.Generation, l.c.at, g.Gap())
+		}
+	}
+}
+
+// continueNewest takes up the newest generation, and the newest with a complete point. A damaged one goes on
+// until it has a successor, because most topics can still be restored from it.
+func (l *look) continueNewest(ctx context.Context) error {
+	for i, g := range slices.Backward(l.own) {
+		first := slices.IndexFunc(g.Points, func(p archive.Point) bool { return p.Complete })
+		if n, _ := l.u.book.read(); first < 0 && (i < len(l.own)-1 || n.damaged(g.ID)) {
+			continue // it was given up
+		}
+		resumed, err := l.continueOne(ctx, g)
+		if archive.Lasts(err) {
+			l.u.noteDamage(g.Generation, l.c.at, err)
+		} else if err != nil {
+			return err
+		} else if why := l.c.behind(resumed.progress.state); why != "" {
+			return copied(why)
+		} else {
+			l.writing = slices.Insert(l.writing, 0, resumed)
+		}
+		if first >= 0 {
+			if err == nil {
+				resumed.complete = g.Points[first].Number
+			}
+			break
+		}
+	}
+	return nil
+}
+
+// continueOne goes on from the store's last point. Memory only saves reading the state of that very point.
+func (l *look) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
+	last, _ := g.Newest(time.Time{}, false)
+	chain, err := g.Chain(last)
+	if err != nil {
+		return nil, err
+	}
+	resumed := &generation{first: chain[0].Name, wrong: map[format.Place]wrongLog{}}
+	if p, found := g.Newest(time.Time{}, true); found {
+		resumed.end = p.Name
+	}
+	for o, err := range l.u.archive.Objects(ctx, chain[len(chain)-1:]) {
+		if err == nil {
+			resumed.position = position{last: last.Name, quiet: o.Quiet}
+			resumed.copy, err = o.Copy(o.Name)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if was, at := l.old.knows(last.Name); was != nil {
+		resumed.progress, resumed.backlog, resumed.wrong, resumed.troubled = at.progress, was.backlog, was.wrong, was.troubled
+		return resumed, nil
+	}
+	resumed.progress.state, err = l.u.archive.State(ctx, chain)
+	return resumed, err
+}
+
+// knows returns the generation to which this node has written a point lately.
+func (s *session) knows(name format.Name) (*generation, position) {
+	for i := 0; s != nil && i < len(s.writing); i++ {
+		for _, at := range append(slices.Clone(s.writing[i].recent), s.writing[i].position) {
+			if at.last.ID == name.ID && at.last.Number == name.Number {
+				return s.writing[i], at
+			}
+		}
+	}
+	return nil, position{}
+}
+
+// noteEnds makes the notes fit the listing, now that all differences are reported.
+func (l *look) noteEnds() {
+	var ends []format.Name
+	listed := make(map[uint64]bool)
+	for _, g := range l.own {
+		listed[g.ID] = true
+		for _, p := range g.Tips(time.Time{}, true) {
+			ends = append(ends, p.Name)
+		}
+	}
+	slices.SortStableFunc(ends, func(a, b format.Name) int { return a.Time().Compare(b.Time()) })
+	limit := l.c.at.Add(-l.u.longestKeep()).UnixMilli()
+	l.u.book.edit(l.folder, func(n *notes) {
+		n.Ends = without(n.Ends, func(e end) bool { return e.Store == l.u.cfg.Store })
+		for _, name := range ends {
+			n.Ends = with(n.Ends, end{l.u.cfg.Store, name.String()}, maxEnds)
+		}
+		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && d.AtMs < limit })
+		if !listed[n.Proof.Generation] {
+			n.Proof = proof{}
+		}
+	})
+}
+
+// oldest returns the time of the first complete point that is not known to be damaged, 0 if there is none.
+func (l *look) oldest() int64 {
+	n, _ := l.u.book.read()
+	for _, g := range l.own {
+		if first, ok := g.FirstComplete(); ok && !n.damaged(g.ID) {
+			return first.TimeMs
+		}
+	}
+	return 0
+}
