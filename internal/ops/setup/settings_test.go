@@ -138,7 +138,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		return all, strings.ReplaceAll(notes, s.Dir, "")
 	}
 	want, notes := result(file)
-	if n := strings.Count(notes, "\n  - "); n != 3 { // localhost, the limit, and the CA's key
+	if n := strings.Count(notes, "\n  - "); n != 4 { // localhost, the limit, the backup, and the CA's key
 		t.Errorf("%d notes:%s", n, notes)
 	}
 	for name, text := range map[string]string{
