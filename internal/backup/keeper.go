@@ -66,6 +66,8 @@ func (k *keeper) run(ctx context.Context) {
 			k.successor, k.daily = nil, nil
 		} else if k.step(ctx, c) && ctx.Err() == nil {
 			continue
+		} else {
+			c.generations = nil // a week of names is large, and the next listing comes within the hour
 		}
 		k.freeing.Store(false)
 		select {

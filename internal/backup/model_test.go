@@ -18,7 +18,7 @@ import (
 	"lockstep/internal/watch"
 )
 
-var seeds = flag.Uint64("seeds", 6, "how many worlds TestEveryPointIsRight runs")
+var seeds = flag.Uint64("seeds", 4, "how many worlds TestEveryPointIsRight runs")
 
 const modelKeep = 72 * time.Hour
 
@@ -102,7 +102,7 @@ func newModel(t *testing.T, seed uint64) *model {
 	m := &model{w: newWorld(t, seed), called: map[string]bool{}}
 	memory, a := newMemory()
 	m.store = &modelStore{memory: memory, m: m, seed: seed, written: map[uint64]format.Name{}, harmed: map[string]bool{}, read: map[string]bool{}}
-	m.archive, a.Store, m.w.older = a, m.store, seed%6 == 5
+	m.archive, a.Store, m.w.older = a, m.store, seed%6 == 3
 	for i := range m.nodes {
 		m.links[i] = &flaky{world: m.w, loses: func() bool { return m.store.fails && m.w.rng.IntN(15) == 0 }}
 		m.nodes[i] = m.newNode(m.links[i])

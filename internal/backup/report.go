@@ -65,7 +65,7 @@ func (u *Uploader) announceNotes(at time.Time) {
 			return
 		}
 		n, folder := u.book.read()
-		r.ProvenMs, r.Damage, r.Forked = n.Proof.AtMs, nil, ""
+		r.ProvenMs, r.Damage = n.Proof.AtMs, nil
 		for _, d := range n.Damage {
 			r.Damage = append(r.Damage, fmt.Sprintf("generation %d: %s", d.Number, d.Why))
 			r.Unsound = r.Unsound || inGeneration(r.Point, d.Generation)
@@ -73,7 +73,9 @@ func (u *Uploader) announceNotes(at time.Time) {
 		if r.Unsound {
 			r.ProvenMs = 0
 		}
-		if f := n.Fork; f.Suffix != "" && at.Sub(time.UnixMilli(f.AtMs)) < u.cfg.Keep {
+		if f := n.Fork; f.Suffix == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
+			r.Forked = ""
+		} else if !at.IsZero() {
 			r.Forked = fmt.Sprintf("has taken the folder %s, because %s; this cluster no longer writes or deletes in %s, and lockstep restore --cluster reads it", folder, f.Why, f.From)
 		}
 	})

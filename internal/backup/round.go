@@ -33,7 +33,7 @@ func (u *Uploader) round(ctx context.Context) outcome {
 		u.commitNotes(ctx, c)
 		o.failed = u.takePoints(ctx, c, full, &o)
 		u.commitNotes(ctx, c)
-	} else if full {
+	} else if full && o.failed == nil { // after a failure, the operator is told
 		u.fullDue.Store(true)
 	}
 	if c == nil || o.failed != nil {
@@ -146,7 +146,6 @@ func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *out
 		p := &point{u: u, g: g, c: c, until: until, silent: make(map[int32]bool), flight: flight{u: u}}
 		if err := p.take(ctx); err != nil {
 			u.writer = nil // it has half an object
-			u.fullDue.CompareAndSwap(false, full && s.writing[len(s.writing)-1].last.Number <= format.InFlight)
 			return fmt.Errorf("store a point: %w", err)
 		}
 		o.unfinished, o.copying = o.unfinished || p.unfinished, g.complete == 0

@@ -138,6 +138,7 @@ func (u *Uploader) run(ctx context.Context) {
 
 // stepDown frees the memory of an uploader.
 func (u *Uploader) stepDown() {
+	u.fullDue.Store(false)
 	if u.session, u.writer, u.starts = nil, nil, nil; u.keeper.given.Get() != nil {
 		u.keeper.give(nil)
 	}
