@@ -275,9 +275,9 @@ func (c *Catalog) registerNode(index uint64, a *CatalogNode) (Result, bool) {
 func (n *CatalogNode) Refusal(incarnation string) string {
 	switch {
 	case n.State == NodeGone:
-		return fmt.Sprintf("node %d was removed from the cluster; stop it, or let it in again: empty its data_dir and its broker, then lockstep members add %d --address HOST:PORT", n.ID, n.ID)
+		return fmt.Sprintf("node %d was removed from the cluster; stop it, or let it in again: move its data_dir and its broker's data aside, then lockstep members add %d --address HOST:PORT", n.ID, n.ID)
 	case n.PreviousIncarnation != "" && n.PreviousIncarnation == incarnation:
-		return fmt.Sprintf("node %d was removed with this data_dir: empty it, then start the node again", n.ID)
+		return fmt.Sprintf("node %d was removed with this data_dir: move it aside, then start the node again", n.ID)
 	}
 	return ""
 }

@@ -63,7 +63,7 @@ func TestNodeComesAndGoes(t *testing.T) {
 	if len(m.Catalog.Rebuilds) != 0 {
 		t.Error("a node that went keeps a lease")
 	}
-	refused("empty it", KindRegisterNode, register(2, incA))
+	refused("move it aside", KindRegisterNode, register(2, incA))
 	must(KindRegisterNode, register(2, incB))
 	must(KindNodeJoined, NodeJoined{ID: 2, StateIndex: state(2, NodeJoining).StateIndex})
 	if got := state(2, NodeMember).RaftServer(); got != "2."+incB[:16] {
@@ -75,7 +75,7 @@ func TestNodeComesAndGoes(t *testing.T) {
 	refused("members add 1", KindRegisterNode, register(1, incB))
 	refused("not in the cluster", KindRemoveNode, RemoveNode{ID: 1})
 	must(KindAddNode, AddNode{ID: 1, Raft: "r:1"})
-	refused("empty it", KindRegisterNode, register(1, incA))
+	refused("move it aside", KindRegisterNode, register(1, incA))
 	same := reload(t, m.Group)
 	if got, want := string(mustJSON(same.Catalog.state())), string(mustJSON(m.Catalog.state())); got != want {
 		t.Errorf("a snapshot holds %s, want %s", got, want)

@@ -75,7 +75,7 @@ func (c *Catalog) RoleRefusal(n *CatalogNode) string {
 	case old.Replace: // a node with a broker may replace the witness
 		return ""
 	default:
-		return fmt.Sprintf("node %[1]d was added as the witness: set node.witness: true and empty its data_dir, or run lockstep members add %[1]d --address %[2]s", n.ID, old.Raft)
+		return fmt.Sprintf("node %[1]d was added as the witness: set node.witness: true and move its data_dir aside, or run lockstep members add %[1]d --address %[2]s", n.ID, old.Raft)
 	}
 }
 

@@ -33,6 +33,7 @@ has copied its sound part, so replace the lost node next. That broker also gets 
 logs still have for it, so less may be lost.
 
 This cannot be undone. If the node with the complete replica can return, start it instead. If
+only its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If
 it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.`,
 		Example: `  lockstep accept-loss --admin kafka-2.example:7501
   lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,

@@ -43,8 +43,11 @@ shows the node as gone.`,
 			Use:   "replace NODE",
 			Short: "Replace a node that lost its disk or moved to a new machine",
 			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
-one that starts with an empty data_dir takes its place. Empty its broker too: the other nodes
-refill it. Without the old data_dir nobody can tell whether the broker's records are the
+one that starts with an empty data_dir takes its place.
+
+The command is refused unless the other brokers have everything. Until it is accepted, keep the
+broker's data, which may be the only copy. Then start the node with an empty broker too: the other
+nodes refill it. Without the old data_dir nobody can tell whether the broker's records are the
 cluster's, so such topics would be quarantined.`,
 			Example: `  lockstep members replace 2`,
 		}, admin.OrderReplace, "accepted: the old node %[1]d is leaving the Raft groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))

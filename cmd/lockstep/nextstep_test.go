@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"lockstep/internal/advice"
 )
 
 // mistake is what an operator does wrong, and what the program must say.
@@ -130,7 +132,7 @@ func TestErrorsSayTheNextStep(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) { m.check(t, bin) })
 	}
 	writeFile(t, filepath.Join(n.dataDir, "identity.json"), []byte("{"))
-	damaged := mistake{"", n.with(t, "data_dir="+n.dataDir), 1, []string{"identity.json is damaged", "empty data_dir and the broker, and run `lockstep members replace NODE`"}}
+	damaged := mistake{"", n.with(t, "data_dir="+n.dataDir), 1, []string{"identity.json is damaged", advice.Replace}}
 	damaged.check(t, bin)
 }
 

@@ -274,7 +274,7 @@ func (p *adoptPlan) decide(nodes []int32) error {
 			p.order.Topic, ErrConflict, p.source, strings.Join(differ, ", "))
 	}
 	if able := len(r.Holders) + len(r.Copying); 2*able <= len(nodes) {
-		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: discard other copies with --discard NODE (node %s)%s",
+		return fmt.Errorf("adopt topic %s: %w: only %d of %d nodes could hold it, and a majority must: save what only another copy has, and then discard it with --discard NODE (node %s)%s",
 			p.order.Topic, ErrConflict, able, len(nodes), strings.Join(differ, " or "), p.silence())
 	}
 	return nil

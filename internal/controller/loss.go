@@ -15,7 +15,7 @@ import (
 )
 
 // lossHint ends the refusal of an order that would drop the last complete replica.
-const lossHint = "fix that first, or if that node is lost for good, see what lockstep accept-loss would give up"
+const lossHint = "fix that first, and keep the data of that node's broker; if that data is lost for good, see what lockstep accept-loss would give up"
 
 // AcceptLoss gives up the offsets of a partition from from to below to. They must be just those that
 // this node's broker lacks now, and no node that is up may have them. Any goroutine.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/internal/apply"
 	"lockstep/internal/monitor"
 )
@@ -128,13 +129,13 @@ func (c *Controller) reap(ctx context.Context, r *reaper) {
 		return
 	}
 	r.logged = ""
-	again := "empty its data_dir and its broker, then lockstep members add " + itoa(dead)
+	again := advice.Rejoin("add " + itoa(dead) + " --address " + nodes[dead].Raft)
 	if nodes[dead].Witness {
-		again = "empty its data_dir, then lockstep members add " + itoa(dead) + " --witness"
+		again = "move its data_dir aside, then lockstep members add " + itoa(dead) + " --witness --address " + nodes[dead].Raft
 	}
 	c.log.Warn("removing a member that has been unreachable for raft.reap_after", "node", dead, "silent", silent.String(),
 		"raft.reap_after", r.after.String(), "incarnation", nodes[dead].Incarnation, "raft", nodes[dead].Raft,
-		"next", "to add it again: "+again+" --address "+nodes[dead].Raft)
+		"next", "to add it again: "+again)
 }
 
 // logWaiting logs why a silent member cannot be removed yet, once for each reason.

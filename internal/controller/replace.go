@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/watch"
 	"lockstep/transport"
@@ -54,7 +55,7 @@ func (c *Controller) askOnce(ctx context.Context) (why string) {
 		case err != nil:
 			return "" // the broker's health is logged elsewhere
 		case topics > 0:
-			return "data_dir is empty and the broker has topics; if this node has lost its data_dir, restore it, or empty the broker too"
+			return "data_dir is empty and the broker has topics; if this node has lost its data_dir, restore it. Otherwise " + advice.Replace
 		}
 	}
 	request := []byte(post(c.node.Address(c.cfg.Self), witness))

@@ -223,7 +223,7 @@ func TestTruncationBesideAWitness(t *testing.T) {
 // raft.reap_after removes a silent witness, and a silent node beside a witness.
 func TestReapWithAWitness(t *testing.T) {
 	t.Parallel()
-	for dead, again := range map[int32]string{2: "its broker, then lockstep members add 2 --address", 3: "members add 3 --witness --address"} {
+	for dead, again := range map[int32]string{2: "aside, run `lockstep members add 2 --address", 3: "members add 3 --witness --address"} {
 		t.Run(again, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -68,5 +68,5 @@ func (r *store) duplicate(id int32) string {
 		return ""
 	}
 	slices.Sort(hosts)
-	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes: stop both, empty the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
+	return fmt.Sprintf("two processes run as node %[1]d, on hosts %[2]v, from copies of one data_dir, and neither votes: stop both, move aside the data_dir of the one that is not meant to be node %[1]d, and start the other", id, hosts)
 }

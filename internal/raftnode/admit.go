@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/transport"
 )
 
@@ -40,7 +41,8 @@ func (n *Node) Admit(peer transport.Hello, raftStream bool) error {
 // records that the recovery gave up.
 func (n *Node) checkRecovery(peer transport.Hello) error {
 	if own := n.identity.Load().Recovery; peer.Recovery < own {
-		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): empty its data_dir and its broker, then run `lockstep members add %[1]d --address HOST:PORT`", peer.NodeID, own, peer.Recovery)
+		return fmt.Errorf("node %d missed recovery %d of the cluster (its recovery number is %d): %s", peer.NodeID, own, peer.Recovery,
+			advice.Rejoin(fmt.Sprintf("add %d --address HOST:PORT", peer.NodeID)))
 	}
 	return nil
 }

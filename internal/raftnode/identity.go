@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"lockstep/internal/advice"
 	"lockstep/internal/testkit/mutant"
 )
 
@@ -123,7 +124,7 @@ func (id *identity) sameNodes(other *identity) bool {
 }
 
 // adviceIdentity ends the errors about an identity that cannot be read.
-const adviceIdentity = "restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`"
+const adviceIdentity = "restore the file. Otherwise " + advice.Replace
 
 // identityFor reads the identity, or makes a new one for an empty data_dir.
 func identityFor(cfg Config) (*identity, error) {
@@ -132,7 +133,7 @@ func identityFor(cfg Config) (*identity, error) {
 	case errors.Is(err, os.ErrNotExist):
 		return newIdentity(cfg)
 	case err == nil && id.Witness != cfg.Self.Witness:
-		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness, or empty data_dir and, if this node was a member, run `lockstep members replace %d`", cfg.DataDir, id.Witness, id.NodeID)
+		return nil, fmt.Errorf("data_dir %s belongs to a node with node.witness: %t, and the role is fixed: correct node.witness. To change the role, run `lockstep members replace %d` if this node is a member, and then move data_dir aside", cfg.DataDir, id.Witness, id.NodeID)
 	case err == nil && id.unchecked:
 		return id, id.save(cfg.DataDir)
 	}
@@ -174,7 +175,7 @@ func loadIdentity(dir, clusterID string, nodeID int32, groups uint32) (*identity
 func newIdentity(cfg Config) (*identity, error) {
 	dir := cfg.DataDir
 	if _, err := os.Stat(filepath.Join(dir, raftDir)); err == nil {
-		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; restore the file, or empty data_dir and the broker, and run `lockstep members replace NODE`", dir, identityFile)
+		return nil, fmt.Errorf("data_dir %s holds raft logs but no %s: the directory is damaged; %s", dir, identityFile, adviceIdentity)
 	}
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 )
 
 // Three nodes form one cluster in every order of starting, with both stores.
@@ -261,7 +262,7 @@ func TestLostStoresRefuseToStart(t *testing.T) {
 		lose        func(dir string) error
 		want        string
 	}{
-		{"group directory", StoreWAL, func(d string) error { return os.RemoveAll(groupDir(d, 1)) }, "empty data_dir and the broker, and run `lockstep members replace"},
+		{"group directory", StoreWAL, func(d string) error { return os.RemoveAll(groupDir(d, 1)) }, advice.Replace},
 		{"wal", StoreWAL, func(d string) error { return os.RemoveAll(filepath.Join(groupDir(d, 0), "wal")) }, "raft log"},
 		{"bolt log", StoreBoltDB, func(d string) error { return os.Remove(filepath.Join(groupDir(d, 0), "log.db")) }, "raft log"},
 		{"term and vote", StoreWAL, func(d string) error { return os.Remove(filepath.Join(groupDir(d, 1), "stable.db")) }, "term and vote"},

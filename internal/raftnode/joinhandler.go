@@ -144,7 +144,7 @@ func (n *Node) mayRegister(node *fsm.CatalogNode, served bool) error {
 		return nil
 	}
 	if served {
-		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: empty it, then start the node again", id)
+		return fmt.Errorf("node %d must join with an empty data_dir, but this one belonged to a member: move it aside, then start the node again", id)
 	}
 	for _, other := range nodes {
 		if other.ID != id && (other.State == fsm.NodeJoining || other.State == fsm.NodeLeaving) {

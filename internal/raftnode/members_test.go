@@ -124,11 +124,11 @@ func TestReplacementIsNotTheFounder(t *testing.T) {
 
 		// With its old disk the founder is told that it was removed.
 		c.start(1)
-		c.waitProblem(c.nodes[1], "empty it")
+		c.waitProblem(c.nodes[1], "move it aside")
 		removed := transport.Hello{NodeID: 1, Incarnation: c.nodes[1].Incarnation(), Recovery: 1}
 		c.stop(1)
 		// After lockstep recover on that disk it is a cluster of its own, and stops no other node.
-		if err := c.nodes[2].Admit(removed, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+		if err := c.nodes[2].Admit(removed, true); err == nil || !strings.Contains(err.Error(), "move it aside") {
 			t.Errorf("a node that was removed and then recovered hears %v", err)
 		}
 		if err := c.nodes[2].Err(); err != nil {
@@ -279,7 +279,7 @@ func TestWaitingNodeIsNoStranger(t *testing.T) {
 			return a
 		}
 		req := joinRequest{Enter: true, Served: true, Node: fsm.CatalogNode{ID: 4, Incarnation: "later"}}
-		if a := ask(req); !strings.Contains(a.Problem, "empty it") || !strings.Contains(one.Strangers()[4], "empty it") {
+		if a := ask(req); !strings.Contains(a.Problem, "move it aside") || !strings.Contains(one.Strangers()[4], "move it aside") {
 			t.Errorf("the node gets the answer %q, and the strangers are %v", a.Problem, one.Strangers())
 		}
 		req.Served = false

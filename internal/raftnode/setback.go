@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/internal/testkit/mutant"
 	"lockstep/internal/watch"
 )
@@ -31,7 +32,7 @@ const waitsAtStart = "waiting for the broker to confirm that the raft log is the
 // errSetBack is returned for a data_dir that is older than what the broker holds.
 var errSetBack = errors.New("data_dir is older than what this node's broker holds")
 
-const adviceSetBack = "stop the node, restore the newest data_dir, or empty it and the broker, and run `lockstep members replace NODE`"
+const adviceSetBack = "stop the node, and restore the newest data_dir. Otherwise " + advice.Replace
 
 // checkSetBack returns errSetBack if the broker has committed records that this node's logs
 // lack.

@@ -127,7 +127,7 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 			t.Errorf("the newest node knows %+v, %v", id, err)
 		}
 		for _, h := range []transport.Hello{{NodeID: 3, Incarnation: oldest}, {NodeID: 3, Incarnation: oldest, Recovery: 1}} {
-			if err := via.Admit(h, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+			if err := via.Admit(h, true); err == nil || !strings.Contains(err.Error(), "move it aside") {
 				t.Errorf("%+v hears %v", h, err)
 			}
 		}
@@ -146,7 +146,7 @@ func TestNodeReplacedTwiceStaysOut(t *testing.T) {
 			t.Errorf("it asks for the place that is kept, and hears %+v, %v", answer, err)
 		}
 		// A member that no longer remembers it refuses a data_dir that is not empty.
-		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "empty it") {
+		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, true); err == nil || !strings.Contains(err.Error(), "move it aside") {
 			t.Errorf("a data_dir of a removed member is admitted: %v", err)
 		}
 		if err := via.mayRegister(&fsm.CatalogNode{ID: 3}, false); err != nil {

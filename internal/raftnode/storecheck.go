@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/advice"
 	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/snapstore"
 )
@@ -16,14 +17,14 @@ import (
 func (s *stores) check(incarnation string) error {
 	v, err := s.stable.Get([]byte(incarnationKey))
 	if err != nil || string(v) != incarnation {
-		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; empty data_dir and the broker, and run `lockstep members replace NODE`", filepath.Join(s.dir, stableFile))
+		return fmt.Errorf("term and vote in %s are missing or not this node's: the directory is damaged; %s", filepath.Join(s.dir, stableFile), advice.Replace)
 	}
 	last, err := s.disk.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the last index in %s: %w", s.dir, err)
 	}
 	if last == 0 && s.hasMark(logBeganKey) {
-		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it, or empty data_dir and the broker, and run `lockstep members replace NODE`", s.fileOf(0))
+		return fmt.Errorf("the raft log in %s is gone (was raft.log_store changed?): restore it. Otherwise %s", s.fileOf(0), advice.Replace)
 	}
 	if err := s.checkLog(last); err != nil {
 		return fmt.Errorf("the raft log in %s: %w; %s", s.dir, err, diskguard.AdviceLost)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/internal/raftnode/diskguard"
 	"lockstep/internal/raftnode/floor"
 )
@@ -26,7 +27,7 @@ const witnessCacheBytes = 2 << 20
 const unansweredAppends = 4
 
 // errMovedWitness is errSetBack for a node that has no broker to ask.
-var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: stop the node, empty its data_dir, and run `lockstep members replace NODE`")
+var errMovedWitness = errors.New("data_dir was copied or moved, and a witness has no broker that could confirm that its raft log is not an old one: " + advice.ReplaceWitness)
 
 // Witness returns the cluster's witness, 0 if none is known. A founder is known from what it says of
 // itself, until it has registered.
@@ -88,7 +89,7 @@ func (n *Node) foundingRoles(answers map[int32]joinAnswer) string {
 		return !answers[id].Witness && (id != n.cfg.NodeID || !n.cfg.Self.Witness)
 	})
 	if len(witnesses) > 1 || len(witnesses) == len(n.founders()) {
-		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most: correct node.witness, and empty that node's data_dir", witnesses)
+		return fmt.Sprintf("nodes %v have node.witness: true, and a cluster needs a broker and has one witness at most: correct node.witness, and move that node's data_dir aside", witnesses)
 	}
 	return ""
 }

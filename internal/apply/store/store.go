@@ -13,13 +13,14 @@ import (
 	"sync"
 
 	"lockstep/fsm"
+	"lockstep/internal/advice"
 	"lockstep/internal/boltfile"
 )
 
 // FileName is the name of the file in data_dir.
 const FileName = "bindings.db"
 
-const adviceLost = "without it this node could serve a replica that it knew to be wrong: restore data_dir as it was, or empty it and the broker, and run `lockstep members replace NODE`"
+const adviceLost = "without it this node could serve a replica that it knew to be wrong: restore data_dir as it was. Otherwise " + advice.Replace
 
 // CheckExists returns an error if a node that has had the file lost it. Open would create it.
 func CheckExists(path string) error {

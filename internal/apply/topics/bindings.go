@@ -150,5 +150,5 @@ func (k *Keeper) warnings(limit int) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("it remembers %d deleted topics, with about 0.5 kB of memory for each: "+
-		"to free that, replace the node with `lockstep members replace`, and empty its data_dir", gone)}
+		"to free that, replace the node with `lockstep members replace`, if the cluster has another broker", gone)}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/internal/advice"
 	"lockstep/internal/testkit/failpoint"
 )
 
@@ -37,7 +38,7 @@ func (g *Guard) Write(what string, f func() error) error {
 	err := f()
 	done()
 	if err != nil {
-		err = fmt.Errorf("%s: %w; %s", what, err, advice(err))
+		err = fmt.Errorf("%s: %w; %s", what, err, adviceFor(err))
 		g.Fail(err)
 	}
 	return err
@@ -90,12 +91,12 @@ func (g *Guard) Failed() bool { return g.err.Load() != nil }
 
 // What an operator does next.
 const (
-	AdviceDisk = "check the disk, then start the node again; if what was written is lost, empty data_dir and the broker, and run `lockstep members replace NODE`"
+	AdviceDisk = "check the disk, then start the node again; if what was written is lost, " + advice.Replace
 	AdviceFull = "free disk space, then start the node again"
-	AdviceLost = "voting with this data_dir could lose acknowledged records: restore data_dir as it was, or empty it and the broker, and run `lockstep members replace NODE`"
+	AdviceLost = "voting with this data_dir could lose acknowledged records: restore data_dir as it was. Otherwise " + advice.Replace
 )
 
-func advice(err error) string {
+func adviceFor(err error) string {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return AdviceFull
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/advice"
 	"lockstep/internal/peercall"
 	"lockstep/transport"
 )
@@ -41,8 +42,8 @@ func CheckPeers(cfg transport.Config, voters int) error {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		switch a := answers[id]; {
 		case a.Recovery > cfg.Self.Recovery:
-			return fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; "+
-				"empty this node's data_dir and its broker, and run `lockstep members add` there", id, cfg.Peers[id])
+			return fmt.Errorf("nothing was changed: node %d at %s belongs to a cluster that was recovered without this node; %s",
+				id, cfg.Peers[id], advice.Rejoin("add NODE --address HOST:PORT"))
 		case a.Member && a.Recovery == cfg.Self.Recovery:
 			running = append(running, id)
 		}

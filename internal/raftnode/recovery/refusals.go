@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"lockstep/internal/advice"
 )
 
 // A recovery number is one node's word. It may come from a drill with a backup, or from an operator
@@ -34,8 +36,8 @@ func (e *Error) Error() string {
 // Stop returns the error with which a node gives way.
 func (e *Error) Stop() error {
 	return fmt.Errorf("the cluster was recovered without this node: node %[1]d has recovery number %[2]d, this node has %[3]d; "+
-		"empty data_dir and the broker, then run `lockstep members add NODE --address HOST:PORT`; "+
-		"if that recovery was a mistake, keep the data, stop node %[1]d, and start this node again", e.Node, e.Number, e.Own)
+		"%[4]s; if that recovery was a mistake, keep the data, stop node %[1]d, and start this node again",
+		e.Node, e.Number, e.Own, advice.Rejoin("add NODE --address HOST:PORT"))
 }
 
 // Refusals is what a node remembers of recovered nodes. The zero value is ready. Any goroutine.
@@ -86,7 +88,7 @@ func (r *Refusals) Findings() (problems, warnings []string) {
 	for _, id := range slices.Sorted(maps.Keys(r.last)) {
 		if l := r.last[id]; time.Since(l.at) < shownFor {
 			warnings = append(warnings, fmt.Sprintf("refused a recovered node %[1]d (recovery number %[2]d), which is a cluster of its own: "+
-				"stop it, or keep clients away from it; if it is node %[1]d itself and no copy, empty its data_dir and its broker, and run `lockstep members replace %[1]d`", id, l.number))
+				"stop it, or keep clients away from it; if it is node %[1]d itself, %[3]s", id, l.number, advice.Rejoin(fmt.Sprint("replace ", id))))
 		}
 	}
 	return nil, warnings

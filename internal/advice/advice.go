@@ -1,0 +1,23 @@
+// Package advice has the next steps that may cost an operator records. A node that has lost its state, or
+// is kept out, cannot know what the other brokers have: there may be none, or only a witness. So no other
+// package advises emptying a broker or a data_dir; TestNoAdviceEmptiesTheOnlyCopy checks that.
+package advice
+
+import "fmt"
+
+// Replace is for a member whose data_dir is of no more use. The cluster refuses that order unless the other
+// brokers have everything.
+const Replace = "keep the broker's data, which may be the only copy. " +
+	"If the cluster has another broker, stop this node and run `lockstep members replace NODE` at that one's node: " +
+	"only once that is accepted, empty data_dir and the broker, and start with raft.join: true. " +
+	"If no other broker has everything, found a new cluster: stop all nodes, move each data_dir aside, " +
+	"create the file new-cluster in each new one, start the nodes, and run `lockstep adopt --all --abort-open`"
+
+// ReplaceWitness is for a witness whose data_dir is of no more use. Its log may have what a broker lacks.
+const ReplaceWitness = "stop this node and run `lockstep members replace NODE` at another one: only once that is accepted, empty data_dir"
+
+// Rejoin is for a node that its cluster has gone on without. order lets it in again.
+func Rejoin(order string) string {
+	return fmt.Sprintf("its broker may have the only copy of some records, so move its data_dir and its broker's data aside, "+
+		"run `lockstep members %s`, and start it with raft.join: true", order)
+}
