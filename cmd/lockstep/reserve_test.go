@@ -39,6 +39,8 @@ func (c *inCluster) withDisk(id int32) (free *atomic.Int64) {
 		return resp, nil, true
 	})
 	c.start(id)
+	c.awaitOutput(id, statusCommand, nil, 0)
+	c.awaitOutput(1, statusCommand, nil, 0)
 	return free
 }
 

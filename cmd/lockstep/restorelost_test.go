@@ -34,6 +34,7 @@ func startBackedUp(t *testing.T, edit func(*configs.Config), weak ...weakbroker.
 		backup(cfg)
 		edit(cfg)
 	}, weak...)
+	c.awaitOutput(1, statusCommand, nil, 0, `backup: complete`)
 	return c
 }
 
@@ -135,6 +136,7 @@ func halfATopic(t *testing.T, weak ...weakbroker.Weakness) {
 		mend := c.beginHalf(c.plan(restore.Order{Topic: "other", As: as}))
 		c.losePlan()
 		mend()
+		c.plan(restore.Order{Topic: "other", As: "unused"}) // the node is ready
 		c.awaitOutput(1, adoptCommand, nil, 0, as+` +unfinished +2 `)
 		c.prints(1, adoptCommand, []string{as, "--from", "2"}, 1, `node 2 holds a part of topic "`+as+`"`)
 	}
