@@ -90,7 +90,7 @@ func TestRestoreKeepsTheReserve(t *testing.T) {
 	mend := c.beginHalf(p)
 	own.Store(testReserve)
 	other.Store(testReserve)
-	c.awaitOutput(2, statusCommand, []string{"-o", "json"}, 0, `(?s)"room_bytes": *104857600.*"room_bytes": *104857600`)
+	c.awaitOutput(2, statusCommand, []string{"-o", "json"}, 0, `(?s)"room_bytes": *104857600,.*"room_bytes": *104857600,`)
 	mend()
 	c.awaitOutput(1, statusCommand, nil, 0, `being restored by node 2.*it waits, because the broker's disk has reached disk.reserve`)
 	own.Store(testDisk)
@@ -104,7 +104,7 @@ func TestRefillWaitsAtTheReserve(t *testing.T) {
 	c := startInCluster(t)
 	free := c.withDisk(3)
 	free.Store(testReserve)
-	c.awaitOutput(1, statusCommand, []string{"-o", "json"}, 0, `"room_bytes": *104857600`)
+	c.awaitOutput(1, statusCommand, []string{"-o", "json"}, 0, `"room_bytes": *104857600,`)
 	direct := c.client(c.nodes[1].cfg.Broker.BootstrapServer)
 	c.createOnBroker(direct, "old", 1)
 	want := c.produce(direct, "old", "record", 1, 3)[0]
