@@ -142,8 +142,9 @@ func backupVerifyCommand() *cobra.Command {
 		Use:   "verify",
 		Short: "Read the whole store, and check every object; needs no cluster",
 		Long: `Read the whole store, and check every object. The exit code is 1 if the newest complete point
-needs one that is missing or damaged, if it is older than --max-age, or if there is none. Damage
-that only older points have is named. A cluster that is idle stores a point every hour.
+needs one that is missing or damaged, if it is older than --max-age, or if there is none. That
+holds for each cluster in the store. Damage that only older points have is named.
+A cluster that is idle stores a point every hour.
 
 It needs no cluster, and only the settings under backup. Run it on another machine now and
 then: that shows that the key and the credentials outlive the cluster.`,

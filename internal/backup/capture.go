@@ -39,6 +39,7 @@ type Catalog struct {
 	Notes      fsm.BackupNotes
 	KeepsNotes bool             // its feature level allows them
 	Places     map[int32]string // of all members; "" for one that has announced none
+	Moved      map[int32]bool   // of those that have announced whether data_dir was another at their last start
 }
 
 // Turn is a transaction, with its outcome if it has one.

@@ -29,19 +29,23 @@ func copied(why string) *parting { return &parting{"copy", why} }
 // checkOrigin returns a parting if the catalog itself shows that the folder is another cluster's.
 func (u *Uploader) checkOrigin(c *Catalog) error {
 	n, folder := u.book.read()
-	if c.KeepsNotes && c.State.Cluster.Recovery != n.Recovery {
+	if c.Notes.Number > 0 && c.State.Cluster.Recovery != n.Recovery {
 		return &parting{"recovered", "the cluster was recovered"}
 	}
 	same, other, unheard := 0, 0, 0
 	for id, place := range c.Places {
-		switch noted := n.Places[id]; {
-		case noted == "":
-		case place == "":
+		moved, heard := c.Moved[id]
+		if len(n.Places) > 0 { // else the nodes' own memory of their last start must do
+			moved, heard = place != n.Places[id], place != ""
+		}
+		switch {
+		case len(n.Places) > 0 && n.Places[id] == "":
+		case !heard:
 			unheard++
-		case place == noted:
-			same++
-		default:
+		case moved:
 			other++
+		default:
+			same++
 		}
 	}
 	if same > 0 || other == 0 {
@@ -63,6 +67,9 @@ func (u *Uploader) fork(ctx context.Context, c *capture, p *parting) error {
 	_, from := u.book.read()
 	if !c.KeepsNotes {
 		return fmt.Errorf("the folder %s is another cluster's, because %s: the backup takes one of its own when all nodes are upgraded", from, p.why)
+	}
+	if l, err := u.archive.List(ctx, from); err == nil && len(l.Generations) == 0 {
+		from = "" // nothing to warn of
 	}
 	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/fsm"
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
 )
@@ -22,6 +23,9 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 		"recovered":           func(_ *world, r *replica, _ *Uploader) { r.site.recovery++ },
 		"with copied files":   func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: "y"} },
 		"with one node heard": func(_ *world, r *replica, _ *Uploader) { r.site.places = map[int32]string{1: "x", 2: ""} },
+		"of an older build's files": func(_ *world, r *replica, _ *Uploader) {
+			r.site.notes, r.site.moved = fsm.BackupNotes{}, map[int32]bool{1: true, 2: true}
+		},
 		"of the disks, while the origin has gone on": func(w *world, _ *replica, origin *Uploader) {
 			for range 2 {
 				w.commits++
@@ -51,6 +55,9 @@ func TestCopyNeverWritesOrDeletesInTheOriginsFolder(t *testing.T) {
 				}
 				if again := w.settle(newUploader(a, r)).point.Generation.Cluster; again != folder {
 					t.Errorf("its next uploader writes %s, and not %s", again, folder)
+				}
+				if err := must(a.Verify(t.Context(), "", func(int64, int64, string) {})).Verdict(time.UnixMilli(w.nowMs), testKeep); err == nil {
+					t.Error("the copy's points make up for the origin's, which have stopped")
 				}
 				if last = w.settle(origin).point; last.Generation.Cluster != testFolder {
 					t.Errorf("the origin writes %s", last)
@@ -169,5 +176,23 @@ func TestGenerationOfADrillIsNeitherContinuedNorDeleted(t *testing.T) {
 	}
 	if first := m.names()[0]; first != drill.String() || len(u.Report().Others) != 1 {
 		t.Errorf("the oldest object is %s; %+v", first, u.Report())
+	}
+}
+
+func TestRecoveredClusterKeepsTheFolderThatItHasWritten(t *testing.T) {
+	for _, written := range []bool{false, true} {
+		w := newWorld(t, 1)
+		m, a := newMemory()
+		w.older = true
+		first := w.settle(newUploader(a, w)).point
+		if w.recovery++; written { // by a build without forks
+			first = format.Name{Generation: &format.Generation{Cluster: testFolder, Number: 2, BeganMs: w.nowMs}}.Next(time.UnixMilli(w.nowMs), true)
+			m.objects[first.String()] = must(must(format.NewWriter(testKeys)).Finish(first, &format.Header{Changes: format.Changes{Cluster: &format.Cluster{Recovery: 1}}}, nil))
+		}
+		w.older = false
+		w.settle(newUploader(a, w))
+		if p := w.settle(newUploader(a, w)).point; (*p.Generation == *first.Generation) != written || (p.Generation.Cluster == testFolder) != written {
+			t.Errorf("%s follows %s", p, first)
+		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"lockstep/internal/backup/archive"
 	"lockstep/internal/backup/format"
-	"lockstep/internal/backup/store"
 )
 
 // probeTimeout bounds the question whether the store has an object.
@@ -63,8 +62,12 @@ func (u *Uploader) noteDamage(g *format.Generation, at time.Time, err error) {
 	if err == nil {
 		return
 	}
+	d := damage{Generation: g.ID, Number: g.Number, AtMs: at.UnixMilli(), Why: fmt.Sprintf("%.600s", err)}
+	if of, ok := errors.AsType[*archive.ObjectError](err); ok {
+		d.Object = of.Name
+	}
 	u.book.edit(g.Cluster, func(n *notes) {
-		if n.addDamage(damage{g.ID, g.Number, at.UnixMilli(), fmt.Sprintf("%.600s", err)}) {
+		if n.addDamage(d) {
 			u.log.Warn("a generation of the backup is damaged", "generation", g.String(), "error", err)
 		}
 	})
@@ -82,9 +85,9 @@ func (u *Uploader) has(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// stillThere asks for the first object of each sound generation, which a lifecycle rule takes first, and with
-// last for the last one too. If one is gone, the session is stale.
-func (u *Uploader) stillThere(ctx context.Context, s *session, last bool) error {
+// lacks asks for the first object of each sound generation, which a lifecycle rule takes first, and with
+// last for the last one too. It reports whether one is gone.
+func (u *Uploader) lacks(ctx context.Context, s *session, last bool) (bool, error) {
 	notes, _ := u.book.read()
 	for _, g := range s.writing {
 		if g.last.Number == 0 || notes.damaged(g.last.Generation.ID) {
@@ -94,13 +97,13 @@ func (u *Uploader) stillThere(ctx context.Context, s *session, last bool) error 
 		if last {
 			names = append(names, g.last.String())
 		}
-		if err := u.has(ctx, names...); errors.Is(err, store.ErrNotFound) {
-			s.stale = true
+		if err := u.has(ctx, names...); archive.Lasts(err) {
+			return true, nil
 		} else if err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // longestKeep is of all nodes, so that a wrong setting on one deletes nothing.

@@ -31,7 +31,8 @@ type memory struct {
 	mu      sync.Mutex
 	objects map[string][]byte
 	// fail is asked before and after each change.
-	fail func() error
+	fail       func() error
+	unreadable string // an object
 }
 
 func (m *memory) change(do func()) error {
@@ -63,6 +64,9 @@ func (m *memory) Get(_ context.Context, name string, offset, length int64) ([]by
 	data, there := m.objects[name]
 	if !there {
 		return nil, store.ErrNotFound
+	}
+	if name == m.unreadable {
+		return nil, store.ErrUnreadable
 	}
 	size := int64(len(data))
 	return slices.Clone(data[min(offset, size):min(offset+length, size)]), nil

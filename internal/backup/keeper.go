@@ -3,6 +3,8 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
+	"path"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -47,15 +49,19 @@ type chore struct {
 	at          time.Time
 	generations []*archive.Generation
 	unfinished  []archive.Point
+	rechecked   bool // the damage
 }
 
 // reading is a pass over a generation's objects. The next complete point will need its partial ones too. What
 // the listing lacks was noted before the keeper got it.
 type reading struct {
-	of   *archive.Generation
-	at   time.Time // of its listing
-	left []archive.Point
+	of    *archive.Generation
+	at    time.Time // of its listing
+	left  []archive.Point
+	ended time.Time // its last step
 }
+
+var errSlow = errors.New("the next one must be read back first, and that takes more than half of backup.keep: raise backup.bytes_per_second")
 
 func (k *keeper) give(c *chore) { k.given.Set(c) }
 
@@ -84,6 +90,7 @@ func (k *keeper) step(ctx context.Context, c *chore) bool {
 	var unread error
 	if k.freeing.Store(more); !more {
 		k.inspect(ctx)
+		k.withdraw(ctx, c)
 		more, unread = k.prove(ctx, c)
 	}
 	if ctx.Err() == nil {
@@ -112,6 +119,38 @@ func (k *keeper) inspect(ctx context.Context) {
 	k.u.update(func(r *Report) { r.OfStore = warnings })
 }
 
+// withdraw drops the damage whose object can be read again, as after a node's wrong key or a delete marker.
+func (k *keeper) withdraw(ctx context.Context, c *chore) {
+	if c.rechecked {
+		return
+	}
+	c.rechecked = true
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	n, _ := k.u.book.read()
+	for _, d := range n.Damage {
+		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == d.Generation })
+		if i < 0 || d.AtMs >= c.at.UnixMilli() || c.generations[i].Gap() != nil {
+			continue
+		}
+		points := c.generations[i].Points
+		at := slices.IndexFunc(points, func(p archive.Point) bool {
+			named, _ := path.Match(d.Object, p.String()) // a name has no other sign of a pattern than the star
+			return named
+		})
+		if at < 0 {
+			continue
+		}
+		for checked, err := range k.u.archive.Check(ctx, points[at:at+1]) {
+			if err == nil && checked.Damage == nil {
+				k.u.book.edit(c.folder, func(n *notes) { n.Damage = without(n.Damage, func(other damage) bool { return other == d }) })
+				k.u.log.Info("an object of the backup can be read again", "object", checked.Point.String())
+				k.u.lookDue.Store(true)
+			}
+		}
+	}
+}
+
 // prove reads the newest complete point back, once a day.
 func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
 	n, folder := k.u.book.read()
@@ -127,7 +166,7 @@ func (k *keeper) prove(ctx context.Context, c *chore) (more bool, err error) {
 		return false, nil
 	}
 	if k.daily == nil || k.daily.of.ID != newest.ID || len(k.daily.left) == 0 {
-		k.daily = &reading{newest, c.at, newest.Points}
+		k.daily = &reading{of: newest, at: c.at, left: newest.Points}
 	}
 	err = k.read(ctx, k.daily)
 	return err == nil, err
@@ -160,7 +199,7 @@ func (k *keeper) read(ctx context.Context, r *reading) error {
 	}
 	k.u.book.edit(r.of.Cluster, func(n *notes) {
 		if !n.damaged(r.of.ID) && (r == k.daily || n.Proof.Generation == r.of.ID) {
-			n.Proof = proof{r.of.ID, r.at.UnixMilli()}
+			n.Proof = proof{k.u.cfg.Store, r.of.ID, r.at.UnixMilli()}
 		}
 	})
 	return nil
@@ -172,20 +211,31 @@ func (k *keeper) expire(ctx context.Context, c *chore) (more bool, err error) {
 	if _, folder := k.u.book.read(); !vouched || folder != c.folder {
 		return false, nil
 	}
-	spent, successor := k.spent(c, now)
+	spent, successor := k.spent(c.generations, now)
+	if r := k.successor; r != nil { // it is finished first, or a slow reading would be overtaken for ever
+		i := slices.IndexFunc(c.generations, func(g *archive.Generation) bool { return g.ID == r.of.ID })
+		if before, begun := k.spent(c.generations[:i+1], now); len(before) > 0 && begun.ID == r.of.ID {
+			spent, successor = before, begun
+		}
+	}
 	if len(spent) == 0 {
 		k.successor = nil
 		return false, k.deleteUnfinished(ctx, c, now)
 	}
 	// A store that refuses deletions must not have it read again every hour.
-	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.at) > readBackEvery {
-		k.successor = &reading{successor, c.at, successor.Points}
+	if r := k.successor; r == nil || r.of.ID != successor.ID || len(r.left) == 0 && c.at.Sub(r.ended) > readBackEvery {
+		k.successor = &reading{of: successor, at: c.at, left: successor.Points}
 		return true, nil
 	}
 	if len(k.successor.left) > 0 {
 		k.freeing.Store(true)
-		err = k.read(ctx, k.successor)
-		return err == nil, err
+		if err = k.read(ctx, k.successor); err != nil {
+			return false, err
+		}
+		if k.successor.ended = now; now.Sub(k.successor.at) > k.u.cfg.Keep/2 {
+			return true, errSlow
+		}
+		return true, nil
 	}
 	g := spent[0]
 	if err := k.delete(ctx, g.Points); err != nil {
@@ -198,21 +248,21 @@ func (k *keeper) expire(ctx context.Context, c *chore) (more bool, err error) {
 }
 
 // spent returns the oldest generations, as far as a newer one covers all of backup.keep, and that one.
-func (k *keeper) spent(c *chore, now time.Time) ([]*archive.Generation, *archive.Generation) {
+func (k *keeper) spent(generations []*archive.Generation, now time.Time) ([]*archive.Generation, *archive.Generation) {
 	n, _ := k.u.book.read()
 	keep := k.u.longestKeep()
 	limit := now.Add(-keep).UnixMilli()
-	for i, g := range slices.Backward(c.generations) {
+	for i, g := range slices.Backward(generations) {
 		if first, ok := g.FirstComplete(); !ok || first.TimeMs >= limit || n.damaged(g.ID) || g.Gap() != nil {
 			continue
 		}
-		young := slices.IndexFunc(c.generations[:i], func(g *archive.Generation) bool {
+		young := slices.IndexFunc(generations[:i], func(g *archive.Generation) bool {
 			return slices.ContainsFunc(g.Points, func(p archive.Point) bool { return p.TimeMs >= limit && p.TimeMs <= now.Add(keep).UnixMilli() })
 		})
 		if young >= 0 {
 			i = young
 		}
-		return c.generations[:i], g
+		return generations[:i], g
 	}
 	return nil, nil
 }

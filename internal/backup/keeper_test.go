@@ -50,6 +50,9 @@ func TestDamageBeginsAGenerationAndWarns(t *testing.T) {
 				}
 				return u
 			}},
+		"the first object is cut off, within the hour": {func(m *memory) { m.objects[m.names()[0]] = []byte{} },
+			func(w *world, u *Uploader) *Uploader { u.lookDue.Store(true); return u }},
+		"an object is on a bad sector": {func(m *memory) { m.unreadable = m.names()[0] }, nextRound},
 		"the last header is damaged": {func(m *memory) { m.objects[m.names()[2]][40] ^= 1 },
 			func(w *world, u *Uploader) *Uploader { return newUploader(u.archive, w) }},
 	} {

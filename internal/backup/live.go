@@ -72,14 +72,15 @@ func (l *Live) Catalog(ctx context.Context) (*Catalog, error) {
 	if err := l.Requests.CatalogCurrent(ctx); err != nil {
 		return nil, err
 	}
-	c, announced := &Catalog{Turns: make(map[int64]Turn), Places: make(map[int32]string)}, l.Monitor.Announcements()
+	c, announced := &Catalog{Turns: make(map[int64]Turn), Places: make(map[int32]string), Moved: make(map[int32]bool)}, l.Monitor.Announcements()
 	var offsets []format.Entry[format.GroupPlace, format.Offset] // a map would hold the catalog's lock longer
 	l.Node.Catalog().Read(func(g *fsm.Group) {
 		c.Origin, c.NextWriter = l.origin(g.Catalog), g.Catalog.Transactions.NextWriter(uint64(g.Catalog.TopicSeed), g.Recovery)
 		c.State, c.Notes, c.KeepsNotes = copyCatalog(g), g.Catalog.Backup, g.Catalog.FeatureLevel >= fsm.BackupLevel
 		for id := range g.Catalog.Nodes {
-			if c.Places[id] = ""; announced[id] != nil {
-				c.Places[id] = announced[id].Place
+			// A node that is starting has a place soon. An older build never has, and counts as not moved.
+			if c.Places[id] = ""; announced[id] != nil && (announced[id].Place != "" || announced[id].FeatureLevel < fsm.BackupLevel) {
+				c.Places[id], c.Moved[id] = announced[id].Place, announced[id].Moved
 			}
 		}
 		for t := range g.Catalog.Transactions.All() {

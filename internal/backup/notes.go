@@ -31,7 +31,7 @@ type notes struct {
 	// Writers have the last stamp of each uploader. Forgotten is the number of the last one that was dropped.
 	Writers   []format.Stamp `json:"writers,omitempty"`
 	Forgotten uint64         `json:"forgotten,omitempty"`
-	// Ends are the last complete points of the branches. Without them nothing would tell of one that is gone.
+	// Ends are the last complete points of the branches, and the first of a full copy. Without them nothing would tell of one that is gone.
 	Ends   []end    `json:"ends,omitempty"`
 	Proof  proof    `json:"proof,omitzero"`
 	Damage []damage `json:"damage,omitempty"`
@@ -40,7 +40,7 @@ type notes struct {
 // fork says why a cluster has left the folder of its origin.
 type fork struct {
 	Suffix string `json:"suffix"`
-	From   string `json:"from"` // the last folder
+	From   string `json:"from,omitempty"` // the last folder, if it has anything
 	Why    string `json:"why"`
 	AtMs   int64  `json:"at_ms"`
 }
@@ -52,6 +52,7 @@ type end struct {
 
 // proof is the last time at which a generation's newest complete point was read back.
 type proof struct {
+	Store      string `json:"store"`
 	Generation uint64 `json:"generation"`
 	AtMs       int64  `json:"at_ms"`
 }
@@ -60,6 +61,7 @@ type damage struct {
 	Generation uint64 `json:"generation"`
 	Number     int    `json:"number"`
 	AtMs       int64  `json:"at_ms"`
+	Object     string `json:"object"` // see archive.ObjectError
 	Why        string `json:"why"`
 }
 
@@ -76,6 +78,12 @@ func (n *notes) addDamage(d damage) bool {
 		n.Proof = proof{}
 	}
 	return true
+}
+
+func (n *notes) addEnd(e end) {
+	if !slices.Contains(n.Ends, e) {
+		n.Ends = with(n.Ends, e, maxEnds)
+	}
 }
 
 // foreign reports whether another cluster has written an object: its stamp was never in this catalog.

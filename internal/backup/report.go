@@ -73,7 +73,7 @@ func (u *Uploader) announceNotes(at time.Time) {
 		if r.Unsound {
 			r.ProvenMs = 0
 		}
-		if f := n.Fork; f.Suffix == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
+		if f := n.Fork; f.From == "" || at.Sub(time.UnixMilli(f.AtMs)) >= u.cfg.Keep {
 			r.Forked = ""
 		} else if !at.IsZero() {
 			r.Forked = fmt.Sprintf("has taken the folder %s, because %s; this cluster no longer writes or deletes in %s, and lockstep restore --cluster reads it", folder, f.Why, f.From)

@@ -12,6 +12,9 @@ import (
 	"lockstep/internal/testkit/mutant"
 )
 
+// listingShare keeps the listings of a very large folder from taking more than that part of the time.
+const listingShare = 20
+
 // outcome is how a round went.
 type outcome struct {
 	round    int64
@@ -90,25 +93,25 @@ func (u *Uploader) prepare(ctx context.Context, full bool, o *outcome) *capture 
 // refresh looks at the store again, unless this node knows that nothing has happened there. The capture is then a
 // new one.
 func (u *Uploader) refresh(ctx context.Context, c *capture, full bool, o *outcome) (*capture, error) {
-	_, folder := u.book.read()
+	noted, folder := u.book.read()
 	s, asked := u.session, u.lookDue.Swap(false)
 	if s != nil && s.folder == folder {
 		if mutant.On(mutant.ResumeFromMemory) {
 			s.stale = false
 		}
-		if s.stale = s.stale || asked || time.Since(s.looked) > min(time.Hour, u.cfg.Keep/4); !s.stale {
-			if err := u.stillThere(ctx, s, true); err != nil || !s.stale {
+		if s.stale = s.stale || asked || time.Since(s.looked) > max(min(time.Hour, u.cfg.Keep/4), listingShare*s.took); !s.stale {
+			var err error
+			if s.stale, err = u.lacks(ctx, s, true); !s.stale {
 				return c, err
 			}
 		}
 	}
-	listing, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	l := &look{u: u, old: s, session: session{folder: folder, looked: time.Now()}}
+	l := &look{u: u, old: s, noted: noted, unreadable: make(map[uint64]error), session: session{folder: folder, looked: time.Now()}}
 	var err error
-	if l.listing, err = u.archive.List(listing, folder); err != nil {
+	if l.listing, err = u.archive.List(ctx, folder); err != nil {
 		return c, err
 	}
+	l.took = time.Since(l.looked)
 	if l.c, o.unread = u.capture(ctx); o.unread != nil {
 		return c, nil
 	}
@@ -120,6 +123,8 @@ func (u *Uploader) refresh(ctx context.Context, c *capture, full bool, o *outcom
 		return l.c, err
 	}
 	u.session = new(l.session) // alone, so that the listing is not kept
+	// Another node may have stored a point that the listing lacks.
+	u.session.stale = l.c.Notes.Number != c.Notes.Number
 	u.update(func(r *Report) { r.OldestMs = l.oldest() })
 	u.keeper.give(&chore{folder: folder, at: l.c.at, generations: l.own, unfinished: l.listing.Unfinished})
 	return l.c, nil
@@ -157,8 +162,9 @@ func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *out
 		}
 	}
 	if u.uploaded.Load() != before { // a share may have gone meanwhile
-		if err = u.stillThere(ctx, s, false); s.stale {
-			o.point, o.complete, o.unfinished = format.Name{}, false, true
+		var gone bool
+		if gone, err = u.lacks(ctx, s, false); gone {
+			s.stale, o.point, o.complete, o.unfinished = true, format.Name{}, false, true
 		}
 	}
 	return err
@@ -167,6 +173,9 @@ func (u *Uploader) takePoints(ctx context.Context, c *capture, full bool, o *out
 // noteEnd reports whether a generation's last point is complete, and has all that it needs as far as anybody knows.
 func (u *Uploader) noteEnd(g *generation) (sound bool) {
 	if !g.last.Complete {
+		if g.end.Number == 0 && g.first.Number > 0 {
+			u.book.edit(g.last.Generation.Cluster, func(n *notes) { n.addEnd(end{u.cfg.Store, g.first.String()}) })
+		}
 		return false
 	}
 	if g.end.Number == 0 { // it can be read back now
@@ -179,7 +188,7 @@ func (u *Uploader) noteEnd(g *generation) (sound bool) {
 		if g.end.Number > 0 {
 			n.Ends = without(n.Ends, func(e end) bool { return e == end{u.cfg.Store, g.end.String()} })
 		}
-		n.Ends = with(n.Ends, end{u.cfg.Store, g.last.String()}, maxEnds)
+		n.addEnd(end{u.cfg.Store, g.last.String()})
 	})
 	g.end = g.last
 	return sound

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,11 +17,12 @@ import (
 type session struct {
 	folder string
 	looked time.Time
+	took   time.Duration // its listing
 	stale  bool
 	newest int // the highest number of a generation
 	// writing has the newest generation last. While that has no complete point, the one before goes on.
 	writing []*generation
-	others  []string // generations that a recovered copy wrote before it would fork
+	others  []string // generations with another recovery number, which builds without forks wrote
 }
 
 // emptiedError is returned for a directory that has lost the whole backup. That is how a share looks when it
@@ -37,7 +39,11 @@ type look struct {
 	old     *session
 	listing *archive.Listing
 	c       *capture // taken after the listing, so the cluster has all that its own objects have
-	own     []*archive.Generation
+	// noted is from before the listing. What another uploader has noted since, it need not have.
+	noted notes
+	own   []*archive.Generation
+	// unreadable has an error of each generation of which a first or last object cannot be read.
+	unreadable map[uint64]error
 	session
 }
 
@@ -51,7 +57,8 @@ func (l *look) resume(ctx context.Context, full bool) error {
 			return err
 		}
 	}
-	if !l.c.KeepsNotes && l.c.State.Cluster.Recovery > 0 && len(l.own) == 0 {
+	// Without notes, only the store tells whether the recovered cluster has had this folder before.
+	if l.c.Notes.Number == 0 && l.c.State.Cluster.Recovery > 0 && l.noted.Fork.Suffix == "" && len(l.own) == len(l.unreadable) {
 		return &parting{"recovered", "the cluster was recovered"}
 	}
 	if l.u.cfg.Directory && !full && l.emptied() {
@@ -68,9 +75,11 @@ func (l *look) resume(ctx context.Context, full bool) error {
 // sort tells the cluster's own generations from others. One that cannot be read counts as its own.
 func (l *look) sort(ctx context.Context, g *archive.Generation) error {
 	n, _ := l.u.book.read()
+	var damage error
 	for o, err := range l.u.archive.Objects(ctx, append(g.Tips(time.Time{}, false), g.Points[0])) {
 		switch {
 		case archive.Lasts(err):
+			damage = err
 		case err != nil:
 			return err
 		case n.foreign(o.Stamp):
@@ -78,16 +87,19 @@ func (l *look) sort(ctx context.Context, g *archive.Generation) error {
 		case o.Cluster != nil && o.Cluster.Recovery != l.c.State.Cluster.Recovery:
 			l.others = append(l.others, g.String())
 			return nil
+		case o.Lost != nil:
+			damage = o.Lost
 		}
 	}
-	l.own = append(l.own, g)
+	if l.own = append(l.own, g); damage != nil {
+		l.unreadable[g.ID] = damage
+	}
 	return nil
 }
 
 // ends returns the points that the notes expect in this store.
 func (l *look) ends() (names []format.Name) {
-	n, _ := l.u.book.read()
-	for _, e := range n.Ends {
+	for _, e := range l.noted.Ends {
 		if name, ok := format.ParseName(e.Point); ok && e.Store == l.u.cfg.Store {
 			names = append(names, name)
 		}
@@ -121,8 +133,8 @@ func (l *look) findGaps() {
 		}
 	}
 	for _, g := range l.own {
-		if last, _ := g.Newest(time.Time{}, false); !expired(last.TimeMs) {
-			l.u.noteDamage(g.Generation, l.c.at, g.Gap())
+		if !expired(g.Points[len(g.Points)-1].TimeMs) {
+			l.u.noteDamage(g.Generation, l.c.at, cmp.Or(g.Gap(), l.unreadable[g.ID]))
 		}
 	}
 }
@@ -157,7 +169,10 @@ func (l *look) continueNewest(ctx context.Context) error {
 
 // continueOne goes on from the store's last point. Memory only saves reading the state of that very point.
 func (l *look) continueOne(ctx context.Context, g *archive.Generation) (*generation, error) {
-	last, _ := g.Newest(time.Time{}, false)
+	last, found := g.Newest(time.Time{}, false)
+	if !found { // all its points have the time of a wrong clock
+		last = g.Points[len(g.Points)-1]
+	}
 	chain, err := g.Chain(last)
 	if err != nil {
 		return nil, err
@@ -201,19 +216,24 @@ func (l *look) noteEnds() {
 	listed := make(map[uint64]bool)
 	for _, g := range l.own {
 		listed[g.ID] = true
-		for _, p := range g.Tips(time.Time{}, true) {
+		tips := g.Tips(time.Time{}, true)
+		if first := g.Points[0]; len(tips) == 0 && first.Number == 1 && !first.Missing {
+			tips = append(tips, first)
+		}
+		for _, p := range tips {
 			ends = append(ends, p.Name)
 		}
 	}
 	slices.SortStableFunc(ends, func(a, b format.Name) int { return a.Time().Compare(b.Time()) })
 	limit := l.c.at.Add(-l.u.longestKeep()).UnixMilli()
 	l.u.book.edit(l.folder, func(n *notes) {
-		n.Ends = without(n.Ends, func(e end) bool { return e.Store == l.u.cfg.Store })
+		n.Ends = without(n.Ends, func(e end) bool { return e.Store == l.u.cfg.Store && slices.Contains(l.noted.Ends, e) })
 		for _, name := range ends {
-			n.Ends = with(n.Ends, end{l.u.cfg.Store, name.String()}, maxEnds)
+			n.addEnd(end{l.u.cfg.Store, name.String()})
 		}
+		n.Recovery = l.c.State.Cluster.Recovery
 		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && d.AtMs < limit })
-		if !listed[n.Proof.Generation] {
+		if !listed[n.Proof.Generation] || n.Proof.Store != l.u.cfg.Store {
 			n.Proof = proof{}
 		}
 	})

@@ -47,6 +47,7 @@ type site struct {
 	recovery int16
 	notes    fsm.BackupNotes
 	places   map[int32]string
+	moved    map[int32]bool
 	older    bool // its feature level has no notes
 }
 
@@ -65,6 +66,7 @@ func (r *replica) Catalog(ctx context.Context) (*Catalog, error) {
 
 func (s *site) describe(c *Catalog) {
 	c.State.Cluster.Recovery, c.Notes, c.KeepsNotes, c.Places = s.recovery, s.notes, !s.older, s.places
+	c.Moved = s.moved
 }
 
 func (s *site) Note(_ context.Context, notes fsm.BackupNotes) error {

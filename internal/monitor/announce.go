@@ -55,7 +55,8 @@ func (c *Monitor) ownAnnouncement() *Announcement {
 		c.cfg.Reports(a)
 	}
 	c.addClock(a)
-	a.Host, a.Place, a.Keeping = c.own.host, c.node.Place(), c.cfg.Keeping
+	a.Host, a.Keeping = c.own.host, c.cfg.Keeping
+	a.Place, a.Moved = c.node.Place()
 	if former := c.own.formerTopics.Load(); former != nil {
 		a.FormerTopics = (*former)[:min(maxFormerTopics, len(*former))]
 	}

@@ -126,6 +126,7 @@ type Announcement struct {
 	Number      uint64           `json:"number"`
 	Incarnation string           `json:"incarnation"`
 	Place       string           `json:"place,omitempty"` // see raftnode.Node.Place
+	Moved       bool             `json:"moved,omitempty"`
 	Version     string           `json:"version"`
 	Stopping    bool             `json:"stopping,omitempty"`
 	Problem     string           `json:"problem,omitempty"`

@@ -33,8 +33,8 @@ type Node struct {
 	network   transport.Network // nil: TCP
 	life      *lifecycle
 
-	identity  atomic.Pointer[identity] // replaced, never changed; nil before Init
-	place     atomic.Pointer[string]   // see Place
+	identity  atomic.Pointer[identity]     // replaced, never changed; nil before Init
+	place     atomic.Pointer[dataDirPlace] // see Place
 	founding  founding
 	peers     peerList
 	strangers strangers

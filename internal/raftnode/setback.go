@@ -109,19 +109,25 @@ func (n *Node) dataDirMoved() bool {
 	return last != "" && now != "" && last != now
 }
 
-// Place identifies data_dir, so that a copy of its files has another. It is "" if that is not known.
-func (n *Node) Place() string {
-	if place := n.place.Load(); place != nil {
-		return *place
+// Place identifies data_dir, so that a copy of its files has another. It is "" if that is not known. moved
+// says that it was another at the last start.
+func (n *Node) Place() (place string, moved bool) {
+	if p := n.place.Load(); p != nil {
+		return p.id, p.moved
 	}
-	return ""
+	return "", false
+}
+
+type dataDirPlace struct {
+	id    string
+	moved bool
 }
 
 // savePlace saves which directory data_dir is. Call it after checkSetBack.
 func (n *Node) savePlace() error {
 	next := n.identity.Load().clone()
 	place := placeOf(n.cfg.DataDir)
-	if n.place.Store(&place); next.Place == place || place == "" {
+	if n.place.Store(&dataDirPlace{place, n.dataDirMoved()}); next.Place == place || place == "" {
 		return nil
 	}
 	next.Place = place

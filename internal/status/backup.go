@@ -129,7 +129,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 		all = append(all, "cannot delete its old generations: "+r.Undeleted)
 	}
 	for _, folder := range r.Others {
-		all = append(all, "has a generation that a recovered copy of the cluster wrote, and never deletes it: remove "+folder+" from the store if that was a drill")
+		all = append(all, "has a generation from another history, of a drill or from before a lockstep recover, and never deletes it: remove "+folder+" from the store when nobody needs it")
 	}
 	if r.Forked != "" {
 		all = append(all, r.Forked)
@@ -150,11 +150,11 @@ func ofNodes(reports map[int32]monitor.BackupReport, reached bool) (all []string
 			all = append(all, fmt.Sprintf("lacks %d offsets that were deleted before node %d could store them", r.Unstored, id))
 		}
 		if r.Unreached != "" && reached {
-			all = append(all, fmt.Sprintf("could not go on at node %d: %s", id, r.Unreached))
+			all = append(all, fmt.Sprintf("is out of the reach of node %d, which could not take it over: %s", id, r.Unreached))
 		}
 	}
 	if len(distinct) > 1 {
-		all = append(all, "is encrypted with different keys ("+strings.Join(keys, ", ")+"): give every node the same backup.key_file, with all of these keys in it")
+		all = append(all, "is encrypted with different keys ("+strings.Join(keys, ", ")+"): give every node the same backup.key_file, with all of these keys in it and the same one first")
 	}
 	return all
 }

@@ -23,7 +23,7 @@ func TestBackup(t *testing.T) {
 		{func(u, _ *monitor.BackupReport) { u.OfStore = []string{"is in a bucket"} }, "complete", "the backup is in a bucket"},
 		{func(_, o *monitor.BackupReport) { o.Key = "b" }, "complete", "different keys (node 1 has a, node 2 has b)"},
 		{func(_, o *monitor.BackupReport) { o.Key = "" }, "complete", ""}, // an older build
-		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "could not go on at node 2: denied"},
+		{func(_, o *monitor.BackupReport) { o.Unreached = "denied" }, "complete", "out of the reach of node 2, which could not take it over: denied"},
 		{func(u, o *monitor.BackupReport) { u.Problem, o.Unreached = "away", "away" }, "complete", "has no new complete point: away"},
 	} {
 		uploader := monitor.BackupReport{IntervalMs: 10_000, Key: "a", CompleteMs: ago(4 * time.Second), ProvenMs: ago(3 * time.Hour), OldestMs: ago(24 * time.Hour)}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"lockstep/configs"
 	"lockstep/internal/backup/format"
@@ -40,7 +41,9 @@ func New(cfg configs.Backup) (*Archive, error) {
 }
 
 // Lasts reports whether an error is about what the store holds. Others may pass, so they are worth a retry.
-func Lasts(err error) bool { return format.Lasts(err) || errors.Is(err, store.ErrNotFound) }
+func Lasts(err error) bool {
+	return format.Lasts(err) || errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrUnreadable)
+}
 
 // Point is an object, as a listing has it.
 type Point struct {
@@ -61,7 +64,13 @@ type Listing struct {
 	Unfinished []Point
 }
 
-const maxForeign = 20
+const (
+	maxForeign = 20
+	// silentFor bounds the wait for a listing's next name. The whole listing may take any time.
+	silentFor = 5 * time.Minute
+)
+
+var errSilent = errors.New("the store does not respond")
 
 // List lists the folder of a cluster, or the whole store for "".
 func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
@@ -84,7 +93,24 @@ func (a *Archive) List(ctx context.Context, cluster string) (*Listing, error) {
 		return nil, err
 	}
 	l.Generations = slices.DeleteFunc(l.Generations, func(g *Generation) bool { return len(g.Points) == 0 })
+	l.markWrongClocks()
 	return l, nil
+}
+
+// markWrongClocks finds the generations that ended while the cluster's clock was ahead: a later one shows
+// that it was set back. Their last points would pass for the newest.
+func (l *Listing) markWrongClocks() {
+	for i, g := range l.Generations {
+		last := g.Points[len(g.Points)-1].TimeMs
+		if !slices.ContainsFunc(g.Points, func(p Point) bool { return p.TimeMs > last+sideBySide.Milliseconds() }) || len(g.Tips(time.Time{}, false)) > 1 {
+			continue
+		}
+		for _, earlier := range l.Generations[:i] {
+			if earlier.Cluster == g.Cluster {
+				earlier.untilMs = min(cmp.Or(earlier.untilMs, last), last)
+			}
+		}
+	}
 }
 
 // listAgain gives a generation the objects that it has now, up to its last number so far.
@@ -102,7 +128,12 @@ func (a *Archive) listAgain(ctx context.Context, g *Generation) error {
 
 func (a *Archive) list(ctx context.Context, cluster string) (*Listing, error) {
 	l, found := new(Listing), make(map[format.Generation]*Generation)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(silentFor, func() { cancel(errSilent) })
+	defer silence.Stop()
 	err := a.Store.List(ctx, cluster, func(text string, size int64) {
+		silence.Reset(silentFor)
 		name, ok := format.ParseName(text)
 		if !ok {
 			if len(l.Foreign) < maxForeign {
@@ -170,6 +201,8 @@ func (l *Listing) Find(name string) (*Generation, Point, error) {
 
 // addMissing adds the objects that the store has lost, and that their children repeat.
 func (a *Archive) addMissing(ctx context.Context, g *Generation) error {
+	ctx, cancel := context.WithTimeout(ctx, silentFor)
+	defer cancel()
 	added := make(map[uint64]bool)
 	for o, err := range a.Objects(ctx, g.orphans()) {
 		if err != nil && !Lasts(err) {

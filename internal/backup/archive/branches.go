@@ -151,11 +151,11 @@ func diverges(later, earlier tip, now, was *format.State) string {
 		case part.Hashed && old.Hashed && part.Stored == old.Stored && part.Hash != old.Hash:
 			return "they have other records in topic " + was.Topics[at.Topic].Name
 		case apart && part.Whole && part.End < old.Stored:
-			return "the earlier one has more records in topic " + was.Topics[at.Topic].Name
+			return "the one that ends earlier has more records in topic " + was.Topics[at.Topic].Name
 		}
 	}
 	if apart && now.Cluster.Version < was.Cluster.Version {
-		return "the earlier one has newer topics"
+		return "the one that ends earlier has later changes of topics"
 	}
 	return ""
 }

@@ -107,29 +107,48 @@ func (a *Archive) forTopic(ctx context.Context, c *Choice, generations []*Genera
 	return a.settle(ctx, c, l.last, w, h.lost)
 }
 
-// forAll takes the last point, which is complete if that is demanded.
+// forAll takes the last complete point, or the last of all if that is wanted and has anything newer.
 func (a *Archive) forAll(ctx context.Context, c *Choice, generations []*Generation, w Wanted) error {
-	t, found := latest(generations, w.At, !w.Incomplete)
+	t, found := latest(generations, w.At, true)
+	newer, _ := latest(generations, w.At, false)
+	if newer.of != nil && (!found || newer.TimeMs > t.TimeMs) {
+		state, _ := a.stateAt(ctx, newer) // without it, the point counts as newer
+		switch {
+		case found && state != nil && a.sameCluster(ctx, t, state): // a full copy of a quiet cluster
+		case w.Incomplete:
+			t, found = newer, true
+		case found:
+			c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", Stamp(newer.Time()), lacking(state)))
+		}
+	}
 	if !found {
 		return fmt.Errorf("there is no complete point%s; %s", until(w.At), extent(generations))
-	}
-	if newer, _ := latest(generations, w.At, false); newer.TimeMs > t.TimeMs {
-		lacks := "some topics"
-		if s, err := a.stateAt(ctx, newer); err == nil {
-			lacks = "some of " + some(lacking(s), ", ")
-		}
-		c.Notes = append(c.Notes, fmt.Sprintf("newer points, up to %s, are passed over, because they lack %s: --incomplete takes the newest without those topics", Stamp(newer.Time()), lacks))
 	}
 	return a.settle(ctx, c, t, w, true)
 }
 
-func lacking(s *format.State) (names []string) {
+// sameCluster reports whether a later state differs from a point's only in how much is stored.
+func (a *Archive) sameCluster(ctx context.Context, t tip, later *format.State) bool {
+	was, err := a.stateAt(ctx, t)
+	if err != nil || !maps.EqualFunc(was.Partitions, later.Partitions, func(a, b format.Partition) bool { return a.End == b.End }) {
+		return false
+	}
+	was.Partitions, was.Skipped = later.Partitions, later.Skipped
+	changes := later.Since(was)
+	return changes.None()
+}
+
+func lacking(s *format.State) string {
+	if s == nil {
+		return "some topics"
+	}
+	var names []string
 	for _, id := range slices.Sorted(maps.Keys(s.Topics)) {
 		if !s.Whole(id) {
 			names = append(names, s.Topics[id].Name)
 		}
 	}
-	return names
+	return "some of " + some(names, ", ")
 }
 
 // settle gives the choice its point. Unless doubted, all its headers are known to be sound.

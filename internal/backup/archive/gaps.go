@@ -41,7 +41,7 @@ func (g Gap) String() string {
 		if !g.Since.IsZero() {
 			since = fmt.Sprintf("between %s and %s", Stamp(g.Since), Stamp(g.Until))
 		}
-		return fmt.Sprintf("any topic may lack records, offsets, configs and ACLs that were stored %s, because object %s cannot be read", since, g.Object)
+		return fmt.Sprintf("any topic may lack records, offsets and configs that were stored %s, and topics, ACLs and users that were deleted then may return, because object %s cannot be read", since, g.Object)
 	}
 	var ranges []string
 	for _, r := range g.Ranges {

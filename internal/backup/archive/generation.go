@@ -15,6 +15,8 @@ import (
 type Generation struct {
 	*format.Generation
 	Points []Point
+
+	untilMs int64 // if not 0, later points have the time of a wrong clock
 }
 
 func (g *Generation) sort() {
@@ -74,7 +76,7 @@ func (g *Generation) dropUnfinished() (dropped []Point) {
 func (g *Generation) Tips(at time.Time, complete bool) (tips []Point) {
 	passed := make(map[uint64]bool) // points before one that counts
 	for _, p := range slices.Backward(g.Points) {
-		counts := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli())
+		counts := (p.Complete || !complete) && (at.IsZero() || p.TimeMs <= at.UnixMilli()) && (g.untilMs == 0 || p.TimeMs <= g.untilMs)
 		if counts && !passed[p.ID] {
 			tips = append(tips, p)
 		}

@@ -122,7 +122,7 @@ func (g *Generation) summary(bad map[uint64]error) Summary {
 	if p, found := g.Newest(time.Time{}, true); found {
 		s.newest = p.Time()
 	}
-	left := &Generation{Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !sound[p.ID] })}
+	left := &Generation{untilMs: g.untilMs, Points: slices.DeleteFunc(slices.Clone(g.Points), func(p Point) bool { return !sound[p.ID] })}
 	if p, found := left.Newest(time.Time{}, true); found {
 		s.Last, s.Branch = p.Time(), Branch(p.Name)
 	}
@@ -169,7 +169,7 @@ func (a *Archive) Verify(ctx context.Context, cluster string, progress func(done
 // stillThere returns a generation without the objects that have gone from its end.
 func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, error) {
 	l, err := a.List(ctx, g.String())
-	left := &Generation{Generation: g.Generation}
+	left := &Generation{Generation: g.Generation, untilMs: g.untilMs}
 	if err == nil && len(l.Generations) > 0 {
 		last := g.Points[len(g.Points)-1].Number
 		left.Points = slices.DeleteFunc(l.Generations[0].Points, func(p Point) bool { return p.Number > last })
@@ -177,8 +177,8 @@ func (a *Archive) stillThere(ctx context.Context, g *Generation) (*Generation, e
 	return left, err
 }
 
-// Verdict returns an error unless the newest complete point of the store is sound, and no older than maxAge;
-// 0 allows any age. Damage that newer points have outlived, and other clusters' backups, give warnings.
+// Verdict returns an error unless the newest complete point of each cluster is sound, and no older than
+// maxAge; 0 allows any age. Damage that newer points have outlived gives a warning.
 func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	var clusters []Summary // each one's generation with the newest complete point
 	for _, g := range r.Generations {
@@ -192,17 +192,18 @@ func (r *Report) Verdict(now time.Time, maxAge time.Duration) error {
 	if len(clusters) == 0 {
 		return ErrEmpty
 	}
-	newest := slices.MaxFunc(clusters, func(a, b Summary) int { return a.newest.Compare(b.newest) })
+	var errs []error
 	for _, g := range clusters {
-		if err := g.verdict(now, maxAge); err != nil && g.Cluster != newest.Cluster {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("the exit code is that of %s, and --cluster chooses another; in %s, %v", newest.Cluster, g.Cluster, err))
+		if err := g.verdict(now, maxAge); err != nil && len(clusters) > 1 {
+			errs = append(errs, fmt.Errorf("in the backup of %s, %w; --cluster checks only one", g.Cluster, err))
+		} else if err != nil {
+			return err
 		}
 	}
-	err := newest.verdict(now, maxAge)
-	if err == nil && slices.ContainsFunc(r.Generations, func(g Summary) bool { return g.Cluster == newest.Cluster && len(g.Problems) > 0 }) {
-		r.Warnings = append(r.Warnings, "the newest complete point is sound, but the points behind the objects that are named above have gaps; they go when backup.keep has passed")
+	if errs == nil && slices.ContainsFunc(r.Generations, func(g Summary) bool { return len(g.Problems) > 0 }) {
+		r.Warnings = append(r.Warnings, "the newest complete point is sound, but older points need objects that cannot be read; they expire with backup.keep")
 	}
-	return err
+	return errors.Join(errs...)
 }
 
 func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
@@ -211,6 +212,8 @@ func (s Summary) verdict(now time.Time, maxAge time.Duration) error {
 		return errors.New("the store has no complete point: check backup.to, and see lockstep status")
 	case !s.Last.Equal(s.newest):
 		return errors.New("the newest complete point needs objects that cannot be read: unless the key is wrong, run lockstep backup now --full")
+	case maxAge > 0 && age < -time.Hour:
+		return fmt.Errorf("the newest complete point is of %s, which is in the future, so its age is unknown: check the clocks", Stamp(s.newest))
 	case maxAge > 0 && age > maxAge:
 		return fmt.Errorf("the newest complete point is of %s, and so older than --max-age %s: see lockstep status, or pass --max-age 0 if the cluster is gone", Stamp(s.newest), maxAge)
 	}

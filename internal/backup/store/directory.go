@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 const (
@@ -112,7 +113,7 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, ErrNotFound
 		} else if err != nil {
-			return nil, err
+			return nil, ofFile(err)
 		}
 		defer f.Close()
 		data := make([]byte, length)
@@ -120,8 +121,16 @@ func (d *directory) Get(ctx context.Context, name string, offset, length int64) 
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}
-		return data[:n], err
+		return data[:n], ofFile(err)
 	})
+}
+
+// ofFile marks the errors with which file systems report a file's damage. The directory itself has just answered.
+func ofFile(err error) error {
+	if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, syscall.EISDIR) {
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	return err
 }
 
 // List reads a folder in steps, so that its memory does not grow with the number of objects.

@@ -151,7 +151,7 @@ func TestObjectInAnArchiveClass(t *testing.T) {
 	s := bucketAt(t, httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
 	})))
-	if _, err := s.Get(t.Context(), "a", 0, 1); err == nil || errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "is in an archive class") {
+	if _, err := s.Get(t.Context(), "a", 0, 1); !errors.Is(err, ErrUnreadable) || !strings.Contains(err.Error(), "is in an archive class") {
 		t.Error(err)
 	}
 }

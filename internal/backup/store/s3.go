@@ -72,6 +72,8 @@ func (b *bucket) Get(ctx context.Context, name string, offset, length int64) ([]
 		return nil, nil
 	case "NoSuchKey":
 		return nil, ErrNotFound
+	case "InvalidObjectState":
+		return nil, fmt.Errorf("%w: %w", ErrUnreadable, b.explain(err))
 	}
 	if err != nil {
 		return nil, b.explain(err)

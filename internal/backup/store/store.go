@@ -10,8 +10,12 @@ import (
 	"lockstep/configs"
 )
 
-// ErrNotFound is returned for an object that the store does not have.
-var ErrNotFound = errors.New("the store does not have it")
+// What Get says of one object, while the store may be well.
+var (
+	ErrNotFound = errors.New("the store does not have it")
+	// ErrUnreadable is returned for a bad sector, and for an object in an archive class.
+	ErrUnreadable = errors.New("the store cannot read it")
+)
 
 // Store is safe for use by many goroutines. Every call returns when its context ends. Names have slashes.
 type Store interface {
