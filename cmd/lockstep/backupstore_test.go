@@ -49,7 +49,7 @@ func TestRestoreWithAGapAndAnEmptiedDirectory(t *testing.T) {
 	c.awaitOutput(3, statusCommand, nil, 0, `backup: complete`, `the backup is damaged in generation 1`)
 
 	folders, _ := filepath.Glob(filepath.Join(store, "*")) // the pattern is sound
-	if err := os.RemoveAll(folders[0]); err != nil {
+	if err := os.Rename(folders[0], filepath.Join(t.TempDir(), "gone")); err != nil { // at once, as a share goes
 		t.Fatal(err)
 	}
 	c.prints(2, backupCommand, []string{"now"}, 1, `mount it again`)

@@ -82,6 +82,16 @@ func TestShareThatGoesDuringTheFirstCopy(t *testing.T) {
 	}
 }
 
+func TestShareThatGoesRightAfterItWasListed(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	threePoints(w, a)
+	u := newUploader(&archive.Archive{Keys: testKeys, Store: &lingering{memory: m, then: func() { clear(m.objects) }}}, w)
+	if u.cfg.Directory = true; u.round(t.Context()).complete || len(m.objects) > 0 {
+		t.Errorf("%+v, and %d objects", u.Report(), len(m.objects))
+	}
+}
+
 func TestDamageEndsWhenItsObjectCanBeReadAgain(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -61,7 +62,7 @@ func (l *look) resume(ctx context.Context, full bool) error {
 	if l.c.Notes.Number == 0 && l.c.State.Cluster.Recovery > 0 && l.noted.Fork.Suffix == "" && len(l.own) == len(l.unreadable) {
 		return &parting{"recovered", "the cluster was recovered"}
 	}
-	if l.u.cfg.Directory && !full && l.emptied() {
+	if l.u.cfg.Directory && !full && (l.emptied() || l.goneSinceListed(ctx)) {
 		return &emptiedError{l.folder}
 	}
 	l.findGaps()
@@ -116,6 +117,15 @@ func (l *look) emptied() bool {
 		}
 	}
 	return len(l.ends()) > 0
+}
+
+// goneSinceListed reports whether the share has gone while its objects were opened.
+func (l *look) goneSinceListed(ctx context.Context) bool {
+	if len(l.unreadable) == 0 {
+		return false
+	}
+	points := l.own[len(l.own)-1].Points
+	return errors.Is(l.u.has(ctx, points[len(points)-1].String()), store.ErrNotFound)
 }
 
 // findGaps notes what the listing lacks, unless it has expired.

@@ -29,8 +29,9 @@ type Backup struct {
 	Oldest  time.Time `json:"oldest,omitzero"`   // of the complete points
 	Copying bool      `json:"copying,omitempty"` // a full copy is under way
 	Problem string    `json:"problem,omitempty"`
-	// Proven is the time since all that the newest point needed was read back, in seconds; -1 if it never was.
-	Proven float64 `json:"proven_seconds"`
+	// Proven is the time since all that the newest point needed was read back, in seconds. It is absent if that
+	// never happened, as it is in an older node's answer.
+	Proven *float64 `json:"proven_seconds,omitempty"`
 	// Damaged says that the store has lost some of the last complete point.
 	Damaged bool `json:"damaged,omitempty"`
 	// ReadOnly says that no node that is up has an interval.
@@ -47,8 +48,8 @@ func (b *Backup) String() string {
 	case b.Age >= 0:
 		text = "complete " + about(b.Age) + " ago"
 	}
-	if b.Proven >= 0 {
-		text += ", proven " + about(b.Proven) + " ago"
+	if b.Proven != nil {
+		text += ", proven " + about(*b.Proven) + " ago"
 	} else if !b.Oldest.IsZero() && !b.Damaged {
 		text += ", not proven yet"
 	}
@@ -100,7 +101,10 @@ func (s *Cluster) addBackup(announced map[int32]*monitor.Announcement, uploader 
 		return max(0, now.Sub(time.UnixMilli(ms)).Seconds())
 	}
 	b.Copying, b.Problem, b.ReadOnly, b.Damaged = newest.Copying, newest.Problem, newest.IntervalMs == 0, newest.Unsound
-	if b.Age, b.Proven = age(newest.CompleteMs), age(newest.ProvenMs); newest.OldestMs != 0 {
+	if proven := age(newest.ProvenMs); proven >= 0 {
+		b.Proven = &proven
+	}
+	if b.Age = age(newest.CompleteMs); newest.OldestMs != 0 {
 		b.Oldest = time.UnixMilli(newest.OldestMs).UTC()
 	}
 	for _, warning := range slices.Concat(b.warnings(newest), ofNodes(reports, b.Problem == "")) {
@@ -122,7 +126,7 @@ func (b *Backup) warnings(r monitor.BackupReport) (all []string) {
 	switch {
 	case r.Unproven != "":
 		all = append(all, "cannot be read back: "+r.Unproven)
-	case b.Proven > unprovenAfter.Seconds():
+	case b.Proven != nil && *b.Proven > unprovenAfter.Seconds():
 		all = append(all, "has not been read back for two days: raise backup.bytes_per_second, or run lockstep backup verify")
 	}
 	if r.Undeleted != "" {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -33,5 +34,12 @@ func TestBackup(t *testing.T) {
 		if !strings.HasPrefix(s.Backup.String(), c.line) || len(s.Warnings) != min(1, len(c.warning)) || !strings.Contains(strings.Join(s.Warnings, ""), c.warning) {
 			t.Errorf("%q with %q, want %q with %q", s.Backup, s.Warnings, c.line, c.warning)
 		}
+	}
+}
+
+func TestBackupOfAnOlderNodeIsNotProven(t *testing.T) {
+	var b Backup
+	if err := json.Unmarshal([]byte(`{"uploader":1,"age_seconds":4,"oldest":"2027-01-14T08:00:00Z"}`), &b); err != nil || !strings.Contains(b.String(), "not proven") {
+		t.Errorf("%s, %v", &b, err)
 	}
 }
