@@ -68,13 +68,14 @@ node that it asks does the work, and goes on after a restart, also if the comman
 	f.add(cmd)
 	set, o := cmd.Flags(), &f.order
 	set.StringVar(&o.Topic, "topic", "", "the topic to restore, also a deleted one")
-	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster must have no topics")
+	set.BoolVar(&f.all, "all", false, "all topics and access rules; the cluster may have no topics but those restored from that point")
 	set.BoolVar(&f.cancel, "cancel", false, "remove what an unfinished restore has written onto the node's broker")
 	set.StringVar(&f.at, "at", "", "take the last point up to this time, such as 2026-12-27T09:30:00Z, or 90m for so long ago; default: the last of all")
 	set.StringVar(&o.As, "as", "", "another name for the restored topic; it gets no ACLs")
 	set.StringVar(&o.Cluster, "cluster", "", "whose backup to read, if the store has several")
 	set.StringVar(&o.Branch, "branch", "", "which history to take, if a backup has several; lockstep backup list shows them")
 	set.BoolVar(&o.AcceptGaps, "accept-gaps", false, "restore what is left if objects are lost or damaged; the plan reads all of them, and names the gaps")
+	set.BoolVar(&o.Compact, "compact", false, "give compacted topics only the last record of each key; the plan reads all their records")
 	set.StringArrayVar(&f.configs, "topic-config", nil, "override a topic config, such as retention.ms=-1; may be repeated")
 	set.Int64Var(&o.SkipOffsets, "skip-offsets", 0, "leave this many offsets unused at the end of each partition")
 	set.BoolVar(&o.WithoutUsers, "without-users", false, "with --all: leave out the SCRAM users, which need the old scram.key_file")
@@ -137,14 +138,14 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	if bar.Done(); err != nil {
 		return err
 	}
+	if err := checkOlderNode(f.order, plan); err != nil {
+		return err
+	}
 	if err := printResult(out, f.output, plan, printPlan); err != nil {
 		return err
 	}
-	if plan.TooLarge {
-		return restore.ErrTooLarge
-	}
-	if f.dryRun {
-		return nil
+	if err := plan.Refusal(); err != nil || f.dryRun {
+		return err
 	}
 	if !f.yes && !confirmed(ctx, cmd.InOrStdin(), said) {
 		return errors.New("nothing was restored: answer yes, or pass --yes")
@@ -157,6 +158,24 @@ func (f *restoreFlags) run(ctx context.Context, cmd *cobra.Command, client *admi
 	}
 	_, err = fmt.Fprintf(out, "restored; until the other brokers have copied it, only that of node %d has it\nnext: lockstep status --wait 1h\n", plan.Node)
 	return err
+}
+
+// checkOlderNode refuses a plan whose node has ignored a flag, and warns of what such a node overwrites.
+func checkOlderNode(o restore.Order, p *restore.Plan) error {
+	const next = "upgrade it, or name an upgraded node with --admin"
+	var ignored []string
+	for flag, differs := range map[string]bool{"--branch": o.Branch != p.Order.Branch, "--accept-gaps": o.AcceptGaps != p.Order.AcceptGaps, "--compact": o.Compact != p.Order.Compact} {
+		if differs {
+			ignored = append(ignored, flag)
+		}
+	}
+	if slices.Sort(ignored); len(ignored) > 0 {
+		return fmt.Errorf("node %d runs an older build, which ignores %s: %s", p.Node, strings.Join(ignored, " and "), next)
+	}
+	if p.Rules == nil && p.Users+p.Quotas > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("node %d runs an older build, which overwrites the cluster's passwords and quotas with those of the point: %s", p.Node, next))
+	}
+	return nil
 }
 
 func confirmed(ctx context.Context, in io.Reader, said io.Writer) bool {

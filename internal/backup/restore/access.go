@@ -38,21 +38,21 @@ type living struct {
 	access       *fsm.Access
 	onBrokers    aclsync.OnBrokers
 	groupConfigs map[string]map[string]string
-	restored     map[string]bool // the topics that a restore may have brought
+	adopted      map[string]adoptedTopic
 	noTopics     bool
 	shares       map[string]bool // by group: whether it is a share group
 }
 
 func (r *Restorer) living(ctx context.Context) (l living, err error) {
 	err = r.cfg.Access.ReadCatalog(ctx, func(c *fsm.Catalog) {
-		l = living{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), restored: make(map[string]bool), noTopics: len(c.Topics) == 0}
+		l = living{access: c.Access.Clone(), groupConfigs: maps.Clone(c.Consumers.Configs), adopted: make(map[string]adoptedTopic), noTopics: len(c.Topics) == 0}
 		l.shares = make(map[string]bool, len(c.Consumers.Groups))
 		for name, g := range c.Consumers.Groups {
 			l.shares[name] = g.Shared != nil
 		}
 		for _, t := range c.Topics {
-			if t.Adopted != nil && t.State != fsm.TopicDeleting && (t.KnownAs == nil || t.KnownAs.ID == [16]byte{}) {
-				l.restored[t.Name] = true
+			if t.Adopted != nil && t.State != fsm.TopicDeleting {
+				l.adopted[t.Name] = adoptedTopic{id: t.ID, logs: t.Adopted, knownAs: *cmp.Or(t.KnownAs, new(fsm.KnownAs)), whole: r.cfg.Whole}
 			}
 		}
 	})
@@ -194,7 +194,11 @@ func (l *living) otherTypes(topic string, offsets []fsm.AdoptedOffset) (warnings
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(lost)) {
-		warnings = append(warnings, fmt.Sprintf("group %.100q gets no offsets of topic %s, because a group of the other type has its name: delete that first", group, topic))
+		was, is := "share", "consumer"
+		if l.shares[group] {
+			was, is = is, was
+		}
+		warnings = append(warnings, fmt.Sprintf("%s group %.100q gets no offsets of topic %s, because a %s group has its name: delete that first", was, group, topic, is))
 	}
 	return warnings
 }

@@ -27,6 +27,17 @@ const (
 // ErrTooLarge refuses a plan that is TooLarge.
 var ErrTooLarge = errors.New("the restore does not fit: delete a topic, lower a retention or add space, or restore less with --topic")
 
+// Refusal returns why the plan is not carried out, nil if it may be.
+func (p *Plan) Refusal() error {
+	switch {
+	case !p.TooLarge:
+		return nil
+	case p.Space-p.Compactable <= p.Room:
+		return fmt.Errorf("%w; compacted topics take %s with their superseded records, which --compact leaves out", ErrTooLarge, progress.Bytes(p.Compactable))
+	}
+	return ErrTooLarge
+}
+
 // Room is the least that a broker has above disk.reserve.
 type Room struct {
 	Node  int32
@@ -49,7 +60,7 @@ func fillers(s *format.State, t Topic, skip int64) (n int64) {
 	}
 	config := make(map[string]string)
 	maps.Copy(config, s.Cluster.Defaults)
-	if maps.Copy(config, s.Topics[t.ID].Config); broker.NamesCompact(config) {
+	if maps.Copy(config, s.Topics[t.ID].Config); t.Compact || broker.NamesCompact(config) {
 		return n + t.Offsets
 	}
 	return n + max(0, t.Offsets-t.Bytes)
@@ -62,6 +73,14 @@ func (t Topic) seconds() float64 {
 	return float64(t.Bytes)/bytesPerSecond + float64(t.Fillers)/fillersPerSecond
 }
 
+// readSeconds is what the restoring node needs beyond that: a topic to Compact is read twice, with all its records.
+func (t Topic) readSeconds() float64 {
+	if !t.Compact {
+		return 0
+	}
+	return float64(t.Bytes+2*t.Superseded) / bytesPerSecond
+}
+
 func spaceOf(topics []Topic) (bytes int64) {
 	for _, t := range topics {
 		bytes += t.space()
@@ -72,10 +91,11 @@ func spaceOf(topics []Topic) (bytes int64) {
 // count adds up space and time.
 func (p *Plan) count(s *format.State, here Setting) {
 	var offsets int64
+	var reading float64
 	for i := range p.Topics {
 		t := &p.Topics[i]
 		t.Fillers = fillers(s, *t, p.Order.SkipOffsets)
-		p.Seconds, offsets = p.Seconds+t.seconds(), offsets+t.Fillers
+		p.Seconds, offsets, reading = p.Seconds+t.seconds(), offsets+t.Fillers, reading+t.readSeconds()
 	}
 	if p.Space = spaceOf(p.Topics); here.OtherBrokers {
 		p.CopySeconds = p.Seconds
@@ -83,6 +103,7 @@ func (p *Plan) count(s *format.State, here Setting) {
 	if here.OtherBrokers && here.CopyRate > 0 { // that limit counts a filler's offset as a byte
 		p.CopySeconds = max(p.Seconds, float64(p.Bytes+offsets)/float64(here.CopyRate))
 	}
+	p.Seconds += reading
 	if seconds := float64(offsets) / fillersPerSecond; seconds > longAfter.Seconds() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("a broker cannot begin at an offset, so up to %d offsets without a record are filled: that takes each broker about %s and %s",
 			offsets, About(seconds), progress.Bytes(offsets/fillersPerByte)))
@@ -106,8 +127,9 @@ func About(seconds float64) string {
 // quickestFirst divides topics into passes. Each pass reads the header of every object, so there are few: the
 // first has the topics that take less than a second, and each next one those that take up to eight times as long.
 func quickestFirst(topics []Topic) (passes [][]Topic) {
-	class := func(t Topic) int { return (bits.Len64(uint64(t.seconds())) + 2) / 3 }
-	for i, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(a.seconds(), b.seconds()) }) {
+	seconds := func(t Topic) float64 { return t.seconds() + t.readSeconds() }
+	class := func(t Topic) int { return (bits.Len64(uint64(seconds(t))) + 2) / 3 }
+	for i, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(seconds(a), seconds(b)) }) {
 		if i == 0 || class(t) != class(passes[len(passes)-1][0]) {
 			passes = append(passes, nil)
 		}

@@ -20,6 +20,10 @@ type Log struct {
 	Stamps bool  // its topic has LogAppendTime
 	// Append gets the items in order.
 	Append func(partlog.Item) error
+
+	last *lastRecords // nil: it gets superseded records too
+	// note gets the records in place of Append, and there are no fillers.
+	note func(base int64, records []kafkawire.Record) error
 }
 
 // needs returns the topics of which an object has batches that count, above those that from names.
@@ -40,13 +44,18 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 	for at, l := range logs {
 		from[at] = max(l.At, s.Partitions[at].Start)
 	}
+	done := func(f format.Frame) {
+		if l := logs[format.Place{Topic: f.Topic}]; l == nil || l.last == nil { // else little of it may be written
+			read(f.Bytes)
+		}
+	}
 	wanted := func(o *format.Object) func(uint64) bool {
 		all := needs(o, s, func(at format.Place) int64 { return s.Partitions[at].Start })
 		left := needs(o, s, func(at format.Place) int64 { return from[at] })
 		restored := func(topic uint64) bool { return logs[format.Place{Topic: topic}] != nil }
 		for _, f := range o.Frames {
 			if restored(f.Topic) && all[f.Topic] && !left[f.Topic] { // before a crash
-				read(f.Bytes)
+				done(f)
 			}
 		}
 		return func(topic uint64) bool { return restored(topic) && left[topic] }
@@ -60,7 +69,7 @@ func Replay(ctx context.Context, a *archive.Archive, chain []archive.Point, s *f
 		if err != nil {
 			return err
 		}
-		read(f.Bytes)
+		done(f.Frame)
 	}
 	for at, l := range logs {
 		if err := l.fill(s.Partitions[at].End + skip); err != nil {
@@ -81,21 +90,34 @@ func (l *Log) take(section format.Section, s *format.State) error {
 		if _, skipped := s.Skipped[format.Transaction{Place: section.Place, Producer: w.Producer, Turn: w.Turn}]; skipped || it.End() <= from || b.IsControl() {
 			continue
 		}
-		if flat, whole := it.Flattened(noTopic); whole && it.Base >= from && it.End() <= part.End {
-			if err := l.put(flat); err != nil {
-				return err
+		if l.note == nil && it.Base >= from && it.End() <= part.End && l.last.keepsAll(it) {
+			if flat, whole := it.Flattened(noTopic); whole {
+				if err := l.put(flat); err != nil {
+					return err
+				}
+				continue
 			}
-			continue
 		}
-		err := it.Runs(from, part.End, l.Stamps, func(base int64, records []kafkawire.Record) error {
-			made, err := partlog.Position{Offset: base, Flat: true}.NewRecords(noTopic, b.Codec(), records)
-			if err != nil {
-				return err
-			}
-			return l.put(made)
-		})
+		err := it.Runs(from, part.End, l.Stamps, func(base int64, records []kafkawire.Record) error { return l.putRecords(base, b.Codec(), records) })
 		if err != nil {
 			return fmt.Errorf("restore the records at offset %d: %w", it.Base, err)
+		}
+	}
+	return nil
+}
+
+func (l *Log) putRecords(base int64, codec int8, records []kafkawire.Record) error {
+	if l.note != nil {
+		l.At = base + int64(len(records))
+		return l.note(base, records)
+	}
+	for offset, run := range l.last.runs(base, records) {
+		made, err := partlog.Position{Offset: offset, Flat: true}.NewRecords(noTopic, codec, run)
+		if err != nil {
+			return err
+		}
+		if err := l.put(made); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -110,7 +132,7 @@ func (l *Log) put(it partlog.Item) error {
 }
 
 func (l *Log) fill(to int64) error {
-	for l.At < to {
+	for l.At < to && l.note == nil {
 		it, err := partlog.Position{Offset: l.At, Flat: true}.NewFiller(noTopic, int32(min(to-l.At, kafkawire.MaxFillerCount)))
 		if err != nil {
 			return err

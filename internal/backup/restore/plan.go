@@ -52,6 +52,8 @@ type Cost struct {
 	// Room is the least that a broker has above its reserve, -1 if it is not known.
 	Room     int64 `json:"room"`
 	TooLarge bool  `json:"too_large,omitempty"` // so the plan is refused
+	// Compactable is the part of Space that Order.Compact would lessen.
+	Compactable int64 `json:"compactable_bytes,omitempty"`
 	// Seconds pass until the last topic is served, and CopySeconds more until every broker has it.
 	Seconds     float64 `json:"seconds"`
 	CopySeconds float64 `json:"copy_seconds"`
@@ -68,6 +70,9 @@ type Topic struct {
 	Expired    int64             `json:"expired_bytes"` // about what retention deletes at once
 	Groups     int               `json:"groups"`
 	Config     map[string]string `json:"config,omitempty"`
+	// Compact says that it gets only the last record of each key. Bytes is then without the Superseded ones.
+	Compact    bool  `json:"compact,omitempty"`
+	Superseded int64 `json:"superseded_bytes,omitempty"`
 }
 
 func (p *Plan) names() []string { return namesOf(p.Topics) }
@@ -103,7 +108,7 @@ type Setting struct {
 	OtherBrokers bool
 	CopyRate     int64 // recovery.copy_bytes_per_second
 
-	restored map[string]bool // see living
+	adopted map[string]adoptedTopic // see living
 }
 
 // MakePlan reads the store, and changes nothing.
@@ -122,30 +127,20 @@ func MakePlan(ctx context.Context, a *archive.Archive, o Order, here Setting) (*
 		if !o.WithoutUsers {
 			p.Users = len(state.Users)
 		}
-		ids = p.keep(state, ids, here.restored)
+		if ids, err = p.keep(state, ids, here.adopted); err != nil {
+			return nil, nil, err
+		}
 	}
 	p.addTopics(state, ids, here.Defaults)
 	if err := p.measure(ctx, a, chain, state, here); err != nil {
 		return nil, nil, err
 	}
+	if err := p.compact(ctx, a, chain, state, here); err != nil {
+		return nil, nil, err
+	}
 	p.count(state, here)
 	p.warn(here)
 	return p, state, nil
-}
-
-// keep lets --all go on after its node was lost, and returns the other topics.
-func (p *Plan) keep(s *format.State, ids []uint64, restored map[string]bool) (others []uint64) {
-	for _, id := range ids {
-		if name := s.Topics[id].Name; restored[name] {
-			p.Kept = append(p.Kept, name)
-		} else {
-			others = append(others, id)
-		}
-	}
-	if len(p.Kept) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("%d topics were restored before and stay as they are, such as %s: if that was from another point, pass its time with --at", len(p.Kept), p.Kept[0]))
-	}
-	return others
 }
 
 // intoEmpty reports whether the plan needs a cluster without topics.
@@ -214,11 +209,6 @@ func (p *Plan) measure(ctx context.Context, a *archive.Archive, chain []archive.
 			}
 		}
 	}
-	for _, t := range topics {
-		if each := t.retention("retention.bytes", here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
-			t.Expired = max(t.Expired, t.Bytes-each*int64(t.Partitions))
-		}
-	}
 	return nil
 }
 
@@ -233,7 +223,11 @@ func (t *Topic) retention(name string, here Setting) int64 {
 
 func (p *Plan) warn(here Setting) {
 	var expired int64
-	for _, t := range p.Topics {
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		if each := t.retention("retention.bytes", here); each >= 0 && each < t.Bytes/int64(t.Partitions) {
+			t.Expired = max(t.Expired, t.Bytes-each*int64(t.Partitions))
+		}
 		expired += t.Expired
 	}
 	if expired > 0 {

@@ -26,6 +26,8 @@ type Order struct {
 	Branch  string    `json:"branch,omitempty"`
 	// AcceptGaps restores what is left of a point whose objects cannot all be read.
 	AcceptGaps bool `json:"accept_gaps,omitempty"`
+	// Compact gives compacted topics only the last record of each key.
+	Compact bool `json:"compact,omitempty"`
 	// Config overrides the topics' configs.
 	Config map[string]string `json:"config,omitempty"`
 	// SkipOffsets are added to each partition, without records.

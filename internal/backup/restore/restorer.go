@@ -29,6 +29,8 @@ type Config struct {
 	Setting func() Setting
 	// Room is that of all brokers, or of all but this node's.
 	Room func(others bool) Room
+	// Whole reports whether a running broker is known to have all of a partition.
+	Whole func(fsm.TP) bool
 	// Take is diskspace.Guard.Take.
 	Take    func(ctx context.Context, bytes int64, show func(why string)) error
 	Adopter Adopter
@@ -163,12 +165,15 @@ func (r *Restorer) Plan(ctx context.Context, o Order) (*Plan, error) {
 		return nil, err
 	}
 	room := r.cfg.Room(false)
-	here.Room, here.RoomOf, here.restored = room.Bytes, room.Node, l.restored
+	here.Room, here.RoomOf, here.adopted = room.Bytes, room.Node, l.adopted
 	p, state, err := MakePlan(ctx, r.cfg.Archive, o, here)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.cfg.Adopter.MayRestore(ctx, p.names(), p.intoEmpty()); err != nil {
+		if len(p.Kept) > 0 && len(p.Topics) == 0 {
+			err = fmt.Errorf("every topic of the point was restored before, and a running broker has it; %w", err)
+		}
 		return nil, err
 	}
 	if err := r.planRules(ctx, p, state, l); err != nil {

@@ -213,6 +213,11 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 	if err := each(topics, func(t Topic) error { return a.create(ctx, t) }); err != nil {
 		return err
 	}
+	a.step(a.plan, "reading")
+	last, err := findLast(ctx, a.cfg.Archive, a.chain, a.state, topics)
+	if err != nil {
+		return err
+	}
 	appender := a.cfg.Broker.NewAppender()
 	defer func() { _ = appender.Close() }() // drain has told of every append
 	session, err := appender.Session(ctx)
@@ -229,7 +234,7 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 		for n := range t.Partitions {
 			at := format.Place{Topic: t.ID, Partition: n}
 			a.bytes.Add(min(ends[n], s.Partitions[at].Start) / fillersPerByte)
-			logs[at] = &Log{At: ends[n], Stamps: stamps, Append: func(it partlog.Item) error {
+			logs[at] = &Log{At: ends[n], Stamps: stamps, last: last[at], Append: func(it partlog.Item) error {
 				if err := a.cfg.Take(ctx, int64(it.Length), a.show); err != nil {
 					return err
 				}
@@ -238,6 +243,8 @@ func (a *attempt) write(ctx context.Context, topics []Topic) error {
 				}
 				if it.Kind == partlog.Filler {
 					a.bytes.Add(int64(it.Count) / fillersPerByte)
+				} else if t.Compact {
+					a.bytes.Add(int64(it.Length))
 				}
 				return out.append(ctx, t.Name, n, it)
 			}}

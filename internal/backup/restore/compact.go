@@ -1,0 +1,154 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"iter"
+	"strings"
+
+	"lockstep/fsm/partlog"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
+	"lockstep/internal/progress"
+	"lockstep/kafkawire"
+)
+
+const (
+	// maxKeys bounds the node's memory. Each takes up to 100 bytes.
+	maxKeys = 20_000_000
+	// recordBytes is about what a record takes besides its payload.
+	recordBytes = 8
+	// holeBytes is what a hole adds: a filler, and the header of the batch after it.
+	holeBytes = 2*kafkawire.BatchHeaderLen + 2*recordBytes
+)
+
+var errTooManyKeys = fmt.Errorf("--compact takes at most %d keys at once: restore the compacted topics one by one with --topic, or without --compact", maxKeys)
+
+// lastRecords knows the last record of each key of a partition. A nil one keeps all records.
+type lastRecords struct {
+	byKey      map[[16]byte]lastRecord
+	bytes      int64 // of the records that stay, uncompressed
+	superseded int64 // how many do not
+}
+
+type lastRecord struct{ offset, bytes int64 }
+
+func hashOf(key []byte) [16]byte {
+	sum := sha256.Sum256(key)
+	return [16]byte(sum[:16])
+}
+
+// note takes consecutive records, in the order of the log.
+func (l *lastRecords) note(base int64, records []kafkawire.Record) {
+	for i, r := range records {
+		now := lastRecord{base + int64(i), int64(len(r.Payload) + recordBytes)}
+		if l.bytes += now.bytes; r.Key == nil {
+			continue
+		}
+		key := hashOf(r.Key)
+		if was, known := l.byKey[key]; known {
+			l.bytes, l.superseded = l.bytes-was.bytes, l.superseded+1
+		}
+		l.byKey[key] = now
+	}
+}
+
+// keeps gives up a record only for a later one that was seen.
+func (l *lastRecords) keeps(offset int64, r kafkawire.Record) bool {
+	return l == nil || r.Key == nil || l.byKey[hashOf(r.Key)].offset <= offset
+}
+
+func (l *lastRecords) keepsAll(it partlog.Item) bool {
+	if l == nil {
+		return true
+	}
+	all := true
+	err := kafkawire.VisitRecords(it.Batch, partlog.MaxRecordBytes, func(r kafkawire.Record) bool {
+		all = l.keeps(it.Base+int64(r.OffsetDelta), r)
+		return all
+	})
+	return all && err == nil
+}
+
+// runs yields those of consecutive records that stay, with the first offset of each run.
+func (l *lastRecords) runs(base int64, records []kafkawire.Record) iter.Seq2[int64, []kafkawire.Record] {
+	return func(yield func(int64, []kafkawire.Record) bool) {
+		first := 0
+		for i := range len(records) + 1 {
+			if i < len(records) && l.keeps(base+int64(i), records[i]) {
+				continue
+			}
+			if i > first && !yield(base+int64(first), records[first:i]) {
+				return
+			}
+			first = i + 1
+		}
+	}
+}
+
+// noting returns a Log that fills l. keys counts those of all partitions.
+func (l *lastRecords) noting(keys *int) *Log {
+	l.byKey = make(map[[16]byte]lastRecord)
+	return &Log{note: func(base int64, records []kafkawire.Record) error {
+		had := len(l.byKey)
+		l.note(base, records)
+		if *keys += len(l.byKey) - had; *keys > maxKeys {
+			return errTooManyKeys
+		}
+		return nil
+	}}
+}
+
+// findLast reads the topics to Compact. It begins at their log starts whatever the broker has, so that every
+// attempt chooses the same records.
+func findLast(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, topics []Topic) (map[format.Place]*lastRecords, error) {
+	last, logs, keys := make(map[format.Place]*lastRecords), make(map[format.Place]*Log), 0
+	for _, t := range topics {
+		for n := int32(0); t.Compact && n < t.Partitions; n++ {
+			at := format.Place{Topic: t.ID, Partition: n}
+			last[at] = new(lastRecords)
+			logs[at] = last[at].noting(&keys)
+		}
+	}
+	if len(logs) == 0 {
+		return last, nil
+	}
+	return last, Replay(ctx, a, chain, s, logs, 0, func(int64) {})
+}
+
+// compact chooses the topics to Compact, and counts what stays of them.
+func (p *Plan) compact(ctx context.Context, a *archive.Archive, chain []archive.Point, s *format.State, here Setting) error {
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		compacted := strings.Contains(cmp.Or(t.Config["cleanup.policy"], here.Defaults["cleanup.policy"]), "compact")
+		if t.Compact = compacted && p.Order.Compact; compacted && !t.Compact {
+			p.Compactable += t.Bytes
+		}
+	}
+	last, err := findLast(ctx, a, chain, s, p.Topics)
+	if err != nil {
+		return err
+	}
+	var superseded int64
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		if !t.Compact {
+			continue
+		}
+		var bytes, holes int64
+		for n := range t.Partitions {
+			l := last[format.Place{Topic: t.ID, Partition: n}]
+			bytes, holes = bytes+l.bytes, holes+min(l.superseded, int64(len(l.byKey)))
+		}
+		bytes = min(bytes, t.Bytes) + holes*holeBytes
+		p.Bytes += bytes - t.Bytes
+		t.Bytes, t.Superseded, t.Expired = bytes, max(0, t.Bytes-bytes), min(t.Expired, bytes)
+		superseded += t.Superseded
+	}
+	if superseded > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("--compact leaves out about %s of superseded records", progress.Bytes(superseded)))
+	}
+	return nil
+}

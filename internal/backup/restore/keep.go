@@ -1,0 +1,82 @@
+package restore
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/fsm"
+	"lockstep/internal/backup/format"
+)
+
+// namedTopics is how many topics a refusal names.
+const namedTopics = 20
+
+// adoptedTopic is a topic of the catalog that came from a broker, as a restored one does.
+type adoptedTopic struct {
+	id      uint64
+	logs    *fsm.Adopted
+	knownAs fsm.KnownAs
+	whole   func(fsm.TP) bool // Config.Whole
+}
+
+// restoredFrom reports whether the topic was adopted just as a restore of the point leaves it. The catalog
+// does not say where a topic came from.
+func (t adoptedTopic) restoredFrom(s *format.State, id uint64, skip int64) bool {
+	was := s.Topics[id]
+	if t.knownAs.ID != [16]byte{} || !slices.Equal(t.knownAs.Epochs, was.Epochs) || len(t.logs.Partitions) != int(was.Partitions) {
+		return false
+	}
+	for n, log := range t.logs.Partitions {
+		flat := t.logs.Transactions || log.Start == log.End
+		if !flat || log.End != s.Partitions[format.Place{Topic: id, Partition: int32(n)}].End+skip {
+			return false
+		}
+	}
+	return true
+}
+
+func (t adoptedTopic) lost() bool {
+	for n := range t.logs.Partitions {
+		if !t.whole(fsm.TP{Topic: t.id, Partition: int32(n)}) {
+			return true
+		}
+	}
+	return false
+}
+
+// keep lets --all go on after its node was lost, and returns the other topics.
+func (p *Plan) keep(s *format.State, ids []uint64, adopted map[string]adoptedTopic) (others []uint64, err error) {
+	var lost, foreign []string
+	for _, id := range ids {
+		name := s.Topics[id].Name
+		switch t, exists := adopted[name]; {
+		case !exists:
+			others = append(others, id)
+		case !t.restoredFrom(s, id, p.Order.SkipOffsets):
+			foreign = append(foreign, name)
+		case t.lost():
+			lost = append(lost, name)
+		default:
+			p.Kept = append(p.Kept, name)
+		}
+	}
+	switch {
+	case len(lost) > 0:
+		return nil, fmt.Errorf("these topics were restored before, but no running broker is known to have all of them: %s; "+
+			"wait if the broker that had them returns, which lockstep status shows; otherwise delete them, and restore again", some(lost))
+	case len(foreign) > 0:
+		return nil, fmt.Errorf("--all needs a cluster without topics, but for those restored from this point, and these were not: %s; "+
+			"to continue a restore, pass its --at and --skip-offsets; otherwise delete them, or restore the others with --topic", some(foreign))
+	case len(p.Kept) > 0:
+		p.Warnings = append(p.Warnings, "these topics were restored before, and stay as they are: "+some(p.Kept))
+	}
+	return others, nil
+}
+
+func some(names []string) string {
+	if more := len(names) - namedTopics; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:namedTopics], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}

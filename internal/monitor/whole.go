@@ -1,0 +1,31 @@
+package monitor
+
+import (
+	"slices"
+
+	"lockstep/fsm"
+)
+
+// HasWhole reports whether a running broker is known to have all of a partition. Any goroutine.
+func (c *Monitor) HasWhole(tp fsm.TP) bool {
+	g := c.GroupOf(tp.Topic, tp.Partition)
+	return g != nil && hasWhole(c.Announcements(), g.ID, tp)
+}
+
+// hasWhole takes no silence for a yes: a node that is behind has not met the partition, and a full list may omit it.
+func hasWhole(announced map[int32]*Announcement, group uint32, tp fsm.TP) bool {
+	var leader GroupReport
+	for _, a := range announced {
+		if g := &a.Groups[group]; g.Leading && g.Term >= leader.Term {
+			leader = *g
+		}
+	}
+	for _, a := range announced {
+		switch rep := &a.Groups[group]; {
+		case !leader.Leading, !a.Broker.Up, rep.Role == RoleAway, rep.troubled(tp), slices.Contains(rep.NotReady, tp):
+		case rep.Leading && rep.Term == leader.Term, rep.BrokerIndex >= leader.AppliedIndex && len(rep.Troubled) < maxTroubled:
+			return true
+		}
+	}
+	return false
+}
