@@ -55,7 +55,11 @@ func (a *Applier) Holes(tp fsm.TP) repair.Holes {
 	return h
 }
 
-func (r repairLane) Holes() repair.Holes { return r.l.a.Holes(r.l.tp) }
+func (r repairLane) Holes() repair.Holes {
+	h := r.l.a.Holes(r.l.tp)
+	h.AdoptedEnd = r.l.adopted.end
+	return h
+}
 
 // lostCheck is how far an attachment has looked for records in lost ranges.
 type lostCheck struct {

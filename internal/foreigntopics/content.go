@@ -23,7 +23,7 @@ type Content struct {
 	GroupConfigs []consumers.GroupConfig `json:"group_configs,omitempty"` // of all groups
 	// Stamped says that some records have the broker's time (LogAppendTime).
 	Stamped bool `json:"stamped,omitempty"`
-	// Transactions says that only flat copies can be made of it; see fsm.Adopted.
+	// Transactions says that only flat copies can be made of it; see fsm.Adopted. Fillers need that, too.
 	Transactions bool `json:"transactions,omitempty"`
 	// Open describes a transaction that has not ended, empty if there is none.
 	Open string `json:"open,omitempty"`
@@ -241,7 +241,7 @@ func (r *partitionScan) take(raw []byte) string {
 	}
 	r.total += int64(len(b))
 	r.senders.note(b)
-	r.transactions = r.transactions || partlog.NeedsFlatCopy(b)
+	r.transactions = r.transactions || partlog.NeedsFlatCopy(b) || !r.compacted && (b.IsFiller() || emptiedFiller(b))
 	if sender := partlog.SenderOf(b); sender.Of(r.topic) {
 		r.idTaken = sender.InTheWay(r.topic, r.p.End) // the last one counts
 	}
@@ -263,8 +263,11 @@ func (r *partitionScan) take(raw []byte) string {
 	return ""
 }
 
-// emptiedFiller reports whether lockstep leave has emptied the batch, in a flat copy.
-func emptiedFiller(b kafkawire.Batch) bool { return b.Count() == 0 && partlog.Of(b).ByCopier() }
+// emptiedFiller reports whether lockstep leave has emptied the batch, in a flat copy or after a loss.
+func emptiedFiller(b kafkawire.Batch) bool {
+	_, ours := partlog.TopicOf(b)
+	return b.Count() == 0 && ours
+}
 
 // addHashPoint adds a hash point at pos, unless there is one. If the list is full but for the
 // last place, which is for the log end, it drops every second one.

@@ -90,3 +90,14 @@ func largeBatch(t *testing.T, fill byte) []byte {
 	}
 	return b
 }
+
+// An accepted loss of an earlier cluster has left a filler. Only a log that is adopted flat may have one.
+func TestFillerOfALossIsAdoptedFlat(t *testing.T) {
+	filler := kafkawire.AppendFiller(nil, 10, partlog.ProducerID(7), 0, 0)
+	for name, raw := range map[string][]byte{"as written": filler, "emptied by leave": kafkawire.AppendEmptied(nil, filler)} {
+		r := partitionScan{topic: 1, p: fsm.AdoptedPartition{End: 10}}
+		if why := r.take(raw); why != "" || !r.transactions || r.pos != 10 {
+			t.Errorf("%s: problem %q, flat: %t, read up to %d", name, why, r.transactions, r.pos)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func (s *peerCopy) checkGap(to int64) error {
 		return nil
 	}
 	holes := s.r.p.Holes()
-	if at := holes.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart)); at < to && !holes.Anywhere {
+	if at := holes.Lost.Skip(max(s.at.Offset, s.start, s.r.want.LogStart, holes.AdoptedEnd)); at < to && !holes.Anywhere {
 		return badPeerLogf("there is no record at offset %d, and no loss of it was accepted", at)
 	}
 	return nil

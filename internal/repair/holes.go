@@ -23,6 +23,8 @@ type Holes struct {
 	Growing bool
 	// Lost are the offsets at which it must have none.
 	Lost fsm.LostRanges
+	// AdoptedEnd is the end of the part that was adopted. An earlier cluster may have left fillers there.
+	AdoptedEnd int64
 }
 
 // FirstRecord returns the first offset from from to below to at which the local broker has a record or a

@@ -132,3 +132,38 @@ func TestHoleThatAPeerDoesNotHave(t *testing.T) {
 		t.Errorf("findings %q", w.p.findings)
 	}
 }
+
+// An adopted log may have the fillers of an earlier cluster's losses, of which nothing is known.
+func TestLogStartStaysBelowRecordsBetweenFillers(t *testing.T) {
+	w := newHoleWorld(t, fsm.Loss{From: 0, To: 10}, fsm.Loss{From: 13, To: 59})
+	w.mustFill()
+	if start, err := w.c.RestoreLogStart(t.Context(), adoptedLog{w.p, 60}, 0, 0, 60); err != nil || start != 10 {
+		t.Errorf("log start %d, %v, want 10", start, err)
+	}
+}
+
+func TestScrubLeavesAdoptedFillersAlone(t *testing.T) {
+	for end, want := range map[int64]string{41: "", 40: "offset 40: there is no record"} {
+		w := newHoleWorld(t, lostRange, otherGap)
+		w.mustFill()
+		r, got := newReading(0, 0, w.want()), ""
+		for _, b := range w.local.batches {
+			if f := r.checkBatch(w.p.TP(), b, w.want(), 60, adoptedLog{w.p, end}.Holes()); f != nil {
+				got = f.reason()
+				break
+			}
+		}
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("adopted up to %d: finding %q", end, got)
+		}
+	}
+}
+
+// adoptedLog is a partition that was adopted up to an offset, as one without holes.
+type adoptedLog struct {
+	Partition
+	end int64
+}
+
+func (adoptedLog) Compacted() bool { return false }
+func (p adoptedLog) Holes() Holes  { return Holes{AdoptedEnd: p.end} }

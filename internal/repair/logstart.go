@@ -61,7 +61,7 @@ func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, st
 	c.mu.Unlock()
 	least = min(max(least, start), end)
 	if !p.Compacted() && least >= p.Unhashed() { // other logs have fillers anywhere
-		found, err := c.firstRecord(ctx, p, least, end)
+		found, err := c.afterFillers(ctx, p, least, end)
 		if err != nil {
 			return start, err
 		}
@@ -81,32 +81,25 @@ func (c *Copier) RestoreLogStart(ctx context.Context, p Partition, committed, st
 	return now, nil
 }
 
-// firstRecord returns the first offset from start on that is not in a filler. Fillers are only
-// at the beginning of a log, so it bisects.
-func (c *Copier) firstRecord(ctx context.Context, p Partition, start, end int64) (int64, error) {
-	lo, hi := start, end // fillers end at lo or above, and at hi or below
-	for lo < hi {
-		// Nearly every log has no filler, and the first read shows that.
-		mid := lo
-		if lo > start {
-			mid = lo + (hi-lo)/2
-		}
-		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, mid, mid+1, 1)
+// afterFillers returns the first offset from start on that is not in a filler. What lies below it is deleted,
+// so every batch there is read: an adopted log may have records between fillers.
+func (c *Copier) afterFillers(ctx context.Context, p Partition, start, end int64) (int64, error) {
+	at := start
+	for size := int32(1); at < end; size = copyBytes { // nearly every log has no filler, and one batch shows that
+		raw, _, err := c.cfg.Broker.Range(ctx, p.Topic(), p.TP().Partition, at, end, size)
 		switch {
 		case errors.Is(err, broker.ErrNoBatch):
 			return start, nil // retention is deleting batches
 		case err != nil:
 			return 0, fmt.Errorf("look for the first record: %w", err)
 		}
-		b, _, err := kafkawire.ParseBatch(raw)
-		switch {
-		case err == nil && b.IsFiller():
-			lo = min(partlog.LastOffset(b)+1, end)
-		case err == nil:
-			hi = min(mid, b.BaseOffset())
-		default:
-			hi = mid
+		for more := true; more; more = len(raw) > 0 {
+			var b kafkawire.Batch
+			if b, raw, err = kafkawire.ParseBatch(raw); err != nil || !b.IsFiller() || b.BaseOffset() > at || partlog.LastOffset(b) < at {
+				return at, nil
+			}
+			at = min(partlog.LastOffset(b)+1, end)
 		}
 	}
-	return max(lo, start), nil
+	return at, nil
 }

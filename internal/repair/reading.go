@@ -123,7 +123,11 @@ func (r *reading) gapUpTo(it partlog.Item, holes Holes) (offset int64, unexplain
 	if it.Kind == partlog.Filler && !it.ByCopier() && (r.records || holes.Anywhere) {
 		end = it.End()
 	}
-	offset = holes.Lost.Skip(max(r.Offset, r.unhashed))
+	from := max(r.Offset, r.unhashed)
+	if !holes.Anywhere { // else a gap is only a reason to ask the peers
+		from = max(from, holes.AdoptedEnd)
+	}
+	offset = holes.Lost.Skip(from)
 	return offset, offset < end
 }
 
