@@ -52,7 +52,7 @@ func runVerify(ctx context.Context, client *admin.Client, cfg verify.Config, out
 		return err
 	}
 	err = printResult(w, output, report, printReport)
-	if err == nil && !report.Identical {
+	if err == nil && !report.Passed {
 		err = errNotIdentical
 	}
 	return err
@@ -70,9 +70,11 @@ func printReport(w io.Writer, r *verify.Report) error {
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "! %s\n", p)
 	}
-	verdict := "identical"
-	if !r.Identical {
-		verdict = "NOT identical"
+	verdict := "NOT identical"
+	if r.Identical {
+		verdict = "identical"
+	} else if r.Passed {
+		verdict = "some records are not on every broker, which earlier compaction may explain: see above"
 	}
 	_, err := fmt.Fprintln(w, verdict)
 	return err

@@ -41,10 +41,15 @@ func (h *holes) excuse(all []*reading) bool {
 	return true
 }
 
-// noteExcused says what was not held against a topic that is not compacted now.
+// uneven reports whether a topic that is not compacted now has records that only some brokers have.
+func (h *holes) uneven() bool { return h.over && h.excused > 0 }
+
+// noteExcused says what was not held against such a topic. No node knows which of the two causes it was.
 func (p *Partition) noteExcused() {
-	if h := &p.run.holes; h.over && h.excused > 0 {
-		p.run.problem("%d records are not on every broker: the topic was compacted once, or lost them below feature level %d", h.excused, fsm.LostRangesLevel)
+	if h := &p.run.holes; h.uneven() {
+		p.run.problem("%d records are not on every broker, so what a consumer gets depends on its node. If the topic was once compacted, "+
+			"that is expected, and there is nothing to do. If it never was, they were given up with accept-loss before feature level %d: "+
+			"if you need them, read them directly from the broker that has them, before it is rebuilt or replaced", h.excused, fsm.LostRangesLevel)
 	}
 }
 

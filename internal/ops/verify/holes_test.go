@@ -21,7 +21,7 @@ func TestHoles(t *testing.T) {
 	for name, tc := range map[string]struct {
 		first, others admin.PartitionInfo
 		without       [3][]int64
-		identical     bool
+		passes        bool
 		says          string
 	}{
 		"the lost offsets":         {onlyLost, onlyLost, [3][]int64{{4, 5}, {4, 5}, {4, 5}}, true, ""},
@@ -45,8 +45,9 @@ func TestHoles(t *testing.T) {
 		}
 		r := check(t, nodes, nil)
 		said := slices.ContainsFunc(r.Problems, func(p string) bool { return strings.Contains(p, tc.says) })
-		if r.Identical != tc.identical || said != (tc.says != "") {
-			t.Errorf("%s: identical: %t, %q", name, r.Identical, r.Problems)
+		identical := tc.passes && tc.says == ""
+		if r.Passed != tc.passes || r.Identical != identical || (r.Partitions[0].Result == Identical) != identical || said != (tc.says != "") {
+			t.Errorf("%s: passed: %t, identical: %t, %s, %q", name, r.Passed, r.Identical, r.Partitions[0].Result, r.Problems)
 		}
 	}
 }

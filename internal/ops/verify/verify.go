@@ -54,12 +54,15 @@ const (
 	Unreadable = "unreadable" // a log could not be read to its end
 	// Quarantined: no difference was found, but a node has quarantined its copy.
 	Quarantined = "quarantined"
+	// OnceCompacted: some records are not on every broker, which earlier compaction may explain.
+	OnceCompacted = "once-compacted"
 )
 
 // Report is the result of a comparison.
 type Report struct {
 	Identical  bool         `json:"identical"`
-	Nodes      []int32      `json:"nodes"` // whose brokers were compared
+	Passed     bool         `json:"passed"` // identical, but for partitions that are OnceCompacted
+	Nodes      []int32      `json:"nodes"`  // whose brokers were compared
 	Partitions []*Partition `json:"partitions"`
 	Problems   []string     `json:"problems"`
 }
@@ -378,8 +381,12 @@ func (r *run) conclude(missing []string) {
 		ok = false
 		r.problem("fewer than two nodes could be queried: there is nothing to compare")
 	}
+	same := true
 	for _, p := range r.report.Partitions {
 		ok = ok && p.Result == Identical
+		if p.Result == Identical && p.run.holes.uneven() {
+			p.Result, same = OnceCompacted, false
+		}
 	}
-	r.report.Identical = ok
+	r.report.Passed, r.report.Identical = ok, ok && same
 }
