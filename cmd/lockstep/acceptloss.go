@@ -34,7 +34,8 @@ logs still have for it, so less may be lost.
 
 This cannot be undone. If the node with the complete replica can return, start it instead. If
 only its data_dir is lost, its broker still has the records, and a new cluster can adopt them. If
-it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.`,
+it returns afterwards, its replica is not served until lockstep rebuild has deleted those records.
+A backup, if there is one, may still have them: if it does, delete the topic and restore it.`,
 		Example: `  lockstep accept-loss --admin kafka-2.example:7501
   lockstep accept-loss --admin kafka-2.example:7501 orders/0:1200-1299`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -133,6 +134,7 @@ func printLastReplicas(w io.Writer, addr string, all []monitor.LastReplica) erro
 	if err := table.Flush(); err != nil || len(open) == 0 {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nNothing was changed. To give these offsets up for good:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
+	_, err := fmt.Fprintf(w, "\nA backup, if there is one, may still have the records: if it does, delete the topic and run lockstep restore.\n"+
+		"Nothing was changed. To give these offsets up for good:\n  lockstep accept-loss --admin %s -- %s\n", addr, strings.Join(open, " "))
 	return err
 }

@@ -45,12 +45,14 @@ shows the node as gone.`,
 			Long: `Replace a node under the same id. The old node is removed from every Raft group, and the next
 one that starts with an empty data_dir takes its place.
 
-The command is refused unless the other brokers have everything. Until it is accepted, keep the
-broker's data, which may be the only copy. Then start the node with an empty broker too: the other
-nodes refill it. Without the old data_dir nobody can tell whether the broker's records are the
-cluster's, so such topics would be quarantined.`,
+The command is refused unless the other brokers have all of the cluster's records. The broker may
+still have the only copy of topics that wait for adoption or are kept aside. The answer names those
+that the cluster knows of. So move the broker's data aside, and do not delete it. Start the node with
+raft.join: true and a broker without data: the other nodes refill it. Without the old data_dir nobody
+can tell whether the broker's records are the cluster's, so such topics would be quarantined.`,
 			Example: `  lockstep members replace 2`,
-		}, admin.OrderReplace, "accepted: the old node %[1]d is leaving the Raft groups; start the new node %[1]d with an empty data_dir and an empty broker\n"))
+		}, admin.OrderReplace, "accepted: the old node %[1]d is leaving the Raft groups; "+
+			"move its data_dir and its broker's data aside, and start the new node %[1]d with raft.join: true\n"))
 	return cmd
 }
 

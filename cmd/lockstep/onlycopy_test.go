@@ -42,13 +42,21 @@ func (c *inCluster) refusal(id int32, record string) string {
 	return err.Error()
 }
 
-// foundAnew does what a message says for the only copy, and returns the command with which it ends.
+// foundAnew does what the page that a message names says for the only copy, and returns the command with which it ends.
 func (c *inCluster) foundAnew(said string) (command []string) {
 	c.t.Helper()
-	steps := regexp.MustCompile("keep the broker's data, which may be the only copy.* stop all nodes, move each data_dir aside, " +
-		"create the file (\\S+) in each new one, start the nodes, and run `lockstep ([^`]+)`").FindStringSubmatch(said)
-	if steps == nil {
+	page := regexp.MustCompile(`keep the broker's data, which may be the only copy.* see (\S+)#if-no-other-broker-has-everything`).FindStringSubmatch(said)
+	if page == nil {
 		c.t.Fatalf("the node says: %s", said)
+	}
+	manual, err := os.ReadFile(filepath.Join("..", "..", page[1]))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	steps := regexp.MustCompile("(?s)## If no other broker has everything.*Stop all nodes.*Move each `data_dir` aside.*?empty file `(\\S+)`" +
+		".*remove `raft.join` and `raft.founders`.*Start the nodes.*?Run `lockstep ([^`]+)`").FindStringSubmatch(string(manual))
+	if steps == nil {
+		c.t.Fatalf("%s lacks a step", page[1])
 	}
 	for id, n := range c.nodes {
 		if n.app != nil {

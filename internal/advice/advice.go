@@ -6,15 +6,12 @@ package advice
 import "fmt"
 
 // Replace is for a member whose data_dir is of no more use. The cluster refuses that order unless the other
-// brokers have everything.
-const Replace = "keep the broker's data, which may be the only copy. " +
-	"If the cluster has another broker, stop this node and run `lockstep members replace NODE` at that one's node: " +
-	"only once that is accepted, empty data_dir and the broker, and start with raft.join: true. " +
-	"If no other broker has everything, found a new cluster: stop all nodes, move each data_dir aside, " +
-	"create the file new-cluster in each new one, start the nodes, and run `lockstep adopt --all --abort-open`"
+// brokers have all of its records. The answer says how to go on, and names topics that are not the cluster's.
+const Replace = "keep the broker's data, which may be the only copy; stop this node, and run `lockstep members replace` with its id at another node. " +
+	"If there is none, or it refuses, see docs/reference/broker-backup.md#if-no-other-broker-has-everything"
 
 // ReplaceWitness is for a witness whose data_dir is of no more use. Its log may have what a broker lacks.
-const ReplaceWitness = "stop this node and run `lockstep members replace NODE` at another one: only once that is accepted, empty data_dir"
+const ReplaceWitness = "stop this node and run `lockstep members replace` with its id at another one: only once that is accepted, empty data_dir"
 
 // Rejoin is for a node that its cluster has gone on without. order lets it in again.
 func Rejoin(order string) string {

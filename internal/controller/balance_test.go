@@ -83,6 +83,7 @@ func TestNoTransferWithoutAHealthyNode(t *testing.T) {
 type announcements map[int32]*monitor.Announcement
 
 func (a announcements) Announcements() map[int32]*monitor.Announcement { return a }
+func (a announcements) LastKnown(id int32) *monitor.Announcement       { return a[id] }
 func (a announcements) Known() map[int32]*monitor.Announcement         { return a }
 func (a announcements) Announce()                                      {}
 func (a announcements) AnnounceStop()                                  {}

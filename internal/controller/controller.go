@@ -49,6 +49,7 @@ type Config struct {
 type View interface {
 	Announcements() map[int32]*monitor.Announcement
 	Known() map[int32]*monitor.Announcement
+	LastKnown(id int32) *monitor.Announcement
 	Announce()
 	AnnounceStop()
 	GroupOf(topic uint64, partition int32) *raftnode.Group

@@ -94,6 +94,9 @@ func (c *Controller) RemoveNode(ctx context.Context, id int32, again bool) (warn
 		return nil, err
 	}
 	refused := c.refusedPartitions(id)
+	if again {
+		warnings = c.ownTopicsWarnings(id)
+	}
 	if err := c.proposeOrder(ctx, fsm.KindRemoveNode, fsm.RemoveNode{ID: id, Replace: again}); err != nil {
 		return nil, err
 	}

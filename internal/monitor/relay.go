@@ -104,6 +104,9 @@ func (r *store) lastKnown() map[int32]*Announcement {
 	return out
 }
 
+// LastKnown returns a node's newest announcement, however old, or nil. Any goroutine.
+func (c *Monitor) LastKnown(id int32) *Announcement { return c.store.lastKnown()[id] }
+
 // Known is Announcements with those that other nodes have relayed. Any goroutine.
 func (c *Monitor) Known() map[int32]*Announcement {
 	known, _ := unexpired(c.store.lastKnown())
