@@ -48,7 +48,7 @@ func TestRestoreWithAGapAndAnEmptiedDirectory(t *testing.T) {
 	c.prints(2, backupCommand, []string{"now"}, 0)
 	c.awaitOutput(3, statusCommand, nil, 0, `backup: complete`, `the backup is damaged in generation 1`)
 
-	folders, _ := filepath.Glob(filepath.Join(store, "*")) // the pattern is sound
+	folders, _ := filepath.Glob(filepath.Join(store, "*"))                            // the pattern is sound
 	if err := os.Rename(folders[0], filepath.Join(t.TempDir(), "gone")); err != nil { // at once, as a share goes
 		t.Fatal(err)
 	}
