@@ -143,7 +143,9 @@ func (k *keeper) withdraw(ctx context.Context, c *chore) {
 		}
 		for checked, err := range k.u.archive.Check(ctx, points[at:at+1]) {
 			if err == nil && checked.Damage == nil {
-				k.u.book.edit(c.folder, func(n *notes) { n.Damage = without(n.Damage, func(other damage) bool { return other == d }) })
+				k.u.book.edit(c.folder, func(n *notes) {
+					n.Damage = without(n.Damage, func(other damage) bool { return other.Generation == d.Generation })
+				})
 				k.u.log.Info("an object of the backup can be read again", "object", checked.Point.String())
 				k.u.lookDue.Store(true)
 			}

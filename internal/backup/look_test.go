@@ -110,6 +110,22 @@ func TestDamageEndsWhenItsObjectCanBeReadAgain(t *testing.T) {
 	}
 }
 
+// The damage was found long ago, the generation went on, and then the store loses it whole.
+func TestWarningLastsAsLongAsTheLostPoints(t *testing.T) {
+	w := newWorld(t, 1)
+	m, a := newMemory()
+	u := threePoints(w, a)
+	last := w.settle(u).point
+	u.noteDamage(last.Generation, last.Time().Add(-2*testKeep), errAway)
+	clear(m.objects)
+	for _, want := range []int{1, 0} {
+		if w.tend(u); len(u.Report().Damage) != want {
+			t.Errorf("%q, want %d", u.Report().Damage, want)
+		}
+		w.nowMs += testKeep.Milliseconds()
+	}
+}
+
 func TestProofIsOfOneStore(t *testing.T) {
 	w := newWorld(t, 1)
 	m, a := newMemory()

@@ -61,8 +61,10 @@ type damage struct {
 	Generation uint64 `json:"generation"`
 	Number     int    `json:"number"`
 	AtMs       int64  `json:"at_ms"`
-	Object     string `json:"object"` // see archive.ObjectError
-	Why        string `json:"why"`
+	// LastMs is the time of its last complete point. If the store has lost it whole, the warning lasts until that has expired.
+	LastMs int64  `json:"last_ms,omitempty"`
+	Object string `json:"object"` // see archive.ObjectError
+	Why    string `json:"why"`
 }
 
 func (n *notes) damaged(generation uint64) bool {

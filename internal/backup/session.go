@@ -242,7 +242,13 @@ func (l *look) noteEnds() {
 			n.addEnd(end{l.u.cfg.Store, name.String()})
 		}
 		n.Recovery = l.c.State.Cluster.Recovery
-		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && d.AtMs < limit })
+		n.Damage = slices.Clone(n.Damage)
+		for _, name := range l.ends() {
+			if i := slices.IndexFunc(n.Damage, func(d damage) bool { return d.Generation == name.Generation.ID }); i >= 0 {
+				n.Damage[i].LastMs = max(n.Damage[i].LastMs, name.TimeMs)
+			}
+		}
+		n.Damage = without(n.Damage, func(d damage) bool { return !listed[d.Generation] && max(d.AtMs, d.LastMs) < limit })
 		if !listed[n.Proof.Generation] || n.Proof.Store != l.u.cfg.Store {
 			n.Proof = proof{}
 		}

@@ -26,9 +26,9 @@ func TestReplacementNamesTheBrokersOwnTopics(t *testing.T) {
 				{Topic: "copied", State: string(apply.StateCopying)},
 			}
 		})
-		watch.Pause(t.Context(), 5 * time.Second)
+		watch.Pause(t.Context(), 5*time.Second)
 		r.Stop(3)
-		watch.Pause(t.Context(), 30 * time.Second) // its announcement expires
+		watch.Pause(t.Context(), 30*time.Second) // its announcement expires
 		r.Submit(one.Node, fsm.CatalogGroup, fsm.KindNoteBrokerTopics, fsm.NoteBrokerTopics{Waiting: []string{"legacy"}})
 		warnings, err := one.Cluster.RemoveNode(r.Ctx(), 3, true)
 		if err != nil || len(warnings) != 2 || !strings.Contains(warnings[0], ": legacy; move its data aside") || !strings.Contains(warnings[1], ": mine; ") {
