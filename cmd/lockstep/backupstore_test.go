@@ -28,13 +28,14 @@ func TestRestoreWithAGapAndAnEmptiedDirectory(t *testing.T) {
 	for _, part := range []string{"first", "lost", "last"} {
 		records := c.produce(c.client(c.kafka(1)), "orders", part, 1, 3)[0]
 		c.prints(1, backupCommand, []string{"now"}, 0)
+		// Until then the uploader takes a point unasked, which could split the next records.
+		c.awaitOutput(2, statusCommand, nil, 0, `backup: complete \d+ s ago, proven \d+ s ago`)
 		if part == "lost" {
 			lost = slices.Max(objectsOf(t, store))
 		} else {
 			want = append(want, records...)
 		}
 	}
-	c.awaitOutput(2, statusCommand, nil, 0, `backup: complete \d+ s ago, proven \d+ s ago`)
 	at := regexp.MustCompile(`-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)([\d.]+Z)-`).FindStringSubmatch(filepath.Base(slices.Max(objectsOf(t, store))))
 	order := []string{"--topic", "orders", "--as", "back", "--yes", "--at", at[1] + "-" + at[2] + "-" + at[3] + "T" + at[4] + ":" + at[5] + ":" + at[6]}
 	if err := os.Remove(lost); err != nil {

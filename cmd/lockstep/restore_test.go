@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -145,17 +144,12 @@ func TestRestoreThatStandsStill(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		file := filepath.Join(store, plan.Point)
-		sound, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		writeFile(t, file, append(slices.Clone(sound[:len(sound)-1]), ^sound[len(sound)-1]))
+		mend = c.damageLastRecords(plan)
 		if err := client.StartRestore(c.ctx, addr, plan.ID); err != nil {
 			t.Fatal(err)
 		}
 		c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2: topic `+as+`.*stands still.*it is damaged`)
-		return func() { writeFile(t, file, sound) }
+		return mend
 	}
 	mend := begin("copy")
 	c.stop(2)

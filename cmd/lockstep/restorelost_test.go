@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/configs"
+	"lockstep/internal/backup/archive"
+	"lockstep/internal/backup/format"
 	"lockstep/internal/backup/restore"
 	"lockstep/internal/demo/weakbroker"
 	"lockstep/internal/ops/admin"
@@ -78,14 +80,44 @@ func (c *backedUp) begin(p *restore.Plan) {
 // beginHalf begins a restore that stands still before the last records of its point, until mend is called.
 func (c *backedUp) beginHalf(p *restore.Plan) (mend func()) {
 	c.t.Helper()
-	file := filepath.Join(c.store, p.Point)
+	mend = c.damageLastRecords(p)
+	c.begin(p)
+	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*stands still.*it is damaged`)
+	return mend
+}
+
+// damageLastRecords changes the last frame that a plan needs. Its point's own object may have none: any node
+// that becomes the uploader takes a point.
+func (c *inCluster) damageLastRecords(p *restore.Plan) (mend func()) {
+	c.t.Helper()
+	cfg := c.nodes[1].cfg.Backup
+	a, err := archive.New(cfg)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	name, _ := format.ParseName(p.Point)
+	chosen, err := a.Choose(c.ctx, archive.Wanted{Cluster: name.Generation.Cluster, Branch: archive.Branch(name), At: name.Time(), Incomplete: true})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	file, at := "", int64(0)
+	for o, err := range a.Objects(c.ctx, chosen.Chain) {
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for i, f := range o.Frames {
+			if slices.ContainsFunc(p.Topics, func(t restore.Topic) bool { return t.ID == f.Topic }) {
+				file, at = filepath.Join(cfg.To, o.Name.String()), o.Start(i)
+			}
+		}
+	}
 	sound, err := os.ReadFile(file)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	writeFile(c.t, file, append(slices.Clone(sound[:len(sound)-1]), ^sound[len(sound)-1]))
-	c.begin(p)
-	c.awaitOutput(3, statusCommand, nil, 0, `being restored by node 2.*stands still.*it is damaged`)
+	damaged := slices.Clone(sound)
+	damaged[at] ^= 1
+	writeFile(c.t, file, damaged)
 	return func() { writeFile(c.t, file, sound) }
 }
 

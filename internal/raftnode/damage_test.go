@@ -232,7 +232,7 @@ func TestDamagedLog(t *testing.T) {
 				t.Fatalf("opened up to %d, %v; want %d", last, err, tc.last)
 			case tc.last == 0 && err == nil:
 				t.Fatalf("the damage is not noticed: opened up to %d", last)
-			case tc.last == 0 && !strings.Contains(err.Error(), "data_dir"):
+			case tc.last == 0 && !strings.Contains(err.Error(), "lockstep members replace"):
 				t.Errorf("the error names no next step: %v", err)
 			}
 		})
