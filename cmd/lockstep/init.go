@@ -4,17 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/user"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/setup"
-	"lockstep/internal/ops/whereis"
 )
 
 // operatorDir is the default of --dir.
@@ -134,53 +129,6 @@ func (c *certificateFlags) get() (setup.Certificates, error) {
 	}
 	c.Life = time.Duration(c.days) * 24 * time.Hour
 	return c.Certificates, nil
-}
-
-func initInstallCommand() *cobra.Command {
-	var o setup.InstallOptions
-	var group string
-	var anyMachine bool
-	cmd := &cobra.Command{
-		Use:   "install FOLDER",
-		Short: "Put a node's folder in place on its machine",
-		Long: `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. With
---broker-config it also adds the broker's lines to that file, and keeps a copy whose name ends
-with .before-lockstep. It starts and restarts nothing.
-
-It replaces the package's empty configuration. If any other file exists and differs, it changes
-nothing.`,
-		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties`,
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Folder, o.Group = args[0], -1
-			if !anyMachine {
-				o.Machine = whereis.This()
-			}
-			switch g, err := user.LookupGroup(group); {
-			case setup.IsForCompose(o.Folder) && !cmd.Flags().Changed("group"):
-				if o.Group = container.NodeGroup; os.Geteuid() != 0 {
-					return failed(errors.New("the node's container reads the secrets as another user, and only root can allow that: use sudo"))
-				}
-			case err != nil && cmd.Flags().Changed("group"):
-				return fmt.Errorf("--group: %w", err)
-			case err != nil:
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning: there is no group lockstep, so only you can read the secrets; the package makes that group")
-			case os.Geteuid() == 0 || cmd.Flags().Changed("group"):
-				if o.Group, err = strconv.Atoi(g.Gid); err != nil {
-					return fmt.Errorf("--group: %w", err)
-				}
-			}
-			return printSteps(cmd.OutOrStdout())(setup.Install(o))
-		},
-	}
-	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the lines to")
-	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
-	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
-	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install although the node's name does not lead to an address of this machine, as behind NAT")
-	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
-	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
-	return cmd
 }
 
 func initAddCommand() *cobra.Command {

@@ -52,6 +52,12 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 	if len(p.Controllers) > 0 && p.Controllers[0].Bound.Port != 0 {
 		l.Bound.Port = p.Controllers[0].Bound.Port
 	}
+	for p.uses(l.Bound.Port) { // a broker with ZooKeeper often has clients at 9093
+		l.Bound.Port++
+	}
+	for slices.ContainsFunc(p.Listeners, func(other Listener) bool { return other.Name == l.Name }) {
+		l.Name += "X"
+	}
 	if p.Shared[keyAuthorizer] != "" {
 		// The broker needs rights at its own controller, and anonymous users may have none.
 		l.Protocol = configs.ProtocolSASLPlaintext
@@ -59,13 +65,32 @@ func (p *Plan) newController(n Node) kafkaconf.Listener {
 	return l
 }
 
-// brokerLines returns the settings for a node's broker.
+// uses reports whether a node or its broker has a port for anything but a controller.
+func (p *Plan) uses(port int) bool {
+	return slices.Contains([]int{p.RaftPort, p.AdminPort, p.OwnPort, p.AnonymousPort}, port) ||
+		slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Bound.Port == port || l.BrokerPort == port })
+}
+
+// freshBroker returns all settings but log.dirs of an empty Kafka that is its own controller.
+func (p *Plan) freshBroker(n Node, password, storePassword string) kafkaconf.Properties {
+	lines := p.linesOf(n, false, password, storePassword)
+	lines["process.roles"], lines["node.id"] = "broker,controller", "1"
+	lines["controller.quorum.voters"] = "1@" + p.newController(n).Bound.String()
+	return lines
+}
+
+// brokerLines returns the settings that are added to those of a node's broker.
 func (p *Plan) brokerLines(n Node, password, storePassword string) kafkaconf.Properties {
+	return p.linesOf(n, p.isFirst(n), password, storePassword)
+}
+
+// linesOf returns the settings for the broker in service, or for a new one.
+func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) kafkaconf.Properties {
 	lines, listeners, controllers := kafkaconf.Properties{}, p.brokerListeners(n), p.Controllers
-	if !p.isFirst(n) {
+	if !inService {
 		maps.Copy(lines, p.Shared)
 	}
-	ownController := !p.isFirst(n) && p.Containers == nil // a new container has the first one's
+	ownController := !inService && p.Containers == nil // a new container has the first one's
 	if ownController {
 		controllers = []kafkaconf.Listener{p.newController(n)}
 	}
@@ -127,6 +152,9 @@ func formatLines(lines kafkaconf.Properties, hide bool) (out []string) {
 	}
 	return out
 }
+
+const freshFileHead = `# The settings of a new Apache Kafka behind this node, but for log.dirs. Node 1 needs them for the exchange.
+`
 
 const brokerFileHead = `# For the broker of this node. lockstep init install --broker-config adds these lines to its file.
 # By hand: append them, because the last line of a name counts. Keep the name and the address of

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -183,4 +184,13 @@ func (w *page) moveContainer(p *Plan, o Options, b *Broker) {
 // needsLogin reports whether a listener refuses a client without a password or a certificate.
 func needsLogin(b *Broker, l Listener) bool {
 	return configs.Authenticated(l.Protocol) || configs.Encrypted(l.Protocol) && b.Settings.ClientAuth(l.Listener) == configs.ClientAuthRequired
+}
+
+// prepareContainers adds what a folder with a Compose file needs.
+func (in *installer) prepareContainers() error {
+	if in.Program != "" && IsForCompose(in.Folder) {
+		_, err := os.Stat(in.Program)
+		return err
+	}
+	return nil
 }

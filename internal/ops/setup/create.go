@@ -108,6 +108,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	p.Kind = b.Kind
 	notes, err := p.takeContainer(b, o)
 	if err != nil {
 		return "", err
@@ -132,7 +133,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, ofListeners, p.readStores(b, files), p.backupNotes(), p.advice(b))
+	notes = slices.Concat(notes, kindNotes(p.Kind), ofListeners, p.readStores(b, files), p.backupNotes(), p.advice(b))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {
@@ -268,6 +269,7 @@ func (p *Plan) putBroker(t tree, n Node, password, storePassword string) error {
 	}
 	if lines != nil {
 		t[brokerFile] = []byte(brokerFileHead + strings.Join(formatLines(lines, false), "\n") + "\n")
+		t[freshFile] = []byte(freshFileHead + strings.Join(formatLines(p.freshBroker(n, password, storePassword), false), "\n") + "\n")
 	}
 	return nil
 }

@@ -29,6 +29,8 @@ type InstallOptions struct {
 	Force, Certificates bool
 	// Machine must be the folder's. With nil any will do.
 	Machine *whereis.Machine
+	// Program is the lockstep that containers get. Without it the engine is left alone.
+	Program string
 }
 
 // installer is one run of Install.
@@ -68,6 +70,9 @@ func Install(o InstallOptions) (string, error) {
 		if err := in.editBroker(); err != nil {
 			return "", err
 		}
+	}
+	if err := in.prepareContainers(); err != nil {
+		return "", err
 	}
 	if err := apply(in.changes, 0o755); err != nil {
 		return "", fmt.Errorf("nothing is changed: %w", err)

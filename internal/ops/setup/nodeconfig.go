@@ -12,7 +12,7 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// Files of a node's folder. All but the last have the same names in /etc/lockstep.
+// Files of a node's folder. All but the last two have the same names in /etc/lockstep.
 const (
 	configFile     = "lockstep.yaml"
 	tokenFile      = "admin.token"
@@ -29,6 +29,7 @@ const (
 	brokerKeystore = "tls/broker-keystore.p12"
 	brokerTrust    = "tls/broker-truststore.p12"
 	brokerFile     = "broker.properties"
+	freshFile      = "server.properties"
 )
 
 // document is a configuration file in the making. Only the YAML library writes values.

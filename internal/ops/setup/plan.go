@@ -33,6 +33,8 @@ type Plan struct {
 	// Moved says that node 1 takes the place of a broker in service, and founds the cluster alone.
 	Moved    bool    `json:"moved"`
 	Founders []int32 `json:"founders"`
+	// Kind is that of the first broker.
+	Kind string `json:"kind,omitempty"`
 
 	Root      string   `json:"root,omitempty"`
 	RaftPort  int      `json:"raft_port"`

@@ -11,14 +11,9 @@ import (
 	"lockstep/internal/ops/kafkaconf"
 )
 
-// checkKind refuses the settings of anything but a broker with KRaft.
+// checkKind refuses the settings of anything but a broker.
 func checkKind(settings kafkaconf.Properties) error {
-	roles := settings.List("process.roles")
-	switch {
-	case roles == nil && settings["zookeeper.connect"] != "":
-		return errors.New("the broker uses ZooKeeper (zookeeper.connect, and no process.roles), and lockstep init only moves brokers with KRaft: " +
-			"migrate it to KRaft with Kafka 3.9 first, or make an empty cluster with --new and copy the topics with MirrorMaker")
-	case slices.Equal(roles, []string{"controller"}):
+	if slices.Equal(settings.List("process.roles"), []string{"controller"}) {
 		return errors.New("these are the settings of a controller (process.roles): name those of the broker")
 	}
 	return nil

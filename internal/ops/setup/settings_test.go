@@ -30,17 +30,8 @@ func (s *site) says(want ...string) {
 	}
 }
 
-func TestOnlyBrokersWithKRaft(t *testing.T) {
-	const zooKeeper = "broker.id=0\nlisteners=PLAINTEXT://localhost:9092\nzookeeper.connect=localhost:2181\n"
-	wantError(t, newSite(t, zooKeeper).try(), "uses ZooKeeper")
+func TestControllerIsNoBroker(t *testing.T) {
 	wantError(t, newSite(t, "process.roles=controller\nlisteners=CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER").try(), "of a controller")
-	s := newSite(t, plainBroker+"zookeeper.connect=left.over:2181").create()
-	_, err := Install(InstallOptions{Folder: s.file(2, ""), Group: -1, BrokerFile: write(t, s.Source.File, zooKeeper)})
-	wantError(t, err, "uses ZooKeeper")
-
-	running := newSite(t, "")
-	running.Source = secureBroker(t, kmsg.DescribeConfigsResponseResourceConfig{Name: "zookeeper.connect", Value: new("a:2181"), Source: kmsg.ConfigSourceStaticBrokerConfig})
-	wantError(t, running.try(), "uses ZooKeeper")
 }
 
 func TestAdvertisedAddressIsKeptOrNamed(t *testing.T) {

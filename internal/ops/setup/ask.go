@@ -1,0 +1,89 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/internal/broker"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// ask adds what the running broker tells.
+func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol string) error {
+	nodes, err := admin.Nodes(ctx)
+	if err == nil {
+		b.ClusterID, err = admin.ClusterID(ctx)
+	}
+	switch {
+	case err != nil:
+		// The cause is not wrapped: the general advice for it is about nodes.
+		cause := strings.NewReplacer("broker.ssl and broker.security_protocol", "--command-config", "broker.sasl", "--command-config").Replace(err.Error())
+		return fmt.Errorf("no Kafka broker responds to %s at %s: %s; start it, or pass --broker and --command-config; --new is for a cluster without a broker in service", protocol, addr, cause)
+	case len(nodes) == 0:
+		return fmt.Errorf("the broker at %s is still starting: try again", addr)
+	case len(nodes) > 1:
+		return fmt.Errorf("the broker at %s belongs to a cluster of %d: Lockstep stands in front of single brokers", addr, len(nodes))
+	}
+	id := slices.Collect(maps.Keys(nodes))[0]
+	if err := b.askSettings(ctx, admin, id); err != nil {
+		return err
+	}
+	if b.Settings[kafkaconf.KeyListeners] == "" { // Kafka's default, or another broker than Kafka
+		_, port, _ := net.SplitHostPort(addr) // it was dialled
+		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
+		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]
+	}
+	users, _ := admin.Users(ctx) // only for advice, and many brokers have none
+	for _, u := range users {
+		b.Users = append(b.Users, strconv.Quote(u.Name))
+	}
+	slices.Sort(b.Users)
+	b.Users = slices.Compact(b.Users)
+	return nil
+}
+
+// askSettings lays the running broker's settings over the file's. New listeners in the file
+// would have no effect if the broker takes its own from elsewhere.
+func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32) error {
+	static, err := admin.SettingsFrom(ctx, id, kmsg.ConfigSourceStaticBrokerConfig)
+	var dynamic map[string]string
+	if err == nil {
+		dynamic, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDynamicBrokerConfig, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	}
+	if err != nil {
+		return fmt.Errorf("read the broker's settings: %w; pass --command-config of a user with DESCRIBE_CONFIGS on the cluster, or --offline", err)
+	}
+	for _, key := range []string{kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, kafkaconf.KeyProtocols} {
+		if dynamic[key] != "" {
+			return fmt.Errorf("the broker has %s as a dynamic setting, which would override its file: write it into the file, and delete it with kafka-configs.sh", key)
+		}
+	}
+	inFile, _, _ := b.Settings.Listeners() // newBroker has checked them
+	maps.Copy(b.Settings, static)
+	maps.Copy(b.Settings, dynamic)
+	b.Dynamic = dynamic
+	for key, ref := range b.References {
+		if _, overridden := dynamic[key]; overridden {
+			delete(b.References, key)
+		} else if _, told := static[key]; told {
+			ref.Err = nil // the broker has resolved it
+			b.References[key] = ref
+		}
+	}
+	running, _, err := b.Settings.Listeners()
+	if err != nil {
+		return fmt.Errorf("the broker's settings: %w", err)
+	}
+	// A container may have settings that only its image knows, and the new ones override those.
+	if b.HasFile && b.Container == nil && !slices.EqualFunc(inFile, running, func(a, b kafkaconf.Listener) bool { return a.Name == b.Name && a.Bound == b.Bound }) {
+		return fmt.Errorf("the broker runs with the listeners %q, and --broker-config has others: name the file that it was started with, and set them there instead of by --override", b.Settings[kafkaconf.KeyListeners])
+	}
+	return nil
+}
