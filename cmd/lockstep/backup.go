@@ -71,18 +71,18 @@ func printTaken(w io.Writer, t *backup.Taken) (err error) {
 }
 
 // storeFlags name a store without a node.
-type storeFlags struct {
-	file string
-	sets []string
-}
+type storeFlags struct{ sets []string }
 
 func (f *storeFlags) add(cmd *cobra.Command, usage string) {
-	cmd.Flags().StringVar(&f.file, "config", "", usage)
+	configFlag(cmd, usage)
 	cmd.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as key=value, such as backup.to=/mnt/backup; may be repeated")
 }
 
-func (f *storeFlags) read(do func(context.Context, *archive.Archive) error) error {
-	cfg, err := configs.Read(f.file, f.sets, os.Environ())
+func (f *storeFlags) read(cmd *cobra.Command, do func(context.Context, *archive.Archive) error) error {
+	cfg, err := configs.Read(textFlag(cmd, "config"), f.sets, os.Environ())
+	if file, _ := configFile(cmd); err == nil && cfg.Backup.To == "" { // as in loadConfig
+		cfg, err = configs.Read(file, f.sets, os.Environ())
+	}
 	if err == nil {
 		err = cfg.ValidateBackup()
 	}
@@ -115,7 +115,7 @@ func backupListCommand() *cobra.Command {
 				}
 				return printResult(cmd.OutOrStdout(), f.output, r, printBackup)
 			}
-			if direct.file == "" && direct.sets == nil {
+			if textFlag(cmd, "config") == "" && direct.sets == nil {
 				return f.withNode(cmd, func(ctx context.Context, client *admin.Client, addr string) error {
 					return show(client.ListBackup(ctx, addr, topic, cluster))
 				})
@@ -123,7 +123,7 @@ func backupListCommand() *cobra.Command {
 			if err := checkOutput(f.output); err != nil {
 				return err
 			}
-			return direct.read(func(ctx context.Context, a *archive.Archive) error { return show(a.Describe(ctx, topic, cluster, "")) })
+			return direct.read(cmd, func(ctx context.Context, a *archive.Archive) error { return show(a.Describe(ctx, topic, cluster, "")) })
 		},
 	}
 	f.add(cmd)
@@ -157,7 +157,7 @@ then: that shows that the key and the credentials outlive the cluster.`,
 			if maxAge < 0 {
 				return errors.New("--max-age must not be negative: 0 allows any age")
 			}
-			return direct.read(func(ctx context.Context, a *archive.Archive) error {
+			return direct.read(cmd, func(ctx context.Context, a *archive.Archive) error {
 				bar := progress.Start(cmd.ErrOrStderr(), "verify")
 				r, err := a.Verify(ctx, cluster, bar.Set)
 				if bar.Done(); err != nil {
@@ -169,7 +169,7 @@ then: that shows that the key and the credentials outlive the cluster.`,
 		},
 	}
 	outputFlag(cmd, &output)
-	direct.add(cmd, "a configuration file that names the store")
+	direct.add(cmd, "a configuration file that names the store; default: that of this machine's node")
 	cmd.Flags().DurationVar(&maxAge, "max-age", 25*time.Hour, "the greatest age of the newest complete point; 0: any")
 	cmd.Flags().StringVar(&cluster, "cluster", "", "read only this cluster's backup, if the store has several")
 	return cmd

@@ -31,7 +31,7 @@ var secretLine = regexp.MustCompile(`(?i)(password|secret|token|jaas)[^:=]*[:=]`
 
 func bundleCommand() *cobra.Command {
 	var f adminFlags
-	var file, out string
+	var out string
 	cmd := &cobra.Command{
 		Use:   "bundle --out FILE",
 		Short: "Collect diagnostics of all reachable nodes in one archive",
@@ -45,6 +45,12 @@ and addresses, but no records.`,
 			if out == "" {
 				return errors.New("--out is not set: name the file to write")
 			}
+			file := textFlag(cmd, "config")
+			if _, err := ownConfig(cmd); err != nil { // a file with a mistake is worth including
+				if err := cmd.Flags().Set("config", ""); err != nil {
+					return err
+				}
+			}
 			return f.withClient(cmd, func(ctx context.Context, client *admin.Client) error {
 				return writeBundle(ctx, &bundle{client: client, addrs: f.addrs, config: file, messages: cmd.ErrOrStderr()}, out)
 			})
@@ -52,7 +58,7 @@ and addresses, but no records.`,
 	}
 	f.output = outputTable
 	connectToAny(cmd, &f.addrs)
-	cmd.Flags().StringVar(&file, "config", "", "configuration file of this machine's node, to include")
+	configFlag(cmd, "configuration file of this machine's node, to include")
 	cmd.Flags().StringVar(&out, "out", "", "file to write, which must not exist yet")
 	return cmd
 }

@@ -31,6 +31,7 @@ func connectToOne(cmd *cobra.Command, addr *string, node string) {
 }
 
 func credentialFlags(cmd *cobra.Command) {
+	configFlag(cmd, ownFileUsage)
 	cmd.Flags().String("admin-ca", "", "PEM file with the CA of the nodes' admin certificates; enables https; default: "+adminCAVariable)
 	cmd.Flags().String("admin-cert", "", "PEM file with a client certificate, for nodes with admin.tls.ca_file; default: "+adminCertVariable)
 	cmd.Flags().String("admin-key", "", "private key of --admin-cert; default: "+adminKeyVariable)

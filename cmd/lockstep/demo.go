@@ -29,7 +29,7 @@ func demoCommand() *cobra.Command {
 			if err := cfg.Check(); err != nil {
 				return err
 			}
-			if own, err := ownConfig(); err != nil || own.Node.ID != 0 {
+			if own, err := ownConfig(cmd); err != nil || own.Node.ID != 0 {
 				cfg.DefaultAdmin = "" // without --admin, the printed commands would go to this machine's node
 			}
 			ctx, cancel := stopSignals()

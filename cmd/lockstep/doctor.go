@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"lockstep/configs"
 	"lockstep/internal/ops/doctor"
 )
 
@@ -39,22 +37,22 @@ finds it there, reads every topic, and names what stands in the way of the move 
 clients will wait.`
 
 func doctorCommand() *cobra.Command {
-	var file, output string
+	var output string
 	var sets, others []string
 	var running doctor.RunningBroker
 	cmd := &cobra.Command{
-		Use:     "doctor --config FILE",
+		Use:     "doctor",
 		Short:   "Check a node's environment, before it starts and while it runs",
 		Long:    doctorHelp,
-		Example: `  sudo lockstep doctor --config /etc/lockstep/lockstep.yaml`,
+		Example: `  sudo lockstep doctor`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
 				return err
 			}
-			cfg, err := configs.Load(file, sets, os.Environ())
+			cfg, err := loadConfig(cmd, sets)
 			if err != nil {
-				return fmt.Errorf("configuration: %w", err)
+				return err
 			}
 			ctx, cancel := interruptible()
 			defer cancel()
@@ -79,7 +77,7 @@ func doctorCommand() *cobra.Command {
 			return failed(cmp.Or(err, showFindings(cmd.OutOrStdout(), output, found)))
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
+	configFlag(cmd, ownFileUsage)
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
 	cmd.Flags().StringSliceVar(&others, "brokers", nil, "brokers of other nodes, for example 2=HOST:PORT,3=HOST:PORT, with the same credentials")
 	cmd.Flags().StringVar(&running.Addr, "broker", "", "HOST:PORT at which the broker still serves its clients, before the move")

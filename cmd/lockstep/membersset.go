@@ -41,7 +41,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 		Example: `  lockstep members set --wait 24h
   lockstep members set 1=kafka-1:7400,2=kafka-2:7400,3=small:7400 --witness 3 --remove`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			goal, err := f.goal(args)
+			goal, err := f.goal(cmd, args)
 			if err != nil {
 				return err
 			}
@@ -69,7 +69,7 @@ that do not respond yet. The exit code is 0 when all is done, and 1 after --wait
 	return cmd
 }
 
-func (f *membersSet) goal(args []string) (roster.Goal, error) {
+func (f *membersSet) goal(cmd *cobra.Command, args []string) (roster.Goal, error) {
 	goal := roster.Goal{Add: !f.onlyRemove, Remove: f.remove || f.onlyRemove, NoWait: f.noWait, NoNew: f.noNew}
 	if f.wait <= 0 || f.wait > maxStatusWait {
 		return goal, fmt.Errorf("--wait %s: must be above 0 and at most %s", f.wait, maxStatusWait)
@@ -77,7 +77,7 @@ func (f *membersSet) goal(args []string) (roster.Goal, error) {
 	if len(args) == 0 && goal.Remove {
 		return goal, errors.New("to remove nodes, write the list: raft.peers may lack nodes that were added later")
 	}
-	peers, clusterID, err := listedPeers(args)
+	peers, clusterID, err := listedPeers(cmd, args)
 	if err != nil {
 		return goal, err
 	}
@@ -102,9 +102,9 @@ func (f *membersSet) goal(args []string) (roster.Goal, error) {
 
 // listedPeers reads a list with commas or spaces. Without one it returns raft.peers, and the
 // cluster that they belong to.
-func listedPeers(args []string) (peers []configs.Peer, clusterID string, _ error) {
+func listedPeers(cmd *cobra.Command, args []string) (peers []configs.Peer, clusterID string, _ error) {
 	if len(args) == 0 {
-		cfg, err := ownConfig()
+		cfg, err := ownConfig(cmd)
 		if err == nil && len(cfg.Raft.Peers) > 0 && cfg.Cluster.ID == "" {
 			err = errors.New("this machine's configuration has no cluster.id, so its raft.peers may be of another cluster: write the list")
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,30 +18,6 @@ import (
 	"lockstep/internal/tlsfiles"
 )
 
-// configVariable names the configuration file of this machine's node.
-const configVariable = "LOCKSTEP_CONFIG"
-
-// installedConfig is where the packages and lockstep init put that file.
-var installedConfig = "/etc/lockstep/lockstep.yaml"
-
-// ownConfig returns the settings of this machine's node. node.id is 0 if there is none.
-func ownConfig() (configs.Config, error) {
-	if file := os.Getenv(configVariable); file != "" {
-		cfg, err := configs.Read(file, nil, os.Environ())
-		if err != nil {
-			return cfg, fmt.Errorf("%s: %w", configVariable, err)
-		}
-		return cfg, nil
-	}
-	// Nobody asked for these two, so a mistake in them must not stop a command.
-	for _, file := range []string{installedConfig, ""} {
-		if cfg, err := configs.Read(file, nil, os.Environ()); err == nil {
-			return cfg, nil
-		}
-	}
-	return configs.Default(), nil
-}
-
 // ownAccess is what a command takes from this machine's node.
 type ownAccess struct {
 	tls       *tls.Config
@@ -52,9 +27,9 @@ type ownAccess struct {
 // useOwnNode points --admin at this machine's node, unless it was given. If it was, the node's CA
 // and token are used only for its peers: the token must not go to another cluster.
 func useOwnNode(cmd *cobra.Command) (ownAccess, error) {
-	cfg, err := ownConfig()
+	cfg, err := ownConfig(cmd)
 	flag := cmd.Flags().Lookup("admin")
-	if err != nil || cfg.Node.ID == 0 || flag == nil {
+	if err != nil || cfg.Node.ID == 0 && textFlag(cmd, "config") == "" || flag == nil {
 		return ownAccess{}, err
 	}
 	if flag.Changed && slices.ContainsFunc(adminAddrs(cmd), func(addr string) bool { return !isPeerAdmin(cfg, addr) }) {

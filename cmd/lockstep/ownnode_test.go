@@ -12,9 +12,8 @@ import (
 // The token of this machine's node goes to its peers, and to no other address.
 func TestCommandsUseTheOwnNode(t *testing.T) {
 	dir := t.TempDir()
-	token, usual := filepath.Join(dir, "token"), installedConfig
-	installedConfig = filepath.Join(dir, "lockstep.yaml")
-	defer func() { installedConfig = usual }()
+	token := filepath.Join(dir, "token")
+	installAt(t)
 	writeFile(t, token, []byte("0123456789abcdef"))
 	form, err := os.ReadFile("../../deploy/package/lockstep.yaml")
 	if err != nil {

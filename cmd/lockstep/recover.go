@@ -17,11 +17,11 @@ import (
 var errNotAccepted = errors.New("nothing was changed: read about the risks with --help, then add --accept-data-loss")
 
 func recoverCommand() *cobra.Command {
-	var file, output string
+	var output string
 	var sets []string
 	var accepted bool
 	cmd := &cobra.Command{
-		Use:   "recover --config FILE --accept-data-loss",
+		Use:   "recover --accept-data-loss",
 		Short: "Turn one stopped node into a cluster, after the majority is permanently lost",
 		Long: `Turn this node into a cluster of its own, after the majority is permanently lost.
 
@@ -39,15 +39,15 @@ data_dir and their brokers, and add them with lockstep members add. A majority t
 running does not stop: it refuses this node, and there are two clusters.
 
 The node must be stopped. Start it afterwards with the same configuration.`,
-		Example: `  lockstep recover --config /etc/lockstep/lockstep.yaml --accept-data-loss`,
+		Example: `  lockstep recover --accept-data-loss`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkOutput(output); err != nil {
 				return err
 			}
-			cfg, err := configs.Load(file, sets, os.Environ())
+			cfg, err := loadConfig(cmd, sets)
 			if err != nil {
-				return fmt.Errorf("configuration: %w", err)
+				return err
 			}
 			if !accepted {
 				return errNotAccepted
@@ -55,7 +55,7 @@ The node must be stopped. Start it afterwards with the same configuration.`,
 			return failed(recoverNode(cfg, output, cmd.OutOrStdout()))
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
+	configFlag(cmd, ownFileUsage)
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key (may be repeated)")
 	cmd.Flags().BoolVar(&accepted, "accept-data-loss", false, "continue although acknowledged records may be lost")
 	outputFlag(cmd, &output)

@@ -20,10 +20,9 @@ import (
 )
 
 func serveCommand() *cobra.Command {
-	var file string
 	var sets []string
 	cmd := &cobra.Command{
-		Use:   "serve --config FILE",
+		Use:   "serve",
 		Short: "Run one node, beside its broker",
 		Long: `Run one node, beside its broker, until SIGTERM or an interrupt. It then hands over its
 leaderships and stops. The package's systemd unit runs this command.
@@ -32,15 +31,15 @@ A key of the configuration comes from --set, from the environment or from the fi
 order. lockstep init writes the file, and lockstep doctor checks it.`,
 		Example: `  lockstep serve --config /etc/lockstep/lockstep.yaml --set log.level=debug`,
 		Args:    cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			cfg, err := configs.Load(file, sets, os.Environ())
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			cfg, err := loadConfig(cmd, sets)
 			if err != nil {
-				return fmt.Errorf("configuration: %w", err)
+				return err
 			}
 			return failed(serve(cfg))
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", "", "YAML file with the node's configuration")
+	configFlag(cmd, ownFileUsage)
 	cmd.Flags().StringArrayVar(&sets, "set", nil, "set one key, for example --set raft.groups=1 (may be repeated)")
 	return cmd
 }

@@ -58,7 +58,6 @@ func statusCommand() *cobra.Command {
 	var f adminFlags
 	var wait time.Duration
 	var ready, strict bool
-	var file string
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, Raft groups, leaders and lag, as one node sees them",
@@ -85,7 +84,7 @@ before you stop the next node.`,
 			if strict && !ready {
 				return errors.New("--strict needs --ready")
 			}
-			client, err := f.client(cmd, file)
+			client, err := f.client(cmd)
 			if err != nil {
 				return err
 			}
@@ -105,7 +104,7 @@ before you stop the next node.`,
 	cmd.Flags().DurationVar(&wait, "wait", 0, "first wait up to this long until the cluster is healthy and no replica is being copied")
 	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the first node of --admin whether clients can use it (/readyz)")
 	cmd.Flags().BoolVar(&strict, "strict", false, "with --ready: also whether it is safe to restart the next node (/readyz?strict=true)")
-	cmd.Flags().StringVar(&file, "config", "", "ask the node with this configuration file, which names its port and certificate, instead of --admin")
+	configFlag(cmd, "ask the node with this configuration file, which names its port and certificate, instead of --admin")
 	for _, other := range []string{"wait", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("ready", other)
 	}
@@ -117,7 +116,8 @@ before you stop the next node.`,
 
 // client returns a client for the nodes of --admin. If a configuration file is given, the
 // client is only for that node, whatever its port and the name in its certificate.
-func (f *adminFlags) client(cmd *cobra.Command, file string) (*admin.Client, error) {
+func (f *adminFlags) client(cmd *cobra.Command) (*admin.Client, error) {
+	file := textFlag(cmd, "config")
 	if file == "" {
 		c, err := adminClient(cmd)
 		return c, failed(err)

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/configs"
+)
+
+// configVariable names the configuration file of this machine's node.
+const configVariable = "LOCKSTEP_CONFIG"
+
+// installedConfig is where the packages and lockstep init put that file.
+var installedConfig = "/etc/lockstep/lockstep.yaml"
+
+// configFlag adds --config. A command that does more with the file calls it again, to say so.
+func configFlag(cmd *cobra.Command, usage string) {
+	if cmd.Flags().Lookup("config") == nil {
+		cmd.Flags().String("config", "", "")
+	}
+	cmd.Flags().Lookup("config").Usage = usage
+}
+
+// ownFileUsage is the usage of --config for most commands.
+const ownFileUsage = "YAML file with the configuration of this machine's node; default: " + configVariable + ", or else /etc/lockstep/lockstep.yaml"
+
+// configFile returns the file of this machine's node, "" if there is none. asked says that
+// --config or the variable names it.
+func configFile(cmd *cobra.Command) (file string, asked bool) {
+	for _, file := range []string{textFlag(cmd, "config"), os.Getenv(configVariable)} {
+		if file != "" {
+			return file, true
+		}
+	}
+	if _, err := os.Stat(installedConfig); errors.Is(err, fs.ErrNotExist) {
+		return "", false
+	}
+	return installedConfig, false
+}
+
+// loadConfig returns the whole configuration of a node. If --set and the environment describe one
+// by themselves, only --config adds a file: the machine's own may be for another node.
+func loadConfig(cmd *cobra.Command, sets []string) (configs.Config, error) {
+	cfg, err := configs.Load(textFlag(cmd, "config"), sets, os.Environ())
+	if file, _ := configFile(cmd); err != nil && file != textFlag(cmd, "config") {
+		if cfg, err = configs.Load(file, sets, os.Environ()); err != nil {
+			err = fmt.Errorf("%s, as --config names no other file: %w", file, err)
+		}
+	}
+	if err != nil {
+		return cfg, fmt.Errorf("configuration: %w", err)
+	}
+	return cfg, nil
+}
+
+// ownConfig returns the settings of this machine's node, unchecked. node.id is 0 if there is none.
+func ownConfig(cmd *cobra.Command) (configs.Config, error) {
+	file, asked := configFile(cmd)
+	cfg, err := configs.Read(file, nil, os.Environ())
+	switch {
+	case err == nil:
+		return cfg, nil
+	case textFlag(cmd, "config") != "":
+		return cfg, fmt.Errorf("--config: %w", err)
+	case asked:
+		return cfg, fmt.Errorf("%s: %w", configVariable, err)
+	}
+	// Nobody asked for that file, so a mistake in it must not stop a command.
+	if cfg, err := configs.Read("", nil, os.Environ()); err == nil {
+		return cfg, nil
+	}
+	return configs.Default(), nil
+}
