@@ -20,6 +20,7 @@ type Config struct {
 	Listeners           []Listener   `yaml:"listeners"`
 	AdvertisedListeners []Listener   `yaml:"advertised_listeners"`
 	ListenerProtocols   []string     `yaml:"listener_security_protocol_map"`
+	AllowedClients      []string     `yaml:"allowed_clients"`
 	SSL                 SSL          `yaml:"ssl"`
 	SCRAM               SCRAM        `yaml:"scram"`
 	Broker              Broker       `yaml:"broker"`

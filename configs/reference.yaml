@@ -58,6 +58,13 @@ advertised_listeners: [PLAINTEXT://127.0.0.1:9092]
 # [INTERNAL:SASL_PLAINTEXT, EXTERNAL:SASL_SSL].
 listener_security_protocol_map: []
 
+# Who may connect to a listener, as LISTENER:WHO: [PLAINTEXT:cluster,
+# PLAINTEXT:local, INTERNAL:10.0.0.0/8]. A listener with entries closes every other
+# connection before it reads from it. One without entries admits everyone. WHO is
+# cluster (this machine, and the hosts of the members and of raft.peers), local
+# (the networks of this node's interfaces), an IP address, or a network.
+allowed_clients: []
+
 ssl:
   # The certificate of the listeners SSL and SASL_SSL, with its chain, as a PEM
   # file. It must be valid for the hosts of advertised_listeners. If the files are

@@ -6,6 +6,7 @@ func (c Config) validateRole(p *problems) {
 	if !c.Node.Witness {
 		c.validateListeners(p)
 		c.validateTrust(p)
+		c.validateAllowedClients(p)
 		c.validateBroker(p)
 		c.validateBrokerSecurity(p)
 		return

@@ -18,6 +18,7 @@ import (
 	"lockstep/configs"
 	"lockstep/fsm"
 	"lockstep/internal/aclsync"
+	"lockstep/internal/allowlist"
 	"lockstep/internal/apply"
 	"lockstep/internal/apply/stale"
 	"lockstep/internal/apply/store"
@@ -50,6 +51,7 @@ type Node struct {
 	access  *aclsync.Enforcer
 	topics  *topicdefaults.Defaults
 	proxy   *server.Server
+	allowed *allowlist.List
 	admin   *admin.Server
 	certs   certificates
 	parts   *parts.Parts
@@ -140,6 +142,7 @@ func (n *Node) newProxy() (*server.Server, error) {
 	if err := n.certs.secureListeners(n.cfg, cfg.Listeners); err != nil {
 		return nil, err
 	}
+	n.limitClients(&cfg)
 	forClients := struct {
 		*monitor.Monitor
 		*requests.Requests
@@ -264,6 +267,7 @@ func (n *Node) Open() error {
 	if err := n.raft.Open(); err != nil {
 		return err
 	}
+	n.passing.Go(func() { n.allowed.Run(ctx) })
 	if err := n.proxy.Listen(); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -108,6 +109,9 @@ type Listener struct {
 
 	// Upstream, if set, is the broker's host:port for these clients, in place of Config.Upstream.
 	Upstream string
+
+	// Admits, if not nil, says whether a client may connect. It must not wait.
+	Admits func(client net.Addr) bool
 
 	network network // nil: TCP
 }

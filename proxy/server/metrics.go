@@ -26,6 +26,8 @@ type metrics struct {
 	throttled prometheus.Counter
 	outdated  prometheus.Counter
 
+	notAllowed *prometheus.CounterVec
+
 	mu   sync.Mutex // taken to add to seen
 	seen atomic.Pointer[map[kindOfAnswer]*answered]
 }
@@ -63,6 +65,7 @@ func newMetrics() *metrics {
 			Help:    "From the last byte of a request until the response is written; a Fetch may wait for records.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30}}, []string{"api"}),
 	}
+	m.notAllowed = counter("connections_not_allowed_total", "Connections that were closed because the client's address is not in allowed_clients.", "listener")
 	m.seen.Store(&map[kindOfAnswer]*answered{})
 	return m
 }
@@ -144,7 +147,7 @@ func (s *Server) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated}
+	return []prometheus.Collector{m.requests, m.in, m.out, m.seconds, m.throttled, m.outdated, m.notAllowed}
 }
 
 // firstError returns the first error code in an answer, 0 if there is none.

@@ -157,8 +157,16 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 	}
 }
 
-// admit starts a connection unless there are too many.
+// admit starts a connection unless its client is not allowed, or there are too many.
 func (s *Server) admit(nc net.Conn, l Listener) {
+	if l.Admits != nil && !l.Admits(nc.RemoteAddr()) {
+		s.metrics.notAllowed.WithLabelValues(l.Name).Inc()
+		// One line for a listener, not for each host: strangers may have any number of addresses.
+		s.notices.warn("", "not allowed at "+l.Name, "refused a client: its address is not in allowed_clients", "listener", l.Name,
+			"remote", nc.RemoteAddr().String())
+		nc.Close()
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopCtx.Err() != nil {

@@ -20,15 +20,15 @@ func accessChecks(cfg configs.Config, l *topicLister) (checks []Check) {
 	if b.AuthorizerHasACLs {
 		checks = append(checks, hostACLCheck(l.own.Admin, false))
 	}
-	if open := withoutLogin(cfg); open != "" {
-		checks = append(checks, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
+	if open := mostOpen(cfg); open != "" {
+		checks = append(checks, withAllowedClients(cfg, open, anonymousCheck(l.own.Admin, open, func(ctx context.Context) (broker.Standing, error) {
 			addr := cmp.Or(b.ClientServer, b.BootstrapServer)
 			secure, err := node.UpstreamTLS(b, addr)
 			if err != nil {
 				return broker.Standing{}, err
 			}
 			return standing(ctx, addr, secure)
-		}))
+		})))
 	}
 	if b.ClientCertificates.Enabled() {
 		checks = append(checks, clientCertificateCheck(func(ctx context.Context) (broker.Standing, error) { return certifiedStanding(ctx, b) }))

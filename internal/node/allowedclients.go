@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+	"net"
+
+	"lockstep/internal/allowlist"
+	"lockstep/proxy/server"
+)
+
+// limitClients gives the listeners their entries of allowed_clients.
+func (n *Node) limitClients(cfg *server.Config) {
+	n.allowed = allowlist.New(allowlist.Config{Hosts: n.memberHosts, Logger: cfg.Logger})
+	for i, l := range cfg.Listeners {
+		if who, limited := n.cfg.AllowedAt(l.Name); limited {
+			cfg.Listeners[i].Admits = n.allowed.Admits(allowlist.Rule(who))
+		}
+	}
+	opening := cfg.AwaitOpening
+	cfg.AwaitOpening = func(ctx context.Context) {
+		n.allowed.AwaitFirst(ctx)
+		opening(ctx)
+	}
+}
+
+// memberHosts returns the hosts of raft.peers and of the members' internode ports. Advertised
+// listeners do not count: one may be a load balancer, whose address every client has.
+func (n *Node) memberHosts() (hosts []string) {
+	add := func(address string) {
+		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
+			hosts = append(hosts, host)
+		}
+	}
+	for _, p := range n.cfg.Raft.Peers {
+		add(p.Address)
+	}
+	_, nodes := n.raft.CatalogNodes()
+	for _, id := range n.raft.ListedNodes(nodes) {
+		add(n.raft.Address(id))
+	}
+	return hosts
+}
