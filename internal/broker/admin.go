@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -38,7 +39,10 @@ type Admin struct {
 	caller  *caller
 	changes topicChanges
 
-	keptOffsets keptOffsets
+	keptOffsets    keptOffsets
+	coordinatorLog coordinatorLog
+	// permissive is what this broker needs of that list; nil until SetBrokerDefaults has seen its settings.
+	permissive atomic.Pointer[[]setting]
 }
 
 // NewAdmin returns an Admin. The first call connects.
@@ -164,7 +168,7 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
-	settings := topicSettings(clientConfig)
+	settings := a.topicSettings(clientConfig)
 	err = a.createTopic(ctx, changeCreate, name, first, firstValues(settings))
 	if refusedConfig(err) {
 		var accepted map[string]string

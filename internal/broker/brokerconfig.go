@@ -41,6 +41,7 @@ func (a *Admin) SetBrokerDefaults(ctx context.Context) (warnings []string, err e
 	if err != nil {
 		return append(warnings, fmt.Sprintf("cannot read the broker's settings: %v; check auto.create.topics.enable=false in its configuration file", err)), nil
 	}
+	a.permissive.Store(new(permissiveFor(config)))
 	if config["auto.create.topics.enable"] == "true" {
 		warnings = append(warnings, "auto.create.topics.enable is true and cannot be changed while the broker runs; set it to false in the broker's configuration file and restart it")
 	}
@@ -91,7 +92,7 @@ func (a *Admin) TopicConfig(ctx context.Context, name string) (map[string]string
 // it. Every other setting that PassedOn allows returns to the broker's default. If the
 // broker does not know a setting, ConfigureTopic logs it and leaves it out.
 func (a *Admin) ConfigureTopic(ctx context.Context, name string, clientConfig map[string]string) error {
-	settings := topicSettings(clientConfig)
+	settings := a.topicSettings(clientConfig)
 	config := make(map[string]*string)
 	for n := range passedOn {
 		config[n] = nil
@@ -148,7 +149,7 @@ func (a *Admin) EnsureTopicConfig(ctx context.Context, name string, clientConfig
 	if err != nil {
 		return false, err
 	}
-	if sameSettings(own, clientConfig) {
+	if sameSettings(own, a.topicSettings(clientConfig)) {
 		return false, nil
 	}
 	if len(own) == 0 && a.keepsNoSettings(ctx) {
@@ -166,10 +167,10 @@ func (a *Admin) keepsNoSettings(ctx context.Context) bool {
 	return err == nil && len(own) == 0
 }
 
-// sameSettings reports whether own is what ConfigureTopic would set.
-func sameSettings(own, clientConfig map[string]string) bool {
+// sameSettings reports whether own has these settings, and no other that is passed on.
+func sameSettings(own map[string]string, settings []setting) bool {
 	wanted := make(map[string]bool)
-	for _, s := range topicSettings(clientConfig) {
+	for _, s := range settings {
 		wanted[s.name] = true
 		if !slices.Contains(s.values, own[s.name]) {
 			return false

@@ -79,7 +79,8 @@ type TransactionalID struct {
 	Producer  int64
 	Epoch     int16
 	TimeoutMs int32
-	State     string // one of the constants, or another of Kafka's names
+	State     string   // one of the constants, or another of Kafka's names
+	Topics    []string // of its transaction, until that is complete
 }
 
 // Kafka's names of the states of a transactional id.
@@ -125,8 +126,13 @@ func (a *Admin) TransactionalIDs(ctx context.Context) (all []TransactionalID, er
 	return all, nil
 }
 
-func (a *Admin) transactionalIDs(ctx context.Context) (all []TransactionalID, err error) {
-	listed, err := kmsg.NewPtrListTransactionsRequest().RequestWith(ctx, a.caller)
+// transactionalIDs returns the ids that are in one of the states, or all if none is named.
+func (a *Admin) transactionalIDs(ctx context.Context, states ...string) (all []TransactionalID, err error) {
+	wanted := func(state string) bool { return len(states) == 0 || slices.Contains(states, state) }
+	listed, err := (&kmsg.ListTransactionsRequest{StateFilters: states}).RequestWith(ctx, a.caller)
+	if errors.Is(err, ErrUnsupported) {
+		return a.loggedTransactionalIDs(ctx, wanted)
+	}
 	if err == nil {
 		err = codeError(listed.ErrorCode, nil)
 	}
@@ -149,7 +155,13 @@ func (a *Admin) transactionalIDs(ctx context.Context) (all []TransactionalID, er
 			if err := codeError(t.ErrorCode, nil); err != nil {
 				return nil, err
 			}
-			all = append(all, TransactionalID{t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.TimeoutMillis, t.State})
+			one := TransactionalID{Name: t.TransactionalID, Producer: t.ProducerID, Epoch: t.ProducerEpoch, TimeoutMs: t.TimeoutMillis, State: t.State}
+			for _, in := range t.Topics {
+				one.Topics = append(one.Topics, in.Topic)
+			}
+			if wanted(t.State) {
+				all = append(all, one)
+			}
 		}
 	}
 	return all, nil

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,8 +42,25 @@ func (a *Admin) Producers(ctx context.Context, topic string, partitions int32) (
 			}
 		}
 	}
+	return sortProducers(all), nil
+}
+
+func sortProducers(all []Producer) []Producer {
 	slices.SortFunc(all, func(a, b Producer) int { return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.ID, b.ID)) })
-	return all, nil
+	return all
+}
+
+// UnknownProducer is the id of a producer whose open transaction has only deleted records, on a broker
+// that does not name its producers.
+const UnknownProducer = -1
+
+// OpenProducers returns the producers that have an open transaction in a topic.
+func (a *Admin) OpenProducers(ctx context.Context, topic string, partitions int32) ([]Producer, error) {
+	all, err := a.Producers(ctx, topic, partitions)
+	if errors.Is(err, ErrUnsupported) {
+		return a.loggedOpen(ctx, topic, partitions)
+	}
+	return slices.DeleteFunc(all, func(p Producer) bool { return p.OpenFrom < 0 }), err
 }
 
 // Coordinated is a transaction whose markers the broker's own coordinator will write.
@@ -54,32 +72,13 @@ type Coordinated struct {
 
 // CoordinatedTransactions returns those that have added a partition of a topic.
 func (a *Admin) CoordinatedTransactions(ctx context.Context, topic string) (all []Coordinated, err error) {
-	list := kmsg.NewPtrListTransactionsRequest()
-	list.StateFilters = []string{Ongoing, prepareCommit, prepareAbort}
-	listed, err := list.RequestWith(ctx, a.caller)
-	if err == nil {
-		err = codeError(listed.ErrorCode, nil)
-	}
+	unfinished, err := a.transactionalIDs(ctx, Ongoing, prepareCommit, prepareAbort)
 	if err != nil {
 		return nil, fmt.Errorf("list the broker's transactions: %w", err)
 	}
-	describe := kmsg.NewPtrDescribeTransactionsRequest()
-	for _, t := range listed.TransactionStates {
-		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
-	}
-	if len(describe.TransactionalIDs) == 0 {
-		return nil, nil
-	}
-	described, err := describe.RequestWith(ctx, a.caller)
-	if err != nil {
-		return nil, fmt.Errorf("describe the broker's transactions: %w", err)
-	}
-	for _, t := range described.TransactionStates {
-		if err := codeError(t.ErrorCode, nil); err != nil {
-			return nil, fmt.Errorf("describe the broker's transaction %q: %w", t.TransactionalID, err)
-		}
-		if slices.Contains(list.StateFilters, t.State) && slices.ContainsFunc(t.Topics, func(in kmsg.DescribeTransactionsResponseTransactionStateTopic) bool { return in.Topic == topic }) {
-			all = append(all, Coordinated{t.TransactionalID, t.State != Ongoing, t.TimeoutMillis})
+	for _, t := range unfinished {
+		if slices.Contains(t.Topics, topic) {
+			all = append(all, Coordinated{t.Name, t.State != Ongoing, t.TimeoutMs})
 		}
 	}
 	return all, nil
@@ -101,8 +100,7 @@ func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) e
 		if err != nil || len(coordinated) > 0 {
 			return false, err
 		}
-		open, err := a.Producers(ctx, topic, partitions)
-		open = slices.DeleteFunc(open, func(p Producer) bool { return p.OpenFrom < 0 })
+		open, err := a.OpenProducers(ctx, topic, partitions)
 		for _, p := range open {
 			if err == nil {
 				err = a.writeAbort(ctx, topic, p)
@@ -120,17 +118,33 @@ func (a *Admin) AbortOpen(ctx context.Context, topic string, partitions int32) e
 func (a *Admin) fence(ctx context.Context, t Coordinated) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &t.ID, t.timeoutMs
-	resp, err := req.RequestWith(ctx, a.caller)
-	if err != nil || resp.ErrorCode == kerr.ConcurrentTransactions.Code { // the abort has begun
-		return err
-	}
-	return codeError(resp.ErrorCode, nil)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
+	defer cancel()
+	return await(ctx, func() (bool, error) { // the coordinator may still load the id
+		resp, err := req.RequestWith(ctx, a.caller)
+		if err == nil && resp.ErrorCode != kerr.ConcurrentTransactions.Code { // with that code the abort has begun
+			err = codeError(resp.ErrorCode, nil)
+		}
+		return err == nil, err
+	})
 }
 
-// writeAbort writes a marker with the epochs that the broker has.
+// writeAbort writes a marker with the epochs that the broker has. If it does not tell the coordinator's,
+// that is found by trying: a higher one would fence the broker's own coordinator.
 func (a *Admin) writeAbort(ctx context.Context, topic string, p Producer) error {
+	if p.ID == UnknownProducer {
+		return fmt.Errorf("%w: DescribeProducers, for a transaction in partition %d whose records are deleted", ErrUnsupported, p.Partition)
+	}
+	for p.CoordinatorEpoch = max(p.CoordinatorEpoch, 0); ; p.CoordinatorEpoch++ {
+		if err := a.writeAbortMarker(ctx, topic, p); !HasCode(err, kerr.TransactionCoordinatorFenced) {
+			return err
+		}
+	}
+}
+
+func (a *Admin) writeAbortMarker(ctx context.Context, topic string, p Producer) error {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
-	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
+	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID, ProducerEpoch: p.Epoch, CoordinatorEpoch: p.CoordinatorEpoch,
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{p.Partition}}}}}
 	resp, err := req.RequestWith(ctx, once{a.caller})
 	if err != nil {

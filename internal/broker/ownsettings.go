@@ -26,7 +26,7 @@ func (a *Admin) SetOwnTopicConfig(ctx context.Context, name string, own map[stri
 	}
 	config := make(map[string]*string)
 	for n := range has {
-		if passedOn[n] || slices.ContainsFunc(permissive, func(s setting) bool { return s.name == n }) {
+		if passedOn[n] || n == timestampDifference.name || slices.ContainsFunc(permissive, func(s setting) bool { return s.name == n }) {
 			config[n] = nil
 		}
 	}

@@ -237,7 +237,7 @@ func (s *Session) results(r *request, body []byte) (map[topicPartition]Result, e
 	case s.declines(r.id):
 		return declined(r), nil
 	case r.id.role == marker:
-		return markerResults(body)
+		return s.markerResults(body)
 	}
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Version = s.produceVersion

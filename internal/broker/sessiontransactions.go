@@ -8,9 +8,6 @@ import (
 	"lockstep/kafkawire"
 )
 
-// MarkersVersion is the version of WriteTxnMarkers.
-const MarkersVersion = 1
-
 // role is what an Append has to do with transactions.
 type role byte
 
@@ -53,6 +50,11 @@ func (s *Session) TakesTransactions() bool {
 	return err == nil && s.Fences()
 }
 
+func (s *Session) markersVersion() int16 {
+	version, _ := s.conn.versions.pick(kmsg.WriteTxnMarkers) // without one, markers are declined
+	return version
+}
+
 // declines reports whether a request stays away from the broker. A keep-alive takes its place, so that
 // its results keep their order.
 func (s *Session) declines(id identity) bool { return id.role != ordinary && !s.TakesTransactions() }
@@ -65,7 +67,7 @@ func declined(r *request) map[topicPartition]Result {
 	return results
 }
 
-func markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
+func (s *Session) markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
 	m := kmsg.NewWriteTxnMarkersRequestMarker()
 	m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch, m.Committed = r.id.Producer, r.id.ProducerEpoch, r.id.CoordinatorEpoch, r.id.Commit
 	for batch := r.batch; len(batch) > 0; {
@@ -75,11 +77,11 @@ func markersRequest(r *request) *kmsg.WriteTxnMarkersRequest {
 		}
 		m.Topics, batch = append(m.Topics, t), batch[n:]
 	}
-	return &kmsg.WriteTxnMarkersRequest{Version: MarkersVersion, Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
+	return &kmsg.WriteTxnMarkersRequest{Version: s.markersVersion(), Markers: []kmsg.WriteTxnMarkersRequestMarker{m}}
 }
 
-func markerResults(body []byte) (map[topicPartition]Result, error) {
-	resp := &kmsg.WriteTxnMarkersResponse{Version: MarkersVersion}
+func (s *Session) markerResults(body []byte) (map[topicPartition]Result, error) {
+	resp := &kmsg.WriteTxnMarkersResponse{Version: s.markersVersion()}
 	if err := decodeResponse(body, resp); err != nil {
 		return nil, err
 	}

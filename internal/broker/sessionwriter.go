@@ -136,7 +136,7 @@ func (s *Session) send(r *request) bool {
 	case len(r.batch) == 0 || s.declines(r.id):
 		other = apiVersionsRequest(0)
 	case r.id.role == marker:
-		other = markersRequest(r)
+		other = s.markersRequest(r)
 	default:
 		s.frame.encode(s.produceVersion, r.corr, r.batch)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -33,6 +34,18 @@ var permissive = []setting{
 	{"min.insync.replicas", []string{"1"}},
 	// Random jitter would make segment boundaries differ between brokers.
 	{"segment.jitter.ms", []string{"0"}},
+}
+
+// timestampDifference is both limits of timestamps before Kafka 3.6. Up to 3.9 it replaces each that is forever.
+var timestampDifference = setting{"message.timestamp.difference.max.ms", []string{forever}}
+
+// permissiveFor returns the permissive settings by the names that a broker with these settings knows.
+func permissiveFor(broker map[string]string) []setting {
+	knows := func(s setting) bool { return broker["log."+s.name] != "" }
+	if !knows(timestampDifference) {
+		return permissive
+	}
+	return slices.DeleteFunc(append(slices.Clone(permissive), timestampDifference), func(s setting) bool { return s.values[0] == forever && !knows(s) })
 }
 
 // passedOn are the client's settings that the broker gets unchanged. They decide when
@@ -71,8 +84,8 @@ func NeedsSetting(name, value string) bool {
 }
 
 // topicSettings returns the settings with which a topic is created, in a fixed order.
-func topicSettings(client map[string]string) []setting {
-	settings := append([]setting(nil), permissive...)
+func (a *Admin) topicSettings(client map[string]string) []setting {
+	settings := slices.Clone(*cmp.Or(a.permissive.Load(), &permissive))
 	client = replaceEmptyPolicy(client)
 	for _, name := range slices.Sorted(maps.Keys(client)) {
 		if passedOn[name] {

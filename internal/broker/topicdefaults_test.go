@@ -12,7 +12,7 @@ import (
 // A topic that keeps everything is told so to brokers in words that all know.
 func TestEmptyPolicy(t *testing.T) {
 	got := make(map[string]string)
-	for _, s := range topicSettings(map[string]string{"cleanup.policy": "", "retention.ms": "5", "segment.ms": "7"}) {
+	for _, s := range new(Admin).topicSettings(map[string]string{"cleanup.policy": "", "retention.ms": "5", "segment.ms": "7"}) {
 		got[s.name] = s.values[0]
 	}
 	if got["cleanup.policy"] != "delete" || got["retention.ms"] != "-1" || got["retention.bytes"] != "-1" || got["segment.ms"] != "7" {

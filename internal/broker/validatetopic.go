@@ -14,7 +14,7 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	if a.keptOffsets.has(name) {
 		return errKeptOffsets
 	}
-	settings := topicSettings(clientConfig)
+	settings := a.topicSettings(clientConfig)
 	err := a.createTopic(ctx, changeValidate, name, partitions, firstValues(settings))
 	if !refusedConfig(err) {
 		return err

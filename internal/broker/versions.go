@@ -44,7 +44,7 @@ var usable = map[kmsg.Key][2]int16{
 	kmsg.Produce:                      {3, 11}, // v3 is the first with v2 batches, v12 brings KIP-890, v13 topic ids
 	kmsg.SASLAuthenticate:             {0, 2},
 	kmsg.SASLHandshake:                {1, 1},
-	kmsg.WriteTxnMarkers:              {MarkersVersion, MarkersVersion},
+	kmsg.WriteTxnMarkers:              {0, 1}, // they differ only in their encoding
 }
 
 // versions are the versions that a broker offers, by API key. Immutable.

@@ -58,7 +58,9 @@ func (h Handover) raisedByMarkers(ctx context.Context) (map[txnids.ProducerEpoch
 	raised, written := make(map[txnids.ProducerEpoch]bool), make(map[txnids.ProducerEpoch]bool)
 	for _, t := range slices.DeleteFunc(topics, func(t broker.TopicInfo) bool { return t.Internal }) {
 		producers, err := h.b.Producers(ctx, t.Name, t.Partitions)
-		if err != nil {
+		if errors.Is(err, broker.ErrUnsupported) { // such a broker raises an epoch only to fence its producer
+			return nil, nil
+		} else if err != nil {
 			return nil, err
 		}
 		for _, p := range producers {

@@ -27,6 +27,7 @@ type Broker interface {
 	GroupConfigs(ctx context.Context) (map[string]map[string]string, error)
 	ValidateTopic(ctx context.Context, name string, partitions int32, config map[string]string) error
 	Producers(ctx context.Context, topic string, partitions int32) ([]broker.Producer, error)
+	OpenProducers(ctx context.Context, topic string, partitions int32) ([]broker.Producer, error)
 	CoordinatedTransactions(ctx context.Context, topic string) ([]broker.Coordinated, error)
 	AbortOpen(ctx context.Context, topic string, partitions int32) error
 }

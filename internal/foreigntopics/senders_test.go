@@ -100,6 +100,33 @@ func TestProducersThatTheBrokerDoesNotDescribe(t *testing.T) {
 	}
 }
 
+// kafka25 finds open transactions in its logs only.
+type kafka25 struct {
+	untold
+	open []broker.Producer
+}
+
+func (b kafka25) OpenProducers(context.Context, string, int32) ([]broker.Producer, error) {
+	return b.open, nil
+}
+
+func (kafka25) CoordinatedTransactions(context.Context, string) ([]broker.Coordinated, error) {
+	return nil, nil
+}
+
+func TestTransactionsOnABrokerThatDoesNotDescribeProducers(t *testing.T) {
+	for _, c := range []struct {
+		producers     []broker.Producer
+		open, problem bool
+	}{{nil, false, false}, {[]broker.Producer{{ID: 7, OpenFrom: 3}}, true, false}, {[]broker.Producer{{ID: broker.UnknownProducer, OpenFrom: 3}}, true, true}} {
+		out := &Content{Partitions: make([]fsm.AdoptedPartition, 1), Transactions: true}
+		err := New(1, nil, kafka25{open: c.producers}).noteProducers(t.Context(), "t", 1, out, []*partitionScan{{}})
+		if err != nil || (out.Open != "") != c.open || (out.Problem != "") != c.problem {
+			t.Errorf("%+v: %+v, %v", c.producers, out, err)
+		}
+	}
+}
+
 func TestCatalogKeepsOnlyTheNewestSenders(t *testing.T) {
 	batches := make([]fsm.AdoptedBatch, sendersOfTopic+1)
 	for i := range batches {

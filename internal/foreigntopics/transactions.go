@@ -2,21 +2,28 @@ package foreigntopics
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"lockstep/fsm/partlog"
+	"lockstep/internal/broker"
 )
 
 // noteProducers adds what the broker remembers beside the logs. It may know a producer whose batches
 // are deleted. A broker without transactions need not answer that.
 func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, out *Content, read []*partitionScan) error {
 	producers, err := s.b.Producers(ctx, name, int32(len(out.Partitions)))
+	untold := err != nil
+	if errors.Is(err, broker.ErrUnsupported) && out.Transactions {
+		producers, err = s.b.OpenProducers(ctx, name, int32(len(out.Partitions)))
+	}
 	if err != nil && out.Transactions {
 		return err
 	}
 	for n, r := range read {
 		remembered := producers
-		if err != nil { // without them, a batch that comes again would be appended twice
+		if untold { // without them, a batch that comes again would be appended twice
 			remembered = r.senders.inTheLog(int32(n))
 		}
 		out.Senders = append(out.Senders, r.senders.batches(int32(n), remembered))
@@ -26,7 +33,7 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 			continue
 		}
 		sender := partlog.Sender{Producer: p.ID, Epoch: p.Epoch, Last: p.LastSequence}
-		out.IDTaken = out.IDTaken || sender.InTheWay(topic, out.Partitions[p.Partition].End)
+		out.IDTaken = out.IDTaken || !untold && sender.InTheWay(topic, out.Partitions[p.Partition].End)
 		if p.OpenFrom >= 0 && out.Open == "" {
 			out.Transactions = true
 			out.Open = fmt.Sprintf("producer %d has an open transaction in partition %d, from offset %d on", p.ID, p.Partition, p.OpenFrom)
@@ -38,6 +45,8 @@ func (s *Scanner) noteProducers(ctx context.Context, name string, topic uint64, 
 	}
 	if len(coordinated) > 0 {
 		out.Open = fmt.Sprintf("the transactional id %q has an open transaction in it", coordinated[0].ID)
+	} else if i := slices.IndexFunc(producers, func(p broker.Producer) bool { return p.ID == broker.UnknownProducer }); i >= 0 {
+		out.Problem = fmt.Sprintf("partition %d has a hanging transaction below offset %d, whose producer only Kafka 2.8 or later would name", producers[i].Partition, producers[i].OpenFrom)
 	}
 	return ctx.Err()
 }

@@ -106,7 +106,7 @@ func (e *Transactions) test(ctx context.Context) (err error) {
 		return err
 	}
 	if !x.session.TakesTransactions() {
-		return defectf("it does not offer WriteTxnMarkers in version %d", broker.MarkersVersion)
+		return defectf("it does not offer WriteTxnMarkers")
 	}
 	if err := x.admin.OpenScratch(ctx, e.topic, 1, 1); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -93,6 +94,15 @@ func formerListener(cfg configs.Config, protocol string) (addr, name string) {
 func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config, bars io.Writer) (found []Finding, err error) {
 	own := newBrokerLists(bc)
 	defer func() { err = errors.Join(err, own.close()) }()
+	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
+		return old, nil
+	}
+	profile := sync.OnceValues(func() (*broker.Profile, error) {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return brokerProfile(ctx, cfg, bc, own.Admin)
+	})
+	examined := func(context.Context) (*broker.Profile, error) { return profile() }
 	ports := map[string]string{"raft.listen": cfg.Raft.Listen, "admin.listen": cfg.Admin.Listen}
 	checks := append(machineChecks(cfg, own.Admin),
 		runningCheck(func(ctx context.Context) (*Running, error) { return askRunning(ctx, cfg.Admin) }, ports))
@@ -101,12 +111,12 @@ func ExamineBeforeMove(ctx context.Context, cfg configs.Config, bc broker.Config
 		checks = append(checks, keyFileCheck(cfg.SCRAM.KeyFile, cfg.DataDir, err))
 	}
 	first := Finding{Check: "broker", Severity: OK, What: "it still serves its clients at " + bc.BootstrapServer + ", where this node will"}
-	moved, err := movedChecks(ctx, cfg, bc, own, bars)
+	moved, err := movedChecks(ctx, cfg, bc, own, examined, bars)
 	if err != nil {
 		first.Severity, first.What = Error, fmt.Sprintf("the broker at %s does not list its topics: %v", bc.BootstrapServer, err)
 		first.Why, first.Next = "what stands in the way of the move is not known", "if it needs TLS or a login, name a super user's file with --command-config; --broker names another port"
 	} else {
-		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), ownProfileCheck(cfg, bc, own.Admin))
+		checks = append(checks, settingsAtRestart(own.Admin, int64(cfg.Raft.MaxEntryBytes)), profileCheck(examined))
 		if cfg.Broker.AuthorizerHasACLs {
 			checks = append(checks, hostACLCheck(own.Admin, true))
 		}
@@ -135,7 +145,7 @@ func (b inspected) Batches(ctx context.Context, topic string, partition int32, f
 }
 
 // movedChecks reads every topic, which may take longer than a check may.
-func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, bars io.Writer) ([]Check, error) {
+func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own brokerLists, profile func(context.Context) (*broker.Profile, error), bars io.Writer) ([]Check, error) {
 	infos, err := own.Topics(ctx)
 	if err != nil {
 		return nil, err
@@ -143,7 +153,7 @@ func movedChecks(ctx context.Context, cfg configs.Config, bc broker.Config, own 
 	infos = slices.DeleteFunc(infos, func(t broker.TopicInfo) bool { return t.Internal })
 	m := &Move{Broker: own.Admin, ClusterID: cfg.Cluster.ID, Topics: make([]MovedTopic, len(infos)), MaxPartitions: fsm.MaxPartitions,
 		MaxBatchBytes: int64(cfg.LargestBatch()), Transactions: cfg.Transactions.Enabled,
-		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1}
+		KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username, HasPeers: len(cfg.Raft.Peers) > 1, Profile: profile}
 	if file, exists := cfg.NewClusterFile(); !exists {
 		m.NewClusterFile = file
 	}

@@ -67,6 +67,8 @@ func settings(maxMessage int64) []setting {
 		{"compression.type", isNot("producer"), Finding{Severity: Warning,
 			Why:  "the broker compresses batches again in topics without their own setting. If a lockstep topic loses its setting, its replica differs and is quarantined",
 			Next: fmt.Sprintf(file, "compression.type=producer")}},
+		{"log.message.format.version", beforeBatches, Finding{Severity: Error, Why: oldFormat,
+			Next: "remove it from the broker's configuration file, raise inter.broker.protocol.version to the broker's release, and restart it"}},
 		{"create.topic.policy.class.name", isNot(""), Finding{Severity: Warning,
 			Why: "it may refuse topics that lockstep creates on the broker, which then has no replica of them", Next: "let the policy accept lockstep's user, or remove it from the broker's configuration file and restart the broker"}},
 		{"alter.config.policy.class.name", isNot(""), Finding{Severity: Warning,

@@ -38,6 +38,7 @@ func Examine(ctx context.Context, cfg configs.Config, others []string) ([]Findin
 		return nil, err
 	}
 	checks := append(nodeChecks(cfg, l), ownProfileCheck(cfg, bc, l.own.Admin))
+	checks = append(checks, Check{"broker's release", func(ctx context.Context) []Finding { return releaseFindings(ctx, l.own.CheckRelease) }})
 	found := runChecks(ctx, checks)
 	err = l.own.close()
 	for _, b := range l.others {

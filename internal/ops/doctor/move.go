@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -30,11 +31,15 @@ type Move struct {
 	// NewClusterFile lets the node found a cluster whatever its broker has; empty if it exists.
 	NewClusterFile string
 	HasPeers       bool
+
+	// Profile examines the broker.
+	Profile func(ctx context.Context) (*broker.Profile, error)
 }
 
 // MovedBroker are the questions to that broker.
 type MovedBroker interface {
 	UserLister
+	Broker
 	ClusterID(ctx context.Context) (string, error)
 	GroupsByProtocol(ctx context.Context) (map[string][]string, error)
 }
@@ -60,10 +65,11 @@ func moveChecks(m *Move) []Check {
 	return []Check{
 		{"topics to adopt", func(context.Context) []Finding { return m.topics() }},
 		{"earlier cluster", func(context.Context) []Finding { return m.earlierCluster() }},
-		{"transactions", func(context.Context) []Finding { return m.transactions() }},
+		{"transactions", m.transactions},
 		{"cluster id", m.clusterID},
 		{"consumer groups", m.groups},
 		{"SCRAM users", m.users},
+		{"quotas", m.quotas},
 	}
 }
 
@@ -94,10 +100,14 @@ func (m *Move) obstacles(t *MovedTopic) (out []Finding) {
 		add(Error, fmt.Sprintf("it has %d partitions, above %d", t.Partitions, m.MaxPartitions), waits, "copy it to a topic with fewer, and delete it")
 	case strings.Contains(t.Problem, "not compacted"):
 		add(Error, t.Problem, waits, "if it was compacted once, set cleanup.policy=compact,delete; or delete the records up to its last hole with kafka-delete-records.sh")
+	case strings.Contains(t.Problem, "hanging transaction"):
+		add(Error, t.Problem, waits, "upgrade the broker to 2.8 or later, or copy the topic to a new one with read_uncommitted")
 	case t.Problem != "":
 		add(Error, t.Problem, waits, "delete the records up to there with kafka-delete-records.sh, or copy the topic to a new one")
 	}
-	if t.Config["remote.storage.enable"] == "true" {
+	if format := t.Config["message.format.version"]; beforeBatches(format) {
+		add(Error, "its message.format.version is "+format, oldFormat, "remove that config with kafka-configs.sh")
+	} else if t.Config["remote.storage.enable"] == "true" {
 		add(Error, "it has tiered storage", "each broker keeps all records on its own disk", "set remote.storage.enable=false with remote.log.delete.on.disable=true, which deletes the remote records, or copy the topic to a new one")
 	} else if len(t.Dropped) > 0 {
 		add(Warning, "the cluster cannot keep "+strings.Join(t.Dropped, ", "), "the topic is adopted without that", "remove it with kafka-configs.sh, and see whether its clients need it")
@@ -124,7 +134,7 @@ func (m *Move) earlierCluster() []Finding {
 	return ok("no topic has the configs of one")
 }
 
-func (m *Move) transactions() []Finding {
+func (m *Move) transactions(ctx context.Context) []Finding {
 	var used, open []string
 	for _, t := range m.Topics {
 		if t.Transactions {
@@ -134,7 +144,17 @@ func (m *Move) transactions() []Finding {
 			open = append(open, t.Name)
 		}
 	}
+	unable := ""
+	if len(used) > 0 && m.Transactions {
+		if p, err := m.Profile(ctx); err == nil && p.Transactions.Examined { // else the profile's own check says why not
+			unable = p.Transactions.Reason
+		}
+	}
 	switch {
+	case unable != "":
+		return []Finding{{Severity: Error, What: "the broker cannot hold the cluster's transactions, because " + unable + "; and these topics have some: " + firstNames(used),
+			Why:  "a node with such a broker serves no partition that has had a transaction",
+			Next: "remove that cause; or copy these topics to new ones with read_committed and without transactions, and delete them"}}
 	case len(used) > 0 && !m.Transactions:
 		return []Finding{{Severity: Error, What: "transactions.enabled is false, and these topics have transactions: " + firstNames(used),
 			Why: "their producers would be refused", Next: "set transactions.enabled to true on all nodes"}}
@@ -183,7 +203,9 @@ func (m *Move) groups(ctx context.Context) (out []Finding) {
 
 func (m *Move) users(ctx context.Context) []Finding {
 	users, err := m.Broker.Users(ctx)
-	if err != nil {
+	if errors.Is(err, broker.ErrUnsupported) {
+		return m.unlistedUsers(ctx)
+	} else if err != nil {
 		return unknown("list them with kafka-configs.sh --describe --entity-type users", "the broker does not return them: %v", err)
 	}
 	var names []string

@@ -8,16 +8,42 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 )
 
 type movedBroker struct {
 	users  []kafkawire.User
 	groups map[string][]string
+	// mechanisms makes it a broker that does not list users, and noQuotas one that does not list those.
+	mechanisms string
+	noQuotas   bool
+
+	Broker
 }
 
-func (b movedBroker) Users(context.Context) ([]kafkawire.User, error) { return b.users, nil }
-func (b movedBroker) ClusterID(context.Context) (string, error)       { return "old", nil }
+func (b movedBroker) Nodes(context.Context) (map[int32]string, error) {
+	return map[int32]string{0: ""}, nil
+}
+func (b movedBroker) Settings(context.Context, int32) (map[string]string, error) {
+	return map[string]string{"listener.name.out.sasl.enabled.mechanisms": b.mechanisms}, nil
+}
+
+func (b movedBroker) OwnQuotas(context.Context, string) (map[string]float64, error) {
+	if b.noQuotas {
+		return nil, broker.ErrUnsupported
+	}
+	return nil, nil
+}
+
+func (b movedBroker) Users(context.Context) ([]kafkawire.User, error) {
+	if b.mechanisms != "" {
+		return nil, broker.ErrUnsupported
+	}
+	return b.users, nil
+}
+
+func (b movedBroker) ClusterID(context.Context) (string, error) { return "old", nil }
 func (b movedBroker) GroupsByProtocol(context.Context) (map[string][]string, error) {
 	return b.groups, nil
 }
@@ -41,11 +67,22 @@ func TestEveryObstacleOfTheMoveHasARemedy(t *testing.T) {
 		"read in 1m0s":          {func(m *Move) { m.Reading = time.Minute }, Warning},
 		"Lockstep gives": {topic(MovedTopic{Config: map[string]string{"compression.type": "producer", "max.message.bytes": "2147483647",
 			"message.timestamp.type": "CreateTime", "min.insync.replicas": "1", "segment.jitter.ms": "0"}}), Error},
-		"has no topics":  {func(m *Move) { m.HasPeers = true }, Warning},
-		"told that":      {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
-		"cluster.id":     {func(m *Move) { m.ClusterID = "new" }, Warning},
-		"streams groups": {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, Error},
-		"alice":          {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
+		"cannot hold": {func(m *Move) {
+			m.Topics, m.Transactions = []MovedTopic{{Transactions: true}}, true
+			m.Profile = func(context.Context) (*broker.Profile, error) {
+				return &broker.Profile{Transactions: broker.TransactionSupport{Examined: true, Reason: "it has no markers"}}, nil
+			}
+		}, Error},
+		"version is 0.10.2": {topic(MovedTopic{Config: map[string]string{"message.format.version": "0.10.2-IV0"}}), Error},
+		"hanging":           {topic(MovedTopic{Problem: "has a hanging transaction"}), Error},
+		"offers SCRAM":      {func(m *Move) { m.Broker = movedBroker{mechanisms: "PLAIN,SCRAM-SHA-512"} }, Warning},
+		"offers no SCRAM":   {func(m *Move) { m.Broker = movedBroker{mechanisms: "PLAIN"} }, OK},
+		"broker's quotas":   {func(m *Move) { m.Broker = movedBroker{noQuotas: true} }, Warning},
+		"has no topics":     {func(m *Move) { m.HasPeers = true }, Warning},
+		"told that":         {func(m *Move) { m.HasPeers, m.NewClusterFile = true, "" }, OK},
+		"cluster.id":        {func(m *Move) { m.ClusterID = "new" }, Warning},
+		"streams groups":    {func(m *Move) { m.Broker = movedBroker{groups: map[string][]string{"streams": {"q"}}} }, Error},
+		"alice":             {func(m *Move) { m.Broker = movedBroker{users: []kafkawire.User{{Name: "alice"}}} }, Warning},
 	} {
 		m := &Move{Broker: movedBroker{}, ClusterID: "old", MaxPartitions: 10, MaxBatchBytes: 1<<31 - 1, NewClusterFile: "new-cluster"}
 		c.edit(m)

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -17,6 +18,9 @@ import (
 
 // ask adds what the running broker tells.
 func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol string) error {
+	if old, is := errors.AsType[*broker.OldKafkaError](admin.CheckRelease(ctx)); is {
+		return fmt.Errorf("%w: %s", old, old.Next())
+	}
 	nodes, err := admin.Nodes(ctx)
 	if err == nil {
 		b.ClusterID, err = admin.ClusterID(ctx)

@@ -1,0 +1,152 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"lockstep/kafkawire"
+)
+
+// Kafka lists its transactions from 3.0 on, and a partition's producers from 2.8 on. For earlier releases
+// this file reads both from the logs, which the broker writes before it believes anything.
+
+// coordinatorLog is what was read of __transaction_state. An adoption asks for each topic, so only what
+// is new is read.
+type coordinatorLog struct {
+	mu     sync.Mutex
+	readAt time.Time
+	next   map[int32]int64 // by partition
+	ids    map[string]TransactionalID
+}
+
+// loggedTransactionalIDs returns the last state of each id in the coordinator's log.
+func (a *Admin) loggedTransactionalIDs(ctx context.Context, keep func(state string) bool) (all []TransactionalID, err error) {
+	info, err := a.Topic(ctx, transactionsLog)
+	if errors.Is(err, ErrNoTopic) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	l := &a.coordinatorLog
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.readAt) > maxIdle { // it may be another broker by now
+		l.next, l.ids = make(map[int32]int64), make(map[string]TransactionalID)
+	}
+	if err := l.catchUp(ctx, a.reader(), info.Partitions); err != nil {
+		l.readAt = time.Time{}
+		return nil, fmt.Errorf("read %s: %w", transactionsLog, err)
+	}
+	l.readAt = time.Now()
+	for _, t := range l.ids {
+		if keep(t.State) {
+			all = append(all, t)
+		}
+	}
+	return all, nil
+}
+
+// reader reads logs over the Admin's connection.
+func (a *Admin) reader() *Reader { return &Reader{cfg: a.cfg, caller: a.caller} }
+
+func (l *coordinatorLog) catchUp(ctx context.Context, r *Reader, partitions int32) error {
+	starts, ends, err := r.LogEnds(ctx, transactionsLog, partitions)
+	if err != nil {
+		return err
+	}
+	for n, end := range ends {
+		if end < l.next[n] { // the broker has lost what was read
+			clear(l.next)
+			clear(l.ids)
+		}
+	}
+	for n, end := range ends {
+		if err := r.Batches(ctx, transactionsLog, n, max(starts[n], l.next[n]), end, l.takeBatch); err != nil {
+			return err
+		}
+		l.next[n] = end
+	}
+	return nil
+}
+
+func (l *coordinatorLog) takeBatch(raw []byte) error {
+	b, _, err := kafkawire.ParseBatch(raw)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	var bad error
+	err = kafkawire.VisitRecords(b, maxResponseBytes, func(r kafkawire.Record) bool {
+		bad = l.take(r.Key, r.Value)
+		return bad == nil
+	})
+	if err = errors.Join(err, bad); err != nil {
+		return fmt.Errorf("%w: offset %d: %w", ErrMalformed, b.BaseOffset(), err)
+	}
+	return nil
+}
+
+// take notes one record. One without a value says that the id has expired.
+func (l *coordinatorLog) take(key, value []byte) error {
+	var k kmsg.TxnMetadataKey
+	if err := k.ReadFrom(key); err != nil {
+		return err
+	}
+	if value == nil {
+		delete(l.ids, k.TransactionalID)
+		return nil
+	}
+	var v kmsg.TxnMetadataValue
+	if err := v.ReadFrom(value); err != nil {
+		return err
+	}
+	t := TransactionalID{Name: k.TransactionalID, Producer: v.ProducerID, Epoch: v.ProducerEpoch, TimeoutMs: v.TimeoutMillis, State: v.State.String()}
+	for _, in := range v.Topics {
+		t.Topics = append(t.Topics, in.Topic)
+	}
+	l.ids[t.Name] = t
+	return nil
+}
+
+// loggedOpen returns the producers whose last batch in a partition is one of a transaction. No open
+// transaction begins below the stable offset, so it reads from there.
+func (a *Admin) loggedOpen(ctx context.Context, topic string, partitions int32) (all []Producer, err error) {
+	// In this order, what holds a stable offset was open at the log end, too.
+	ends, err := listOffsets(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp)
+	if err != nil {
+		return nil, err
+	}
+	stable, err := listOffsetsIn(ctx, a.caller, topic, allPartitions(partitions), latestTimestamp, listCommitted)
+	if err != nil {
+		return nil, err
+	}
+	for n := range partitions {
+		open := make(map[int64]Producer)
+		err := a.reader().Batches(ctx, topic, n, stable[n], ends[n], func(raw []byte) error {
+			b, _, err := kafkawire.ParseBatch(raw)
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrMalformed, err)
+			}
+			if id := b.ProducerID(); b.IsControl() {
+				delete(open, id)
+			} else if _, known := open[id]; !known && b.IsTransactional() {
+				open[id] = Producer{Partition: n, ID: id, Epoch: b.ProducerEpoch(), LastSequence: -1, CoordinatorEpoch: -1, OpenFrom: b.BaseOffset()}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		if len(open) == 0 && stable[n] < ends[n] {
+			all = append(all, Producer{Partition: n, ID: UnknownProducer, OpenFrom: stable[n]})
+		}
+		for _, p := range open {
+			all = append(all, p)
+		}
+	}
+	return sortProducers(all), nil
+}
