@@ -97,6 +97,21 @@ func (k *Keeper) matchesBinding(ctx context.Context, b Binding, want *fsm.Open, 
 	return last == nil || partlog.Foreign(want.Topic, last) == "", err
 }
 
+// isEarlierReplica reports whether the broker's topic was this node's before: a replica of the bound topic, or
+// of a deleted one of that name. Without topic ids it decides as matchesBinding does.
+func (k *Keeper) isEarlierReplica(ctx context.Context, b Binding, want *fsm.Open, info broker.TopicInfo) (bool, error) {
+	switch {
+	case info.UUID != [16]byte{}:
+		return k.IsBound(info), nil
+	case !b.wasBoundTo(info):
+		return false, nil
+	case want.Adopted != nil && foreigntopics.IsHolder(want.Adopted, foreigntopics.OfNode(k.self)):
+		return true, nil
+	}
+	last, err := k.someLastBatch(ctx, info, 0)
+	return err == nil && (last == nil || partlog.Foreign(want.Topic, last) == ""), err
+}
+
 // someLastBatch returns the last batch of a partition, or of the next one that has any; nil if none
 // has.
 func (k *Keeper) someLastBatch(ctx context.Context, info broker.TopicInfo, first int32) (kafkawire.Batch, error) {

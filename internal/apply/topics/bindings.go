@@ -16,7 +16,7 @@ type Binding struct {
 	UUID [16]byte `json:"uuid"` // the broker's topic id, zero if it has none
 	Gone bool     `json:"gone"` // the topic was deleted and must not be created again
 	// Former are the ids that the topic had on this broker before a rebuild or a loss, oldest first. A
-	// backup may bring one back.
+	// backup may bring one back, and so may the way back from an exchange. Zero is a broker without ids.
 	Former [][16]byte `json:"former,omitempty"`
 	// HasCleanupPolicy says that the broker's topic has its own cleanup.policy, so the broker's
 	// default has no effect on it.
@@ -42,7 +42,7 @@ func (b *Binding) uuids() [][16]byte { return append([][16]byte{b.UUID}, b.Forme
 
 // withFormer returns b as the successor of old.
 func (b Binding) withFormer(old Binding) Binding {
-	if b.Former = old.Former; old.UUID != b.UUID && old.UUID != [16]byte{} {
+	if b.Former = old.Former; old.UUID != b.UUID && old.Name != "" {
 		b.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.UUID)
 	}
 	return b

@@ -95,9 +95,11 @@ func (h *Locked) MayDelete(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return fmt.Errorf("look the topic up: %w", err)
-	case h.binding.wasBoundTo(info):
-		return nil
-	case h.bound:
+	}
+	if earlier, err := k.isEarlierReplica(ctx, h.binding, want, info); earlier || err != nil {
+		return err
+	}
+	if h.bound {
 		if ours, err := k.matchesBinding(ctx, h.binding, want, info, 0); ours || err != nil {
 			return err
 		}

@@ -255,7 +255,10 @@ func (k *Keeper) takeOver(ctx context.Context, id uint64, want *fsm.Open) error 
 			return fmt.Errorf("read the log end offset: %w", err)
 		}
 	}
-	if b, _ := k.bound.Get(id); b.wasBoundTo(info) && foreigntopics.HasRecords(ends) {
+	b, _ := k.bound.Get(id)
+	if earlier, err := k.isEarlierReplica(ctx, b, want, info); err != nil {
+		return err
+	} else if earlier && foreigntopics.HasRecords(ends) {
 		// It may be the very replica that was rebuilt because it was wrong.
 		return repair.CauseDivergent.Errorf("the broker has an earlier replica of the topic again, as after the restore of a backup")
 	}
