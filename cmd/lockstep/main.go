@@ -48,7 +48,7 @@ machine they are seldom needed: the defaults come from its configuration.`,
 	connectToAny(root, new([]string)) // for its help, and so that it knows which flags take a value
 	addGroup(root, "Set up and run", initCommand(), serveCommand(), demoCommand())
 	addGroup(root, "Inspect", statusCommand(), doctorCommand(), verifyCommand(), bundleCommand(), logLevelCommand())
-	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), transferCommand(), rebalanceCommand())
+	addGroup(root, "Members and leaders", membersCommand(), drainCommand(), undrainCommand(), exchangeCommand(), transferCommand(), rebalanceCommand())
 	addGroup(root, "Bring data in and out", adoptCommand(), backupCommand(), restoreCommand(), leaveCommand())
 	addGroup(root, "Repair (these can lose records)", rebuildCommand(), acceptLossCommand(), recoverCommand())
 	addGroup(root, otherCommands, versionCommand(), embeddedBrokerCommand(), manCommand())

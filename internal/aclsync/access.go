@@ -200,6 +200,7 @@ func (a *Enforcer) enforce(ctx context.Context) error {
 	}
 	// None of the three depends on another that cannot be set.
 	err = errors.Join(err, ofACLs, a.enforceQuotas(ctx, want, s))
+	s.whole = err == nil
 	a.compared.Store(s)
 	if err == nil {
 		a.applied.Set(want.Revision)

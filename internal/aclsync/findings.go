@@ -27,7 +27,8 @@ func (f *findings) warn(format string, args ...any) {
 type comparison struct {
 	Holdings
 	findings
-	run <-chan struct{} // closed when the broker goes down: it may come back from a backup
+	whole bool            // the broker took every change
+	run   <-chan struct{} // closed when the broker goes down: it may come back from a backup
 }
 
 func (s *comparison) current() bool { return s != nil && !watch.Closed(s.run) }

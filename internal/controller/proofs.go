@@ -89,11 +89,15 @@ func (c *rebuilder) callProofs(ctx context.Context, id int32, topic uint64) (map
 	if err != nil {
 		return nil, err
 	}
+	return proofsByPartition(proofs), nil
+}
+
+func proofsByPartition(proofs []repair.PartitionProof) map[int32]repair.PartitionProof {
 	by := make(map[int32]repair.PartitionProof)
 	for _, p := range proofs {
 		by[p.Partition] = p
 	}
-	return by, nil
+	return by
 }
 
 // judgeProof compares what a node has verified with the committed log end.
@@ -123,6 +127,8 @@ type localPartition struct {
 	others []int32 // the other voters of its group that have a broker
 }
 
+var errNotHeld = errors.New("the catalog has no partition of the topic on this node")
+
 // localPartitions returns what this node holds of a topic. It reads the catalog, because the view
 // may not have the topic yet.
 func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
@@ -150,7 +156,7 @@ func (c *rebuilder) localPartitions(topic uint64) ([]localPartition, error) {
 		local = append(local, h)
 	}
 	if len(local) == 0 {
-		return nil, errors.New("the catalog has no partition of the topic on this node")
+		return nil, errNotHeld
 	}
 	return local, nil
 }

@@ -23,6 +23,7 @@ import (
 	"lockstep/internal/adopt"
 	"lockstep/internal/broker"
 	"lockstep/internal/controller"
+	"lockstep/internal/exchange"
 	"lockstep/internal/monitor"
 	"lockstep/internal/raftnode"
 	"lockstep/internal/repair"
@@ -63,8 +64,9 @@ type Config struct {
 	// Differences returns the settings that differ between the nodes' brokers.
 	Differences func() []topicdefaults.Difference
 
-	// Backups is nil on a witness.
-	Backups Backups
+	// Backups and Exchange are nil on a witness.
+	Backups  Backups
+	Exchange *exchange.Exchange
 
 	// Metrics are the collectors of other packages.
 	Metrics []prometheus.Collector
@@ -123,6 +125,7 @@ func New(cfg Config, c *Cluster, n *raftnode.Node, b Broker) *Server {
 	mux.HandleFunc("GET /differences", s.needsBroker(serveJSON(cfg.Differences)))
 	mux.HandleFunc("POST /adopt", s.needsBroker(s.adopt))
 	mux.HandleFunc("POST /leave", s.needsBroker(s.leave))
+	mux.HandleFunc("POST /exchange", s.needsBroker(handleLong(s.exchange)))
 	s.handleBackups(mux)
 	mux.HandleFunc("GET /members", serveJSON(func() []status.Member { return c.Members() }))
 	mux.HandleFunc("POST /members", handleOrder(s.orderMember))

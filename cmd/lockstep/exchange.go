@@ -1,0 +1,164 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/exchange"
+	"lockstep/internal/ops/admin"
+	"lockstep/internal/progress"
+	"lockstep/internal/status"
+	"lockstep/internal/watch"
+)
+
+// handOverWithin is how long the other nodes get to lead everything, whatever --wait says.
+const handOverWithin = time.Minute
+
+func exchangeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "exchange",
+		Short: "Replace a node's broker by an empty one of any kind, while clients continue",
+		Long: `Replace a node's broker by an empty one of any kind, while clients continue. That is the way off
+ZooKeeper, to another release, or to another make of broker.
+
+On the node's machine: run exchange begin, stop the old broker, start an empty one at the same
+address, and run exchange finish. The node keeps running, and copies the records from the other
+brokers. Keep the old broker's files: they are the way back.`,
+		Example: `  lockstep exchange begin`,
+		Args:    cobra.NoArgs,
+	}
+	cmd.AddCommand(exchangeBeginCommand(), exchangeFinishCommand())
+	return cmd
+}
+
+func exchangeBeginCommand() *cobra.Command {
+	step := exchangeStep{name: admin.ExchangeBegin}
+	cmd := step.command(&cobra.Command{
+		Use:   "begin",
+		Short: "Check that the other brokers have everything, and drain the node",
+		Long: `Check that the other brokers have everything that this node's broker has, and drain the node.
+The exit code is 0 when the broker may be stopped, and else 1. The command may be repeated.
+
+All other members must be healthy, and none drained. Their brokers verify their replicas, which
+takes as long as reading them if they have not done so lately. This broker must have no topic
+that is unadopted or quarantined, and no SCRAM user, ACL or quota that was not set through a
+node. Kafka cannot list its users before 2.7, or its quotas before 2.6: --leave-behind says that
+they are not needed.`,
+		Example: `  lockstep exchange begin
+  lockstep exchange begin --leave-behind users,quotas`,
+	}, 30*time.Second, "how long to wait for the other brokers")
+	cmd.Flags().StringSliceVar(&step.leave, "leave-behind", nil, "what the cluster may lose if only this broker has it: "+strings.Join(exchange.Kinds, ", "))
+	return cmd
+}
+
+func exchangeFinishCommand() *cobra.Command {
+	step := exchangeStep{name: admin.ExchangeFinish}
+	return step.command(&cobra.Command{
+		Use:   "finish",
+		Short: "Wait until the new broker has everything, and undrain the node",
+		Long: `Wait until the new broker has verified replicas of everything, and the cluster's SCRAM users, ACLs
+and quotas. Then undrain the node. The exit code is 1 if the old broker still runs, or after
+--wait. The node then stays drained and goes on copying, and the command may be repeated.`,
+		Example: `  lockstep exchange finish`,
+	}, 24*time.Hour, "how long the new broker may take to start and to be filled")
+}
+
+// exchangeStep is one run of begin or finish.
+type exchangeStep struct {
+	name  string
+	addr  string
+	wait  time.Duration
+	leave []string
+}
+
+func (s *exchangeStep) command(cmd *cobra.Command, wait time.Duration, waitUsage string) *cobra.Command {
+	cmd.Args = cobra.NoArgs
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := checkStatusWait(s.wait); err != nil {
+			return err
+		}
+		for _, kind := range s.leave {
+			if !slices.Contains(exchange.Kinds, kind) {
+				return fmt.Errorf("--leave-behind %q: must be among %s", kind, strings.Join(exchange.Kinds, ", "))
+			}
+		}
+		return askOne(cmd, s.addr, func(ctx context.Context, client *admin.Client) error { return s.run(ctx, cmd, client) })
+	}
+	connectToOne(cmd, &s.addr, "the node whose broker is exchanged")
+	needsToken(cmd)
+	cmd.Flags().DurationVar(&s.wait, "wait", wait, waitUsage)
+	return cmd
+}
+
+func (s *exchangeStep) run(ctx context.Context, cmd *cobra.Command, client *admin.Client) error {
+	st, _, err := client.Status(ctx, s.addr)
+	if err != nil {
+		return err
+	}
+	id := st.NodeID
+	if n := ownNode(&st); n != nil && n.Witness {
+		return fmt.Errorf("node %d is a witness, and has no broker: run this on the machine of the broker", id)
+	}
+	answer, err := s.await(ctx, cmd, client)
+	if err == nil {
+		printWarnings(cmd, answer.Warnings)
+		if why := strings.TrimSpace(strings.Join(append(answer.Refusals, answer.Waiting), "\n  ")); why != "" {
+			err = errors.New(why)
+		}
+	}
+	back := fmt.Sprintf("stop the new broker, start the old one with its files, and run lockstep undrain %d", id)
+	switch {
+	case s.name == admin.ExchangeFinish && err != nil:
+		return fmt.Errorf("the exchange at node %d is not finished:\n  %w\nTo go back: %s", id, err, back)
+	case s.name == admin.ExchangeFinish:
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "the new broker of node %d has everything, and the node may lead again\n"+
+			"Keep the old broker's files for a while. To go back, exchange again, and start the old broker in place of an empty one.\n", id)
+		return err
+	case err != nil:
+		return fmt.Errorf("do not stop the broker of node %d:\n  %w", id, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(s.wait, handOverWithin))
+	defer cancel()
+	if err := awaitDrained(ctx, client, s.addr, id); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "the other brokers have everything, and node %d is drained\n"+
+		"Stop its broker, start an empty one at the same address, and run lockstep exchange finish.\n", id)
+	return err
+}
+
+// await asks until the step is taken or refused, or the time is over. It does not cut a look short.
+func (s *exchangeStep) await(ctx context.Context, cmd *cobra.Command, client *admin.Client) (*exchange.Answer, error) {
+	bar := progress.Start(cmd.ErrOrStderr(), "exchange")
+	defer bar.Done()
+	bar.Set(0, 0, "the brokers verify their replicas")
+	for end := time.Now().Add(s.wait); ; {
+		answer, err := client.Exchange(ctx, s.addr, s.name, s.leave)
+		if err != nil || answer.Waiting == "" || len(answer.Refusals) > 0 || !time.Now().Before(end) {
+			return answer, err
+		}
+		bar.Set(0, 0, answer.Waiting)
+		if st, _, err := client.Status(ctx, s.addr); err == nil {
+			if n := ownNode(&st); n != nil && n.Recovery != nil && n.Recovery.Copy != nil {
+				bar.Set(int64(n.Recovery.Copy.Percent), 100, "the broker copies "+copyText(n.Recovery.Copy))
+			}
+		}
+		if !watch.Pause(ctx, statusAskEvery) {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// ownNode returns the node that was asked, nil if it is not listed yet.
+func ownNode(st *status.Cluster) *status.Node {
+	if i := slices.IndexFunc(st.Nodes, func(n status.Node) bool { return n.ID == st.NodeID }); i >= 0 {
+		return &st.Nodes[i]
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+package aclsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lockstep/fsm"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// Direct is what was set on the local broker directly, of one kind. A broker that takes its place does
+// not get that.
+type Direct struct {
+	Names   string // some of them; empty if there are none
+	Unknown error  // why the broker does not say
+}
+
+// OnlyHere asks the local broker for the users, ACLs and quotas that the catalog does not know. The node's
+// own user and quotas are left out. The error is for a question that may be asked again.
+func (a *Enforcer) OnlyHere(ctx context.Context) (users, acls, quotas Direct, _ error) {
+	var known *fsm.Access
+	a.cfg.Catalog.Read(func(g *fsm.Group) { known = g.Catalog.Access.Clone() })
+	var again []error
+	found := func(names []string, err error) Direct {
+		if err != nil && !broker.IsPermanent(err) {
+			again = append(again, err)
+		}
+		return Direct{some(names), err}
+	}
+	if a.cfg.Authenticates {
+		has, err := a.cfg.Broker.Users(ctx)
+		has = slices.DeleteFunc(has, func(u kafkawire.User) bool { return u.Name == a.cfg.User })
+		users = found(direct(slices.Values(has), known.Users, kafkawire.User.String), err)
+	}
+	if !a.cfg.NoACLs && a.cfg.Authorizes() {
+		has, err := a.cfg.Broker.ACLs(ctx)
+		if !errors.Is(err, broker.ErrNoAuthorizer) && !errors.Is(err, broker.ErrUnsupported) {
+			acls = found(direct(slices.Values(has), known.ACLs, kafkawire.ACL.String), err)
+		}
+	}
+	has, err := a.cfg.Broker.Quotas(ctx)
+	for _, q := range a.ownQuotas() {
+		delete(has, q)
+	}
+	quotas = found(direct(maps.Keys(has), known.Quotas, kafkawire.Quota.String), err)
+	return users, acls, quotas, errors.Join(again...)
+}
+
+// Complete returns nil if the broker that runs now has been given all users, ACLs and quotas of the catalog.
+func (a *Enforcer) Complete() error {
+	s := a.compared.Load()
+	if !s.current() || !s.whole || a.applied.Get() < a.revision() {
+		return errors.New("the broker does not have the cluster's ACLs, quotas and SCRAM users yet")
+	}
+	if len(s.problems) > 0 {
+		return fmt.Errorf("this node says: %s", strings.Join(s.problems, "; "))
+	}
+	inForce := false
+	a.cfg.Catalog.Read(func(g *fsm.Group) {
+		inForce = slices.ContainsFunc(slices.Collect(maps.Values(g.Catalog.Access.ACLs)), func(r fsm.Rule) bool { return !r.Deleted })
+	})
+	if inForce && s.ACLs == nil && !a.cfg.NoACLs {
+		return errors.New("the cluster has ACLs, and the broker does not accept them: give it the others' authorizer.class.name, and restart it")
+	}
+	return nil
+}
