@@ -241,7 +241,7 @@ raft:
   # max_entry_bytes if that is less.
   batch_bytes: 1MiB
 
-  # The largest log entry, at most 16MiB. A larger batch is refused with
+  # The largest log entry, at most 30MiB. A larger batch is refused with
   # MESSAGE_TOO_LARGE.
   max_entry_bytes: 8MiB
 

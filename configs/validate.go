@@ -15,9 +15,9 @@ const (
 	// MaxFrameBytesCeiling is the largest limits.max_frame_bytes: Kafka's default of
 	// socket.request.max.bytes.
 	MaxFrameBytesCeiling = 100 * MiB
-	// MaxEntryBytesCeiling is the largest raft.max_entry_bytes. It is far below 64 MiB,
-	// above which raft-wal writes entries that it cannot read back.
-	MaxEntryBytesCeiling = 16 * MiB
+	// MaxEntryBytesCeiling is the largest raft.max_entry_bytes. A batch must fit a broker's smallest
+	// segment and a Raft command, 32 MiB each, and an answer to a node that copies it.
+	MaxEntryBytesCeiling = 30 * MiB
 
 	maxGroups         = 64
 	maxPeers          = 15

@@ -87,7 +87,7 @@ func TestValidateRefuses(t *testing.T) {
 		{"groups none", []string{"raft.groups=0"}, []string{`raft.groups = "0": too small; set it to at least 1`}},
 		{"groups many", []string{"raft.groups=65"}, []string{"raft.groups", "at most 64"}},
 		{"log store", []string{"raft.log_store=badger"}, []string{"raft.log_store", "use one of wal, boltdb"}},
-		{"entry", []string{"raft.max_entry_bytes=17MiB"}, []string{"raft.max_entry_bytes", "at most 16MiB"}},
+		{"entry", []string{"raft.max_entry_bytes=31MiB"}, []string{"raft.max_entry_bytes", "at most 30MiB"}},
 		{"batch", []string{"raft.batch_bytes=9MiB"}, []string{"raft.batch_bytes", "at most 8MiB"}},
 		{"segment", []string{"raft.segment_bytes=4MiB"}, []string{"raft.segment_bytes", "at least 8MiB"}},
 		{"append entries", []string{"raft.max_append_entries=1025"}, []string{"raft.max_append_entries", "at most 1024"}},
@@ -154,7 +154,7 @@ func TestValidateAccepts(t *testing.T) {
 		{"founders that have left", []string{"raft.founders=7,8"}},
 		{"broker's log directories", []string{"broker.log_dirs=/a, /b"}},
 		{"no scrub", []string{"recovery.scrub_interval=0s"}},
-		{"largest entry", []string{"raft.max_entry_bytes=16MiB", "limits.max_frame_bytes=16MiB"}},
+		{"largest entry", []string{"raft.max_entry_bytes=30MiB", "limits.max_frame_bytes=30MiB"}},
 		{"fast elections", []string{"raft.heartbeat_timeout=100ms", "raft.election_timeout=100ms", "raft.leader_lease_timeout=100ms"}},
 	}
 	for _, tt := range tests {

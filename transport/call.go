@@ -145,7 +145,7 @@ func (cc *callConn) run() {
 
 // read delivers answers to the waiting calls.
 func (cc *callConn) read() error {
-	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.message}
+	fr := &frameReader{r: bufio.NewReaderSize(idleReader{cc.c, cc.t.limits.idle}, maxChunk), max: cc.t.limits.answerTo(cc.t.cfg.Self)}
 	for {
 		m, err := fr.next()
 		if err != nil {

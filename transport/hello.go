@@ -61,6 +61,8 @@ type Hello struct {
 
 	// Recovery is the node's recovery number; checked by the Gate.
 	Recovery int16 `json:"recovery,omitempty"`
+	// LargeAnswers says that the node reads answers of up to MaxAnswer. Others would close the connection.
+	LargeAnswers bool `json:"large_answers,omitempty"`
 }
 
 // validate checks the limits of every Hello, this node's included.

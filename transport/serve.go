@@ -116,8 +116,8 @@ func (s *server) handle(ctx context.Context, cancel context.CancelFunc, h Handle
 	defer cancel()
 	payload, err := h(ctx, s.from, m.payload)
 	reply := message{id: m.id, kind: frameAnswer, payload: payload}
-	if err == nil && len(payload) > s.t.limits.message {
-		err = fmt.Errorf("response of %d bytes, at most %d are allowed", len(payload), s.t.limits.message)
+	if most := s.t.limits.answerTo(s.from); err == nil && len(payload) > most {
+		err = fmt.Errorf("response of %d bytes, at most %d are allowed", len(payload), most)
 	}
 	if err != nil {
 		text := err.Error()

@@ -14,8 +14,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// MaxMessage is the largest payload of a call and of an answer in bytes.
+// MaxMessage is the largest payload of a call in bytes, and of an answer that every node reads.
 const MaxMessage = 24 << 20
+
+// MaxAnswer is the largest answer to a node with Hello.LargeAnswers. It has room for the largest batch.
+const MaxAnswer = 32 << 20
 
 // Config describes the internode port of one node.
 type Config struct {
@@ -47,6 +50,7 @@ type limits struct {
 	idle      time.Duration // a call connection that is silent for longer is closed
 	write     time.Duration // a connection is closed if one write takes longer
 	message   int           // bytes of the largest payload
+	answer    int           // the same for an answer to a node with LargeAnswers
 
 	// handlers that may run for one connection. Further calls are refused with ErrBusy,
 	// never queued: two nodes that call each other would wait for each other.
@@ -55,7 +59,15 @@ type limits struct {
 
 func defaultLimits() limits {
 	return limits{handshake: 5 * time.Second, ping: 3 * time.Second, idle: 10 * time.Second, write: 10 * time.Second,
-		message: MaxMessage, handlers: 256}
+		message: MaxMessage, answer: MaxAnswer, handlers: 256}
+}
+
+// answerTo returns the largest answer that a node reads.
+func (l limits) answerTo(h Hello) int {
+	if h.LargeAnswers {
+		return l.answer
+	}
+	return l.message
 }
 
 // Gate decides which peers get a stream. Admit is called in every handshake, incoming and

@@ -105,7 +105,7 @@ func (n *Node) Init() error {
 
 func (n *Node) transportConfig(id *identity) transport.Config {
 	return transport.Config{
-		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation,
+		Self: transport.Hello{ClusterID: n.cfg.ClusterID, NodeID: n.cfg.NodeID, Incarnation: id.Incarnation, LargeAnswers: true,
 			Groups: int(n.cfg.Groups), Version: n.cfg.Version, Recovery: id.Recovery},
 		Listen: n.cfg.Listen, Peers: n.peers.restore(id), TLS: n.cfg.TLS, Network: n.network, Logger: n.log.Named("transport"),
 	}

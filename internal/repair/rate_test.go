@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lockstep/configs"
 	"lockstep/internal/broker"
 	"lockstep/kafkawire"
 	"lockstep/transport"
@@ -186,8 +187,8 @@ func TestMeterLooksBackTenSeconds(t *testing.T) {
 
 // An answer with the largest batch fits into a message between nodes.
 func TestLargestBatchFitsAMessage(t *testing.T) {
-	const largestBatch = 16 << 20 // raft.max_entry_bytes, by default
-	if n := copyAnswerLen + largestBatch; n > transport.MaxMessage {
-		t.Errorf("%d bytes do not fit %d", n, transport.MaxMessage)
+	const largestBatch = int(configs.MaxEntryBytesCeiling)
+	if n := copyAnswerLen + largestBatch; n > transport.MaxAnswer {
+		t.Errorf("%d bytes do not fit %d", n, transport.MaxAnswer)
 	}
 }

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -268,7 +267,6 @@ func (c *configChange) alterTopics(ctx context.Context, topics []*alteredResourc
 
 // changed returns a topic's settings after the edits.
 func (c *configChange) changed(config map[string]string, edits []proxy.SettingEdit) (map[string]string, *proxy.KafkaError) {
-	had := config[topicsettings.SizeLimit]
 	if c.replace {
 		config = make(map[string]string)
 	}
@@ -277,8 +275,7 @@ func (c *configChange) changed(config map[string]string, edits []proxy.SettingEd
 			return nil, p
 		}
 	}
-	next, p := topicsettings.ReadAll(config)
-	return next, cmp.Or(p, c.r.Settings.CheckSize(next, had))
+	return topicsettings.ReadAll(config)
 }
 
 // awaitTopics returns when the broker has those of the topics that the cluster has, so

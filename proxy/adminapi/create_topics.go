@@ -209,7 +209,7 @@ func NewTopic(s *topicsettings.Effective, v *proxy.View, t *kmsg.CreateTopicsReq
 	}
 	config, p := topicsettings.ReadAll(spec.Config)
 	spec.Config = config
-	return spec, cmp.Or(p, s.CheckSize(config, ""))
+	return spec, p
 }
 
 // checkNewAssignment says what is wrong with the form of a manual assignment: partitions

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxFrame is the largest accepted request. A proxy sends little more than 16 MiB. kfake
+// maxFrame is the largest accepted request. A proxy sends little more than 30 MiB. kfake
 // would allocate any size.
 const maxFrame = 64 << 20
 
