@@ -16,6 +16,9 @@ import (
 // olderKafka is the last release with the settings of Kafka 3.
 const olderKafka = "3.9.1"
 
+// onlyKafka2 are the settings of Kafka 2.5 to 2.8 that 3.0 has dropped.
+var onlyKafka2 = []string{"advertised.host.name", "advertised.port", "host.name", "port", "quota.consumer.default", "quota.producer.default", "zookeeper.sync.time.ms"}
+
 // TestSettingsTableIsKafkas holds the table of lockstep init to the settings that real brokers know.
 // A new release of Kafka fails here until somebody has judged its new settings.
 func TestSettingsTableIsKafkas(t *testing.T) {
@@ -32,6 +35,7 @@ func TestSettingsTableIsKafkas(t *testing.T) {
 	}
 	table := brokersettings.Names()
 	known := []string{"super.users", "allow.everyone.if.no.acl.found"} // the authorizer reads these itself
+	known = append(known, onlyKafka2...)
 	for _, d := range []*harness.KafkaDist{dist, older} {
 		var messages strings.Builder
 		cmd := exec.CommandContext(t.Context(), dist.Java, "-XX:TieredStopAtLevel=1", "-cp", d.Libs+"/*", "testdata/BrokerSettings.java")

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"lockstep/internal/broker/synonyms"
 )
 
 // setting is one topic setting with the values to try, best first.
@@ -17,7 +19,7 @@ type setting struct {
 // forever is the largest value of a setting in milliseconds.
 const forever = "9223372036854775807"
 
-// minSegmentBytes is larger than any batch that may be committed (16 MiB). A broker
+// minSegmentBytes is larger than any batch that may be committed (30 MiB). A broker
 // refuses a batch that is larger than a segment (RECORD_LIST_TOO_LARGE).
 const minSegmentBytes = 32 << 20
 
@@ -37,7 +39,7 @@ var permissive = []setting{
 }
 
 // timestampDifference is both limits of timestamps before Kafka 3.6. Up to 3.9 it replaces each that is forever.
-var timestampDifference = setting{"message.timestamp.difference.max.ms", []string{forever}}
+var timestampDifference = setting{synonyms.TimestampDifference, []string{forever}}
 
 // permissiveFor returns the permissive settings by the names that a broker with these settings knows.
 func permissiveFor(broker map[string]string) []setting {

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"errors"
+	"maps"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/testkit/brokertest"
 )
 
@@ -30,5 +32,29 @@ func TestDefaultsOfAStartingBroker(t *testing.T) {
 	})
 	if got, err := a.TopicDefaults(brokertest.Context(t)); err == nil || errors.Is(err, ErrMalformed) {
 		t.Errorf("%v, %v", got, err)
+	}
+}
+
+func TestDefaultsSayWhereLimitsOfTimestampsComeFrom(t *testing.T) {
+	const after = "message.timestamp.after.max.ms"
+	for _, c := range []struct {
+		name   string
+		source kmsg.ConfigSource
+		want   map[string]string
+	}{
+		{synonyms.TimestampDifference, kmsg.ConfigSourceDefaultConfig, map[string]string{after: "5", "message.timestamp.before.max.ms": "5", synonyms.BeforeKafka4: "true"}},
+		{after, kmsg.ConfigSourceDefaultConfig, map[string]string{after: "5", synonyms.Unset: after}},
+		{after, kmsg.ConfigSourceStaticBrokerConfig, map[string]string{after: "5"}},
+	} {
+		cluster, addr := brokertest.New(t)
+		cluster.ControlKey(int16(kmsg.DescribeConfigs), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			asked, resp := r.(*kmsg.DescribeConfigsRequest).Resources[0], r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "log." + c.name, Value: new("5"), Source: c.source}}}}
+			return resp, nil, true
+		})
+		if got, err := newAdmin(t, addr).TopicDefaults(brokertest.Context(t)); err != nil || !maps.Equal(got, c.want) {
+			t.Errorf("%s: %v, %v", c.name, got, err)
+		}
 	}
 }

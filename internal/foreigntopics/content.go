@@ -11,6 +11,7 @@ import (
 	"lockstep/fsm/consumers"
 	"lockstep/fsm/partlog"
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/kafkawire"
 )
 
@@ -117,6 +118,7 @@ func (s *Scanner) readTopic(ctx context.Context, info broker.TopicInfo, topic ui
 	if out.Config, err = s.b.OwnTopicConfig(ctx, info.Name); err != nil {
 		return nil, err
 	}
+	synonyms.SplitTimestampDifference(out.Config, "")
 	all, err := s.b.TopicConfig(ctx, info.Name)
 	if err != nil {
 		return nil, err
@@ -214,7 +216,7 @@ type partitionScan struct {
 }
 
 // maxAdoptedBatch is the largest batch that can be copied (configs.MaxEntryBytesCeiling).
-const maxAdoptedBatch = 16 << 20
+const maxAdoptedBatch = 30 << 20
 
 // take takes the next batch. It returns why the batch cannot be adopted, empty if it can.
 func (r *partitionScan) take(raw []byte) string {

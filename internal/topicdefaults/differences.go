@@ -17,7 +17,9 @@ type Difference struct {
 
 // Differences compares brokers of which no catalog is known. nodes has the settings of each.
 func Differences(nodes map[int32]map[string]string) []Difference {
-	return (&State{Nodes: nodes, Merged: merge(nodes)}).Differences()
+	k := knowledge{nodes: maps.Clone(nodes)}
+	k.inherit()
+	return (&State{Nodes: k.nodes, Merged: merge(k.nodes)}).Differences()
 }
 
 // Differences returns the differing settings, sorted by name.

@@ -40,6 +40,7 @@ func (d *Defaults) knowledge(members, brokers []int32) knowledge {
 			k.nodes[id] = settings
 		}
 	}
+	k.inherit()
 	return k
 }
 
@@ -124,7 +125,7 @@ func (k knowledge) majority(is func(node int32) bool) bool { return 2*k.count(is
 // majority, and no known broker against it.
 func (k knowledge) next() fsm.Defaults {
 	next, said := k.kept, k.said()
-	next.InForce = make(map[string]string)
+	next.InForce = k.inherited()
 	for _, name := range guarded {
 		if value, ok := said[name]; ok {
 			next.InForce[name] = value
@@ -170,6 +171,9 @@ func splitList(list string) []string {
 // replicable says whether the catalog keeps a broker's setting. It keeps none that may be a secret, or
 // name a file, a class or a listener of one machine.
 func replicable(name string) bool {
+	if slices.Contains(goneInKafka4, name) {
+		return false
+	}
 	return synonyms.IsSharedSetting(name) || slices.ContainsFunc([]string{"log.", "num.", "max.connection", "background.threads"},
 		func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }

@@ -20,7 +20,7 @@ func merge(nodes map[int32]map[string]string) map[string]string {
 		}
 	}
 	out := make(map[string]string, len(byName))
-	delete(byName, refusedCodecs)
+	maps.DeleteFunc(byName, func(name string, _ []string) bool { return !isSetting(name) })
 	for name, values := range byName {
 		out[name] = mergeValues(name, values)
 	}

@@ -381,7 +381,7 @@ func (d *Defaults) publish() {
 	}
 	if own, ok := d.nodes[d.cfg.Self]; ok {
 		s.Own = maps.Clone(own)
-		delete(s.Own, refusedCodecs)
+		maps.DeleteFunc(s.Own, func(name, _ string) bool { return !isSetting(name) })
 	}
 	s.Merged, s.Deferred = k.defaults()
 	all := !slices.ContainsFunc(brokers, func(id int32) bool { _, known := s.Nodes[id]; return !known })

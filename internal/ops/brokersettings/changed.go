@@ -33,9 +33,6 @@ var changed = []row{
 		change: "Segments get at least 32 MiB, so compaction begins later. Lower log.roll.ms if it must begin soon."},
 	{fate: Copied, names: `log.roll.jitter.ms=0 log.roll.jitter.hours=0`,
 		change: "Segments roll without jitter, so that they are alike on all brokers. Remove the setting."},
-	{fate: Lost, names: `log.message.timestamp.difference.max.ms=9223372036854775807`,
-		change: "The nodes check timestamps, and do not read this setting. Set log.message.timestamp.before.max.ms and " +
-			"log.message.timestamp.after.max.ms on all brokers."},
 	{fate: Lost, names: `log.message.downconversion.enable=false`,
 		change: "The nodes serve no client that needs message format 0 or 1, as Kafka 4 does not. Upgrade clients of Kafka 0.10 and older."},
 	{fate: Lost, names: `remote.log.storage.system.enable=false`,
@@ -80,6 +77,9 @@ var changed = []row{
 	{fate: Copied, names: `quota.window.num=11 quota.window.size.seconds=1`,
 		change: "The nodes enforce producer_byte_rate, and allow ten seconds' worth at once; the other quotas keep these windows. Lower the rate if such" +
 			" a burst is too much."},
+	{fate: Lost, names: `quota.producer.default=9223372036854775807 quota.consumer.default=9223372036854775807`,
+		change: "Only Kafka 2 has this setting, and it slows the node down too. Remove it, and set a default quota with kafka-configs.sh " +
+			"--entity-type clients --entity-default through a node."},
 	{fate: Lost, names: `controller.quota.window.num=11 controller.quota.window.size.seconds=1`,
 		change: "controller_mutation_rate is not enforced. Use ACLs to limit who creates and deletes topics."},
 	{fate: Lost, names: `client.quota.callback.class`,
@@ -90,7 +90,10 @@ var changed = []row{
 			"its jar."},
 	{fate: Access, harmless: comesWithKafka, names: `authorizer.class.name principal.builder.class`,
 		change: "Copy the plug-in's jar and settings to the new brokers. It sees every client at its node's address. If an authorizer has no ACLs, set " +
-			"broker.authorizer_has_acls to false."},
+			"broker.authorizer_has_acls to false. It must work with Kafka 4 and KRaft."},
+	{fate: Access, names: `sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.token.endpoint.url`,
+		change: "Kafka 4 does not start unless Java's property org.apache.kafka.sasl.oauthbearer.allowed.urls lists this URL. Set that in the new " +
+			"brokers' KAFKA_OPTS."},
 	{fate: Access, harmless: comesWithKafka, names: `sasl.client.callback.handler.class sasl.login.callback.handler.class sasl.login.class sasl.oauthbearer.jwt.retriever.class
 		sasl.oauthbearer.jwt.validator.class sasl.server.callback.handler.class`,
 		change: "The new brokers get this setting: copy the plug-in's jar and its own settings to them."},
@@ -116,9 +119,8 @@ var changed = []row{
 		change: "Clients see the rack of the node. Set node.rack in each node's lockstep.yaml."},
 	{fate: Lost, names: `replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector`,
 		change: "A consumer reads from a node whose node.rack is its client.rack, or else from the leader. Set node.rack in each node's lockstep.yaml."},
-	{fate: Own, names: `process.roles=broker,controller|controller,broker`,
-		change: "This broker's controller runs apart from it. Give each new broker a controller of its own: brokers that share one are one Kafka " +
-			"cluster."},
+	{fate: Own, names: `control.plane.listener.name`,
+		change: "The broker's new lines have no listener for its controller, and it would not start. Remove the setting before the restart."},
 	{fate: Lost, names: `unstable.api.versions.enable=false`,
 		change: "The nodes offer no unstable versions of requests. Use released clients."},
 }

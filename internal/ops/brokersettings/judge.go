@@ -13,7 +13,9 @@ type Move struct {
 	Settings  map[string]string // those that are set, with the values of their config providers
 	Listeners []string          // names of those that the nodes take over
 	Nodes     int
-	Sets      []string // the operator's key=value for the nodes, which count above all others
+	// TopicBatch is the largest max.message.bytes that a topic sets, 0 if none is known.
+	TopicBatch int64
+	Sets       []string // the operator's key=value for the nodes, which count above all others
 }
 
 // Verdict is what keeps the effect of a broker's settings, and what does not.
@@ -69,7 +71,7 @@ func (j *judge) nameChanges() {
 		j.note("%s: %s", strings.Join(named[r], ", "), r.change)
 	}
 	if keys := named[&unknown]; keys != nil {
-		j.note("%s: Kafka 3.9 and 4.3 have no such setting, and the new brokers do not get it. If a plug-in or another release reads it, "+
+		j.note("%s: Kafka 2.5 to 4.3 has no such setting, and the new brokers do not get it. If a plug-in or another release reads it, "+
 			"check whether it works behind a node, and copy it yourself.", strings.Join(keys, ", "))
 	}
 	if hidden > 0 {

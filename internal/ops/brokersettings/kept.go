@@ -7,7 +7,8 @@ var kept = []row{
 	// size.go fits the nodes to these.
 	{fate: Copied, names: `message.max.bytes socket.request.max.bytes`},
 	// The nodes take the listeners over. Package setup does that, and names what it cannot keep.
-	{fate: Node, names: `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name security.inter.broker.protocol
+	{fate: Node, names: `listeners advertised.listeners host.name port advertised.host.name advertised.port
+		listener.security.protocol.map inter.broker.listener.name security.inter.broker.protocol
 		sasl.mechanism.inter.broker.protocol ssl.client.auth ssl.key.password ssl.keystore.certificate.chain ssl.keystore.key
 		ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.truststore.certificates ssl.truststore.location
 		ssl.truststore.password ssl.truststore.type`},
@@ -23,6 +24,8 @@ var kept = []row{
 		group.consumer.max.size group.consumer.session.timeout.ms group.share.assignment.interval.ms group.share.delivery.count.limit
 		group.share.heartbeat.interval.ms group.share.max.share.sessions group.share.max.size group.share.partition.max.record.locks
 		group.share.record.lock.duration.ms group.share.session.timeout.ms`},
+	// ForKafka4 turns this into its two successors.
+	{fate: Node, names: `log.message.timestamp.difference.max.ms`},
 	// A broker does not start if the values above are outside these bounds. They bound group configs too.
 	{fate: Copied, names: `group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms
 		group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.min.session.timeout.ms
@@ -33,7 +36,7 @@ var kept = []row{
 	// Each broker compacts its own logs.
 	{fate: Copied, names: `log.cleaner.enable`},
 	// A broker and its controller.
-	{fate: Own, names: `sasl.mechanism.controller.protocol controller.listener.names controller.performance.always.log.threshold.ms
+	{fate: Own, names: `process.roles sasl.mechanism.controller.protocol controller.listener.names controller.performance.always.log.threshold.ms
 		controller.performance.sample.period.ms controller.quorum.append.linger.ms controller.quorum.auto.join.enable
 		controller.quorum.bootstrap.servers controller.quorum.election.backoff.max.ms controller.quorum.election.timeout.ms
 		controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes controller.quorum.fetch.timeout.ms
@@ -42,7 +45,7 @@ var kept = []row{
 		metadata.log.segment.min.bytes metadata.log.segment.ms metadata.max.idle.interval.ms metadata.max.retention.bytes
 		metadata.max.retention.ms internal.metadata.delete.delay.millis internal.metadata.log.segment.bytes
 		internal.metadata.max.batch.size.in.bytes broker.heartbeat.interval.ms broker.session.timeout.ms
-		initial.broker.registration.timeout.ms server.max.startup.time.ms early.start.listeners control.plane.listener.name
+		initial.broker.registration.timeout.ms server.max.startup.time.ms early.start.listeners
 		controlled.shutdown.enable controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms unstable.feature.versions.enable
 		inter.broker.protocol.version log.message.format.version request.timeout.ms socket.connection.setup.timeout.max.ms
 		socket.connection.setup.timeout.ms ssl.endpoint.identification.algorithm`},
@@ -60,8 +63,8 @@ var kept = []row{
 		sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret
 		sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.expected.audience sasl.oauthbearer.expected.issuer
 		sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms
-		sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.scope
-		sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url sasl.server.max.receive.size`},
+		sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.scope
+		sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.server.max.receive.size`},
 	// A broker's disks, threads and metrics.
 	{fate: Own, names: `log.dir log.dirs log.dir.failure.timeout.ms cordoned.log.dirs log.cleaner.backoff.ms log.cleaner.dedupe.buffer.size
 		log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads
@@ -103,9 +106,9 @@ var kept = []row{
 		share.coordinator.state.topic.min.isr share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
 		share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
 		share.coordinator.write.timeout.ms group.share.initialize.retry.interval.ms group.share.persister.class.name`},
-	// Only a broker with ZooKeeper reads these, and that is refused.
-	{fate: Idle, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
-		zookeeper.metadata.migration.enable zookeeper.metadata.migration.min.batch.size zookeeper.session.timeout.ms zookeeper.set.acl
+	// Only a broker with ZooKeeper reads these. It keeps them, and the new brokers have KRaft.
+	{fate: Own, names: `zookeeper.clientCnxnSocket zookeeper.connect zookeeper.connection.timeout.ms zookeeper.max.in.flight.requests
+		zookeeper.metadata.migration.enable zookeeper.metadata.migration.min.batch.size zookeeper.session.timeout.ms zookeeper.set.acl zookeeper.sync.time.ms
 		zookeeper.ssl.cipher.suites zookeeper.ssl.client.enable zookeeper.ssl.crl.enable zookeeper.ssl.enabled.protocols
 		zookeeper.ssl.endpoint.identification.algorithm zookeeper.ssl.keystore.location zookeeper.ssl.keystore.password
 		zookeeper.ssl.keystore.type zookeeper.ssl.ocsp.enable zookeeper.ssl.protocol zookeeper.ssl.truststore.location

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"lockstep/configs"
 )
@@ -24,40 +25,66 @@ func (j *judge) sizes() {
 	} else if request > frame {
 		j.note("%s: The nodes close a connection whose request is above %d bytes. Keep the producers' max.request.size below that.", keyRequest, frame)
 	}
-	batch := configs.Size(j.number(keyBatch))
+	batch, key := configs.Size(j.number(keyBatch)), keyBatch
+	if own := configs.Size(j.move.TopicBatch); own > batch {
+		batch, key = own, "max.message.bytes of a topic"
+	}
 	if request > 0 {
 		batch = min(batch, request) // no larger one has reached the broker
 	}
-	largest, best := j.largestBatch(), ""
+	j.fitBatch(key, batch)
+}
+
+// usualLargeEntry leaves room for topics that come later. Above it each MiB costs entries per AppendEntries.
+const usualLargeEntry = 16 * configs.MiB
+
+// fitBatch raises raft.max_entry_bytes as far as a batch needs it, and the memory allows.
+func (j *judge) fitBatch(key string, batch configs.Size) {
+	largest, best := j.largestBatch(j.move.Sets...), ""
 	if batch <= largest {
 		return
 	}
-	for entry := configs.MaxEntryBytesCeiling; entry > configs.Default().Raft.MaxEntryBytes; entry -= configs.MiB {
+	needed := min(max((batch+configs.MiB-1)/configs.MiB*configs.MiB, usualLargeEntry), configs.MaxEntryBytesCeiling)
+	for entry := needed; entry > configs.Default().Raft.MaxEntryBytes; entry -= configs.MiB {
 		set := "raft.max_entry_bytes=" + entry.String()
-		if size := j.largestBatch(set); size > largest {
+		if size := j.largestBatch(append([]string{set}, j.move.Sets...)...); size > largest {
 			largest, best = size, set
 		}
 	}
 	if best != "" {
 		j.set("%s", best)
 	}
-	if batch <= largest {
-		return
+	if batch > largest {
+		j.note("%s: The nodes take batches of %d bytes, not %d, and refuse larger ones with MESSAGE_TOO_LARGE. %s", key, largest, batch, j.forMore(largest, needed))
 	}
-	next := "Keep the producers' max.request.size below that, and split larger records. lockstep doctor names topics that hold batches above 16 MiB."
-	if largest < configs.MaxEntryBytesCeiling {
-		next = "Raise limits.memory_budget, raft.max_entry_bytes (up to 16MiB) and limits.max_frame_bytes, or keep the producers' max.request.size below that."
-	}
-	j.note("%s: The nodes take batches of %d bytes, not %d, and refuse larger ones with MESSAGE_TOO_LARGE. %s", keyBatch, largest, batch, next)
 }
 
-// largestBatch returns what the nodes take with one more setting, 0 if their memory does not allow it.
+// forMore says with which settings the nodes would take larger batches.
+func (j *judge) forMore(largest, entry configs.Size) string {
+	const step, most = 64 * configs.MiB, 64 * configs.GiB
+	cfg, _ := configs.Read("", j.move.Sets, nil) // they were checked when they were given
+	for budget := max(cfg.Limits.MemoryBudget, step); budget <= most && entry > largest; budget += step {
+		sets := []string{"raft.max_entry_bytes=" + entry.String(), "limits.memory_budget=" + budget.String()}
+		if size := j.largestBatch(slices.Concat(j.move.Sets, sets)...); size >= entry {
+			return fmt.Sprintf("For %d bytes run init with --set %s, and give each node that much memory. Or keep the producers' max.request.size below the limit.",
+				size, strings.Join(sets, " --set "))
+		} else if size > 0 && budget > cfg.Limits.MemoryBudget+8*configs.GiB {
+			break // memory is not what it lacks
+		}
+	}
+	if largest < entry {
+		return "Raise limits.max_frame_bytes and raft.max_entry_bytes, or keep the producers' max.request.size below that."
+	}
+	return "No setting allows more: keep the producers' max.request.size below that, and split larger records. lockstep doctor names topics that hold a larger batch."
+}
+
+// largestBatch returns what the nodes take with more settings, 0 if their memory does not allow it.
 func (j *judge) largestBatch(more ...string) configs.Size {
 	peers := "raft.peers=1=node-1:1" // only their number counts
 	for id := 2; id <= j.move.Nodes; id++ {
 		peers += fmt.Sprintf(",%d=node-%[1]d:1", id)
 	}
-	cfg, err := configs.Read("", slices.Concat([]string{peers}, j.verdict.Sets, more, j.move.Sets), nil)
+	cfg, err := configs.Read("", slices.Concat([]string{peers}, j.verdict.Sets, more), nil)
 	fits := cfg.Raft.MaxAppendEntries > 0 && cfg.ReplicationBytes() <= int64(cfg.Limits.MemoryBudget-cfg.Limits.MaxInflightBytes) &&
 		cfg.Limits.MaxFrameBytes <= cfg.Limits.MaxInflightBytes && cfg.Raft.MaxEntryBytes <= cfg.Raft.Log.SegmentBytes
 	if err != nil || !fits {

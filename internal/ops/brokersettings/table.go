@@ -1,4 +1,4 @@
-// Package brokersettings knows what becomes of each setting of Kafka 3.9 and 4.3 when its broker
+// Package brokersettings knows what becomes of each setting of Kafka 2.5 to 4.3 when its broker
 // moves behind a node. A setting keeps its effect, or Judge names it with what changes and what to do.
 //
 // It takes settings as a map, wherever they came from. Notes have no value but a number, because
@@ -75,7 +75,8 @@ func atLeast(least int64) func(string) bool {
 // comesWithKafka reports whether a list has no class of a plug-in.
 func comesWithKafka(classes string) bool {
 	return !slices.ContainsFunc(strings.Split(classes, ","), func(class string) bool {
-		return !strings.HasPrefix(strings.TrimSpace(class), "org.apache.kafka.")
+		class = strings.TrimSpace(class)
+		return !strings.HasPrefix(class, "org.apache.kafka.") && successors[class] == ""
 	})
 }
 
@@ -90,7 +91,7 @@ var (
 	limitOfListener = row{fate: Lost, change: "A node has one limit for all its listeners: set limits.max_connections. " +
 		"Remove this one, because it can only count the node's connections to its broker."}
 	unknown      = row{fate: Unknown}
-	unknownLogin = row{fate: Access, change: "Kafka 3.9 and 4.3 have no such setting. If the brokers know users, the new ones get it too: " +
+	unknownLogin = row{fate: Access, change: "Kafka 2.5 to 4.3 has no such setting. If the brokers know users, the new ones get it too: " +
 		"copy the plug-in that reads it."}
 )
 

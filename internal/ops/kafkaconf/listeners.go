@@ -81,6 +81,25 @@ func (p Properties) endpoints(key string) (list []Listener, _ error) {
 	return list, nil
 }
 
+// withoutHostAndPort returns the settings with listeners in place of host.name, port and their
+// advertised forms, as Kafka 2 reads those.
+func (p Properties) withoutHostAndPort() Properties {
+	if p["process.roles"] != "" {
+		return p
+	}
+	out := maps.Clone(p)
+	plain := func(host, port string) string {
+		return configs.ProtocolPlaintext + "://" + cmp.Or(host, p["host.name"]) + ":" + cmp.Or(port, p["port"], "9092")
+	}
+	if p[KeyListeners] == "" && p["host.name"]+p["port"] != "" {
+		out[KeyListeners] = plain("", "")
+	}
+	if host, port := p["advertised.host.name"], p["advertised.port"]; p[KeyAdvertised] == "" && host+port != "" {
+		out[KeyAdvertised] = plain(host, port)
+	}
+	return out
+}
+
 // Find returns the listener of that name, or nil.
 func Find(list []Listener, name string) *Listener {
 	if i := slices.IndexFunc(list, func(l Listener) bool { return strings.EqualFold(l.Name, name) }); i >= 0 {
@@ -92,6 +111,7 @@ func Find(list []Listener, name string) *Listener {
 // Listeners returns a broker's listeners: those for clients in their order, and those of its
 // controller in theirs.
 func (p Properties) Listeners() (clients, controllers []Listener, err error) {
+	p = p.withoutHostAndPort()
 	if clients, err = p.endpoints(KeyListeners); err != nil {
 		return nil, nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/internal/broker"
+	"lockstep/internal/broker/synonyms"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -39,11 +40,12 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	if err := b.askSettings(ctx, admin, id); err != nil {
 		return err
 	}
-	if b.Settings[kafkaconf.KeyListeners] == "" { // Kafka's default, or another broker than Kafka
+	if b.Settings[kafkaconf.KeyListeners]+b.Settings["port"]+b.Settings["host.name"] == "" { // Kafka's default, or another broker than Kafka
 		_, port, _ := net.SplitHostPort(addr) // it was dialled
 		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
 		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]
 	}
+	b.askTopics(ctx, admin)
 	users, _ := admin.Users(ctx) // only for advice, and many brokers have none
 	for _, u := range users {
 		b.Users = append(b.Users, strconv.Quote(u.Name))
@@ -53,11 +55,41 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 	return nil
 }
 
+// keyTopicBatch is a topic's limit. Among the broker's dynamic configs it is the largest of all topics.
+const keyTopicBatch = "max.message.bytes"
+
+// askTopics notes how large the topics' batches may be. A note says if that is not known.
+func (b *Broker) askTopics(ctx context.Context, admin *broker.Admin) {
+	topics, err := admin.Topics(ctx)
+	var names []string
+	for _, t := range topics {
+		if !t.Internal {
+			names = append(names, t.Name)
+		}
+	}
+	var settings map[string]map[string]string
+	if err == nil {
+		settings, err = admin.TopicSettings(ctx, names, []string{keyTopicBatch})
+	}
+	if err != nil {
+		b.notes = append(b.notes, fmt.Sprintf("The topics' %s is not known (%v). lockstep doctor names those that need a larger raft.max_entry_bytes.", keyTopicBatch, err))
+	}
+	most := int64(0)
+	for _, own := range settings {
+		if n, err := strconv.ParseInt(own[keyTopicBatch], 10, 64); err == nil && n > most {
+			most, b.Dynamic[keyTopicBatch] = n, own[keyTopicBatch]
+		}
+	}
+}
+
 // askSettings lays the running broker's settings over the file's. New listeners in the file
 // would have no effect if the broker takes its own from elsewhere.
 func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32) error {
 	static, err := admin.SettingsFrom(ctx, id, kmsg.ConfigSourceStaticBrokerConfig)
-	var dynamic map[string]string
+	var dynamic, builtIn map[string]string
+	if err == nil {
+		builtIn, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDefaultConfig)
+	}
 	if err == nil {
 		dynamic, err = admin.SettingsFrom(ctx, id, kmsg.ConfigSourceDynamicBrokerConfig, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
 	}
@@ -70,6 +102,10 @@ func (b *Broker) askSettings(ctx context.Context, admin *broker.Admin, id int32)
 		}
 	}
 	inFile, _, _ := b.Settings.Listeners() // newBroker has checked them
+	// Kafka 4 has another default, so this one counts as set.
+	if key := "log." + synonyms.TimestampDifference; builtIn[key] != "" && b.Settings[key] == "" {
+		b.Settings[key] = builtIn[key]
+	}
 	maps.Copy(b.Settings, static)
 	maps.Copy(b.Settings, dynamic)
 	b.Dynamic = dynamic

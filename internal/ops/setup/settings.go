@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"lockstep/internal/ops/brokersettings"
@@ -44,10 +45,11 @@ func (p *Plan) takeSettings(b *Broker, sets []string) (notes []string) {
 	for _, l := range p.Listeners {
 		listeners = append(listeners, l.Name)
 	}
-	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), Sets: sets})
+	topicBatch, _ := strconv.ParseInt(b.Dynamic[keyTopicBatch], 10, 64) // 0 if no topic has one
+	v := brokersettings.Judge(brokersettings.Move{Settings: b.Settings, Listeners: listeners, Nodes: len(p.Nodes), TopicBatch: topicBatch, Sets: sets})
 	p.Settings, p.Shared = v.Sets, kafkaconf.Properties{}
 	var variables []string
-	for key, value := range b.Settings {
+	for key, value := range brokersettings.ForKafka4(b.Settings) {
 		fate := brokersettings.FateOf(key, listeners)
 		if _, lifted := v.Lines[key]; lifted || fate != brokersettings.Copied && (fate != brokersettings.Access || p.User == "") {
 			continue

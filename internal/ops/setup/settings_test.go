@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"software.sslmate.com/src/go-pkcs12"
 
@@ -104,7 +105,7 @@ func TestLimitsMoveToTheNodes(t *testing.T) {
 	for id := range int32(3) {
 		wantLines(t, s.lines(id+1), "max.connections=2147483647\nmax.connections.per.ip=2147483647\nsocket.request.max.bytes=104857600")
 		c := s.config(id + 1)
-		wantText(t, "500 60000000 16MiB", c.Limits.MaxConnections, c.Limits.MaxFrameBytes, c.LargestBatch())
+		wantText(t, "500 60000000 30MiB", c.Limits.MaxConnections, c.Limits.MaxFrameBytes, c.LargestBatch())
 	}
 	wantLines(t, s.lines(2), "group.consumer.min.session.timeout.ms=10000\nnum.io.threads=\nvendor.feature=")
 	s.says("max.connections.per.ip: ", "message.max.bytes: ", "vendor.feature: ")
@@ -142,4 +143,31 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		}
 	}
 	newSite(t, "\ufeffnum.partitions=12\n"+plainBroker).create().says("byte order mark")
+}
+
+func TestNewBrokersGetWhatAnEarlierKafkaDid(t *testing.T) {
+	const noLimit = "log.message.timestamp.after.max.ms=9223372036854775807"
+	s := newSite(t, "port=9095\nadvertised.host.name=bus.example\nzookeeper.connect=localhost:2181\nlog.segment.bytes=1000\n").create()
+	wantLines(t, s.lines(2), noLimit+"\nlog.segment.bytes=1048576\nzookeeper.connect=\nport=\nadvertised.host.name=")
+	wantText(t, "[PLAINTEXT://bus.example:9095]", s.config(1).AdvertisedListeners)
+
+	s = newSite(t, "listeners=SASL_PLAINTEXT://:9092\nzookeeper.connect=localhost:2181\nauthorizer.class.name=kafka.security.authorizer.AclAuthorizer").create()
+	wantLines(t, s.lines(2), "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	wantLines(t, s.lines(1), "authorizer.class.name=")
+
+	s = newSite(t, "")
+	s.Names = []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	s.Source = secureBroker(t, kmsg.DescribeConfigsResponseResourceConfig{Name: "log.message.timestamp.difference.max.ms", Value: new("9223372036854775807"), Source: kmsg.ConfigSourceDefaultConfig})
+	wantLines(t, s.create().lines(2), noLimit+"\nlog.message.timestamp.difference.max.ms=")
+}
+
+func TestLargeTopicsRaiseTheNodesLimit(t *testing.T) {
+	c := must(kfake.NewCluster(kfake.NumBrokers(1)))
+	t.Cleanup(c.Close)
+	if err := c.CreateTopic("ingest", 1, map[string]string{"max.message.bytes": "25000000"}); err != nil {
+		t.Fatal(err)
+	}
+	s := newSite(t, "")
+	s.Names, s.Source = []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, Source{Address: c.ListenAddrs()[0]}
+	wantText(t, "24MiB", s.create().config(2).LargestBatch())
 }

@@ -1,0 +1,29 @@
+package foreigntopics
+
+import (
+	"context"
+	"maps"
+	"testing"
+
+	"lockstep/internal/broker"
+)
+
+type configured struct {
+	untold
+	own map[string]string
+}
+
+func (b configured) OwnTopicConfig(context.Context, string) (map[string]string, error) {
+	return b.own, nil
+}
+func (b configured) TopicConfig(context.Context, string) (map[string]string, error) {
+	return b.own, nil
+}
+
+func TestTopicOfAnEarlierKafkaKeepsItsLimitOfTimestamps(t *testing.T) {
+	b := configured{own: map[string]string{"message.timestamp.difference.max.ms": "7", "message.timestamp.before.max.ms": "5"}}
+	got, err := New(1, nil, b).readTopic(t.Context(), broker.TopicInfo{Name: "t"}, 1)
+	if want := map[string]string{"message.timestamp.after.max.ms": "7", "message.timestamp.before.max.ms": "5"}; err != nil || !maps.Equal(got.Config, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
