@@ -29,6 +29,8 @@ var flagCompletions = map[string]cobra.CompletionFunc{
 	"config":         files("yaml", "yml"),
 	"data-dir":       directories,
 	"dir":            directories,
+	"kafka":          directories,
+	"log-dir":        directories,
 	"log-level":      offer("trace", "debug", "info", "warn", "error"),
 	"node":           nodeIDs,
 	"output":         offer(outputTable, outputJSON),

@@ -21,16 +21,29 @@ func initInstallCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "install FOLDER",
 		Short: "Put a node's folder in place on its machine",
-		Long: `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. With
---broker-config it also adds the broker's lines to that file, and keeps a copy whose name ends
-with .before-lockstep. It starts and restarts nothing.
+		Long: `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. It
+starts and restarts nothing, and can be repeated.
+
+With --kafka it prepares a new broker: its file, its user, its formatted storage and the systemd
+unit lockstep-kafka. A broker that the machine has already is not touched, so this is also the
+first step of lockstep exchange.
+
+With --broker-config it adds the broker's lines to that file instead, and keeps a copy whose name
+ends with .before-lockstep. If that broker's storage is empty, it is formatted.
 
 It replaces the package's empty configuration. If any other file exists and differs, it changes
 nothing.`,
-		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties`,
-		Args:    cobra.ExactArgs(1),
+		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
+  sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Folder, o.Group = args[0], -1
+			if o.NewBroker.Kafka == "" && (cmd.Flags().Changed("unit") || cmd.Flags().Changed("log-dir")) {
+				return errors.New("--unit and --log-dir need --kafka")
+			}
+			if os.Geteuid() != 0 { // nobody else may act as another user
+				o.NewBroker.User = ""
+			}
 			if !anyMachine {
 				o.Machine = whereis.This()
 			}
@@ -53,11 +66,22 @@ nothing.`,
 		},
 	}
 	cmd.Flags().StringVar(&o.BrokerFile, "broker-config", "", "the server.properties of this machine's broker, to add the lines to")
+	newBrokerFlags(cmd, &o.NewBroker)
 	cmd.Flags().StringVar(&group, "group", "lockstep", "the Unix group of the node")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "replace files that differ, and keep copies of them")
 	cmd.Flags().BoolVar(&o.Certificates, "certificates", false, "only replace the certificates, after lockstep init renew")
 	cmd.Flags().BoolVar(&anyMachine, "any-machine", false, "install although the node's name does not lead to an address of this machine, as behind NAT")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "force")
+	cmd.MarkFlagsMutuallyExclusive("certificates", "kafka")
 	cmd.MarkFlagsMutuallyExclusive("certificates", "broker-config")
 	return cmd
+}
+
+func newBrokerFlags(cmd *cobra.Command, b *setup.NewBroker) {
+	cmd.Flags().StringVar(&b.Kafka, "kafka", "", "the directory of an unpacked Apache Kafka, to prepare a new broker with")
+	cmd.Flags().StringVar(&b.Unit, "unit", setup.DefaultUnit, "the name of that broker's systemd unit, file and directories")
+	cmd.Flags().StringVar(&b.LogDir, "log-dir", "", "a new or empty directory for its records; default: /var/lib/UNIT")
+	cmd.Flags().StringVar(&b.User, "user", "kafka", "the Unix user of that broker, who is created if needed")
+	cmd.MarkFlagsMutuallyExclusive("broker-config", "unit")
+	cmd.MarkFlagsMutuallyExclusive("broker-config", "log-dir")
 }

@@ -23,6 +23,8 @@ import (
 type InstallOptions struct {
 	Folder     string
 	BrokerFile string // to which the broker's lines are added; may be empty
+	// NewBroker.Kafka without BrokerFile prepares a new broker. With it, it only formats that one's storage.
+	NewBroker NewBroker
 	// Group may read the secrets. With -1 only the owner may.
 	Group int
 	// Force replaces files that differ. Certificates replaces only those that Renew writes.
@@ -40,6 +42,11 @@ type installer struct {
 	dir     string // where the configuration says that its files are
 	changes []change
 	notes   []string
+	did     []string // besides the changes
+
+	brokerFile string   // of a new broker
+	storage    []string // directories that owner gets
+	owner      account
 }
 
 // Install puts a node's folder in place, whole or not at all, and returns what it did and the
@@ -66,18 +73,61 @@ func Install(o InstallOptions) (string, error) {
 			return "", err
 		}
 	}
-	if o.BrokerFile != "" {
-		if err := in.editBroker(); err != nil {
-			return "", err
-		}
+	if err := in.planBroker(); err != nil {
+		return "", err
 	}
 	if err := in.prepareContainers(); err != nil {
+		return "", err
+	}
+	if err := in.addUser(); err != nil {
 		return "", err
 	}
 	if err := apply(in.changes, 0o755); err != nil {
 		return "", fmt.Errorf("nothing is changed: %w", err)
 	}
+	if err := in.handOver(); err != nil {
+		return "", err
+	}
 	return in.steps(), nil
+}
+
+func (in *installer) planBroker() error {
+	if in.NewBroker.Kafka != "" {
+		if err := in.checkNewBroker(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case in.BrokerFile != "":
+		return in.editBroker()
+	case in.NewBroker.Kafka != "":
+		return in.planNewBroker()
+	}
+	return nil
+}
+
+// inService reports whether the node takes over a broker that clients use.
+func (in *installer) inService() bool {
+	return slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) && in.cfg.Topics.Adopt == configs.AdoptAll
+}
+
+// hasRun reports whether the node has been started here, so that it has a broker already.
+func (in *installer) hasRun() bool {
+	files, _ := os.ReadDir(in.cfg.DataDir) // it only chooses the printed steps
+	return len(files) > 0
+}
+
+// installed reports whether this folder's node is in place, perhaps with later edits and certificates.
+func (in *installer) installed() bool {
+	own, err := configs.Read(filepath.Join(in.dir, configFile), nil, nil)
+	if err != nil || own.Node.ID != in.cfg.Node.ID || own.Cluster != in.cfg.Cluster {
+		return false
+	}
+	// Two runs of init for one broker differ in their secrets.
+	mine, errMine := os.ReadFile(filepath.Join(in.dir, passwordFile))
+	theirs, errTheirs := os.ReadFile(filepath.Join(in.Folder, passwordFile))
+	cert, err := tlsfiles.ReadCertificates(filepath.Join(in.Folder, nodeCert))
+	return err == nil && in.trusts(cert[0]) && bytes.Equal(mine, theirs) && (errMine == nil) == (errTheirs == nil)
 }
 
 // readFolder returns the files that the configuration names. Nothing else in the folder is copied.
@@ -190,6 +240,8 @@ func (in *installer) place(name string, data []byte) error {
 	case in.Force || name == configFile && unfilled(c.path):
 		c.path = replace[1].path
 		in.changes = append(in.changes, replace[0], c)
+	case in.NewBroker.Kafka != "" && in.installed(): // an exchange may come long after the move
+		in.notes = append(in.notes, c.path+" has changed since it was installed, and stays.")
 	default:
 		return fmt.Errorf("%s exists and differs, so nothing is changed: --certificates installs renewed certificates; --force replaces all files, and keeps copies", c.path)
 	}
@@ -225,12 +277,18 @@ func (in *installer) editBroker() error {
 		return fmt.Errorf("%s has Lockstep's lines already, and its %q differs from the folder's, so nothing is changed: leave out --broker-config; --force replaces the lines, and keeps a copy", in.BrokerFile, key)
 	}
 	replace, err := replacing(in.BrokerFile, raw)
+	if err != nil {
+		return err
+	}
 	in.changes = append(in.changes, replace...)
+	if settings["process.roles"] == "broker" && settings[keyAuthorizer] != "" && in.cfg.Broker.SASL.Username != "" {
+		in.notes = append(in.notes, fmt.Sprintf("The broker's controller decides who may create topics and ACLs. Before the broker restarts, add User:%s to super.users in the controller's file, and restart the controller.", in.cfg.Broker.SASL.Username))
+	}
 	// The mode stays: the broker may read its file only as one of the others.
 	if info, _ := os.Stat(in.BrokerFile); info != nil && info.Mode()&0o004 != 0 && in.cfg.Broker.SASL.Username != "" {
 		in.notes = append(in.notes, fmt.Sprintf("%s now has the password of a super user, and every user of this machine can read it. Let only the broker's user read it.", shellWord(in.BrokerFile)))
 	}
-	return err
+	return in.formatOwn(raw)
 }
 
 // firstChange returns a setting that differs in an edited file, "" if none does.

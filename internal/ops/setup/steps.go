@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -80,7 +81,7 @@ func (w *page) brokerLines(whose, path string, raw []byte) {
 }
 
 // start shows the commands on the machine of a node whose broker is new.
-func (w *page) start(p *Plan, n Node, brokerFile string) {
+func (w *page) start(p *Plan, n Node) {
 	if p.Containers != nil {
 		w.startContainers(n)
 		return
@@ -91,9 +92,29 @@ func (w *page) start(p *Plan, n Node, brokerFile string) {
 		w.command("systemctl enable --now lockstep")
 		return
 	}
-	w.head("On %s, whose broker is formatted, empty and stopped:", n.Name)
-	w.command("lockstep init install %s --broker-config %s", n.Folder(), brokerFile)
-	w.command("systemctl enable --now kafka lockstep")
+	w.head("On %s, as root, with Java 17 and an unpacked Apache Kafka 4:", n.Name)
+	w.command("lockstep init install %s --kafka %s", n.Folder(), someKafka)
+	w.command("systemctl enable --now %s lockstep", DefaultUnit)
+}
+
+// someKafka is where the manual unpacks Kafka.
+const someKafka = "/opt/kafka_2.13-4.3.1"
+
+// exchange shows the last step of a move on machines.
+func (w *page) exchange(p *Plan, dir string) {
+	first := p.Nodes[0]
+	if !p.Moved || p.Containers != nil || !slices.ContainsFunc(p.Nodes[1:], func(n Node) bool { return !n.Witness }) {
+		return
+	}
+	w.head("Last, to leave ZooKeeper, or to replace the first broker by one like the others. Clients continue, and its files stay. On %s:", first.Name)
+	w.command("lockstep init install %s --kafka %s", shellWord(filepath.Join(dir, first.Folder())), someKafka)
+	w.swapBroker(p.program(first), cmp.Or(strings.Replace(p.Kind, "other", "OLD-UNIT", 1), "kafka"), DefaultUnit)
+}
+
+// swapBroker stops no broker unless lockstep exchange begin allows it.
+func (w *page) swapBroker(program, oldUnit, newUnit string) {
+	w.command("%s exchange begin && systemctl disable --now %s && systemctl enable --now %s", program, oldUnit, newUnit)
+	w.command("%s exchange finish", program)
 }
 
 // someBrokerFile stands for a file whose name is not known.
@@ -103,7 +124,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	w, first, others := new(page), p.Nodes[0], p.Nodes
 	properties := someBrokerFile
 	if path, err := filepath.Abs(o.Source.File); err == nil && o.Source.File != "" {
-		properties = shellWord(path) // the other machines likely have theirs there, too
+		properties = shellWord(path)
 	}
 	w.line("%s has a folder for each node of the cluster %s. Nothing else was changed.", shellWord(o.Dir), p.ClusterID)
 	if p.Moved {
@@ -111,7 +132,6 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		w.brokerLines("the broker in service", filepath.Join(o.Dir, first.Folder(), brokerFile), files[filepath.Join(first.Folder(), brokerFile)])
 	}
 	if len(others) > 0 {
-		w.brokerLines("a new broker", filepath.Join(o.Dir, others[0].Folder(), brokerFile), files[filepath.Join(others[0].Folder(), brokerFile)])
 		w.head("Copy the folders:")
 	}
 	for _, n := range others {
@@ -122,14 +142,11 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	} else if p.Moved {
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
-		w.command("lockstep doctor --config %s%s", shellWord(p.installed(first, configFile)), o.Source.flags())
+		w.command("%s doctor%s", p.program(first), o.Source.flags())
 		w.command("systemctl restart kafka && systemctl enable --now lockstep")
 	}
-	if kafkaconf.IsLoopback(first.Name) {
-		properties = someBrokerFile // on one machine each broker has another
-	}
 	for _, n := range others {
-		w.start(p, n, properties)
+		w.start(p, n)
 	}
 	w.head("Then, on %s:", first.Name)
 	last := "status --wait 5m"
@@ -140,6 +157,7 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		}
 	}
 	w.command("%s %s", p.program(first), last)
+	w.exchange(p, o.Dir)
 	w.notes(append(notes, fmt.Sprintf("Move %s to a safe place that is none of these machines. Whoever has its %s can be any node, and lockstep init add and renew need it.", shellWord(o.Dir), ownCAKey)))
 	return w.String()
 }
@@ -156,8 +174,10 @@ func (s Source) flags() (text string) {
 }
 
 // program returns the beginning of a command that finds the node.
-func (p *Plan) program(n Node) string {
-	if config := p.installed(n, configFile); config != usualConfig {
+func (p *Plan) program(n Node) string { return programFor(p.installed(n, configFile)) }
+
+func programFor(config string) string {
+	if config != usualConfig {
 		return "LOCKSTEP_CONFIG=" + shellWord(config) + " lockstep"
 	}
 	return "lockstep"
@@ -173,7 +193,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 	}
 	w.head("Copy the folder:")
 	w.copy(dir, n)
-	w.start(p, n, someBrokerFile)
+	w.start(p, n)
 	w.head("Then, on a machine of the cluster:")
 	w.command("%s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)
 	if len(p.Nodes) == 2 {
@@ -197,7 +217,10 @@ func renewSteps(dir string, nodes []Node, end time.Time, notes []string) string 
 }
 
 func (in *installer) steps() string {
-	w := new(page)
+	w, program := new(page), programFor(filepath.Join(in.dir, configFile))
+	for _, what := range in.did {
+		w.line("%s", what)
+	}
 	for _, c := range in.changes {
 		w.line("wrote %s", shellWord(c.path))
 	}
@@ -209,6 +232,12 @@ func (in *installer) steps() string {
 		w.line("The node uses the certificates for new connections.")
 	case IsForCompose(in.Folder):
 		w.line("Nothing is started or restarted yet.")
+	case in.brokerFile != "" && (in.inService() || in.hasRun()):
+		w.head("Nothing is stopped or started yet. Next, with the name of the old broker's unit:")
+		w.swapBroker(program, "kafka", in.NewBroker.Unit)
+	case in.brokerFile != "":
+		w.head("Nothing is started yet. Next:")
+		w.command("systemctl enable --now %s lockstep", in.NewBroker.Unit)
 	case in.cfg.Node.Witness:
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now lockstep")
@@ -218,7 +247,7 @@ func (in *installer) steps() string {
 			w.command("# add the lines of %s to the broker's file", shellWord(filepath.Join(in.Folder, brokerFile)))
 		}
 		if slices.Equal(in.cfg.Raft.Founders, []int32{in.cfg.Node.ID}) {
-			w.command("lockstep doctor --config %s", shellWord(filepath.Join(in.dir, configFile)))
+			w.command("%s doctor", program)
 		}
 		w.command("systemctl restart kafka && systemctl enable --now lockstep")
 	}

@@ -1,0 +1,267 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// DefaultUnit is not kafka, so that the new broker can be prepared beside one that runs.
+const DefaultUnit = "lockstep-kafka"
+
+// NewBroker are the choices for a broker that Install prepares.
+type NewBroker struct {
+	Kafka  string // the directory of an unpacked Apache Kafka
+	Unit   string // also names its file and its directories
+	LogDir string
+	User   string // who runs it, and is created if needed; empty: the process's own
+}
+
+var (
+	unitName   = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
+	plainPath  = regexp.MustCompile(`^[A-Za-z0-9_./+-]+$`)
+	clientsJar = regexp.MustCompile(`^kafka-clients-(\d+)\.`)
+)
+
+const unitText = `# Written by lockstep init install. Change it with systemctl edit %[1]s.
+[Unit]
+Description=Apache Kafka behind a Lockstep node
+Wants=network-online.target
+After=network-online.target
+# A stop of the machine stops the node first, so that it hands over its leaderships.
+Before=lockstep.service
+RequiresMountsFor=%[5]s
+
+[Service]
+User=%[2]s
+Environment=LOG_DIR=/var/log/%[1]s
+LogsDirectory=%[1]s
+ExecStart=%[3]s/bin/kafka-server-start.sh %[4]s
+SuccessExitStatus=143
+Restart=on-failure
+RestartSec=5s
+TimeoutStopSec=5min
+LimitNOFILE=1048576
+UMask=0022
+NoNewPrivileges=yes
+
+[Install]
+WantedBy=multi-user.target
+`
+
+// root is / unless the cluster was made with --root.
+func (in *installer) root() string { return filepath.Dir(filepath.Dir(in.dir)) }
+
+// checkNewBroker completes the choices. Nothing in them may need quotes: Kafka's scripts have none.
+func (in *installer) checkNewBroker() (err error) {
+	b := &in.NewBroker
+	b.Unit = cmp.Or(b.Unit, DefaultUnit)
+	switch {
+	case in.cfg.Node.Witness:
+		return errors.New("a witness has no broker: leave out --kafka")
+	case IsForCompose(in.Folder):
+		return errors.New("the folder's Compose file has the broker: leave out --kafka")
+	case !unitName.MatchString(b.Unit) || b.Unit == "lockstep":
+		return fmt.Errorf("--unit %q: write a name such as %s, without .service", b.Unit, DefaultUnit)
+	case b.User != "" && !unitName.MatchString(b.User):
+		return fmt.Errorf("--user %q: write a name such as kafka", b.User)
+	}
+	if in.root() != "/" { // such a cluster leaves the machine alone
+		b.User = ""
+	}
+	b.LogDir = cmp.Or(b.LogDir, filepath.Join(in.root(), "var/lib", b.Unit))
+	for _, path := range []*string{&b.Kafka, &b.LogDir, new(in.dir)} {
+		if *path, err = filepath.Abs(*path); err != nil {
+			return err
+		}
+		if !plainPath.MatchString(*path) {
+			return fmt.Errorf("%q has a character that Kafka's scripts or systemd would misread: use a path of letters, digits and _./+-", *path)
+		}
+	}
+	if !exists(storageTool(b.Kafka)) || !exists(filepath.Join(b.Kafka, "bin/kafka-server-start.sh")) {
+		return fmt.Errorf("--kafka %s: it lacks bin/kafka-storage.sh or bin/kafka-server-start.sh: name the directory of an unpacked Apache Kafka", b.Kafka)
+	}
+	return nil
+}
+
+// planNewBroker plans the file, the storage and the unit of a broker from the folder's settings.
+func (in *installer) planNewBroker() error {
+	b := in.NewBroker
+	if release := releaseOf(b.Kafka); release > 0 && release < 4 {
+		return fmt.Errorf("--kafka %s is Kafka %d, and the folder's settings are for Kafka 4: unpack that, or add --broker-config with a file of your own", b.Kafka, release)
+	}
+	text, err := kafkaconf.ReadFile(filepath.Join(in.Folder, freshFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s has no %s, because an earlier release wrote it: add --broker-config with a file of your own", in.Folder, freshFile)
+	} else if err != nil {
+		return err
+	}
+	file := filepath.Join(in.dir, b.Unit+".properties")
+	again := exists(file)
+	text = append(bytes.TrimPrefix(text, []byte(freshFileHead)), "\n"+kafkaconf.Line("log.dirs", b.LogDir)+"\n"...)
+	if text, err = in.placeBrokerFile(file, text); err != nil {
+		return err
+	}
+	s, err := storageOf(text)
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	switch used := s.used(); {
+	case used == "":
+		if err := in.format(s, storageTool(b.Kafka), lookUpAccount(b.User)); err != nil {
+			return err
+		}
+	case !again || !exists(filepath.Join(used, metaFile)):
+		return fmt.Errorf("%s is not empty, so nothing is changed: a new broker gets a directory of its own; name one with --log-dir", used)
+	}
+	in.storage, in.brokerFile = s.dirs, file
+	return in.placeUnit(file)
+}
+
+// placeBrokerFile returns what the file will have. Only the broker's user reads it, for its password.
+func (in *installer) placeBrokerFile(file string, text []byte) ([]byte, error) {
+	if !exists(file) {
+		in.changes = append(in.changes, change{path: file, data: text, mode: 0o640, uid: -1, gid: -1})
+		return text, nil
+	}
+	replace, err := replacing(file, text)
+	switch {
+	case err != nil || replace == nil:
+		return text, err
+	case in.Force:
+		in.changes = append(in.changes, replace...)
+		return text, nil
+	}
+	return nil, fmt.Errorf("%s exists and differs, so nothing is changed: --unit NAME prepares another broker beside that one; --force replaces it, and keeps a copy", file)
+}
+
+// placeUnit leaves a unit alone that is there.
+func (in *installer) placeUnit(file string) error {
+	b, name := in.NewBroker, in.NewBroker.User
+	if name == "" {
+		name = strconv.Itoa(os.Geteuid())
+	}
+	path := filepath.Join(in.root(), "etc/systemd/system", b.Unit+".service")
+	text := fmt.Appendf(nil, unitText, b.Unit, name, b.Kafka, file, b.LogDir)
+	for _, dir := range []string{"etc", "usr/lib", "lib"} {
+		at := filepath.Join(in.root(), dir, "systemd/system", b.Unit+".service")
+		if old, err := os.ReadFile(at); err == nil && !bytes.Contains(old, []byte(file)) {
+			return fmt.Errorf("%s starts another broker, so nothing is changed: choose another --unit, or pass that broker's file as --broker-config", at)
+		} else if err == nil {
+			if !bytes.Equal(old, text) {
+				in.notes = append(in.notes, fmt.Sprintf("%s differs from what would be written, and stays. Check that it starts the Kafka in %s.", at, b.Kafka))
+			}
+			return nil
+		}
+	}
+	in.changes = append(in.changes, change{path: path, data: text, mode: 0o644, uid: -1, gid: -1})
+	return nil
+}
+
+// releaseOf returns the major release of a Kafka, 0 if it is not known.
+func releaseOf(kafka string) int {
+	jars, _ := os.ReadDir(filepath.Join(kafka, "libs")) // without any the format fails
+	for _, jar := range jars {
+		if m := clientsJar.FindStringSubmatch(jar.Name()); m != nil {
+			n, _ := strconv.Atoi(m[1]) // 0 if it is too long
+			return n
+		}
+	}
+	return 0
+}
+
+// account is a user and its group.
+type account struct{ uid, gid int }
+
+// nobody stands in for a user that is still to be created.
+var nobody = account{65534, 65534}
+
+func lookUpAccount(name string) account {
+	if name == "" {
+		return account{os.Geteuid(), os.Getegid()}
+	}
+	u, err := user.Lookup(name)
+	if err != nil {
+		return nobody
+	}
+	uid, errU := strconv.Atoi(u.Uid)
+	gid, errG := strconv.Atoi(u.Gid)
+	if errU != nil || errG != nil {
+		return nobody
+	}
+	return account{uid, gid}
+}
+
+// addUser creates the user of a new broker, after every check and before any file.
+func (in *installer) addUser() error {
+	name := in.NewBroker.User
+	if in.brokerFile == "" {
+		return nil
+	}
+	if _, err := user.Lookup(name); name != "" && err != nil {
+		program, err := exec.LookPath("useradd")
+		if err != nil {
+			program = "/usr/sbin/useradd"
+		}
+		out, err := exec.Command(program, "--system", "--user-group", "--no-create-home", "--home-dir", in.NewBroker.LogDir, "--shell", "/usr/sbin/nologin", name).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("nothing is changed: create the user %s: %w %s: create it yourself, or name another with --user", name, err, strings.TrimSpace(string(out)))
+		}
+		in.did = append(in.did, "created the user "+name)
+	}
+	in.owner = lookUpAccount(name)
+	return nil
+}
+
+// handOver gives the broker's user its storage and its file. A repeat mends what a crash left to root.
+func (in *installer) handOver() error {
+	if in.brokerFile != "" {
+		if err := os.Chown(in.brokerFile, -1, in.owner.gid); err != nil {
+			return err
+		}
+	}
+	for _, dir := range in.storage {
+		if err := giveTo(dir, in.owner); err != nil {
+			return fmt.Errorf("give %s to the broker's user: %w", dir, err)
+		}
+	}
+	return nil
+}
+
+// giveTo changes the owner of what the process itself has made in a directory, and follows no link out of it.
+func giveTo(dir string, to account) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if info, err := root.Stat("."); err != nil || ownerOf(info).uid == to.uid && formattedFor(root, to) {
+		return err
+	}
+	return fs.WalkDir(root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if info, err := d.Info(); err != nil || ownerOf(info).uid != os.Geteuid() {
+			return err
+		}
+		return root.Lchown(name, to.uid, to.gid)
+	})
+}
+
+// formattedFor reports whether the storage is that user's already. Its broker may be running then.
+func formattedFor(root *os.Root, to account) bool {
+	info, err := root.Stat(metaFile)
+	return err == nil && ownerOf(info).uid == to.uid
+}

@@ -1,0 +1,219 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+const (
+	// metaFile marks a formatted directory.
+	metaFile = "meta.properties"
+	// formatTimeout bounds Kafka's tool, which needs seconds.
+	formatTimeout = 5 * time.Minute
+)
+
+// storage is where a broker with KRaft keeps its data.
+type storage struct {
+	text     []byte // the broker's file
+	settings kafkaconf.Properties
+	dirs     []string // log.dirs, and last metadata.log.dir if that is another
+	logDirs  int
+}
+
+func storageOf(text []byte) (*storage, error) {
+	entries, err := kafkaconf.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	s := &storage{text: text, settings: kafkaconf.Collect(entries)}
+	if s.dirs = s.settings.List("log.dirs"); len(s.dirs) == 0 {
+		s.dirs = s.settings.List("log.dir")
+	}
+	if s.logDirs = len(s.dirs); s.logDirs == 0 {
+		return nil, errors.New("it sets no log.dirs")
+	}
+	if dir := s.settings["metadata.log.dir"]; dir != "" && !slices.Contains(s.dirs, dir) {
+		s.dirs = append(s.dirs, dir)
+	}
+	if i := slices.IndexFunc(s.dirs, func(dir string) bool { return !filepath.IsAbs(dir) }); i >= 0 {
+		return nil, fmt.Errorf("%q is not an absolute path", s.dirs[i])
+	}
+	return s, nil
+}
+
+// used returns a directory that is not known to be empty, "" if all are.
+func (s *storage) used() string {
+	for _, dir := range s.dirs {
+		f, err := os.Open(dir)
+		if err == nil {
+			_, err = f.Readdirnames(1)
+			_ = f.Close() // it was only read
+		}
+		if !errors.Is(err, io.EOF) && (!errors.Is(err, fs.ErrNotExist) || exists(dir)) {
+			return dir
+		}
+	}
+	return ""
+}
+
+func storageTool(kafka string) string { return filepath.Join(kafka, "bin/kafka-storage.sh") }
+
+func ownerOf(info fs.FileInfo) account {
+	c := change{uid: -1, gid: -1}.like(info)
+	return account{c.uid, c.gid}
+}
+
+// format plans the files of empty storage. Kafka's tool writes them elsewhere, so a failure leaves
+// nothing behind. It does not run as root unless the broker does.
+func (in *installer) format(s *storage, tool string, as account) error {
+	work, err := os.MkdirTemp("", "lockstep-format-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(work)
+	var staged []string
+	for i := range s.dirs {
+		staged = append(staged, filepath.Join(work, strconv.Itoa(i)))
+	}
+	text := fmt.Sprintf("%s\n\n%s\n", s.text, kafkaconf.Line("log.dirs", strings.Join(staged[:s.logDirs], ",")))
+	if i := slices.Index(s.dirs, s.settings["metadata.log.dir"]); i >= 0 {
+		text += kafkaconf.Line("metadata.log.dir", staged[i]) + "\n"
+	}
+	file := filepath.Join(work, "server.properties")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		return err
+	}
+	args := []string{"format", "--cluster-id", newKafkaID(), "--config", file}
+	if s.settings["controller.quorum.voters"] == "" {
+		args = append(args, "--standalone")
+	}
+	if err := runTool(work, as, tool, args); err != nil {
+		return err
+	}
+	var all []change
+	for i, dir := range s.dirs {
+		files, err := readFormatted(staged[i])
+		if err != nil {
+			return fmt.Errorf("%s has not formatted the storage, so nothing is changed: %w", tool, err)
+		}
+		for _, c := range files.changes(dir) {
+			c.mode = 0o644
+			all = append(all, c)
+		}
+	}
+	in.changes = append(in.changes, all...)
+	return nil
+}
+
+func runTool(work string, as account, tool string, args []string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), formatTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, tool, args...)
+	cmd.Dir, cmd.WaitDelay = work, time.Second
+	// The broker's own variables, such as JMX_PORT, are not for a tool.
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + os.Getenv("JAVA_HOME"), "LOG_DIR=" + work}
+	if os.Geteuid() == 0 && as.uid != 0 {
+		if err := giveTo(work, as); err != nil {
+			return err
+		}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(as.uid), Gid: uint32(as.gid)}}
+	}
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		return nil
+	}
+	said := strings.Join(strings.Fields(string(out)), " ")
+	// The cause is not wrapped: the general advice for it is about nodes.
+	return fmt.Errorf("%s failed, so nothing is changed: %s: %.600s\nKafka 4 needs Java 17 or later, and the broker's user must be able to read Kafka's directory", tool, err.Error(), said)
+}
+
+// readFormatted returns the files below a directory that the tool has formatted. It follows no link.
+func readFormatted(dir string) (tree, error) {
+	root, err := os.OpenRoot(filepath.Dir(dir))
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	files, base := tree{}, filepath.Base(dir)
+	err = fs.WalkDir(root.FS(), base, func(name string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() {
+			files[strings.TrimPrefix(name, base+"/")], err = root.ReadFile(name)
+		}
+		return err
+	})
+	if err == nil && files[metaFile] == nil {
+		err = errors.New("it wrote no " + metaFile)
+	}
+	return files, err
+}
+
+// newKafkaID returns a cluster id. One that begins with a dash would be read as a flag.
+func newKafkaID() string {
+	var id [16]byte
+	_, _ = rand.Read(id[:]) // never fails
+	id[0] &= 0x7f
+	return base64.RawURLEncoding.EncodeToString(id[:])
+}
+
+// formatOwn formats the empty storage of a broker with a file of its own, if that is its own controller.
+// Without --kafka it is done if it can be: the operator may have other plans.
+func (in *installer) formatOwn(text []byte) error {
+	s, err := storageOf(text)
+	if err != nil || s.used() != "" || !slices.Contains(s.settings.List("process.roles"), "controller") {
+		return nil //nolint:nilerr // there is no storage that is known to need it
+	}
+	if in.inService() && in.NewBroker.Kafka == "" {
+		return nil // an empty directory is a mistake there, which formatting would hide
+	}
+	tool := findStorageTool(in.NewBroker.Kafka, in.BrokerFile)
+	owner := lookUpAccount(in.NewBroker.User)
+	if info, err := os.Stat(s.dirs[0]); err == nil {
+		owner = ownerOf(info)
+	} else if info, err := os.Stat(in.BrokerFile); err == nil && owner == nobody {
+		owner = ownerOf(info)
+	}
+	if err = errors.New("kafka-storage.sh is not found"); tool != "" {
+		err = in.format(s, tool, owner)
+	}
+	switch {
+	case err == nil:
+		in.storage, in.owner = s.dirs, owner
+	case in.NewBroker.Kafka != "":
+		return err
+	default:
+		cause := strings.Replace(strings.ReplaceAll(err.Error(), "\n", ". "), ", so nothing is changed", "", 1)
+		in.notes = append(in.notes, fmt.Sprintf("The broker's storage is empty, and is not formatted: %s. Repeat this with --kafka DIR, or format it yourself.", cause))
+	}
+	return nil
+}
+
+// findStorageTool looks where the operator says, else where Kafka's archive has it beside that file.
+func findStorageTool(kafka, file string) string {
+	if kafka != "" {
+		return storageTool(kafka)
+	}
+	if file, err := filepath.Abs(file); err == nil {
+		if home, _, ok := strings.Cut(file, "/config/"); ok && exists(storageTool(home)) {
+			return storageTool(home)
+		}
+	}
+	apache, _ := exec.LookPath("kafka-storage.sh") // empty if there is none
+	confluent, _ := exec.LookPath("kafka-storage")
+	return cmp.Or(apache, confluent)
+}
