@@ -41,7 +41,8 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
-			{"compose/move", 10 * minute, "root " + engine, "deploy/compose-move-check"},
+			{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
+			{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
 			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
 			{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		},
