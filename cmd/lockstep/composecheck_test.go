@@ -141,3 +141,55 @@ func checkCalls(t *testing.T, file, composed string) {
 		}
 	}
 }
+
+// inMoveCheck runs a function of deploy/compose-move-check in a directory with these files.
+// DIR in an argument stands for that directory.
+func inMoveCheck(t *testing.T, files map[string]string, args ...string) (string, error) {
+	t.Helper()
+	dir := t.TempDir()
+	files["case"] = "zookeeper"
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all := []string{"--in", dir}
+	for _, arg := range args {
+		all = append(all, strings.ReplaceAll(arg, "DIR", dir))
+	}
+	out, err := exec.CommandContext(t.Context(), filepath.Join("..", "..", "deploy", "compose-move-check"), all...).CombinedOutput()
+	return string(out), err
+}
+
+func TestComposeMoveCheckNoticesWrongRecords(t *testing.T) {
+	record := func(offset int, value string) string {
+		return fmt.Sprintf("Partition:0\tOffset:%d\t%s\n", offset, value)
+	}
+	both := record(0, "1.0") + record(1, "1.1")
+	for _, c := range []struct{ read, want string }{
+		{both, ""},
+		{both + record(2, "1.2"), ""}, // written, but not acknowledged
+		{"", "are lost"},
+		{record(0, "1.0"), "are lost"},
+		{record(0, "1.0") + record(2, "1.1"), "at another offset"},
+		{both + record(2, "1.1"), "twice; the first: 1.1"},
+	} {
+		out, err := inMoveCheck(t, map[string]string{"expected": both, "read": c.read}, "check_once", "DIR/read")
+		if err != nil || (out == "") != (c.want == "") || !strings.Contains(out, c.want) {
+			t.Errorf("read %q: %v, %q, want %q", c.read, err, out, c.want)
+		}
+	}
+}
+
+func TestComposeMoveCheckReadsThePage(t *testing.T) {
+	block := func(text string) string { return "```sh\n" + text + "\n```\n\nText.\n\n" }
+	other := block("# in a clone, on kafka-1\nmake build")
+	page := other + block("# with Compose, on kafka-1\na") + block("# with Compose, on kafka-2 and kafka-3\nb node-?\nc")
+	out, err := inMoveCheck(t, map[string]string{"page": page}, "page_commands", "DIR/page")
+	if want := "1 a\n2 b node-?\n2 c\n3 b node-?\n3 c\n"; err != nil || out != want {
+		t.Errorf("%v, %q, want %q", err, out, want)
+	}
+	if out, err := inMoveCheck(t, map[string]string{"page": other}, "page_commands", "DIR/page"); err == nil {
+		t.Errorf("a page without commands is taken: %q", out)
+	}
+}

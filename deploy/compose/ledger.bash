@@ -1,9 +1,9 @@
 # What the applications of deploy/compose-move-check have written and read. A record is a line of
 # partition, offset and value, as Kafka's console consumer prints it.
-# shellcheck disable=SC2154 # the check sets ledger
+# shellcheck disable=SC2154 # the check sets dir and ledger
 
 # wrong TEXT notes a fault that need not end the run, so that one run shows them all.
-wrong() { echo "wrong: $*" | tee -a "$dir/wrong" >&2; }
+wrong() { echo "wrong: $*${current:+ (in the step: $current)}" | tee -a "$dir/wrong" >&2; }
 
 acknowledged() {
   awk -F '[":,{}]+' '/"producer_send_success".*}$/ {

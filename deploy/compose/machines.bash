@@ -5,6 +5,7 @@
 
 subnet=10.99.0
 home=/home/operator
+operator=${OPERATOR:-1500} # a user and a group
 machine_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 # await SECONDS WHAT COMMAND... waits until the command succeeds.
@@ -26,14 +27,20 @@ stopped() { ! running "$1"; }
 pid_of() { cut -d ' ' -f 1 "$dir/$1/pid"; }
 in_network() { nsenter --target "$(pid_of "$1")" --net "${@:2}"; }
 
-# on N COMMAND... runs a command for at most $limit seconds: on machine 1 in the project, else at home.
+# on N COMMAND... runs a command as root, for at most $limit seconds: on machine 1 in the project, else at home.
 on() {
   local folder=$home
   running "$1" || fail "kafka-$1 is not running"
   (($1 != 1)) || folder=$home/shop
   nsenter --target "$(pid_of "$1")" --net --mount --uts --ipc --pid \
-    env -i --chdir "$folder" PATH=$machine_path HOME=$home TERM="${TERM:-dumb}" \
+    env -i --chdir "$folder" PATH=$machine_path HOME=/root TERM="${TERM:-dumb}" \
     timeout --foreground --verbose --kill-after 10 "${limit:-600}" "${@:2}"
+}
+
+# as_operator N COMMAND... runs it as a user who may use the engine. The two capabilities are for sudo.
+as_operator() {
+  on "$1" setpriv --reuid "$operator" --regid "$operator" --clear-groups \
+    --inh-caps +setuid,+setgid --ambient-caps +setuid,+setgid env HOME=$home "${@:2}"
 }
 
 # boot N is a machine's first process. All others end with it, and so do its mounts and addresses.
@@ -55,6 +62,7 @@ mount_machine() {
   local name=kafka-$1.example
   mkdir -p "$own"/{root,upper,work,docker} "$dir/homes/$name"
   (($1 != 1)) || mkdir "$dir/homes/$name/shop"
+  chown -R "$operator:$operator" "$dir/homes/$name"
   mount -t overlay overlay -o "lowerdir=${MACHINE_ROOT:-/},upperdir=$own/upper,workdir=$own/work" "$root"
   rm -rf "$root"/etc/{lockstep,docker,resolv.conf,hosts} "$root/usr/local/bin/lockstep"
   mkdir -p "$root"/{var/lib/docker,usr/local/bin,opt/apps,mnt} "$root$home"
@@ -70,6 +78,7 @@ mount_machine() {
   mount --bind "$dir/homes" "$root/run/homes" # for scp
   install deploy/compose/stand-ins/* "$root/usr/local/bin"
   install deploy/compose/apps/* "$root/opt/apps"
+  echo "operator:x:$operator:$operator::$home:/bin/bash" >>"$root/etc/passwd"
   hostname "$name"
   echo "nameserver $subnet.254" >"$root/etc/resolv.conf"
   printf '127.0.0.1 localhost\n::1 localhost\n' >"$root/etc/hosts"
@@ -89,7 +98,8 @@ start_machine() {
 start_switch() {
   local n names=()
   start_machine 0
-  in_network 0 ip link add switch up type bridge
+  # Without an address of its own a bridge takes that of a port, and changes it when that machine is killed.
+  in_network 0 ip link add switch address 02:00:00:00:00:fe up type bridge
   in_network 0 ip address add "$subnet.254/24" dev switch
   for n in 1 2 3 4; do names+=("--host-record=kafka-$n.example,$subnet.$n"); done
   # Any other name is unknown at once, as that of a stopped container must be.
@@ -108,7 +118,7 @@ engine_responds() { limit=20 on "$1" docker version >/dev/null 2>&1; }
 engine_is_gone() { on "$1" sh -c "! kill -0 $2" 2>/dev/null; }
 
 start_engine() {
-  on "$1" setsid --fork dockerd --storage-driver overlay2 --exec-opt native.cgroupdriver=cgroupfs \
+  on "$1" setsid --fork dockerd --group "$operator" --storage-driver overlay2 --exec-opt native.cgroupdriver=cgroupfs \
     --cgroup-parent "/${dir##*/}" >>"$dir/$1/engine.log" 2>&1 </dev/null
   await 300 "the engine of kafka-$1 responds" engine_responds "$1"
 }
@@ -144,17 +154,22 @@ kill_machine() {
   await 120 "machine $1 is gone" stopped "$1"
 }
 
-show_logs() {
-  local n name
-  tail -n 5 "$dir"/?/*.log
-  for n in 1 2 3; do
-    if ! running $n || ! engine_responds $n; then continue; fi
-    limit=30 on $n docker ps --all
-    for name in $(limit=30 on $n docker ps --all --format '{{.Names}}'); do
-      echo "==> kafka-$n: $name <=="
-      limit=30 on $n docker logs --tail 25 "$name" 2>&1 | cut -c -400
-    done
+# save_logs N keeps the ends of the containers' logs where they outlive the machine.
+save_logs() {
+  local name limit=30
+  on "$1" docker ps --all
+  for name in $(on "$1" docker ps --all --format '{{.Names}}'); do
+    echo "==> kafka-$1: $name <=="
+    on "$1" docker logs --tail 25 "$name" 2>&1
   done
+} >"$dir/$1/containers"
+
+show_logs() {
+  local n
+  for n in 1 2 3; do
+    if running $n && engine_responds $n; then save_logs $n; fi
+  done
+  { tail -n 3 "$dir"/?/*.log && cat "$dir"/?/containers; } 2>/dev/null | cut -c -400
 }
 
 remove_machines() {
