@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/exec"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/setup"
 )
 
 // errFindings ends doctor with exit code 1. The output has the findings.
@@ -61,6 +64,11 @@ func doctorCommand() *cobra.Command {
 			}
 			if cfg.Node.Witness {
 				return failed(showFindings(cmd.OutOrStdout(), output, doctor.ExamineWitness(ctx, cfg)))
+			}
+			if _, err := exec.LookPath("docker"); err == nil && running.Addr == "" { // the node's own container has none
+				if running.Addr, running.Name, err = setup.FindContainer(ctx, container.Docker, cfg, running.CommandConfig); err != nil {
+					return failed(err)
+				}
 			}
 			bc, err := running.Find(ctx, cfg)
 			if err != nil {

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/setup"
 )
 
@@ -49,7 +51,9 @@ cluster's CA: keep it, on none of the machines.`,
 			}
 			ctx, cancel := interruptible()
 			defer cancel()
-			source.Offline = source.Offline || o.New
+			if source.Offline, source.Engine = source.Offline || o.New, container.Docker; !source.Offline {
+				o.Resolve = func(host string) ([]string, error) { return net.DefaultResolver.LookupHost(ctx, host) }
+			}
 			b, err := setup.ReadBroker(ctx, source)
 			if err != nil {
 				return failed(err)
@@ -72,11 +76,12 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")
 	f.StringVar(&o.Image, "image", "lockstep:"+strings.NewReplacer("+", "_", "~", "-").Replace(version), "the nodes' image, for a broker in a container; default: lockstep, with this version as its tag")
 	f.Lookup("image").DefValue = "" // the manual is the same for every build
+	f.StringVar(&o.BrokerImage, "broker-image", "", "the image of new brokers, for a broker in a container; default: "+container.DefaultImage)
 	f.StringVar(&source.Address, "broker", "", "where the broker listens now, host:port; default: from --broker-config, or 127.0.0.1:9092")
 	f.StringVar(&source.CommandConfig, "command-config", "", "properties of a client that may describe the broker's configs, as for Kafka's tools")
 	f.BoolVar(&source.Offline, "offline", false, "do not ask the broker, only read --broker-config")
 	f.StringVar(&o.ClusterID, "cluster-id", "", "the cluster id; default: the broker's")
-	f.StringSliceVar(&o.Listeners, "listeners", nil, "names of the broker's listeners that the nodes take over; default: all that are not on loopback")
+	f.StringSliceVar(&o.Listeners, "listeners", nil, "names of the broker's listeners that the nodes take over; those on loopback are then open to the network; default: all, and private ones stay private")
 	f.IntVar(&o.RaftPort, "raft-port", 7400, "the nodes' internode port")
 	f.IntVar(&o.AdminPort, "admin-port", 7501, "the nodes' admin port")
 	f.IntVar(&o.PortOffset, "broker-port-offset", 10000, "added to the brokers' ports when they move to loopback")

@@ -61,7 +61,7 @@ nothing.`,
 					return fmt.Errorf("--group: %w", err)
 				}
 			}
-			o.Program = "/proc/self/exe"
+			o.Program, o.Engine = "/proc/self/exe", container.Docker
 			return printSteps(cmd.OutOrStdout())(setup.Install(o))
 		},
 	}

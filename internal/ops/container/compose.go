@@ -8,58 +8,83 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"lockstep/internal/ops/kafkaconf"
 )
 
-// composeFiles returns the files that docker compose reads in the directory of file, if it is among them.
-// It loads an override by itself, and .env may list others.
-func composeFiles(file string, options []cli.ProjectOptionsFn) []string {
-	o, err := cli.NewProjectOptions(nil, slices.Concat(options, []cli.ProjectOptionsFn{cli.WithConfigFileEnv, cli.WithDefaultConfigPath})...)
-	if err == nil && slices.Contains(o.ConfigPaths, file) {
-		return o.ConfigPaths
-	}
-	return []string{file}
-}
-
-func readCompose(ctx context.Context, file string) ([]*Broker, error) {
-	file, err := filepath.Abs(file)
+func readCompose(ctx context.Context, s Source) (*Broker, error) {
+	file, err := filepath.Abs(s.File)
 	if err != nil {
 		return nil, err
 	}
-	options := []cli.ProjectOptionsFn{cli.WithWorkingDirectory(filepath.Dir(file)), cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv,
-		cli.WithProfiles([]string{"*"})}
-	o, err := cli.NewProjectOptions(composeFiles(file, options), options...)
-	if err != nil {
-		return nil, fmt.Errorf("read it as Compose does: %w", err)
+	var started []*Broker
+	var engineErr error
+	if s.Engine != nil {
+		started, engineErr = s.Engine.containers(ctx, "label="+labelProject, notOneOff)
+		started = slices.DeleteFunc(started, func(c *Broker) bool { return !slices.Contains(c.Files, file) })
 	}
-	project, err := o.LoadProject(ctx)
+	p, err := findProject(ctx, file, started)
 	if err != nil {
-		return nil, fmt.Errorf("read it as Compose does: %w", err)
+		return nil, err
 	}
 	var all []*Broker
-	for _, name := range slices.Sorted(maps.Keys(project.Services)) {
-		b := fromService(project, project.Services[name])
-		b.Files, b.passed = o.ConfigPaths, project.Environment
+	for _, name := range slices.Sorted(maps.Keys(p.model.Services)) {
+		b := fromService(p.model, p.model.Services[name])
+		b.Files, b.Project = p.files, p
+		for _, c := range started {
+			if c.running.labels[labelProject] == p.Name && c.running.labels[labelService] == name {
+				b.runsAs(c)
+				b.look(ctx, s.Engine)
+			}
+		}
 		all = append(all, b)
 	}
-	return all, nil
+	p.EngineErr = engineErr
+	b, err := choose(all, s.Service)
+	if err != nil {
+		return nil, err
+	}
+	if service := p.model.Services[b.Service]; service.GetScale() > 1 {
+		return nil, fmt.Errorf("the service %q has several containers: Lockstep stands in front of single brokers", b.Service)
+	}
+	if _, taken := p.model.Services[NodeService]; taken && !b.Moved() {
+		return nil, fmt.Errorf("the project has a service %q, and the node needs that name: rename it", NodeService)
+	}
+	return b, nil
+}
+
+// runsAs adds what the service's container has from its image.
+func (b *Broker) runsAs(c *Broker) {
+	b.running, b.WorkingDir = c.running, c.WorkingDir
+	b.Names = distinct(append(b.Names, c.Service)...)
+	for name, value := range c.Env {
+		if _, set := b.Env[name]; !set {
+			b.Env[name] = value
+		}
+	}
+	for _, m := range c.Mounts {
+		i := slices.IndexFunc(b.Mounts, func(own Mount) bool { return path.Clean(own.Target) == path.Clean(m.Target) })
+		if m.anonymous = true; m.Type == volume && i < 0 {
+			b.Mounts = append(b.Mounts, m)
+		} else if m.Type == volume && b.Mounts[i].Type == volume && b.Mounts[i].Source == "" {
+			b.Mounts[i] = m
+		}
+	}
 }
 
 func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 	b := &Broker{Service: s.Name, Image: s.Image, Hostname: s.Hostname, User: s.User, Entrypoint: s.Entrypoint, Command: s.Command,
-		Env: map[string]string{}, Networks: map[string]Network{}, HostNetwork: s.NetworkMode == "host",
-		HealthCheck: s.HealthCheck != nil && !s.HealthCheck.Disable, Mounts: serviceMounts(project, s)}
+		Env: map[string]string{}, Networks: map[string]Network{}, HostNetwork: s.NetworkMode == "host", WorkingDir: s.WorkingDir,
+		Mounts: serviceMounts(project, s), Ports: servicePorts(s), restarts: restarts(s), madeFrom: madeFrom(s.Build), inline: map[string]string{}}
 	for name, value := range s.Environment {
 		if value != nil {
 			b.Env[name] = *value
 		}
-	}
-	for _, p := range s.Ports {
-		b.Ports = append(b.Ports, Port{HostIP: p.HostIP, Published: p.Published, Target: int(p.Target), Protocol: p.Protocol})
 	}
 	for name, n := range s.Networks {
 		n = cmp.Or(n, new(types.ServiceNetworkConfig))
@@ -68,8 +93,44 @@ func fromService(project *types.Project, s types.ServiceConfig) *Broker {
 	if s.NetworkMode == "bridge" {
 		b.Networks[defaultNetwork] = Network{}
 	}
+	for _, config := range s.Configs {
+		if text := project.Configs[config.Source].Content; text != "" {
+			b.inline[path.Join("/", cmp.Or(config.Target, config.Source))] = text
+		}
+	}
 	b.Names = distinct(s.Name, s.ContainerName, s.Hostname)
 	return b
+}
+
+func servicePorts(s types.ServiceConfig) (all []Port) {
+	for _, p := range s.Ports {
+		all = append(all, Port{HostIP: p.HostIP, Published: p.Published, Target: int(p.Target), Protocol: p.Protocol})
+	}
+	return all
+}
+
+func restarts(s types.ServiceConfig) bool {
+	return s.Restart != "" && s.Restart != types.RestartPolicyNo || s.Deploy != nil && s.Deploy.RestartPolicy != nil
+}
+
+var fromLine = regexp.MustCompile(`(?im)^\s*FROM\s+(?:--\S+\s+)*(\S+)`)
+
+// madeFrom returns the base of the last stage of a service's Dockerfile, "" if it is not known.
+func madeFrom(build *types.BuildConfig) string {
+	if build == nil {
+		return ""
+	}
+	text := []byte(build.DockerfileInline)
+	if file := build.Dockerfile; len(text) == 0 {
+		if !filepath.IsAbs(file) {
+			file = filepath.Join(build.Context, file)
+		}
+		text, _ = kafkaconf.ReadFile(file) // the context may be a URL
+	}
+	if all := fromLine.FindAllSubmatch(text, -1); all != nil {
+		return string(all[len(all)-1][1])
+	}
+	return ""
 }
 
 func serviceMounts(project *types.Project, s types.ServiceConfig) (all []Mount) {
@@ -101,9 +162,4 @@ func serviceMounts(project *types.Project, s types.ServiceConfig) (all []Mount) 
 // distinct returns the names sorted, each once, without the empty one.
 func distinct(names ...string) []string {
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return name == "" })
-}
-
-// LoadsOverride reports whether docker compose would read an OverrideFile beside the broker's file by itself.
-func (b *Broker) LoadsOverride() bool {
-	return len(b.Files) == 1 && slices.Contains(cli.DefaultFileNames, filepath.Base(b.Files[0])) && b.passed["COMPOSE_FILE"] == ""
 }

@@ -1,8 +1,9 @@
 // Package container reads a broker that runs in a container, from a Compose file or from the output of
 // docker inspect. It writes the Compose files that put a node in front of it.
 //
-// The node takes the broker's networks, names and published ports. The broker moves to a network that
-// it shares with its node alone. They share no network namespace: the restart of one would cut the other off.
+// The broker's service keeps its name, its networks and its health check. A relay in its container
+// passes its old ports to the node, which has the published ones. The two share no network namespace:
+// the restart of its owner would cut the other off, and an engine that boots starts them in any order.
 package container
 
 import (
@@ -10,6 +11,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -34,12 +37,16 @@ type Broker struct {
 	Names       []string           `json:"names,omitempty"`
 	Networks    map[string]Network `json:"networks,omitempty"`
 	HostNetwork bool               `json:"host_network,omitempty"`
-	HealthCheck bool               `json:"health_check,omitempty"`
+	WorkingDir  string             `json:"working_dir,omitempty"`
 	// Files are the Compose files that describe it; none for a container of docker run.
 	Files []string `json:"files,omitempty"`
+	// Project is only known to the run that reads the broker.
+	Project *Project `json:"-"`
 
-	// passed are the variables of .env and of the shell. Compose fills in one that has no value from there.
-	passed map[string]string
+	madeFrom string            // the image with which its Dockerfile begins
+	inline   map[string]string // files whose text is in the Compose file
+	restarts bool              // it has a restart policy
+	running  *running          // nil if the engine was not asked
 }
 
 // Mount is a volume or a path of the machine in the container.
@@ -48,6 +55,9 @@ type Mount struct {
 	Source   string `json:"source,omitempty" yaml:"source,omitempty"` // empty for an anonymous volume
 	Target   string `json:"target" yaml:"target"`
 	ReadOnly bool   `json:"read_only,omitempty" yaml:"read_only,omitempty"`
+
+	// anonymous says that the engine has named the volume, and the Compose file does not.
+	anonymous bool
 }
 
 // Types of mounts.
@@ -84,62 +94,115 @@ func Describes(raw []byte) bool {
 	return inspectStart.Match(raw) || composeKey.Match(raw)
 }
 
-// Read returns the broker that such a file describes. service may be empty if it has only one.
-func Read(ctx context.Context, file string, raw []byte, service string) (b *Broker, err error) {
-	var all []*Broker
-	if raw = bytes.TrimPrefix(raw, byteOrder); inspectStart.Match(raw) {
-		all, err = readInspect(raw)
+// Source says where a broker is read.
+type Source struct {
+	File    string
+	Raw     []byte // its content
+	Service string // may be empty if it has only one broker
+	Engine  Engine // nil: only the file is read
+}
+
+// Read returns the broker that such a file describes, with what the engine knows of it.
+func Read(ctx context.Context, s Source) (b *Broker, err error) {
+	if raw := bytes.TrimPrefix(s.Raw, byteOrder); inspectStart.Match(raw) {
+		b, err = readLone(ctx, raw, s)
 	} else {
-		all, err = readCompose(ctx, file)
+		b, err = readCompose(ctx, s)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if b, err = choose(all, service); err != nil {
+	return b, b.check()
+}
+
+// readLone reads a container of docker run. Its Compose file will be in the current directory.
+func readLone(ctx context.Context, raw []byte, s Source) (*Broker, error) {
+	all, err := readInspect(raw)
+	if err != nil {
 		return nil, err
 	}
-	if len(b.Files) > 0 && inspectStart.Match(raw) {
-		return nil, fmt.Errorf("the container %q belongs to a Compose project, which would undo the move: name its file, %s", b.Service, b.Files[0])
-	}
-	for _, target := range b.image().volumes {
-		if !slices.ContainsFunc(b.Mounts, func(m Mount) bool { return path.Clean(m.Target) == target }) {
-			b.Mounts = append(b.Mounts, Mount{Type: volume, Target: target})
+	for _, b := range all {
+		if s.Engine != nil {
+			b.look(ctx, s.Engine)
 		}
 	}
-	return b, b.check()
+	b, err := choose(all, s.Service)
+	if err != nil {
+		return nil, err
+	}
+	if len(b.Files) > 0 {
+		return nil, fmt.Errorf("the container %q belongs to a Compose project, which would undo the move: name its file, %s", b.Service, b.Files[0])
+	}
+	b.Project = &Project{Name: NodeService}
+	b.Project.Dir, err = os.Getwd()
+	return b, err
 }
 
 func choose(all []*Broker, service string) (*Broker, error) {
 	var names []string
 	var found []*Broker
 	for _, b := range all {
-		if b.Service == service || service == "" && b.looksLikeKafka() {
+		if b.Service == service || service == "" && b.looksLikeBroker() {
 			found, names = append(found, b), append(names, fmt.Sprintf("%q", b.Service))
 		}
+	}
+	if i := slices.IndexFunc(all, func(b *Broker) bool { return b.Service == "kafka" }); found == nil && service == "" && i >= 0 {
+		return all[i], nil // of an image that is not known
 	}
 	switch {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return nil, fmt.Errorf("it has several containers with Kafka, %s: Lockstep stands in front of single brokers; if they are unrelated, choose one with --service", strings.Join(names, ", "))
+		return nil, fmt.Errorf("it has several containers with a broker, %s: Lockstep stands in front of single brokers; if they are unrelated, choose one with --service", strings.Join(names, ", "))
 	case service != "":
 		return nil, fmt.Errorf("--service %q: it has no such service or container", service)
 	}
-	return nil, errors.New("none of its containers is set up as a Kafka broker by variables such as KAFKA_PROCESS_ROLES or KAFKA_CFG_PROCESS_ROLES: name it with --service")
+	return nil, errors.New("none of its containers has a known broker's image, Kafka's variables or kafka-server-start.sh in its command: name the broker with --service")
 }
+
+func (b *Broker) looksLikeBroker() bool {
+	settings, _ := b.Settings() // the chosen one is read again
+	if slices.Equal(settings.List(keyRoles), []string{"controller"}) {
+		return false
+	}
+	if b.running != nil && b.running.java != "" {
+		return true
+	}
+	start := strings.Join(slices.Concat(b.start()), " ")
+	if img := b.family(); img != nil && strings.Contains(start, strings.Join(img.command, " ")) || b.call() != nil {
+		return true
+	}
+	// With a command of its own, a known image usually runs ZooKeeper or one of Kafka's tools.
+	return b.hasVariables() && !strings.Contains(start, "zookeeper-server-start")
+}
+
+// Moved reports whether the broker stands behind a node.
+func (b *Broker) Moved() bool { return b.Env[movedMark] != "" }
+
+// hasVariables reports whether a variable sets what only a broker has.
+func (b *Broker) hasVariables() bool {
+	return slices.ContainsFunc([]string{keyRoles, kafkaconf.KeyListeners, kafkaconf.KeyAdvertised, "advertised.host.name"},
+		func(key string) bool { return b.variables(key) != nil })
+}
+
+var setsListeners = regexp.MustCompile(`KAFKA_\w*LISTENERS=`)
 
 // check refuses a container that the files of this package would not move.
 func (b *Broker) check() error {
+	const own = "run init while the broker runs, without --offline and as a user of docker, or give it a command that runs kafka-server-start.sh with its settings file"
+	img := b.image()
+	byScript := img.flags == nil && !b.TakesArguments()
 	switch {
-	case b.Image == "":
-		return fmt.Errorf("the service %q names no image, and the other machines need one: give it an image beside its build", b.Service)
-	case b.Service == NodeService || b.Env[movedMark] != "":
+	case img.tooOld != nil && img.name.MatchString(b.Image) && img.tooOld.MatchString(b.Image):
+		return fmt.Errorf("the image %s has a Kafka before 2.5, which a node cannot stand in front of: upgrade the broker to 2.5 or later first", b.Image)
+	case b.Service == NodeService || b.Moved():
 		return fmt.Errorf("the container %q stands behind a node already, or has that name: lockstep init add adds a node to a cluster", b.Service)
 	case !b.HostNetwork && len(b.Networks) == 0:
 		return fmt.Errorf("the container %q has a network_mode that is neither host nor bridge: give it a network of its own", b.Service)
-	}
-	if word := slices.Concat(b.Entrypoint, b.Command); strings.Contains(strings.Join(word, " "), "kafka-server-start") {
-		return fmt.Errorf("the container %q starts Kafka by a command of its own, which reads no variables: use the image's command", b.Service)
+	case byScript && b.family() == nil && !b.hasVariables():
+		return fmt.Errorf("the image of the container %q is not known, and neither a variable nor its command sets its listeners: %s", b.Service, own)
+	case byScript && setsListeners.MatchString(strings.Join(slices.Concat(b.start()), " ")):
+		return fmt.Errorf("the command of the container %q sets its listeners, over the new ones: %s", b.Service, own)
 	}
 	return nil
 }
@@ -168,6 +231,33 @@ func (b *Broker) HostPath(file string) string {
 	return filepath.Join(m.Source, strings.TrimPrefix(path.Clean(file), path.Clean(m.Target)))
 }
 
+// ReadFile returns a file of the container.
+func (b *Broker) ReadFile(file string) (raw []byte, err error) {
+	err = fmt.Errorf("%s is only in the container: mount it from this machine, or let init ask the engine (%w)", file, fs.ErrNotExist)
+	if text, ok := b.inline[path.Clean(file)]; ok {
+		return []byte(text), nil
+	}
+	if here := b.HostPath(file); here != "" {
+		raw, err = kafkaconf.ReadFile(here)
+	}
+	if err != nil && b.running != nil && b.running.readFile != nil {
+		return b.running.readFile(file)
+	}
+	return raw, err
+}
+
+// IsKnownAs reports whether a name or an address is the container's own, which no other machine knows.
+func (b *Broker) IsKnownAs(host string) bool {
+	own := slices.Clone(b.Names)
+	for _, place := range b.Networks {
+		own = append(append(own, place.Aliases...), place.IPv4, place.IPv6)
+	}
+	if b.running != nil {
+		own = append(append(own, b.running.addresses...), b.running.hostname)
+	}
+	return slices.ContainsFunc(own, func(name string) bool { return strings.EqualFold(name, host) })
+}
+
 // Published returns where this machine reaches a port of the container. Its port is 0 if nowhere, or if
 // only the engine knows.
 func (b *Broker) Published(port int) kafkaconf.Endpoint {
@@ -176,29 +266,14 @@ func (b *Broker) Published(port int) kafkaconf.Endpoint {
 	}
 	for _, p := range b.Ports {
 		var number int
-		if _, err := fmt.Sscan(p.Published, &number); p.is(port) && err == nil {
+		if _, err := fmt.Sscan(p.Published, &number); p.Is(port) && err == nil {
 			return kafkaconf.Endpoint{Host: p.HostIP, Port: number}
 		}
 	}
 	return kafkaconf.Endpoint{}
 }
 
-func (p Port) is(tcpPort int) bool {
+// Is reports whether it leads to a TCP port of the container.
+func (p Port) Is(tcpPort int) bool {
 	return p.Target == tcpPort && (p.Protocol == "" || p.Protocol == "tcp")
-}
-
-// CheckStorage refuses a broker that would lose its records with its container, which the move replaces.
-// It returns notes for the operator.
-func (b *Broker) CheckStorage(settings kafkaconf.Properties) (notes []string, err error) {
-	img := b.image()
-	for _, dir := range slices.Concat(img.logDirs(settings), settings.List("metadata.log.dir")) {
-		switch m := b.holder(dir); {
-		case m == nil || m.Type == tmpfs:
-			return nil, fmt.Errorf("the broker keeps its records in %s, which is on no volume, and the move replaces its container: "+
-				"stop it, copy that directory out with docker cp, mount the copy there, and start it again", dir)
-		case m.Type == volume && m.Source == "":
-			notes = append(notes, fmt.Sprintf("The broker's %s is on an anonymous volume. The move keeps it, but after docker compose down the broker starts empty.", dir))
-		}
-	}
-	return notes, nil
 }

@@ -1,12 +1,14 @@
 package container
 
 import (
+	"bytes"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -45,7 +47,7 @@ func read(t *testing.T, file, service string) (b *Broker, settings kafkaconf.Pro
 	if err != nil || !Describes(raw) {
 		t.Fatalf("%s is not recognised: %v", raw, err)
 	}
-	if b, err = Read(t.Context(), file, raw, service); err == nil {
+	if b, err = Read(t.Context(), Source{File: file, Raw: raw, Service: service}); err == nil {
 		settings, err = b.Settings()
 	}
 	return b, settings, err
@@ -82,6 +84,27 @@ func TestSettingsAsTheImagesReadThem(t *testing.T) {
     environment: {KAFKA_PROCESS_ROLES: 'controller,broker', KAFKA_ADVERTISED_LISTENERS: 'SSL://broker:9094',
       KAFKA_SSL_KEYSTORE_FILENAME: own.jks, KAFKA_SSL_KEYSTORE_CREDENTIALS: word}`, "secrets/word", "sesame\n"},
 			kafkaconf.Properties{"listeners": "SSL://0.0.0.0:9094", "ssl.keystore.location": "/etc/kafka/secrets/own.jks", "ssl.keystore.password": "sesame", "ssl.keystore.filename": ""}},
+		"Apache's own file, without variables": {[]string{"compose.yaml", "services: {a: {image: 'apache/kafka:4.3.1'}}"},
+			kafkaconf.Properties{"process.roles": "broker,controller", "log.dirs": "/tmp/kraft-combined-logs"}},
+		"Debezium's names": {[]string{"compose.yaml", "services: {a: {image: 'quay.io/debezium/kafka:3.3', environment: {NODE_ID: 4, NODE_ROLE: combined, KAFKA_LOG_DIRS: /ignored}}}"},
+			kafkaconf.Properties{"process.roles": "broker,controller", "node.id": "4", "log.dirs": "", "controller.listener.names": "CONTROLLER"}},
+		"a command of its own, beside ZooKeeper and a controller": {[]string{"compose.yaml", `services:
+  keeper: {image: apache/kafka, command: zookeeper-server-start.sh zookeeper.properties}
+  vote: {image: apache/kafka, environment: {KAFKA_PROCESS_ROLES: controller}}
+  a:
+    image: own
+    working_dir: /k
+    environment: {TOLD: 'PLAINTEXT://a:9092', KAFKA_NUM_PARTITIONS: 9}
+    volumes: ['./own.properties:/k/own.properties']
+    command: [sh, -c, 'bin/kafka-server-start.sh own.properties --override "advertised.listeners=$${TOLD}" --override=broker.id=3 2>&1; echo --override a=b']`,
+			"own.properties", "broker.id=1\nlog.dirs=/data\n"},
+			kafkaconf.Properties{"advertised.listeners": "PLAINTEXT://a:9092", "broker.id": "3", "log.dirs": "/data", "num.partitions": "", "a": ""}},
+		"an image that is made from Bitnami's": {[]string{"compose.yaml", "services: {a: {build: ., environment: {KAFKA_BROKER_ID: 2, KAFKA_NUM_IO_THREADS: 1}}}",
+			"Dockerfile", "FROM golang AS tools\nFROM --platform=linux/amd64 docker.io/bitnami/kafka:3.6\n"}, kafkaconf.Properties{"broker.id": "2", "num.io.threads": ""}},
+		"Redpanda's flags": {[]string{"compose.yaml", `services:
+  ui: {image: redpandadata/console}
+  a: {image: redpandadata/redpanda, command: [redpanda start, --smp 1, '--kafka-addr in://0.0.0.0:9092,out://0.0.0.0:19092', --advertise-kafka-addr, 'in://a:9092']}`},
+			kafkaconf.Properties{"listeners": "in://0.0.0.0:9092,out://0.0.0.0:19092", "advertised.listeners": "in://a:9092"}},
 		"Bitnami, whose aliases win": {[]string{"compose.yaml", `services:
   kafka:
     image: bitnamilegacy/kafka:3.9
@@ -102,14 +125,15 @@ func TestRefusalsNameTheCause(t *testing.T) {
 	for want, text := range map[string]string{
 		"none of its containers":  "services: {web: {image: nginx}}",
 		`"a", "b"`:                "services: {a: {image: apache/kafka}, b: {image: apache/kafka}}",
-		"its image's defaults":    "services: {a: {image: 'apache/kafka:4.3.1'}}",
-		"uses ZooKeeper":          "services: {a: {image: confluentinc/cp-kafka, environment: {KAFKA_ZOOKEEPER_CONNECT: 'zk:2181'}}}",
-		"part of a Kafka cluster": "services: {a: {image: apache/kafka, environment: {KAFKA_PROCESS_ROLES: broker}}}",
-		"a command of its own":    queue("apache/kafka", "    command: /opt/kafka/bin/kafka-server-start.sh /my.properties\n"),
+		"before 2.5":              "services: {a: {image: 'confluentinc/cp-kafka:5.4.1'}}",
+		"is not known":            "services: {kafka: {image: own}}",
+		"sets its listeners":      queue("apache/kafka", "    command: [sh, -c, 'KAFKA_LISTENERS=x /etc/kafka/docker/run']\n"),
+		"several containers:":     queue("apache/kafka", "    scale: 3\n"),
+		"needs that name":         queue("apache/kafka", "  lockstep: {image: own}\n"),
+		"enable_sasl":             "services: {a: {image: redpandadata/redpanda, command: redpanda start --set redpanda.enable_sasl=true}}",
 		"network_mode":            queue("apache/kafka", "    network_mode: none\n"),
 		"behind a node already":   queue("apache/kafka", "      - BEHIND_LOCKSTEP=yes\n"),
 		"as Compose does":         queue("apache/kafka:${TAG:?}", ""),
-		"writes the logins":       queue("bitnami/kafka", "      - KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n"),
 		"name its file, /srv/c.y": `[{"Id": "1", "Name": "/q", "Config": {"Image": "apache/kafka", "Labels": {"com.docker.compose.project.config_files": "/srv/c.yaml"}}}]`,
 		"docker inspect":          `[{"Id": "1", "Name": `,
 	} {
@@ -123,26 +147,87 @@ func TestRefusalsNameTheCause(t *testing.T) {
 }
 
 // The move replaces the container. Many files mount a volume where the broker does not write.
-func TestRecordsMustBeOnAVolume(t *testing.T) {
+func TestRecordsOnNoVolumeAreCopied(t *testing.T) {
 	const data, dirs = "    volumes: ['./data:/var/lib/kafka/data']\n", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data\n"
-	for name, c := range map[string]struct{ file, refused, note string }{
-		"Apache's default is elsewhere": {queue("apache/kafka", data), "/tmp/kafka-logs", ""},
-		"Confluent's is not":            {queue("confluentinc/cp-kafka", data), "", ""},
-		"named":                         {queue("apache/kafka", dirs+data), "", ""},
-		"a longer name":                 {queue("apache/kafka", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data2\n"+data), "data2", ""},
-		"the metadata elsewhere":        {queue("apache/kafka", dirs+"      - KAFKA_METADATA_LOG_DIR=/tmp/meta\n"+data), "/tmp/meta", ""},
-		"in memory":                     {queue("apache/kafka", dirs+"    tmpfs: ['/var/lib/kafka/data:size=1g']\n"), "on no volume", ""},
-		"the image's own volume":        {queue("apache/kafka", dirs), "", "anonymous"},
-		"which hides the user's":        {queue("bitnami/kafka", "      - KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER\n    volumes: ['./data:/bitnami']\n"), "", "anonymous"},
+	for name, c := range map[string]struct{ file, copied, refused string }{
+		"Apache's default is elsewhere":     {queue("apache/kafka", data), "/tmp/kafka-logs", ""},
+		"Confluent's is not":                {queue("confluentinc/cp-kafka", data), "", ""},
+		"named":                             {queue("apache/kafka", dirs+data), "", ""},
+		"a longer name":                     {queue("apache/kafka", "      - KAFKA_LOG_DIRS=/var/lib/kafka/data2\n"+data), "/var/lib/kafka/data2", ""},
+		"the metadata elsewhere":            {queue("apache/kafka", dirs+"      - KAFKA_METADATA_LOG_DIR=/tmp/meta\n"+data), "/tmp/meta", ""},
+		"one directory in another":          {queue("apache/kafka", "      - KAFKA_LOG_DIRS=/a/b,/a\n"), "/a", ""},
+		"the image's volume is not guessed": {queue("apache/kafka", dirs), "/var/lib/kafka/data", ""},
+		"Bitnami's has none":                {queue("bitnami/kafka", ""), "/bitnami/kafka/data", ""},
+		"a volume above":                    {queue("bitnami/kafka", "    volumes: ['./data:/bitnami']\n"), "", ""},
+		"Debezium's has the node's id":      {queue("debezium/kafka", "      - NODE_ID=7\n"), "/kafka/data/7", ""},
+		"in memory":                         {queue("apache/kafka", dirs+"    tmpfs: ['/var/lib/kafka/data:size=1g']\n"), "", "in memory"},
+		"relative":                          {queue("apache/kafka", "      - KAFKA_LOG_DIRS=logs\n"), "", "is relative"},
 	} {
 		b, settings, err := read(t, writeFiles(t, "compose.yaml", c.file), "")
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		notes, err := b.CheckStorage(settings)
+		r, notes, err := b.Records(settings)
 		if (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) ||
-			(len(notes) > 0) != (c.note != "") || !strings.Contains(strings.Join(notes, ""), c.note) {
-			t.Errorf("%s: %q, %v", name, notes, err)
+			strings.Join(r.copied, ",") != c.copied || (len(notes) > 0) != (c.copied != "") {
+			t.Errorf("%s: %+v, %q, %v", name, r, notes, err)
+		}
+	}
+}
+
+// moveOf returns the move of a broker with one listener.
+func moveOf(t *testing.T, b *Broker) Move {
+	t.Helper()
+	settings, err := b.Settings()
+	if err != nil {
+		t.Fatal(err)
+	}
+	records, _, err := b.Records(settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := kafkaconf.Properties{"listeners": "PLAINTEXT://lockstep-broker:19092", "advertised.listeners": "PLAINTEXT://lockstep-broker:19092"}
+	return Move{Records: records, Settings: settings, Lines: lines, Relay: "/relay", Copies: "/copies", Starter: "/starter",
+		Node: Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", Listeners: []Listener{{Port: 9092, Published: 29092}}, OwnPorts: []int{7400},
+			Broker: &Fresh{Image: DefaultImage, Settings: lines, At: kafkaconf.Endpoint{Host: BrokerHost, Port: 19092}}}}
+}
+
+// moved returns the broker's service and the node's after the move, as Compose reads them.
+func moved(t *testing.T, b *Broker) (broker, node *Broker) {
+	t.Helper()
+	text, _, err := b.First(moveOf(t, b))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &Project{files: append(slices.Clone(b.Files), writeFiles(t, "lockstep.yaml", string(text)))}
+	if err := p.load(t.Context()); err != nil {
+		t.Fatalf("%v:\n%s", err, text)
+	}
+	return fromService(p.model, p.model.Services[b.Service]), fromService(p.model, p.model.Services[NodeService])
+}
+
+func TestEachImageGetsItsListenersInItsWay(t *testing.T) {
+	const told = "--override advertised.listeners=PLAINTEXT://lockstep-broker:19092 --override listeners=PLAINTEXT://lockstep-broker:19092"
+	for service, want := range map[string]struct{ command, variable, value string }{
+		"image: apache/kafka":                                              {"/etc/kafka/docker/run", "KAFKA_LOG_DIRS", "/tmp/kraft-combined-logs"},
+		"image: bitnami/kafka":                                             {"/opt/bitnami/scripts/kafka/entrypoint.sh /opt/bitnami/scripts/kafka/run.sh " + told, "KAFKA_CFG_LISTENERS", ""},
+		"image: debezium/kafka":                                            {"/docker-entrypoint.sh start", "KAFKA_LISTENERS", "PLAINTEXT://lockstep-broker:19092"},
+		"image: wurstmeister/kafka, hostname: h":                           {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-h"},
+		"image: wurstmeister/kafka":                                        {"start-kafka.sh", "KAFKA_LOG_DIRS", "/kafka/kafka-logs-" + oldHostname},
+		"image: own, command: 'kafka-server-start /a'":                     {"kafka-server-start /a " + told, "KAFKA_LISTENERS", ""},
+		"image: own, command: [sh, -c, 'kafka-server-start.sh /a & wait']": {"sh -c kafka-server-start.sh /a " + told + " & wait", "KAFKA_LISTENERS", ""},
+		"image: ghcr.io/lspecian/chronik-stream, command: start --bind 0.0.0.0": {
+			"chronik-server start --bind=lockstep-broker --advertise=lockstep-broker:19092", "CHRONIK_PRODUCE_PROFILE", "extreme"},
+		"image: redpandadata/redpanda, command: [redpanda, start, --kafka-addr 0.0.0.0:9092, --smp 1]": {
+			"/entrypoint.sh redpanda start --smp 1 --kafka-addr=lockstep-broker:19092 --advertise-kafka-addr=lockstep-broker:19092 " +
+				`--set schema_registry_client.brokers=[{"address":"lockstep-node","port":9092}] --set pandaproxy_client.brokers=[{"address":"lockstep-node","port":9092}]`, "A", ""},
+	} {
+		b, _, err := read(t, writeFiles(t, "compose.yaml", "services: {a: {"+service+"}}"), "")
+		if err != nil {
+			t.Fatal(service, err)
+		}
+		if got, _ := moved(t, b); strings.Join(got.Command, " ") != want.command || got.Env[want.variable] != want.value || got.Entrypoint[0] != relayProgram {
+			t.Errorf("%s starts as %q %q, with %v", service, got.Entrypoint, got.Command, got.Env)
 		}
 	}
 }
@@ -157,23 +242,14 @@ const ofDockerRun = `[{"Id": "4f1c", "Name": "/queue",
 // A container of docker run has no file to override. Its new one names its volumes and networks.
 func TestContainerOfDockerRun(t *testing.T) {
 	b, _, err := read(t, writeFiles(t, "inspect.json", ofDockerRun), "")
-	if err != nil || b.Published(9092).Port != 29092 || b.File(true) != WholeFile {
+	if err != nil || b.Published(9092).Port != 29092 || b.File() != WholeFile {
 		t.Fatalf("%+v, %v", b, err)
 	}
-	text, err := b.Compose(Node{Image: "lockstep:1", Config: "/etc/lockstep/lockstep.yaml", First: true, ListenerPorts: []int{9092}, OwnPorts: []int{7400}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := readCompose(t.Context(), writeFiles(t, WholeFile, string(text)))
-	if err != nil || len(all) != 2 {
-		t.Fatalf("%v:\n%s", err, text)
-	}
-	node, broker := all[0], all[1]
-	if node.Published(9092).Port != 29092 || !slices.Equal(node.Networks["shop"].Aliases, []string{"4f1c", "events", "queue"}) ||
+	broker, node := moved(t, b)
+	if node.Published(9092).Port != 29092 || !slices.Equal(broker.Networks["shop"].Aliases, []string{"4f1c", "events", "queue"}) ||
 		broker.Published(9092).Port != 0 || broker.Published(9999).Port != 9999 || broker.Env["KAFKA_OPTS"] != "-Dprice=$5" ||
-		!slices.Equal(slices.Collect(maps.Keys(broker.Networks)), []string{privateNetwork}) ||
-		!slices.Equal(broker.Mounts, b.Mounts) || !strings.Contains(string(text), "queue-data:\n    external: true") {
-		t.Errorf("%s", text)
+		!slices.Equal(slices.Sorted(maps.Keys(node.Networks)), []string{privateNetwork, "shop"}) || broker.Mounts[0] != b.Mounts[0] {
+		t.Errorf("%+v\n%+v", broker, node)
 	}
 }
 
@@ -181,19 +257,36 @@ func FuzzInspect(f *testing.F) {
 	f.Add([]byte(ofDockerRun))
 	f.Add([]byte(`{"Id": "1", "Config": {"Image": "bitnami/kafka", "Env": ["KAFKA_CFG_PROCESS_ROLES=broker,controller"]}, "HostConfig": {"NetworkMode": "host"}}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		if !inspectStart.Match(raw) {
-			return // Compose's own loader reads the others, from files
+		if !inspectStart.Match(raw) || bytes.Contains(raw, []byte(bind)) {
+			return // Compose's own loader reads the others, and no file of this machine is read
 		}
-		b, err := Read(t.Context(), "inspect.json", raw, "")
+		b, err := Read(t.Context(), Source{File: "inspect.json", Raw: raw})
 		if err != nil {
 			return
 		}
-		b.Mounts = slices.DeleteFunc(b.Mounts, func(m Mount) bool { return m.Type == bind }) // no file of this machine is read
-		if settings, err := b.Settings(); err == nil && !slices.Contains(settings.List("process.roles"), "controller") {
-			t.Errorf("a broker that is not its own controller is taken: %v", settings)
+		settings, err := b.Settings()
+		if _, _, noRecords := b.Records(settings); err != nil || noRecords != nil {
+			return
 		}
-		if text, err := b.Compose(Node{First: true, Config: "/etc/lockstep/lockstep.yaml"}); err == nil && !Describes(text) {
+		if text, _, err := b.First(moveOf(t, b)); err == nil && !Describes(text) {
 			t.Errorf("that is no Compose file: %s", text)
+		}
+	})
+}
+
+// Arguments that are added to a script are read back as they were, whatever stands around them.
+func FuzzScript(f *testing.F) {
+	f.Add(` a "b c" \\
+ 'd;' 2>&1 | tee x`, "key=it's ${x}")
+	f.Add(" a # b\nc", "")
+	f.Fuzz(func(t *testing.T, rest, more string) {
+		words := []string{"sh", "-c", "kafka-server-start.sh " + rest}
+		c := findCall(words, serverStart, nil)
+		if strings.Contains(more, "kafka-server-start") || !utf8.ValidString(rest+more) {
+			return
+		}
+		if got := findCall(c.with([]string{more}), serverStart, nil).args; !slices.Equal(got, append(c.args, more)) {
+			t.Errorf("%q with %q gives %q", c.args, more, got)
 		}
 	})
 }

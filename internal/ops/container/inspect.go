@@ -10,15 +10,24 @@ import (
 	"strings"
 )
 
+// The labels with which Compose marks its containers.
+const (
+	labelProject  = "com.docker.compose.project"
+	labelService  = "com.docker.compose.service"
+	labelFiles    = "com.docker.compose.project.config_files"
+	labelDir      = "com.docker.compose.project.working_dir"
+	labelEnvFiles = "com.docker.compose.project.environment_file"
+	notOneOff     = "label=com.docker.compose.oneoff=False"
+)
+
 // inspected is what is used of a container in the output of docker inspect.
 type inspected struct {
 	ID     string `json:"Id"`
 	Name   string
 	Config struct {
-		Image, Hostname, User string
-		Env, Cmd, Entrypoint  []string
-		Labels                map[string]string
-		Healthcheck           *struct{ Test []string }
+		Image, Hostname, User, WorkingDir string
+		Env, Cmd, Entrypoint              []string
+		Labels                            map[string]string
 	}
 	HostConfig struct {
 		NetworkMode  string
@@ -35,13 +44,14 @@ type inspected struct {
 	NetworkSettings struct {
 		Networks map[string]struct {
 			Aliases    []string
+			IPAddress  string
 			IPAMConfig *struct{ IPv4Address, IPv6Address string }
 		}
 	}
 }
 
 func readInspect(raw []byte) ([]*Broker, error) {
-	if raw = bytes.TrimSpace(raw); raw[0] == '{' { // as from --format json
+	if raw = bytes.TrimSpace(raw); bytes.HasPrefix(raw, []byte("{")) { // as from --format json
 		raw = slices.Concat([]byte("["), raw, []byte("]"))
 	}
 	var containers []inspected
@@ -58,12 +68,13 @@ func readInspect(raw []byte) ([]*Broker, error) {
 func (c *inspected) broker() *Broker {
 	b := &Broker{Service: strings.TrimPrefix(c.Name, "/"), Image: c.Config.Image, Hostname: c.Config.Hostname, User: c.Config.User,
 		Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, Env: map[string]string{}, Networks: map[string]Network{},
-		HostNetwork: c.HostConfig.NetworkMode == "host", HealthCheck: c.Config.Healthcheck != nil}
+		HostNetwork: c.HostConfig.NetworkMode == "host", WorkingDir: c.Config.WorkingDir,
+		running: &running{id: c.ID, Entrypoint: c.Config.Entrypoint, Command: c.Config.Cmd, hostname: c.Config.Hostname, labels: c.Config.Labels}}
 	if b.HostNetwork {
 		b.Hostname = "" // the machine's
 	}
 	b.Names = distinct(b.Service, b.Hostname)
-	if files := c.Config.Labels["com.docker.compose.project.config_files"]; files != "" {
+	if files := c.Config.Labels[labelFiles]; files != "" {
 		b.Files = strings.Split(files, ",")
 	}
 	for _, entry := range c.Config.Env {
@@ -87,7 +98,16 @@ func (c *inspected) broker() *Broker {
 			b.Ports = append(b.Ports, Port{HostIP: at.HostIP, Published: at.HostPort, Target: target, Protocol: protocol})
 		}
 	}
-	for name, n := range c.NetworkSettings.Networks {
+	c.addNetworks(b)
+	return b
+}
+
+func (c *inspected) addNetworks(b *Broker) {
+	for _, name := range slices.Sorted(maps.Keys(c.NetworkSettings.Networks)) {
+		n := c.NetworkSettings.Networks[name]
+		if n.IPAddress != "" {
+			b.running.addresses = append(b.running.addresses, n.IPAddress)
+		}
 		place := Network{Aliases: n.Aliases}
 		if n.IPAMConfig != nil {
 			place.IPv4, place.IPv6 = n.IPAMConfig.IPv4Address, n.IPAMConfig.IPv6Address
@@ -100,5 +120,4 @@ func (c *inspected) broker() *Broker {
 			b.Networks[name] = place
 		}
 	}
-	return b
 }

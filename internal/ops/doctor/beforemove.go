@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ import (
 type RunningBroker struct {
 	Addr          string // --broker
 	CommandConfig string // --command-config
+	Name          string // that its certificate has; default: the host of Addr
 }
 
 // Find returns that broker's connection, nil if no move is ahead.
@@ -52,7 +54,7 @@ func (r RunningBroker) Find(ctx context.Context, cfg configs.Config) (*broker.Co
 		return nil, nil
 	}
 	bc := &broker.Config{BootstrapServer: addr, RequestTimeout: min(cfg.Broker.RequestTimeout, requestTimeout), Logger: hclog.NewNullLogger()}
-	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, name); err != nil {
+	if bc.TLS, bc.SASL, err = kafkaconf.ClientSecurity(props, cmp.Or(r.Name, name)); err != nil {
 		return nil, fmt.Errorf("--command-config: %w", err)
 	}
 	return bc, nil

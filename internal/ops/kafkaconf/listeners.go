@@ -115,12 +115,17 @@ func (p Properties) Listeners() (clients, controllers []Listener, err error) {
 	if clients, err = p.endpoints(KeyListeners); err != nil {
 		return nil, nil, err
 	}
-	if len(clients) == 0 {
-		clients = []Listener{{Name: configs.ProtocolPlaintext, Bound: Endpoint{Port: 9092}}}
-	}
 	advertised, err := p.endpoints(KeyAdvertised)
 	if err != nil {
 		return nil, nil, err
+	}
+	// Before Kafka 3.0 these settings stand in for the lists.
+	port := p.port("port", 9092)
+	if len(clients) == 0 {
+		clients = []Listener{{Name: configs.ProtocolPlaintext, Bound: Endpoint{p["host.name"], port}}}
+	}
+	if len(advertised) == 0 && p["advertised.host.name"]+p["advertised.port"] != "" {
+		advertised = []Listener{{Name: configs.ProtocolPlaintext, Bound: Endpoint{cmp.Or(p["advertised.host.name"], p["host.name"]), p.port("advertised.port", port)}}}
 	}
 	for _, name := range p.List(KeyControllers) {
 		l := *cmp.Or(Find(clients, name), &Listener{Name: strings.ToUpper(name)})
@@ -140,6 +145,13 @@ func (p Properties) Listeners() (clients, controllers []Listener, err error) {
 		}
 	}
 	return clients, controllers, nil
+}
+
+func (p Properties) port(key string, otherwise int) int {
+	if port, err := strconv.ParseUint(p[key], 10, 16); err == nil && port > 0 {
+		return int(port)
+	}
+	return otherwise
 }
 
 var protocols = []string{configs.ProtocolPlaintext, configs.ProtocolSSL, configs.ProtocolSASLPlaintext, configs.ProtocolSASLSSL}

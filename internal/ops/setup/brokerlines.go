@@ -25,8 +25,8 @@ var singleBroker = kafkaconf.Properties{
 // their names, so that their settings and JAAS sections still apply. TLS ends at the node.
 func (p *Plan) brokerListeners(n Node) (all []kafkaconf.Listener) {
 	add := func(name, protocol string, port int) {
-		if reached, bound := p.brokerAt(n, port); port != 0 {
-			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: bound, Advertised: reached})
+		if at := p.brokerAddress(n, port); port != 0 {
+			all = append(all, kafkaconf.Listener{Name: name, Protocol: protocol, Bound: at, Advertised: at})
 		}
 	}
 	if p.User == "" {
@@ -90,8 +90,7 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 	if !inService {
 		maps.Copy(lines, p.Shared)
 	}
-	ownController := !inService && p.Containers == nil // a new container has the first one's
-	if ownController {
+	if !inService {
 		controllers = []kafkaconf.Listener{p.newController(n)}
 	}
 	for _, key := range brokersettings.Lifted() { // for the first broker, too
@@ -116,7 +115,7 @@ func (p *Plan) linesOf(n Node, inService bool, password, storePassword string) k
 	lines["sasl.mechanism.inter.broker.protocol"] = configs.MechanismPlain
 	if p.Shared[keyAuthorizer] != "" {
 		lines["super.users"] = strings.TrimLeft(strings.TrimRight(p.Shared["super.users"], "; ")+";User:"+p.User, ";")
-		if ownController {
+		if !inService {
 			logIn(controllers[0].Name)
 			lines["sasl.mechanism.controller.protocol"] = configs.MechanismPlain
 		}

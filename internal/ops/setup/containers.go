@@ -3,13 +3,12 @@ package setup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"net/netip"
 	"slices"
 	"strings"
 
-	"lockstep/configs"
 	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
@@ -18,13 +17,26 @@ import (
 type Containers struct {
 	Broker *container.Broker `json:"broker"`
 	Image  string            `json:"image"` // the nodes'
-	// Unset are the first broker's settings that Kafka would refuse beside Lockstep's.
-	Unset []string `json:"unset,omitempty"`
+	// BrokerImage is that of new brokers. Empty means the first one's.
+	BrokerImage string `json:"broker_image,omitempty"`
+	// JAAS is the text of the first broker's JAAS file.
+	JAAS string `json:"jaas,omitempty"`
+	// Aliased says that containers reach the node of their machine by that machine's name, without
+	// leaving their network. A firewall on the machine would stop them otherwise.
+	Aliased bool `json:"aliased,omitempty"`
+
+	// These only concern the broker in service.
+	records  container.Records
+	settings kafkaconf.Properties
 }
 
 // readContainer reads the broker from a Compose file, or from the output of docker inspect.
 func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
-	c, err := container.Read(ctx, s.File, raw, s.Service)
+	source := container.Source{File: s.File, Raw: raw, Service: s.Service}
+	if !s.Offline {
+		source.Engine = s.Engine
+	}
+	c, err := container.Read(ctx, source)
 	if err != nil {
 		return nil, err
 	}
@@ -33,15 +45,17 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 		return nil, err
 	}
 	b, err := newBroker(written, c.Surroundings())
-	b.Container = c
+	if b.Container, b.Kind = c, c.Kind(); c.Project.EngineErr != nil {
+		b.notes = append(b.notes, fmt.Sprintf("The engine was not asked, so the image is only known by its name: %v.", c.Project.EngineErr))
+	}
 	return b, err
 }
 
 // reached returns where this machine reaches a listener of the broker. Its port is 0 if nowhere.
-func (b *Broker) reached(l kafkaconf.Listener) kafkaconf.Endpoint {
+func (b *Broker) reached(ctx context.Context, l kafkaconf.Listener) kafkaconf.Endpoint {
 	at := l.Bound
 	if b.Container != nil && !b.Container.HostNetwork {
-		at = b.Container.Published(at.Port)
+		at = b.Container.Reach(ctx, at.Port)
 	}
 	if at.Everywhere() {
 		at.Host = "127.0.0.1"
@@ -49,16 +63,26 @@ func (b *Broker) reached(l kafkaconf.Listener) kafkaconf.Endpoint {
 	return at
 }
 
+// bridged reports whether a node and its broker each have a network namespace of their own.
+func (p *Plan) bridged() bool { return p.Containers != nil && !p.Containers.Broker.HostNetwork }
+
 // takeContainer puts the broker's settings as the machine sees them, and returns notes for the operator.
 func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 	c := b.Container
 	if c == nil {
+		if o.BrokerImage != "" {
+			return nil, errors.New("--broker-image is for a broker in a container: leave it out")
+		}
 		return nil, nil
 	}
-	p.Version, p.Containers = containersVersion, &Containers{Broker: c, Image: o.Image}
+	p.Version = newestVersion
+	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings}
 	if p.Moved {
-		if notes, err = c.CheckStorage(b.Settings); err != nil {
+		if p.Containers.records, notes, err = c.Records(b.Settings); err != nil {
 			return nil, err
+		}
+		if keeping := c.Keeping(); keeping != "" {
+			notes = append(notes, keeping)
 		}
 	}
 	for key, file := range b.Settings {
@@ -66,131 +90,107 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			b.Settings[key] = cmp.Or(c.HostPath(file), file)
 		}
 	}
-	for _, m := range c.SharedFiles() {
-		notes = append(notes, fmt.Sprintf("The new brokers mount %s too: copy it to their machines first.", shellWord(m.Source)))
-	}
 	if c.HostNetwork {
 		return notes, nil
 	}
 	if first := p.Nodes[0].Name; kafkaconf.IsLoopback(first) {
 		return nil, fmt.Errorf("in a container %s is that container itself: write the names by which the machines reach each other", first)
 	}
+	for flag, port := range map[string]int{"--raft-port": p.RaftPort, "--admin-port": p.AdminPort} {
+		if service := c.Publisher(port); service != "" {
+			return nil, fmt.Errorf("the service %q publishes port %d: choose another %s", service, port, flag)
+		}
+	}
+	around, err := c.CheckNeighbours()
+	return append(notes, around...), errors.Join(err, forgetAddresses(b))
+}
+
+// forgetAddresses takes the container's own addresses out of its listeners. They are no limit on
+// who gets there, and the next container has others.
+func forgetAddresses(b *Broker) error {
 	clients, controllers, err := b.Settings.Listeners()
 	for i := range clients {
 		l := &clients[i]
 		if l.Advertised = cmp.Or(l.Advertised, l.Bound); l.Advertised.Everywhere() {
-			l.Advertised.Host = c.Service // Kafka then names its container, which only other containers know
+			l.Advertised.Host = b.Container.Service // Kafka then names its container, which only other containers know
 		}
 		if !kafkaconf.IsLoopback(l.Bound.Host) {
-			l.Bound.Host = "" // a container's own name is no limit on who gets there
+			l.Bound.Host = ""
+		}
+	}
+	for i := range controllers {
+		for _, at := range []*kafkaconf.Endpoint{&controllers[i].Bound, &controllers[i].Advertised} {
+			if addr, err := netip.ParseAddr(at.Host); err == nil && !addr.IsLoopback() && !addr.IsUnspecified() {
+				at.Host = b.Container.Service
+			}
 		}
 	}
 	b.Settings.SetListeners(slices.Concat(clients, controllers))
-	return append(notes, fmt.Sprintf("Only the node reaches the broker's container afterwards, and localhost in it is not the cluster. "+
-		"Run Kafka's tools with --bootstrap-server %s and its port.", p.Nodes[0].Name)), err
-}
-
-// checkPublished names the listeners that only the first machine reached. The others must open them to
-// the network. As in movedInterfaces, the operator must have chosen that for one without a login.
-func (p *Plan) checkPublished(b *Broker, chosen bool) (notes []string, err error) {
-	if !p.bridged() || len(p.Nodes) == 1 {
-		return nil, nil
-	}
-	for _, l := range p.Listeners {
-		if at := b.Container.Published(l.Bound.Port); at.Port != 0 && !kafkaconf.IsLoopback(at.Host) {
-			continue
-		}
-		what := fmt.Sprintf("is not published to other machines. New nodes publish port %d to all who reach them", l.Bound.Port)
-		if !needsLogin(b, l) && p.User != "" && !chosen {
-			return nil, fmt.Errorf("the listener %q needs no login, and %s: leave it out of --listeners, which closes it; to open it, name it in --listeners", l.Name, what)
-		}
-		notes = append(notes, fmt.Sprintf("The listener %q %s. If it is private, give that port a host_ip in their %s.", l.Name, what, container.WholeFile))
-	}
-	return notes, nil
-}
-
-// noteConflicts finds the settings that the brokers must lose.
-func (p *Plan) noteConflicts(b *Broker) {
-	if p.Containers == nil {
-		return
-	}
-	lines := p.brokerLines(p.Nodes[0], "", "")
-	for key := range b.Settings {
-		if conflicts(key, b.Settings, lines) {
-			p.Containers.Unset = append(p.Containers.Unset, key)
-		}
-	}
-	slices.Sort(p.Containers.Unset)
-}
-
-// bridged reports whether a node and its broker each have a network namespace of their own.
-func (p *Plan) bridged() bool { return p.Containers != nil && !p.Containers.Broker.HostNetwork }
-
-// putCompose adds a machine's Compose file to its folder. lines is nil for a witness.
-func (p *Plan) putCompose(t tree, n Node, lines kafkaconf.Properties) (err error) {
-	c := p.Containers
-	machine := container.Node{Image: c.Image, Config: p.installed(n, configFile), First: p.isFirst(n), Witness: n.Witness,
-		OwnPorts: []int{p.RaftPort, p.AdminPort}, Lines: lines, Unset: c.Unset, BrokerPort: p.OwnPort}
-	for _, l := range p.Listeners {
-		machine.ListenerPorts = append(machine.ListenerPorts, l.Bound.Port)
-	}
-	if p.certified() != nil {
-		machine.BrokerFiles = []string{p.installed(n, brokerKeystore), p.installed(n, brokerTrust)}
-	}
-	t[c.Broker.File(machine.First)], err = c.Broker.Compose(machine)
 	return err
 }
 
-// IsForCompose reports whether a node's folder has a Compose file.
-func IsForCompose(folder string) bool {
-	return exists(filepath.Join(folder, container.WholeFile)) || exists(filepath.Join(folder, container.OverrideFile))
+// publish gives each listener a port of the machines, and an address that all of them know. One
+// that no other machine reached stays private.
+func (p *Plan) publish(c *container.Broker) {
+	first, aliased, blocked := p.Nodes[0].Name, false, false
+	for i := range p.Listeners {
+		l := &p.Listeners[i]
+		var hosts []string
+		for _, mapped := range c.Ports {
+			if mapped.Is(l.Bound.Port) && !kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(mapped.HostIP) {
+				hosts = append(hosts, mapped.HostIP)
+			}
+		}
+		if l.Allowed = nil; !slices.ContainsFunc(hosts, func(host string) bool { return !isPrivate(host) }) {
+			l.Allowed = []string{allowCluster, allowLocal}
+		}
+		if l.Allowed != nil && hosts != nil {
+			l.Allowed = append(l.Allowed, privateNetworks...)
+		}
+		if l.Published = c.Published(l.Bound.Port).Port; l.Published == 0 {
+			l.Published = p.freePort(c, l.Bound.Port)
+		}
+		// A name without a dot is only known to the engine, or to some /etc/hosts.
+		old := l.Advertised.Host
+		near := c.IsKnownAs(old) || old != first && !strings.ContainsAny(old, ".:") && !kafkaconf.IsLoopback(old)
+		if near || kafkaconf.IsLoopback(old) || strings.HasSuffix(old, ".docker.internal") {
+			l.Advertised = kafkaconf.Endpoint{Host: first, Port: l.Published}
+		}
+		aliased = aliased || near
+		blocked = blocked || !kafkaconf.IsLoopback(old) && l.Published != l.Bound.Port
+	}
+	// The name would also lead to the node for a service that wants another port of the machine.
+	p.Containers.Aliased = aliased && !blocked && !slices.ContainsFunc(p.Nodes, func(n Node) bool { return c.Mentions(n.Name) })
 }
 
-// startContainers shows the commands on the machine of a new node.
-func (w *page) startContainers(n Node) {
-	w.head("On %s, which needs the node's image:", n.Name)
-	w.command("sudo lockstep init install %s", n.Folder())
-	w.command("docker compose --file %s up --detach", filepath.Join(n.Folder(), container.WholeFile))
+// freePort returns the first port from this one on that the first machine does not publish.
+func (p *Plan) freePort(c *container.Broker, own int) (port int) {
+	for port = own; port < 65535; port++ {
+		taken := slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Published == port || port != own && l.Bound.Port == port })
+		if !taken && c.Publisher(port) == "" && port != p.RaftPort && port != p.AdminPort {
+			break
+		}
+	}
+	return port
 }
 
-// moveContainer shows the commands on the machine of the broker in service.
-func (w *page) moveContainer(p *Plan, o Options, b *Broker) {
-	first, c := p.Nodes[0], p.Containers.Broker
-	folder := filepath.Join(o.Dir, first.Folder())
-	file := shellWord(filepath.Join(folder, c.File(true)))
-	if o.Source.Address == "" { // the doctor cannot guess a published port
-		i := slices.IndexFunc(p.Listeners, func(l Listener) bool { return b.reached(l.Listener).Port != 0 })
-		o.Source.Address = cmp.Or(b.askedAt, b.reached(p.Listeners[max(i, 0)].Listener).String())
+// takeLogins gives new containers what the first one's logins need, and returns notes for the operator.
+func (p *Plan) takeLogins(b *Broker) (notes []string, err error) {
+	c := p.Containers
+	if c == nil {
+		return nil, nil
 	}
-	w.head("On %s, which needs the image %s. Clients pause while the broker restarts:", first.Name, shellWord(p.Containers.Image))
-	w.command("sudo lockstep init install %s", shellWord(folder))
-	w.command("sudo lockstep doctor --config %s%s", shellWord(p.installed(first, configFile)), o.Source.flags())
-	if len(c.Files) == 0 {
-		w.command("docker update --restart no %[1]s && docker stop %[1]s && docker compose --file %s up --detach", shellWord(c.Service), file)
-		return
+	if slices.ContainsFunc(p.Listeners, func(l Listener) bool { return strings.HasPrefix(l.Protocol, "SASL") }) {
+		if c.JAAS, err = c.Broker.JAAS(); err != nil {
+			return nil, fmt.Errorf("the new brokers need the JAAS file of the broker: %w", err)
+		}
+		if c.Broker.HidesLogins() {
+			notes = append(notes, "Bitnami's script writes the logins, and only the running container shows them. Run init again without --offline, or the new brokers lack them.")
+		}
 	}
-	dir, name := filepath.Dir(c.Files[0]), container.OverrideFile
-	if !c.LoadsOverride() {
-		name = "compose.lockstep.yaml"
+	if b.Settings["zookeeper.connect"] != "" {
+		notes = append(notes, "What a tool changes in ZooKeeper itself, as with --zookeeper, reaches only the first broker. Use --bootstrap-server.")
 	}
-	w.command("cp -n %s %s", file, shellWord(filepath.Join(dir, name)))
-	w.command("cd %s", shellWord(dir))
-	if !c.LoadsOverride() {
-		w.command("# set this in .env, and pass no --file from now on: COMPOSE_FILE=%s", strings.Join(append(slices.Clone(c.Files), name), ":"))
-	}
-	w.command("docker compose up --detach %s", container.NodeService)
-}
-
-// needsLogin reports whether a listener refuses a client without a password or a certificate.
-func needsLogin(b *Broker, l Listener) bool {
-	return configs.Authenticated(l.Protocol) || configs.Encrypted(l.Protocol) && b.Settings.ClientAuth(l.Listener) == configs.ClientAuthRequired
-}
-
-// prepareContainers adds what a folder with a Compose file needs.
-func (in *installer) prepareContainers() error {
-	if in.Program != "" && IsForCompose(in.Folder) {
-		_, err := os.Stat(in.Program)
-		return err
-	}
-	return nil
+	more, err := c.Broker.CheckImage(c.BrokerImage, p.User != "")
+	return append(notes, more...), err
 }

@@ -1,17 +1,21 @@
 package setup
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/types"
 
-	"lockstep/configs"
+	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/kafkaconf"
 )
 
 const shopCompose = `name: shop
@@ -56,35 +60,31 @@ func loadCompose(t *testing.T, files ...string) *types.Project {
 
 func published(s types.ServiceConfig) (ports []string) {
 	for _, p := range s.Ports {
-		ports = append(ports, p.Published)
+		ports = append(ports, strings.TrimPrefix(p.HostIP+":"+p.Published, ":"))
 	}
 	return ports
 }
 
 func TestMoveOfAContainer(t *testing.T) {
-	s := newComposeSite(t, shopCompose)
-	if err := s.try(); err != nil {
-		t.Fatal(err)
-	}
-	first := loadCompose(t, s.Source.File, filepath.Join(s.Dir, "node-1/compose.override.yaml"))
+	s := newComposeSite(t, shopCompose).create()
+	first := loadCompose(t, s.Source.File, s.file(1, "compose.override.yaml"))
 	node, broker := first.Services["lockstep"], first.Services["queue"]
-	if !slices.Equal(published(node), []string{"9092", "7400", "7501"}) || !slices.Equal(node.Networks["default"].Aliases, []string{"queue", "shop-queue"}) {
-		t.Errorf("the node lacks the broker's port or its names: %+v", node)
+	if _, waits := first.Services["web"].DependsOn["lockstep"]; !waits || !slices.Equal(published(node), []string{"7400", "7501", "0.0.0.0:29092", "9092"}) {
+		t.Errorf("the node lacks the broker's ports, or nobody waits for it: %+v", node)
 	}
-	if !slices.Equal(published(broker), []string{"9999"}) || !slices.Equal(slices.Collect(maps.Keys(broker.Networks)), []string{"lockstep-private"}) {
-		t.Errorf("clients reach the broker: %+v", broker)
+	if !slices.Equal(published(broker), []string{"127.0.0.1:9999"}) || !slices.Equal(slices.Sorted(maps.Keys(broker.Networks)), []string{"default", "lockstep-private"}) ||
+		!strings.Contains(strings.Join(broker.Entrypoint, " "), "--listen :29092 --listen :9092") || !strings.Contains(broker.HealthCheck.Test[1], "localhost:9092") {
+		t.Errorf("the broker's neighbours would notice: %+v", broker)
 	}
 	if broker.Image != "apache/kafka:4.3.1" || broker.Volumes[0].Source != "records" || *broker.Environment["KAFKA_LOG_DIRS"] != "/data" ||
-		!strings.HasSuffix(broker.HealthCheck.Test[3], "/39092") || broker.Environment["KAFKA_SECURITY_INTER_BROKER_PROTOCOL"] != nil ||
-		*broker.Environment["KAFKA_LISTENERS"] != "PLAINTEXT://:39092,CONTROLLER://queue:9093" {
+		broker.Environment["KAFKA_SECURITY_INTER_BROKER_PROTOCOL"] != nil ||
+		*broker.Environment["KAFKA_LISTENERS"] != "PLAINTEXT://lockstep-broker:39092,CONTROLLER://queue:9093" {
 		t.Errorf("the first broker: %+v", broker)
 	}
-	cfg := must(configs.Load(filepath.Join(s.Dir, "node-1", configFile), nil, nil))
-	if cfg.Broker.BootstrapServer != "lockstep-broker:39092" || cfg.DataDir != "/var/lib/lockstep" ||
-		cfg.Listeners[0].Address() != "0.0.0.0:29092" || cfg.AdvertisedListeners[0].Address() != "queue:29092" {
+	if cfg := s.config(1); cfg.Broker.BootstrapServer != "lockstep-broker:39092" || cfg.DataDir != "/var/lib/lockstep" || cfg.Listeners[0].Address() != "0.0.0.0:29092" {
 		t.Errorf("the first node: %+v", cfg)
 	}
-	for _, want := range []string{"--broker 127.0.0.1:9092", "cp -n ", "jaas.conf too", `"PLAINTEXT" is not published`} {
+	for _, want := range []string{"lockstep doctor\n", "node-1/move.sh\n", "node-1/exchange.sh\n", `"PLAINTEXT" stays private`} {
 		if !strings.Contains(s.steps, want) {
 			t.Errorf("the steps lack %q:\n%s", want, s.steps)
 		}
@@ -94,34 +94,104 @@ func TestMoveOfAContainer(t *testing.T) {
 	}
 }
 
-func TestNewMachinesGetAWholeComposeFile(t *testing.T) {
-	s := newComposeSite(t, shopCompose)
+// access returns the lines of a node's configuration that say who reaches its listeners, and where.
+func (s *site) access(id int32) string {
+	return strings.Join(regexp.MustCompile(`(?m)(?:://kafka|://bus|[A-Z]:[a-z0-9]).*$`).FindAllString(string(must(os.ReadFile(s.file(id, configFile)))), -1), " ")
+}
+
+func TestEveryNodeAdvertisesWhatItPublishesAndStaysPrivate(t *testing.T) {
+	const private = " T:cluster T:local"
+	for name, c := range map[string]struct {
+		told, ports, others, want string
+		aliased                   bool
+	}{
+		"unpublished":           {"bus:9092", "", "", ":9092" + private + " T:192.0.2.N", true},
+		"on loopback":           {"localhost:9092", "'127.0.0.1:9092:9092'", "", ":9092" + private, false},
+		"at another port":       {"localhost:19700", "'19700:9092'", "", ":19700", false},
+		"by its name, and open": {"bus:9092", "'9092:9092'", "", ":9092", true},
+		"its port is taken":     {"bus:9092", "", "ports: ['9090-9093:9090-9093']", ":9094" + private, false},
+		"the machine is in use": {"bus:9092", "", "environment: {DB: 'kafka-1.example:5432'}", ":9092" + private, false},
+		"on a private address":  {"kafka-1.example:9092", "'10.1.1.1:9092:9092'", "", ":9092" + private + " T:10.0.0.0/8 T:172.16.0.0/12 T:192.168.0.0/16 T:100.64.0.0/10 T:fc00::/7", false},
+	} {
+		s := newComposeSite(t, fmt.Sprintf("services:\n  web: {image: web, %s}\n  bus: {image: confluentinc/cp-kafka, ports: [%s], environment: "+
+			"{KAFKA_ZOOKEEPER_CONNECT: k, KAFKA_LISTENERS: 'PLAINTEXT://:9092', KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://%s'}}", c.others, c.ports, c.told))
+		s.Resolve = func(host string) ([]string, error) { return []string{"127.0.1.1", "192.0.2." + host[6:7]}, nil }
+		s.create()
+		for i, files := range [][]string{{s.Source.File, s.file(1, "compose.override.yaml")}, {s.file(2, "compose.yaml")}} {
+			host := s.Names[i]
+			if got, want := s.access(int32(i+1)), "://"+host+strings.ReplaceAll(c.want, "N", host[6:7]); got != want {
+				t.Errorf("%s: %s has %q, want %q", name, host, got, want)
+			}
+			node := loadCompose(t, files...).Services["lockstep"]
+			port := strconv.Itoa(s.config(int32(i + 1)).AdvertisedListeners[0].Port)
+			if last := node.Ports[len(node.Ports)-1]; len(node.Ports) != 3 || last.Published != port || last.Target != 9092 || kafkaconf.IsLoopback(last.HostIP) ||
+				strings.Contains(c.want, private) && last.HostIP == "" || (node.Networks["default"] != nil && slices.Contains(node.Networks["default"].Aliases, host)) != c.aliased {
+				t.Errorf("%s: %s publishes %q, as %+v", name, host, published(node), node.Networks["default"])
+			}
+		}
+	}
+}
+
+func TestNewBrokersAreKafkaWithKRaft(t *testing.T) {
+	s := newComposeSite(t, `services:
+  bus:
+    image: wurstmeister/kafka
+    container_name: shop-bus
+    volumes: ["./jaas.conf:/jaas.conf"]
+    environment: {KAFKA_ZOOKEEPER_CONNECT: keeper, KAFKA_LISTENERS: "SASL_PLAINTEXT://:9092", KAFKA_NUM_PARTITIONS: 6, KAFKA_SASL_ENABLED_MECHANISMS: PLAIN,
+      KAFKA_OPTS: -javaagent:/old.jar -Djava.security.auth.login.config=/jaas.conf}`)
+	write(t, filepath.Join(filepath.Dir(s.Source.File), "jaas.conf"), "KafkaServer {};")
 	s.Names, s.Witness = s.Names[:2], "small.example"
-	if err := s.try(); err != nil {
-		t.Fatal(err)
-	}
+	s.create()
 	must(Add(s.Dir, "kafka-4.example", false, s.Certificates))
-	for _, folder := range []string{"node-2", "node-4"} {
-		services := loadCompose(t, filepath.Join(s.Dir, folder, "compose.yaml")).Services
-		node, broker := services["lockstep"], services["queue"]
-		if len(services) != 2 || !slices.Equal(published(node), []string{"29092", "9092", "7400", "7501"}) || len(broker.Ports) != 0 {
-			t.Errorf("%s publishes %q and %q", folder, published(node), published(broker))
-		}
+	exchanged := write(t, filepath.Join(t.TempDir(), "both.yaml"), string(must(os.ReadFile(s.file(1, "compose.override.yaml"))))+string(must(os.ReadFile(s.file(1, "compose.exchange.yaml")))))
+	for id, broker := range map[int32]types.ServiceConfig{1: loadCompose(t, s.Source.File, exchanged).Services["bus"],
+		2: loadCompose(t, s.file(2, "compose.yaml")).Services["lockstep-broker"], 4: loadCompose(t, s.file(4, "compose.yaml")).Services["lockstep-broker"]} {
 		env := broker.Environment
-		if *env["KAFKA_NUM_PARTITIONS"] != "6" || *env["KAFKA_OPTS"] != "-Dprice=$5" || env["KAFKA_SECURITY_INTER_BROKER_PROTOCOL"] != nil ||
-			*env["KAFKA_LOG_DIRS"] != "/var/lib/kafka/data" || len(broker.Volumes) != 2 || broker.Volumes[1].Target != "/var/lib/kafka/data" {
-			t.Errorf("the broker of %s: %+v", folder, broker)
+		must(Install(InstallOptions{Folder: s.file(id, ""), Group: -1}))
+		jaas := strings.TrimPrefix(*env["KAFKA_OPTS"], "-Djava.security.auth.login.config=")
+		if broker.Image != container.DefaultImage || *env["KAFKA_NUM_PARTITIONS"] != "6" || env["KAFKA_ZOOKEEPER_CONNECT"] != nil || *env["KAFKA_PROCESS_ROLES"] != "broker,controller" ||
+			strings.Contains(*env["KAFKA_ADVERTISED_LISTENERS"], "SASL") || *env["KAFKA_LOG_DIRS"] != broker.Volumes[0].Target || broker.Volumes[1].Source != jaas ||
+			string(must(os.ReadFile(jaas))) != "KafkaServer {};" || mode(jaas) != 0o600 || len(broker.Ports) != 0 {
+			t.Errorf("the new broker of node %d: %+v", id, broker)
 		}
 	}
-	if services := loadCompose(t, filepath.Join(s.Dir, "node-3/compose.yaml")).Services; len(services) != 1 || !slices.Equal(published(services["lockstep"]), []string{"7400", "7501"}) {
+	if node := loadCompose(t, s.file(4, "compose.yaml")).Services["lockstep"]; !slices.Equal(node.Networks["default"].Aliases, []string{"bus", "shop-bus"}) {
+		t.Errorf("the old names do not bootstrap on a new machine: %+v", node)
+	}
+	if services := loadCompose(t, s.file(3, "compose.yaml")).Services; len(services) != 1 || !slices.Equal(published(services["lockstep"]), []string{"7400", "7501"}) {
 		t.Errorf("the witness: %+v", services)
+	}
+}
+
+func TestSameImageOnAllMachines(t *testing.T) {
+	s := newComposeSite(t, strings.Replace(shopCompose, "4.3.1", "3.9.1", 1))
+	s.BrokerImage = "apache/kafka:3.9.1"
+	broker := loadCompose(t, s.create().file(2, "compose.yaml")).Services["lockstep-broker"]
+	if broker.Image != s.BrokerImage || *broker.Environment["KAFKA_OPTS"] != "-Dprice=$5" || len(broker.Volumes) != 2 || !strings.Contains(s.steps, "jaas.conf too") {
+		t.Errorf("%+v\n%s", broker, s.steps)
+	}
+	s = newComposeSite(t, shopCompose)
+	s.BrokerImage = "wurstmeister/kafka"
+	wantError(t, s.try(), "new brokers need an image of")
+}
+
+// Every user of a machine reads the command lines of its containers.
+func TestNoPasswordOnACommandLine(t *testing.T) {
+	s := newComposeSite(t, "services: {bus: {image: bitnami/kafka, environment: {KAFKA_CFG_ZOOKEEPER_CONNECT: k, KAFKA_CFG_LISTENERS: 'SASL_PLAINTEXT://:9092'}}}").create()
+	password := strings.TrimSpace(string(must(os.ReadFile(s.file(1, passwordFile)))))
+	command := strings.Join(loadCompose(t, s.Source.File, s.file(1, "compose.override.yaml")).Services["bus"].Command, " ")
+	const key = "listener.name.lockstep.plain.sasl.jaas.config"
+	if strings.Contains(command, password) || !strings.Contains(command, key+"=${lockstep:") || !strings.Contains(must(kafkaconf.Read(s.file(1, secretsFile)))[key], password) {
+		t.Errorf("the broker starts as %s", command)
 	}
 }
 
 func TestContainerThatMustNotMove(t *testing.T) {
 	for want, change := range map[string][2]string{
-		"on no volume":   {"records:/data", "records:/records"},
-		"needs no login": {"HOST:PLAINTEXT", "HOST:SASL_PLAINTEXT"},
+		"in memory":                  {`volumes: ["records:/data", `, `tmpfs: /data` + "\n    volumes: ["},
+		"choose another --raft-port": {"image: shop,", "image: shop, ports: ['7400:80'],"},
+		"are internal":               {"name: shop\n", "networks: {default: {internal: true}}\n"},
 	} {
 		s := newComposeSite(t, strings.Replace(shopCompose, change[0], change[1], 1))
 		if err := s.try(); err == nil || !strings.Contains(err.Error(), want) || exists(s.Dir) {
@@ -133,8 +203,20 @@ func TestContainerThatMustNotMove(t *testing.T) {
 // Compose reads one override by itself, and the user has that already.
 func TestOverrideOfTheUserStays(t *testing.T) {
 	s := newComposeSite(t, shopCompose)
-	own := write(t, filepath.Join(filepath.Dir(s.Source.File), "compose.override.yaml"), "services: {web: {restart: always}}")
-	if err := s.try(); err != nil || !strings.Contains(s.steps, "COMPOSE_FILE="+s.Source.File+":"+own+":compose.lockstep.yaml") {
-		t.Errorf("%v:\n%s", err, s.steps)
+	write(t, filepath.Join(filepath.Dir(s.Source.File), "compose.override.yaml"), "services: {web: {restart: always}}")
+	if script := string(must(os.ReadFile(s.create().file(1, "move.sh")))); !strings.Contains(script, "COMPOSE_FILE=compose.yaml:compose.override.yaml:compose.lockstep.yaml >>.env") {
+		t.Error(script)
+	}
+}
+
+// The plan was written by the release with feature level 9.
+func TestNodeIsAddedToAnOlderPlan(t *testing.T) {
+	s := newComposeSite(t, shopCompose).create()
+	write(t, filepath.Join(s.Dir, planFile), string(must(os.ReadFile("testdata/containers-2.json"))))
+	must(Add(s.Dir, "kafka-4.example", false, s.Certificates))
+	services := loadCompose(t, s.file(4, "compose.yaml")).Services
+	if broker := services["lockstep-broker"]; broker.Image != "apache/kafka:4.1.0" || *broker.Environment["KAFKA_NUM_PARTITIONS"] != "6" ||
+		!slices.Equal(published(services["lockstep"]), []string{"7400", "7501", "9092"}) || s.access(4) != "://kafka-4.example:9092" {
+		t.Errorf("%+v, %s", services, s.access(4))
 	}
 }

@@ -51,7 +51,11 @@ type Options struct {
 	Root      string
 	Sets      []string
 	Image     string // of the nodes, if the broker runs in a container
-	Source    Source // only for the printed commands
+	// BrokerImage is that of new brokers in containers. It may be empty.
+	BrokerImage string
+	// Resolve returns the addresses of a machine. It may be nil.
+	Resolve func(host string) ([]string, error)
+	Source  Source // only for the printed commands
 
 	RaftPort, AdminPort, PortOffset int
 	Certificates
@@ -125,7 +129,11 @@ func Create(o Options, b *Broker) (string, error) {
 		return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
 	}
 	notes = append(notes, p.takeSettings(b, o.Sets)...)
-	if p.noteConflicts(b); p.Moved {
+	ofLogins, err := p.takeLogins(b)
+	if err != nil {
+		return "", err
+	}
+	if p.resolveNames(o.Resolve); p.Moved {
 		p.Settings = append(p.Settings, "topics.adopt="+configs.AdoptAll)
 	}
 	p.Settings = append(p.Settings, o.Sets...)
@@ -133,7 +141,7 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	notes = slices.Concat(notes, kindNotes(p.Kind), ofListeners, p.readStores(b, files), p.backupNotes(), p.advice(b))
+	notes = slices.Concat(notes, kindNotes(p.Kind), ofListeners, ofLogins, p.readStores(b, files), p.backupNotes(), p.advice(b))
 	for _, n := range p.Nodes {
 		folder, more, err := p.folder(n, s, files)
 		if err != nil {
@@ -243,31 +251,37 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 	} else if p.ClientAuth != configs.ClientAuthNone {
 		notes = append(notes, fmt.Sprintf("Put the CAs of the clients' certificates into %s/%s, as PEM.", n.Folder(), clientsCA))
 	}
+	more, err := p.putListenerCertificate(t, n, s, shared)
+	return t, append(notes, more...), err
+}
+
+// putListenerCertificate adds the certificate that a node shows to clients, or returns a note on it.
+func (p *Plan) putListenerCertificate(t tree, n Node, s signers, shared tree) (notes []string, _ error) {
 	hosts := p.clientHosts(n)
-	// The first node shows what clients have seen so far, whatever names that has.
 	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
 	switch {
-	case err == nil && (p.isFirst(n) || covers(old.Leaf, hosts)):
+	// The first node shows what clients have seen so far, whatever names that has. Those of a container are not enough.
+	case err == nil && (p.isFirst(n) && !p.bridged() || covers(old.Leaf, hosts)):
 		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
 	case s.listenerCA != nil:
-		return t, notes, s.putListenerCertificate(t, hosts)
+		if err == nil && p.bridged() { // clients bootstrap by the old names on every machine
+			hosts = append(hosts, hostsOf(old.Leaf)...)
+		}
+		return nil, s.putListenerCertificate(t, hosts)
 	default:
 		notes = append(notes, fmt.Sprintf("Node %d needs a certificate for %s that the clients trust. Put it into %s/%s and its key into %[3]s/%[5]s, as PEM, "+
 			"or have it issued: lockstep init renew --listener-ca FILE --listener-ca-key FILE.", n.ID, strings.Join(hosts, " and "), n.Folder(), listenerCert, listenerKey))
 	}
-	return t, notes, nil
+	return notes, nil
 }
 
 // putBroker adds the file that gives a node's broker its settings.
 func (p *Plan) putBroker(t tree, n Node, password, storePassword string) error {
-	var lines kafkaconf.Properties
-	if !n.Witness {
-		lines = p.brokerLines(n, password, storePassword)
-	}
 	if p.Containers != nil {
-		return p.putCompose(t, n, lines)
+		return p.putCompose(t, n, password, storePassword)
 	}
-	if lines != nil {
+	if !n.Witness {
+		lines := p.brokerLines(n, password, storePassword)
 		t[brokerFile] = []byte(brokerFileHead + strings.Join(formatLines(lines, false), "\n") + "\n")
 		t[freshFile] = []byte(freshFileHead + strings.Join(formatLines(p.freshBroker(n, password, storePassword), false), "\n") + "\n")
 	}
@@ -296,7 +310,7 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 	}
 	for _, l := range p.Listeners {
 		notes = append(notes, p.advertisedNote(l)...)
-		if _, told := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && told.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.Bound.Port}).String() {
+		if _, told := p.addresses(p.Nodes[0], l); p.Moved && len(p.Nodes) > 1 && told.String() != (kafkaconf.Endpoint{Host: p.Nodes[0].Name, Port: l.published()}).String() {
 			notes = append(notes, fmt.Sprintf("Node 1 advertises %s as %s, like the broker. The other nodes advertise their names: edit advertised_listeners if clients know them otherwise.", l.nodeName(), told))
 		}
 		if configs.Authenticated(l.Protocol) && slices.Contains(b.Settings.Of(l.Name).List("sasl.enabled.mechanisms"), "GSSAPI") {
@@ -306,7 +320,7 @@ func (p *Plan) advice(b *Broker) (notes []string) {
 		for key := range p.Shared {
 			jaas = jaas || strings.HasPrefix(key, kafkaconf.Prefix(l.Name)) && strings.HasSuffix(key, "sasl.jaas.config")
 		}
-		if configs.Authenticated(l.Protocol) && !jaas {
+		if configs.Authenticated(l.Protocol) && !jaas && p.Containers == nil {
 			notes = append(notes, fmt.Sprintf("The logins of %s are in a JAAS file: start the new brokers with a copy of it.", l.nodeName()))
 		}
 	}

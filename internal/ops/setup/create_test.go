@@ -183,7 +183,7 @@ func TestMistakes(t *testing.T) {
 		{func(s *site) { s.RaftPort = 9093 }, "another --raft-port"},
 		{func(s *site) { s.Listeners = []string{"CONTROLLER"} }, "no such listener"},
 		{file("bootstrap.servers=a:1"), "server.properties"},
-		{file("listeners=PLAINTEXT://localhost:9092"), "--listeners PLAINTEXT opens"},
+		{file("listeners=PLAINTEXT://localhost:9092\nauthorizer.class.name=A"), "--listeners PLAINTEXT opens"},
 		{file("listeners=SSL://:1,SASL_SSL://:2\nssl.client.auth=required"), "choose with --listeners"},
 		{file(plainBroker + blockBegin), "Lockstep's lines already"},
 	} {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"lockstep/configs"
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 	"lockstep/internal/ops/whereis"
 	"lockstep/internal/tlsfiles"
@@ -31,8 +32,9 @@ type InstallOptions struct {
 	Force, Certificates bool
 	// Machine must be the folder's. With nil any will do.
 	Machine *whereis.Machine
-	// Program is the lockstep that containers get. Without it the engine is left alone.
+	// Program is the lockstep that containers get. Without it Engine is left alone.
 	Program string
+	Engine  container.Engine
 }
 
 // installer is one run of Install.

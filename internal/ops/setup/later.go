@@ -58,8 +58,8 @@ func decodePlan(raw []byte) (*Plan, error) {
 	if err := json.Unmarshal(raw, p); err != nil {
 		return nil, err
 	}
-	if p.Version != planVersion && p.Version != containersVersion {
-		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, containersVersion)
+	if p.Version < planVersion || p.Version > newestVersion {
+		return nil, fmt.Errorf("it has version %d, and this build knows %d: use the newer lockstep", p.Version, newestVersion)
 	}
 	if len(p.Nodes) == 0 || len(p.Listeners) == 0 || p.OwnPort == 0 || slices.ContainsFunc(p.Listeners, func(l Listener) bool { return l.Name == "" }) {
 		return nil, errors.New("it lacks nodes, listeners or ports: restore it")

@@ -33,20 +33,27 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 			return nil, fmt.Errorf("--listeners %q: the broker has no such listener for clients, only %s", name, names(all))
 		}
 	}
+	secured := isSecured(b, all)
 	for _, l := range all {
+		taken := Listener{Listener: l}
 		take := slices.ContainsFunc(o.Listeners, func(name string) bool { return strings.EqualFold(name, l.Name) })
 		if len(o.Listeners) == 0 {
 			// A node's listener must be reached from other machines, and nothing is opened unasked.
-			take = !kafkaconf.IsLoopback(l.Bound.Host) || kafkaconf.IsLoopback(p.Nodes[0].Name)
+			hidden := kafkaconf.IsLoopback(l.Bound.Host) && !kafkaconf.IsLoopback(p.Nodes[0].Name)
+			if take = !hidden || !secured || needsLogin(b, taken); hidden {
+				taken.Allowed = []string{allowCluster}
+			} else if host, _ := cleanHost(l.Bound.Host); isPrivate(host) {
+				taken.Allowed = append([]string{allowCluster}, privateNetworks...)
+			}
 		}
 		if take {
-			p.Listeners = append(p.Listeners, Listener{Listener: l})
+			p.Listeners = append(p.Listeners, taken)
 		} else {
 			notes = append(notes, fmt.Sprintf("The listener %q at %s is closed by the move. To keep it, on all machines and open to the network, name it in --listeners.", l.Name, l.Bound))
 		}
 	}
 	if len(p.Listeners) == 0 {
-		return nil, fmt.Errorf("the broker listens only on loopback, and the clients of a cluster must reach all machines: --listeners %s opens that to the network", names(all))
+		return nil, fmt.Errorf("the broker listens only on loopback, without a login, and the clients of a cluster must reach all machines: --listeners %s opens that to the network", names(all))
 	}
 	if err := p.chooseSecurity(b); err != nil {
 		return nil, err
@@ -55,11 +62,10 @@ func (p *Plan) takeListeners(b *Broker, o Options) (notes []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	private, err := p.checkPublished(b, len(o.Listeners) > 0)
-	if err != nil {
-		return nil, err
+	if p.bridged() {
+		p.publish(b.Container)
 	}
-	return slices.Concat(notes, moved, private), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
+	return slices.Concat(notes, moved, p.privateNotes()), p.choosePorts(slices.Concat(all, controllers), o.PortOffset)
 }
 
 // movedInterfaces names the listeners that are bound to another interface than that of the first
@@ -77,6 +83,9 @@ func (p *Plan) movedInterfaces(b *Broker, chosen bool) (notes []string, err erro
 		if !needsLogin(b, l) && p.User != "" && !chosen {
 			return nil, fmt.Errorf("the listener %q needs no login, and %s: if it is private, name the machines by their addresses in its network, "+
 				"or leave it out of --listeners, which closes it; to open it, name it in --listeners", l.Name, what)
+		}
+		if l.Allowed != nil {
+			continue
 		}
 		notes = append(notes, fmt.Sprintf("The listener %q %s. If it is private, correct listeners and advertised_listeners in their %s before you start them.", l.Name, what, configFile))
 	}
@@ -179,6 +188,10 @@ func (p *Plan) choosePorts(old []kafkaconf.Listener, offset int) error {
 		}
 	}
 	first := p.Listeners[0].Bound.Port
+	if p.bridged() && p.Containers.Broker.KeepsPort() {
+		p.OwnPort = first // at an address of its own
+		return nil
+	}
 	if p.User == "" {
 		p.OwnPort = next(first) // all clients go there too
 		return nil
@@ -210,7 +223,7 @@ func (l Listener) nodeName() string {
 // addresses returns where a node has a listener. The first keeps the broker's addresses, if other
 // machines can use them. A listener that was bound to one interface does not get all.
 func (p *Plan) addresses(n Node, l Listener) (bound, advertised kafkaconf.Endpoint) {
-	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.Bound.Port}
+	bound, advertised = kafkaconf.Endpoint{Host: n.bind(), Port: l.Bound.Port}, kafkaconf.Endpoint{Host: n.Name, Port: l.published()}
 	oneMachine := kafkaconf.IsLoopback(n.Name)
 	if !oneMachine && !l.Bound.Everywhere() && !kafkaconf.IsLoopback(l.Bound.Host) {
 		if bound.Host = n.Name; p.isFirst(n) {

@@ -126,6 +126,9 @@ func (p *Plan) setListeners(d *document, n Node) {
 	}
 	d.set("listeners", list(bound...))
 	d.set("advertised_listeners", list(advertised...))
+	if allowed := p.allowedClients(n); allowed != nil {
+		d.set("allowed_clients", list(allowed...)).HeadComment = "These listeners were private, and stay so."
+	}
 	if mapped != nil {
 		d.set("listener_security_protocol_map", list(mapped...))
 	}

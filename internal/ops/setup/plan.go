@@ -5,6 +5,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -21,8 +22,8 @@ import (
 
 // The version is raised when an older build would misread cluster.json.
 const (
-	planVersion       = 1
-	containersVersion = 2 // of a Plan with Containers
+	planVersion   = 1
+	newestVersion = 3 // of a Plan with Containers, or with a private listener
 )
 
 // Plan is everything that the nodes' folders are made from, but for keys.
@@ -62,6 +63,8 @@ type Node struct {
 	ID      int32  `json:"id"`
 	Name    string `json:"name"`
 	Witness bool   `json:"witness,omitempty"`
+	// Addresses are those of Name but for loopback, if containers need them. Nil means not known.
+	Addresses []string `json:"addresses,omitzero"`
 }
 
 // Listener is a listener of the first broker that the nodes take over.
@@ -69,7 +72,13 @@ type Listener struct {
 	kafkaconf.Listener
 	// BrokerPort is where the brokers have it afterwards, on loopback; 0 if they do not.
 	BrokerPort int `json:"broker_port,omitempty"`
+	// Published is its port on the machines, if the nodes run in containers.
+	Published int `json:"published,omitempty"`
+	// Allowed are its allowed_clients. Without any it is open.
+	Allowed []string `json:"allowed,omitempty"`
 }
+
+func (l Listener) published() int { return cmp.Or(l.Published, l.Bound.Port) }
 
 // Folder is the name of the node's folder.
 func (n Node) Folder() string { return "node-" + strconv.Itoa(int(n.ID)) }
@@ -91,17 +100,12 @@ func (n Node) onLoopback(port int) kafkaconf.Endpoint {
 	return kafkaconf.Endpoint{Host: "127.0.0.1", Port: port}
 }
 
-// brokerAt returns where a node reaches a port of its broker, and where the broker binds it.
-func (p *Plan) brokerAt(n Node, port int) (reached, bound kafkaconf.Endpoint) {
-	if p.bridged() {
-		return kafkaconf.Endpoint{Host: container.BrokerHost, Port: port}, kafkaconf.Endpoint{Port: port}
-	}
-	return n.onLoopback(port), n.onLoopback(port)
-}
-
+// brokerAddress returns where a node reaches a port of its broker. The broker binds nothing else.
 func (p *Plan) brokerAddress(n Node, port int) kafkaconf.Endpoint {
-	reached, _ := p.brokerAt(n, port)
-	return reached
+	if p.bridged() {
+		return kafkaconf.Endpoint{Host: container.BrokerHost, Port: port}
+	}
+	return n.onLoopback(port)
 }
 
 func (p *Plan) dataDir(n Node) string {

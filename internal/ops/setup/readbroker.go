@@ -22,7 +22,9 @@ type Source struct {
 	Service       string // its name among several containers in File
 	Address       string // default: from File
 	CommandConfig string // a client's properties; may be empty
-	Offline       bool   // read only File, and the cluster id in its log directory
+	// Engine is asked about a broker in a container. It may be nil.
+	Engine  container.Engine
+	Offline bool // read only File, and the cluster id in its log directory
 }
 
 // Broker is what is known of the first broker.
@@ -114,7 +116,7 @@ func (b *Broker) complete(ctx context.Context, s Source) error {
 			return fmt.Errorf("--command-config: %w", err)
 		}
 	}
-	addr, host, err := b.address(s.Address, client)
+	addr, host, err := b.address(ctx, s.Address, client)
 	if err != nil {
 		return err
 	}
@@ -135,6 +137,9 @@ func readBrokerFile(path string) ([]byte, kafkaconf.Properties, error) {
 	}
 	entries, err := kafkaconf.Parse(raw)
 	props := kafkaconf.Collect(entries)
+	if err == nil && props["zk.connect"] != "" {
+		err = errors.New("zk.connect is a setting of Kafka 0.7, and a node needs Kafka 2.5 or later: upgrade the broker first")
+	}
 	if err == nil && cmp.Or(props[kafkaconf.KeyListeners], props["process.roles"], props["zookeeper.connect"], props["log.dirs"]) == "" {
 		err = errors.New("it sets none of listeners, process.roles and log.dirs: name the broker's server.properties")
 	}
@@ -155,7 +160,7 @@ func storedClusterID(p kafkaconf.Properties) string {
 }
 
 // address returns where to ask the broker, and the name that its certificate must have.
-func (b *Broker) address(given string, client kafkaconf.Properties) (addr, host string, err error) {
+func (b *Broker) address(ctx context.Context, given string, client kafkaconf.Properties) (addr, host string, err error) {
 	if servers := client.List("bootstrap.servers"); given == "" && !b.HasFile && len(servers) > 0 {
 		given = servers[0]
 	}
@@ -168,12 +173,15 @@ func (b *Broker) address(given string, client kafkaconf.Properties) (addr, host 
 	}
 	listeners, _, _ := b.Settings.Listeners() // newBroker has checked them
 	for _, l := range listeners {
-		if at := b.reached(l); l.Protocol == client.ClientProtocol() && at.Port != 0 {
+		if l.Protocol != client.ClientProtocol() {
+			continue
+		}
+		if at := b.reached(ctx, l); at.Port != 0 {
 			return at.String(), cmp.Or(l.Advertised.Host, at.Host), nil
 		}
 	}
 	if b.Container != nil {
-		return "", "", fmt.Errorf("the container publishes no listener with the protocol %q: pass --broker with the container's address and port, and --command-config if that needs TLS or a login", client.ClientProtocol())
+		return "", "", fmt.Errorf("this machine reaches no listener of the container with the protocol %q: start it, run init as a user of docker, and pass --command-config if it needs TLS or a login; --broker names its address", client.ClientProtocol())
 	}
 	return "", "", fmt.Errorf("the broker has no listener with the protocol %q: pass --command-config with the properties of an administrator's client, as for kafka-configs.sh", client.ClientProtocol())
 }

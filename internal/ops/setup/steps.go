@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"lockstep/internal/ops/container"
 	"lockstep/internal/ops/kafkaconf"
 )
 
@@ -56,7 +57,8 @@ func (w *page) notes(notes []string) {
 	}
 }
 
-func (w *page) copy(dir string, n Node) {
+// copy shows how a folder, and any other files, get to a node's machine.
+func (w *page) copy(dir string, n Node, others ...string) {
 	host := n.Name
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
@@ -65,7 +67,7 @@ func (w *page) copy(dir string, n Node) {
 	if !filepath.IsAbs(folder) && strings.Contains(folder, ":") {
 		folder = "./" + folder // scp would take it for a host
 	}
-	w.command("scp -rp %s %s", shellWord(folder), shellWord(host+":"))
+	w.command("scp -rp %s %s", strings.Join(append(others, shellWord(folder)), " "), shellWord(host+":"))
 }
 
 // brokerLines shows the lines of a folder.
@@ -103,10 +105,14 @@ const someKafka = "/opt/kafka_2.13-4.3.1"
 // exchange shows the last step of a move on machines.
 func (w *page) exchange(p *Plan, dir string) {
 	first := p.Nodes[0]
-	if !p.Moved || p.Containers != nil || !slices.ContainsFunc(p.Nodes[1:], func(n Node) bool { return !n.Witness }) {
+	if !p.Moved || !slices.ContainsFunc(p.Nodes[1:], func(n Node) bool { return !n.Witness }) {
 		return
 	}
 	w.head("Last, to leave ZooKeeper, or to replace the first broker by one like the others. Clients continue, and its files stay. On %s:", first.Name)
+	if p.Containers != nil {
+		w.command("sh %s", shellWord(filepath.Join(dir, first.Folder(), container.ExchangeScript)))
+		return
+	}
 	w.command("lockstep init install %s --kafka %s", shellWord(filepath.Join(dir, first.Folder())), someKafka)
 	w.swapBroker(p.program(first), cmp.Or(strings.Replace(p.Kind, "other", "OLD-UNIT", 1), "kafka"), DefaultUnit)
 }
@@ -135,10 +141,10 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 		w.head("Copy the folders:")
 	}
 	for _, n := range others {
-		w.copy(o.Dir, n)
+		w.copy(o.Dir, n, p.programToCopy()...)
 	}
 	if p.Moved && p.Containers != nil {
-		w.moveContainer(p, o, b)
+		w.moveContainer(p, o)
 	} else if p.Moved {
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
@@ -192,7 +198,7 @@ func (p *Plan) addSteps(dir string, n Node, folder tree, notes []string) string 
 		w.brokerLines("its broker", filepath.Join(dir, n.Folder(), brokerFile), folder[brokerFile])
 	}
 	w.head("Copy the folder:")
-	w.copy(dir, n)
+	w.copy(dir, n, p.programToCopy()...)
 	w.start(p, n)
 	w.head("Then, on a machine of the cluster:")
 	w.command("%s members add %d --address %s%s", p.program(p.Nodes[0]), n.ID, shellWord(p.raftAddress(n)), flag)

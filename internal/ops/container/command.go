@@ -1,0 +1,242 @@
+package container
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// start returns the words with which the container starts. What neither its file nor the engine
+// tells is taken from its image's family.
+func (b *Broker) start() (entrypoint, command []string) {
+	if b.Entrypoint != nil { // it clears the image's command
+		return b.Entrypoint, b.Command
+	}
+	img := b.image()
+	entrypoint, command = img.entrypoint, img.command
+	if b.running != nil && len(b.running.Entrypoint)+len(b.running.Command) > 0 {
+		entrypoint, command = b.running.Entrypoint, b.running.Command
+	}
+	if b.Command != nil {
+		command = b.Command
+	}
+	return entrypoint, command
+}
+
+// call is the command among those words that starts the broker, and takes more arguments.
+type call struct {
+	args []string
+	own  bool // it runs Kafka's script, not the image's
+	// words are all that start the container. If one is a shell script, the call is from..to in it.
+	words          []string
+	script         int // -1: none
+	from, to, skip int
+}
+
+var serverStart = regexp.MustCompile(`kafka-server-start(\.sh)?["']?(\s|$)`)
+
+// call returns nil if the broker takes no arguments, because a script of the image starts it.
+func (b *Broker) call() *call {
+	img := b.image()
+	words := slices.Concat(b.start())
+	if img.flags != nil {
+		return findCall(words, regexp.MustCompile(`(^|\s)`+img.flags.after+`(\s|$)`), b.Env)
+	}
+	if c := findCall(words, serverStart, b.Env); c != nil {
+		c.own = true
+		return c
+	}
+	if img.takesOverrides {
+		return findCall(words, regexp.MustCompile(`/run\.sh["']?(\s|$)`), b.Env)
+	}
+	return nil
+}
+
+var shellFlag = regexp.MustCompile(`^-[a-z]*c[a-z]*$`)
+
+func findCall(words []string, program *regexp.Regexp, env map[string]string) *call {
+	for i, word := range slices.Backward(words) {
+		all := program.FindAllStringIndex(word, -1)
+		if all == nil {
+			continue
+		}
+		c := &call{words: words, script: -1, skip: i + 1, args: words[i+1:]}
+		found := all[len(all)-1]
+		if slices.ContainsFunc(words[:i], shellFlag.MatchString) {
+			c.script, c.from = i, len(strings.TrimRight(word[:found[1]], " \t\r\n"))
+			c.args, c.to = shellWords(word[c.from:], env)
+			c.to += c.from
+		} else { // an entrypoint may split it
+			c.args = slices.Concat(strings.Fields(word[found[1]:]), c.args)
+			c.words = slices.Concat(words[:i], strings.Fields(word[:found[1]]))
+			c.skip = len(c.words)
+		}
+		return c
+	}
+	return nil
+}
+
+// A word of a shell has plain characters, escaped ones and quoted text, but no operator.
+var (
+	shellPart = regexp.MustCompile(`(?s)\\.|'[^']*'|"(?:\\.|[^"\\])*"|\$\([^)]*\)|[^\s\\'";&|<>()]`)
+	shellWord = regexp.MustCompile(`^(?:[ \t]|\\\r?\n)+((?:` + shellPart.String() + `)+)`)
+	shellText = regexp.MustCompile(`(?s)\\.|'[^']*'|"|[^\\'"]+`)
+)
+
+// shellWords reads the arguments at the beginning of a script, and returns where the last one ends.
+func shellWords(script string, env map[string]string) (words []string, end int) {
+	for {
+		found := shellWord.FindStringSubmatch(script[end:])
+		if found == nil || found[1][0] == '#' || strings.TrimSpace(found[1]) == `\` {
+			return words, end
+		}
+		if next := script[end+len(found[0]):]; len(found[1]) == 1 && strings.HasPrefix(next, ">") {
+			return words, end // the number of a redirection
+		}
+		end += len(found[0])
+		words = append(words, shellText.ReplaceAllStringFunc(found[1], func(part string) string {
+			switch part[0] {
+			case '\\':
+				return strings.TrimSuffix(part[1:], "\n")
+			case '\'', '"':
+				return strings.Trim(part, part[:1])
+			}
+			return expand(part, func(name string) string { return env[name] })
+		}))
+	}
+}
+
+// expand fills in $NAME, ${NAME} and ${NAME:-DEFAULT}.
+func expand(text string, value func(string) string) string {
+	return os.Expand(text, func(name string) string {
+		name, otherwise, _ := strings.Cut(name, ":-")
+		return cmp.Or(value(name), otherwise)
+	})
+}
+
+// with returns the container's words with more arguments for the broker.
+func (c *call) with(more []string) []string {
+	if c.script < 0 {
+		return slices.Concat(c.words[:c.skip], c.args, more)
+	}
+	words, script := slices.Clone(c.words), c.words[c.script]
+	words[c.script] = script[:c.to] + " " + Command(more...) + script[c.to:]
+	return words
+}
+
+// only returns the container's words with other arguments for the broker.
+func (c *call) only(args []string) []string {
+	bare := *c
+	if bare.args = nil; c.script >= 0 {
+		bare.words, bare.to = slices.Clone(c.words), c.from
+		bare.words[c.script] = c.words[c.script][:c.from] + c.words[c.script][c.to:]
+	}
+	return bare.with(args)
+}
+
+// file returns the settings file of kafka-server-start.sh.
+func (c *call) file() string {
+	if i := slices.IndexFunc(c.args, func(arg string) bool { return !strings.HasPrefix(arg, "-") }); i >= 0 {
+		return c.args[i]
+	}
+	return ""
+}
+
+const overrideFlag = "--override"
+
+func (c *call) overrides() kafkaconf.Properties {
+	all := kafkaconf.Properties{}
+	values, _ := takeFlag(c.args, overrideFlag)
+	for _, value := range values {
+		key, value, _ := strings.Cut(value, "=")
+		all[key] = value
+	}
+	return all
+}
+
+// takeFlag returns the values of a flag, and the other arguments.
+func takeFlag(args []string, flag string) (values, rest []string) {
+	for i := 0; i < len(args); i++ {
+		if value, ok := strings.CutPrefix(args[i], flag+"="); ok {
+			values = append(values, value)
+		} else if args[i] == flag && i+1 < len(args) {
+			i++
+			values = append(values, args[i])
+		} else {
+			rest = append(rest, args[i])
+		}
+	}
+	return values, rest
+}
+
+// fields returns the arguments as Redpanda's entrypoint passes them on: split at blanks.
+func (c *call) fields() []string {
+	if c.script >= 0 {
+		return c.args
+	}
+	return strings.Fields(strings.Join(c.args, " "))
+}
+
+// flagSettings returns the flags of a broker other than Kafka as Kafka's settings.
+func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
+	f, call := b.image().flags, b.call()
+	if call == nil {
+		return nil, fmt.Errorf("the command of the container %q does not have the word %s, so its address cannot be changed: start the broker with that and its flags", b.Service, f.after)
+	}
+	args := call.fields()
+	if f.refused != "" && strings.Contains(strings.Join(args, " "), f.refused) {
+		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/by-hand.md)", b.Service, f.refused)
+	}
+	settings := kafkaconf.Properties{kafkaconf.KeyListeners: "PLAINTEXT://:9092"}
+	var protocols []string
+	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listen, kafkaconf.KeyAdvertised: f.advertise} {
+		values, _ := takeFlag(args, flag)
+		list := kafkaconf.Properties{"": strings.Join(values, ",")}.List("")
+		for i, item := range list {
+			name, addr, ok := strings.Cut(item, "://")
+			if !ok {
+				name, addr = "PLAINTEXT", item
+			}
+			if !strings.Contains(addr, ":") {
+				addr += ":9092"
+			}
+			list[i], protocols = name+"://"+addr, append(protocols, name+":PLAINTEXT")
+		}
+		if list != nil {
+			settings[key] = strings.Join(list, ",")
+		}
+	}
+	settings[kafkaconf.KeyProtocols] = strings.Join(distinct(protocols...), ",")
+	if dirs, _ := takeFlag(args, f.dataFlag); f.dataFlag != "" && dirs != nil {
+		settings[keyLogDirs] = dirs[len(dirs)-1]
+	}
+	_, _, err := settings.Listeners()
+	return settings, err
+}
+
+// absolute returns a path of the container as its command finds it.
+func (b *Broker) absolute(file string) string {
+	if file == "" || path.IsAbs(file) {
+		return file
+	}
+	return path.Join("/", b.WorkingDir, file)
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:=,@+-]+$`)
+
+// Command returns words as a shell reads them back.
+func Command(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		if quoted[i] = word; !plainWord.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}

@@ -1,0 +1,208 @@
+package container
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Engine runs a command of docker, and returns its output.
+type Engine func(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error)
+
+const (
+	engineTimeout = 2 * time.Minute
+	dialTimeout   = 3 * time.Second
+	// mostOutput bounds what is read of a container. Its settings and stores are far smaller.
+	mostOutput = 64 << 20
+)
+
+// Docker is the engine of this machine.
+func Docker(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	var said bytes.Buffer
+	cmd := exec.CommandContext(ctx, "docker", args...)
+	cmd.Stdin, cmd.Stderr = stdin, &said
+	pipe, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return nil, err
+	}
+	out, err := io.ReadAll(io.LimitReader(pipe, mostOutput))
+	if len(out) == mostOutput {
+		cancel()
+	}
+	if err = errors.Join(err, cmd.Wait()); err != nil {
+		return nil, fmt.Errorf("docker %s: %s (%w)", args[0], strings.Join(strings.Fields(said.String()), " "), err)
+	}
+	return out, nil
+}
+
+// containers returns those that pass the filters of docker ps, also if they are stopped.
+func (e Engine) containers(ctx context.Context, filters ...string) ([]*Broker, error) {
+	args := []string{"ps", "--all", "--quiet"}
+	for _, filter := range filters {
+		args = append(args, "--filter", filter)
+	}
+	ids, err := e(ctx, nil, args...)
+	if err != nil || len(bytes.TrimSpace(ids)) == 0 {
+		return nil, err
+	}
+	raw, err := e(ctx, nil, append([]string{"inspect", "--type", "container"}, strings.Fields(string(ids))...)...)
+	if err != nil {
+		return nil, err
+	}
+	return readInspect(raw)
+}
+
+// readFile returns a file of a container.
+func (e Engine) readFile(ctx context.Context, id, file string) ([]byte, error) {
+	raw, err := e(ctx, nil, "cp", "--follow-link", id+":"+file, "-")
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
+	}
+	archive := tar.NewReader(bytes.NewReader(raw))
+	if header, err := archive.Next(); err != nil || header.Typeflag != tar.TypeReg {
+		return nil, fmt.Errorf("%s of the container is no file", file)
+	}
+	return io.ReadAll(archive)
+}
+
+// running is what the engine knows of a broker's container, and its file may not.
+type running struct {
+	id                  string
+	Entrypoint, Command []string
+	hostname            string
+	labels              map[string]string
+	addresses           []string
+	readFile            func(file string) ([]byte, error) // nil without an engine
+	// java is the command line of Kafka, and settings is the file that it names.
+	java     string
+	settings kafkaconf.Properties
+	// starter is the path of its kafka-server-start.sh, and starterText the text.
+	starter, starterText string
+}
+
+var kafkaProcess = regexp.MustCompile(`(?m)^.*\s(?:kafka\.Kafka|io\.confluent\.support\.metrics\.SupportedKafka)\s+(\S+).*$`)
+
+var kafkaHome = regexp.MustCompile(`[\s:]([^\s:]*?)(?:\./)?bin/\.\./libs/`)
+
+// look reads the settings file of the running Kafka, whatever script has written it.
+func (b *Broker) look(ctx context.Context, e Engine) {
+	r := b.running
+	r.readFile = func(file string) ([]byte, error) { return e.readFile(ctx, r.id, file) }
+	processes, _ := e(ctx, nil, "top", r.id, "-ww", "-o", "pid,args") // without it the variables are read
+	if found := kafkaProcess.FindSubmatch(processes); found != nil {
+		r.java = string(found[0])
+		r.settings, _ = b.readSettings(b.absolute(string(found[1])))
+	}
+	if found := kafkaHome.FindStringSubmatch(r.java); found != nil {
+		r.starter = b.absolute(found[1] + "bin/kafka-server-start.sh")
+		text, _ := r.readFile(r.starter) // without it the variables are set
+		r.starterText = string(text)
+	}
+}
+
+// Reach returns where this machine reaches a port of the container. Its port is 0 if nowhere.
+func (b *Broker) Reach(ctx context.Context, port int) kafkaconf.Endpoint {
+	if at := b.Published(port); at.Port != 0 || b.running == nil {
+		return at
+	}
+	for _, host := range b.running.addresses {
+		at := kafkaconf.Endpoint{Host: host, Port: port}
+		if c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", at.String()); err == nil {
+			_ = c.Close() // nothing was sent
+			return at
+		}
+	}
+	return kafkaconf.Endpoint{}
+}
+
+// Place names the container of a broker, so that it is found again.
+type Place struct {
+	Project string `json:"project,omitempty"` // empty for one of docker run
+	Service string `json:"service"`
+}
+
+// Place returns where the broker is.
+func (b *Broker) Place() Place {
+	if b.Project == nil || len(b.Files) == 0 {
+		return Place{Service: b.Service}
+	}
+	return Place{b.Project.Name, b.Service}
+}
+
+// Find returns the running container, nil if there is none.
+func (e Engine) Find(ctx context.Context, p Place) (*Broker, error) {
+	filters := []string{"status=running", "name=^/?" + regexp.QuoteMeta(p.Service) + "$"}
+	if p.Project != "" {
+		filters = append(filters[:1], "label="+labelProject+"="+p.Project, "label="+labelService+"="+p.Service, notOneOff)
+	}
+	all, err := e.containers(ctx, filters...)
+	if len(all) == 0 {
+		return nil, err
+	}
+	return all[0], nil
+}
+
+// trustedCAs are the places of the system's CAs on the usual distributions.
+var trustedCAs = []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"}
+
+// HasImage reports whether the engine has an image.
+func (e Engine) HasImage(ctx context.Context, name string) (bool, error) {
+	ids, err := e(ctx, nil, "image", "ls", "--quiet", "--", name)
+	return len(bytes.TrimSpace(ids)) > 0, err
+}
+
+// MakeImage gives the engine a node's image with the program, like that of the Dockerfile.
+func (e Engine) MakeImage(ctx context.Context, name string, program []byte) error {
+	var cas []byte
+	if i := slices.IndexFunc(trustedCAs, func(file string) bool { _, err := os.Stat(file); return err == nil }); i >= 0 {
+		cas, _ = os.ReadFile(trustedCAs[i]) // only a backup in a bucket needs them
+	}
+	var layer bytes.Buffer
+	w := tar.NewWriter(&layer)
+	var errs []error
+	add := func(h tar.Header, data []byte) {
+		h.Name, h.Size = h.Name[1:], int64(len(data))
+		errs = append(errs, w.WriteHeader(&h))
+		_, err := w.Write(data)
+		errs = append(errs, err)
+	}
+	for _, dir := range []string{"/etc", "/etc/ssl", path.Dir(trustedCAs[0]), "/usr", "/usr/local", "/usr/local/bin", "/var", "/var/lib"} {
+		add(tar.Header{Name: dir, Typeflag: tar.TypeDir, Mode: 0o755}, nil)
+	}
+	add(tar.Header{Name: DataDir, Typeflag: tar.TypeDir, Mode: 0o755, Uid: NodeGroup, Gid: NodeGroup}, nil)
+	add(tar.Header{Name: trustedCAs[0], Mode: 0o644}, cas)
+	add(tar.Header{Name: "/usr/local/bin/lockstep", Mode: 0o755}, program)
+	if err := errors.Join(append(errs, w.Close())...); err != nil {
+		return err
+	}
+	args := []string{"import"}
+	for _, line := range imageLines {
+		args = append(args, "--change", line)
+	}
+	_, err := e(ctx, &layer, append(args, "-", name)...)
+	return err
+}
+
+// imageLines end the Dockerfile.
+var imageLines = []string{"ENV PATH=/usr/local/bin", "USER " + strconv.Itoa(NodeGroup) + ":" + strconv.Itoa(NodeGroup), "EXPOSE 9092 7400 7501", "VOLUME " + DataDir,
+	`ENTRYPOINT ["lockstep"]`, `CMD ["serve", "--config", "/etc/lockstep/lockstep.yaml"]`}

@@ -1,0 +1,55 @@
+package container
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Exchange returns the YAML document that is appended to the first machine's file. It makes the
+// broker's service an empty Kafka, and leaves the old volumes alone.
+func (b *Broker) Exchange(m Move) ([]byte, error) {
+	s, err := b.freshService(m.Broker)
+	if err != nil {
+		return nil, err
+	}
+	// Options that name a file would fail, and without them JMX would lose its login.
+	if options := b.Env["KAFKA_JMX_OPTS"]; !strings.Contains(options, "/") {
+		for name, value := range map[string]string{"KAFKA_JMX_PORT": cmp.Or(b.Env["KAFKA_JMX_PORT"], b.Env["JMX_PORT"]), "KAFKA_JMX_OPTS": options} {
+			if value != "" {
+				s.Environment[name], s.Environment["KAFKA_JMX_HOSTNAME"] = &value, new(cmp.Or(b.Env["KAFKA_JMX_HOSTNAME"], b.Service))
+			}
+		}
+	}
+	img := cmp.Or(b.freshImage(m.Broker.Image), apache)
+	words := slices.Concat(img.entrypoint, img.command)
+	if m.Broker.Image == b.Image {
+		words = slices.Concat(b.start())
+	}
+	if s.Entrypoint, s.Command = words[:1], words[1:]; !b.HostNetwork {
+		s.relay(m, words)
+	}
+	health := map[string]any{"test": []string{"CMD", "bash", "-c", fmt.Sprintf("exec 3<>/dev/tcp/%s/%d", m.Broker.At.Host, m.Broker.At.Port)},
+		"interval": "5s", "start_period": "180s"} // the old one may need the old image's tools
+	changes := map[string]any{"image": s.Image, "stop_grace_period": s.StopGrace, "entrypoint": s.Entrypoint, "command": s.Command,
+		"environment": replaced(s.Environment), "volumes": replaced(s.Volumes), "healthcheck": replaced(health)}
+	for _, key := range []string{"build", "pull_policy", "platform", "user", "working_dir", "depends_on", "links", "env_file", "volumes_from", "configs", "secrets", "read_only"} {
+		changes[key] = reset()
+	}
+	if s.GroupAdd != nil {
+		changes["group_add"] = replaced(s.GroupAdd)
+	}
+	for i, mount := range s.Volumes {
+		if mount.Source == brokerVolume { // the user's may have that name
+			s.Volumes[i].Source = "lockstep-" + brokerVolume
+		}
+	}
+	return encode(exchangeHead, map[string]any{"services": map[string]any{b.Service: changes}, "volumes": map[string]resource{"lockstep-" + brokerVolume: {}}})
+}
+
+// exchangeMark begins what the exchange has appended.
+const (
+	exchangeMark = "--- # lockstep exchange"
+	exchangeHead = "\n" + exchangeMark + "\n# The new broker. The old one's volumes are untouched: without this document it is back.\n"
+)

@@ -1,0 +1,286 @@
+package container
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Move is what changes for the broker in service.
+type Move struct {
+	Node
+	Records Records
+	// The broker has Settings. It gets Lines, and loses Unset.
+	Settings, Lines kafkaconf.Properties
+	Unset           []string
+	Files           []string // of the node's directory
+	// Relay is lockstep on the machine, Copies the directory for records that are on no volume, and
+	// Starter the place of the script that First may return.
+	Relay, Copies, Starter string
+}
+
+// relayProgram is where the broker's container has Move.Relay.
+const relayProgram = "/.lockstep"
+
+// File returns the name of the first machine's Compose file in its folder.
+func (b *Broker) File() string {
+	if len(b.Files) > 0 {
+		return OverrideFile
+	}
+	return WholeFile
+}
+
+// TakesArguments reports whether the broker gets its new settings on its command line, where every
+// user of the machine can read them.
+func (b *Broker) TakesArguments() bool { return b.call() != nil || b.needsStarter() }
+
+// startsKafka ends kafka-server-start.sh.
+const startsKafka = `kafka.Kafka "$@"`
+
+// needsStarter reports whether an unknown script starts Kafka. Nobody knows which variables that
+// reads, so a copy of Kafka's own script passes the settings.
+func (b *Broker) needsStarter() bool {
+	if b.running == nil || !strings.Contains(b.running.starterText, startsKafka) || b.call() != nil {
+		return false
+	}
+	img := b.family()
+	return img == nil || img.takesOverrides || setsListeners.MatchString(strings.Join(slices.Concat(b.start()), " "))
+}
+
+// First returns the Compose file of the machine of the broker in service, and the text of Move.Starter if it needs one.
+func (b *Broker) First(m Move) (file, starter []byte, err error) {
+	p, head := newProject(m.Node, b.HostNetwork), fileHead
+	node, s := p.Services[NodeService], &service{Environment: environment{movedMark: new("yes")}}
+	p.Services[b.Service], node.DependsOn = s, map[string]any{b.Service: condition(types.ServiceConditionStarted)}
+	if len(b.Files) == 0 {
+		b.describe(p, s)
+	} else {
+		head += "# Without this file, Compose would give the broker its ports back, and clients would write past the node.\n"
+		b.addDependents(p)
+	}
+	if !b.restarts {
+		s.Restart = restarting
+	}
+	words, args, err := b.setLines(s, m)
+	if err != nil {
+		return nil, nil, err
+	}
+	if b.needsStarter() {
+		starter = []byte(strings.ReplaceAll(b.running.starterText, startsKafka, startsKafka+" "+Command(args...)))
+		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Starter, Target: b.running.starter, ReadOnly: true})
+	}
+	m.keepRecords(p, s)
+	s.mountFiles(m.Files)
+	if !b.HostNetwork {
+		b.setNetworks(p, m)
+		s.relay(m, words)
+	} else if !slices.Equal(words, slices.Concat(b.start())) {
+		s.Entrypoint, s.Command = words[:1], words[1:]
+	}
+	file, err = encode(head, p)
+	return file, starter, err
+}
+
+// describe writes what an override takes from the user's file.
+func (b *Broker) describe(p *project, s *service) {
+	p.Name = b.Project.Name
+	s.Image, s.Hostname, s.User, s.WorkingDir, s.Entrypoint, s.Command = b.Image, b.Hostname, b.User, b.WorkingDir, b.Entrypoint, b.Command
+	for name, value := range b.Env {
+		s.Environment[name] = &value
+	}
+	s.NetworkMode, s.Volumes = p.Services[NodeService].NetworkMode, slices.Clone(b.Mounts)
+	for _, m := range b.Mounts {
+		if m.Type == volume && m.Source != "" {
+			p.Volumes[m.Source] = resource{External: true}
+		}
+	}
+	for name := range b.Networks {
+		p.Networks[name] = resource{External: name != defaultNetwork}
+	}
+}
+
+// addDependents lets the services that wait for the broker wait for the node too.
+func (b *Broker) addDependents(p *project) {
+	for _, s := range b.Project.services() {
+		if s.Name == b.Service {
+			p.Services[NodeService].Profiles = s.Profiles
+		}
+		if on, waits := s.DependsOn[b.Service]; waits && on.Condition != types.ServiceConditionCompletedSuccessfully {
+			same := condition(on.Condition)
+			if !on.Required {
+				same["required"] = false
+			}
+			p.Services[s.Name] = &service{DependsOn: map[string]any{NodeService: same}}
+		}
+	}
+}
+
+// keepRecords mounts the copies, and names an anonymous volume: docker compose down would leave it behind.
+func (m Move) keepRecords(p *project, s *service) {
+	for _, dir := range m.Records.copied {
+		s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Copies + dir, Target: dir})
+	}
+	for i, kept := range m.Records.kept {
+		if kept.anonymous && !slices.Contains(m.Records.kept[:i], kept) {
+			name := "lockstep-records-" + strconv.Itoa(i+1)
+			p.Volumes[name], s.Volumes = resource{Name: kept.Source, External: true}, append(s.Volumes, Mount{Type: volume, Source: name, Target: kept.Target})
+		}
+	}
+}
+
+// setNetworks puts the node beside the broker, and gives it the listeners' published ports.
+func (b *Broker) setNetworks(p *project, m Move) {
+	node, s := p.Services[NodeService], p.Services[b.Service]
+	p.Networks[privateNetwork] = resource{Internal: true} // the broker keeps its gateway
+	ofNode := map[string]Network{privateNetwork: {Aliases: []string{nodeHost}}}
+	ofBroker := map[string]Network{privateNetwork: {Aliases: []string{BrokerHost}}}
+	for name, place := range b.Networks {
+		if ofNode[name], ofBroker[name] = (Network{Aliases: distinct(m.Alias)}), (Network{}); len(b.Files) == 0 {
+			place.Aliases = distinct(slices.Concat(place.Aliases, b.Names)...)
+			ofBroker[name] = place
+		}
+	}
+	ports, others := m.ownPorts(), slices.Clone(b.Ports)
+	for _, l := range m.Listeners {
+		old := slices.DeleteFunc(slices.Clone(others), func(p Port) bool { return !p.Is(l.Port) })
+		others = slices.DeleteFunc(others, func(p Port) bool { return p.Is(l.Port) })
+		if l.Private || b.Published(l.Port).Port == 0 {
+			// Mappings to other ports of the machine stay.
+			old = append(slices.DeleteFunc(old, func(p Port) bool { return p.Published == "" || p.Published == l.port().Published }), l.port())
+		}
+		ports = append(ports, old...)
+	}
+	node.Networks, node.Ports, s.Networks = ofNode, ports, ofBroker
+	if len(b.Files) > 0 {
+		s.NetworkMode, s.Ports = reset(), replaced(append([]Port{}, others...))
+	} else if len(others) > 0 {
+		s.Ports = others
+	}
+	// With two networks, the scripts may tell JMX clients the private address.
+	if b.Env["KAFKA_JMX_PORT"] != "" && b.Env["KAFKA_JMX_HOSTNAME"] == "" {
+		s.Environment["KAFKA_JMX_HOSTNAME"] = &b.Service
+	}
+}
+
+// relay starts the container with the relay, which then runs words.
+func (s *service) relay(m Move, words []string) {
+	s.Entrypoint = []string{relayProgram, "relay", "--to", nodeHost, "--beside", m.Broker.At.String()}
+	for _, l := range m.Listeners {
+		at := kafkaconf.Endpoint{Port: l.Port}
+		if l.Loopback {
+			at.Host = "127.0.0.1"
+		}
+		s.Entrypoint = append(s.Entrypoint, "--listen", at.String())
+	}
+	s.Entrypoint, s.Command = append(s.Entrypoint, "--"), words
+	s.Volumes = append(s.Volumes, Mount{Type: bind, Source: m.Relay, Target: relayProgram, ReadOnly: true})
+}
+
+// setLines gives the broker its new settings in the way of its image. It returns the words that
+// start it, and the arguments that Kafka gets.
+func (b *Broker) setLines(s *service, m Move) (words, args []string, err error) {
+	img, call, lines := b.image(), b.call(), maps.Clone(m.Lines)
+	for name, value := range img.movedEnv {
+		s.Environment[name] = &value
+	}
+	if img.flags != nil {
+		return b.withFlags(call, m), nil, nil
+	}
+	if m.Records.pinned != "" {
+		lines[keyLogDirs] = m.Records.pinned
+	}
+	if err := b.unset(s, m, lines); err != nil {
+		return nil, nil, err
+	}
+	words = slices.Concat(b.start())
+	if !b.TakesArguments() {
+		return words, nil, b.setVariables(s, m, lines)
+	}
+	for _, key := range slices.Sorted(maps.Keys(lines)) {
+		args = append(args, overrideFlag, key+"="+lines[key])
+	}
+	if call != nil {
+		words = call.with(args)
+	}
+	return words, args, nil
+}
+
+func (b *Broker) setVariables(s *service, m Move, lines kafkaconf.Properties) error {
+	img := b.image()
+	if written, _ := b.writtenSettings(); img.onlyUnset && len(written) == 0 { // they were checked when the broker was read
+		for key, value := range img.kraft {
+			lines[key] = cmp.Or(lines[key], m.Settings[key], value)
+		}
+	}
+	if img.takesOverrides {
+		s.Environment["ALLOW_PLAINTEXT_LISTENER"] = new("yes") // TLS ends at the node
+	}
+	for key, value := range lines {
+		variable, err := img.variable(key)
+		if err != nil {
+			return err
+		}
+		for _, name := range append(b.variables(key), variable) {
+			s.Environment.setting(name, value)
+		}
+	}
+	return nil
+}
+
+// unset takes settings away. One that no variable makes stays, and lines must then do without its rival.
+func (b *Broker) unset(s *service, m Move, lines kafkaconf.Properties) error {
+	inFile, _ := b.readSettings(b.image().baseFile) // it was checked when the broker was read
+	call := b.call()
+	for _, key := range m.Unset {
+		variables := b.variables(key)
+		if variables != nil && inFile[key] == "" && (call == nil || !call.own) && !b.needsStarter() && !slices.ContainsFunc(variables, b.Project.passes) {
+			for _, variable := range variables {
+				if delete(s.Environment, variable); len(b.Files) > 0 {
+					s.Environment[variable] = nil
+				}
+			}
+			continue
+		}
+		listeners, _, _ := lines.Listeners() // they were just written
+		protocol := strings.ToUpper(m.Settings[key])
+		if l := kafkaconf.Find(listeners, protocol); key != "security.inter.broker.protocol" || l == nil || l.Protocol != protocol {
+			return fmt.Errorf("the broker cannot keep %s behind a node, and a Compose file cannot take it away: delete it in .env, in the command or in the broker's file", key)
+		}
+		delete(lines, "inter.broker.listener.name")
+		delete(lines, "sasl.mechanism.inter.broker.protocol")
+	}
+	return nil
+}
+
+// withFlags returns the words that start a broker other than Kafka at its new address.
+func (b *Broker) withFlags(call *call, m Move) []string {
+	f, at := b.image().flags, m.Broker.At
+	listeners, _, _ := m.Lines.Listeners() // they were just written
+	if len(listeners) > 0 {
+		at = listeners[0].Advertised
+	}
+	_, args := takeFlag(call.fields(), f.listen)
+	_, args = takeFlag(args, f.advertise)
+	listen, host := at.String(), nodeHost
+	if f.hostOnly {
+		listen = at.Host
+	}
+	if b.HostNetwork {
+		host = "127.0.0.1"
+	}
+	args = append(args, f.listen+"="+listen, f.advertise+"="+at.String())
+	for _, arg := range f.atNode {
+		if strings.Contains(arg, "%") {
+			arg = fmt.Sprintf(arg, host, m.Listeners[0].Port)
+		}
+		args = append(args, arg)
+	}
+	return call.only(args)
+}

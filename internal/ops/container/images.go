@@ -1,0 +1,176 @@
+package container
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// DefaultImage is that of new brokers.
+const DefaultImage = "apache/kafka:4.3.1"
+
+// image is a family of images: how it starts, where its settings come from, and where it writes.
+// Whether that is a volume is never taken from here.
+type image struct {
+	name                *regexp.Regexp
+	kind                string         // empty for Kafka
+	tooOld              *regexp.Regexp // the tags with a Kafka before 2.5
+	entrypoint, command []string
+
+	// A variable with the prefix is a setting. With escapes, __ is _ and ___ is -.
+	prefix  string
+	escapes bool
+	// aliases are other variables that are settings. They win.
+	aliases map[string]string
+	// baseFile is read before the variables. With ownFile the variables do not count.
+	baseFile, ownFile string
+	// kraft are the settings that it has without ZooKeeper, unless they are set. With onlyUnset, one
+	// variable drops them all.
+	kraft     kafkaconf.Properties
+	onlyUnset bool
+	// derives says that its script makes listeners and stores of other variables.
+	derives bool
+	// logDir is where it writes if no setting says so. With fixedLogDir no setting does.
+	logDir      string
+	fixedLogDir bool
+
+	// takesOverrides says that its command passes --override to Kafka. Its script then writes the
+	// logins by itself, over those of variables.
+	takesOverrides bool
+	// flags are set for a broker that has no properties.
+	flags *flags
+	// movedEnv is what it needs behind a node. An empty value turns off what would write past it.
+	movedEnv map[string]string
+
+	// data is a directory in which the image's user may write. Without it the image cannot be a new broker.
+	data string
+	// newEnv is what a new broker of it needs besides its settings.
+	newEnv map[string]string
+}
+
+// flags are the arguments with which a broker other than Kafka learns its address.
+type flags struct {
+	after             string // the word that starts the broker
+	listen, advertise string
+	hostOnly          bool     // listen has no port, because that is fixed
+	dataFlag          string   // names the log directory
+	atNode            []string // point its own clients at the node: a host and a port are filled in
+	refused           string   // a part of the command with which it has users
+}
+
+const (
+	usualData  = "/var/lib/kafka/data"
+	secretsDir = "/etc/kafka/secrets/"
+	kafkaLogs  = "/tmp/kafka-logs"
+	apacheRun  = "/etc/kafka/docker/run"
+	apacheFile = "/mnt/shared/config/server.properties"
+	// oldHostname stands for the host name of a container that only the engine knows.
+	oldHostname = "LOCKSTEP_OLD_HOSTNAME"
+)
+
+// stock are the settings of Kafka's own file for KRaft that differ from the defaults.
+var stock = kafkaconf.Properties{
+	"process.roles": "broker,controller", "node.id": "1", "controller.quorum.voters": "1@localhost:9093", kafkaconf.KeyControllers: "CONTROLLER",
+	kafkaconf.KeyListeners: "PLAINTEXT://:9092,CONTROLLER://:9093", keyLogDirs: "/tmp/kraft-combined-logs",
+	"offsets.topic.replication.factor": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
+	"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
+}
+
+var ownController = kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER",
+	kafkaconf.KeyListeners: stock[kafkaconf.KeyListeners]}
+
+var before25 = regexp.MustCompile(`:(2\.1\d-)?([01]|2\.[0-4])(\.|$)`)
+
+// apache is also what an unknown image is taken for.
+var apache = &image{name: named(`apache/kafka`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
+	kraft: stock, onlyUnset: true, derives: true, logDir: kafkaLogs, data: usualData}
+
+var images = []*image{
+	apache,
+	{name: named(`kafka-native`), command: []string{apacheRun}, prefix: "KAFKA_", escapes: true, baseFile: apacheFile,
+		kraft: stock, onlyUnset: true, derives: true, logDir: kafkaLogs, data: "/mnt/shared/config"},
+	{name: named(`cp-(enterprise-)?kafka|cp-server`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true,
+		derives: true, logDir: usualData, data: usualData, tooOld: regexp.MustCompile(`:([34]|5\.[0-4])\.`)},
+	{name: named(`confluent-local`), command: []string{"/etc/confluent/docker/run"}, prefix: "KAFKA_", escapes: true, logDir: "/tmp/kraft-combined-logs",
+		kraft: kafkaconf.Properties{"process.roles": "broker,controller", kafkaconf.KeyControllers: "CONTROLLER", "controller.quorum.voters": "1@localhost:29093",
+			kafkaconf.KeyListeners: "PLAINTEXT://localhost:29092,CONTROLLER://localhost:29093,PLAINTEXT_HOST://0.0.0.0:9092",
+			kafkaconf.KeyProtocols: "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT"}},
+	{name: named(`bitnami\w*/(.+/)?kafka`), entrypoint: []string{"/opt/bitnami/scripts/kafka/entrypoint.sh"}, command: []string{"/opt/bitnami/scripts/kafka/run.sh"},
+		prefix: "KAFKA_CFG_", ownFile: "/bitnami/kafka/config/server.properties", kraft: ownController, logDir: "/bitnami/kafka/data", takesOverrides: true,
+		tooOld: before25, data: "/bitnami/kafka", newEnv: map[string]string{"ALLOW_PLAINTEXT_LISTENER": "yes", "KAFKA_ENABLE_KRAFT": "yes"},
+		aliases: spelled("KAFKA_", `listeners advertised.listeners listener.security.protocol.map inter.broker.listener.name process.roles node.id
+			broker.id controller.quorum.voters log.dirs zookeeper.connect auto.create.topics.enable delete.topic.enable num.partitions message.max.bytes
+			log.retention.hours log.retention.bytes offsets.topic.replication.factor transaction.state.log.min.isr transaction.state.log.replication.factor`)},
+	{name: named(`wurstmeister/kafka`), command: []string{"start-kafka.sh"}, prefix: "KAFKA_", logDir: "/kafka/kafka-logs-${HOSTNAME}",
+		movedEnv: map[string]string{"KAFKA_CREATE_TOPICS": ""}, tooOld: before25},
+	{name: named(`debezium/kafka`), entrypoint: []string{"/docker-entrypoint.sh"}, command: []string{"start"}, prefix: "KAFKA_",
+		baseFile: "/kafka/config/server.properties", kraft: ownController, logDir: "${KAFKA_DATA:-/kafka/data}/${node.id:-1}", fixedLogDir: true,
+		aliases: map[string]string{"NODE_ID": "node.id", "BROKER_ID": "node.id", "NODE_ROLE": "process.roles", "ZOOKEEPER_CONNECT": "zookeeper.connect",
+			"ADVERTISED_HOST_NAME": "advertised.host.name", "ADVERTISED_PORT": "advertised.port"}},
+	{name: named(`redpanda(-unstable)?`), kind: "redpanda", entrypoint: []string{"/entrypoint.sh"}, command: []string{"redpanda", "start", "--overprovisioned"},
+		logDir: "/var/lib/redpanda/data",
+		flags: &flags{after: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", refused: "enable_sasl=true", atNode: []string{
+			"--set", `schema_registry_client.brokers=[{"address":"%s","port":%d}]`, "--set", `pandaproxy_client.brokers=[{"address":"%s","port":%d}]`}}},
+	{name: named(`chronik(-stream|-server)?`), kind: "chronik", entrypoint: []string{"chronik-server"}, command: []string{"start"},
+		logDir: "${CHRONIK_DATA_DIR:-/data}", movedEnv: map[string]string{"CHRONIK_PRODUCE_PROFILE": "extreme"},
+		flags: &flags{after: "start", listen: "--bind", advertise: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},
+}
+
+func named(pattern string) *regexp.Regexp { return regexp.MustCompile(`(^|/)(` + pattern + `)(:|@|$)`) }
+
+// spelled returns the variables of settings.
+func spelled(prefix, keys string) map[string]string {
+	all := map[string]string{}
+	for key := range strings.FieldsSeq(keys) {
+		all[prefix+strings.ToUpper(strings.ReplaceAll(key, ".", "_"))] = key
+	}
+	return all
+}
+
+func imageNamed(name string) *image {
+	if i := slices.IndexFunc(images, func(img *image) bool { return img.name.MatchString(name) }); i >= 0 {
+		return images[i]
+	}
+	return nil
+}
+
+// family returns the family of the container's image, nil if it is not known. An image that was made
+// from another one starts as that does, or has its variables.
+func (b *Broker) family() *image {
+	if img := imageNamed(b.Image); img != nil {
+		return img
+	}
+	entrypoint, command := b.Entrypoint, b.Command
+	if b.running != nil {
+		entrypoint, command = b.running.Entrypoint, b.running.Command
+	}
+	start := strings.Join(slices.Concat(entrypoint, command), " ")
+	for _, img := range images {
+		if img.flags == nil && strings.Contains(start, strings.Join(slices.Concat(img.entrypoint, img.command), " ")) {
+			return img
+		}
+	}
+	for _, img := range images {
+		for variable := range b.Env {
+			if img.prefix != "" && img.prefix != apache.prefix && strings.HasPrefix(variable, img.prefix) {
+				return img
+			}
+		}
+	}
+	return imageNamed(b.madeFrom)
+}
+
+func (b *Broker) image() *image {
+	if img := b.family(); img != nil {
+		return img
+	}
+	return apache
+}
+
+// Kind is empty for Kafka, and else names the broker.
+func (b *Broker) Kind() string { return b.image().kind }
+
+// KeepsPort reports whether the broker cannot change its port.
+func (b *Broker) KeepsPort() bool { return b.image().flags != nil && b.image().flags.hostOnly }

@@ -1,0 +1,215 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/types"
+)
+
+// Project is the Compose project of a broker, as its owner runs it.
+type Project struct {
+	Name string
+	// Dir is where the owner runs docker compose.
+	Dir string
+	// EngineErr says why the engine could not be asked.
+	EngineErr error
+
+	files []string
+	// plain says that docker compose finds the project in Dir without flags. Else it needs flags.
+	plain bool
+	flags []string
+	model *types.Project // nil for a container of docker run
+}
+
+// findProject returns the project that has a file. started are the containers that were made from it:
+// their labels tell how. Another name or directory would be another project, with empty volumes.
+func findProject(ctx context.Context, file string, started []*Broker) (*Project, error) {
+	var names []string
+	for _, c := range started {
+		names = append(names, c.running.labels[labelProject])
+	}
+	names = distinct(names...)
+	for _, dir := range usualDirs(file) {
+		p, err := plainProject(ctx, dir, file)
+		if err != nil && names == nil {
+			return nil, err
+		}
+		if p != nil && (names == nil || slices.ContainsFunc(started, p.made)) {
+			return p, nil
+		}
+	}
+	p, base := &Project{Dir: filepath.Dir(file), files: []string{file}}, filepath.Dir(file)
+	var envFiles []string
+	switch {
+	case len(names) > 1:
+		return nil, fmt.Errorf("the projects %s were all started from it: choose one with %s", strings.Join(names, " and "), consts.ComposeProjectName)
+	case len(names) == 1:
+		// A container that was started later may have more files.
+		c := slices.MaxFunc(started, func(a, b *Broker) int { return cmp.Compare(len(a.Files), len(b.Files)) })
+		p.Name, p.files, base = names[0], c.Files, cmp.Or(c.running.labels[labelDir], base)
+		envFiles = distinct(strings.Split(c.running.labels[labelEnvFiles], ",")...)
+	}
+	if base != filepath.Dir(p.files[0]) {
+		p.flags = []string{"--project-directory", base}
+	}
+	for _, envFile := range envFiles {
+		p.flags = append(p.flags, "--env-file", envFile)
+	}
+	return p, p.load(ctx, cli.WithWorkingDirectory(base), cli.WithOsEnv, cli.WithEnvFiles(envFiles...), cli.WithDotEnv, cli.WithName(p.Name))
+}
+
+// made reports whether a container was started from this project, and from no other files.
+func (p *Project) made(c *Broker) bool {
+	return c.running.labels[labelProject] == p.Name && !slices.ContainsFunc(c.Files, func(file string) bool { return !slices.Contains(p.files, file) })
+}
+
+// usualDirs returns where docker compose may be run for a file. An .env above it may name it.
+func usualDirs(file string) (dirs []string) {
+	own := filepath.Dir(file)
+	if here, err := os.Getwd(); err == nil && here != own {
+		dirs = append(dirs, here)
+	}
+	for dir := own; dir != filepath.Dir(dir); {
+		dir = filepath.Dir(dir)
+		if _, err := os.Stat(filepath.Join(dir, ".env")); err == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	return append(dirs, own)
+}
+
+// plainProject returns the project that docker compose finds in dir, nil if that does not have the file.
+func plainProject(ctx context.Context, dir, file string) (*Project, error) {
+	o, err := cli.NewProjectOptions(nil, cli.WithWorkingDirectory(dir), cli.WithOsEnv, cli.WithEnvFiles(), cli.WithDotEnv)
+	if err != nil { // the file's own .env is read again, with its error
+		return nil, nil //nolint:nilerr,nilnil // another folder's .env is not this project's
+	}
+	p := &Project{Dir: dir, plain: true}
+	if listed := o.Environment[consts.ComposeFilePath]; listed != "" {
+		for name := range strings.SplitSeq(listed, separator(o.Environment)) {
+			if !filepath.IsAbs(name) {
+				name = filepath.Join(dir, name)
+			}
+			p.files = append(p.files, filepath.Clean(name))
+		}
+	} else if dir == filepath.Dir(file) && cli.WithDefaultConfigPath(o) == nil {
+		p.files = o.ConfigPaths
+	}
+	if !slices.Contains(p.files, file) {
+		return nil, nil //nolint:nilnil // there is none
+	}
+	// Compose reads the .env of the current directory, and then that beside the first file.
+	if err := p.load(ctx, cli.WithEnv(o.Environment.Values()), cli.WithEnvFiles(), cli.WithDotEnv); err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func separator(env types.Mapping) string { return cmp.Or(env[consts.ComposePathSeparator], ":") }
+
+func (p *Project) load(ctx context.Context, options ...cli.ProjectOptionsFn) error {
+	o, err := cli.NewProjectOptions(p.files, append(options, cli.WithProfiles([]string{"*"}))...)
+	if err == nil {
+		p.model, err = o.LoadProject(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("read it as Compose does: %w", err)
+	}
+	p.Name = p.model.Name
+	return nil
+}
+
+// services returns the project's services by their names.
+func (p *Project) services() (all []types.ServiceConfig) {
+	if p == nil || p.model == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.model.Services)) {
+		all = append(all, p.model.Services[name])
+	}
+	return all
+}
+
+// passes reports whether Compose fills in a variable without a value, from .env or from the shell.
+func (p *Project) passes(variable string) bool {
+	return p.model != nil && p.model.Environment[variable] != ""
+}
+
+// loadsOverride reports whether docker compose would read an override beside the project's file by itself.
+func (p *Project) loadsOverride() bool {
+	return p.plain && len(p.files) == 1 && !p.passes(consts.ComposeFilePath)
+}
+
+// Publisher returns the service that publishes a TCP port of the machine, "" if none does.
+func (b *Broker) Publisher(port int) string {
+	has := func(p Port) bool {
+		from, to, _ := strings.Cut(p.Published, "-")
+		low, _ := strconv.Atoi(from) // 0: the engine chooses
+		high, _ := strconv.Atoi(cmp.Or(to, from))
+		return p.Is(p.Target) && low <= port && port <= high
+	}
+	if slices.ContainsFunc(b.Ports, has) {
+		return b.Service
+	}
+	for _, s := range b.Project.services() {
+		if slices.ContainsFunc(servicePorts(s), has) {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+// Mentions reports whether a service may reach something by a name, beside the broker's listeners.
+func (b *Broker) Mentions(host string) bool {
+	for _, s := range b.Project.services() {
+		words := slices.Concat(s.Command, s.Entrypoint, s.ExtraHosts.AsList("="))
+		for name, value := range s.Environment {
+			if value != nil && (s.Name != b.Service || !strings.Contains(name, "ADVERTISED")) {
+				words = append(words, *value)
+			}
+		}
+		if strings.Contains(strings.ToLower(strings.Join(words, " ")), host) {
+			return true
+		}
+	}
+	return false
+}
+
+// CheckNeighbours refuses a project whose applications could not reach other machines, and returns
+// notes on the services around the broker.
+func (b *Broker) CheckNeighbours() (notes []string, err error) {
+	model := b.Project.model
+	if model == nil {
+		return nil, nil
+	}
+	closed := func(networks map[string]*types.ServiceNetworkConfig) bool {
+		return len(networks) > 0 && !slices.ContainsFunc(slices.Collect(maps.Keys(networks)), func(name string) bool { return !model.Networks[name].Internal })
+	}
+	own := model.Services[b.Service]
+	if closed(own.Networks) {
+		return nil, fmt.Errorf("all networks of the service %q are internal, so neither the node nor the applications would reach the other machines: take internal off one that they share", b.Service)
+	}
+	for _, s := range b.Project.services() {
+		_, needed := own.DependsOn[s.Name]
+		if _, waits := s.DependsOn[b.Service]; waits && closed(s.Networks) {
+			notes = append(notes, fmt.Sprintf("The service %q has only internal networks, and a client must reach all machines. Give it another network before the other nodes join.", s.Name))
+		}
+		if s.NetworkMode == types.NetworkModeServicePrefix+b.Service {
+			notes = append(notes, fmt.Sprintf("The service %q shares the broker's network namespace. Start it again after the move, with docker compose up --detach.", s.Name))
+		}
+		if needed && !restarts(s) && own.DependsOn[s.Name].Condition != types.ServiceConditionCompletedSuccessfully {
+			notes = append(notes, fmt.Sprintf("The broker needs the service %q, which has no restart policy. After a reboot it waits until you start that.", s.Name))
+		}
+	}
+	return notes, nil
+}

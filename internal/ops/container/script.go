@@ -1,0 +1,196 @@
+package container
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/cli"
+	"github.com/compose-spec/compose-go/v2/consts"
+)
+
+// Files of the first machine's folder.
+const (
+	MoveScript     = "move.sh"
+	ExchangeScript = "exchange.sh"
+	ExchangeFile   = "compose.exchange.yaml"
+)
+
+// script is a shell script. Each text that is filled in is quoted.
+type script struct{ strings.Builder }
+
+func (w *script) line(format string, words ...string) {
+	quoted := make([]any, len(words))
+	for i, word := range words {
+		quoted[i] = strings.ReplaceAll(Command(word), oldHostname, `'"$host"'`)
+		if Command(word) == word { // it has no quotes to leave
+			quoted[i] = strings.ReplaceAll(word, oldHostname, `"$host"`)
+		}
+	}
+	fmt.Fprintf(w, format+"\n", quoted...)
+}
+
+// Installed returns where the move puts the first machine's Compose file.
+func (b *Broker) Installed() string {
+	p := b.Project
+	if p.loadsOverride() {
+		// Newer releases of Compose take only the override that is spelled like the file.
+		if name := strings.Replace(filepath.Base(p.files[0]), "compose.", "compose.override.", 1); slices.Contains(cli.DefaultOverrideFileNames, name) {
+			return filepath.Join(p.Dir, name)
+		}
+	}
+	return filepath.Join(p.Dir, "compose.lockstep.yaml")
+}
+
+// Keeping says what the owner must do so that docker compose goes on reading that file. It is empty if nothing.
+func (b *Broker) Keeping() string {
+	file := Command(b.Installed())
+	switch {
+	case len(b.Files) == 0:
+		return "From the move on, manage the broker with docker compose --file " + file + ". Do not start the old container again."
+	case !b.Project.plain:
+		return "From the move on, add --file " + file + " to every docker compose command of this project. Without it clients write past the node."
+	case os.Getenv(consts.ComposeFilePath) != "":
+		return "From the move on, add " + file + " to COMPOSE_FILE of your shell. Without it clients write past the node."
+	}
+	return ""
+}
+
+// begin writes what both scripts begin with.
+func (b *Broker) begin(purpose string) *script {
+	w, p := new(script), b.Project
+	w.line("#!/bin/sh\n# " + purpose + "\n# Written by lockstep init. Run it as you run docker compose.")
+	w.line("set -eu")
+	w.line("trap 'exit 1' HUP INT TERM")
+	w.line(`fail() { printf '%%s\n' "${0##*/}: $*" >&2; exit 1; }`)
+	w.line(`folder=$(cd -- "$(dirname -- "$0")" && pwd)`)
+	w.line("cd %s", p.Dir)
+	w.line("file=%s", b.Installed())
+	args := slices.Concat([]string{"docker", "compose", "--project-name", p.Name}, p.flags)
+	for _, file := range p.files {
+		args = append(args, "--file", file)
+	}
+	fmt.Fprintf(w, "before() { %s \"$@\"; }\n", Command(args...))
+	w.line(`compose() { before --file "$file" "$@"; }`)
+	return w
+}
+
+// MoveScript returns the commands that put the node in front of the broker.
+func (b *Broker) MoveScript(m Move) []byte {
+	w := b.begin("Puts the node in front of the broker. Clients pause while the broker restarts.")
+	w.line("\n# A second run only starts the containers.")
+	w.line(`if [ ! -e "$file" ] || ! grep -q '^ *` + movedMark + `:' "$file"; then`)
+	w.line(`[ ! -e "$file" ] || fail "$file exists, so nothing is changed: run lockstep init again"`)
+	b.checks(w, m)
+	b.copyOut(w, m)
+	w.line(`mv "$file.new" "$file"`)
+	w.line("trap - EXIT")
+	w.line("fi")
+	if p := b.Project; p.plain && filepath.Base(b.Installed()) == "compose.lockstep.yaml" {
+		var names []string
+		for _, file := range append(slices.Clone(p.files), b.Installed()) {
+			if name, err := filepath.Rel(p.Dir, file); err == nil {
+				file = name
+			}
+			names = append(names, file)
+		}
+		value := strings.Join(names, separator(p.model.Environment))
+		if Command(value) != value {
+			value = `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`).Replace(value) + `"`
+		}
+		w.line(`grep -Fqsx -e %[1]s .env || printf '\n%%s\n' %[1]s >>.env`, consts.ComposeFilePath+"="+value)
+	}
+	w.line("\ncompose up --detach --no-deps --timeout 120 %s "+NodeService, b.Service)
+	w.line(`compose exec -T ` + NodeService + ` lockstep status --wait 1h </dev/null ||`)
+	w.line(`  fail "the node does not serve yet: read the logs of both containers, and docs/reference/containers.md"`)
+	return []byte(w.String())
+}
+
+// checks compares the running container with what the files were made for, before anything stops.
+func (b *Broker) checks(w *script, m Move) {
+	const again = `so nothing is changed: run lockstep init again while the broker runs, without --offline"`
+	if len(b.Files) == 0 {
+		w.line("old=%s", b.Service)
+	} else {
+		w.line("old=$(before ps --quiet %s)", b.Service)
+		w.line(`[ -n "$old" ] || fail "the broker does not run in this project, ` + again)
+	}
+	w.line(`inspect() { docker inspect --format "$1" "$old"; }`)
+	w.line(`host=$(inspect '{{.Config.Hostname}}')`)
+	w.line(`[ -e %s ] || fail "run lockstep init install first"`, m.Config)
+	w.line(`docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Image)
+	if b.running == nil && b.Entrypoint == nil {
+		w.line(`started=$(inspect '{{.Path}}{{range .Args}} {{.}}{{end}}')`)
+		w.line(`[ "${started#/__cacert_entrypoint.sh }" = %s ] ||`, strings.TrimRight(strings.Join(slices.Concat(b.start()), " "), "\n"))
+		w.line(`  fail "the image starts in another way than its family, ` + again)
+	}
+	for _, dir := range m.Records.dirs {
+		if b.Kind() == "" {
+			w.line(`docker cp "$old":%s - >/dev/null ||`, dir+"/meta.properties")
+			w.line(`  fail "the broker's records are not in" %s "of its container, `+again, dir)
+		}
+	}
+	for _, kept := range m.Records.kept {
+		if kept.Type == volume && !kept.anonymous && b.Project.model != nil {
+			kept.Source = b.Project.model.Volumes[kept.Source].Name
+		}
+		w.line(`inspect '{{range .Mounts}}{{or .Name .Source}} {{println .Destination}}{{end}}' | grep -Fqx -e %s ||`, path.Clean(kept.Source)+" "+path.Clean(kept.Target))
+		w.line(`  fail "the running container does not mount" %s "as its file does, and a new one would not have its records, so nothing is changed: make the file agree with docker inspect"`, kept.Source)
+	}
+	w.line(`(umask 077 && sed "s/`+oldHostname+`/$host/g" "$folder"/%s >"$file.new")`, b.File())
+	w.line(`trap 'rm -f "$file.new"' EXIT`)
+	w.line(`before --file "$file.new" config --quiet`)
+}
+
+// copyOut stops the broker, and copies the records that would go with its container.
+func (b *Broker) copyOut(w *script, m Move) {
+	if m.Records.copied != nil {
+		w.line("\n# The records are on no volume. Only root can keep their owner.")
+		w.line(`root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }`)
+		w.line("copies=%s", m.Copies)
+		w.line(`[ ! -e "$copies" ] || fail "$copies exists, so nothing is changed: move it away"`)
+		w.line(`root rm -rf "$copies.part"`)
+		w.line(`root mkdir -p -m 700 "$copies.part"`)
+	}
+	w.line(`trap 'rm -f "$file.new"; docker start "$old"' EXIT`)
+	w.line(`docker stop -t 120 "$old"`)
+	for _, dir := range m.Records.copied {
+		from := `docker cp "$old":%[1]s`
+		if len(b.Files) > 0 {
+			from = "before cp " + Command(b.Service) + ":%[1]s"
+		}
+		w.line(`root mkdir -p "$copies.part"%s`, path.Dir(dir))
+		w.line(`{ `+from+` - || rm -f "$file.new"; } | root tar -x --numeric-owner -p -C "$copies.part"%[2]s`, dir, path.Dir(dir))
+	}
+	if m.Records.copied != nil {
+		w.line(`[ -e "$file.new" ] || fail "the records were not copied, and the broker starts again as it was"`)
+		w.line(`root mv "$copies.part" "$copies"`)
+		w.line("sync")
+	}
+	if len(b.Files) == 0 {
+		w.line(`docker update --restart no "$old"`)
+	}
+}
+
+// ExchangeScript returns the commands that replace the first broker by an empty one.
+func (b *Broker) ExchangeScript(m Move) []byte {
+	w := b.begin("Replaces the first broker by an empty Apache Kafka, while clients continue. Its arguments go to lockstep exchange begin.")
+	w.line(`node() { compose exec -T ` + NodeService + ` lockstep "$@" </dev/null; }`)
+	w.line(`[ -e "$file" ] || fail "run ` + MoveScript + ` first"`)
+	w.line("\n# A second run only starts the new broker, and waits.")
+	w.line(`if ! grep -Fqx -e %s "$file"; then`, exchangeMark)
+	w.line(`  docker image inspect %[1]s >/dev/null 2>&1 || docker pull %[1]s`, m.Broker.Image)
+	w.line(`  (umask 077 && cat "$file" "$folder"/%s >"$file.new")`, ExchangeFile)
+	w.line(`  trap 'rm -f "$file.new"' EXIT`)
+	w.line(`  before --file "$file.new" config --quiet`)
+	w.line(`  node exchange begin "$@"`)
+	w.line(`  compose stop --timeout 120 %s`, b.Service)
+	w.line(`  mv "$file.new" "$file"`)
+	w.line("fi")
+	w.line("compose up --detach --no-deps %s", b.Service)
+	w.line("node exchange finish --wait 24h")
+	return []byte(w.String())
+}

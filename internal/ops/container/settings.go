@@ -1,0 +1,238 @@
+package container
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+const (
+	keyLogDirs   = "log.dirs"
+	keyZooKeeper = "zookeeper.connect"
+	keyRoles     = "process.roles"
+)
+
+// ofTheScripts matches the variables that the images' scripts read. They are no settings.
+var ofTheScripts = regexp.MustCompile(`^KAFKA_(VERSION|URL|HOME|DATA|OPTS|CREATE_TOPICS|\w+_OPTS|(TOOLS_)?LOG4J_\w+|(JMX|REST|CUB)_\w+|SSL_\w+_(FILENAME|CREDENTIALS))$`)
+
+// key returns the setting of a variable with the image's prefix, "" if it is none.
+func (img *image) key(variable string) string {
+	name, ok := strings.CutPrefix(variable, img.prefix)
+	if !ok || ofTheScripts.MatchString(variable) {
+		return ""
+	}
+	name = strings.ToLower(name)
+	switch {
+	case img.escapes:
+		return strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(name)
+	case img.takesOverrides:
+		return strings.NewReplacer("sasl_ssl", "sasl_ssl", "sasl_plaintext", "sasl_plaintext", "_", ".").Replace(name)
+	}
+	return strings.ReplaceAll(name, "_", ".")
+}
+
+// variable returns the variable of a setting.
+func (img *image) variable(key string) (string, error) {
+	spell := strings.NewReplacer(".", "_")
+	if img.escapes {
+		spell = strings.NewReplacer("-", "___", "_", "__", ".", "_")
+	}
+	name := img.prefix + strings.ToUpper(spell.Replace(key))
+	if img.key(name) != key {
+		return "", fmt.Errorf("the broker needs the setting %q, and its image has no variable for that name: rename it, or the listener in it", key)
+	}
+	return name, nil
+}
+
+// variables returns every variable of the container that sets key.
+func (b *Broker) variables(key string) (names []string) {
+	img := b.image()
+	for name := range b.Env {
+		if img.key(name) == key || img.aliases[name] == key {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Settings returns the settings that the broker is started with, as far as they are known.
+func (b *Broker) Settings() (settings kafkaconf.Properties, err error) {
+	img, call := b.image(), b.call()
+	if img.flags != nil {
+		return b.flagSettings()
+	}
+	switch {
+	case b.running != nil && b.running.settings != nil:
+		settings = maps.Clone(b.running.settings)
+	case call != nil && call.own:
+		settings, err = b.calledFile(call.file())
+	default:
+		settings, err = b.imageSettings()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if call != nil {
+		maps.Copy(settings, call.overrides())
+	}
+	// A script would fill it in. The running broker tells the result.
+	if strings.Contains(settings[kafkaconf.KeyAdvertised], "_{") {
+		delete(settings, kafkaconf.KeyAdvertised)
+	}
+	if _, _, err := settings.Listeners(); err != nil {
+		if b.family() == nil && b.running == nil {
+			err = fmt.Errorf("%w; if its image sets that, run init while the broker runs, without --offline", err)
+		}
+		return nil, fmt.Errorf("the settings of the container %q: %w", b.Service, err)
+	}
+	return settings, nil
+}
+
+// calledFile reads the file of a command of the container's own. Without the engine, one that
+// is only in the image is taken for Kafka's.
+func (b *Broker) calledFile(file string) (kafkaconf.Properties, error) {
+	settings, err := b.readSettings(b.absolute(file))
+	switch {
+	case !errors.Is(err, fs.ErrNotExist):
+		return settings, err
+	case strings.Contains(file, "kraft"):
+		return maps.Clone(stock), nil
+	}
+	return kafkaconf.Properties{}, nil
+}
+
+func (b *Broker) readSettings(file string) (kafkaconf.Properties, error) {
+	if file == "" {
+		return nil, fs.ErrNotExist
+	}
+	raw, err := b.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := kafkaconf.Parse(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s of the container %q: %w", file, b.Service, err)
+	}
+	return kafkaconf.Collect(entries), nil
+}
+
+// imageSettings returns the server.properties that the image's script makes.
+func (b *Broker) imageSettings() (kafkaconf.Properties, error) {
+	img := b.image()
+	if settings, err := b.readSettings(img.ownFile); !errors.Is(err, fs.ErrNotExist) {
+		return settings, err
+	}
+	settings, err := b.writtenSettings()
+	if err != nil {
+		return nil, err
+	}
+	if settings[keyZooKeeper] == "" && (!img.onlyUnset || len(settings) == 0) {
+		for key, value := range img.kraft {
+			settings[key] = cmp.Or(settings[key], value)
+		}
+	}
+	if strings.Contains(settings[kafkaconf.KeyListeners], "CONTROLLER://") && settings[keyZooKeeper] == "" { // the image may name it
+		settings[kafkaconf.KeyControllers] = cmp.Or(settings[kafkaconf.KeyControllers], "CONTROLLER")
+	}
+	if settings[keyRoles] == "combined" {
+		settings[keyRoles] = stock[keyRoles]
+	}
+	if img.derives {
+		b.addDerived(settings)
+	}
+	if img.fixedLogDir {
+		delete(settings, keyLogDirs)
+		delete(settings, "log.dir")
+	}
+	return settings, nil
+}
+
+// writtenSettings returns those of the mounted file and of the variables.
+func (b *Broker) writtenSettings() (kafkaconf.Properties, error) {
+	img := b.image()
+	settings, err := b.readSettings(img.baseFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		settings, err = kafkaconf.Properties{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	set := func(key, variable string) {
+		// The images write the value into a file as it is.
+		if entries, err := kafkaconf.Parse([]byte("key=" + strings.ReplaceAll(b.Env[variable], "\n", " "))); err == nil && key != "" {
+			settings[key] = kafkaconf.Collect(entries)["key"]
+		}
+	}
+	variables := slices.Sorted(maps.Keys(b.Env))
+	for _, variable := range variables {
+		set(img.key(variable), variable)
+	}
+	for _, variable := range variables {
+		set(img.aliases[variable], variable)
+	}
+	return settings, nil
+}
+
+var advertisedHost = regexp.MustCompile(`://[^:]*:`)
+
+// addDerived adds what the start scripts of Apache and Confluent make of other variables.
+func (b *Broker) addDerived(settings kafkaconf.Properties) {
+	if told := b.Env["KAFKA_ADVERTISED_LISTENERS"]; b.Env["KAFKA_LISTENERS"] == "" && told != "" {
+		settings[kafkaconf.KeyListeners] = advertisedHost.ReplaceAllString(told, "://0.0.0.0:")
+	}
+	for _, store := range []string{"keystore", "truststore", "key"} {
+		variable := "KAFKA_SSL_" + strings.ToUpper(store)
+		if file := b.Env[variable+"_FILENAME"]; file != "" {
+			settings["ssl."+store+".location"] = secretsDir + file
+		}
+		if file := b.Env[variable+"_CREDENTIALS"]; file != "" {
+			// Without it the store is not opened, and the operator is told.
+			if password, err := b.ReadFile(secretsDir + file); err == nil {
+				settings["ssl."+store+".password"] = strings.TrimSpace(string(password))
+			}
+		}
+	}
+}
+
+// Surroundings returns what the broker's config providers read: its variables and its files.
+func (b *Broker) Surroundings() kafkaconf.Surroundings {
+	return kafkaconf.Surroundings{ReadFile: b.ReadFile, LookupEnv: func(name string) (string, bool) {
+		value, set := b.Env[name]
+		return value, set
+	}}
+}
+
+// ClusterID returns the id with which the image formats the broker's disk, "" if it draws one.
+func (b *Broker) ClusterID() string {
+	return cmp.Or(b.Env["CLUSTER_ID"], b.Env["KAFKA_KRAFT_CLUSTER_ID"], b.Env["KAFKA_CLUSTER_ID"])
+}
+
+const jaasOption = "-Djava.security.auth.login.config="
+
+var jaasFile = regexp.MustCompile(regexp.QuoteMeta(jaasOption) + `["']?([^\s"']+)`)
+
+// JAAS returns the text of the broker's JAAS file, "" if it has none.
+func (b *Broker) JAAS() (string, error) {
+	options := strings.Join([]string{b.Env["KAFKA_OPTS"], b.Env["JAVA_TOOL_OPTIONS"], b.Env["KAFKA_HEAP_OPTS"]}, " ")
+	if b.running != nil {
+		options = b.running.java + " " + options
+	}
+	found := jaasFile.FindStringSubmatch(options)
+	if found == nil {
+		return "", nil
+	}
+	raw, err := b.ReadFile(b.absolute(found[1]))
+	return string(raw), err
+}
+
+// HidesLogins reports whether the image's script writes logins that Settings has not seen.
+func (b *Broker) HidesLogins() bool {
+	return b.image().takesOverrides && (b.running == nil || b.running.settings == nil)
+}

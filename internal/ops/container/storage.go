@@ -1,0 +1,72 @@
+package container
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Records says where a broker's records are. The move replaces its container.
+type Records struct {
+	// dirs are its log directories. Those of copied are on no volume, and kept has the mounts of the others.
+	dirs, copied []string
+	kept         []Mount
+	// pinned is log.dirs, if a new container would have another.
+	pinned string
+}
+
+func (b *Broker) logDirs(settings kafkaconf.Properties) []string {
+	otherwise := expand(b.image().logDir, func(name string) string {
+		if name != "HOSTNAME" {
+			return cmp.Or(b.Env[name], settings[name])
+		}
+		if b.running != nil {
+			return b.running.hostname
+		}
+		return cmp.Or(b.Hostname, oldHostname)
+	})
+	return kafkaconf.Properties{"": cmp.Or(settings[keyLogDirs], settings["log.dir"], otherwise)}.List("")
+}
+
+// Records finds the broker's records, and returns notes for the operator. A volume that neither
+// the Compose file nor the engine has named counts as none.
+func (b *Broker) Records(settings kafkaconf.Properties) (r Records, notes []string, err error) {
+	dirs := b.logDirs(settings)
+	if strings.Contains(b.image().logDir, "HOSTNAME") {
+		r.pinned = strings.Join(dirs, ",")
+	}
+	for _, dir := range slices.Concat(dirs, settings.List("metadata.log.dir")) {
+		if !path.IsAbs(dir) && b.WorkingDir == "" {
+			return r, nil, fmt.Errorf("the broker's log directory %q is relative, and its working directory is not known: write the whole path, or let init ask the engine", dir)
+		}
+		dir = path.Clean(b.absolute(dir))
+		r.dirs = append(r.dirs, dir)
+		if strings.Contains(dir, oldHostname) {
+			dir = path.Dir(dir)
+		}
+		switch m := b.holder(dir); {
+		case m != nil && m.Type == tmpfs:
+			return r, nil, fmt.Errorf("the broker keeps its records in memory (%s is a tmpfs), so its restart for the move would lose them: "+
+				"make an empty cluster with --new, and copy the topics with MirrorMaker", m.Target)
+		case m != nil && m.Source != "":
+			r.kept = append(r.kept, *m)
+		case !slices.ContainsFunc(r.copied, func(above string) bool { return below(dir, above) }):
+			r.copied = append(slices.DeleteFunc(r.copied, func(other string) bool { return below(other, dir) }), dir)
+			notes = append(notes, fmt.Sprintf("The broker's %s is on no named volume, so the move copies it out of the container. Clients wait for that too, and the machine needs room for it.", dir))
+		}
+	}
+	return r, notes, nil
+}
+
+// sharedFiles returns the paths of the first machine that brokers of the same image need too, such as plug-ins.
+func (b *Broker) sharedFiles() []Mount {
+	settings, _ := b.Settings() // they were checked when the broker was read
+	data := slices.Concat(b.logDirs(settings), settings.List("metadata.log.dir"), []string{b.image().data})
+	return slices.DeleteFunc(slices.Clone(b.Mounts), func(m Mount) bool {
+		return m.Type != bind || strings.HasSuffix(m.Target, ".sock") || slices.ContainsFunc(data, func(dir string) bool { return below(dir, m.Target) })
+	})
+}

@@ -1,0 +1,49 @@
+package relay
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+)
+
+// Run runs the container's own command in place of its first process: the command gets the signals,
+// and its exit code is returned.
+func Run(words []string) (int, error) {
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	defer signal.Stop(signals)
+	cmd := exec.Command(words[0], words[1:]...) //nolint:noctx // only a signal ends it
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	if err := cmd.Start(); err != nil {
+		return 0, fmt.Errorf("start the broker: %w", err)
+	}
+	ended := make(chan syscall.WaitStatus, 1)
+	go func() { ended <- waitFor(cmd.Process.Pid) }()
+	for {
+		select {
+		case s := <-signals:
+			_ = cmd.Process.Signal(s) // it may just have ended
+		case status := <-ended:
+			if status.Signaled() {
+				return 128 + int(status.Signal()), nil
+			}
+			return status.ExitStatus(), nil
+		}
+	}
+}
+
+// waitFor also reaps the processes that a container's first one inherits.
+func waitFor(pid int) (status syscall.WaitStatus) {
+	which := pid
+	if os.Getpid() == 1 {
+		which = -1
+	}
+	for {
+		if got, err := syscall.Wait4(which, &status, 0, nil); got == pid || err != nil && !errors.Is(err, syscall.EINTR) {
+			return status
+		}
+	}
+}

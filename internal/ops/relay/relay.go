@@ -1,0 +1,120 @@
+// Package relay keeps a broker's old ports alive in its container. It passes their connections to
+// the node, so that the container's name, localhost in it and its health check lead to the cluster.
+// Clients only bootstrap there: the nodes advertise their own addresses.
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"lockstep/internal/watch"
+)
+
+const (
+	dialTimeout = 5 * time.Second
+	acceptPause = 100 * time.Millisecond
+)
+
+// Relay has the ports.
+type Relay struct {
+	node      string
+	listeners []net.Listener
+}
+
+// Listen opens addresses, whose connections go to the same port of the host node. The broker's own
+// address stays free, for one whose port cannot be changed.
+func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, error) {
+	r := &Relay{node: node}
+	for _, addr := range addrs {
+		parts, err := beside(ctx, addr, broker)
+		for _, part := range parts {
+			var l net.Listener
+			if l, err = new(net.ListenConfig).Listen(ctx, "tcp", part); err != nil {
+				break
+			}
+			r.listeners = append(r.listeners, l)
+		}
+		if err != nil {
+			r.close()
+			return nil, fmt.Errorf("listen at %s: %w", addr, err)
+		}
+	}
+	return r, nil
+}
+
+// beside returns addr, or all addresses of it but the broker's.
+func beside(ctx context.Context, addr, broker string) (parts []string, _ error) {
+	host, port, err := net.SplitHostPort(addr)
+	brokerHost, brokerPort, _ := net.SplitHostPort(broker) // without one nothing is left out
+	if err != nil || host != "" || port != brokerPort {
+		return []string{addr}, nil // Listen names a mistake
+	}
+	taken, err := net.DefaultResolver.LookupIP(ctx, "ip", brokerHost)
+	if err != nil {
+		return nil, err
+	}
+	own, err := net.InterfaceAddrs()
+	for _, a := range own {
+		if n, ok := a.(*net.IPNet); ok && !n.IP.IsLinkLocalUnicast() && !slices.ContainsFunc(taken, n.IP.Equal) {
+			parts = append(parts, net.JoinHostPort(n.IP.String(), port))
+		}
+	}
+	return parts, err
+}
+
+func (r *Relay) close() {
+	for _, l := range r.listeners {
+		_ = l.Close() // nothing is buffered
+	}
+}
+
+// Serve passes connections on until ctx ends, and then closes all.
+func (r *Relay) Serve(ctx context.Context) {
+	var all sync.WaitGroup
+	for _, l := range r.listeners {
+		all.Go(func() {
+			for {
+				switch client, err := l.Accept(); {
+				case err == nil:
+					all.Go(func() { r.pass(ctx, client) })
+				case errors.Is(err, net.ErrClosed):
+					return
+				default: // out of files
+					watch.Pause(ctx, acceptPause)
+				}
+			}
+		})
+	}
+	<-ctx.Done()
+	r.close()
+	all.Wait()
+}
+
+// pass closes the connection if the node is away. Kafka's clients then try again.
+func (r *Relay) pass(ctx context.Context, client net.Conn) {
+	defer client.Close()
+	at, _ := client.LocalAddr().(*net.TCPAddr) // all listeners are TCP
+	node, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", net.JoinHostPort(r.node, strconv.Itoa(at.Port)))
+	if err != nil {
+		return
+	}
+	defer node.Close()
+	defer context.AfterFunc(ctx, func() { _ = node.Close() })()
+	var up sync.WaitGroup
+	up.Go(func() {
+		_, _ = io.Copy(node, client) // the node sees the end, whatever its cause
+		if tcp, ok := node.(*net.TCPConn); ok {
+			_ = tcp.CloseWrite() // responses may still come
+		}
+	})
+	_, _ = io.Copy(client, node) // and so does the client
+	_, _ = client.Close(), node.Close()
+	up.Wait()
+}

@@ -1,0 +1,155 @@
+package setup
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// Files of a folder for containers. They have the same names in /etc/lockstep.
+const (
+	containersFile = "containers.json"
+	jaasFile       = "broker/jaas.conf"
+	secretsFile    = "broker/secrets.properties"
+	starterFile    = "broker/kafka-server-start.sh"
+)
+
+// machine is the content of containersFile: what install and doctor must know of the containers.
+type machine struct {
+	Image string `json:"image"`
+	// Relay is where the broker's container expects lockstep.
+	Relay string `json:"relay,omitempty"`
+	// Broker is the one in service, and Hosts are the names that its certificates have, by port.
+	Broker *container.Place `json:"broker,omitempty"`
+	Hosts  map[int]string   `json:"hosts,omitempty"`
+}
+
+// putCompose adds a machine's Compose file to its folder, with what that mounts.
+func (p *Plan) putCompose(t tree, n Node, password, storePassword string) (err error) {
+	c := p.Containers
+	node := container.Node{Image: c.Image, Config: p.installed(n, configFile), OwnPorts: []int{p.RaftPort, p.AdminPort}}
+	if p.aliased(n) {
+		node.Alias = n.Name
+	}
+	for _, l := range p.Listeners {
+		node.Listeners = append(node.Listeners, container.Listener{Port: l.Bound.Port, Published: l.published(), Loopback: kafkaconf.IsLoopback(l.Bound.Host),
+			Private: slices.Equal(l.Allowed, []string{allowCluster, allowLocal}), Guarded: l.Allowed != nil})
+	}
+	if !n.Witness {
+		node.Broker = &container.Fresh{Image: cmp.Or(c.BrokerImage, c.Broker.Image), Settings: p.freshBroker(n, password, storePassword),
+			At: p.brokerAddress(n, p.OwnPort), Files: p.brokerStores(n)}
+		if c.JAAS != "" {
+			t[jaasFile], node.Broker.JAAS = []byte(c.JAAS), p.installed(n, jaasFile)
+			node.Broker.Files = append(node.Broker.Files, node.Broker.JAAS)
+		}
+	}
+	m := machine{Image: c.Image}
+	if p.isFirst(n) {
+		err = p.putMove(t, &m, node, p.brokerLines(n, password, storePassword))
+	} else {
+		t[container.WholeFile], err = c.Broker.Another(node)
+	}
+	text, jsonErr := json.MarshalIndent(m, "", "  ")
+	t[containersFile] = append(text, '\n')
+	return errors.Join(err, jsonErr)
+}
+
+// aliased reports whether containers know the node by its machine's name. The node then does not
+// learn that machine's addresses from the name, so they must be known.
+func (p *Plan) aliased(n Node) bool {
+	return p.Containers != nil && p.Containers.Aliased && n.Addresses != nil && !n.Witness
+}
+
+func (p *Plan) brokerStores(n Node) []string {
+	if p.certified() == nil {
+		return nil
+	}
+	return []string{p.installed(n, brokerKeystore), p.installed(n, brokerTrust)}
+}
+
+// putMove adds the files of the first machine.
+func (p *Plan) putMove(t tree, on *machine, node container.Node, lines kafkaconf.Properties) error {
+	c, n := p.Containers, p.Nodes[0]
+	m := container.Move{Node: node, Records: c.records, Settings: c.settings, Lines: lines, Files: p.brokerStores(n),
+		Relay: p.path(n, "usr/local/lib/lockstep/relay"), Copies: p.path(n, "var/lib/lockstep-records"), Starter: p.installed(n, starterFile)}
+	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
+		if conflicts(key, c.settings, lines) {
+			m.Unset = append(m.Unset, key)
+		}
+	}
+	if c.Broker.TakesArguments() {
+		if secrets := moveSecrets(lines, c.settings, p.installed(n, secretsFile)); secrets != nil {
+			t[secretsFile], m.Files = secrets, append(m.Files, p.installed(n, secretsFile))
+		}
+	}
+	if p.bridged() {
+		on.Relay, on.Broker, on.Hosts = m.Relay, new(c.Broker.Place()), map[int]string{}
+		old, _, _ := c.settings.Listeners() // they were checked when the broker was read
+		for _, l := range old {
+			on.Hosts[l.Bound.Port] = l.Advertised.Host
+		}
+	}
+	file, starter, err := c.Broker.First(m)
+	if err != nil {
+		return err
+	}
+	if t[c.Broker.File()] = file; starter != nil {
+		t[starterFile] = starter
+	}
+	t[container.MoveScript], t[container.ExchangeScript] = c.Broker.MoveScript(m), c.Broker.ExchangeScript(m)
+	t[container.ExchangeFile], err = c.Broker.Exchange(m)
+	return err
+}
+
+// moveSecrets lets Kafka read the secret lines from a file, and returns its text, nil if there are none.
+func moveSecrets(lines, own kafkaconf.Properties, file string) (text []byte) {
+	const provider = "lockstep"
+	for _, key := range slices.Sorted(maps.Keys(lines)) {
+		if isSecret(key) {
+			text = append(text, kafkaconf.Line(key, lines[key])+"\n"...)
+			lines[key] = "${" + provider + ":" + file + ":" + key + "}"
+		}
+	}
+	if text != nil {
+		lines[kafkaconf.KeyProviders] = strings.Join(append(own.List(kafkaconf.KeyProviders), provider), ",")
+		lines[kafkaconf.KeyProviders+"."+provider+".class"] = "org.apache.kafka.common.config.provider.FileConfigProvider"
+	}
+	return text
+}
+
+// IsForCompose reports whether a node's folder has a Compose file.
+func IsForCompose(folder string) bool {
+	return exists(filepath.Join(folder, container.WholeFile)) || exists(filepath.Join(folder, container.OverrideFile))
+}
+
+// programToCopy returns the shell's word for lockstep itself, if the machines have no package.
+func (p *Plan) programToCopy() []string {
+	if p.Containers == nil {
+		return nil
+	}
+	return []string{`"$(command -v lockstep)"`}
+}
+
+// startContainers shows the commands on the machine of a new node.
+func (w *page) startContainers(n Node) {
+	w.head("On %s:", n.Name)
+	w.command("sudo ./lockstep init install %s", n.Folder())
+	w.command("docker compose --file %s up --detach", filepath.Join(n.Folder(), container.WholeFile))
+}
+
+// moveContainer shows the commands on the machine of the broker in service.
+func (w *page) moveContainer(p *Plan, o Options) {
+	first := p.Nodes[0]
+	folder := filepath.Join(o.Dir, first.Folder())
+	w.head("On %s. The script restarts the broker, and clients pause:", first.Name)
+	w.command("sudo lockstep init install %s", shellWord(folder))
+	w.command("sudo %s doctor%s", p.program(first), o.Source.flags())
+	w.command("sh %s", shellWord(filepath.Join(folder, container.MoveScript)))
+}

@@ -1,0 +1,131 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"debug/elf"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/container"
+	"lockstep/internal/ops/kafkaconf"
+)
+
+// readMachine reads the containersFile of a directory. It returns nil if there is none.
+func readMachine(dir string) (m *machine, err error) {
+	raw, err := kafkaconf.ReadFile(filepath.Join(dir, containersFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return m, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(raw, &m)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s in %s: %w: copy it again from the node's folder", containersFile, dir, err)
+	}
+	return m, nil
+}
+
+// prepareContainers adds what the containers mount, and gives the engine the node's image.
+func (in *installer) prepareContainers() error {
+	m, err := readMachine(in.Folder)
+	if m == nil || in.Certificates {
+		return err
+	}
+	for _, name := range []string{containersFile, jaasFile, secretsFile, starterFile} {
+		data, err := kafkaconf.ReadFile(filepath.Join(in.Folder, name))
+		if err == nil {
+			err = in.place(name, data)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	for i, c := range in.changes {
+		if c.path == filepath.Join(in.dir, starterFile) {
+			in.changes[i].mode = 0o755
+		}
+	}
+	if in.Program == "" {
+		return nil
+	}
+	has, engineErr := in.Engine.HasImage(context.Background(), m.Image)
+	// An image with a registry in its name is the operator's, and is pulled.
+	makes := engineErr == nil && !has && !strings.Contains(m.Image, "/")
+	if engineErr != nil {
+		in.notes = append(in.notes, fmt.Sprintf("The engine was not asked for the image %s: %v. Run this command again when it responds.", shellWord(m.Image), engineErr))
+	}
+	if !makes && m.Relay == "" {
+		return nil
+	}
+	program, err := staticProgram(in.Program)
+	if err != nil {
+		return err
+	}
+	if old, _ := os.ReadFile(m.Relay); m.Relay != "" && !bytes.Equal(old, program) {
+		in.changes = append(in.changes, change{path: m.Relay, data: program, mode: 0o755, uid: -1, gid: -1})
+	}
+	if makes {
+		if err := in.Engine.MakeImage(context.Background(), m.Image, program); err != nil {
+			return fmt.Errorf("nothing is changed: make the image %s: %w", m.Image, err)
+		}
+	}
+	return nil
+}
+
+// staticProgram reads a program that runs in any container.
+func staticProgram(file string) ([]byte, error) {
+	program, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	f, err := elf.NewFile(bytes.NewReader(program))
+	if err != nil || slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
+		return nil, errors.New("nothing is changed: containers need a static lockstep for Linux, and this one is not: use that of make build, or of the package")
+	}
+	return program, nil
+}
+
+// ErrInContainer says that a node runs in a container, from which alone its broker is reached.
+var ErrInContainer = errors.New("the node runs in a container, and only that reaches the broker: run docker compose exec lockstep lockstep doctor in its project")
+
+// FindContainer returns where this machine reaches the broker of a node before the move, and the name
+// that its certificate has. The address is empty unless the broker is in a container of this machine's engine.
+func FindContainer(ctx context.Context, e container.Engine, cfg configs.Config, commandConfig string) (addr, name string, err error) {
+	m, err := readMachine(strings.TrimSuffix(cfg.Raft.TLS.CAFile, "/"+caFile))
+	if m == nil || m.Broker == nil {
+		return "", "", err
+	}
+	client := kafkaconf.Properties{}
+	if commandConfig != "" {
+		if client, err = kafkaconf.ReadClient(commandConfig); err != nil {
+			return "", "", fmt.Errorf("--command-config: %w", err)
+		}
+	}
+	c, err := e.Find(ctx, *m.Broker)
+	switch {
+	case err != nil:
+		return "", "", fmt.Errorf("find the broker's container: %w; --broker names its address", err)
+	case c == nil:
+		return "", "", fmt.Errorf("the container of the broker %q does not run: start it; after the move, run doctor in the node's container", m.Broker.Service)
+	case c.Moved():
+		return "", "", ErrInContainer
+	}
+	protocol := client.ClientProtocol()
+	for _, l := range cfg.Listeners {
+		if l.Authenticated() != configs.Authenticated(protocol) || l.Encrypted() != configs.Encrypted(protocol) {
+			continue
+		}
+		if at := (&Broker{Container: c}).reached(ctx, kafkaconf.Listener{Bound: kafkaconf.Endpoint{Port: l.Port}}); at.Port != 0 {
+			return at.String(), m.Hosts[l.Port], nil
+		}
+	}
+	return "", "", fmt.Errorf("the broker's container has no listener with the protocol %s that this machine reaches: pass --command-config, or --broker with an address", protocol)
+}
