@@ -41,7 +41,7 @@ type Admin struct {
 
 	keptOffsets    keptOffsets
 	coordinatorLog coordinatorLog
-	// permissive is what this broker needs of that list; nil until SetBrokerDefaults has seen its settings.
+	// permissive is what this broker needs of that list; nil until its settings were read.
 	permissive atomic.Pointer[[]setting]
 }
 
@@ -168,8 +168,9 @@ func (a *Admin) CreateTopic(ctx context.Context, name string, partitions int32, 
 	if err != nil {
 		return TopicInfo{}, fmt.Errorf("create topic %s: %w", name, err)
 	}
-	settings := a.topicSettings(clientConfig)
-	err = a.createTopic(ctx, changeCreate, name, first, firstValues(settings))
+	settings, err := a.withSettings(ctx, clientConfig, func(settings []setting) error {
+		return a.createTopic(ctx, changeCreate, name, first, firstValues(settings))
+	})
 	if refusedConfig(err) {
 		var accepted map[string]string
 		if accepted, err = a.acceptedSettings(ctx, name, partitions, settings); err == nil {

@@ -92,15 +92,17 @@ func (a *Admin) TopicConfig(ctx context.Context, name string) (map[string]string
 // it. Every other setting that PassedOn allows returns to the broker's default. If the
 // broker does not know a setting, ConfigureTopic logs it and leaves it out.
 func (a *Admin) ConfigureTopic(ctx context.Context, name string, clientConfig map[string]string) error {
-	settings := a.topicSettings(clientConfig)
-	config := make(map[string]*string)
-	for n := range passedOn {
-		config[n] = nil
-	}
-	for _, s := range settings {
-		config[s.name] = kmsg.StringPtr(s.values[0])
-	}
-	err := a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, config)
+	var config map[string]*string
+	settings, err := a.withSettings(ctx, clientConfig, func(settings []setting) error {
+		config = make(map[string]*string)
+		for n := range passedOn {
+			config[n] = nil
+		}
+		for _, s := range settings {
+			config[s.name] = kmsg.StringPtr(s.values[0])
+		}
+		return a.AlterConfig(ctx, kmsg.ConfigResourceTypeTopic, name, config)
+	})
 	if refusedConfig(err) {
 		err = a.configureOneByOne(ctx, name, config, settings)
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strconv"
@@ -48,6 +49,29 @@ func permissiveFor(broker map[string]string) []setting {
 		return permissive
 	}
 	return slices.DeleteFunc(append(slices.Clone(permissive), timestampDifference), func(s setting) bool { return s.values[0] == forever && !knows(s) })
+}
+
+// withSettings calls do with the settings of a topic, and returns them. If the broker refuses one, it may
+// be another release than when it was last asked, and need other names: then do is called again with those.
+func (a *Admin) withSettings(ctx context.Context, client map[string]string, do func([]setting) error) ([]setting, error) {
+	settings := a.topicSettings(client)
+	err := do(settings)
+	if !refusedConfig(err) {
+		return settings, err
+	}
+	node, askErr := a.nodeID(ctx)
+	var config map[string]string
+	if askErr == nil {
+		config, askErr = a.Settings(ctx, node)
+	}
+	if askErr != nil && !IsPermanent(askErr) {
+		return nil, askErr
+	}
+	a.permissive.Store(new(permissiveFor(config)))
+	if now := a.topicSettings(client); !slices.EqualFunc(now, settings, func(a, b setting) bool { return a.name == b.name }) {
+		return now, do(now)
+	}
+	return settings, err
 }
 
 // passedOn are the client's settings that the broker gets unchanged. They decide when

@@ -176,3 +176,22 @@ func TestTimestampsAreLetInByTheBrokersOwnNames(t *testing.T) {
 		}
 	}
 }
+
+// Without its limit lifted, the new broker would refuse records that the old one took.
+func TestExchangedBrokerGetsItsOwnNames(t *testing.T) {
+	c, addr := brokertest.New(t)
+	c.ControlKey(int16(kmsg.CreateTopics), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		asked, resp := req.(*kmsg.CreateTopicsRequest).Topics[0], req.ResponseKind().(*kmsg.CreateTopicsResponse)
+		resp.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: asked.Topic, ErrorCode: kerr.InvalidConfig.Code}}
+		return resp, nil, slices.ContainsFunc(asked.Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool { return c.Name == timestampDifference.name })
+	})
+	ctx, a := brokertest.Context(t), newAdmin(t, addr)
+	a.permissive.Store(new(permissiveFor(map[string]string{"log." + timestampDifference.name: forever})))
+	if _, err := a.CreateTopic(ctx, "plans", 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	if own, err := a.OwnTopicConfig(ctx, "plans"); err != nil || own["message.timestamp.after.max.ms"] != forever {
+		t.Errorf("%v, %v", own, err)
+	}
+}

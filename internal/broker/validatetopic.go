@@ -14,8 +14,9 @@ func (a *Admin) ValidateTopic(ctx context.Context, name string, partitions int32
 	if a.keptOffsets.has(name) {
 		return errKeptOffsets
 	}
-	settings := a.topicSettings(clientConfig)
-	err := a.createTopic(ctx, changeValidate, name, partitions, firstValues(settings))
+	settings, err := a.withSettings(ctx, clientConfig, func(settings []setting) error {
+		return a.createTopic(ctx, changeValidate, name, partitions, firstValues(settings))
+	})
 	if !refusedConfig(err) {
 		return err
 	}
