@@ -72,6 +72,9 @@ func (c *client) request(frame []byte) []byte {
 	if err != nil {
 		return c.pass(frame) // the broker decides
 	}
+	if c.f.weak[Redpanda] && !redpandaServes(h.Key, h.Version) {
+		return nil
+	}
 	req, err := kafkawire.ParseRequest(h, body)
 	if err != nil {
 		return c.pass(frame)
@@ -90,7 +93,7 @@ func (c *client) request(frame []byte) []byte {
 		return nil
 	}
 	edit(resp)
-	return c.f.shorten(kafkawire.AppendResponse(nil, h.Key, h.Version, h.CorrelationID, resp), h.Key)
+	return c.f.shorten(kafkawire.AppendResponse(nil, h.Key, resp.GetVersion(), h.CorrelationID, resp), h.Key)
 }
 
 // pass forwards a frame to the broker and returns its answer.

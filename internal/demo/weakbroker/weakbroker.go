@@ -42,10 +42,18 @@ const (
 	NoTimeSearch Weakness = "no-time-search"
 	// ShortAnswers: some answers end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
+
+	// ChronikID: the broker has Chronik's cluster id. With All it is the model of that broker.
+	ChronikID Weakness = "chronik-id"
+	// Redpanda: the broker has Redpanda's versions, cluster id and settings. It needs no other.
+	Redpanda Weakness = "redpanda"
 )
 
-// All are the weaknesses that one existing broker has or had. Forgets is not among them.
+// All are the weaknesses that one existing broker has or had.
 var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortAnswers}
+
+// notInAll are the others.
+var notInAll = []Weakness{Forgets, ChronikID, Redpanda}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {
@@ -58,8 +66,8 @@ func Parse(names string) ([]Weakness, error) {
 	var out []Weakness
 	for name := range strings.SplitSeq(names, ",") {
 		w := Weakness(strings.TrimSpace(name))
-		if w != Forgets && !slices.Contains(All, w) {
-			return nil, fmt.Errorf("unknown weakness %q: choose from %q and %q", w, All, Forgets)
+		if !slices.Contains(notInAll, w) && !slices.Contains(All, w) {
+			return nil, fmt.Errorf("unknown weakness %q: choose from %q and %q", w, All, notInAll)
 		}
 		out = append(out, w)
 	}

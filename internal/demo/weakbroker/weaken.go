@@ -19,6 +19,9 @@ type sequenceOf struct {
 
 // weaken edits a request. The function that it returns edits the answer; nil means no edit.
 func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
+	if f.weak[Redpanda] {
+		return f.asRedpanda(req)
+	}
 	switch req := req.(type) {
 	case *kmsg.ProduceRequest:
 		return f.produce(req)
@@ -75,6 +78,9 @@ func (f *Front) shorten(answer []byte, key int16) []byte {
 
 func (f *Front) metadata(resp kmsg.Response) {
 	m := resp.(*kmsg.MetadataResponse)
+	if f.weak[ChronikID] {
+		f.identify(m, "chronik-stream")
+	}
 	for i := range m.Topics {
 		if f.weak[NoTopicIDs] {
 			m.Topics[i].TopicID = [16]byte{}
