@@ -238,6 +238,9 @@ func settingsOf(r kmsg.DescribeConfigsResponseResource, keep settingFilter) (map
 		if c.Value != nil && keep(c) {
 			values[c.Name] = *c.Value
 		}
+		if values[c.Name] == "18446744073709551615" { // Redpanda writes -1 without a sign, and Kafka refuses that
+			values[c.Name] = "-1"
+		}
 	}
 	return values, nil
 }

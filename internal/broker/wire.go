@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
@@ -57,6 +58,10 @@ func correlation(body []byte) int32 { return int32(binary.BigEndian.Uint32(body)
 // decodeResponse decodes a response frame into resp, whose version is set. Byte fields of
 // resp share memory with body.
 func decodeResponse(body []byte, resp kmsg.Response) error {
+	// Chronik offers APIs that it lacks, and answers them with nothing but this code.
+	if len(body) == 6 && int16(binary.BigEndian.Uint16(body[4:])) == kerr.UnsupportedVersion.Code {
+		return fmt.Errorf("%w: %s", ErrUnsupported, kmsg.NameForKey(resp.Key()))
+	}
 	_, rest, err := kafkawire.ParseResponseHeader(resp.Key(), resp.GetVersion(), body)
 	if err != nil {
 		return fmt.Errorf("%w: response header tags", ErrMalformed)

@@ -5,8 +5,11 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"lockstep/kafkawire"
 )
@@ -74,6 +77,9 @@ func (c *client) request(frame []byte) []byte {
 	}
 	if c.f.weak[Redpanda] && !redpandaServes(h.Key, h.Version) {
 		return nil
+	}
+	if c.f.weak[Chronik] && slices.Contains(placeholders, kmsg.Key(h.Key)) {
+		return onlyUnsupported(h.CorrelationID)
 	}
 	req, err := kafkawire.ParseRequest(h, body)
 	if err != nil {

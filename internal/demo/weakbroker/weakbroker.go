@@ -43,8 +43,8 @@ const (
 	// ShortAnswers: some answers end before the protocol's schema does.
 	ShortAnswers Weakness = "short-answers"
 
-	// ChronikID: the broker has Chronik's cluster id. With All it is the model of that broker.
-	ChronikID Weakness = "chronik-id"
+	// Chronik: the broker has Chronik's cluster id and placeholders. With All it is the model of that broker.
+	Chronik Weakness = "chronik"
 	// Redpanda: the broker has Redpanda's versions, cluster id and settings. It needs no other.
 	Redpanda Weakness = "redpanda"
 )
@@ -53,7 +53,7 @@ const (
 var All = []Weakness{Sequences, Silent, Disorder, Codecs, NoTopicIDs, NoDelete, KeepsOffsets, NoSettings, WaitsEach, NoTimeSearch, ShortAnswers}
 
 // notInAll are the others.
-var notInAll = []Weakness{Forgets, ChronikID, Redpanda}
+var notInAll = []Weakness{Forgets, Chronik, Redpanda}
 
 // Parse parses a list of names, separated by commas. "all" stands for All.
 func Parse(names string) ([]Weakness, error) {

@@ -67,6 +67,16 @@ func (f *Front) weaken(req kmsg.Request) func(kmsg.Response) {
 	return nil
 }
 
+// placeholders are APIs that Chronik offers and has not implemented.
+var placeholders = []kmsg.Key{kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas, kmsg.DescribeUserSCRAMCredentials,
+	kmsg.AlterUserSCRAMCredentials, kmsg.DescribeProducers, kmsg.DescribeTransactions, kmsg.ListTransactions}
+
+// onlyUnsupported returns a placeholder's answer: an error code, whatever the API's schema is.
+func onlyUnsupported(correlation int32) []byte {
+	answer := binary.BigEndian.AppendUint32(kafkawire.AppendFrameSize(nil, 6), uint32(correlation))
+	return binary.BigEndian.AppendUint16(answer, uint16(kerr.UnsupportedVersion.Code))
+}
+
 // shorten removes the last byte of some answers.
 func (f *Front) shorten(answer []byte, key int16) []byte {
 	if f.weak[ShortAnswers] && (key == int16(kmsg.FindCoordinator) || key == int16(kmsg.DescribeClientQuotas)) {
@@ -78,7 +88,7 @@ func (f *Front) shorten(answer []byte, key int16) []byte {
 
 func (f *Front) metadata(resp kmsg.Response) {
 	m := resp.(*kmsg.MetadataResponse)
-	if f.weak[ChronikID] {
+	if f.weak[Chronik] {
 		f.identify(m, "chronik-stream")
 	}
 	for i := range m.Topics {
