@@ -73,6 +73,7 @@ func initFlags(cmd *cobra.Command, o *setup.Options, source *setup.Source) {
 	f.StringVar(&o.Witness, "witness", "", "a machine without a broker that only votes")
 	f.BoolVar(&o.New, "new", false, "no broker is in service; --broker-config is then a pattern for all brokers")
 	f.StringVar(&source.File, "broker-config", "", "the broker's server.properties, its Compose file, or the output of docker inspect; needed if it has users or keystores")
+	f.StringVar(&source.Kind, "broker-kind", "", "what the broker is: "+strings.Join(setup.BrokerKinds(), ", ")+"; default: what its file or its responses show")
 	f.StringVar(&source.Service, "service", "", "the broker's service or container, if --broker-config has several")
 	f.StringVar(&o.Image, "image", "lockstep:"+strings.NewReplacer("+", "_", "~", "-").Replace(version), "the nodes' image, for a broker in a container; default: lockstep, with this version as its tag")
 	f.Lookup("image").DefValue = "" // the manual is the same for every build

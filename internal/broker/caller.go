@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -86,6 +87,9 @@ func (c *caller) try(ctx context.Context, req kmsg.Request) (kmsg.Response, erro
 	}
 	req.SetVersion(version)
 	resp, err := c.conn.call(ctx, req)
+	if errors.Is(err, ErrUnsupported) { // that is the broker's answer
+		return nil, err
+	}
 	if err != nil {
 		c.drop()
 		return nil, fmt.Errorf("%w: %w", ErrConnLost, err)

@@ -37,10 +37,13 @@ func (b *Broker) ask(ctx context.Context, admin *broker.Admin, addr, protocol st
 		return fmt.Errorf("the broker at %s belongs to a cluster of %d: Lockstep stands in front of single brokers", addr, len(nodes))
 	}
 	id := slices.Collect(maps.Keys(nodes))[0]
+	if err := b.askKind(ctx, admin, id, addr, nodes[id], protocol); err != nil || b.Kind != "" {
+		return err
+	}
 	if err := b.askSettings(ctx, admin, id); err != nil {
 		return err
 	}
-	if b.Settings[kafkaconf.KeyListeners]+b.Settings["port"]+b.Settings["host.name"] == "" { // Kafka's default, or another broker than Kafka
+	if b.Settings[kafkaconf.KeyListeners]+b.Settings["port"]+b.Settings["host.name"] == "" { // Kafka's default
 		_, port, _ := net.SplitHostPort(addr) // it was dialled
 		b.Settings[kafkaconf.KeyListeners] = protocol + "://:" + port
 		b.Settings[kafkaconf.KeyAdvertised] = protocol + "://" + nodes[id]

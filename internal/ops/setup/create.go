@@ -150,6 +150,7 @@ func Create(o Options, b *Broker) (string, error) {
 		files.put(n.Folder(), folder)
 		notes = append(notes, more...)
 	}
+	notes = append(notes, p.putOtherSteps(files, o.Source)...)
 	steps := p.firstSteps(o, b, files, notes)
 	files[readmeFile] = []byte(steps)
 	if files[planFile], err = p.encode(); err != nil {

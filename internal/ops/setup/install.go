@@ -263,6 +263,9 @@ func (in *installer) editBroker() error {
 	if IsForCompose(in.Folder) {
 		return errors.New("the folder's Compose file has the broker's settings: leave out --broker-config")
 	}
+	if otherStepsIn(in.Folder) != nil {
+		return fmt.Errorf("this node's broker is not Kafka: leave out --broker-config, and follow %s in the folder", otherStepsFile)
+	}
 	lines, err := kafkaconf.Read(filepath.Join(in.Folder, brokerFile))
 	if err != nil {
 		return err

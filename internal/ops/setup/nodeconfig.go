@@ -124,6 +124,7 @@ func (p *Plan) setListeners(d *document, n Node) {
 			mapped = append(mapped, name+":"+l.Protocol)
 		}
 	}
+	bound, advertised = p.besideBroker(n, bound, advertised)
 	d.set("listeners", list(bound...))
 	d.set("advertised_listeners", list(advertised...))
 	if allowed := p.allowedClients(n); allowed != nil {

@@ -105,6 +105,9 @@ func (p *Plan) brokerAddress(n Node, port int) kafkaconf.Endpoint {
 	if p.bridged() {
 		return kafkaconf.Endpoint{Host: container.BrokerHost, Port: port}
 	}
+	if p.keepsPort(n) && port == p.OwnPort {
+		return kafkaconf.Endpoint{Host: ownLoopback, Port: p.Listeners[0].Bound.Port}
+	}
 	return n.onLoopback(port)
 }
 

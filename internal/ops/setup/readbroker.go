@@ -22,6 +22,7 @@ type Source struct {
 	Service       string // its name among several containers in File
 	Address       string // default: from File
 	CommandConfig string // a client's properties; may be empty
+	Kind          string // one of BrokerKinds; default: what File or the broker shows
 	// Engine is asked about a broker in a container. It may be nil.
 	Engine  container.Engine
 	Offline bool // read only File, and the cluster id in its log directory
@@ -43,8 +44,9 @@ type Broker struct {
 	// Container is nil unless the broker runs in one.
 	Container *container.Broker
 
-	notes   []string // on its file
-	askedAt string
+	notes     []string // on its file
+	askedAt   string
+	kindGiven bool // by the operator
 }
 
 const askTimeout = 10 * time.Second
@@ -52,6 +54,9 @@ const askTimeout = 10 * time.Second
 // ReadBroker reads a broker, and changes nothing.
 func ReadBroker(ctx context.Context, s Source) (*Broker, error) {
 	b, err := readSettings(ctx, s)
+	if err == nil {
+		err = b.nameKind(s.Kind)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +67,9 @@ func readSettings(ctx context.Context, s Source) (*Broker, error) {
 	if s.File == "" {
 		return &Broker{Settings: kafkaconf.Properties{}}, nil
 	}
-	if raw, _ := kafkaconf.ReadFile(s.File); container.Describes(raw) { // readBrokerFile reports an error
+	if raw, _ := kafkaconf.ReadFile(s.File); isRedpandaFile(raw) { // readBrokerFile reports an error
+		return readRedpanda(s.File, raw)
+	} else if container.Describes(raw) {
 		b, err := readContainer(ctx, s, raw)
 		if err != nil {
 			return nil, fmt.Errorf("--broker-config %s: %w", s.File, err)

@@ -114,12 +114,12 @@ func (w *page) exchange(p *Plan, dir string) {
 		return
 	}
 	w.command("lockstep init install %s --kafka %s", shellWord(filepath.Join(dir, first.Folder())), someKafka)
-	w.swapBroker(p.program(first), cmp.Or(strings.Replace(p.Kind, "other", "OLD-UNIT", 1), "kafka"), DefaultUnit)
+	w.swapBroker(p.program(first), cmp.Or(kinds[p.Kind].unit, "kafka"), DefaultUnit, kinds[p.Kind].exchangeFlags...)
 }
 
 // swapBroker stops no broker unless lockstep exchange begin allows it.
-func (w *page) swapBroker(program, oldUnit, newUnit string) {
-	w.command("%s exchange begin && systemctl disable --now %s && systemctl enable --now %s", program, oldUnit, newUnit)
+func (w *page) swapBroker(program, oldUnit, newUnit string, flags ...string) {
+	w.command("%s && systemctl disable --now %s && systemctl enable --now %s", strings.Join(append([]string{program, "exchange begin"}, flags...), " "), oldUnit, newUnit)
 	w.command("%s exchange finish", program)
 }
 
@@ -145,6 +145,8 @@ func (p *Plan) firstSteps(o Options, b *Broker, files tree, notes []string) stri
 	}
 	if p.Moved && p.Containers != nil {
 		w.moveContainer(p, o)
+	} else if p.movesOtherBroker() {
+		w.moveOtherBroker(p, o, b, files)
 	} else if p.Moved {
 		w.head("On %s, as root. Clients pause while the broker restarts:", first.Name)
 		w.command("lockstep init install %s --broker-config %s", shellWord(filepath.Join(o.Dir, first.Folder())), properties)
@@ -244,6 +246,9 @@ func (in *installer) steps() string {
 	case in.brokerFile != "":
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now %s lockstep", in.NewBroker.Unit)
+	case otherStepsIn(in.Folder) != nil:
+		w.head("Nothing is started or restarted yet. Next:")
+		w.commands(otherStepsIn(in.Folder))
 	case in.cfg.Node.Witness:
 		w.head("Nothing is started yet. Next:")
 		w.command("systemctl enable --now lockstep")
