@@ -57,6 +57,8 @@ type localBroker struct {
 	metadata    watch.Value[int16]               // its metadata.version
 	profile     watch.Value[*broker.Profile]     // nil before the broker was up
 	limitations watch.Value[[]broker.Limitation] // nil before they are known
+	// limitationsOf is the profile that they were found with. An exchanged broker has another.
+	limitationsOf atomic.Pointer[broker.Profile]
 
 	transactions transactionSupport
 
@@ -117,7 +119,7 @@ func (b *localBroker) watch(ctx context.Context) {
 			if err != nil {
 				again = time.After(pause)
 			}
-			if first && b.limitations.Get() == nil {
+			if first && b.limitationsOf.Load() != b.profile.Get() {
 				b.wg.Go(func() { b.findLimitations(ctx) })
 			}
 		} else {
@@ -170,6 +172,7 @@ func (b *localBroker) readDefects() server.ReadDefects {
 
 // findLimitations examines how the broker handles topics. Nothing waits for the result.
 func (b *localBroker) findLimitations(ctx context.Context) {
+	profile := b.profile.Get()
 	found, err := b.Limitations(ctx, "node")
 	if err != nil {
 		b.log.Debug("the broker's handling of topics is not known yet", "error", err)
@@ -179,6 +182,7 @@ func (b *localBroker) findLimitations(ctx context.Context) {
 		b.log.Warn("the broker differs from Kafka: see docs/reference/brokers.md", "limitation", l.What, "effect", l.Effect)
 	}
 	b.limitations.Set(append([]broker.Limitation{}, found...))
+	b.limitationsOf.Store(profile)
 }
 
 // readFeatures asks the broker which APIs it offers and whether it has an authorizer.

@@ -56,7 +56,7 @@ func (e *Examiner) Examine(ctx context.Context) (*broker.Profile, error) {
 	defer cancel()
 	x := &examination{e: e, ctx: ctx, admin: broker.NewAdmin(e.cfg), reader: broker.NewReader(e.cfg), appender: broker.NewAppender(e.cfg)}
 	defer x.close()
-	if e.last != nil && (e.last.AppendMode == broker.Serial || x.continues()) {
+	if e.last != nil && x.sameBroker(e.last.AppendMode) {
 		return e.last, nil
 	}
 	p, err := x.run()
@@ -78,6 +78,16 @@ type examination struct {
 
 func (x *examination) close() {
 	_ = errors.Join(x.appender.Close(), x.reader.Close(), x.admin.Close())
+}
+
+// sameBroker reports whether the last result still holds. A broker in serial mode knows no producer,
+// but has the batches of its examination. One without them has taken its place.
+func (x *examination) sameBroker(mode broker.AppendMode) bool {
+	if mode != broker.Serial {
+		return x.continues()
+	}
+	_, end, err := x.reader.LogEnd(x.ctx, broker.ScratchTopic, x.e.partition)
+	return err == nil && end > 0
 }
 
 // continues reports whether the broker accepts the known producer's next batch.

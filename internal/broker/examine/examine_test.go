@@ -86,6 +86,21 @@ func TestExamineAfterRestart(t *testing.T) {
 	}
 }
 
+// The mode is the broker's, not the address's: an empty broker in its place is examined anew.
+func TestExamineAfterExchange(t *testing.T) {
+	_, old := brokertest.New(t)
+	r := brokertest.NewRelay(t, brokertest.Weaken(t, old, weakbroker.Sequences, weakbroker.Codecs))
+	e := New(broker.Config{BootstrapServer: r.Addr()}, ByNode)
+	if p := mustExamine(t, e); p.AppendMode != broker.Serial || mustExamine(t, e) != p {
+		t.Fatalf("the old broker is examined twice, or is not serial: %+v", p)
+	}
+	_, fresh := brokertest.New(t)
+	r.Redirect(fresh)
+	if p := mustExamine(t, e); p.AppendMode != broker.Pipelined || p.RefusedCodecs != nil {
+		t.Errorf("the new broker: %+v", p)
+	}
+}
+
 // If the broker refuses to create the scratch topic, the node treats it like Kafka.
 func TestExamineIsRefused(t *testing.T) {
 	c, addr := brokertest.New(t)
