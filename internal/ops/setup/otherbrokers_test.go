@@ -67,7 +67,6 @@ func TestOtherBrokersThatAreRefused(t *testing.T) {
 	for _, c := range []struct{ file, kind, want string }{
 		{"redpanda:\n  kafka_api: [", "", "no valid redpanda.yaml"},
 		{"redpanda:\n", "", "is empty"},
-		{"redpanda:\n  developer_mode: true\n", "", "only on loopback"},
 		{"redpanda:\n  kafka_api: {address: 0.0.0.0, port: 99999}\n", "", "the port"},
 		{"redpanda:\n  kafka_api: {address: 'a,B://b', port: 9092}\n", "", "neither a DNS name"},
 		{"redpanda:\n  kafka_api: {name: 'a,b', address: 0.0.0.0, port: 9092}\n", "", "the name"},
@@ -92,23 +91,22 @@ func TestOtherBrokersThatAreRefused(t *testing.T) {
 func runningSite(t *testing.T, kind string, weak ...weakbroker.Weakness) *site {
 	_, addr := brokertest.New(t)
 	s := newSite(t, "")
-	s.Source, s.Listeners = Source{Address: brokertest.Weaken(t, addr, weak...), Kind: kind}, []string{"PLAINTEXT"}
+	s.Source = Source{Address: brokertest.Weaken(t, addr, weak...), Kind: kind}
 	return s
 }
 
 func TestChronikKeepsItsPort(t *testing.T) {
 	s := runningSite(t, "", weakbroker.Chronik)
 	port := looseEndpoint(s.Source.Address).Port
-	if s.Listeners = nil; s.try() == nil {
-		t.Fatal("a broker that is only known on loopback is opened to the network unasked")
-	}
-	s.Listeners = []string{"PLAINTEXT"}
 	s.create().wantSteps(fmt.Sprintf("CHRONIK_BIND=127.0.0.92 CHRONIK_ADVERTISE=127.0.0.92:%d", port), "Until Chronik is exchanged")
 	for id, want := range map[int32]string{
 		1: "[PLAINTEXT://kafka-1.example:P LOCALHOST://127.0.0.1:P] [PLAINTEXT://kafka-1.example:P LOCALHOST://kafka-1.example:P]",
 		2: "[PLAINTEXT://0.0.0.0:P LOCALHOST://127.0.0.1:Q] [PLAINTEXT://kafka-2.example:P LOCALHOST://kafka-2.example:P]",
 	} {
 		cfg := s.loaded(id)
+		if _, limited := cfg.AllowedAt("PLAINTEXT"); !limited {
+			t.Errorf("node %d opens a broker that is only known on loopback to the network", id)
+		}
 		if got := fmt.Sprint(cfg.Listeners, cfg.AdvertisedListeners); got != strings.NewReplacer(":P", fmt.Sprint(":", port), ":Q", fmt.Sprint(":", port+1)).Replace(want) {
 			t.Errorf("node %d has %s, want %s", id, got, want)
 		}
