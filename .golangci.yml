@@ -283,7 +283,7 @@ linters:
         brokersettings:
           list-mode: lax
           files: ["${base-path}/internal/ops/brokersettings/**", "!$test"]
-          allow: [lockstep/configs]
+          allow: [lockstep/configs, lockstep/internal/broker/synonyms]
           deny:
             - {pkg: lockstep/, desc: "brokersettings judges a map, wherever it came from"}
             - {pkg: os, desc: "brokersettings judges a map, wherever it came from"}

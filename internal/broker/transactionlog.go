@@ -131,10 +131,11 @@ func (a *Admin) loggedOpen(ctx context.Context, topic string, partitions int32) 
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrMalformed, err)
 			}
-			if id := b.ProducerID(); b.IsControl() {
+			sender := b.Sender()
+			if id := sender.ID; b.IsControl() {
 				delete(open, id)
 			} else if _, known := open[id]; !known && b.IsTransactional() {
-				open[id] = Producer{Partition: n, ID: id, Epoch: b.ProducerEpoch(), LastSequence: -1, CoordinatorEpoch: -1, OpenFrom: b.BaseOffset()}
+				open[id] = Producer{Partition: n, ID: id, Epoch: sender.Epoch, LastSequence: -1, CoordinatorEpoch: -1, OpenFrom: b.BaseOffset()}
 			}
 			return nil
 		})

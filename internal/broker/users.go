@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,6 +28,16 @@ func (a *Admin) Users(ctx context.Context) ([]kafkawire.User, error) {
 		}
 	}
 	return users, nil
+}
+
+// OffersSCRAM reports whether a broker with these settings has a SCRAM mechanism on any listener.
+func OffersSCRAM(settings map[string]string) bool {
+	for name, value := range settings {
+		if strings.HasSuffix(name, "sasl.enabled.mechanisms") && strings.Contains(value, "SCRAM") {
+			return true
+		}
+	}
+	return false
 }
 
 // AlterUsers makes changes, each of another user. A user to delete that does not exist is success.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"regexp"
-	"strings"
 
 	"lockstep/internal/broker"
 )
@@ -30,9 +29,7 @@ func (m *Move) unlistedUsers(ctx context.Context) []Finding {
 	for id := range nodes {
 		var settings map[string]string
 		settings, err = m.Broker.Settings(ctx, id)
-		for name, value := range settings {
-			scram = scram || strings.HasSuffix(name, "sasl.enabled.mechanisms") && strings.Contains(value, "SCRAM")
-		}
+		scram = scram || broker.OffersSCRAM(settings)
 	}
 	switch {
 	case err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 	"software.sslmate.com/src/go-pkcs12"
 
 	"lockstep/internal/ops/kafkaconf"
@@ -170,4 +171,30 @@ func TestLargeTopicsRaiseTheNodesLimit(t *testing.T) {
 	s := newSite(t, "")
 	s.Names, s.Source = []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, Source{Address: c.ListenAddrs()[0]}
 	wantText(t, "24MiB", s.create().config(2).LargestBatch())
+}
+
+// offering returns a broker that offers the requests of a release, and has no users.
+func offering(t *testing.T, release *kversion.Versions) string {
+	c := must(kfake.NewCluster(kfake.NumBrokers(1)))
+	t.Cleanup(c.Close)
+	c.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
+		release.EachMaxKeyVersion(func(key, most int16) {
+			resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key, MaxVersion: most})
+		})
+		return resp, nil, true
+	})
+	return c.ListenAddrs()[0]
+}
+
+func TestKafkaBefore25IsRefusedByName(t *testing.T) {
+	_, err := ReadBroker(t.Context(), Source{Address: offering(t, kversion.V2_4_0())})
+	wantError(t, err, "Kafka 2.4, and Lockstep needs 2.5 or later: upgrade")
+
+	addr := offering(t, kversion.V2_5_0())
+	file := write(t, filepath.Join(t.TempDir(), "server.properties"), "sasl.enabled.mechanisms=SCRAM-SHA-256\nlisteners=PLAINTEXT://"+addr)
+	if b := must(ReadBroker(t.Context(), Source{File: file})); !strings.Contains(strings.Join(b.notes, ""), "SCRAM users") {
+		t.Errorf("nothing on the users that it does not list: %q", b.notes)
+	}
 }
