@@ -193,6 +193,9 @@ func (b *Broker) flagSettings() (kafkaconf.Properties, error) {
 	if f.refused != "" && strings.Contains(strings.Join(args, " "), f.refused) {
 		return nil, fmt.Errorf("the container %q has %s, and its users cannot be read: set up the first node by hand (docs/start/by-hand.md)", b.Service, f.refused)
 	}
+	if values, _ := takeFlag(args, f.listen); values == nil && f.file != "" && b.HostPath(f.file) != "" {
+		return nil, fmt.Errorf("the container %q has its listeners in %s, which the new ones would replace unseen: name them in %s and %s", b.Service, f.file, f.listen, f.advertise)
+	}
 	settings := kafkaconf.Properties{kafkaconf.KeyListeners: "PLAINTEXT://:9092"}
 	var protocols []string
 	for key, flag := range map[string]string{kafkaconf.KeyListeners: f.listen, kafkaconf.KeyAdvertised: f.advertise} {

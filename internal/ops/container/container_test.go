@@ -73,6 +73,7 @@ func TestSettingsAsTheImagesReadThem(t *testing.T) {
 			"compose.override.yaml", "services: {queue: {environment: {KAFKA_NODE_ID: 2, KAFKA_AUTO_CREATE_TOPICS_ENABLE: false}}}"},
 			kafkaconf.Properties{"node.id": "2", "auto.create.topics.enable": "false"}},
 		"a BOM and CRLF": {[]string{"stack.yml", "\ufeff" + strings.ReplaceAll(queue("apache/kafka", ""), "\n", "\r\n")}, kafkaconf.Properties{"node.id": "1"}},
+		"CR alone":       {[]string{"stack.yml", strings.ReplaceAll("#\n"+queue("apache/kafka", ""), "\n", "\r")}, kafkaconf.Properties{"node.id": "1"}},
 		"a mounted file under the variables": {[]string{"compose.yaml", queue("apache/kafka", "    volumes: ['./conf:/mnt/shared/config']\n"),
 			"conf/server.properties", "node.id=5\nnum.partitions=3\n"}, kafkaconf.Properties{"node.id": "1", "num.partitions": "3"}},
 		"Confluent derives listeners and stores": {[]string{"compose.yaml", `services:
@@ -130,6 +131,7 @@ func TestRefusalsNameTheCause(t *testing.T) {
 		"sets its listeners":      queue("apache/kafka", "    command: [sh, -c, 'KAFKA_LISTENERS=x /etc/kafka/docker/run']\n"),
 		"several containers:":     queue("apache/kafka", "    scale: 3\n"),
 		"needs that name":         queue("apache/kafka", "  lockstep: {image: own}\n"),
+		"replace unseen":          "services: {a: {image: redpandadata/redpanda, volumes: ['./etc:/etc/redpanda']}}",
 		"enable_sasl":             "services: {a: {image: redpandadata/redpanda, command: redpanda start --set redpanda.enable_sasl=true}}",
 		"network_mode":            queue("apache/kafka", "    network_mode: none\n"),
 		"behind a node already":   queue("apache/kafka", "      - BEHIND_LOCKSTEP=yes\n"),

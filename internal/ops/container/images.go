@@ -54,10 +54,12 @@ type image struct {
 type flags struct {
 	after             string // the word that starts the broker
 	listen, advertise string
-	hostOnly          bool     // listen has no port, because that is fixed
-	dataFlag          string   // names the log directory
-	atNode            []string // point its own clients at the node: a host and a port are filled in
-	refused           string   // a part of the command with which it has users
+	hostOnly          bool       // listen has no port, because that is fixed
+	dataFlag          string     // names the log directory
+	atNode            []string   // point its own clients at the node: a host and a port are filled in
+	file              string     // has the listeners, if no flag does
+	before            [][]string // are run in its container before the move
+	refused           string     // a part of the command with which it has users
 }
 
 const (
@@ -111,8 +113,13 @@ var images = []*image{
 			"ADVERTISED_HOST_NAME": "advertised.host.name", "ADVERTISED_PORT": "advertised.port"}},
 	{name: named(`redpanda(-unstable)?`), kind: "redpanda", entrypoint: []string{"/entrypoint.sh"}, command: []string{"redpanda", "start", "--overprovisioned"},
 		logDir: "/var/lib/redpanda/data",
-		flags: &flags{after: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", refused: "enable_sasl=true", atNode: []string{
-			"--set", `schema_registry_client.brokers=[{"address":"%s","port":%d}]`, "--set", `pandaproxy_client.brokers=[{"address":"%s","port":%d}]`}}},
+		flags: &flags{after: "start", listen: "--kafka-addr", advertise: "--advertise-kafka-addr", file: "/etc/redpanda/redpanda.yaml", refused: "enable_sasl=true",
+			before: [][]string{
+				// The node must be able to change the configs of _schemas.
+				{"rpk", "cluster", "config", "set", "kafka_nodelete_topics", "[_redpanda.audit_log, __consumer_offsets]"},
+				{"rpk", "cluster", "config", "set", "auto_create_topics_enabled", "false"}},
+			atNode: []string{
+				"--set", `schema_registry_client.brokers=[{"address":"%s","port":%d}]`, "--set", `pandaproxy_client.brokers=[{"address":"%s","port":%d}]`}}},
 	{name: named(`chronik(-stream|-server)?`), kind: "chronik", entrypoint: []string{"chronik-server"}, command: []string{"start"},
 		logDir: "${CHRONIK_DATA_DIR:-/data}", movedEnv: map[string]string{"CHRONIK_PRODUCE_PROFILE": "extreme"},
 		flags: &flags{after: "start", listen: "--bind", advertise: "--advertise", hostOnly: true, dataFlag: "--data-dir"}},

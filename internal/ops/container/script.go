@@ -155,6 +155,11 @@ func (b *Broker) copyOut(w *script, m Move) {
 		w.line(`root rm -rf "$copies.part"`)
 		w.line(`root mkdir -p -m 700 "$copies.part"`)
 	}
+	if f := b.image().flags; f != nil {
+		for _, words := range f.before {
+			fmt.Fprintf(w, "docker exec \"$old\" %s\n", Command(words...))
+		}
+	}
 	w.line(`trap 'rm -f "$file.new"; docker start "$old"' EXIT`)
 	w.line(`docker stop -t 120 "$old"`)
 	for _, dir := range m.Records.copied {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"lockstep/internal/ops/container"
 )
 
 // Broker are the questions to the local broker.
@@ -158,7 +160,8 @@ func bypass(ctx context.Context, b Broker, advertised []string) []Finding {
 			return []Finding{{Severity: Error, What: "the broker advertises " + addr + ", which is where clients reach this node",
 				Why: "one of the two is not reached by its clients", Next: "give the broker's advertised.listeners another port, on loopback"}}
 		}
-		if local(addr) {
+		// In the Compose files of lockstep init, only the node shares the network of that name.
+		if local(addr) || strings.HasPrefix(addr, container.BrokerHost+":") {
 			continue
 		}
 		return []Finding{{Severity: Warning, What: "the broker advertises " + addr + ", which other machines may reach",

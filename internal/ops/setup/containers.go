@@ -45,7 +45,10 @@ func readContainer(ctx context.Context, s Source, raw []byte) (*Broker, error) {
 		return nil, err
 	}
 	b, err := newBroker(written, c.Surroundings())
-	if b.Container, b.Kind = c, c.Kind(); c.Project.EngineErr != nil {
+	if b.Container = c; err == nil && c.Kind() != "" {
+		err = b.become(c.Kind())
+	}
+	if c.Project.EngineErr != nil {
 		b.notes = append(b.notes, fmt.Sprintf("The engine was not asked, so the image is only known by its name: %v.", c.Project.EngineErr))
 	}
 	return b, err
@@ -74,6 +77,9 @@ func (p *Plan) takeContainer(b *Broker, o Options) (notes []string, err error) {
 			return nil, errors.New("--broker-image is for a broker in a container: leave it out")
 		}
 		return nil, nil
+	}
+	if b.Kind != c.Kind() {
+		return nil, fmt.Errorf("the broker is of the kind %s, and init does not know how to change the address in its image %s: see docs/start/by-hand.md", b.Kind, c.Image)
 	}
 	p.Version = newestVersion
 	p.Containers = &Containers{Broker: c, Image: o.Image, BrokerImage: cmp.Or(o.BrokerImage, container.DefaultImage), settings: b.Settings}

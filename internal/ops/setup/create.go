@@ -121,12 +121,8 @@ func Create(o Options, b *Broker) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	p.ClusterID = cmp.Or(o.ClusterID, b.ClusterID)
-	if o.New {
-		p.ClusterID = cmp.Or(o.ClusterID, "lockstep-"+secret()[:12])
-	}
-	if p.ClusterID == "" {
-		return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
+	if p.ClusterID, err = o.clusterID(b); err != nil {
+		return "", err
 	}
 	notes = append(notes, p.takeSettings(b, o.Sets)...)
 	ofLogins, err := p.takeLogins(b)
@@ -164,6 +160,16 @@ func Create(o Options, b *Broker) (string, error) {
 		}
 		return nil
 	})
+}
+
+func (o Options) clusterID(b *Broker) (string, error) {
+	if o.New {
+		return cmp.Or(o.ClusterID, "lockstep-"+secret()[:12]), nil
+	}
+	if id := cmp.Or(o.ClusterID, b.ClusterID); id != "" {
+		return id, nil
+	}
+	return "", errors.New("the broker's cluster id is not known: pass --cluster-id, with the id that clients have seen")
 }
 
 func (p *Plan) encode() ([]byte, error) {
@@ -260,20 +266,19 @@ func (p *Plan) folder(n Node, s signers, shared tree) (t tree, notes []string, e
 func (p *Plan) putListenerCertificate(t tree, n Node, s signers, shared tree) (notes []string, _ error) {
 	hosts := p.clientHosts(n)
 	old, err := tls.X509KeyPair(shared[listenerCert], shared[listenerKey])
-	switch {
 	// The first node shows what clients have seen so far, whatever names that has. Those of a container are not enough.
-	case err == nil && (p.isFirst(n) && !p.bridged() || covers(old.Leaf, hosts)):
+	if err == nil && (p.isFirst(n) && !p.bridged() || covers(old.Leaf, hosts)) {
 		t[listenerCert], t[listenerKey] = shared[listenerCert], shared[listenerKey]
-	case s.listenerCA != nil:
-		if err == nil && p.bridged() { // clients bootstrap by the old names on every machine
-			hosts = append(hosts, hostsOf(old.Leaf)...)
-		}
-		return nil, s.putListenerCertificate(t, hosts)
-	default:
-		notes = append(notes, fmt.Sprintf("Node %d needs a certificate for %s that the clients trust. Put it into %s/%s and its key into %[3]s/%[5]s, as PEM, "+
-			"or have it issued: lockstep init renew --listener-ca FILE --listener-ca-key FILE.", n.ID, strings.Join(hosts, " and "), n.Folder(), listenerCert, listenerKey))
+		return nil, nil
 	}
-	return notes, nil
+	if err == nil && p.bridged() { // clients bootstrap by the old names on every machine
+		hosts = append(hosts, hostsOf(old.Leaf)...)
+	}
+	if s.listenerCA != nil {
+		return nil, s.putListenerCertificate(t, hosts)
+	}
+	return append(notes, fmt.Sprintf("Node %d needs a certificate for %s that the clients trust. Put it into %s/%s and its key into %[3]s/%[5]s, as PEM, "+
+		"or have it issued: lockstep init renew --listener-ca FILE --listener-ca-key FILE.", n.ID, strings.Join(hosts, " and "), n.Folder(), listenerCert, listenerKey)), nil
 }
 
 // putBroker adds the file that gives a node's broker its settings.

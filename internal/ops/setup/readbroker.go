@@ -144,6 +144,9 @@ func readBrokerFile(path string) ([]byte, kafkaconf.Properties, error) {
 	}
 	entries, err := kafkaconf.Parse(raw)
 	props := kafkaconf.Collect(entries)
+	if err == nil && len(props) == 0 {
+		err = errors.New("it has no settings: name the broker's server.properties, or its Compose file")
+	}
 	if err == nil && props["zk.connect"] != "" {
 		err = errors.New("zk.connect is a setting of Kafka 0.7, and a node needs Kafka 2.5 or later: upgrade the broker first")
 	}
