@@ -167,6 +167,10 @@ cutoff: ## clients while a node is cut off or loses power, in network namespaces
 one-to-three: ## the commands of docs/start/from-one-to-three.md while clients run; needs root: make one-to-three MIB=16 ONLY=Java
 	MOVE_MIB='$(MIB)' MOVE_ONLY='$(ONLY)' $(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestFromOneToThree$$' ./e2e/compat
 
+.PHONY: exchange
+exchange: ## the way off ZooKeeper by the manual's commands; needs root: make exchange ONLY=Logins
+	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '^TestExchangeWith$(or $(ONLY),ZooKeeper)$$' ./e2e/compat
+
 exactly-once: ## delayed commits of every client, changes of the coordinator, and Kafka Streams through kills: make exactly-once ONLY=LateEndTxn
 	$(GO) test -tags e2e -count=1 -v -timeout 1h -run '$(or $(ONLY),^(TestLateEndTxn|TestLibrdkafkaWithoutItsCoordinator|TestKafkaJSAfterAHandOver|TestStreamsThroughKills)$$)' ./e2e/compat
 

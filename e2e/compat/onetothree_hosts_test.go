@@ -24,20 +24,22 @@ import (
 const brokerConfig = "/etc/kafka/server.properties"
 
 // ownFiles makes the rest of a machine, in a new mount namespace and with a new host name. What
-// it writes below /etc and /var/lib stays in memory, or goes to the machine's folder.
+// it writes below /etc, /opt and /var stays in memory, or goes to the machine's folder.
 const ownFiles = `
 cd "$1"
 hostname "$2"
 mkdir layers
 mount -t tmpfs tmpfs layers
-for d in etc var/lib; do
+for d in etc opt var/lib var/log; do
   mkdir -p layers/$d/upper layers/$d/work
   mount -t overlay overlay -o "lowerdir=/$d,upperdir=layers/$d/upper,workdir=layers/$d/work" /$d
 done
-for d in etc/kafka etc/lockstep var/lib/kafka var/lib/lockstep usr/local/bin; do
+for d in etc/kafka etc/lockstep var/lib/kafka var/lib/lockstep var/lib/lockstep-kafka var/log/lockstep-kafka usr/local/bin; do
   mkdir -p $d /$d
   mount --bind $d /$d
 done
+mkdir -p /opt/jars
+mount --bind "$3" /opt/jars
 rm -f /etc/hosts
 cp ../hosts /etc/hosts
 echo made
@@ -45,13 +47,14 @@ exec sleep infinity`
 
 func hostName(id int) string { return "kafka-" + strconv.Itoa(id) }
 
-// host is one of the page's machines, with Kafka installed. It belongs to the test's goroutine.
+// host is one of the page's machines. It belongs to the test's goroutine.
 type host struct {
 	t         *testing.T
 	name, dir string
 	addr      string
 	pid       int                         // of the process that keeps the namespaces
 	units     map[string]*harness.Process // what systemctl has started
+	old       *harness.KafkaDist          // the release of the unit kafka, if it uses ZooKeeper
 	stopped   []time.Time                 // when the broker was told to stop
 }
 
@@ -68,11 +71,11 @@ func newHosts(t *testing.T, dir string) map[string]*host {
 	check(t, err)
 	// A copy, because the real programs would run if the checkout lost them meanwhile.
 	check(t, os.CopyFS(filepath.Join(dir, "standins"), os.DirFS("compat/standins")))
+	packKafka(t, dir)
 	hosts := map[string]*host{}
 	for id := 1; id <= 3; id++ {
 		h := &host{t: t, name: hostName(id), dir: filepath.Join(dir, hostName(id)), addr: machines[id].Host, units: map[string]*harness.Process{}}
 		h.boot(machines[id])
-		h.installKafka(id)
 		hosts[h.name] = h
 	}
 	return hosts
@@ -87,10 +90,8 @@ func check(t *testing.T, err error) {
 
 func (h *host) boot(m *harness.Machine) {
 	check(h.t, os.MkdirAll(filepath.Join(h.dir, "home"), 0o755))
-	// The stand-in for apt knows what the package holds.
-	check(h.t, os.WriteFile(filepath.Join(h.dir, "home", "lockstep_0.0.0_amd64.deb"), nil, 0o644))
 	said := harness.NewLines()
-	cmd := m.Command("unshare", "--mount", "--propagation", "private", "--uts", "sh", "-ec", ownFiles, "sh", h.dir, h.name)
+	cmd := m.Command("unshare", "--mount", "--propagation", "private", "--uts", "sh", "-ec", ownFiles, "sh", h.dir, h.name, filepath.Dir(harness.Kafka(h.t).Libs))
 	cmd.Stdout, cmd.Stderr = said, said
 	p, err := harness.StartProcess(h.name, cmd)
 	check(h.t, err)
@@ -124,12 +125,11 @@ func (h *host) java(log string, args ...string) *exec.Cmd {
 }
 
 // installKafka configures and formats a broker as Kafka's quick start does, with the machine's name.
-func (h *host) installKafka(id int) {
+func (h *host) installKafka() {
 	text, err := os.ReadFile("testdata/server.properties")
 	check(h.t, err)
 	check(h.t, os.WriteFile(filepath.Join(h.dir, brokerConfig), []byte(strings.ReplaceAll(string(text), "{host}", h.name+".example")), 0o644))
-	clusterID := fmt.Sprintf("OneToThreeBrokerNo%03dA", id)
-	out, err := h.java("StorageTool.log", "kafka.tools.StorageTool", "format", "--standalone", "-t", clusterID, "-c", brokerConfig).CombinedOutput()
+	out, err := h.java("StorageTool.log", "kafka.tools.StorageTool", "format", "--standalone", "-t", "OneToThreeBrokerNo001A", "-c", brokerConfig).CombinedOutput()
 	if err != nil {
 		h.t.Fatalf("format the broker of %s: %v\n%s", h.name, err, out)
 	}
@@ -167,7 +167,7 @@ func (h *host) run(line string) {
 	}
 }
 
-var unitOrder = regexp.MustCompile(`^(start|enable --now|restart|stop)((?: kafka| lockstep)+)$`)
+var unitOrder = regexp.MustCompile(`^(start|enable --now|restart|stop|disable --now)((?: zookeeper| kafka| lockstep-kafka| lockstep)+)$`)
 
 // systemctl stops the units in reverse order and starts them in order, as After= makes systemd do.
 func (h *host) systemctl(ctx context.Context, order string) error {
@@ -175,8 +175,9 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 	if m == nil {
 		return fmt.Errorf("the stand-in does not know %q", order)
 	}
-	for _, unit := range []string{"lockstep", "kafka"} {
-		if p := h.units[unit]; p != nil && strings.Contains(m[2], unit) && (m[1] == "restart" || m[1] == "stop") {
+	all, named, stops := []string{"zookeeper", "kafka", "lockstep-kafka", "lockstep"}, strings.Fields(m[2]), m[1] == "stop" || m[1] == "disable --now"
+	for _, unit := range slices.Backward(all) {
+		if p := h.units[unit]; p != nil && slices.Contains(named, unit) && (m[1] == "restart" || stops) {
 			if unit == "kafka" {
 				h.stopped = append(h.stopped, time.Now())
 			}
@@ -186,8 +187,8 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 			delete(h.units, unit)
 		}
 	}
-	for _, unit := range []string{"kafka", "lockstep"} {
-		if h.units[unit] == nil && strings.Contains(m[2], unit) && m[1] != "stop" {
+	for _, unit := range all {
+		if h.units[unit] == nil && slices.Contains(named, unit) && !stops {
 			if err := h.start(ctx, unit); err != nil {
 				return err
 			}
@@ -198,14 +199,9 @@ func (h *host) systemctl(ctx context.Context, order string) error {
 
 // start returns at once for the broker, and for the node when it listens, as Type=notify does.
 func (h *host) start(ctx context.Context, unit string) error {
-	cmd := h.java("broker.log", "kafka.Kafka", brokerConfig)
-	if unit == "lockstep" {
-		text, err := os.ReadFile("../deploy/systemd/lockstep.service")
-		if err != nil {
-			return err
-		}
-		line := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindSubmatch(text)[1]
-		cmd = h.command(strings.Fields("env -C / setpriv --reuid lockstep --regid lockstep --clear-groups --pdeathsig keep " + string(line))...)
+	cmd, err := h.unitCommand(unit)
+	if err != nil {
+		return err
 	}
 	log := filepath.Join(h.dir, unit+".log")
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -218,7 +214,7 @@ func (h *host) start(ctx context.Context, unit string) error {
 	if err != nil {
 		return err
 	}
-	if h.units[unit] = p; unit == "kafka" {
+	if h.units[unit] = p; unit != "lockstep" {
 		return nil
 	}
 	err = harness.WaitUntil(ctx, 50*time.Millisecond, func(context.Context) error {
@@ -245,7 +241,7 @@ func (h *host) kill() {
 	}
 }
 
-var brokerStarted = regexp.MustCompile(`(?m)^(\S+) INFO .*Kafka Server started`)
+var brokerStarted = regexp.MustCompile(`(?m)^(\S+) INFO .*(?:Kafka Server started|\[KafkaServer id=\d+\] started)`)
 
 // awaitBroker returns when the broker has started after its last stop, and how long it was away.
 func (h *host) awaitBroker() (away time.Duration) {

@@ -10,7 +10,12 @@ import (
 	"testing"
 )
 
-const guidePage = "../docs/start/from-one-to-three.md"
+const (
+	guidePage    = "../docs/start/from-one-to-three.md"
+	exchangePage = "../docs/operating/exchange.md"
+	// mostLines lead from a clone to three members. One for both new machines counts once.
+	mostLines = 12
+)
 
 // pageStep is a block of commands of the page.
 type pageStep struct {
@@ -25,7 +30,7 @@ var (
 	forLoop     = regexp.MustCompile(`^for [^;]+; do (.*); done$`)
 	nextCommand = regexp.MustCompile("[;&|]+|\\$\\(|`")
 	// Nothing else has a stand-in, or stays within a machine's own files.
-	knownCommand = regexp.MustCompile(`^\s*(sudo )?(apt|lockstep|scp|systemctl) `)
+	knownCommand = regexp.MustCompile(`^\s*(sudo )?(apt|curl|lockstep|make|scp|systemctl|tar) `)
 )
 
 // readSteps returns every shell block of a page that begins by naming its machines, and how
@@ -68,29 +73,38 @@ func commandsOf(steps []pageStep, machine string) (commands []string) {
 	return commands
 }
 
-// guideSteps returns the page's commands, if they are few enough and the README has the same.
-func guideSteps(t *testing.T) []pageStep {
+// pageSteps returns a page's commands, if the test's machines can run all of them.
+func pageSteps(t *testing.T, page string) []pageStep {
 	t.Helper()
-	steps, others := readSteps(t, guidePage)
-	if others > 0 {
-		t.Fatalf(`%d shell blocks of %s do not begin with "# on kafka-N", so nothing would run them`, others, guidePage)
+	steps, others := readSteps(t, page)
+	if others > 0 || len(steps) == 0 {
+		t.Fatalf(`%d shell blocks of %s do not begin with "# on kafka-N", so nothing would run them`, others, page)
 	}
-	short, _ := readSteps(t, "../README.md")
-	for i, most := range []int{8, 3, 3} {
-		machine := hostName(i + 1)
-		commands := commandsOf(steps, machine)
-		t.Logf("%s: %d commands", machine, len(commands))
-		if len(commands) == 0 || len(commands) > most {
-			t.Fatalf("%s has %d commands, want 1 to %d: %q", machine, len(commands), most, commands)
-		}
-		for _, c := range commands {
+	for id := 1; id <= 3; id++ {
+		for _, c := range commandsOf(steps, hostName(id)) {
 			if !knownCommand.MatchString(c) {
 				t.Fatalf("the test's machines do not have the program of %q", c)
 			}
 		}
-		for _, c := range commandsOf(short, machine) {
-			if !slices.Contains(commands, c) {
-				t.Fatalf("the README has %q for %s, and the page does not", c, machine)
+	}
+	return steps
+}
+
+// guideSteps returns the commands of the move, if they are few enough and the README has the same.
+func guideSteps(t *testing.T) []pageStep {
+	t.Helper()
+	steps, lines := pageSteps(t, guidePage), 0
+	for _, step := range steps {
+		lines += len(step.lines)
+	}
+	if t.Logf("%d lines", lines); lines > mostLines {
+		t.Fatalf("%s has %d lines of commands, want at most %d", guidePage, lines, mostLines)
+	}
+	short, _ := readSteps(t, "../README.md")
+	for id := 1; id <= 3; id++ {
+		for _, c := range commandsOf(short, hostName(id)) {
+			if !slices.Contains(commandsOf(steps, hostName(id)), c) {
+				t.Fatalf("the README has %q for %s, and the page does not", c, hostName(id))
 			}
 		}
 	}

@@ -53,10 +53,31 @@ func TestFromOneToThree(t *testing.T) {
 	m := &moveRun{t: t, dir: harness.RunDir(t), seeds: []string{firstBroker}}
 	hosts := newHosts(t, m.dir)
 	first := hosts[hostName(1)]
-	m.furnish(first)
+	first.installKafka()
+	first.run("systemctl start kafka")
+	first.awaitBroker()
+	m.furnish(streamsGuarantees)
+	// A broker in service has been restarted, so its leader epochs are above 0. Clients remember them.
+	first.run("systemctl restart kafka")
+	first.awaitBroker()
+	m.fill(harness.EnvInt(t, "MOVE_MIB", 1024))
 	m.startApplications(python)
 	m.goesOn("before the move")
 
+	m.move(hosts, steps)
+	first.run("sudo lockstep verify")
+
+	first.kill()
+	m.seeds = []string{survivor}
+	m.goesOn("kill")
+	m.judgeApplications()
+	m.judgeStreams()
+	m.judgeOldData()
+}
+
+// move runs the commands of the guide.
+func (m *moveRun) move(hosts map[string]*host, steps []pageStep) {
+	t, first := m.t, hosts[hostName(1)]
 	stops := len(first.stopped)
 	for _, step := range steps {
 		before := len(first.stopped)
@@ -68,6 +89,9 @@ func TestFromOneToThree(t *testing.T) {
 		if len(first.stopped) > before {
 			m.restart = first.awaitBroker()
 			m.goesOn("restart")
+			if m.afterRestart != nil {
+				m.afterRestart()
+			}
 		}
 	}
 	if n := len(first.stopped) - stops; n != 1 {
@@ -75,14 +99,6 @@ func TestFromOneToThree(t *testing.T) {
 	}
 	m.await("growth", leadersAreSpread)
 	m.goesOn("growth")
-	first.run("sudo lockstep verify")
-
-	first.kill()
-	m.seeds = []string{survivor}
-	m.goesOn("kill")
-	m.judgeApplications()
-	m.judgeStreams()
-	m.judgeOldData()
 }
 
 // leadersAreSpread waits for what makes a running client ask for Metadata. Until then it knows
@@ -105,11 +121,14 @@ type moveRun struct {
 	t       *testing.T
 	dir     string
 	seeds   []string // for the test's own questions
+	login   []string // the bootstrap address and the properties of a Java application that logs in
 	old     map[string]map[string]storedRecord
 	apps    []*ordinary
 	feed    *steadyFeed // of the Streams applications
 	restart time.Duration
 	phases  []movePhase
+
+	afterRestart func() // what the page leaves to the operator then
 }
 
 // movePhase ends when all applications are back at work.
@@ -118,24 +137,24 @@ type movePhase struct {
 	end  time.Time
 }
 
-// furnish gives the first broker its topics and a past.
-func (m *moveRun) furnish(first *host) {
-	t, mib := m.t, harness.EnvInt(m.t, "MOVE_MIB", 1024)
-	first.run("systemctl start kafka")
-	first.awaitBroker()
+// furnish gives the first broker its topics, and those of some Streams applications.
+func (m *moveRun) furnish(streams map[string]string) {
+	t := m.t
 	for _, o := range oldTopics {
 		createAlone(t, firstBroker, o.name, o.partitions, o.config)
 	}
 	createAlone(t, firstBroker, "orders", orderPartitions, nil)
 	createAlone(t, firstBroker, "payments", orderPartitions, nil)
-	for app := range streamsGuarantees {
+	for app := range streams {
 		for _, topic := range []string{"lines", "left", "right", "counts", "joined"} {
 			createAlone(t, firstBroker, app+"-"+topic, streamsPartitions, nil)
 		}
 	}
-	// A broker in service has been restarted, so its leader epochs are above 0. Clients remember them.
-	first.run("systemctl restart kafka")
-	first.awaitBroker()
+}
+
+// fill gives the first broker a past.
+func (m *moveRun) fill(mib int) {
+	t := m.t
 	m.old = map[string]map[string]storedRecord{}
 	for _, o := range oldTopics {
 		keys, err := o.fill(t.Context(), firstBroker, mib)
@@ -154,8 +173,11 @@ func (m *moveRun) furnish(first *host) {
 func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 	t, only := m.t, regexp.MustCompile(os.Getenv("MOVE_ONLY"))
 	program := filepath.Join(m.dir, "ordinary")
-	_, err := harness.RunTool(t.Context(), "go", "build", "-tags", "e2e", "-o", program, "./compat/ordinary")
-	check(t, err)
+	var err error
+	if !slices.Equal(names, []string{"Java"}) {
+		_, err = harness.RunTool(t.Context(), "go", "build", "-tags", "e2e", "-o", program, "./compat/ordinary")
+		check(t, err)
+	}
 	for _, name := range names {
 		if !only.MatchString(name) {
 			continue
@@ -166,7 +188,11 @@ func (m *moveRun) startOrdinary(python string, names ...string) (fed []string) {
 			roles: []string{"producer", "consumer", "transactions"}, events: map[string][]ordinaryEvent{}}
 		switch name {
 		case "Java":
-			o.runningApp, err = startWith(appJars, dir, name, "compat/java/Ordinary.java", m.seeds[0], name)
+			args := []string{m.seeds[0], name}
+			if m.login != nil {
+				args = []string{m.login[0], name, m.login[1]}
+			}
+			o.runningApp, err = startWith(appJars, dir, name, "compat/java/Ordinary.java", args...)
 		case "librdkafka":
 			o.proc, err = harness.StartProcess(name, harness.CommandTo(o.said, python, "-B", "compat/python/ordinary.py", m.seeds[0], name))
 		case "franz-go", "sarama", "sarama-patient":
@@ -289,8 +315,11 @@ func (m *moveRun) judgeApplications() {
 		return errors.Join(err, err2)
 	})
 	goal := m.restart + pauseGoal
-	table := fmt.Sprintf("the broker's restart took %.1f s, so the goal is %.1f s. Longest pauses in s:\n%-28s %8s %8s %8s",
-		m.restart.Seconds(), goal.Seconds(), "", "restart", "growth", "kill")
+	table := fmt.Sprintf("the broker's restart took %.1f s, so the goal is %.1f s. Longest pauses in s:\n%-28s", m.restart.Seconds(), goal.Seconds(), "")
+	judged := m.phases[1 : len(m.phases)-1]
+	for _, phase := range judged {
+		table += fmt.Sprintf(" %8s", phase.name)
+	}
 	for _, o := range m.apps {
 		for _, role := range o.roles {
 			who, summary, err := o.name+" "+role, "", error(nil)
@@ -306,7 +335,7 @@ func (m *moveRun) judgeApplications() {
 				m.t.Errorf("%s: %v", who, err)
 			}
 			table += fmt.Sprintf("\n%-28s", who)
-			for i := range 3 {
+			for i := range judged {
 				table += fmt.Sprintf(" %8.1f", o.pause(role, m.phases[i].end, m.phases[i+1].end).Seconds())
 			}
 			if o.pause(role, m.phases[0].end, m.phases[1].end) > goal {

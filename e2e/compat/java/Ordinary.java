@@ -1,5 +1,5 @@
 // A producer, a consumer and a transactional producer with the library's defaults, for
-// TestFromOneToThree. Usage: Ordinary BOOTSTRAP NAME. ../README.md says what it prints.
+// TestFromOneToThree. Usage: Ordinary BOOTSTRAP NAME [LOGIN.properties]. ../README.md says what it prints.
 import java.time.Duration;
 import java.util.*;
 import org.apache.kafka.clients.consumer.*;
@@ -11,6 +11,14 @@ import org.apache.kafka.common.serialization.*;
 public class Ordinary {
     static String bootstrap, name;
     static int transactions;
+    static final Properties login = new Properties();
+
+    static Properties with(Map<String, Object> conf) {
+        var all = new Properties();
+        all.putAll(login);
+        all.putAll(conf);
+        return all;
+    }
 
     static void say(String what) { System.out.println(System.currentTimeMillis() + " " + what.replace('\n', ' ')); }
 
@@ -19,7 +27,7 @@ public class Ordinary {
     }
 
     static Producer<String, String> producer(Map<String, Object> conf) {
-        return new KafkaProducer<>(conf, new StringSerializer(), new StringSerializer());
+        return new KafkaProducer<>(with(conf), new StringSerializer(), new StringSerializer());
     }
 
     static void produce() {
@@ -33,7 +41,7 @@ public class Ordinary {
     }
 
     static void consume() {
-        var consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", bootstrap, "group.id", name), new StringDeserializer(), new StringDeserializer());
+        var consumer = new KafkaConsumer<>(with(Map.of("bootstrap.servers", bootstrap, "group.id", name)), new StringDeserializer(), new StringDeserializer());
         consumer.subscribe(List.of("orders"));
         while (true) {
             try {
@@ -82,7 +90,8 @@ public class Ordinary {
         }
     }
 
-    public static void main(String[] a) {
+    public static void main(String[] a) throws java.io.IOException {
+        if (a.length > 2) login.load(new java.io.FileReader(a[2]));
         bootstrap = a[0];
         name = a[1];
         for (Runnable role : List.<Runnable>of(Ordinary::produce, Ordinary::consume, Ordinary::transact)) new Thread(role).start();

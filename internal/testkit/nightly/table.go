@@ -41,6 +41,8 @@ func table(root fs.FS) ([]step, error) {
 		[]step{
 			{"dist-check", 8 * minute, "root dpkg", "make dist-check"},
 			{"one-to-three", 12 * minute, "root python3 " + kafka, "make one-to-three"},
+			{"exchange/logins", 6 * minute, "root " + kafka, "make exchange ONLY=Logins"},
+			{"exchange/zookeeper", 3 * minute, "root " + kafka, "make exchange"},
 			{"compose/zookeeper", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check zookeeper"},
 			{"compose/no-volume", 10 * minute, "root dnsmasq " + engine, "deploy/compose-move-check no-volume"},
 			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
@@ -123,7 +125,8 @@ var both = []string{"embedded", "kafka"}
 // ownSteps are the tests of e2e that the table names, or runs by a target of the Makefile.
 // Each other test is a step by itself.
 var ownSteps = []string{
-	"TestFromOneToThree", "TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
+	"TestFromOneToThree", "TestExchangeWithZooKeeper", "TestExchangeWithLogins",
+	"TestChaos", "TestKillAtEveryFailpoint", "TestMutants", "TestWitnessFailures", "TestWitnessLeaderKills",
 	"TestCompat", "TestCoordinatorLoss", "TestCutOff", "TestLab", "TestBench", "TestBenchCeiling", "TestBenchBareBytes", "TestBenchBackup", "TestStrangers",
 }
 
