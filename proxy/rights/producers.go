@@ -74,6 +74,9 @@ func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions
 			vs.each[id] = noTransaction
 		}
 	}
+	if !j.Offered(kmsg.DescribeTransactions) && j.Offered(kmsg.FindCoordinator) {
+		return j.findCoordinators(ctx, missing, vs)
+	}
 	for len(missing) > 0 {
 		n := 0
 		for size := 0; n < len(missing) && size < maxAskedBytes; n++ {
@@ -89,6 +92,21 @@ func (j Judge) DescribeTransactions(ctx context.Context, ids []string) Decisions
 			vs.each[s.TransactionalID] = j.read(s.ErrorCode, nil, afterDescribeTxn).and(hosts.transaction(Describe, s.TransactionalID))
 		}
 		missing = missing[n:]
+	}
+	return vs
+}
+
+// findCoordinators asks a broker before Kafka 3.0, which closes the connection at DescribeTransactions.
+// FindCoordinator needs the same right, and takes one id at a time.
+func (j Judge) findCoordinators(ctx context.Context, ids []string, vs Decisions) Decisions {
+	const ofTransaction = 1
+	for _, id := range ids {
+		resp, err := ask[*kmsg.FindCoordinatorResponse](ctx, j, 1, &kmsg.FindCoordinatorRequest{CoordinatorKey: id, CoordinatorType: ofTransaction})
+		if err != nil {
+			vs.rest = j.unknown(err)
+			break
+		}
+		vs.each[id] = j.read(resp.ErrorCode, nil, []*kerr.Error{kerr.CoordinatorNotAvailable}).and(j.Hosts(ctx).transaction(Describe, id))
 	}
 	return vs
 }
