@@ -14,14 +14,7 @@ import (
 	"lockstep/internal/ops/whereis"
 )
 
-func initInstallCommand() *cobra.Command {
-	var o setup.InstallOptions
-	var group string
-	var anyMachine bool
-	cmd := &cobra.Command{
-		Use:   "install FOLDER",
-		Short: "Put a node's folder in place on its machine",
-		Long: `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. It
+const installHelp = `Copy a node's folder to /etc/lockstep, with secrets that only root and the node can read. It
 starts and restarts nothing, and can be repeated.
 
 With --kafka it prepares a new broker: its file, its user, its formatted storage and the systemd
@@ -32,7 +25,16 @@ With --broker-config it adds the broker's lines to that file instead, and keeps 
 ends with .before-lockstep. If that broker's storage is empty, it is formatted.
 
 It replaces the package's empty configuration. If any other file exists and differs, it changes
-nothing.`,
+nothing.`
+
+func initInstallCommand() *cobra.Command {
+	var o setup.InstallOptions
+	var group string
+	var anyMachine bool
+	cmd := &cobra.Command{
+		Use:   "install FOLDER",
+		Short: "Put a node's folder in place on its machine",
+		Long:  installHelp,
 		Example: `  sudo lockstep init install lockstep-cluster/node-1 --broker-config /etc/kafka/server.properties
   sudo lockstep init install node-2 --kafka /opt/kafka_2.13-4.3.1`,
 		Args: cobra.ExactArgs(1),

@@ -245,7 +245,7 @@ func giveTo(dir string, to account) error {
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }() // nothing was written through it
 	if info, err := root.Stat("."); err != nil || ownerOf(info).uid == to.uid && formattedFor(root, to) {
 		return err
 	}

@@ -86,7 +86,7 @@ func (in *installer) format(s *storage, tool string, as account) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(work)
+	defer func() { _ = os.RemoveAll(work) }() // only the broker's user can read what is left
 	var staged []string
 	for i := range s.dirs {
 		staged = append(staged, filepath.Join(work, strconv.Itoa(i)))
@@ -149,7 +149,7 @@ func readFormatted(dir string) (tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }() // it was only read
 	files, base := tree{}, filepath.Base(dir)
 	err = fs.WalkDir(root.FS(), base, func(name string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
