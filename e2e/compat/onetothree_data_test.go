@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"testing"
@@ -152,4 +153,18 @@ func (o oldTopic) read(ctx context.Context, addr string) (map[string]storedRecor
 		}
 	}
 	return last, nil
+}
+
+// judgeOldData wants from the two other machines what the first one had.
+func (m *moveRun) judgeOldData() {
+	for _, o := range oldTopics {
+		var now map[string]storedRecord
+		m.await(o.name, func(ctx context.Context) (err error) {
+			now, err = o.read(ctx, survivor)
+			return err
+		})
+		if !maps.Equal(now, m.old[o.name]) {
+			m.t.Errorf("%s had %d keys and has %d, or their records differ", o.name, len(m.old[o.name]), len(now))
+		}
+	}
 }

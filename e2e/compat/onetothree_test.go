@@ -393,17 +393,3 @@ func countedAtLeastOnce(lines int) func([]fullRecord) error {
 		return nil
 	}
 }
-
-// judgeOldData wants from the two other machines what the first one had.
-func (m *moveRun) judgeOldData() {
-	for _, o := range oldTopics {
-		var now map[string]storedRecord
-		m.await(o.name, func(ctx context.Context) (err error) {
-			now, err = o.read(ctx, survivor)
-			return err
-		})
-		if !maps.Equal(now, m.old[o.name]) {
-			m.t.Errorf("%s had %d keys and has %d, or their records differ", o.name, len(m.old[o.name]), len(now))
-		}
-	}
-}
