@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -17,14 +19,18 @@ func relayCommand() *cobra.Command {
 		Short:  "Start a broker in its container, and pass its old ports to its node",
 		Hidden: true, // the Compose files of init name it
 		Args:   cobra.MinimumNArgs(1),
-		RunE: func(_ *cobra.Command, words []string) error {
+		RunE: func(cmd *cobra.Command, words []string) error {
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()
-			r, err := relay.Listen(ctx, addrs, node, broker)
-			if err != nil {
-				return failed(err)
-			}
-			go r.Serve(ctx)
+			go func() {
+				if r, err := relay.Listen(ctx, addrs, node, broker); err == nil {
+					r.Serve(ctx)
+				} else if ctx.Err() == nil {
+					// The broker may have the port itself, and clients would write past the node.
+					fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: %v: the broker is stopped; take that port out of its settings\n", err)
+					_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // it exists
+				}
+			}()
 			code, err := relay.Run(words)
 			if code != 0 {
 				os.Exit(code) //nolint:gocritic // the engine's restart policy reads it, and nothing is left to close
@@ -34,6 +40,6 @@ func relayCommand() *cobra.Command {
 	}
 	cmd.Flags().StringArrayVar(&addrs, "listen", nil, "an old address of the broker, [HOST]:PORT (may be repeated)")
 	cmd.Flags().StringVar(&node, "to", "", "the host of the node, which has the same ports")
-	cmd.Flags().StringVar(&broker, "beside", "", "the broker's new HOST:PORT, which stays free")
+	cmd.Flags().StringVar(&broker, "beside", "", "the broker's new HOST:PORT, which is waited for, and stays free")
 	return cmd
 }

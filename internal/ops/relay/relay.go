@@ -19,7 +19,7 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
-	acceptPause = 100 * time.Millisecond
+	pause       = 100 * time.Millisecond
 )
 
 // Relay has the ports.
@@ -28,9 +28,19 @@ type Relay struct {
 	listeners []net.Listener
 }
 
-// Listen opens addresses, whose connections go to the same port of the host node. The broker's own
-// address stays free, for one whose port cannot be changed.
+// Listen opens addresses, whose connections go to the same port of the host node. It waits until the
+// broker listens, because a health check takes an open port for that. The broker's own address stays
+// free, for one whose port cannot be changed.
 func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, error) {
+	for {
+		if c, err := dial(ctx, broker); err == nil {
+			_ = c.Close() // nothing was sent
+			break
+		}
+		if !watch.Pause(ctx, pause) {
+			return nil, ctx.Err()
+		}
+	}
 	r := &Relay{node: node}
 	for _, addr := range addrs {
 		parts, err := beside(ctx, addr, broker)
@@ -49,10 +59,14 @@ func Listen(ctx context.Context, addrs []string, node, broker string) (*Relay, e
 	return r, nil
 }
 
+func dial(ctx context.Context, addr string) (net.Conn, error) {
+	return (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+}
+
 // beside returns addr, or all addresses of it but the broker's.
 func beside(ctx context.Context, addr, broker string) (parts []string, _ error) {
 	host, port, err := net.SplitHostPort(addr)
-	brokerHost, brokerPort, _ := net.SplitHostPort(broker) // without one nothing is left out
+	brokerHost, brokerPort, _ := net.SplitHostPort(broker) // it was dialled
 	if err != nil || host != "" || port != brokerPort {
 		return []string{addr}, nil // Listen names a mistake
 	}
@@ -87,7 +101,7 @@ func (r *Relay) Serve(ctx context.Context) {
 				case errors.Is(err, net.ErrClosed):
 					return
 				default: // out of files
-					watch.Pause(ctx, acceptPause)
+					watch.Pause(ctx, pause)
 				}
 			}
 		})
@@ -101,7 +115,7 @@ func (r *Relay) Serve(ctx context.Context) {
 func (r *Relay) pass(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	at, _ := client.LocalAddr().(*net.TCPAddr) // all listeners are TCP
-	node, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", net.JoinHostPort(r.node, strconv.Itoa(at.Port)))
+	node, err := dial(ctx, net.JoinHostPort(r.node, strconv.Itoa(at.Port)))
 	if err != nil {
 		return
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -23,7 +24,12 @@ func pair(t *testing.T) (front, back string) {
 
 func serve(t *testing.T, front, back string) (stop func()) {
 	host, _, _ := net.SplitHostPort(back)
-	r, err := Listen(t.Context(), []string{front}, host, "")
+	broker, err := net.Listen("tcp", testaddr.New().Free(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	r, err := Listen(t.Context(), []string{front}, host, broker.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +41,7 @@ func serve(t *testing.T, front, back string) (stop func()) {
 	return stop
 }
 
-func dial(t *testing.T, addr string) *net.TCPConn {
+func connect(t *testing.T, addr string) *net.TCPConn {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +54,7 @@ func dial(t *testing.T, addr string) *net.TCPConn {
 func TestConnectionsReachTheNodeOnceItRuns(t *testing.T) {
 	front, back := pair(t)
 	stop := serve(t, front, back)
-	if got, _ := io.ReadAll(dial(t, front)); len(got) != 0 {
+	if got, _ := io.ReadAll(connect(t, front)); len(got) != 0 {
 		t.Errorf("without a node: %q", got)
 	}
 	node, err := net.Listen("tcp", back)
@@ -56,7 +62,7 @@ func TestConnectionsReachTheNodeOnceItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer node.Close()
-	client := dial(t, front)
+	client := connect(t, front)
 	if _, err := client.Write([]byte("request")); err != nil || client.CloseWrite() != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +76,7 @@ func TestConnectionsReachTheNodeOnceItRuns(t *testing.T) {
 	if got, _ := io.ReadAll(client); string(got) != "response to request" {
 		t.Errorf("the client got %q", got)
 	}
-	idle := dial(t, front)
+	idle := connect(t, front)
 	if accepted, err = node.Accept(); err != nil {
 		t.Fatal(err)
 	}
@@ -78,6 +84,15 @@ func TestConnectionsReachTheNodeOnceItRuns(t *testing.T) {
 	stop() // it must not wait for the idle one
 	if n, _ := idle.Read(make([]byte, 1)); n != 0 {
 		t.Error("an idle connection got bytes")
+	}
+}
+
+func TestNoPortIsOpenBeforeTheBrokers(t *testing.T) {
+	front, broker := pair(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*pause)
+	defer cancel()
+	if _, err := Listen(ctx, []string{front}, "node", broker); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("without a broker: %v", err)
 	}
 }
 
