@@ -33,7 +33,7 @@ extraVolumes: [{name: more, emptyDir: {}}]
 
 func TestLint(t *testing.T) {
 	t.Parallel()
-	for _, values := range []string{"", everything} {
+	for _, values := range []string{"", everything, bitnami(t)} {
 		if _, err := helm(t, values, "lint", "--strict", chart, withImage); err != nil {
 			t.Error(err)
 		}
@@ -209,7 +209,11 @@ func TestManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	takeover, err := os.ReadFile("../../docs/reference/kubernetes-takeover.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page)+string(takeover), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the page has no values")
 	}

@@ -106,9 +106,9 @@ func after(t *testing.T, installed release) (dir string) {
 	return dir
 }
 
-func render(t *testing.T, dir, values string) release {
+func render(t *testing.T, dir, values string, args ...string) release {
 	t.Helper()
-	out, err := helm(t, values, "template", "kafka", dir, withImage)
+	out, err := helm(t, values, append([]string{"template", "kafka", dir, withImage}, args...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,10 +127,6 @@ func render(t *testing.T, dir, values string) release {
 // pods loads the settings as each pod's node would, and returns them by node id.
 func (r release) pods(t *testing.T) map[int32]configs.Config {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "lockstep.yaml")
-	if err := os.WriteFile(file, []byte(r["ConfigMap/kafka"].at("data", "lockstep.yaml").String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	all := make(map[int32]configs.Config)
 	for name, set := range r {
 		if !strings.HasPrefix(name, "StatefulSet/") {
@@ -138,8 +134,9 @@ func (r release) pods(t *testing.T) map[int32]configs.Config {
 		}
 		first, _ := set.at("spec", "ordinals", "start").value.(int)
 		for i := range set.at("spec", "replicas").value.(int) {
-			env := environment(set.at("spec", "template", "spec", "containers", 0), first+i)
-			cfg, err := configs.Load(file, nil, env)
+			container := set.at("spec", "template", "spec", "containers", 0)
+			env := environment(container, first+i)
+			cfg, err := configs.Load(r.file(t, expand(container.at("args", 2).String(), env)), nil, env)
 			if err != nil {
 				t.Fatalf("%s-%d: %v", name, first+i, err)
 			}
@@ -155,12 +152,31 @@ func (r release) pods(t *testing.T) map[int32]configs.Config {
 	return all
 }
 
+// file writes what the ConfigMap puts at a path of the pod.
+func (r release) file(t *testing.T, path string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "lockstep.yaml")
+	if err := os.WriteFile(file, []byte(r["ConfigMap/kafka"].at("data", strings.TrimPrefix(path, "/etc/lockstep/")).String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// expand replaces $(NAME), as Kubernetes does.
+func expand(text string, env []string) string {
+	for _, v := range env {
+		name, value, _ := strings.Cut(v, "=")
+		text = strings.ReplaceAll(text, "$("+name+")", value)
+	}
+	return text
+}
+
 // environment is that of a container in the pod with this ordinal, in zone a.
 func environment(container object, ordinal int) (env []string) {
 	labels := map[string]string{"metadata.labels['apps.kubernetes.io/pod-index']": strconv.Itoa(ordinal), "metadata.labels['topology.kubernetes.io/zone']": "a"}
 	for _, v := range container.at("env").items() {
 		value, _ := v.at("value").value.(string)
-		env = append(env, v.at("name").String()+"="+cmp.Or(value, labels[v.at("valueFrom", "fieldRef", "fieldPath").String()]))
+		env = append(env, v.at("name").String()+"="+cmp.Or(expand(value, env), labels[v.at("valueFrom", "fieldRef", "fieldPath").String()]))
 	}
 	return env
 }

@@ -1,6 +1,7 @@
 # For deploy/kubernetes-check: a Kubernetes of one machine, inside the check's namespaces.
 
 bridge=10.77.0.1 # exists only there
+services=10.78.0.0/24
 
 # kubelet writes these settings of the whole kernel, unless it finds these values.
 kubelet_settings=(vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1
@@ -67,7 +68,7 @@ write_settings() {
   local token
   token=$(openssl rand -hex 16)
   echo "$token,admin,admin,system:masters" >"$work/tokens.csv"
-  openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=check -addext subjectAltName=IP:127.0.0.1 \
+  openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=check -addext "subjectAltName=IP:127.0.0.1,IP:${services%.*}.1" \
     -keyout "$work/api.key" -out "$work/api.crt" 2>/dev/null
   cat >"$KUBECONFIG" <<END
 apiVersion: v1
@@ -79,8 +80,9 @@ users: [{name: check, user: {token: "$token"}}]
 END
   chmod 600 "$KUBECONFIG"
   cat >"$work/cni/check.conflist" <<END
-{"cniVersion": "0.4.0", "name": "check", "plugins": [{"type": "bridge", "bridge": "cni0",
-  "ipam": {"type": "host-local", "subnet": "${bridge%.*}.0/24", "rangeStart": "${bridge%.*}.10"}}]}
+{"cniVersion": "0.4.0", "name": "check", "plugins": [{"type": "bridge", "bridge": "cni0", "hairpinMode": true,
+  "ipam": {"type": "host-local", "subnet": "${bridge%.*}.0/24", "rangeStart": "${bridge%.*}.10",
+    "routes": [{"dst": "$services", "gw": "$bridge"}]}}]}
 END
   # So runc does without cgroups.
   printf '#!/bin/sh\nexec %s --rootless=true "$@"\n' "$(command -v runc)" >"$work/runc"
@@ -140,10 +142,10 @@ start_kubernetes() {
   write_settings
   daemon containerd --config "$work/containerd.toml"
   daemon etcd --data-dir "$work/etcd" --unsafe-no-fsync
-  daemon kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address "$bridge" \
+  daemon kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "$bridge" \
     --tls-cert-file "$work/api.crt" --tls-private-key-file "$work/api.key" --token-auth-file "$work/tokens.csv" \
     --authorization-mode RBAC --service-account-issuer https://check.invalid --service-account-key-file "$work/api.crt" \
-    --service-account-signing-key-file "$work/api.key" --service-cluster-ip-range 10.78.0.0/24 --kubelet-preferred-address-types InternalIP
+    --service-account-signing-key-file "$work/api.key" --service-cluster-ip-range "$services" --kubelet-preferred-address-types InternalIP
   await 120 "containerd responds" ctr version
   for archive in "$work"/images/*.tar; do
     ctr --namespace k8s.io images import "$archive" >/dev/null
@@ -161,10 +163,19 @@ start_kubernetes() {
   await 120 "pods can be created" kubectl get serviceaccount default
 }
 
+# start_proxy makes the Services' addresses work. Its rules and settings are those of this network namespace.
+start_proxy() {
+  echo 1 >/proc/sys/net/ipv4/ip_forward
+  ip route add "$services" dev cni0
+  daemon kube-proxy --kubeconfig "$KUBECONFIG" --proxy-mode nftables --oom-score-adj 0 \
+    --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0
+  await 60 "a Service's address works" timeout 2 bash -c ": </dev/tcp/${services%.*}.1/443"
+}
+
 # volumes prints enough empty ones for all scenarios. None is used twice.
 volumes() {
   local n
-  for n in {1..32}; do
+  for n in {1..48}; do
     mkdir "$work/volumes/$n"
     cat <<END
 ---

@@ -1,15 +1,16 @@
 # For deploy/kubernetes-check: what it shows. Each scenario can run alone.
 
-scenarios=(install replace upgrade repair grow witness login)
+scenarios=(install replace upgrade repair grow witness login takeover)
 release=  # the one that is installed
 written=0 # its topic has the numbers from 1 to this one
+via=()    # options of the clients, if they do not begin at the first pod
+
+uninstall() { [[ -z $release ]] || helm uninstall "$release" >/dev/null; }
 
 # use RELEASE VALUES [OPTIONS...] installs the chart, unless the scenario before has left that release.
 use() {
   [[ $release != "$1" ]] || return 0
-  if [[ -n $release ]]; then
-    helm uninstall "$release" >/dev/null
-  fi
+  uninstall
   release=$1 written=0
   helm install "$release" deploy/helm/lockstep --values deploy/kubernetes/values.yaml --set "$2" "${@:3}" --wait --timeout 6m >/dev/null
   healthy
@@ -49,12 +50,12 @@ start_load() {
       sleep 0.2
     done
     echo "$n" >"$work/written"
-  } | kcat -P -E -b "$(address 1):9092" -t numbers -K : -X enable.idempotence=true -X message.timeout.ms=600000 2>"$work/logs/producer.log" &
+  } | kcat -P -E -b "$(address 1):9092" "${via[@]}" -t numbers -K : -X enable.idempotence=true -X message.timeout.ms=600000 2>"$work/logs/producer.log" &
   load=$!
   await 120 "records are written" has_more_than "$written"
 }
 
-read_all() { timeout 120 kcat -C -e -q -b "$(address 1):9092" -t numbers -f '%p %s\n' "$@"; }
+read_all() { timeout 120 kcat -C -e -q -b "$(address 1):9092" "${via[@]}" -t numbers -f '%p %s\n' "$@"; }
 
 has_more_than() { (($(read_all | wc -l) > $1)); }
 

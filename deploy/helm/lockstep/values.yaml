@@ -74,6 +74,37 @@ external:
   annotations: {}
   loadBalancerSourceRanges: []
 
+# Node 1 takes the place of a single broker in this namespace: docs/reference/kubernetes-takeover.md.
+takeover:
+  # The Service by which its clients find it. Empty: the cluster starts empty.
+  service: ""
+  # The port of their listener, in the broker's pod.
+  port: 9092
+  # Node 1's own connection to that broker.
+  login:
+    # Of a listener without TLS. 0: the same as the clients'.
+    port: 0
+    # If that listener has SASL: a super user, and the Secret with its password.
+    username: ""
+    mechanism: PLAIN
+    secret: ""
+    key: password
+  # The broker's SCRAM users, whose passwords the other brokers get. In the Secret, commas separate them.
+  scramUsers:
+    names: []
+    secret: ""
+    key: passwords
+  # Refuse unless a NetworkPolicy is seen to keep other pods from that broker.
+  requireNetworkPolicy: true
+  # Stop the installation after its checks.
+  checkOnly: false
+  # Node 1 leaves that broker for one of its own. Refused until the other brokers have everything.
+  exchanged: false
+  # As lockstep exchange begin --leave-behind: [users, quotas].
+  leaveBehind: []
+  # How long the new broker may take to be filled. Keep helm's --timeout above it.
+  timeout: 24h
+
 # The certificate of the internode port, of the admin port and of listeners with TLS. Choose its
 # source before you install.
 tls:

@@ -48,7 +48,7 @@ func table(root fs.FS) ([]step, error) {
 			{"compose/three", 8 * minute, engine, "deploy/compose-check"},
 			{"compose/witness", 8 * minute, engine, "deploy/compose-check --witness"},
 		},
-		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc " + kafka, "deploy/kubernetes-check %"}),
+		each(t.scenarios, step{"kubernetes/%", 10 * minute, "root micromamba kcat gcc python3 " + kafka, "deploy/kubernetes-check %"}),
 		[]step{
 			{"chaos/long", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka"},
 			{"chaos/long-witness", 16 * minute, kafka, "make chaos SEED=$SEED DURATION=5m BROKER=kafka WITNESS=1"},

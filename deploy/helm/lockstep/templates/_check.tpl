@@ -16,6 +16,7 @@
 {{- if and $members.adds $members.removes }}
 {{- fail "this upgrade adds and removes members, and would remove first: add with one upgrade, wait until all pods are ready, then remove with another" }}
 {{- end }}
+{{- include "lockstep.checkTakeover" . }}
 {{- if and $members.installedClusterId (ne $members.installedClusterId $members.clusterId) }}
 {{- fail (printf "clusterId cannot change, because the nodes would refuse their volumes: set it to %s" $members.installedClusterId) }}
 {{- end }}

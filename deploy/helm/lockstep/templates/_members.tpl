@@ -30,5 +30,5 @@ two new pods would otherwise be a majority of three, and start a second cluster 
 {{- range $i, $id := $ids }}{{ if has $id $before }}{{ $_ := set $staying $id (index $everyAdmin $i) }}{{ end }}{{ end }}
 {{- $join := or .Values.join $adds $removes (eq (get $noted "lockstep/join") "true") }}
 {{- dict "ids" $ids "peers" $peers "admins" $admins "staying" $staying "installed" (not (empty $before)) "adds" $adds "removes" $removes "join" $join
-  "clusterId" (.Values.clusterId | default .Release.Name) "installedClusterId" (get $noted "lockstep/cluster-id") | toJson }}
+  "installedTakeover" (get $noted "lockstep/takeover") "clusterId" (.Values.clusterId | default .Release.Name) "installedClusterId" (get $noted "lockstep/cluster-id") | toJson }}
 {{- end }}

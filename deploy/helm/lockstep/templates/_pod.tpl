@@ -38,6 +38,9 @@ metadata:
     {{- with $.Values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
   annotations:
     lockstep/settings: {{ include "lockstep.settings" $ | sha256sum | quote }}
+    {{- if and (include "lockstep.hasOldBroker" $) (eq (index . 1) "node") }}
+    lockstep/old-broker: {{ include "lockstep.oldBroker" $ | sha256sum | quote }}
+    {{- end }}
     kubectl.kubernetes.io/default-container: node
     {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
@@ -92,6 +95,9 @@ spec:
                 - {key: credentials, path: s3}
                 {{- end }}
           {{- end }}
+          {{- if and (include "lockstep.hasOldBroker" $) (eq (index . 1) "node") $.Values.takeover.login.username }}
+          - {{ include "lockstep.oldPassword" $ }}
+          {{- end }}
           {{- if and $.Values.tls.listenersSecret (eq (index . 1) "node") }}
           - secret:
               name: {{ quote $.Values.tls.listenersSecret }}
@@ -104,7 +110,6 @@ spec:
 {{- define "lockstep.memberContainer" -}}
 name: node
 {{ include "lockstep.containerBasics" . }}
-args: [serve, --config, /etc/lockstep/lockstep.yaml]
 startupProbe:
   httpGet: {path: /livez, port: admin, scheme: HTTPS}
   periodSeconds: 2

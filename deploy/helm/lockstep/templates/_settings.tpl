@@ -26,6 +26,9 @@ ssl: {{ toJson $certificate }}
 {{- end }}
 {{- end }}
 scram: {key_file: /etc/lockstep/scram.key}
+{{- if (.Values.takeover).service }}
+topics: {adopt: all}
+{{- end }}
 {{- /* With --reuse-values, a release from before the backup has no such section. */}}
 {{- with (.Values.backup).to }}
 backup:

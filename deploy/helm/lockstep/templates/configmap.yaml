@@ -13,5 +13,15 @@ metadata:
     lockstep/cluster-id: {{ quote $members.clusterId }}
     lockstep/members: {{ join "," $members.ids | quote }}
     lockstep/join: {{ quote $members.join }}
+    {{- with include "lockstep.takeover" . }}
+    lockstep/takeover: {{ . }}
+    {{- end }}
 data:
   lockstep.yaml: | {{- toYaml $settings | nindent 4 }}
+  {{- /* They stay after the exchange, for a node that restarts before its pod is replaced. */}}
+  {{- if include "lockstep.takeover" . }}
+  {{- range $id := untilStep 1 (int (add1 .Values.replicas)) 1 }}
+  {{- $first := and (eq $id 1) (include "lockstep.hasOldBroker" $) }}
+  node-{{ $id }}.yaml: | {{- $first | empty | ternary (toYaml $settings) (include "lockstep.firstSettings" (list $ $settings)) | nindent 4 }}
+  {{- end }}
+  {{- end }}

@@ -21,10 +21,23 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 {{- $upgrade = append $upgrade (dict "name" "healthy" "args" (prepend $ask "status")) }}
 {{- end }}
 {{- if $sets }}{{ $upgrade = append $upgrade $add }}{{ end }}
+{{- /* The rollout then restarts node 1 with the broker of its own pod. */}}
+{{- $after := list }}
+{{- if and ($.Values.takeover).exchanged (eq $members.installedTakeover "old-broker") }}
+{{- $first := list "--admin" (first $members.admins) "--wait" }}
+{{- $begin := concat (list "exchange" "begin") $first (list .Values.upgrade.timeout) }}
+{{- range .Values.takeover.leaveBehind }}{{ $begin = concat $begin (list "--leave-behind" .) }}{{ end }}
+{{- $upgrade = append $upgrade (dict "name" "exchange" "args" $begin) }}
+{{- $after = list (dict "name" "exchange" "args" (concat (list "exchange" "finish") $first (list .Values.takeover.timeout))) }}
+{{- end }}
 {{- $rollback := list $remove $add }}
 {{- /* A rollback brings this revision's raft.join back. Without it, new pods could start a second cluster. */}}
 {{- if not $members.join }}{{ $rollback = list (dict "name" "remove" "args" (append $remove.args "--no-new")) }}{{ end }}
-{{- range $event, $steps := dict "upgrade" $upgrade "rollback" $rollback }}
+{{- /* After the exchange, this revision would give node 1 a broker that lacks records, and might remove the others. */}}
+{{- if include "lockstep.hasOldBroker" . }}
+{{- $rollback = prepend $rollback (dict "name" "not-exchanged" "args" (list "takeover" "rollback" "--config=/etc/lockstep/node-1.yaml" (print "--release=" .Release.Name))) }}
+{{- end }}
+{{- range $event, $steps := dict "pre-upgrade" $upgrade "pre-rollback" $rollback "post-upgrade" $after }}
 {{- if $steps }}
 {{- $containers := list }}
 {{- range $steps }}
@@ -38,11 +51,11 @@ wait until afterwards, because helm --wait would first wait for pods that the cl
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $.Release.Name }}-pre-{{ $event }}
+  name: {{ $.Release.Name }}-{{ $event }}
   namespace: {{ quote $.Release.Namespace }}
   labels: {{- include "lockstep.labels" $ | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-{{ $event }}
+    helm.sh/hook: {{ $event }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 0
@@ -65,5 +78,8 @@ spec:
             sources:
               - secret: {name: {{ include "lockstep.tlsSecret" $ }}, items: [{key: ca.crt, path: ca.crt}]}
               - secret: {name: {{ include "lockstep.keysSecret" $ }}, items: [{key: admin.token, path: admin.token}]}
+              {{- if and (include "lockstep.hasOldBroker" $) (eq $event "pre-rollback") }}
+              - configMap: {name: {{ quote $.Release.Name }}}
+              {{- end }}
 {{- end }}
 {{- end }}

@@ -39,6 +39,13 @@ spec:
         - {{ include "lockstep.memberContainer" . | indent 10 | trim }}
             - name: LOCKSTEP_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+          {{- if include "lockstep.hasOldBroker" . }}
+            {{- /* Node 1 has another broker than the rest, so each has a file of its own. */}}
+            - {name: LOCKSTEP_CONFIG, value: "/etc/lockstep/node-$(LOCKSTEP_NODE_ID).yaml"}
+          args: [serve, --config, "$(LOCKSTEP_CONFIG)"]
+          {{- else }}
+          args: [serve, --config, /etc/lockstep/lockstep.yaml]
+          {{- end }}
           ports:
             - {name: kafka, containerPort: 9092}
             {{- if .Values.external.enabled }}

@@ -23,7 +23,8 @@ spec:
     matchLabels: {{- include "lockstep.memberSelector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 7400}, {port: 7501}]
+    {{- /* The takeover's Job sets passwords, as a client. */}}
+    - ports: [{port: 7400}, {port: 7501}{{ if include "lockstep.hasOldBroker" . }}, {port: 9092}{{ end }}]
       from:
         - podSelector:
             matchLabels: {{- include "lockstep.selector" . | nindent 14 }}

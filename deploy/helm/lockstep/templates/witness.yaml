@@ -21,6 +21,7 @@ spec:
         - {{ include "lockstep.memberContainer" . | indent 10 | trim }}
             - {name: LOCKSTEP_NODE_ID, value: {{ include "lockstep.witnessID" . | quote }}}
             - {name: LOCKSTEP_NODE_WITNESS, value: "true"}
+          args: [serve, --config, /etc/lockstep/lockstep.yaml]
           ports:
             - {name: raft, containerPort: 7400}
             - {name: admin, containerPort: 7501}

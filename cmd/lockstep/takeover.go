@@ -1,0 +1,73 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/ops/doctor"
+	"lockstep/internal/ops/kubemove"
+)
+
+// takeoverCommand is what the Helm chart's Jobs run with takeover.service.
+func takeoverCommand() *cobra.Command {
+	var t kubemove.Takeover
+	var users []string
+	var passwords string
+	var checkOnly bool
+	cmd := &cobra.Command{
+		Use:       "takeover check|move|rollback",
+		Short:     "Take the place of a broker in Kubernetes, for the Helm chart",
+		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
+		ValidArgs: []string{"check", "move", "rollback"},
+		Hidden:    true,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			t.Node, err = loadConfig(cmd, []string{"node.id=1"})
+			if args[0] == "rollback" { // without takeover.service the file is missing
+				return failed(errors.Join(t.MayRollBack(), err))
+			} else if err != nil {
+				return err
+			}
+			if t.API, err = kubemove.InPod(); err != nil {
+				return err
+			}
+			if t.Passwords, err = kubemove.ReadPasswords(users, passwords); err != nil {
+				return failed(err)
+			}
+			t.Log = newLogger(t.Node.Log, cmd.ErrOrStderr())
+			ctx, cancel := interruptible()
+			defer cancel()
+			if args[0] == "move" {
+				return failed(kubemove.New(t).Move(ctx))
+			}
+			found, err := kubemove.New(t).Check(ctx)
+			return failed(showCheck(cmd.OutOrStdout(), found, err, checkOnly))
+		},
+	}
+	configFlag(cmd, "the configuration of node 1")
+	cmd.Flags().StringVar(&t.Release, "release", "", "name of the chart's release")
+	cmd.Flags().StringVar(&t.Service, "service", "", "Service by which clients find the broker")
+	cmd.Flags().BoolVar(&t.RequirePolicy, "require-network-policy", true, "refuse unless a NetworkPolicy keeps other pods from the broker")
+	cmd.Flags().StringArrayVar(&users, "scram-user", nil, "user whose password is set again through the node (may be repeated)")
+	cmd.Flags().StringVar(&passwords, "scram-passwords", "", "file with their passwords, separated by commas")
+	cmd.Flags().BoolVar(&checkOnly, "only", false, "fail after the check, so that Helm installs nothing")
+	return cmd
+}
+
+// showCheck returns an error if the installation is to stop.
+func showCheck(w io.Writer, found []doctor.Finding, obstacles error, checkOnly bool) error {
+	if obstacles != nil {
+		return fmt.Errorf("the broker is not taken over, and serves its clients as before:\n%w", obstacles)
+	}
+	switch err := printFindings(w, found); {
+	case err != nil:
+		return err
+	case doctor.Bad(found):
+		return errors.New("the broker is not taken over: follow the lines that begin with next, and install again")
+	case checkOnly:
+		return errors.New("nothing stands in the way: install again without takeover.checkOnly")
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+{{/* How far the takeover is: empty, old-broker or exchanged. With --reuse-values, an earlier release has no such section. */}}
+{{- define "lockstep.takeover" -}}
+{{- with .Values.takeover }}{{ if .service }}{{ .exchanged | ternary "exchanged" "old-broker" }}{{ end }}{{ end }}
+{{- end }}
+
+{{- define "lockstep.hasOldBroker" -}}
+{{- if eq (include "lockstep.takeover" .) "old-broker" }}true{{ end }}
+{{- end }}
+
+{{/* How node 1 reaches the old broker. It does not see that broker's files. */}}
+{{- define "lockstep.oldBroker" -}}
+{{- $host := printf "%s-old-broker.%s.svc.%s" .Release.Name .Release.Namespace .Values.clusterDomain }}
+{{- with .Values.takeover -}}
+bootstrap_server: {{ $host }}:{{ int (.login.port | default .port) }}
+client_server: {{ $host }}:{{ int .port }}
+client_security_protocol: {{ $.Values.internal.protocol }}
+{{- if .login.username }}
+security_protocol: SASL_PLAINTEXT
+sasl: {mechanism: {{ .login.mechanism }}, username: {{ quote .login.username }}, password_file: /etc/lockstep/old-broker.password}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "lockstep.oldPassword" -}}
+{{- with .Values.takeover.login }}secret: {name: {{ quote .secret }}, items: [{key: {{ quote .key }}, path: old-broker.password}]}{{ end }}
+{{- end }}
+
+{{/* The settings of node 1 until the exchange, from (list $ SETTINGS). */}}
+{{- define "lockstep.firstSettings" -}}
+{{- $settings := deepCopy (index . 1) }}
+{{- $rest := omit $settings.broker "log_dirs" "security_protocol" "sasl" "ssl" }}
+{{- set $settings "broker" (merge (include "lockstep.oldBroker" (index . 0) | fromYaml) $rest) | toYaml }}
+{{- end }}
+
+{{- define "lockstep.checkTakeover" -}}
+{{- $v := .Values }}{{ $t := $v.takeover | default dict }}{{ $members := include "lockstep.members" . | fromJson }}
+{{- $now := include "lockstep.takeover" . }}{{ $before := $members.installedTakeover }}
+{{- if and (not $now) (eq $before "old-broker") }}
+{{- fail "takeover.service is missing, and node 1 still has the old broker: keep the values with --reset-then-reuse-values, and leave that broker with takeover.exchanged=true" }}
+{{- end }}
+{{- if and (not $now) (or $t.exchanged $t.checkOnly) }}
+{{- fail "takeover.exchanged and takeover.checkOnly need takeover.service: name the Service of the old broker's clients" }}
+{{- end }}
+{{- if and $now $members.installed (not $before) }}
+{{- fail "takeover.service: this release has begun a cluster of its own, and only a new one can take over a broker: install it under another name" }}
+{{- end }}
+{{- if and $t.checkOnly (or $members.installed $members.join) }}
+{{- fail "takeover.checkOnly is for the installation, and would not stop this upgrade: set it to false" }}
+{{- end }}
+{{- if and (eq $now "old-broker") (eq $before "exchanged") }}
+{{- fail "takeover.exchanged cannot be taken back, because the old broker lacks what was written since: set it to true" }}
+{{- end }}
+{{- if and (eq $now "exchanged") (not $members.installed) }}
+{{- fail "takeover.exchanged is the last step, and needs the installed release: install without it, raise replicas, and then set it with helm upgrade" }}
+{{- end }}
+{{- if and (eq $now "exchanged") (eq $before "old-broker") (or (lt (int $v.replicas) 2) $members.adds $members.removes) }}
+{{- fail "takeover.exchanged needs other brokers that have everything: set replicas=3 with one upgrade, wait until all pods are ready, then exchange with another" }}
+{{- end }}
+{{- if eq $now "old-broker" }}
+{{- if has $t.service (list .Release.Name (print .Release.Name "-nodes") (print .Release.Name "-old-broker")) }}
+{{- fail (printf "takeover.service: the release %s makes a Service %s itself: give the release another name, such as lockstep" .Release.Name $t.service) }}
+{{- end }}
+{{- if and (not $members.installed) (or (gt (len $members.ids) 1) $members.join) }}
+{{- fail "takeover.service: node 1 begins alone: install with replicas=1 and without join, and raise replicas when clients work again" }}
+{{- end }}
+{{- if not $v.clusterId }}
+{{- fail "takeover.service needs clusterId: set it to cluster.id of the old broker's meta.properties, so that clients see no change" }}
+{{- end }}
+{{- if hasSuffix "SSL" $v.internal.protocol }}
+{{- fail "takeover.service: a listener with TLS cannot be taken over: move the clients to one without, and set internal.protocol to its protocol" }}
+{{- end }}
+{{- if or (dig "broker" "listeners" "" $v.config) (dig "broker" "client_certificates" "" $v.config) }}
+{{- fail "config.broker.listeners and client_certificates name listeners that the old broker lacks: add them after the exchange" }}
+{{- end }}
+{{- if ne (empty $t.login.username) (empty $t.login.secret) }}
+{{- fail "takeover.login.username and takeover.login.secret go together: set both, or neither" }}
+{{- end }}
+{{- if and (has (int $t.login.port) (list 0 (int $t.port))) (eq (empty $t.login.username) (contains "SASL" $v.internal.protocol)) }}
+{{- fail "takeover.login: on the clients' listener node 1 logs in if they do: set username and secret together with internal.protocol: SASL_PLAINTEXT, or name another listener in takeover.login.port" }}
+{{- end }}
+{{- if and $t.scramUsers.names (not (and $t.scramUsers.secret (contains "SASL" $v.internal.protocol))) }}
+{{- fail "takeover.scramUsers.names needs takeover.scramUsers.secret with their passwords, and internal.protocol: SASL_PLAINTEXT" }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/kafkawire"
+)
+
+// ExamineBroker is the doctor before a move that leaves the broker's settings as they are. It runs
+// elsewhere than the node will, so it looks at no machine. The move sets the passwords of users again.
+func ExamineBroker(ctx context.Context, cfg configs.Config, bc broker.Config, users []string) (found []Finding, err error) {
+	own := newBrokerLists(bc)
+	defer func() { err = errors.Join(err, own.close()) }()
+	if old := releaseFindings(ctx, own.CheckRelease); old != nil {
+		return old, nil
+	}
+	examining, cancel := context.WithTimeout(ctx, limit)
+	profile, unexamined := brokerProfile(examining, cfg, bc, own.Admin)
+	cancel()
+	examined := func(context.Context) (*broker.Profile, error) { return profile, unexamined }
+	checks, err := movedChecks(ctx, cfg, bc, own, examined, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	left := &Move{Broker: withoutUsers{own.Admin, users}, KeyFile: cfg.SCRAM.KeyFile != "", User: cfg.Broker.SASL.Username}
+	checks = append(slices.DeleteFunc(checks, func(c Check) bool { return c.Name == "SCRAM users" }),
+		Check{"other SCRAM users", left.users},
+		Check{"broker's settings", func(ctx context.Context) []Finding {
+			return brokerSettings(ctx, own.Admin, int64(cfg.Raft.MaxEntryBytes))
+		}},
+		profileCheck(examined))
+	if cfg.Broker.AuthorizerHasACLs {
+		checks = append(checks, hostACLCheck(own.Admin, true))
+	}
+	return runChecks(ctx, checks), nil
+}
+
+// withoutUsers is a broker of whose users some need no finding.
+type withoutUsers struct {
+	*broker.Admin
+	names []string
+}
+
+func (b withoutUsers) Users(ctx context.Context) ([]kafkawire.User, error) {
+	users, err := b.Admin.Users(ctx)
+	return slices.DeleteFunc(users, func(u kafkawire.User) bool { return slices.Contains(b.names, u.Name) }), err
+}

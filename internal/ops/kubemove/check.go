@@ -1,0 +1,175 @@
+package kubemove
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"lockstep/configs"
+	"lockstep/internal/broker"
+	"lockstep/internal/node"
+	"lockstep/internal/ops/doctor"
+)
+
+// Takeover is one release of the chart, and the broker whose place its node 1 takes.
+type Takeover struct {
+	API     *API
+	Release string
+	Service string         // by which clients find the broker
+	Node    configs.Config // of node 1
+	// Passwords are those of the broker's SCRAM users, by name.
+	Passwords     map[string]string
+	RequirePolicy bool
+	Log           hclog.Logger
+
+	// Tests replace these.
+	every  time.Duration // between two looks at what is awaited
+	dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	lookup func(ctx context.Context, host string) ([]string, error)
+}
+
+// New completes t with the pod's network.
+func New(t Takeover) *Takeover {
+	t.every, t.dial, t.lookup = time.Second, (&net.Dialer{Timeout: 2 * time.Second}).DialContext, net.DefaultResolver.LookupHost
+	return &t
+}
+
+// planKey is the annotation of the clients' Service that has the plan.
+const planKey = "lockstep/takeover"
+
+// private is the name of the Service by which node 1 reaches the broker, and of the policy that keeps others out.
+func (t *Takeover) private() string { return t.Release + "-old-broker" }
+
+// Check returns the doctor's findings about the broker, or what else stands in the way of the move.
+// Clients notice nothing of it.
+func (t *Takeover) Check(ctx context.Context) ([]doctor.Finding, error) {
+	p, begun, err := t.prepare(ctx)
+	if err != nil || begun {
+		return nil, err
+	}
+	bc, err := t.asNode(p.IP)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(t.checkPasswords(ctx, p), t.tryPolicy(ctx, p)); err != nil {
+		return nil, err
+	}
+	return doctor.ExamineBroker(ctx, t.Node, bc, slices.Collect(maps.Keys(t.Passwords)))
+}
+
+// MayRollBack is asked before a rollback to a revision with the old broker. Node has the present settings.
+func (t *Takeover) MayRollBack() error {
+	if strings.HasPrefix(t.Node.Broker.BootstrapServer, t.private()+".") {
+		return nil
+	}
+	return errors.New(`the old broker was exchanged, and lacks what was written since: use helm upgrade, after the command under "Rolling back" in docs/start/kubernetes.md`)
+}
+
+// prepare returns the plan of a move that has begun, or else makes one.
+func (t *Takeover) prepare(ctx context.Context) (p plan, begun bool, err error) {
+	clients, err := get[service](ctx, t.API, "services/"+t.Service)
+	if errors.Is(err, errGone) {
+		return p, false, fmt.Errorf("namespace %s has no Service %s: install the chart beside the broker, and name its clients' Service in takeover.service", t.API.Namespace, t.Service)
+	} else if err != nil {
+		return p, false, err
+	}
+	// If the selector is the old one again, somebody has gone back to the broker.
+	if json.Unmarshal([]byte(clients.Metadata.Annotations[planKey]), &p) == nil && len(p.Services) > 0 && !maps.Equal(p.Selector, clients.Spec.Selector) {
+		t.Log.Info("the move has begun earlier", "service", t.Service)
+		return p, true, nil
+	}
+	if len(clients.Spec.Selector) == 0 {
+		return p, false, fmt.Errorf("the Service %s has no selector: name one that selects the broker's pod in takeover.service", t.Service)
+	}
+	if err := t.API.remove(ctx, "networkpolicies/"+t.private(), nil); err != nil { // of an attempt that was killed
+		return p, false, err
+	}
+	s, err := t.look(ctx, clients.Spec.Selector)
+	if err != nil {
+		return p, false, err
+	}
+	p, err = makePlan(s, wish{service: t.Service, clusterID: t.Node.Cluster.ID, protocol: t.Node.Listeners[0].SecurityProtocol(),
+		port: portOf(t.Node.Broker.ClientServer), requirePolicy: t.RequirePolicy})
+	return p, false, err
+}
+
+// look asks Kubernetes and the broker.
+func (t *Takeover) look(ctx context.Context, selector labels) (s *survey, err error) {
+	pods, err := t.runningPods(ctx, selector)
+	if err != nil {
+		return nil, err
+	}
+	if len(pods) != 1 {
+		return nil, fmt.Errorf("the Service %s selects %d running pods: name one that selects a single broker in takeover.service", t.Service, len(pods))
+	}
+	s = &survey{namespace: t.API.Namespace, pod: pods[0]}
+	if s.services, err = list[service](ctx, t.API, "services"); err != nil {
+		return nil, err
+	}
+	s.services = slices.DeleteFunc(s.services, func(s service) bool { return s.Metadata.Name == t.private() })
+	if s.policies, err = list[policy](ctx, t.API, "networkpolicies"); err != nil {
+		return nil, err
+	}
+	bc, err := t.asNode(s.pod.Status.PodIP)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.askBroker(ctx, bc); errors.Is(err, errNotSingle) {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("cannot ask the broker in pod %s at %s: %w; takeover.login must name a listener without TLS, and a super user if it has SASL",
+			s.pod.Metadata.Name, bc.BootstrapServer, err)
+	}
+	return s, nil
+}
+
+func (t *Takeover) runningPods(ctx context.Context, selector labels) ([]pod, error) {
+	pods, err := list[pod](ctx, t.API, "pods"+selector.query())
+	return slices.DeleteFunc(pods, func(p pod) bool { return p.Status.Phase != "Running" }), err
+}
+
+var errNotSingle = errors.New("only a cluster of one broker can be taken over")
+
+func (s *survey) askBroker(ctx context.Context, bc broker.Config) (err error) {
+	admin := broker.NewAdmin(bc)
+	defer func() { err = errors.Join(err, admin.Close()) }()
+	nodes, err := admin.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	if len(nodes) != 1 {
+		return fmt.Errorf("%w: it has %d; move all partitions to one, and remove the others", errNotSingle, len(nodes))
+	}
+	if s.settings, err = admin.Settings(ctx, slices.Collect(maps.Keys(nodes))[0]); err != nil {
+		return err
+	}
+	s.users, _ = admin.Users(ctx) // a broker before 2.7 does not tell, and the doctor says so
+	s.clusterID, err = admin.ClusterID(ctx)
+	return err
+}
+
+// asNode is node 1's own connection, to the broker at an address.
+func (t *Takeover) asNode(ip string) (bc broker.Config, err error) {
+	bc.BootstrapServer = at(ip, t.Node.Broker.BootstrapServer)
+	_, bc.SASL, err = node.BrokerSecurity(t.Node.Broker)
+	return bc, err
+}
+
+// at returns an address with another host.
+func at(host, address string) string { return net.JoinHostPort(host, strconv.Itoa(portOf(address))) }
+
+// portOf is for addresses of a valid configuration.
+func portOf(address string) int {
+	_, text, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(text)
+	return port
+}

@@ -1,0 +1,229 @@
+package kubemove
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"lockstep/configs"
+	"lockstep/internal/ops/kafkaconf"
+	"lockstep/kafkawire"
+)
+
+// nodePort is where the chart's nodes serve clients.
+const nodePort = 9092
+
+// survey is what Kubernetes and the broker say before the move.
+type survey struct {
+	namespace string
+	pod       pod
+	services  []service // all of the namespace
+	policies  []policy  // all but the move's own
+	clusterID string
+	settings  kafkaconf.Properties
+	users     []kafkawire.User
+}
+
+// wish is what the chart's values say.
+type wish struct {
+	service, clusterID, protocol string
+	port                         int // of the broker's listener for clients
+	requirePolicy                bool
+}
+
+// plan is all that the move must know once it cannot ask the broker. The clients' Service keeps it.
+type plan struct {
+	Selector labels           `json:"selector"` // of that Service, before
+	Pod      string           `json:"pod"`
+	UID      string           `json:"uid"`
+	IP       string           `json:"ip"`
+	Hostname string           `json:"hostname,omitempty"`
+	Services []movedService   `json:"services"` // the clients' one first
+	Users    []kafkawire.User `json:"users,omitempty"`
+}
+
+type movedService struct {
+	Name     string   `json:"name"`
+	Headless bool     `json:"headless,omitempty"`
+	Selector labels   `json:"selector"` // before
+	Ports    []object `json:"ports"`    // afterwards
+}
+
+// planner collects every obstacle, so that one attempt names them all.
+type planner struct {
+	*survey
+	wish      wish
+	plan      plan
+	listeners []kafkaconf.Listener // without the controller's
+	obstacles []error
+}
+
+func (p *planner) refuse(format string, args ...any) {
+	p.obstacles = append(p.obstacles, fmt.Errorf(format, args...))
+}
+
+// makePlan changes nothing.
+func makePlan(s *survey, w wish) (plan, error) {
+	p := &planner{survey: s, wish: w,
+		plan: plan{Pod: s.pod.Metadata.Name, UID: s.pod.Metadata.UID, IP: s.pod.Status.PodIP, Hostname: s.pod.Spec.Hostname, Users: s.users}}
+	var err error
+	if p.listeners, _, err = s.settings.Listeners(); err != nil {
+		return plan{}, fmt.Errorf("the broker's settings: %w", err)
+	}
+	if p.listenerAt(w.port) == nil {
+		return plan{}, fmt.Errorf("the broker has no listener at port %d: set takeover.port to the clients' one of %s", w.port, s.settings[kafkaconf.KeyListeners])
+	}
+	p.checkBroker()
+	p.checkPod()
+	p.chooseServices()
+	p.checkAdvertised()
+	p.checkOwnNames()
+	p.checkPolicies()
+	return p.plan, errors.Join(p.obstacles...)
+}
+
+func (p *planner) listenerAt(port int) *kafkaconf.Listener {
+	if i := slices.IndexFunc(p.listeners, func(l kafkaconf.Listener) bool { return l.Bound.Port == port }); i >= 0 {
+		return &p.listeners[i]
+	}
+	return nil
+}
+
+// interBroker reports whether the broker sends its own requests to a listener.
+func (p *planner) interBroker(l *kafkaconf.Listener) bool {
+	return strings.EqualFold(l.Name, cmp.Or(p.settings["inter.broker.listener.name"], p.settings["security.inter.broker.protocol"], configs.ProtocolPlaintext))
+}
+
+func (p *planner) checkBroker() {
+	if p.clusterID != "" && p.clusterID != p.wish.clusterID {
+		p.refuse("clients would see the cluster id change: set clusterId to %s", p.clusterID)
+	}
+	if l := p.listenerAt(p.wish.port); configs.Encrypted(l.Protocol) {
+		p.refuse("the listener %s has TLS, which the chart cannot take over: move its clients to a listener without", l.Name)
+	} else if l.Protocol != p.wish.protocol {
+		p.refuse("clients use %s, and the nodes would expect %s: set internal.protocol to %[1]s", l.Protocol, p.wish.protocol)
+	}
+}
+
+// checkPod makes sure that the pod may be deleted: it comes back, with its records and a network of its own.
+func (p *planner) checkPod() {
+	name, owners := p.plan.Pod, p.pod.Metadata.OwnerReferences
+	if len(owners) == 0 || owners[0].Kind != "StatefulSet" && owners[0].Kind != "ReplicaSet" {
+		p.refuse("pod %s must be restarted, and belongs to no StatefulSet or Deployment: run it in one, without an operator that would undo the move", name)
+	}
+	dirs := p.settings.List("log.dirs")
+	if len(dirs) == 0 {
+		dirs = []string{p.settings["log.dir"]}
+	}
+	for _, dir := range append(dirs, p.settings.List("metadata.log.dir")...) {
+		if !p.pod.keeps(dir) {
+			p.refuse("pod %s must be restarted, and would lose %q, which is on no persistent volume: install an empty cluster, and copy the topics", name, dir)
+		}
+	}
+	onMachine := p.pod.Spec.HostNetwork
+	for _, c := range p.pod.Spec.Containers {
+		for _, port := range c.Ports {
+			onMachine = onMachine || port.HostPort != 0 && p.listenerAt(port.ContainerPort) != nil
+		}
+	}
+	if onMachine {
+		p.refuse("clients reach pod %s at its machine's address, past the nodes: remove hostNetwork and hostPort", name)
+	}
+}
+
+// chooseServices takes every Service that leads to a listener, or gives the pod its name.
+func (p *planner) chooseServices() {
+	for _, s := range p.services {
+		if !s.Spec.Selector.selects(&p.pod) {
+			continue
+		}
+		name, clients, other := s.Metadata.Name, false, ""
+		for _, port := range s.Spec.Ports {
+			if l := p.listenerAt(p.pod.port(port["targetPort"])); l != nil && l.Bound.Port == p.wish.port {
+				clients, port["targetPort"] = true, nodePort
+			} else if l != nil {
+				other = l.Name
+			}
+		}
+		moved := movedService{Name: name, Headless: s.headless(), Selector: s.Spec.Selector, Ports: s.Spec.Ports}
+		switch {
+		case name == p.wish.service && !clients:
+			p.refuse("Service %s does not lead to port %d of the broker: correct takeover.service or takeover.port", name, p.wish.port)
+		case name == p.wish.service:
+			p.plan.Selector, p.plan.Services = s.Spec.Selector, slices.Insert(p.plan.Services, 0, moved)
+		case clients || s.headless() && (other != "" || name == p.pod.Spec.Subdomain):
+			p.plan.Services = append(p.plan.Services, moved)
+		case other != "":
+			p.refuse("Service %s leads to the listener %s, past the nodes: move its clients to Service %s, and delete it", name, other, p.wish.service)
+		}
+	}
+}
+
+// movedName returns the moved Service that a host name belongs to, or nil.
+func (p *planner) movedName(host string) *movedService {
+	for i, s := range p.plan.Services {
+		for _, name := range []string{s.Name, p.plan.Hostname + "." + s.Name} {
+			if host == name || host == name+"."+p.namespace || strings.HasPrefix(host+".", name+"."+p.namespace+".svc.") {
+				return &p.plan.Services[i]
+			}
+		}
+	}
+	return nil
+}
+
+// checkAdvertised makes sure that whatever the broker has told its clients will lead to the nodes.
+// A running client goes back to that address, and not to the one that it began with.
+func (p *planner) checkAdvertised() {
+	for _, l := range p.listeners {
+		address := cmp.Or(l.Advertised, l.Bound)
+		s := p.movedName(address.Host)
+		switch {
+		case l.Bound.Port != p.wish.port:
+			if !p.interBroker(&l) && !kafkaconf.IsLoopback(address.Host) {
+				p.refuse("the nodes do not take over the listener %s at %s: move its clients to Service %s, and remove it", l.Name, address, p.wish.service)
+			}
+		case s == nil:
+			p.refuse("the broker advertises %s, which no Service can lead to the nodes: let it advertise the name of Service %s", address, p.wish.service)
+		case s.Headless && address.Port != nodePort:
+			p.refuse("the broker advertises %s, and a headless Service cannot lead that port to the nodes' %d: let it advertise a Service with a cluster address", address, nodePort)
+		}
+	}
+}
+
+// checkOwnNames makes sure that the broker still reaches itself when its names lead to the nodes.
+func (p *planner) checkOwnNames() {
+	var hosts []string
+	for _, l := range p.listeners {
+		if p.interBroker(&l) {
+			hosts = append(hosts, l.Advertised.Host)
+		}
+	}
+	for _, voter := range append(p.settings.List("controller.quorum.voters"), p.settings.List("controller.quorum.bootstrap.servers")...) {
+		host, _, _ := net.SplitHostPort(voter[strings.Index(voter, "@")+1:]) // the broker has accepted it
+		hosts = append(hosts, host)
+	}
+	// The pod's /etc/hosts has its full name, and its aliases.
+	full := p.plan.Hostname + "." + p.pod.Spec.Subdomain + "." + p.namespace + ".svc."
+	slices.Sort(hosts)
+	for _, host := range slices.Compact(hosts) {
+		own := strings.HasPrefix(host, full) && !strings.HasSuffix(host, ".")
+		for _, alias := range p.pod.Spec.HostAliases {
+			own = own || kafkaconf.IsLoopback(alias.IP) && slices.Contains(alias.Hostnames, host)
+		}
+		if !own && p.movedName(host) != nil {
+			p.refuse("the broker reaches itself as %s, which will lead to the nodes: give its pod hostAliases: [{ip: 127.0.0.1, hostnames: [%[1]s]}]", host)
+		}
+	}
+}
+
+// checkPolicies looks for those that would keep the pod open: policies add up, and none can forbid.
+func (p *planner) checkPolicies() {
+	for _, n := range p.policies {
+		if p.wish.requirePolicy && slices.ContainsFunc(p.listeners, func(l kafkaconf.Listener) bool { return n.admits(&p.pod, l.Bound.Port) }) {
+			p.refuse("NetworkPolicy %s lets clients reach pod %s, past the nodes: delete it, or let it leave that pod out", n.Metadata.Name, p.plan.Pod)
+		}
+	}
+}
