@@ -47,9 +47,9 @@ func (m *Move) unlistedUsers(ctx context.Context) []Finding {
 func (m *Move) quotas(ctx context.Context) []Finding {
 	switch _, err := m.Broker.OwnQuotas(ctx, m.User); {
 	case errors.Is(err, broker.ErrUnsupported):
-		return []Finding{{Severity: Warning, What: "no request lists the broker's quotas, as before Kafka 2.6",
+		return []Finding{{Severity: Warning, What: "no request lists the broker's quotas, as with Chronik, which has none, and before Kafka 2.6",
 			Why:  "if it has any, the other brokers do not get them, and one for all clients slows the node down",
-			Next: "list them with kafka-configs.sh --zookeeper --describe --entity-type users, and clients. Remove those for all; set them again through a node when this broker is exchanged"}}
+			Next: "for Kafka, list them with kafka-configs.sh --zookeeper --describe --entity-type users, and clients. Remove those for all; set them again through a node when this broker is exchanged"}}
 	case err != nil:
 		return unknown("check them with kafka-configs.sh --describe --entity-type users, and clients", "the broker does not return them: %v", err)
 	}

@@ -75,7 +75,7 @@ var kinds = map[string]kind{
 		},
 		notes: []string{
 			"Lockstep has not been tried with a real Redpanda, only with a model of its source. Try the move on a copy first.",
-			"Until Redpanda is exchanged, the cluster takes no transactions, and a topic that has had one is not served. If applications use transactions, do not move.",
+			"Until Redpanda is exchanged, the cluster takes no transactions: do not move while applications use them. lockstep doctor names the topics that have had any, and what to do with them.",
 			"Redpanda's schema registry and HTTP proxy write straight to their own broker, past the node, unless schema_registry_client.brokers and pandaproxy_client.brokers name the node. " +
 				"Both end with the exchange: replace them before it.",
 		},
