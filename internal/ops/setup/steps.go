@@ -110,7 +110,7 @@ func (w *page) exchange(p *Plan, dir string) {
 	}
 	w.head("Last, to leave ZooKeeper, or to replace the first broker by one like the others. Clients continue, and its files stay. On %s:", first.Name)
 	if p.Containers != nil {
-		w.command("sh %s", shellWord(filepath.Join(dir, first.Folder(), container.ExchangeScript)))
+		w.command("sh %s", strings.Join(append([]string{shellWord(filepath.Join(dir, first.Folder(), container.ExchangeScript))}, kinds[p.Kind].exchangeFlags...), " "))
 		return
 	}
 	w.command("lockstep init install %s --kafka %s", shellWord(filepath.Join(dir, first.Folder())), someKafka)
