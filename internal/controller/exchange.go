@@ -113,15 +113,15 @@ func (c *Controller) othersProve(ctx context.Context, topic uint64, local []loca
 func (c *Controller) HasAll(ctx context.Context, logEnd func(ctx context.Context, topic string, partition int32) (start, end int64, err error)) error {
 	fit := func() error {
 		own := c.view.Announcements()[c.cfg.Self]
-		if why := monitor.UnhealthyReason(own); why != "" {
-			return fmt.Errorf("node %d %s", c.cfg.Self, why)
-		}
-		for i := range own.Groups {
+		for i := 0; own != nil && i < len(own.Groups); i++ {
 			for _, p := range own.Groups[i].Troubled {
 				if apply.State(p.State) != apply.StateOpening { // new topics come at any time
-					return errors.New(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self))
+					return errors.New(strings.TrimSuffix(partitionIs(p.Topic, p.Partition, p.State, c.cfg.Self)+": "+p.Reason, ": "))
 				}
 			}
+		}
+		if why := monitor.UnhealthyReason(own); why != "" {
+			return fmt.Errorf("node %d %s", c.cfg.Self, why)
 		}
 		return nil
 	}
