@@ -2,6 +2,8 @@ package apply
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"lockstep/internal/apply/brokerdisk"
@@ -23,6 +25,8 @@ const (
 	// have changed.
 	limitCheck = time.Second
 )
+
+var errOtherDirs = errors.New("the broker that runs now is not known to use them")
 
 // flusher decides for all groups when the broker's files are on disk. Only its goroutine uses
 // its fields, except wake.
@@ -146,11 +150,15 @@ func (fl *flusher) search(now time.Time) {
 func (fl *flusher) flush(now time.Time) {
 	fl.count++
 	fl.startedAt, fl.running = now, true
-	dirs := fl.dirs
+	dirs, found := fl.dirs, !fl.searchedAt.IsZero()
 	go func() {
 		failpoint.Hit(failpoint.FlushBefore)
 		err := fl.sync(dirs)
 		failpoint.Hit(failpoint.FlushAfter)
+		// After an exchange the old broker's directories are still there, perhaps on another disk.
+		if err == nil && found && !slices.Equal(fl.a.findLogDirs(fl.a.ctx), dirs) {
+			err = errOtherDirs
+		}
 		fl.done <- err
 	}()
 }

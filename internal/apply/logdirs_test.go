@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"lockstep/internal/broker"
 )
@@ -74,6 +75,17 @@ func TestLogDirsAreFound(t *testing.T) {
 				t.Errorf("flushed were %v", dirs)
 			}
 			w.await("the log is trusted", func() bool { return len(w.logs[1].trusts()) > 0 })
+
+			// Another broker has taken its place: the directory is still there, with the old one's topic.
+			if err := os.WriteFile(filepath.Join(part, "partition.metadata"), []byte("version: 0\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			fl := newFlusher(w.applier)
+			fl.dirs, fl.searchedAt, fl.sync = got, time.Now(), func([]string) error { return nil }
+			fl.flush(time.Now())
+			if fl.flushed(<-fl.done); fl.dirs != nil {
+				t.Errorf("a flush of %v still counts", fl.dirs)
+			}
 		})
 	}
 }

@@ -59,6 +59,7 @@ type Access interface {
 type Config struct {
 	Self    int32
 	DataDir string
+	LogDirs []string // broker.log_dirs
 	Cluster Cluster
 	Broker  Broker
 	Access  Access
@@ -261,6 +262,9 @@ func (e *Exchange) Finish(ctx context.Context) (a Answer, _ error) {
 	}
 	if _, err := e.cfg.Cluster.Standing(ctx); !a.unless(err) { // so that this node's status shows it
 		return a, nil
+	}
+	if dirs := e.cfg.LogDirs; len(dirs) > 0 {
+		a.Warnings = append(a.Warnings, fmt.Sprintf("the node flushes and watches broker.log_dirs, %s: if the new broker has other directories, name those, and restart the node", strings.Join(dirs, ", ")))
 	}
 	e.cfg.Logger.Info("the broker was exchanged", "old", old.Kind, "new", h.Kind)
 	return a, removeNote(e.cfg.DataDir)

@@ -65,7 +65,7 @@ func (e *Exchange) compare(ctx context.Context, a *Answer, old *note) error {
 		return missing
 	default:
 		a.refuse("the broker has the old one's cluster id and release, and no topic id tells them apart: " +
-"if it is a new one, wait with lockstep status --wait, and run lockstep undrain")
+			"if it is a new one, wait with lockstep status --wait, and run lockstep undrain")
 	}
 	return nil
 }

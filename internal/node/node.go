@@ -163,7 +163,7 @@ func (n *Node) newAdmin(recentLog func() []byte) (*admin.Server, error) {
 	}
 	cfg.Holes, cfg.CompareKeys, cfg.KeepsDeletedRecords = n.applier.Holes, n.applier.CompareKeys, n.broker.keepsDeletedRecords
 	cfg.Transactions = n.applier.Transactions
-	cfg.Exchange = exchange.New(exchange.Config{Self: n.cfg.Node.ID, DataDir: n.cfg.DataDir, Cluster: n.parts.Controller, Broker: n.broker, Access: n.access,
+	cfg.Exchange = exchange.New(exchange.Config{Self: n.cfg.Node.ID, DataDir: n.cfg.DataDir, LogDirs: n.cfg.Broker.LogDirs, Cluster: n.parts.Controller, Broker: n.broker, Access: n.access,
 		Health: n.broker.health.State, Foreign: n.parts.Adopter.Foreign, Bound: n.applier.BoundTopics, Logger: n.log.Named("exchange")})
 	cfg.Differences = func() []topicdefaults.Difference { return n.topics.State().Differences() }
 	cfg.Metrics = append(append(cfg.Metrics, n.parts.Requests.Metrics()...), n.proxy, n.parts.Transactions, n.parts.Queues, n.parts.StateSize)
